@@ -7,7 +7,7 @@ use redlatch_tests::forge::Forge;
 use super::*;
 
 const USAGE: i32 = 2;
-const WORKFLOW: &str = "--ci github --workflow test.yml";
+const WORKFLOW: &str = "--ci github --workflow test.yml --path check.sh";
 const PAGE: &str = "https://ci.example/runs/1";
 
 struct Team {
@@ -62,10 +62,11 @@ fn only_the_pinned_result_of_the_forge_passes_a_check() {
     let (organism, clone) = checked_organism("forge-ci", &[]);
     for (options, words) in [
         (WORKFLOW, "redlatch propose protect"),
-        ("--ci gitea --workflow test.yml", "proves no workflow"),
+        ("--ci gitea --workflow test.yml --path ci", "proves no workflow"),
         ("--ci gitlab --status test --from 9 --path ci", "proves no pipeline"),
         ("--ci github --check-run test --from 15368 --path ci", "every workflow"),
         ("--ci github --status test --from 9", "--path"),
+        ("--ci github --workflow test.yml", "--path"),
         ("--ci github --workflow test.yml --try", "--try"),
     ] {
         Answer::of(&mut clone.command("operator", &format!("propose check test {options}")))
@@ -75,7 +76,7 @@ fn only_the_pinned_result_of_the_forge_passes_a_check() {
     let team = Team { forge: Forge::start(false, &organism.bare(), "reads"), organism, clone };
     let _runner = team.runner();
     only_the_pinned_writer_counts(&team);
-    team.define(&format!("{WORKFLOW} --path check.sh --test-path *.test"));
+    team.define(&format!("{WORKFLOW} --test-path *.test"));
     only_the_workflow_of_the_push_counts(&team);
     the_ci_runs_the_old_tests_too(&team);
     a_changed_workflow_does_not_start(&team);
@@ -98,6 +99,10 @@ fn only_the_pinned_writer_counts(team: &Team) {
     team.show("check_runs", &run, json!([{}, { "status": "queued" }, { "app": { "id": 2 } }, { "name": "a" }, shared]));
     team.clone.run("land").assert_exit(REFUSED, &["time limit of 1 s", "still running"]);
     team.show("check_runs", &run, json!([{}]));
+    team.forge.stored().faults.push_back((401, ""));
+    team.clone.run("land").assert_exit(REFUSED, &["does not accept the token of the runner"]);
+    // GitHub answers so for a commit that it does not have yet.
+    team.forge.stored().faults.push_back((422, ""));
     team.clone.run("land").assert_exit(0, &[]);
 
     team.define("--ci github --status e2e --from 9 --path check.sh --time-limit 1");

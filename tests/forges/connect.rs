@@ -147,6 +147,8 @@ fn gitlab_gets_its_own_rule_back() {
     let rule = json!({ "name": "main", "push_access_levels": developers, "merge_access_levels": developers });
     team.set("protected_branches", &[rule]);
     team.set("approval_rules", &[json!({ "name": "two", "approvals_required": 2 })]);
+    team.forge.stored().role = 40;
+    team.assert_fails_cleanly(&with_key, USAGE, &["the role Developer"]);
     team.forge.stored().role = 0;
     team.forge.stored().settings.other_rule = Some(json!({ "reject_unsigned_commits": true }));
     team.assert_fails_cleanly(&with_key, USAGE, &["(reject_unsigned_commits)", "stops counting: approval rule two"]);
@@ -161,6 +163,9 @@ fn gitlab_gets_its_own_rule_back() {
     let connected = team.footprint();
     team.connect_to("lost/team/demo", &with_key).assert_exit(UNAVAILABLE, &["lost/team/demo.git"]);
     assert_eq!(team.footprint(), connected);
+    team.forge.stored().lost_answer = Some("DELETE");
+    team.disconnect(" --yes").assert_exit(UNAVAILABLE, &["again to finish"]);
+    assert!(!team.agent_pushes("heads/main"), "a failed restore must leave the branch protected");
     team.disconnect(" --yes").assert_exit(0, &["restore  protected_branches main"]);
     assert_eq!(team.footprint(), before);
     assert!(team.agent_pushes("heads/main"));
@@ -195,7 +200,7 @@ fn a_relay_archives_logs_and_keeps_a_reserve_for_landings() {
     }
 
     team.forge.stored().headers =
-        "x-ratelimit-limit: 5000\r\nx-ratelimit-remaining: 1000\r\nx-ratelimit-reset: 99999999999\r\n";
+        "x-ratelimit-limit: 5000\r\nx-ratelimit-remaining: 250\r\nx-ratelimit-reset: 99999999999\r\n";
     team.wait_for_drift(&relay, "unknown", "limits the rate");
     team.land(" --pr 1").assert_exit(0, &[]);
 }

@@ -334,8 +334,8 @@ parts=(
     a_killed_relay_finishes
     drift_is_noticed_and_adopted
     a_red_stops_and_undoes
-    the_repository_is_given_back
     an_audit_proves_main
+    the_repository_is_given_back
     a_second_repository_joins
 )
 touch relay.log

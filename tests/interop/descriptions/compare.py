@@ -68,7 +68,9 @@ def faults_of_variant(value, schema, place):
         if place.startswith("request"):
             yield from (f"{place}.{it} is missing" for it in schema.get("required", []) if it not in value)
         for name, it in value.items():
-            yield from faults(it, members[name], f"{place}.{name}") if name in members else [f"{place}.{name} is unknown"]
+            yield from (
+                faults(it, members[name], f"{place}.{name}") if name in members else [f"{place}.{name} is unknown"]
+            )
 
 
 def schema_of(message):

@@ -1,4 +1,4 @@
-# Archives of logs, `gate disconnect`, and `gate connect` beside a team's own rule. It ends the protection, so it runs last.
+# Archives of logs, `gate disconnect`, and `gate connect` beside a team's own rule. It ends the protection.
 
 settings() {
     api team GET ./branch_protections | jq -c 'map(del(.updated_at))'

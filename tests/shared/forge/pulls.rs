@@ -47,6 +47,7 @@ impl Stored {
             (true, "GET", ["members", "all", id]) if id.parse() != Ok(super::RELAY_ID) => {
                 json!({ "access_level": if id.parse() == Ok(READER) { 20 } else { 30 } })
             }
+            (true, "GET", ["members", "all", _]) => json!({ "access_level": self.role.max(30) }),
             _ => return None,
         };
         Some((200, answer))

@@ -522,8 +522,8 @@ struct CiOptions {
     #[arg(long, value_name = "FORGE", requires = "result")]
     #[arg(conflicts_with_all = ["command", "remove", "setup", "lfs", "is_tried"])]
     ci: Option<String>,
-    /// The workflow of GitHub Actions that must pass, such as test.yml.
-    #[arg(long, value_name = "FILE", group = "result")]
+    /// The workflow of GitHub Actions that must pass, such as test.yml. Name the files that it runs with --path.
+    #[arg(long, value_name = "FILE", group = "result", requires = "paths")]
     workflow: Option<String>,
     /// The commit status that must pass. Name the files of its CI with --path.
     #[arg(long, value_name = "NAME", group = "result", requires_all = ["from", "paths"])]

@@ -82,12 +82,6 @@ impl ProvenJob {
         attest: &'a Attest,
         protected_head: Option<Bytes>,
     ) -> Result<Workspace<'a>, Failure> {
-        if self.job.check.terms.ci_optional.is_some() && self.ci.is_none() {
-            let name = &self.job.check.repository;
-            return Err(usage(&format!(
-                "this runner cannot read the forge's CI: add [ci.{name}] to its configuration"
-            )));
-        }
         let mut workspace = Workspace::fetch(sandbox, attest)?;
         workspace.ci = self.ci.clone();
         let owner = Digest::of(&(self.job.check.digest(), self.base_branch()).to_canonical());
@@ -130,6 +124,11 @@ impl ProvenJob {
     async fn ci_obstacle(&self, workspace: &Workspace<'_>, changed: &[String]) -> Result<Option<Failure>, Failure> {
         let check = &self.job.check;
         let redefines = |paths: &[String]| check.first_defining(paths.iter().map(String::as_str)).is_some();
+        if self.ci.is_none() {
+            let text =
+                format!("the runner cannot read the forge's CI: add [ci.{}] to its configuration", check.repository);
+            return Ok(Some(usage(&text)));
+        }
         if self.protection.covers(ci::BRANCHES) {
             return Ok(Some(usage(&format!("the forge's CI cannot start, because {} is protected", ci::BRANCHES))));
         }

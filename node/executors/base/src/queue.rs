@@ -12,8 +12,8 @@ use redlatch_types::Name;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-use crate::config;
 use crate::service::RETRY_PAUSE;
+use crate::{config, receipts};
 
 /// How often the gate's files and the login of a forge are read again.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(60);
@@ -26,22 +26,23 @@ pub async fn carry(
     open: impl FnMut() -> Result<GatedRepository, GateError> + Clone + Send + 'static,
     stopped: impl Future<Output = ()> + Send + 'static,
 ) {
-    let receipts = crate::receipts::publish(config.clone(), repository.clone(), open.clone());
+    let (file, name, open_again) = (config.clone(), repository.clone(), open.clone());
+    let receipts = on_own_thread(async move || receipts::publish(&file, &name, open_again).await);
+    let requests = on_own_thread(async move || until(stopped, rounds(&config, &repository, open)).await);
+    until(requests, receipts).await;
+}
+
+/// Runs `work` until it ends, or until this future is dropped.
+async fn on_own_thread(work: impl AsyncFnOnce() + Send + 'static) {
     let (runtime, (_running, dropped)) = (Handle::current(), oneshot::channel::<()>());
-    let until_dropped = move || {
-        runtime.block_on(async {
-            tokio::select! {
-                biased;
-                _ = dropped => {}
-                () = stopped => {}
-                () = rounds(&config, &repository, open) => {}
-            }
-        });
-    };
+    world::blocking(move || runtime.block_on(until(dropped, work()))).await;
+}
+
+async fn until(end: impl Future, work: impl Future<Output = ()>) {
     tokio::select! {
         biased;
-        () = world::blocking(until_dropped) => {}
-        () = receipts => {}
+        _ = end => {}
+        () = work => {}
     }
 }
 

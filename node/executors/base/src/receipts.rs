@@ -1,6 +1,6 @@
 //! The loop in which `gate watch` and the relay publish receipts for `redlatch audit`.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use redlatch_client::Failure;
@@ -11,8 +11,6 @@ use redlatch_link::exit;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_terminal::output::note;
 use redlatch_types::Name;
-use tokio::runtime::Handle;
-use tokio::sync::oneshot;
 
 use crate::config;
 
@@ -21,27 +19,12 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// How often the ref is checked for damage, and the gate's files and the login of a forge are read again.
 const REPAIR_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Publishes until this future is dropped. It has a thread of its own and does not lock the gate's state, so it delays
-/// no landing and no rollback.
+/// Publishes without end. It does not lock the gate's state, so it delays no landing and no rollback.
 pub(crate) async fn publish(
-    config: PathBuf,
-    repository: Name,
-    open: impl FnMut() -> Result<GatedRepository, GateError> + Send + 'static,
+    config: &Path,
+    repository: &Name,
+    mut open: impl FnMut() -> Result<GatedRepository, GateError>,
 ) {
-    let (runtime, (_running, dropped)) = (Handle::current(), oneshot::channel::<()>());
-    let until_dropped = move || {
-        runtime.block_on(async {
-            tokio::select! {
-                biased;
-                _ = dropped => {}
-                () = rounds(&config, &repository, open) => {}
-            }
-        });
-    };
-    world::blocking(until_dropped).await;
-}
-
-async fn rounds(config: &Path, repository: &Name, mut open: impl FnMut() -> Result<GatedRepository, GateError>) {
     let (mut publisher, mut last_fault, mut pause) = (Publisher::new(repository.clone()), String::new(), POLL_INTERVAL);
     loop {
         // At the start, the other loops of a relay create its copy of the repository.

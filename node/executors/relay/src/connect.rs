@@ -32,6 +32,9 @@ use undo::{Step, UndoLog};
 /// Largest file with a token or a public key, in bytes.
 const FILE_BYTES_MAX: u64 = 16 * 1024;
 
+/// How a gate leaves a repository that no longer exists.
+const IF_DELETED: &str = "if the repository is deleted, delete forge.toml and forge-undo.json beside the gate's file";
+
 /// Options of `redlatch gate connect`.
 #[derive(Args, Clone)]
 pub struct Connect {
@@ -161,8 +164,8 @@ impl Connection<'_> {
         access::identify(config, admin).await?;
         check_administrator(&repository)?;
         if !self.log.is_for(&repository) {
-            note(&format!("{} keeps its rules; to lift them, first run redlatch gate disconnect", self.log.config.url));
-            self.log.steps.clear();
+            return Err(usage(format!("this gate is connected to another repository, {}", self.log.config.url))
+                .hint(format!("run redlatch gate disconnect first; {IF_DELETED}")));
         }
         (self.log.config, self.log.repository_id) = (config.clone(), repository["id"].clone());
         let key = access::missing_key(config, admin).await?;
@@ -179,7 +182,12 @@ impl Connection<'_> {
         existing.warnings().for_each(|it| note(&it));
         let broad =
             changes.obstacles.iter().map(|it| format!("the forge's rule {it} lets others move a protected ref"));
-        let obstacles = Vec::from_iter(broad.chain(existing.refusal()));
+        let mut obstacles = Vec::from_iter(broad);
+        match existing.refusal() {
+            // The protection of a connected repository must always be repairable.
+            Some(text) if self.previous.is_some() => note(&format!("warning: {text}")),
+            refusal => obstacles.extend(refusal),
+        }
         if !obstacles.is_empty() {
             return Err(usage(obstacles.join("; ")).hint(match config.kind {
                 Kind::Github => "nothing was changed: let the relay bypass each rule or delete it, and run this again",
@@ -240,7 +248,8 @@ impl Connection<'_> {
             rules::restore(admin, &title, &Value::Null).await?;
         }
         // The test must not disturb a relay that relies on the rulesets.
-        if config.kind == Kind::Github && changes.holding.is_empty() && changes.set.iter().all(|(_, it)| it.is_null()) {
+        let is_in_use = changes.holding.keys().any(|it| !self.log.has_added(it)) || self.previous.is_some();
+        if config.kind == Kind::Github && !is_in_use {
             config.hides_bypass_changes = rules::hides_bypass_changes(admin).await?;
         }
         let after = rules::changes(admin, config, &self.protection).await?;

@@ -42,6 +42,9 @@ use requests::Requests;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after the logs could not be archived.
 const ARCHIVE_RETRY_PAUSE: Duration = Duration::from_secs(10 * 60);
+/// The shares of the forge's rate limit that comments, and reads of the rules, leave unused.
+const COMMENTS_RESERVE_PERCENT: u64 = 20;
+const RULES_RESERVE_PERCENT: u64 = 5;
 
 const UNSETTLED: GaugeName = GaugeName::new("redlatch_relay_unsettled_count");
 const MOVED: GaugeName = GaugeName::new("redlatch_relay_moved_refs_count");
@@ -141,8 +144,8 @@ impl Gates {
         let served = RepositoryContext {
             config: config.to_owned(),
             name: loaded.gate.identity().repository.to_string(),
-            informing: api.in_background(&self.pace),
-            observing: api.in_background(&self.pace),
+            informing: api.in_background(&self.pace, COMMENTS_RESERVE_PERCENT),
+            observing: api.in_background(&self.pace, RULES_RESERVE_PERCENT),
             api,
             pace: Arc::clone(&self.pace),
             diagnostics: self.shell.diagnostics.clone(),
@@ -233,7 +236,8 @@ impl RepositoryContext {
             .and_then(|it| it.filter(|it| *it != self.api.config).map(|it| it.open()).transpose());
         match changed {
             Ok(Some(api)) => {
-                (self.informing, self.observing) = (api.in_background(&self.pace), api.in_background(&self.pace));
+                self.informing = api.in_background(&self.pace, COMMENTS_RESERVE_PERCENT);
+                self.observing = api.in_background(&self.pace, RULES_RESERVE_PERCENT);
                 self.api = api;
             }
             Ok(None) => {}
@@ -309,7 +313,8 @@ impl RepositoryContext {
         loop {
             if !forge::is_connected(&self.config) {
                 note(&format!("redlatch: {}: the gate is disconnected", self.name));
-                rounds.show(None);
+                let reported = loaded.gate.report_unknown(forge::DISCONNECTED).await;
+                rounds.show(reported.err().map(|it| it.to_string()));
                 is_protected.set(0_usize);
                 connection(self.config.clone(), true).await;
                 seen = Observation::default();
@@ -372,7 +377,10 @@ impl RepositoryContext {
         let unknown = seen.unknown.clone().unwrap_or_default();
         connect::report(loaded, &survey, &seen.weakness, &unknown).await?;
         store.remove(&seen.unused.due(gate, &survey.refs, loaded.unused_refs).await?, &survey.refs)?;
-        if seen.archive_failed.is_none_or(|it| it.elapsed() >= ARCHIVE_RETRY_PAUSE)
+        // The archives must not delay an alarm.
+        if seen.moved.is_empty()
+            && seen.weakness.is_empty()
+            && seen.archive_failed.is_none_or(|it| it.elapsed() >= ARCHIVE_RETRY_PAUSE)
             && let Err(error) = store.archive_logs(&survey.refs)
         {
             note(&format!("redlatch: {}: cannot archive the logs of checks yet: {error}", self.name));

@@ -24,6 +24,10 @@ pub(crate) const BRANCHES: &str = "refs/heads/redlatch-ci/";
 /// The pause between two reads grows with the wait, within these bounds.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(500);
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(20);
+/// How long the push of a commit may take.
+const PUSH_TIMEOUT: Duration = Duration::from_secs(5 * 60);
+/// How long the CI may show nothing at all, for example after `[skip ci]`. The wait takes a slot of the runner.
+const START_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 /// How long the removal of a branch may take.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -95,7 +99,7 @@ pub(super) async fn run(
     let read = || reader.newest(source, &commit, reference.trim_start_matches("refs/heads/"));
     let mut result = read().await?;
     if !result.as_ref().is_some_and(CiResult::has_passed) {
-        let branch = Branch { git: git.for_remote(), remote: &attest.repo, reference: &reference };
+        let branch = Branch { git: git.for_remote().within(PUSH_TIMEOUT), remote: &attest.repo, reference: &reference };
         branch.push(&commit)?;
         result = wait(read, result, Duration::from_secs(attest.time_limit)).await?;
     }
@@ -106,7 +110,10 @@ pub(super) async fn run(
             (CommandEnd::Stopped(format!("the forge's CI reports {word}")), word)
         }
         Some(_) => (CommandEnd::TimeLimit(attest.time_limit), "still running".to_owned()),
-        None => (CommandEnd::TimeLimit(attest.time_limit), format!("no result; a push to {BRANCHES}* must start it")),
+        None => {
+            let waited = attest.time_limit.min(START_TIMEOUT.as_secs());
+            (CommandEnd::TimeLimit(waited), format!("no result; a push to {BRANCHES}* must start it"))
+        }
     };
     let url = result.map(|it| escape::line(&format!("{:.500}", it.url))).unwrap_or_default();
     Ok(Run {
@@ -131,6 +138,7 @@ async fn wait<F: Future<Output = Result<Option<CiResult>, Failure>>>(
         world::sleep(pause.min(limit.saturating_sub(begun.elapsed()))).await;
         match read().await {
             answer if begun.elapsed() >= limit => return answer,
+            Ok(None) if begun.elapsed() >= START_TIMEOUT => return Ok(None),
             Ok(result) if result == earlier => {}
             Ok(result @ Some(CiResult { conclusion: Some(_), .. })) => return Ok(result),
             Ok(result) => earlier = result,

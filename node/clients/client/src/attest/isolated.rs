@@ -325,7 +325,10 @@ impl<'a> Workspace<'a> {
         let candidate = candidate_digest(&self.remote.name, &Bytes(id.bytes().to_vec()));
         let command = Text::lossy(&attest.command);
         if let Some(ci) = self.ci.as_deref().zip(self.terms.ci_optional.as_deref()).filter(|_| !has_obstacle) {
-            let run = ci::run(ci, &self.git, attest, id).await?;
+            let run = match ci::run(ci, &self.git, attest, id).await {
+                Err(failure) if failure.code != ExitCode::Unavailable => Run::prevented(failure.text),
+                run => run?,
+            };
             let mut found = findings(&run, None);
             if found.verdict == GateVerdict::Passed {
                 found.findings = vec![Text::lossy("the forge's CI reports success")];

@@ -79,6 +79,10 @@ impl Graph {
         self.0.contains_key(id)
     }
 
+    fn tree(&self, id: &str) -> Option<&str> {
+        self.0.get(id).map(|it| it.tree.as_str())
+    }
+
     /// Adds a commit and its ancestors to `seen`. Returns those that were new.
     fn visit<'a>(&'a self, id: &'a str, seen: &mut HashSet<&'a str>) -> Vec<AuditedCommit> {
         let (mut pending, mut found) = (vec![id], Vec::new());
@@ -94,11 +98,11 @@ impl Graph {
 
     /// The only parent of a revert, if the revert replaces the files of the undone landing by those of `restored`.
     fn reverted(&self, rollback: &AuditedMove, restored: &str) -> Option<&str> {
-        let (revert, tree) = (self.0.get(&rollback.new)?, |id: &str| self.0.get(id).map(|it| &it.tree));
+        let revert = self.0.get(&rollback.new)?;
         let [parent] = &revert.parents[..] else {
             return None;
         };
-        (revert.tree == *tree(restored)? && tree(parent)? == tree(&rollback.old)?).then_some(parent)
+        (revert.tree == self.tree(restored)? && self.tree(parent)? == self.tree(&rollback.old)?).then_some(parent)
     }
 }
 
@@ -129,6 +133,11 @@ fn moves_since<'a>(
 
 /// Completes an answer that has `head`, and perhaps `since`.
 pub(super) fn compare(graph: &Graph, moves: &[Move], answer: &mut AuditedBranch) {
+    // Unlike a landing, an adoption does not say how many changes came before it.
+    if answer.since.is_none() && moves.iter().find(|it| it.base().is_some()).is_some_and(|it| it.kind == Kind::Adoption)
+    {
+        answer.problems.push("receipts are missing before the first adoption".to_owned());
+    }
     let since = answer.since.take().unwrap_or_else(|| moves.iter().find_map(Move::base).unwrap_or_default().to_owned());
     let mut seen = HashSet::new();
     graph.visit(&since, &mut seen);
@@ -152,6 +161,9 @@ pub(super) fn compare(graph: &Graph, moves: &[Move], answer: &mut AuditedBranch)
         };
         if from != at && !(at.is_empty() && old.is_empty()) {
             answer.problems.push(gap(at, from));
+        }
+        if matches!(&it.kind, Kind::Revert { restored } if new == old && graph.tree(new) != graph.tree(restored)) {
+            answer.problems.push(format!("the rollback of {old} has left that commit at the head"));
         }
         if !matches!(it.kind, Kind::Ordered | Kind::MoveBack) && !moved_back.contains(&view.intent) {
             answer.unproven.extend(graph.visit(from, &mut seen));

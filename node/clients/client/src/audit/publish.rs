@@ -220,8 +220,10 @@ fn read_ref(gated: &GatedRepository) -> Result<String, GitError> {
     if !id.is_empty() && gated.git.run(&["cat-file", "-e", &id]).is_err() {
         let spec = format!("+{RECEIPTS}:{RECEIPTS}");
         // An object that git refuses to fetch is replaced like any other damage.
-        let _ =
-            remote.run(&checked_fetch(&["-q", "--no-tags", "--no-write-fetch-head", "--end-of-options", url, &spec]));
+        let fetch = checked_fetch(&["-q", "--no-tags", "--no-write-fetch-head", "--end-of-options", url, &spec]);
+        if let Err(error @ GitError::Unreached { .. }) = remote.run(&fetch) {
+            return Err(error);
+        }
     }
     Ok(id)
 }

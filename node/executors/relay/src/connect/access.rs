@@ -42,6 +42,14 @@ pub(super) async fn identify(config: &mut ForgeConfig, admin: &Api) -> Result<()
         return Err(usage("the relay's account is an administrator, so it could lift the protection")
             .hint("give it the role Write"));
     }
+    // A killed run can have left the account a maintainer.
+    if config.kind == Kind::Gitlab
+        && let Some(member) = admin.find(&format!("members/all/{id}")).await?
+        && member["access_level"].as_u64() >= Some(MAINTAINER.into())
+    {
+        return Err(usage("the relay's account is a maintainer, so it could lift the protection")
+            .hint("give it the role Developer"));
+    }
     Ok(())
 }
 

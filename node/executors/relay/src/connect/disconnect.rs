@@ -9,11 +9,8 @@ use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_terminal::output::note;
 
 use super::undo::{self, Step, UndoLog};
-use super::{administrator, confirm, remove_fences, remove_file, usage};
+use super::{IF_DELETED, administrator, confirm, remove_fences, remove_file, usage};
 use crate::forge;
-
-/// What `redlatch status` shows afterwards.
-const DISCONNECTED: &str = "the gate is disconnected from its forge: no ref is protected, and nothing lands";
 
 /// Options of `redlatch gate disconnect`.
 #[derive(Args, Clone)]
@@ -34,10 +31,13 @@ impl Disconnect {
             return Err(usage("this gate is not connected to a forge").hint("name the gate with --config").into());
         }
         let admin = administrator(&log.config, &self.admin_token_file)?;
-        let repository = admin.get("").await.map_err(Failure::from)?;
+        let repository = admin.find("").await.map_err(Failure::from)?.ok_or_else(|| {
+            usage(format!("the forge does not show {}", log.config.project))
+                .hint(format!("check the token; {IF_DELETED}"))
+        })?;
         if !log.is_for(&repository) {
             return Err(usage(format!("{} is another repository now", log.config.project))
-                .hint("run redlatch gate connect with the new URL first")
+                .hint(format!("run redlatch gate connect with the new URL first; {IF_DELETED}"))
                 .into());
         }
         super::check_administrator(&repository)?;
@@ -54,7 +54,7 @@ impl Disconnect {
         confirm(self.yes, "disconnect")?;
 
         end_connection(gate, &loaded, &log).await?;
-        if let Err(error) = loaded.gate.report_unknown(DISCONNECTED).await {
+        if let Err(error) = loaded.gate.report_unknown(forge::DISCONNECTED).await {
             note(&format!("the journal does not record this: {error}"));
         }
         let restored = undo::restore(&log.steps, &admin, || remove_fences(&loaded, &admin)).await;

@@ -70,16 +70,13 @@ impl Step {
 }
 
 /// Runs steps, the last one first. `remove_fences` runs when no rule forbids that, and the relay still has its access.
-///
-/// # Errors
-/// The first [`ApiError`], after all rules were tried.
+/// Replaced rules come back before added ones go, so a failure leaves no branch without a rule.
 pub(super) async fn restore(steps: &[Step], admin: &Api, remove_fences: impl FnOnce()) -> Result<(), ApiError> {
-    let (rules, others): (Vec<_>, Vec<_>) = steps.iter().rev().partition(|it| matches!(it, Step::Rule { .. }));
-    let mut result = Ok(());
+    let (mut rules, others): (Vec<_>, Vec<_>) = steps.iter().rev().partition(|it| matches!(it, Step::Rule { .. }));
+    rules.sort_by_key(|it| matches!(it, Step::Rule { before: Value::Null, .. }));
     for step in rules {
-        result = result.and(step.run(admin).await);
+        step.run(admin).await?;
     }
-    result?;
     remove_fences();
     for step in others {
         step.run(admin).await?;
@@ -123,6 +120,11 @@ impl UndoLog {
     /// Whether the log can be about the repository that the forge shows.
     pub(super) fn is_for(&self, repository: &Value) -> bool {
         self.repository_id.is_null() || self.repository_id == repository["id"]
+    }
+
+    /// Whether this gate has added the rule with this title.
+    pub(super) fn has_added(&self, title: &str) -> bool {
+        self.steps.iter().any(|it| matches!(it, Step::Rule { title: own, before: Value::Null } if own == title))
     }
 
     fn keep(&mut self, step: Step) {

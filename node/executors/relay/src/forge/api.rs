@@ -37,8 +37,6 @@ const PAGE_LENGTH: usize = 50;
 /// Most answers that are cached, and most bytes of their bodies.
 const CACHED_MAX: usize = 512;
 const CACHED_BYTES_MAX: usize = 4 << 20;
-/// The share of the forge's limit that only landings may use.
-const RESERVE_PERCENT: u64 = 20;
 
 type Answer = Response<Vec<u8>>;
 
@@ -108,8 +106,10 @@ pub(crate) struct Api {
     connector: Option<ExternalConnector>,
     /// What the token's program has printed, and when.
     printed: Arc<Mutex<Option<(String, Monotonic)>>>,
-    /// `None` if the calls may use the whole rate limit.
+    /// `None` if writing calls never wait.
     pace: Option<Arc<Pace>>,
+    /// The share of the forge's limit that these calls leave to others.
+    reserve_percent: u64,
     memory: Mutex<Memory>,
 }
 
@@ -148,18 +148,20 @@ impl Api {
             connector,
             printed: Arc::default(),
             pace: None,
+            reserve_percent: 0,
             memory: Mutex::default(),
         })
     }
 
     /// The same API for work that no landing waits for. It obeys rate limits on its own, and leaves a reserve.
-    pub(crate) fn in_background(&self, pace: &Arc<Pace>) -> Arc<Api> {
+    pub(crate) fn in_background(&self, pace: &Arc<Pace>, reserve_percent: u64) -> Arc<Api> {
         Arc::new(Api {
             config: self.config.clone(),
             token: self.token.clone(),
             connector: self.connector.clone(),
             printed: Arc::clone(&self.printed),
             pace: Some(Arc::clone(pace)),
+            reserve_percent,
             memory: Mutex::default(),
         })
     }
@@ -251,7 +253,7 @@ impl Api {
             let status = answer.status().as_u16();
             let now = world::now_unix_ms() / 1_000;
             let limit = rate_limit(&answer, now);
-            let reserved = self.pace.as_ref().and_then(|_| until_reset(&answer, now, RESERVE_PERCENT));
+            let reserved = self.pace.as_ref().and_then(|_| until_reset(&answer, now, self.reserve_percent));
             self.memory().limited_until = limit.max(reserved).map(|it| Monotonic::now().plus(it));
             let error = match status {
                 200..=299 => return Ok(answer),

@@ -14,6 +14,8 @@ use super::{Api, ApiError, ForgeConfig, Kind, rules};
 
 /// GitHub's rules that refuse no push of the relay.
 const HARMLESS: [&str; 3] = ["deletion", "non_fast_forward", "copilot_code_review"];
+/// GitHub's rule that refuses only merge commits.
+const LINEAR: &str = "required_linear_history";
 
 /// What a rule does once the relay lands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,7 +108,10 @@ impl ExistingRules {
             let kinds = items(&ruleset["rules"]).map(|it| text(&it["type"]));
             let kinds = kinds.filter(|it| !HARMLESS.contains(it) && (target, *it) != ("tag", "update"));
             let title = format!("ruleset {} of {}", text(&ruleset["name"]), text(&ruleset["source"]));
-            self.add(effect, &title, &Vec::from_iter(kinds));
+            let (of_merges, others): (Vec<_>, Vec<_>) =
+                kinds.partition(|it| *it == LINEAR && effect == Effect::Refuses);
+            self.add(effect, &title, &others);
+            self.add(Effect::MayRefuse, &title, &of_merges);
         }
         Ok(())
     }
@@ -130,7 +135,8 @@ impl ExistingRules {
             let reviews = "required_pull_request_reviews";
             let is_exempt = has_relay(&rule[reviews]["bypass_pull_request_allowances"]);
             self.add_set(if is_exempt { Effect::StopsCounting } else { Effect::Refuses }, &title, &rule, reviews);
-            let strict = "required_status_checks required_signatures required_linear_history lock_branch";
+            let strict = "required_status_checks required_signatures lock_branch";
+            self.add_set(Effect::MayRefuse, &title, &rule, LINEAR);
             self.add_set(Effect::Refuses, &title, &rule, strict);
             self.add_set(Effect::StopsCounting, &title, &rule, "required_conversation_resolution");
             if !has_relay(&rule["restrictions"]) {

@@ -32,9 +32,13 @@ pub(crate) use store::Store;
 /// Name of the file that `gate connect` writes beside the gate's configuration.
 pub(crate) const FILE: &str = "forge.toml";
 
+/// What `redlatch status` shows for a gate without that file.
+pub(crate) const DISCONNECTED: &str = "the gate is disconnected from its forge: no ref is protected, and nothing lands";
+
 /// Whether the gate with this configuration file is connected to a forge.
 pub fn is_connected(gate: &Path) -> bool {
-    gate.with_file_name(FILE).exists()
+    // An unreadable folder must not end the relay's work in silence.
+    gate.with_file_name(FILE).try_exists().unwrap_or(true)
 }
 
 /// The program that hosts a repository.

@@ -35,8 +35,6 @@ const CHANGE_TIME_STEP: Duration = Duration::from_secs(1);
 pub(crate) struct Rule {
     /// The path of the list that contains it.
     list: &'static str,
-    /// The member that has its name.
-    key: &'static str,
     body: Value,
 }
 
@@ -57,7 +55,7 @@ pub(crate) struct Changes {
 
 impl Rule {
     fn name(&self) -> &str {
-        self.body[self.key].as_str().unwrap_or_default()
+        self.body[key_of(self.list)].as_str().unwrap_or_default()
     }
 
     /// Its list and its name, for people.
@@ -68,7 +66,7 @@ impl Rule {
     /// Whether a rule on the forge is as strict as this one.
     fn is_met_by(&self, found: &Value, config: &ForgeConfig) -> bool {
         let mut wanted = self.body.clone();
-        wanted[self.key] = found[self.key].clone();
+        wanted[key_of(self.list)] = found[key_of(self.list)].clone();
         match config.kind {
             Kind::Gitea => contains(found, &wanted),
             // Only an editor sees who may bypass a ruleset. For others it must be unchanged.
@@ -294,7 +292,7 @@ fn wanted(config: &ForgeConfig, protection: &ProtectionV1) -> Vec<Rule> {
             if let Some(members) = body.as_object_mut().filter(|_| config.deploy_key_id != 0) {
                 members.retain(|name, _| !["push_access_level", "create_access_level"].contains(&name.as_str()));
             }
-            Rule { list, key, body }
+            Rule { list, body }
         };
         prefixes.iter().map(rule).collect::<Vec<_>>()
     };
@@ -333,7 +331,6 @@ fn rulesets(
     let (include, relay) = (Vec::from_iter(include.filter(|it| !is_ambiguous(it))), json!([github_actor(config)]));
     let ruleset = |(who, rules, bypass): (&str, &[&str], Value)| Rule {
         list: "rulesets",
-        key: "name",
         body: json!({
             "name": format!("redlatch {target}: {who}"), "target": target, "enforcement": "active", "bypass_actors": bypass,
             "conditions": { "ref_name": { "include": include, "exclude": [] } },
@@ -347,7 +344,7 @@ fn rulesets(
 pub(crate) async fn changes(api: &Api, config: &ForgeConfig, protection: &ProtectionV1) -> Result<Changes, ApiError> {
     let (rules, mut changes) = (wanted(config, protection), Changes::default());
     let all = wanted(config, &ProtectionV1 { ref_prefixes: Vec::new(), ..protection.clone() });
-    for (list, key) in BTreeMap::from_iter(all.iter().map(|it| (it.list, it.key))) {
+    for (list, key) in BTreeMap::from_iter(all.iter().map(|it| (it.list, key_of(it.list)))) {
         let own: Vec<&Rule> = rules.iter().filter(|it| it.list == list).collect();
         let found = match read(api, list).await {
             // On GitLab a developer can read only the rules for branches.

@@ -46,7 +46,7 @@ impl Store {
         let [of_commit, of_blob] = ["commit", "blob"].map(|it| format!("{folder}{it}"));
         let stored = self.push_all(&[(&of_commit, &[], &commit), (&of_blob, &[], &blob)], Some("redlatch-trial=1"));
         let removed = self.remove_below(&folder);
-        let fault = stored.err().map(|it| it.to_string()).or(removed.err().map(|it| it.to_string()));
+        let fault = refusal(stored)?.map(|it| it.to_string()).or(removed.err().map(|it| it.to_string()));
         Ok(fault.map(|it| format!("the forge does not keep candidates and evidence below refs/redlatch/: {it}")))
     }
 
