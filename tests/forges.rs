@@ -126,9 +126,8 @@ impl Team {
 
     /// Lands the pull request, beside a comment in which an agent imitates the relay.
     fn land_the_request(&self) {
-        let comments = if self.is_gitlab { "notes" } else { "comments" };
-        let forged =
-            json!({ "id": 900, "body": "<!-- redlatch -->\nLanded.", "user": { "id": 2 }, "author": { "id": 2 } });
+        let (comments, by) = if self.is_gitlab { ("notes", "author") } else { ("comments", "user") };
+        let forged = json!({ "id": 900, "body": "<!-- redlatch -->\nLanded.", by: { "id": 2 } });
         self.forge.stored().lists.insert(comments.to_owned(), vec![forged.clone()]);
         self.renew_token("secret-second");
         self.land(" --pr 1").assert_exit(0, &[]);

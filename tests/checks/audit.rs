@@ -1,5 +1,7 @@
 //! `redlatch audit` behind a gate with hooks: the service publishes receipts, and an auditor checks a clone.
 
+use std::path::Path;
+
 use redlatch_client::audit::RECEIPTS;
 use redlatch_types::Canonical;
 use redlatch_types::event::Event;
@@ -8,8 +10,13 @@ use redlatch_types::receipt::Receipt;
 use super::*;
 
 fn audit(clone: &Checkout, options: &str) -> Answer {
-    let policy = clone.organism.join("trust-policy.txt");
-    clone.run(format!("audit origin/main --policy {} {options}", policy.display()).trim())
+    audit_with(clone, &format!("origin/main {options}"), &clone.organism.join("trust-policy.txt"))
+}
+
+/// `err` of the answer has both outputs, as a terminal shows them.
+fn audit_with(clone: &Checkout, arguments: &str, policy: &Path) -> Answer {
+    let answer = clone.run(format!("audit --policy {} {arguments}", policy.display()).trim());
+    Answer { err: format!("{}{}", answer.out, answer.err), ..answer }
 }
 
 fn fetch(clone: &Checkout) {
@@ -113,13 +120,12 @@ fn notices_each_changed_or_missing_receipt(clone: &Checkout) {
 }
 
 fn trusts_nothing_in_the_clone(clone: &Checkout) {
-    audit(clone, "--repository other").assert_exit(1, &["NO PROOF"]);
+    audit(clone, "--repository other").assert_exit(1, &["are for demo, and not for other"]);
     audit(clone, "--since HEAD").assert_exit(2, &["HEAD is not a commit of origin/main"]);
-    let run = |branch: &str, policy: PathBuf| clone.run(&format!("audit {branch} --policy {}", policy.display()));
     let foreign = redlatch_tests::repository().join("tests/frozen/receipt-development.policy");
-    run("main", foreign).assert_exit(1, &["policy not met", "NO PROOF"]);
+    audit_with(clone, "main", &foreign).assert_exit(1, &["policy not met", "NO PROOF"]);
     clone.git("checkout -q -b other origin/main");
-    run("other", clone.organism.join("trust-policy.txt")).assert_exit(1, &["NO PROOF"]);
+    audit_with(clone, "other", &clone.organism.join("trust-policy.txt")).assert_exit(1, &["NO PROOF"]);
 
     let (decided, hidden, head) = (clone.landed("main"), clone.commit("hidden", ""), clone.commit("top", ""));
     clone.git("update-ref refs/remotes/origin/main origin/main~");

@@ -161,7 +161,7 @@ fn gitlab_gets_its_own_rule_back() {
     team.connect(&with_key).assert_exit(0, &[]);
     assert!(!team.agent_pushes("heads/main"));
     let connected = team.footprint();
-    team.connect_to("lost/team/demo", &with_key).assert_exit(UNAVAILABLE, &["lost/team/demo.git"]);
+    team.connect_to("lost/team/demo", &with_key).assert_exit(USAGE, &["lost/team/demo.git"]);
     assert_eq!(team.footprint(), connected);
     team.forge.stored().lost_answer = Some("DELETE");
     team.disconnect(" --yes").assert_exit(UNAVAILABLE, &["again to finish"]);

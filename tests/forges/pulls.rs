@@ -31,6 +31,9 @@ fn land_by_comment(is_gitlab: bool) {
     forge.stored().say(AUTHOR, "/land");
     let relay = team.relay("relay.log", "gate relay");
     team.wait_for_comment(&format!("/land {head}"));
+    forge.stored().say(AUTHOR, "/land later");
+    team.wait_for_comment("Write only");
+    assert!(json!(forge.stored().all("statuses")).to_string().contains("not in the queue"));
 
     forge.stored().review(REVIEWER, false);
     forge.stored().label(AUTHOR, "land");

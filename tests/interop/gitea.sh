@@ -87,6 +87,8 @@ SQLITE_TIMEOUT = 30000
 ROOT = $work/forge/repositories
 [security]
 INSTALL_LOCK = true
+[actions]
+ENABLED = false
 [cron.update_checker]
 ENABLED = false
 END
@@ -97,7 +99,8 @@ END
             --must-change-password=false --access-token >answer 2>&1 || fail "no user"
         (umask 077 && grep -oE '[0-9a-f]{40}' answer >"$user.token")
     done
-    start log gitea web
+    # Each push starts Gitea three more times, as hooks. They start faster with fewer garbage collections.
+    GOGC=800 start log gitea web
     await '"login"' api team GET user
     api team POST user/repos '{"name":"demo","auto_init":true,"private":true}' >answer
     api team PUT ./collaborators/agent '{"permission":"write"}'

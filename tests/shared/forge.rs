@@ -207,7 +207,12 @@ impl Stored {
         }
         self.ids += 1;
         item["id"] = self.ids.into();
-        item[if self.is_gitlab { "author" } else { "performed_via_github_app" }] = json!({ "id": author });
+        let writer = match list {
+            _ if self.is_gitlab => "author",
+            "statuses" => "creator",
+            _ => "performed_via_github_app",
+        };
+        item[writer] = json!({ "id": author });
         self.lists.entry(list.to_owned()).or_default().push(item.clone());
         (201, item)
     }

@@ -238,10 +238,10 @@ fn the_rules_of_a_new_repository_need_a_key_for_amendments() {
     let mut partial_key = human_key("bob", 70);
     partial_key.scopes.retain(|it| *it != ActionClass::ConstitutionAmend);
     world.make_change(ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(partial_key))));
-    let mut person = Person { authenticator: authenticator(70), ..bob() };
+    let mut person = Person { client_key: 70, authenticator: authenticator(70), ..bob() };
     let mut approval = |world: &mut World, change| {
         let intent = world.freeze_change(change);
-        let challenge = world.challenge(intent, &person);
+        let challenge = world.challenge(intent, &bob());
         record(&world.approve(challenge, &mut person))
     };
     let without_rules = approval(&mut world, subject_change(SubjectPayload::AddRepository(Box::new(web()))));

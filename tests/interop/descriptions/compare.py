@@ -15,7 +15,14 @@ TYPES = {"object": dict, "array": list, "string": str, "integer": int, "number":
 # The relay sends these to every forge, also where only Gitea knows them.
 COMMON_PARAMETERS = {"page", "per_page", "limit"}
 # What GitLab's manual has, and its description lacks.
-UNDESCRIBED = ()
+UNDESCRIBED = (
+    "answer.access_level is no string",
+    "statuses/{sha}: the status 201 is unknown",
+    *(
+        f"/{it}: the route is unknown"
+        for it in "user approval_rules push_rule notes notes/N resource_label_events".split()
+    ),
+)
 
 forge, source, calls = sys.argv[1:]
 text = Path(source).read_text()

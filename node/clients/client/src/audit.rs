@@ -96,7 +96,17 @@ impl Audit {
             ..AuditedBranch::default()
         };
         let leaves = read_leaves(&git, &policy, &mut answer).await?;
-        let mut repositories = self.repository.clone().map_or_else(|| leaves.repositories(), |it| [it].into());
+        let mut repositories = leaves.repositories();
+        if let Some(named) = &self.repository {
+            if let Some(other) = repositories.first().filter(|_| !repositories.contains(named)) {
+                return Err(Failure::new(
+                    ExitCode::Error,
+                    format!("the receipts are for {other}, and not for {named}"),
+                )
+                .hint("--repository takes the name in the organism, which can differ from the one on the forge"));
+            }
+            repositories = [named.clone()].into();
+        }
         if repositories.len() > 1 {
             return Err(usage("the receipts name several repositories").hint("name this one with --repository"));
         }

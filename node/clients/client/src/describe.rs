@@ -1,7 +1,7 @@
 //! Describes events: fields for programs, and one line for people.
 
 use redlatch_types::Canonical;
-use redlatch_types::event::{Basis, Event, Ground};
+use redlatch_types::event::{Authorized, Basis, Event, Ground};
 use redlatch_types::records::{CallV1, EffectOutcomeV1, EvidenceActV1, RedScope};
 use redlatch_types::time::rfc3339;
 use serde_json::Value;
@@ -50,17 +50,7 @@ pub fn event_view(event: &Event) -> EventView {
                 review: intent.approved_review().map(|it| it.intent_digest.to_string()),
             }
         }
-        Event::Authorized(body) => EventView::Authorized {
-            intent: body.decision.binding.intent_digest.to_string(),
-            capability: body.capability_id.to_string(),
-            label: body.decision.label.to_string(),
-            votes: count(body.votes().len()),
-            approvers: match &body.basis {
-                Basis::Human(it, _) => Some(Vec::from_iter(it.approvers.iter().map(|it| it.as_str())).join(", ")),
-                Basis::Quorum(_) | Basis::Policy(..) => None,
-            },
-            confirmations: Some(count(body.confirmations.len())).filter(|it| *it > 0),
-        },
+        Event::Authorized(body) => decision(body),
         Event::Prepared(id, transaction) => {
             EventView::Prepared { transaction: id.to_string(), intent: transaction.binding.intent_digest.to_string() }
         }
@@ -72,6 +62,20 @@ pub fn event_view(event: &Event) -> EventView {
             effect_deadline: rfc3339(marker.effect_deadline),
         },
         other => end(other),
+    }
+}
+
+fn decision(body: &Authorized) -> EventView {
+    EventView::Authorized {
+        intent: body.decision.binding.intent_digest.to_string(),
+        capability: body.capability_id.to_string(),
+        label: body.decision.label.to_string(),
+        votes: count(body.votes().len()),
+        approvers: match &body.basis {
+            Basis::Human(it, _) => Some(Vec::from_iter(it.approvers.iter().map(|it| it.as_str())).join(", ")),
+            Basis::Quorum(_) | Basis::Policy(..) => None,
+        },
+        confirmations: Some(count(body.confirmations.len())).filter(|it| *it > 0),
     }
 }
 

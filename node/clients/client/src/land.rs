@@ -55,7 +55,6 @@ use crate::progress::Progress;
 use crate::push;
 use crate::push::{Seal, Stored};
 use decision::Proposer;
-pub(crate) use decision::freeze_failure;
 use evidence::Evidence;
 use follow::Follower;
 use push_branch::{push_branch, push_wait};

@@ -206,9 +206,7 @@ fn changes(
     Ok(match &live.intent.payload {
         ActionPayload::ConstitutionAmend(amend) => vec![amended(amend.constitution.clone())],
         ActionPayload::BlockChange(change) => vec![amended(terms::with_block(governance, change)?)],
-        ActionPayload::EvidenceChange(it) => {
-            vec![amended(evidence_rules::with_rule(governance, it.as_deref())?)]
-        }
+        ActionPayload::EvidenceChange(it) => vec![amended(evidence_rules::with_rule(governance, it.as_deref())?)],
         ActionPayload::ModeActivate(_) => Vec::new(),
         ActionPayload::GrantChange(change) => grant_changes(governance, change, marker, now),
         ActionPayload::SubjectChange(change) => {

@@ -16,8 +16,9 @@ const SEEDS: u64 = 300;
 /// Values at which floating-point readers begin to round, and the largest ones.
 const EDGES: [u64; 6] = [0, (1 << 53) - 1, 1 << 53, (1 << 53) + 1, u64::MAX - 1, u64::MAX];
 /// Fields that are JSON numbers: list lengths, exit codes, process ids, and options of the benchmark.
-const COUNTS: [&str; 12] = [
+const COUNTS: [&str; 13] = [
     "clients",
+    "confirmations",
     "exit_code",
     "nodes",
     "not_undone",
@@ -555,7 +556,7 @@ fn reads_back_every_answer() {
     visit_all(&mut EveryAnswer(|name: &str, _: &Value, _: &Samples| {
         visited.insert(name.to_owned());
     }));
-    assert_eq!(visited.len(), 81, "{visited:?}");
+    assert_eq!(visited.len(), 83, "{visited:?}");
 }
 
 #[test]

@@ -10,12 +10,54 @@ use redlatch_types::records::{GateReceiptV1, RequestEnd, RequestEndV1};
 use super::cause::Cause;
 use crate::clone::without_login;
 use crate::escape::{self, shell_word};
-use crate::failure::{Failure, FailureCause};
+use crate::failure::{Failure, FailureCause, refused};
 
 /// Why an intent has ended whose request is still open.
 pub(crate) const REPLACED: &str = "its landing request goes on with another intent; see redlatch queue";
 
 const ALREADY_CONTAINED: &str = "the branch has the change already";
+
+/// The failure for a refused freeze, with a hint that fits a landing.
+pub(crate) fn freeze_failure(refusal: Refusal, for_mission: bool, has_authority: bool) -> Failure {
+    let hint = match refusal {
+        Refusal::StaleHead => return Cause::new(refusal, FailureCause::BranchMoved).failure(),
+        Refusal::CheckMissing => {
+            return Cause::over(Refusal::EpochFenced, "the checks or their runners have changed")
+                .failure()
+                .hint("run redlatch land again");
+        }
+        Refusal::RedLatched | Refusal::Frozen => {
+            "a stop covers a mission of yours that lands on this branch, or you: redlatch red show names the cause"
+        }
+        Refusal::Unauthorized if !has_authority => {
+            return refused(refusal).caused_by(FailureCause::NoGrant).hint(
+                "no grant reaches this landing: add --ask, and persons decide it. Landing alone needs tier A3, and a \
+                 reset lowers grants to tier A0: see redlatch propose grant restore, or else redlatch propose grant \
+                 promote",
+            );
+        }
+        Refusal::Unauthorized if for_mission => {
+            "only the mission's agent lands for it (redlatch mission show), through a gate of this repository"
+        }
+        Refusal::Unauthorized | Refusal::SelfAuthorization => {
+            "--executor must name a gate of this repository: see redlatch governance"
+        }
+        Refusal::UnknownMission if !for_mission => {
+            "only missions land on this branch: add --mission, with a mission from redlatch mission list"
+        }
+        Refusal::ResourceReserved => {
+            "an earlier landing of the mission is not finished: find it with redlatch intent list, or redlatch queue"
+        }
+        Refusal::WrongState | Refusal::StaleScope | Refusal::MissionBlocked if for_mission => {
+            "redlatch mission next says what the mission waits for"
+        }
+        Refusal::LimitExceeded => {
+            "too many intents are open: see redlatch intent list, and end yours with redlatch intent withdraw"
+        }
+        _ => refusal.hint(),
+    };
+    refused(refusal).hint(hint)
+}
 
 /// The end in words. Each reason or comment has a line.
 pub fn describe_end(end: &RequestEndV1) -> String {
@@ -37,7 +79,9 @@ pub fn describe_end(end: &RequestEndV1) -> String {
             format!("check {} has failed: redlatch check log {}", it.gate_id, it.verdict_and_findings.log_digest)
         }
         (RequestEnd::Stopped, _) => "a stop has ended the request".to_owned(),
-        (RequestEnd::Revoked, _) => "the agent, its forge account or its gate is revoked".to_owned(),
+        (RequestEnd::Revoked, _) => {
+            "the agent or its gate is revoked, or its forge account has a new mapping".to_owned()
+        }
         (RequestEnd::Expired, _) => "the request has expired".to_owned(),
         (RequestEnd::Empty, _) => ALREADY_CONTAINED.to_owned(),
         (RequestEnd::NotMoved, _) => "the landing is committed, but the gate has not reported it as done".to_owned(),

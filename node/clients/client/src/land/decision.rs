@@ -24,6 +24,7 @@ use crate::git::ObjectId;
 use crate::in_force::InForce;
 use crate::intent;
 use crate::intent::cause::{Cause, Prospect};
+use crate::intent::request_end::freeze_failure;
 use crate::intent::watch::{self, CommitLeaf, CommitWait, Watch};
 use crate::progress::Progress;
 use crate::push;
@@ -301,48 +302,6 @@ fn lifetime_ms(variant: Option<AuthorityVariant>, wait: Option<Duration>, effect
         _ => wait.unwrap_or(WAIT) + Duration::from_millis(effect_ms),
     };
     u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX)
-}
-
-/// The failure for a refused freeze, with a hint that fits a landing.
-pub(crate) fn freeze_failure(refusal: Refusal, for_mission: bool, has_authority: bool) -> Failure {
-    let hint = match refusal {
-        Refusal::StaleHead => return Cause::new(refusal, FailureCause::BranchMoved).failure(),
-        Refusal::CheckMissing => {
-            return Cause::over(Refusal::EpochFenced, "the checks or their runners have changed")
-                .failure()
-                .hint("run redlatch land again");
-        }
-        Refusal::RedLatched | Refusal::Frozen => {
-            "a stop covers a mission of yours that lands on this branch, or you: redlatch red show names the cause"
-        }
-        Refusal::Unauthorized if !has_authority => {
-            return refused(refusal).caused_by(FailureCause::NoGrant).hint(
-                "no grant reaches this landing: add --ask, and persons decide it. Landing alone needs tier A3, and a \
-                 reset lowers grants to tier A0: see redlatch propose grant restore, or else redlatch propose grant \
-                 promote",
-            );
-        }
-        Refusal::Unauthorized if for_mission => {
-            "only the mission's agent lands for it (redlatch mission show), through a gate of this repository"
-        }
-        Refusal::Unauthorized | Refusal::SelfAuthorization => {
-            "--executor must name a gate of this repository: see redlatch governance"
-        }
-        Refusal::UnknownMission if !for_mission => {
-            "only missions land on this branch: add --mission, with a mission from redlatch mission list"
-        }
-        Refusal::ResourceReserved => {
-            "an earlier landing of the mission is not finished: find it with redlatch intent list, or redlatch queue"
-        }
-        Refusal::WrongState | Refusal::StaleScope | Refusal::MissionBlocked if for_mission => {
-            "redlatch mission next says what the mission waits for"
-        }
-        Refusal::LimitExceeded => {
-            "too many intents are open: see redlatch intent list, and end yours with redlatch intent withdraw"
-        }
-        _ => refusal.hint(),
-    };
-    refused(refusal).hint(hint)
 }
 
 /// The intent that a FreezeIntent command has frozen.

@@ -12,7 +12,6 @@ use redlatch_types::records::{
 use redlatch_types::{Digest, IntentDigest, Refusal};
 
 use super::checks::{Collector, OUTAGE_WAIT};
-use super::decision::freeze_failure;
 use super::request::CARRIER_WAIT;
 use super::{Attempt, Land, Plan, WAIT, gate_claim, rebase, relayed, report};
 use crate::client::{Client, Signer};
@@ -20,7 +19,7 @@ use crate::failure::{Failure, FailureCause, refused};
 use crate::git::ObjectId;
 use crate::in_force::InForce;
 use crate::intent::cause::Cause;
-use crate::intent::request_end::{conflict_hint, end_failure};
+use crate::intent::request_end::{conflict_hint, end_failure, freeze_failure};
 use crate::intent::watch::{CommitLeaf, CommitWait, Watch};
 use crate::progress::Progress;
 use crate::push;

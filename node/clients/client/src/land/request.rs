@@ -9,7 +9,7 @@ use redlatch_types::limits::{QUEUE_LEVEL, REQUEST_TTL_MS_MAX, REQUESTS_OPEN_PER_
 use redlatch_types::records::{ActionPayload, AuthorityVariant, GitRef, LandingMethod, LandingRequestV1, QueueActV1};
 use redlatch_types::{Bytes, Digest, MissionNumber, Refusal, SubjectId};
 
-use super::decision::{COMMAND_TTL_MS, REVIEW_TIME, freeze_failure, variant};
+use super::decision::{COMMAND_TTL_MS, REVIEW_TIME, variant};
 use super::{Land, Plan, RETRY_PAUSE, Start, announce, branch, checks, rebase, resume, send_candidate};
 use crate::client::{Client, Signer};
 use crate::failure::{Failure, refused, unexpected_answer, usage};
@@ -18,6 +18,7 @@ use crate::in_force::InForce;
 use crate::intent::cause::Cause;
 use crate::intent::proposal;
 use crate::intent::request_end::already_contained;
+use crate::intent::request_end::freeze_failure;
 
 /// How long a gate's service may take to call a new leader.
 pub(super) const CARRIER_WAIT: Duration = Duration::from_secs(5);
@@ -126,12 +127,18 @@ pub(super) async fn submit(
         }
         Ok(Accepted::Queued(id)) => Ok((id, true)),
         Ok(other) => Err(unexpected_answer(&other)),
-        Err(stop @ (Refusal::RedLatched | Refusal::Frozen)) => Err(Cause::of_refusal(stop).failure()),
-        Err(full @ Refusal::LimitExceeded) => Err(refused(full).hint(format!(
+        Err(refusal) => Err(request_failure(refusal, plan)),
+    }
+}
+
+fn request_failure(refusal: Refusal, plan: &Plan<'_>) -> Failure {
+    match refusal {
+        Refusal::RedLatched | Refusal::Frozen => Cause::of_refusal(refusal).failure(),
+        Refusal::LimitExceeded => refused(refusal).hint(format!(
             "the queue is full, or has {REQUESTS_OPEN_PER_SUBJECT_MAX} requests of yours: see redlatch queue, and wait \
              or end one with redlatch queue remove"
-        ))),
-        Err(refusal) => Err(freeze_failure(refusal, plan.mission.is_some(), true)),
+        )),
+        _ => freeze_failure(refusal, plan.mission.is_some(), true),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Warns a proposer of definitions that are valid, but probably do less than was meant.
 
-use redlatch_types::records::{ActionPayload, ConstitutionV1, Text};
+use redlatch_types::records::{ActionPayload, ConstitutionV1, GitRef, Text};
 
 use super::change::Change;
 use super::check::Check;
@@ -16,6 +16,9 @@ pub(super) fn report(client: &Client, change: &Change, payload: &ActionPayload, 
         }
         check.definition()
     };
+    if let ActionPayload::ConstitutionAmend(it) = payload {
+        freed(&in_force.constitution, &it.constitution).into_iter().for_each(|it| client.reporter().notice(it));
+    }
     let definitions = match (change, payload) {
         (Change::Check(check), _) if !check.command.is_empty() => vec![of_check(check)],
         (Change::RatifyBlock(block), _) => {
@@ -38,6 +41,19 @@ pub(super) fn report(client: &Client, change: &Change, payload: &ActionPayload, 
         _ => Vec::new(),
     };
     client.warn_of_unmatched(in_force, definitions);
+}
+
+/// A warning for each listed prefix that `next` no longer protects.
+fn freed(current: &ConstitutionV1, next: &ConstitutionV1) -> Vec<String> {
+    let listed = current.protections.iter().flat_map(|all| {
+        all.ref_prefixes.iter().map(|it| GitRef { repository: all.repository.clone(), reference: it.clone() })
+    });
+    let warning = |GitRef { repository, reference }| {
+        format!(
+            "warning: {reference} of {repository} will NOT be protected any more: the new list replaces the old one"
+        )
+    };
+    listed.filter(|it| !next.protects(it)).map(warning).collect()
 }
 
 /// The patterns and prefixes that `next` adds.
@@ -79,8 +95,20 @@ fn definitions(constitution: &ConstitutionV1) -> Vec<Definition> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::ServedPaths;
+    use super::super::{Protection, ServedPaths};
     use super::*;
+
+    #[test]
+    fn warns_of_a_prefix_that_loses_its_protection() {
+        let protecting = |refs: &str| {
+            let refs = refs.split(' ').map(str::to_owned).collect();
+            let protection = Protection { repository: "demo".to_owned(), refs, submodules: false };
+            let protections = vec![protection.record().expect("valid")];
+            ConstitutionV1 { protections, ..redlatch_kit::genesis_of_init().constitution }
+        };
+        let counts = ["refs/tags/v", "main refs/tags/v"].map(|it| freed(&protecting("main"), &protecting(it)).len());
+        assert_eq!(counts, [1, 0]);
+    }
 
     #[test]
     fn compares_only_what_an_amendment_adds() {

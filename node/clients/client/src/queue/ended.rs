@@ -15,8 +15,7 @@ use crate::checks::receipt_in;
 use crate::client::Client;
 use crate::failure::{Failure, FailureCause};
 use crate::intent::cause::NODE_TIMEOUT;
-use crate::intent::request_end::{conflict_hint, end_failure};
-use crate::land::freeze_failure;
+use crate::intent::request_end::{conflict_hint, end_failure, freeze_failure};
 use crate::lookup::PAGE_LEAVES;
 
 /// How many ended requests are listed.

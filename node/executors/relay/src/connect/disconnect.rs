@@ -28,7 +28,9 @@ impl Disconnect {
     pub async fn run(&self, gate: &Path) -> Result<LoadedGate, redlatch_client::Failure> {
         let mut log = UndoLog::beside(gate)?;
         if log.config.url.is_empty() {
-            return Err(usage("this gate is not connected to a forge").hint("name the gate with --config").into());
+            return Err(usage(format!("{} is missing, or not connected to a forge", gate.display()))
+                .hint("name the gate's file with --config, or a development organism with --dir")
+                .into());
         }
         let admin = administrator(&log.config, &self.admin_token_file)?;
         let repository = admin.find("").await.map_err(Failure::from)?.ok_or_else(|| {

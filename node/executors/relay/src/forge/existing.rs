@@ -70,11 +70,14 @@ impl ExistingRules {
 
     /// One line for each other rule.
     pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
-        self.0.iter().filter_map(|(effect, name)| match effect {
+        let advice =
+            "to keep demanding reviews or a CI, see redlatch propose forge --approvals, and propose check --ci";
+        let lines = self.0.iter().filter_map(|(effect, name)| match effect {
             Effect::Refuses => None,
             Effect::MayRefuse => Some(format!("may refuse a landing: {name}")),
             Effect::StopsCounting => Some(format!("stops counting: {name}")),
-        })
+        });
+        lines.chain(self.0.iter().any(|it| it.0 == Effect::StopsCounting).then(|| advice.to_owned()))
     }
 
     fn add(&mut self, effect: Effect, title: &str, parts: &[&str]) {

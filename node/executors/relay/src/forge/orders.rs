@@ -9,6 +9,8 @@ use super::{Api, ApiError, Kind};
 
 /// The label that asks for a landing.
 const LABEL: &str = "land";
+/// The words after `/land` that withdraw a landing.
+const CANCEL_WORDS: [&str; 4] = ["cancel", "abort", "stop", "withdraw"];
 
 /// What an account asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,7 +38,7 @@ impl Order {
         let (first, rest) = words.split_first()?;
         let is_original = time(&comment["created_at"]) == time(&comment["updated_at"]) && comment["system"] != true;
         let rest = rest.join(" ").to_lowercase();
-        let verb = if rest.starts_with("cancel") { Verb::Cancel } else { Verb::Land(rest) };
+        let verb = if CANCEL_WORDS.iter().any(|it| rest.starts_with(it)) { Verb::Cancel } else { Verb::Land(rest) };
         Order::of(comment, verb).filter(|_| is_original && first.eq_ignore_ascii_case("/land"))
     }
 
@@ -108,6 +110,7 @@ mod tests {
         assert_eq!(verb(" /Land \r\nthanks", WRITTEN), Some(Verb::Land(String::new())));
         assert_eq!(verb("/land AB12", WRITTEN), Some(Verb::Land("ab12".to_owned())));
         assert_eq!(verb("/land cancel, it is wrong", WRITTEN), Some(Verb::Cancel));
+        assert_eq!(verb("/land abort", WRITTEN), Some(Verb::Cancel));
         for body in ["", "> /land", "do not\n/land", "/landing", "`/land`"] {
             assert_eq!(verb(body, WRITTEN), None, "{body}");
         }

@@ -210,6 +210,9 @@ impl Store {
         let output = self.remote(ANSWER_TIMEOUT).and_then(|git| Ok(git.output(&arguments)?));
         match output.map_err(|it| PushFailure::Lost(it.to_string()))? {
             output if output.status.success() => Ok(()),
+            output if output.status.code().is_none() => {
+                Err(PushFailure::Lost("the forge did not answer in time".to_owned()))
+            }
             output => Err(push_failure(&String::from_utf8_lossy(&[output.stderr, output.stdout].concat()))),
         }
     }

@@ -55,7 +55,7 @@ pub(crate) fn add(
     Ok((free > 0).then(|| {
         format!(
             "the checkout lacks {free} of the tags, because anyone can push them; \
-             to include them, add their prefix, such as refs/tags/v, to redlatch propose protect"
+             if the command needs them, protect their prefix too, as in redlatch propose protect main refs/tags/v"
         )
     }))
 }

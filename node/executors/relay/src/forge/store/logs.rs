@@ -9,14 +9,22 @@ use redlatch_types::Digest;
 
 use super::{ANSWER_TIMEOUT, Store, Update};
 
-/// Most archives in one push, and most new logs for each.
-const BATCH_MAX: usize = 16;
+/// Most archives in one call.
+const ARCHIVES_MAX: usize = 16;
+/// Most archives in one push, and most new logs for each. A forge starts a program for each ref.
+const BATCH_MAX: usize = 4;
 
 impl Store {
-    /// Archives some of the logs among `refs`. One atomic push replaces the archives and deletes the refs of their logs.
+    /// Archives some of the logs among `refs`. A batch that fails keeps no other from its archive.
     pub(crate) fn archive_logs(&self, refs: &Refs) -> Result<(), GateError> {
-        let due = logs::due(refs).into_iter().take(BATCH_MAX);
+        let due = logs::due(refs).into_iter().take(ARCHIVES_MAX);
         let due = Vec::from_iter(due.map(|(name, all)| (name, Blobs::from_iter(all.into_iter().take(BATCH_MAX)))));
+        let results = Vec::from_iter(due.chunks(BATCH_MAX).map(|it| self.archive_batch(it.to_vec(), refs)));
+        results.into_iter().collect()
+    }
+
+    /// One atomic push replaces the archives and deletes the refs of their logs.
+    fn archive_batch(&self, due: Vec<(String, Blobs)>, refs: &Refs) -> Result<(), GateError> {
         let old = |name: &str| refs.get(name).map(hex::encode);
         self.fetch_missing(due.iter().flat_map(|(name, blobs)| blobs.values().cloned().chain(old(name))).collect())?;
         let mut moves = Vec::new();

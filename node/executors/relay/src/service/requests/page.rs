@@ -55,6 +55,9 @@ impl Page {
             if denial != Denial::MayNotWrite || round.api.own_comment(pull.number).await?.is_none() {
                 self.set_comment(round.api, pull.number, denial.comment(&order)).await?;
             }
+            if let Some(status) = denial.status() {
+                self.set_status(round.api, &pull.head, status, None).await?;
+            }
             self.denied = None;
         }
         self.read_status(round.api, &pull.head).await?;

@@ -43,6 +43,8 @@ pub(super) fn invitation(pull: &PullRequest, rules: &ForgeRulesV1) -> &'static s
 pub(super) enum Denial {
     MayNotWrite,
     NoSubject,
+    /// The words after `/land` are no commit id.
+    UnknownWords,
     /// The order may not mean this head.
     UnsureHead(String),
     /// A stop may have come since the order.
@@ -52,6 +54,12 @@ pub(super) enum Denial {
 }
 
 impl Denial {
+    /// The status that points to the comment, which can be far above the order.
+    pub(super) fn status(&self) -> Option<(CommitState, &'static str)> {
+        let is_about_order = !matches!(self, Denial::MayNotWrite | Denial::Refused(_));
+        is_about_order.then_some((Pending, "It is not in the queue. The comment of redlatch says what to do."))
+    }
+
     pub(super) fn comment(&self, Order { account, at, .. }: &Order) -> String {
         let (headline, line) = match self {
             Denial::MayNotWrite => ("Only an account that may write can ask for a landing.", None),
@@ -59,6 +67,7 @@ impl Denial {
                 "Persons have not decided as which subject this account asks. An operator proposes that:",
                 Some(format!("redlatch propose forge --account {}=SUBJECT", account.id)),
             ),
+            Denial::UnknownWords => ("Write only `/land`, `/land COMMIT` or `/land cancel` in the first line.", None),
             Denial::UnsureHead(head) => (
                 "It is not certain that you mean the present head. Look at it, and then comment:",
                 Some(format!("/land {head}")),
@@ -139,7 +148,10 @@ impl Story<'_> {
     pub(super) fn link(&self) -> Option<String> {
         let later = self.rules.relying_parties.iter().flat_map(|it| &it.origins);
         let origin = self.rules.webauthn_origins.iter().chain(later).next_back()?;
-        Some(self.report.as_ref().map_or(format!("{origin}/queue"), |it| format!("{origin}/intents/{}", it.intent)))
+        match &self.report {
+            Some(it) => Some(format!("{origin}/intents/{}", it.intent)),
+            None => self.attempt.end.is_none().then(|| format!("{origin}/queue")),
+        }
     }
 
     /// The comment, with the end of a failed log.
@@ -164,7 +176,10 @@ impl Story<'_> {
         lines.extend(self.report.iter().flat_map(decision));
         // Outside a block, every forge makes a link of a commit's id.
         let landed = if self.has_landed() { format!(" Commit: {commit}") } else { String::new() };
-        let link = self.link().map(|it| format!("\n\n[Open in the console]({it})")).unwrap_or_default();
+        let link = self.link().map_or(String::new(), |it| {
+            let start = if it.starts_with("http://localhost") { ", while `redlatch console` runs" } else { "" };
+            format!("\n\n[Open in the console]({it}){start}")
+        });
         format!("**redlatch:** {}{landed}\n\n{}{link}", self.status().1, block(&lines))
     }
 }

@@ -80,6 +80,9 @@ impl Watch {
         let Verb::Land(named) = &order.verb else {
             return Ok(Ok(()));
         };
+        if !named.bytes().all(|it| it.is_ascii_hexdigit()) {
+            return Ok(Err(Denial::UnknownWords));
+        }
         let rules = round.rules.forge_rules_of(round.repository);
         let Some((subject, is_mapped)) = rules.subject_of(order.account.id) else {
             return Ok(Err(Denial::NoSubject));
