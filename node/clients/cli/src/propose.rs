@@ -52,7 +52,7 @@ enum Kind {
     /// Set the evidence that promotions, modes and releases need. What you do not name stays as it is.
     Evidence(Box<evidence::EvidenceChange>),
     /// Require a check of every landing, or change or remove one.
-    Check(NamedCheck),
+    Check(Box<NamedCheck>),
     /// Decide which refs of a repository are protected. All others can be pushed, rewritten and deleted freely.
     Protect {
         /// Beginnings of names, such as main, release/ or refs/tags/v. Default: all branches and tags.
@@ -342,7 +342,7 @@ impl Propose {
             Kind::Key(KeyChange::Enrol { file }) => Change::EnrolKey(file),
             Kind::Key(KeyChange::Rotate { key, file }) => Change::RotateKey(key_id(&key, common).await?, file),
             Kind::Key(KeyChange::Revoke { key }) => Change::RevokeKey(key_id(&key, common).await?),
-            Kind::Check(it) => Change::Check(it.into()),
+            Kind::Check(it) => Change::Check((*it).into()),
             Kind::Protect { refs, repository, submodules } => Change::Protect(propose::Protection {
                 repository: repository.map(|it| it.to_string()).unwrap_or_default(),
                 refs,
