@@ -33,7 +33,9 @@ fn land_by_comment(is_gitlab: bool) {
     team.wait_for_comment(&format!("/land {head}"));
     forge.stored().say(AUTHOR, "/land later");
     team.wait_for_comment("Write only");
-    assert!(json!(forge.stored().all("statuses")).to_string().contains("not in the queue"));
+    // GitLab cannot change the text of a pending status.
+    let status = if is_gitlab { "/land" } else { "not in the queue" };
+    assert!(json!(forge.stored().all("statuses")).to_string().contains(status));
 
     forge.stored().review(REVIEWER, false);
     forge.stored().label(AUTHOR, "land");
