@@ -338,8 +338,8 @@ parts=(
     drift_is_noticed_and_adopted
     a_red_stops_and_undoes
     an_audit_proves_main
-    the_repository_is_given_back
     a_second_repository_joins
+    the_repository_is_given_back
 )
 touch relay.log
 for part in hooks_refuse_the_forge only_the_relay_moves_main "${@:-${parts[@]}}"; do

@@ -15,7 +15,7 @@ the_repository_is_given_back() {
         digest="$(sha256sum <<<"log $it" | cut -d ' ' -f 1)"
         logs+=("$(git hash-object -w --stdin <<<"log $it"):refs/redlatch/log/$digest")
     done
-    git push --quiet origin "${logs[@]}" 2>"$work/answer"
+    git push --quiet --atomic origin "${logs[@]}" 2>"$work/answer"
     # The relay takes the archives in the order of their names.
     digest="$(printf '%s\n' "${logs[@]##*/}" | sort | sed -n 1p)"
     await archived sh -c "git ls-remote --exit-code origin refs/redlatch/log/$digest || echo archived"

@@ -1,21 +1,21 @@
-# A second repository joins with three commands and one decision. This part runs last, because the others name no
+# A second repository joins with three commands and one decision. This part runs late, because most others name no
 # repository.
 
 a_second_repository_joins() {
     local url="$origin/team/web.git" folder="$REDLATCH_DIR/clients/web-gate" before
     local admit=(redlatch -o json --as operator admit "$folder/web-gate.enrol" --repository "web=$url" --for agent --protect main)
-    local rules=(--for runner --check 'test ! -e broken' --approve-changes)
+    local rules=(--for runner --check 'ls && test ! -e broken' --approve-changes)
     cd "$work"
     api team POST user/repos '{"name":"web","auto_init":true,"private":true}' >answer
     api team PUT repos/team/web/collaborators/agent '{"permission":"write"}'
     serve_all_gates
 
     expect 0 web-gate.enrol redlatch enrol gate web-gate --folder "$folder"
-    expect 2 'has no runner' "${admit[@]}" --check true
+    expect 2 'has no runner' "${admit[@]}" --check ls
     start admitting "${admit[@]}" "${rules[@]}"
     approve_the_intent_in admitting
     await '"fingerprint"' cat admitting
-    expect 2 'has other rules' "${admit[@]}" --for runner --check true
+    expect 2 'has other rules' "${admit[@]}" --for runner --check ls
     local install=(redlatch install web-gate.admission --folder "$folder" --data "$work/web-state"
         --fingerprint "$("${admit[@]}" "${rules[@]}" 2>answer | jq -r .fingerprint)"
         --connect "$url" -- --forge gitea --yes --authority ca.pem --token-file relay.token)
@@ -36,6 +36,8 @@ a_second_repository_joins() {
     approve_the_intent_in landing
     end_landing 0 'check test: passed'
     same "$(head_of main)" "$(git rev-parse HEAD)" "the first landing"
+    await 'each move was decided' audit --repository web
+    cd ../clone
 }
 
 # Starts the relay as its unit does. Ends the earlier relay, and a stop that an earlier part has left.
