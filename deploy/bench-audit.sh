@@ -26,9 +26,9 @@ redlatch dev ../organism --ready-within 600 --repo . --check 'cat file' >../dev.
 await grep -qs 'redlatch.* land' ../dev.log
 for number in $(seq "$wanted"); do
     commit "$number"
-    redlatch land --wait 600 >../land.log 2>&1 || fail
+    redlatch -o json land --wait 600 >../answer 2>../land.log || fail
 done
-gated="$(echo "$work"/organism/*.git)"
+gated="$(jq -r .location.address ../answer)"
 git clone --quiet --no-local "$gated" ../auditor
 await is_proven
 kill $! && wait $!

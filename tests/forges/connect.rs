@@ -165,6 +165,7 @@ fn gitlab_gets_its_own_rule_back() {
     assert_eq!(team.footprint(), connected);
     team.forge.stored().lost_answer = Some("DELETE");
     team.disconnect(" --yes").assert_exit(UNAVAILABLE, &["again to finish"]);
+    assert!(team.forge.stored().all("protected_branches").iter().all(|it| it["name"] != "main"), "it comes first");
     assert!(!team.agent_pushes("heads/main"), "a failed restore must leave the branch protected");
     team.disconnect(" --yes").assert_exit(0, &["restore  protected_branches main"]);
     assert_eq!(team.footprint(), before);
