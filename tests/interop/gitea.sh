@@ -236,8 +236,8 @@ kill_relay() {
 install_git() {
     install -D /dev/stdin "$work/tools/git" <<END
 #!/bin/sh
-step="\$(cat $work/step)"
-die() { kill -KILL "\$(cat $work/relay.pid)"; echo killed >$work/step; }
+relay="\$(cat $work/relay.pid)" step="\$(cat $work/step)"
+die() { kill -KILL "\$relay" && echo killed >$work/step; }
 case "\$step: \$* " in
 'fetch:'*' fetch '* | 'claim:'*' commit-tree '* | 'send:'*' push '*refs/heads/main*) die; exit 1 ;;
 'report:'*' push '*refs/heads/main*) $(command -v git) "\$@"; die; exit 1 ;;

@@ -313,9 +313,13 @@ impl RepositoryContext {
         loop {
             if !forge::is_connected(&self.config) {
                 note(&format!("redlatch: {}: the gate is disconnected", self.name));
-                let reported = loaded.gate.report_unknown(forge::DISCONNECTED).await;
-                rounds.show(reported.err().map(|it| it.to_string()));
+                rounds.show(None);
                 is_protected.set(0_usize);
+                while !forge::is_connected(&self.config)
+                    && loaded.gate.report_unknown(forge::DISCONNECTED).await.is_err()
+                {
+                    world::sleep(self.pace.survey_interval()).await;
+                }
                 connection(self.config.clone(), true).await;
                 seen = Observation::default();
             }

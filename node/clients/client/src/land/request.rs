@@ -17,8 +17,7 @@ use crate::git::ObjectId;
 use crate::in_force::InForce;
 use crate::intent::cause::Cause;
 use crate::intent::proposal;
-use crate::intent::request_end::already_contained;
-use crate::intent::request_end::freeze_failure;
+use crate::intent::request_end::{already_contained, freeze_failure};
 
 /// How long a gate's service may take to call a new leader.
 pub(super) const CARRIER_WAIT: Duration = Duration::from_secs(5);

@@ -11,7 +11,7 @@ use redlatch_types::{Bytes, Canonical, Digest, EventId, Refusal};
 
 use super::{ACT_TTL_MS, GatedRepository};
 use crate::answer::QueueEntry;
-use crate::checks::{READ_TIMEOUT, log_end};
+use crate::checks::{READ_TIMEOUT, log_archive, log_end};
 use crate::client::Client;
 use crate::failure::{Failure, refused};
 
@@ -101,14 +101,23 @@ impl GatedRepository {
         Ok(LandPayload { resource: branch, old: Bytes(old), new: head.clone() })
     }
 
-    /// The last lines of the log of a recent check. `None` if the repository has no log with this digest.
+    /// The last lines of the log of a check. `None` if the repository has no log with this digest.
     pub async fn log_end(&self, digest: &str) -> Option<String> {
-        let reference = format!("{LOGS}{digest}");
-        self.fetch(&reference).ok()?;
-        let read = self.git.run_limited(&["cat-file", "blob", &reference], LOG_BYTES_MAX + 1, READ_TIMEOUT).await;
+        let digest: Digest = digest.parse().ok()?;
+        let log = match self.read_log(&format!("{LOGS}{digest}"), "").await {
+            Some(log) => log,
+            None => self.read_log(&log_archive(&digest), &format!(":{digest}")).await?,
+        };
+        (Digest::of(&log) == digest).then(|| log_end(&log))
+    }
+
+    async fn read_log(&self, reference: &str, path: &str) -> Option<Vec<u8>> {
+        self.fetch(reference).ok()?;
+        let name = format!("{reference}{path}");
+        let read = self.git.run_limited(&["cat-file", "blob", &name], LOG_BYTES_MAX + 1, READ_TIMEOUT).await;
         if self.forge.is_some() {
-            self.git.run(&["update-ref", "-d", &reference]).ok()?;
+            self.git.run(&["update-ref", "-d", reference]).ok()?;
         }
-        read.ok().filter(|(log, _)| Digest::of(log).to_string() == digest).map(|(log, _)| log_end(&log))
+        Some(read.ok()?.0)
     }
 }

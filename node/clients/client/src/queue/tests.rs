@@ -177,3 +177,12 @@ async fn a_squash_keeps_every_author() {
     let authors = it.run(&["log", "-1", "--format=%an, %(trailers:separator=;)", &hex::encode(&built.0)]);
     assert_eq!(authors, "agent, Co-authored-by: second <agent>");
 }
+
+#[tokio::test]
+async fn finds_the_end_of_an_archived_log() {
+    let (history, digest) = (History::new(ObjectFormat::Sha1), Digest::of(b"failed"));
+    history.write(&digest.to_string(), "failed");
+    history.run(&["update-ref", &crate::checks::log_archive(&digest), "HEAD"]);
+    let gated = GatedRepository { git: history.git.clone(), forge: None, pull_requests: None };
+    assert_eq!(gated.log_end(&digest.to_string()).await.as_deref(), Some("\n  | failed"));
+}

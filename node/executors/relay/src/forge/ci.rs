@@ -130,15 +130,18 @@ impl CiReader for Reader {
         branch: &'a str,
     ) -> BoxFuture<'a, Result<Option<CiResult>, redlatch_client::Failure>> {
         Box::pin(async move {
-            self.read(source, commit, branch).await.or_else(|error| {
+            let result = match self.read(source, commit, branch).await {
+                // The forge learns of a commit with the old tests only by the runner's push.
+                Err(ApiError::Refused { status: 404 | 422, .. }) => self.0.get("").await.map(|_| None),
+                result => result,
+            };
+            result.map_err(|error| {
                 let (code, error) = match error {
-                    // The forge learns of a commit with the old tests only by the runner's push.
-                    ApiError::Refused { status: 404 | 422, .. } => return Ok(None),
                     ApiError::Unavailable(_) => (ExitCode::Unavailable, error),
                     ApiError::Unauthorized(_) => (ExitCode::Refused, ApiError::Unauthorized("the runner")),
                     _ => (ExitCode::Refused, error),
                 };
-                Err(redlatch_client::Failure::new(code, format!("cannot read the forge's CI: {error}")))
+                redlatch_client::Failure::new(code, format!("cannot read the forge's CI: {error}"))
             })
         })
     }
