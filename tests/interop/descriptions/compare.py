@@ -20,7 +20,7 @@ UNDESCRIBED = (
     "statuses/{sha}: the status 201 is unknown",
     *(
         f"/{it}: the route is unknown"
-        for it in "user approval_rules push_rule notes notes/N resource_label_events".split()
+        for it in ["user", "approval_rules", "push_rule", "notes", "notes/N", "resource_label_events"]
     ),
 )
 
