@@ -491,6 +491,7 @@ pub(crate) mod testing {
             carry_forward: Vec::new(),
             end_number: 1,
             ended_at: 0,
+            usage: Default::default(),
         }))
     }
 

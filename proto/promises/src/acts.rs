@@ -316,7 +316,8 @@ impl Acts {
                 }
             }
             _ if !is_strict => return None,
-            (MissionChange::Spent(_), _) | (MissionChange::Proven(_), MissionBasis::Reading(_)) => {}
+            (MissionChange::Spent(_) | MissionChange::Run(_, RunChange::Reserved(..)), _)
+            | (MissionChange::Proven(_), MissionBasis::Reading(_)) => {}
             (
                 MissionChange::Confirmed(..) | MissionChange::Proven(_) | MissionChange::BranchUnblocked(_),
                 MissionBasis::Answer(_),

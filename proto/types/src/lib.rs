@@ -24,6 +24,7 @@ pub mod chain;
 pub mod checkpoint;
 pub mod codec;
 pub mod command;
+pub mod endpoint;
 pub mod event;
 pub mod founding;
 pub mod ids;

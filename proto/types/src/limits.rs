@@ -273,3 +273,10 @@ pub const REQUEST_REMARKS_MAX: usize = 32;
 pub const QUEUE_AHEAD_MAX: usize = 16;
 /// How long after COMMIT a gate may claim the landing of a request.
 pub const QUEUE_EFFECT_DEADLINE_MS: u64 = HOUR_MS;
+
+/// The feature level from which runners report what programs spend, and which hosts they ask for.
+pub const USAGE_LEVEL: u64 = 10;
+/// Most contacted hosts in a privacy receipt, and most refused ones.
+pub const USAGE_HOSTS_MAX: usize = 128;
+/// How often a reviewer, or an agent in a panel, tries to answer one question.
+pub const VERDICT_TRIES_MAX: u64 = 5;

@@ -284,6 +284,8 @@ redlatch_types::planted_bugs! {
         RunEndsInFlight,
         /// A run is dispatched although the budget does not cover it.
         RunOverBudget,
+        /// A call to a provider is reserved although the budget does not cover it.
+        CallOverBudget,
         /// A mission completes although a checkout or process of a run may remain.
         ClosesUncleaned,
         /// An answer of a panel is shown while others can still be sealed.

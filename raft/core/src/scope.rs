@@ -249,7 +249,12 @@ fn act_in_mission<'a>(state: &'a Authority, command: &MissionCommandV1, caller: 
             | RunActV1::Seal(_)
             | RunActV1::Reveal(..)
             | RunActV1::Choose(_) => work(),
-            RunActV1::Fail(..) | RunActV1::Clean => None,
+            RunActV1::Reserve(_) => work().or(Some(Act::Mission(number, caller))),
+            RunActV1::Fail(..)
+            | RunActV1::Clean
+            | RunActV1::Settle(_)
+            | RunActV1::OverBudget(_)
+            | RunActV1::NoVerdict(_) => None,
         },
         MissionActV1::New(_)
         | MissionActV1::Ready(_)

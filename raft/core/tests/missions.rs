@@ -11,6 +11,7 @@ pub(super) mod delivery;
 pub(super) mod intake;
 pub(super) mod panels;
 pub(super) mod people;
+pub(super) mod programs;
 pub(super) mod proof;
 pub(super) mod readiness;
 pub(super) mod red;

@@ -170,7 +170,7 @@ fn mission_bug_noticed_by(bug: Bug) -> fn() {
 
 /// The same for the bugs in runs and blocks.
 fn run_bug_noticed_by(bug: Bug) -> fn() {
-    use missions::{delegation, panels, runs, stopped_runs};
+    use missions::{delegation, panels, programs, runs, stopped_runs};
     match bug {
         Bug::RunIgnoresRed => stopped_runs::a_red_ends_a_run_in_each_phase_and_its_reset_dispatches_another,
         Bug::RunStartsTwice | Bug::RunDeliversTwice => runs::prd_n06_an_execution_has_one_start_and_one_result,
@@ -179,6 +179,7 @@ fn run_bug_noticed_by(bug: Bug) -> fn() {
         Bug::LandsUnreviewed => runs::only_the_checked_and_reviewed_commit_lands,
         Bug::RunEndsInFlight => stopped_runs::only_the_gate_ends_a_run_whose_landing_is_claimed,
         Bug::RunOverBudget => runs::a_budget_that_ends_during_a_run_prevents_only_the_next_one,
+        Bug::CallOverBudget => programs::a_reservation_needs_budget_and_its_rest_returns,
         Bug::ClosesUncleaned => runs::a_run_lands_and_its_mission_completes_only_after_the_cleanup,
         Bug::PanelRevealsEarly => panels::each_answer_is_sealed_before_any_is_shown,
         Bug::DelegationWidens => delegation::a_delegation_has_fewer_paths_less_budget_and_the_same_judges,
@@ -408,6 +409,7 @@ fn breaks(bug: Bug) -> &'static [&'static str] {
         | Bug::LandsUnreviewed
         | Bug::RunEndsInFlight
         | Bug::RunOverBudget
+        | Bug::CallOverBudget
         | Bug::ClosesUncleaned
         | Bug::PanelRevealsEarly
         | Bug::DelegationWidens

@@ -6,6 +6,7 @@ use super::base::LongText;
 use super::mission::{BranchKind, MissionAnswerV1, MissionDisposition, MissionReadingV1, ProofMethod, StepPhase};
 use super::run::RunChange;
 use super::step_terms::StepTermsV1;
+use super::usage::UsageV1;
 use crate::bytes::Digest;
 use crate::event::Origination;
 use crate::ids::{IntentDigest, MissionNumber, Name, ResourceId, SubjectId};
@@ -121,6 +122,10 @@ pub struct ClosePacketV1 {
     /// State time at the end.
     #[n(10)]
     pub ended_at: u64,
+    /// The measured part of the privacy receipt, and the tokens. Not encoded if empty.
+    #[n(11)]
+    #[cbor(skip_if = "UsageV1::is_empty")]
+    pub usage: UsageV1,
 }
 
 /// An event of a mission.

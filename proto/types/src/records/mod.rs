@@ -58,6 +58,7 @@ mod status;
 mod step_terms;
 mod time;
 mod transaction;
+mod usage;
 mod verdict;
 
 pub use action::*;
@@ -102,9 +103,10 @@ pub use run::*;
 pub use safety::*;
 pub use served_paths::*;
 pub use status::*;
-pub use step_terms::{BadTerms, PanelTermsV1, StepTermsV1, WorkTermsV1};
+pub use step_terms::{AccessV1, BadTerms, PanelTermsV1, StepTermsV1, WorkTermsV1};
 pub use time::*;
 pub use transaction::*;
+pub use usage::*;
 pub use verdict::*;
 
 /// Gives each record type its name in the signed bytes. A name is never used for another type.

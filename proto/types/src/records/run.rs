@@ -11,6 +11,7 @@ use std::fmt;
 use minicbor::{Decode, Encode};
 
 use super::base::{LongText, Text, words};
+use super::usage::MeterV1;
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
 use crate::ids::{MissionNumber, SubjectId};
@@ -77,6 +78,10 @@ words! {
         15 Stopped "stopped",
         /// A branch, a rollback, a recovery or another agent has taken the run's position.
         16 Interrupted "interrupted",
+        /// The budget does not cover the next call to a provider.
+        17 OverBudget "over_budget",
+        /// Each reviewer has failed in all its tries.
+        18 NoVerdict "no_verdict",
     }
 }
 
@@ -99,6 +104,10 @@ words! {
         7 FailedStep "failed-step",
         /// A worker has not reported that its checkout and processes are gone.
         8 Cleanup "cleanup",
+        /// The budget does not cover the next call to a provider.
+        9 OverBudget "over-budget",
+        /// The reviewers, or too many agents of a panel, have failed in all their tries.
+        10 NoVerdict "no-verdict",
     }
 }
 
@@ -150,6 +159,11 @@ impl Stall {
 }
 
 impl DutyKind {
+    /// Whether a program or a model must give a verdict for it.
+    pub fn gives_verdict(self) -> bool {
+        matches!(self, DutyKind::Review | DutyKind::Seal | DutyKind::Choose)
+    }
+
     /// Whether it is a duty of the mission's agent, which a fallback can take over.
     pub fn is_transferable(self) -> bool {
         matches!(self, DutyKind::Execute | DutyKind::Check | DutyKind::Land | DutyKind::Claim | DutyKind::Complete)
@@ -237,6 +251,18 @@ pub enum RunActV1 {
     /// The chair of a panel decides.
     #[n(9)]
     Choose(#[n(0)] ReviewV1),
+    /// A service reserves budget or names a host, before its proxy acts.
+    #[n(10)]
+    Reserve(#[n(0)] MeterV1),
+    /// A service reports the totals of a program that has ended.
+    #[n(11)]
+    Settle(#[n(0)] MeterV1),
+    /// The budget has ended a program, which needed this amount with its next call.
+    #[n(12)]
+    OverBudget(#[n(0)] u64),
+    /// A reviewer, or an agent in a panel, has failed to answer, for this reason.
+    #[n(13)]
+    NoVerdict(#[n(0)] Text),
 }
 
 /// The order for one run.
@@ -324,6 +350,18 @@ pub enum RunChange {
     /// The chair has decided.
     #[n(13)]
     Chosen(#[n(0)] ReviewVerdict),
+    /// The program of this service may spend this much, and contact these hosts.
+    #[n(14)]
+    Reserved(#[n(0)] SubjectId, #[n(1)] MeterV1),
+    /// The program of this service has ended. Its cost replaces its reservation.
+    #[n(15)]
+    Settled(#[n(0)] SubjectId, #[n(1)] MeterV1),
+    /// The budget has ended the program of this service, which needed this amount.
+    #[n(16)]
+    OverBudget(#[n(0)] SubjectId, #[n(1)] u64),
+    /// This service has used one try without a verdict.
+    #[n(17)]
+    NoVerdict(#[n(0)] SubjectId),
 }
 
 impl RunChange {
@@ -343,6 +381,10 @@ impl RunChange {
             RunChange::Revealed(_) => "panel_revealed",
             RunChange::AnswersClosed(_) => "panel_answers_closed",
             RunChange::Chosen(_) => "panel_chosen",
+            RunChange::Reserved(..) => "usage_reserved",
+            RunChange::Settled(..) => "usage_settled",
+            RunChange::OverBudget(..) => "over_budget",
+            RunChange::NoVerdict(_) => "no_verdict",
         }
     }
 

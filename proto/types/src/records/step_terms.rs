@@ -28,6 +28,36 @@ pub struct StepTermsV1 {
     /// The candidate that the step promotes. Its target is then a channel, and no ref.
     #[n(3)]
     pub release_optional: Option<Box<ManifestV1>>,
+    /// What the programs may reach. Not encoded if empty, as it is below feature level 10.
+    #[n(4)]
+    #[cbor(skip_if = "AccessV1::is_empty")]
+    pub access: AccessV1,
+}
+
+/// What persons permit the programs of a step, and what they rely on. A service refuses a duty if it is listed here
+/// for something that its configuration does not do.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct AccessV1 {
+    /// Hosts that each program may reach besides those of its provider, such as a package registry.
+    #[n(0)]
+    pub hosts: Vec<Name>,
+    /// Whether a provider may search and fetch for a program. The provider can then contact any host.
+    #[n(1)]
+    pub has_fetch_tools: bool,
+    /// The services whose programs reach only confirmed hosts.
+    #[n(2)]
+    pub confined: Vec<SubjectId>,
+    /// The services whose calls count against the budget.
+    #[n(3)]
+    pub priced: Vec<SubjectId>,
+}
+
+impl AccessV1 {
+    /// Whether it says nothing.
+    pub fn is_empty(&self) -> bool {
+        *self == AccessV1::default()
+    }
 }
 
 /// The terms of all runs of one landing.
@@ -164,6 +194,7 @@ impl StepTermsV1 {
             ensure(is_valid, BadTerms::Panel)?;
             check_programs(panel.time_limit_seconds, &panel.hosts)?;
         }
+        ensure(self.access.hosts.iter().all(|it| places.contains(it)), BadTerms::Hosts)?;
         ensure(self.deadline_seconds_optional != Some(0), BadTerms::Deadline)
     }
 }

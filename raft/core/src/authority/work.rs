@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use minicbor::{Decode, Encode};
+use redlatch_types::limits::VERDICT_TRIES_MAX;
 use redlatch_types::records::{
-    BranchKind, FrozenContractV1, LandPayload, PacketV1, PanelTermsV1, RunPhase, Stall, WorkTermsV1,
+    BranchKind, FrozenContractV1, LandPayload, MeterV1, PacketV1, PanelTermsV1, RunPhase, Stall, UsageV1, WorkTermsV1,
 };
 use redlatch_types::{Bytes, Digest, MissionNumber, Name, SubjectId};
 
@@ -32,6 +33,14 @@ pub struct Work {
     /// Number of the event that has proposed the last carry-forward, and whether a founder has approved it.
     #[n(5)]
     pub carry_forward: Option<(u64, bool)>,
+    /// The last report of each service about a program that is not settled. Not encoded if empty.
+    #[n(6)]
+    #[cbor(skip_if = "BTreeMap::is_empty")]
+    pub meters: BTreeMap<SubjectId, MeterV1>,
+    /// Tokens and hosts of all programs. Not encoded if empty.
+    #[n(7)]
+    #[cbor(skip_if = "UsageV1::is_empty")]
+    pub usage: UsageV1,
 }
 
 /// Names a step or a branch.
@@ -112,6 +121,13 @@ pub struct Progress {
     /// Number of the event in which the chair of the panel has decided.
     #[n(7)]
     pub plan: Option<u64>,
+    /// What the program needed that the budget has ended.
+    #[n(8)]
+    pub needed: Option<u64>,
+    /// Tries of each service without a verdict, about the open run, panel or release. Not encoded if empty.
+    #[n(9)]
+    #[cbor(skip_if = "BTreeMap::is_empty")]
+    pub failed_tries: BTreeMap<SubjectId, u64>,
 }
 
 /// A panel whose chair has not decided yet.
@@ -201,6 +217,12 @@ impl Mission {
     pub fn repository_of_work(&self) -> Option<&Name> {
         let of_run = || Some(&self.work.run.as_ref()?.terms.branch.repository);
         self.awaited_panel().map(|it| &it.repository).or_else(of_run)
+    }
+
+    /// Whether a service may still try to give its verdict at the current position.
+    pub fn has_tries(&self, service: &SubjectId) -> bool {
+        let failed = self.current_progress().and_then(|it| it.failed_tries.get(service));
+        failed.is_none_or(|it| *it < VERDICT_TRIES_MAX)
     }
 
     /// All confirmed workers.

@@ -6,12 +6,12 @@
 
 use redlatch_types::Refusal;
 use redlatch_types::limits::{
-    BRAIN_LEVEL, CALL_LEVEL, CHECK_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, QUEUE_LEVEL, RUN_LEVEL, SCOPE_LEVEL,
+    BRAIN_LEVEL, CALL_LEVEL, CHECK_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, QUEUE_LEVEL, RUN_LEVEL, SCOPE_LEVEL, USAGE_LEVEL,
 };
 use redlatch_types::records::{
     ActionPayload, ActorKind, AutonomyGrantV1, BlockPayload, CheckV1, ClientIdentityV1, ConstitutionV1, ContractV1,
     EvidenceActV1, GateReceiptV1, GenesisV1, GrantPayload, HumanKeyV1, KeyPayload, MissionActV1, ProposalV1,
-    RollbackPlan, RootActV1, RosterV1, RunnerEvidence, SubjectPayload,
+    RollbackPlan, RootActV1, RosterV1, RunActV1, RunEnd, RunnerEvidence, SubjectPayload,
 };
 
 use crate::admit::Command;
@@ -48,6 +48,8 @@ pub(super) fn check(state: &Authority, command: &Command) -> Result<(), Refusal>
 /// this module does not check the command.
 fn first_level(command: &Command) -> Option<u64> {
     match command {
+        Command::Mission(it) if is_of_usage_level(&it.payload.act) => Some(USAGE_LEVEL),
+        Command::VerifyMission(it) if has_later_terms(&it.record.contract) => Some(USAGE_LEVEL),
         Command::Mission(it) if is_of_run_level(&it.payload.act) => Some(RUN_LEVEL),
         Command::VerifyMission(it) if has_terms(&it.record.contract) => Some(RUN_LEVEL),
         Command::Mission(_) | Command::VerifyMission(_) | Command::AnswerMission(_) => Some(MISSION_LEVEL),
@@ -174,6 +176,20 @@ fn is_of_brain_level(command: &Command) -> bool {
 
 fn is_brain(subject: &ClientIdentityV1) -> bool {
     subject.actor_kind == ActorKind::Brain
+}
+
+fn is_of_usage_level(act: &MissionActV1) -> bool {
+    let is_later = |it: &RunActV1| {
+        matches!(it, RunActV1::Reserve(_) | RunActV1::Settle(_) | RunActV1::OverBudget(_) | RunActV1::NoVerdict(_))
+            || matches!(it, RunActV1::Fail(RunEnd::OverBudget | RunEnd::NoVerdict, _))
+    };
+    matches!(act, MissionActV1::Run(_, it) if is_later(it))
+        || matches!(act, MissionActV1::New(brief) if brief.steps.iter().any(has_later_terms))
+        || matches!(act, MissionActV1::Branch(it) if has_later_terms(&it.contract))
+}
+
+fn has_later_terms(contract: &ContractV1) -> bool {
+    !contract.terms.access.is_empty()
 }
 
 fn is_of_run_level(act: &MissionActV1) -> bool {

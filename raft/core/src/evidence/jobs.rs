@@ -56,13 +56,14 @@ impl Authority {
     }
 
     /// The gates run in their order, and the review follows. Nothing runs after a failure, or under a stop.
-    fn release_job(&self, subject: &ClientIdentityV1) -> Option<EvidenceJob> {
+    pub(crate) fn release_job(&self, subject: &ClientIdentityV1) -> Option<EvidenceJob> {
         let candidate = self.open_candidate()?;
         let (mission, terms) = (candidate.mission, &candidate.manifest.terms);
         let missing = candidate.check_passed().err()?;
         let (job, kind, listed) = if let Missing::GateNotRun(gate) = missing {
             (EvidenceJob::Gate(mission, gate), ActorKind::Runner, &terms.runners)
         } else if missing == Missing::ReviewNotRun {
+            self.mission(mission).filter(|it| it.has_tries(&subject.subject_id) && !it.waits_for_founder())?;
             (EvidenceJob::Review(mission), ActorKind::Agent, &terms.reviewers)
         } else {
             return None;

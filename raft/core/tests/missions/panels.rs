@@ -23,7 +23,7 @@ pub(crate) fn with_panel_terms(mut step: ContractV1) -> ContractV1 {
     step
 }
 
-fn panel(world: &World) -> Digest {
+pub(super) fn panel(world: &World) -> Digest {
     let progress = world.mission(WORK).current_progress().unwrap();
     progress.panel.as_ref().unwrap().id
 }

@@ -73,6 +73,8 @@ pub(super) struct StepFile {
     pub(super) panel: Option<Vec<String>>,
     pub(super) chair: Option<String>,
     pub(super) ask: Option<String>,
+    pub(super) hosts: Vec<String>,
+    pub(super) fetch_tools: bool,
 }
 
 /// What the agent found out before the confirmation.

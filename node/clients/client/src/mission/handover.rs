@@ -49,7 +49,11 @@ pub(super) fn delegation(state: &Mission, asked: &Delegation) -> Result<BranchV1
         expected: Text::lossy("done"),
         verifiers: Vec::new(),
         task_optional: Some(text("--work", &asked.work)?),
-        terms: StepTermsV1 { work_optional: Some(Box::new(part)), ..StepTermsV1::default() },
+        terms: StepTermsV1 {
+            work_optional: Some(Box::new(part)),
+            access: state.current_contract().map(|it| it.terms.access.clone()).unwrap_or_default(),
+            ..StepTermsV1::default()
+        },
     };
     blocking(state, BranchKind::Delegation, contract)
 }

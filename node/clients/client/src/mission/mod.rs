@@ -7,6 +7,7 @@
 //!
 //! Every command names the mission's last event. If something has happened since, the journal refuses the command.
 
+mod access;
 mod act;
 pub(crate) mod brief;
 mod export;

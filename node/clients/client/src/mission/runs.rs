@@ -45,6 +45,7 @@ pub(super) fn terms(terms: &StepTermsV1) -> Vec<(&'static str, String)> {
             ("panel hosts", join(&panel.hosts)),
         ]);
     }
+    rows.extend(super::access::rows(terms));
     rows.extend(terms.deadline_seconds_optional.map(|it| ("deadline", seconds(it))));
     for (_, value) in rows.iter_mut().filter(|(_, it)| it.is_empty()) {
         value.push_str("(none)");
@@ -73,6 +74,10 @@ pub fn stall_words(stall: Stall) -> (&'static str, &'static str) {
             "the budget does not cover another attempt",
             "the budget grows by the cost of all attempts, and the work goes on",
         ),
+        Stall::OverBudget => {
+            ("the budget does not cover the next call to a provider", "the budget grows, and the attempt begins again")
+        }
+        Stall::NoVerdict => ("the reviewers or the panel have failed in all their tries", again),
         Stall::Deadline => ("the deadline has passed", again),
         Stall::Unanswered => ("checks, review, panel or landing have not ended in time", again),
         Stall::Terms => (
@@ -210,12 +215,17 @@ fn words(change: &RunChange, act: Option<&RunActV1>) -> String {
         RunChange::Delivered(commit) => format!("commit {}", hex::encode(&commit.0)),
         RunChange::Checked(_) => "all checks have passed".to_owned(),
         RunChange::Ended(end, _) => end.to_string(),
+        RunChange::OverBudget(service, needed) => {
+            format!("the program of {service} needed {needed} with its next call")
+        }
+        RunChange::NoVerdict(service) => format!("{service} has failed to answer"),
         _ => String::new(),
     };
     let report = match act {
         Some(RunActV1::Deliver(_, it) | RunActV1::Fail(_, it)) => debrief(it),
         Some(RunActV1::Review(.., it) | RunActV1::Reveal(it, _)) => answer(it, "finding"),
         Some(RunActV1::Choose(it)) => answer(it, "reason"),
+        Some(RunActV1::NoVerdict(reason)) => reason.to_string(),
         Some(RunActV1::TakeOver(silent)) => format!("{silent} has missed its heartbeats"),
         _ => failed_check(change)
             .map_or_else(String::new, |(command, it)| format!("`{command}`{}", labelled("finding", &it.findings))),

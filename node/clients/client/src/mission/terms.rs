@@ -7,7 +7,7 @@ use redlatch_link::spelling::plain_pattern;
 use redlatch_proto::v1;
 use redlatch_types::limits::RUN_PARTIES_MAX;
 use redlatch_types::records::{
-    ActorKind, ClientIdentityV1, ContractV1, GitRef, LongText, PanelTermsV1, ProofMethod, StepTermsV1, Text,
+    ActorKind, ClientIdentityV1, ContractV1, GitRef, LongText, PanelTermsV1, ProofMethod, StepPhase, StepTermsV1, Text,
     WorkTermsV1,
 };
 use redlatch_types::{Name, Refusal, SubjectId};
@@ -33,6 +33,17 @@ pub(super) enum Defaults<'a> {
     Announced(&'a InForce, &'a [v1::CrewMember]),
     /// From the steps of a proposed mission, because other services may run by now.
     Proposed(&'a [ContractV1]),
+}
+
+impl<'a> Defaults<'a> {
+    /// The proposed step of this phase that follows the `earlier` steps of the file.
+    fn proposed(self, phase: StepPhase, earlier: &[ContractV1]) -> Option<&'a ContractV1> {
+        let Defaults::Proposed(steps) = self else {
+            return None;
+        };
+        let has_phase = |it: &&ContractV1| it.phase == phase;
+        steps.iter().filter(has_phase).nth(earlier.iter().filter(has_phase).count())
+    }
 }
 
 /// The services that can work in one repository.
@@ -65,10 +76,8 @@ impl StepFile {
                 work.iter_mut().try_for_each(|it| crew.staff(it))?;
                 members.as_deref().map(|it| crew.chair_and_hosts(it, chair)).transpose()?
             }
-            Defaults::Proposed(steps) => {
-                let has_phase = |it: &&ContractV1| it.phase == contract.phase;
-                let index = earlier.iter().filter(has_phase).count();
-                let proposed = self.same_terms(steps.iter().filter(has_phase).nth(index))?;
+            Defaults::Proposed(_) => {
+                let proposed = self.same_terms(defaults.proposed(contract.phase, earlier))?;
                 work = work.zip(proposed.work_optional).map(|(named, it)| staffed_like(named, *it));
                 proposed.panel_optional.map(|it| (chair.unwrap_or(it.chair), it.hosts))
             }
@@ -84,8 +93,9 @@ impl StepFile {
             work_optional: work.map(Box::new),
             panel_optional: panel.map(Box::new),
             deadline_seconds_optional: self.deadline,
-            release_optional: None,
+            ..StepTermsV1::default()
         };
+        self.add_access(&mut contract.terms, defaults, defaults.proposed(contract.phase, earlier))?;
         Ok(contract)
     }
 
@@ -121,6 +131,8 @@ impl StepFile {
             ("attempts", self.attempts.is_some(), "work", work),
             ("cost", self.cost.is_some(), "work", work),
             ("time_limit", self.time_limit.is_some(), "work or panel", work || panel),
+            ("hosts", !self.hosts.is_empty(), "work or panel", work || panel),
+            ("fetch_tools", self.fetch_tools, "work or panel", work || panel),
             ("chair", self.chair.is_some(), "panel", panel),
             ("ask", self.ask.is_some(), "panel and no work", panel && !work),
         ];
@@ -170,10 +182,10 @@ pub(super) fn patterns(paths: &[String]) -> Result<Vec<Text>, Failure> {
     paths.iter().map(|it| text("paths", plain_pattern(it))).collect()
 }
 
-/// The hosts of all providers of a step.
+/// The hosts that the programs of a step may reach.
 pub(super) fn hosts(contract: &ContractV1) -> impl Iterator<Item = &Name> {
     let of_work = contract.terms.work_optional.iter().flat_map(|it| &it.hosts);
-    of_work.chain(contract.terms.panel_optional.iter().flat_map(|it| &it.hosts))
+    of_work.chain(contract.terms.panel_optional.iter().flat_map(|it| &it.hosts)).chain(&contract.terms.access.hosts)
 }
 
 /// The person behind a subject.

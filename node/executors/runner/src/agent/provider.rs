@@ -217,6 +217,8 @@ impl Provider {
             capabilities: config.capabilities.clone(),
             hosts: config.hosts.clone(),
             priority: config.priority,
+            is_confined: false,
+            is_priced: false,
             unready: state.unready.clone().unwrap_or_default(),
             log: state.log.as_ref().map(|(id, log)| {
                 let (offset, end) = log.end();

@@ -399,10 +399,14 @@ structs! {
     OpenBranchV1 { number, kind, is_blocking, cause, contract, amount }
     ClosePacketV1 {
         disposition, scope_digest, proofs, ended_branches, open_branches, ended_intents, spent,
-        used, carry_forward, end_number, ended_at
+        used, carry_forward, end_number, ended_at, usage
     }
     MissionEventV1 { mission, head, change, basis }
-    StepTermsV1 { work_optional, panel_optional, deadline_seconds_optional, release_optional }
+    StepTermsV1 { work_optional, panel_optional, deadline_seconds_optional, release_optional, access }
+    AccessV1 { hosts, has_fetch_tools, confined, priced }
+    TrafficV1 { contacted, refused, is_cut }
+    UsageV1 { input_tokens, output_tokens, traffic }
+    MeterV1 { program, cost, usage }
     WorkTermsV1 {
         branch, workers, reviewers, checks, paths, attempts, cost, time_limit_seconds, capabilities, hosts
     }
@@ -496,11 +500,12 @@ enums! {
     }
     RunActV1 {
         Start(_), Deliver(_, _), Fail(_, _), Review(_, _, _), TakeOver(_), Clean, Seal(_),
-        Reveal(_, _), Choose(_),
+        Reveal(_, _), Choose(_), Reserve(_), Settle(_), OverBudget(_), NoVerdict(_),
     }
     RunChange {
         Dispatched(_), Started(_), Delivered(_), Checked(_), Approved(_), Ended(_, _), Cleaned,
         PanelOpened(_), Sealed(_, _), SealsClosed, Revealed(_), AnswersClosed(_), Chosen(_),
+        Reserved(_, _), Settled(_, _), OverBudget(_, _), NoVerdict(_),
     }
     RunnerEvidence { Receipt(_), Readback(_), Failure(_), }
     MissionDecision { Confirm, Approve, Unblock(_), Close(_), Decline, }

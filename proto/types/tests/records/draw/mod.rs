@@ -145,6 +145,12 @@ impl<T: Draw> Draw for Vec<T> {
     }
 }
 
+impl<T: Draw + Ord> Draw for std::collections::BTreeSet<T> {
+    fn draw(g: &mut Gen) -> Self {
+        Self::from_iter(Vec::<T>::draw(g))
+    }
+}
+
 impl<A: Draw, B: Draw> Draw for (A, B) {
     fn draw(g: &mut Gen) -> (A, B) {
         (g.draw(), g.draw())

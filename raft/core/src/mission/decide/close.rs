@@ -59,6 +59,7 @@ pub(super) fn closed(
         carry_forward: carry_forward.to_vec(),
         end_number: ended + 1,
         ended_at: live.state.clock.state_time,
+        usage: mission.work.usage.clone(),
     })))
 }
 

@@ -1,14 +1,15 @@
 //! Checks what agents, runners and persons sign about missions.
 //!
 //! There is one file per family: `intake` before a mission opens, `proof` for claims and evidence,
-//! `branches`, `runs`, `panels`, `answers` of persons, `close`, and `records` of ended missions. A mission opens,
-//! advances and completes only if no RED stops it. [`crate::scope`] says which other commands a stop refuses.
+//! `branches`, `runs`, `panels`, `programs`, `answers` of persons, `close`, and `records` of ended missions. A mission
+//! opens, advances and completes only if no RED stops it. [`crate::scope`] says which other commands a stop refuses.
 
 mod answers;
 mod branches;
 mod close;
 mod intake;
 mod panels;
+mod programs;
 mod proof;
 mod records;
 mod runs;

@@ -9,7 +9,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Bytes, Digest, Name, Refusal, SubjectId};
 
-use super::{LiveMission, check_may_step, check_no_red, check_no_red_on, panels};
+use super::{LiveMission, check_may_step, check_no_red, check_no_red_on, panels, programs};
 use crate::authority::{Authority, Governance};
 use crate::guard::{ensure, require};
 use crate::mission::work::has_checks;
@@ -46,6 +46,10 @@ pub(super) fn act(
         RunActV1::Seal(seal) => panels::seal(live, id, caller, seal)?,
         RunActV1::Reveal(answer, salt) => panels::reveal(live, id, caller, answer, salt)?,
         RunActV1::Choose(answer) => panels::choose(live, id, caller, answer)?,
+        RunActV1::Reserve(meter) => programs::reserve(live, caller, id, meter)?,
+        RunActV1::Settle(meter) => programs::settle(live, caller, meter)?,
+        RunActV1::OverBudget(needed) => programs::over_budget(live, caller, id, *needed)?,
+        RunActV1::NoVerdict(_) => programs::no_verdict(live, caller, id)?,
     };
     Ok(MissionChange::Run(*id, change))
 }
@@ -85,6 +89,8 @@ fn fail(live: &LiveMission<'_>, run: &Run, end: RunEnd) -> Result<RunChange, Ref
         | RunEnd::BaseMoved
         | RunEnd::StaleScope
         | RunEnd::Stopped
+        | RunEnd::OverBudget
+        | RunEnd::NoVerdict
         | RunEnd::Interrupted => return Err(Refusal::Unauthorized),
     };
     ensure(is_possible, Refusal::WrongState)?;
@@ -170,13 +176,15 @@ pub(super) fn check_branch(live: &LiveMission<'_>, branch: &BranchV1) -> Result<
     ensure(branch.is_blocking || !branch.kind.is_of_runs(), Refusal::Incomplete)?;
     if branch.kind == BranchKind::Delegation {
         check_no_red(live)?;
-        live.current()?;
+        let (_, current) = live.current()?;
         let whole = mission.current_work().ok_or(Refusal::WrongState)?;
         let part = contract.terms.work_optional.as_ref().ok_or(Refusal::Incomplete)?;
         // Each delegation ends a run of the whole, so the attempts of the whole bound their number.
         ensure(mission.open_run().is_some(), Refusal::WrongState)?;
-        let is_part =
-            whole.includes(part) && !part.workers.contains(&mission.agent) && contract.terms.panel_optional.is_none();
+        let is_part = whole.includes(part)
+            && !part.workers.contains(&mission.agent)
+            && contract.terms.panel_optional.is_none()
+            && contract.terms.access == current.terms.access;
         return require(is_part, Refusal::Unauthorized, Bug::DelegationWidens);
     }
     if branch.kind == BranchKind::CarryForward {

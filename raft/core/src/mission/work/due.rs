@@ -108,9 +108,19 @@ impl<'a> Context<'a> {
             Some(RunEnd::StaleScope)
         } else if run.landing().is_some_and(|it| !self.state.knows_base(&it, None)) {
             Some(RunEnd::BaseMoved)
+        } else if mission.current_progress().is_some_and(|it| it.stall == Some(Stall::OverBudget)) {
+            Some(RunEnd::OverBudget)
+        } else if run.phase == RunPhase::Review && self.have_all_failed(&run.terms.reviewers) {
+            Some(RunEnd::NoVerdict)
         } else {
             self.has_passed(run.since, self.phase_seconds(run) + RUN_GRACE_SECONDS).then_some(RunEnd::TimedOut)
         }
+    }
+
+    /// Whether a reviewer has had its last try, and no other one is left.
+    fn have_all_failed(&self, reviewers: &[SubjectId]) -> bool {
+        let has_failed = |it| !self.mission.has_tries(it);
+        reviewers.iter().any(has_failed) && reviewers.iter().all(|it| has_failed(it) || !self.is_enrolled(it))
     }
 
     fn phase_seconds(&self, run: &Run) -> u64 {
@@ -153,14 +163,31 @@ impl<'a> Context<'a> {
             Some(Stall::FailedStep)
         } else if self.state.mission_next_act(self.number) == Some(NextAct::Clean) {
             self.has_passed(work.run.as_ref()?.since, RUN_GRACE_SECONDS).then_some(Stall::Cleanup)
+        } else if mission.manifest().is_some_and(|it| self.have_all_failed(&it.terms.reviewers)) {
+            Some(Stall::NoVerdict)
         } else {
             mission.current_progress()?.stall
         }
     }
 
-    /// Opens a blocking branch. If the budget has ended, the founder's approval also pays for another round.
+    /// What a founder's approval adds to the budget: another round of attempts. A program that the budget has ended
+    /// begins again, so it gets twice what it needed, and at least the first budget.
+    fn amount(&self, stall: Stall) -> u64 {
+        let (mission, work) = (self.mission, self.mission.current_work());
+        let overdraft = mission.spent.saturating_sub(mission.budget);
+        let round = work.map_or(0, |it| it.cost.saturating_mul(it.attempts));
+        if stall == Stall::Budget {
+            round.saturating_add(overdraft)
+        } else if stall == Stall::OverBudget {
+            let needed = mission.current_progress().and_then(|it| it.needed).unwrap_or(0);
+            needed.saturating_mul(2).saturating_add(round).max(mission.scope.budget).saturating_add(overdraft)
+        } else {
+            0
+        }
+    }
+
+    /// Opens a blocking branch.
     fn call_founder(&self, stall: Stall) -> Option<MissionChange> {
-        let terms = self.mission.current_work().filter(|_| stall == Stall::Budget);
         let branch = OpenBranchV1 {
             number: self.mission.last_branch + 1,
             kind: BranchKind::Stalled,
@@ -173,7 +200,7 @@ impl<'a> Context<'a> {
                 landing_optional: None,
                 terms: StepTermsV1::default(),
             },
-            amount: terms.map_or(0, |it| it.cost.saturating_mul(it.attempts)),
+            amount: self.amount(stall),
         };
         Some(MissionChange::BranchOpened(Box::new(branch), heads(self.state, self.mission)))
     }
@@ -189,8 +216,13 @@ impl<'a> Context<'a> {
         };
         let is_late = self.has_passed(panel.since, terms.time_limit_seconds + RUN_GRACE_SECONDS);
         let are_enough = |count: usize, all: usize| count == all || is_late && count > 1;
+        let can_answer = |it: &&SubjectId| self.mission.has_tries(it) || panel.seals.contains_key(*it);
+        let members = terms.members.iter().filter(can_answer).count();
+        if members < 2 || !self.mission.has_tries(&terms.chair) {
+            return self.call_founder(Stall::NoVerdict);
+        }
         let change = match panel.stage {
-            PanelStage::Sealing if are_enough(panel.seals.len(), terms.members.len()) => RunChange::SealsClosed,
+            PanelStage::Sealing if are_enough(panel.seals.len(), members) => RunChange::SealsClosed,
             PanelStage::Revealing if are_enough(panel.answers.len(), panel.seals.len()) => {
                 RunChange::AnswersClosed(panel.answers.values().copied().collect())
             }

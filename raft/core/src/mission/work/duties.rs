@@ -31,6 +31,7 @@ impl Authority {
             Some(_) => self.panel_duty(number, mission, subject),
             None => self.run_duty(number, mission, subject),
         };
+        let current = current.filter(|(kind, _)| !kind.gives_verdict() || mission.has_tries(subject));
         let all = own.map(|(id, _)| (DutyKind::Clean, *id)).chain(current);
         all.map(|(kind, id)| Duty { mission: number, kind, id }).collect()
     }

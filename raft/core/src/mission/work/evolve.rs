@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use redlatch_types::limits::{RUN_FAILURES_MAX, RUN_FINDINGS_MAX};
 use redlatch_types::records::{
-    BranchKind, DispatchV1, MissionBasis, MissionChange, MissionEventV1, OpenBranchV1, ReviewVerdict, RunChange,
-    RunEnd, RunPhase, Stall,
+    BranchKind, DispatchV1, MeterV1, MissionBasis, MissionChange, MissionEventV1, OpenBranchV1, ReviewVerdict,
+    RunChange, RunEnd, RunPhase, Stall,
 };
 use redlatch_types::{Digest, MissionNumber, SubjectId};
 
@@ -144,6 +144,39 @@ impl Update<'_> {
                 (progress.panel, progress.plan) = (None, Some(head));
                 progress.stall = (*verdict != ReviewVerdict::Approve).then_some(Stall::Rejected);
             }
+            RunChange::Reserved(service, meter) => {
+                self.count(service, meter);
+                self.mission.work.meters.insert(service.clone(), meter.clone());
+            }
+            RunChange::Settled(service, meter) => self.count(service, meter),
+            RunChange::OverBudget(_, needed) => self.over_budget(*needed)?,
+            RunChange::NoVerdict(service) => self.failed_try(service)?,
+        }
+        Some(())
+    }
+
+    /// Replaces the program's earlier report. What an earlier program of the service has reserved stays spent.
+    fn count(&mut self, service: &SubjectId, meter: &MeterV1) {
+        let earlier = self.mission.work.meters.remove(service).filter(|it| it.program == meter.program);
+        let (cost, usage) = earlier.map(|it| (it.cost, it.usage)).unwrap_or_default();
+        self.mission.spent = self.mission.spent.saturating_sub(cost).saturating_add(meter.cost);
+        self.mission.work.usage.replace(&usage, &meter.usage);
+    }
+
+    fn over_budget(&mut self, needed: u64) -> Option<()> {
+        let head = self.event.head;
+        let progress = self.progress(0)?;
+        (progress.stall, progress.needed) = (Some(Stall::OverBudget), Some(needed));
+        progress.remember(head);
+        Some(())
+    }
+
+    /// The reason of the last try joins the findings, which a founder reads.
+    fn failed_try(&mut self, service: &SubjectId) -> Option<()> {
+        let head = self.event.head;
+        *self.progress(0)?.failed_tries.entry(service.clone()).or_default() += 1;
+        if !self.mission.has_tries(service) {
+            self.progress(0)?.remember(head);
         }
         Some(())
     }
@@ -179,6 +212,7 @@ impl Update<'_> {
         });
         let progress = self.progress(0)?;
         progress.runs += 1;
+        progress.failed_tries.clear();
         progress.worker = Some(dispatch.worker.clone());
         Some(())
     }
@@ -194,6 +228,7 @@ impl Update<'_> {
         progress.remember(self.event.head);
         match end {
             RunEnd::Rejected => progress.stall = Some(Stall::Rejected),
+            RunEnd::NoVerdict => progress.stall = Some(Stall::NoVerdict),
             // Another commit would wait for the same parties.
             RunEnd::TimedOut if run.commit.is_some() => progress.stall = Some(Stall::Unanswered),
             RunEnd::TimedOut | RunEnd::Unready | RunEnd::RateLimited | RunEnd::NoProgress | RunEnd::Silent => {
@@ -207,6 +242,7 @@ impl Update<'_> {
             | RunEnd::ChangeRequested
             | RunEnd::BaseMoved
             | RunEnd::StaleScope
+            | RunEnd::OverBudget
             | RunEnd::Interrupted => {}
         }
         if progress.failures >= RUN_FAILURES_MAX {
@@ -239,7 +275,8 @@ impl Update<'_> {
                 failed.restart();
             }
             let progress = self.progress(0)?;
-            (progress.runs, progress.stall, progress.panel) = (0, None, None);
+            (progress.runs, progress.stall, progress.panel, progress.needed) = (0, None, None, None);
+            progress.failed_tries.clear();
         }
         Some(())
     }

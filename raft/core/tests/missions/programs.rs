@@ -1,0 +1,130 @@
+//! What programs spend, which hosts they ask for, and reviewers that fail.
+
+use redlatch_types::limits::{USAGE_LEVEL, VERDICT_TRIES_MAX};
+
+use super::panels::{panel, seal, with_panel};
+use super::runs::{duties, ends, run_in, stall};
+use super::*;
+
+fn at_usage_level(mut world: World) -> World {
+    world.raise_level(USAGE_LEVEL);
+    world
+}
+
+fn meter(program: &str, cost: u64) -> MeterV1 {
+    MeterV1 { program: digest(program), cost, usage: UsageV1 { input_tokens: 7, ..UsageV1::default() } }
+}
+
+fn reserve(world: &mut World, service: &str, cost: u64) -> Result<(), Refusal> {
+    world.report_as(service, RunActV1::Reserve(meter("first", cost)))
+}
+
+fn left(world: &World) -> u64 {
+    world.mission(WORK).budget - world.mission(WORK).spent
+}
+
+fn fail_all_tries(world: &mut World, id: Digest, service: &str) {
+    for _ in 0..VERDICT_TRIES_MAX {
+        assert_eq!(stall(world), None);
+        world.report_about(id, service, RunActV1::NoVerdict(Text::lossy("invalid key"))).unwrap();
+    }
+    assert_eq!(duties(world, service), []);
+}
+
+#[test]
+pub(crate) fn a_reservation_needs_budget_and_its_rest_returns() {
+    let mut world = run_in(RunPhase::Executing);
+    assert_eq!(reserve(&mut world, "worker", 1), Err(Refusal::FeatureLevel));
+    let mut world = at_usage_level(world);
+    let all = left(&world);
+    assert_eq!(reserve(&mut world, "reviewer", 1), Err(Refusal::WrongState));
+    assert_eq!(reserve(&mut world, "worker", all + 1), Err(Refusal::BudgetExceeded));
+    for cost in [5, all, all] {
+        reserve(&mut world, "worker", cost).unwrap();
+    }
+    assert_eq!(reserve(&mut world, "worker", 5), Err(Refusal::StaleHead));
+    let settle = || RunActV1::Settle(meter("first", 3));
+    assert_eq!(world.report_as("fallback", settle()), Err(Refusal::WrongState));
+    world.report_as("worker", settle()).unwrap();
+    assert_eq!(world.report_as("worker", settle()), Err(Refusal::WrongState));
+    assert_eq!((left(&world), world.mission(WORK).work.usage.input_tokens), (all - 3, 7));
+    assert_replays(&world);
+}
+
+#[test]
+fn the_reservation_of_a_lost_program_stays_spent() {
+    let mut world = at_usage_level(run_in(RunPhase::Review));
+    let all = left(&world);
+    reserve(&mut world, "reviewer", 5).unwrap();
+    world.report_as("reviewer", RunActV1::Reserve(meter("second", 2))).unwrap();
+    assert_eq!(world.report_as("reviewer", RunActV1::Settle(meter("first", 0))), Err(Refusal::WrongState));
+    assert_eq!(left(&world), all - 7);
+}
+
+#[test]
+fn a_red_refuses_a_reservation_and_records_what_was_used() {
+    let mut world = at_usage_level(run_in(RunPhase::Executing));
+    let mut used = meter("first", 5);
+    used.usage.traffic.contacted.insert(id("unlisted.example"));
+    assert_eq!(world.report_as("worker", RunActV1::Reserve(used.clone())), Err(Refusal::Unauthorized));
+    reserve(&mut world, "worker", 5).unwrap();
+    world.latch(Outbox::new().red(&world, &RedScope::Mission(WORK.id())));
+    assert!(reserve(&mut world, "worker", 6).is_err());
+    used.usage.traffic.refused = std::mem::take(&mut used.usage.traffic.contacted);
+    world.report_as("worker", RunActV1::Settle(used.clone())).unwrap();
+    assert_eq!(world.mission(WORK).work.usage, used.usage);
+}
+
+#[test]
+fn the_end_of_the_budget_ends_the_run_and_calls_a_founder() {
+    for (phase, service) in [(RunPhase::Executing, "worker"), (RunPhase::Review, "reviewer")] {
+        let mut world = at_usage_level(run_in(phase));
+        assert_eq!(world.report_as("fallback", RunActV1::OverBudget(500)), Err(Refusal::WrongState));
+        world.report_as(service, RunActV1::OverBudget(500)).unwrap();
+        assert_eq!((ends(&world), stall(&world)), (vec![RunEnd::OverBudget], Some(Stall::OverBudget)));
+        assert_eq!(reserve(&mut world, service, 1), Err(Refusal::WrongState));
+        alice_says(&mut world, WORK, MissionDecision::Approve);
+        world.run_until(phase);
+        reserve(&mut world, service, 1_000).unwrap();
+        assert_replays(&world);
+    }
+}
+
+#[test]
+fn the_members_of_a_panel_share_the_budget() {
+    let mut world = at_usage_level(with_panel(work_contract(|_| {})));
+    let (panel, all) = (panel(&world), RunActV1::Reserve(meter("first", left(&world))));
+    world.report_about(panel, "worker", all.clone()).unwrap();
+    assert_eq!(world.report_about(panel, "fallback", all), Err(Refusal::BudgetExceeded));
+    world.report_about(panel, "fallback", RunActV1::OverBudget(1)).unwrap();
+    assert_eq!(stall(&world), Some(Stall::OverBudget));
+}
+
+#[test]
+fn a_reviewer_calls_a_founder_after_its_last_try() {
+    let mut world = at_usage_level(run_in(RunPhase::Review));
+    let run = world.last_run().id;
+    fail_all_tries(&mut world, run, "reviewer");
+    assert_eq!((ends(&world), stall(&world)), (vec![RunEnd::NoVerdict], Some(Stall::NoVerdict)));
+    alice_says(&mut world, WORK, MissionDecision::Approve);
+    world.run_until(RunPhase::Review);
+    assert_eq!(duties(&world, "reviewer"), [DutyKind::Review]);
+    assert_replays(&world);
+}
+
+#[test]
+fn a_panel_goes_on_without_a_failed_member_while_two_are_left() {
+    for answers in [true, false] {
+        let mut world = at_usage_level(with_panel(work_contract(|_| {})));
+        let panel = panel(&world);
+        fail_all_tries(&mut world, panel, "other");
+        seal(&mut world, "worker", "worker").unwrap();
+        if answers {
+            seal(&mut world, "fallback", "fallback").unwrap();
+            assert_eq!(duties(&world, "worker"), [DutyKind::Reveal]);
+        } else {
+            fail_all_tries(&mut world, panel, "fallback");
+            assert_eq!(stall(&world), Some(Stall::NoVerdict));
+        }
+    }
+}
