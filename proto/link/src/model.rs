@@ -2,12 +2,13 @@
 
 mod settings;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use http::header::RETRY_AFTER;
-use http::{Response, StatusCode};
+use http::{Method, Response, StatusCode};
 use redlatch_types::Digest;
+use redlatch_types::records::BoundedText;
 use serde_json::{Value, json};
 
 use crate::transport::{HttpError, HttpService};
@@ -15,10 +16,19 @@ use crate::world::{self, Monotonic};
 use crate::{file, json, text};
 pub use settings::{Api, BadSetting, ModelConfig};
 
-/// Name of the schema, and of the tool through which Anthropic's models answer.
+/// Name of the schema.
 const ANSWER: &str = "review";
 /// First pause before a retry. It doubles each time, and `Retry-After` can make it longer.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// Most bytes of a response. It can contain the model's reasoning.
+const RESPONSE_BYTES_MAX: usize = 4 << 20;
+/// Most bytes of a provider's error that are shown.
+const ERROR_BYTES_MAX: usize = 400;
+/// A word of an error is masked if it has this many characters of the key in a row. Providers quote parts of keys.
+const KEY_PART_BYTES: usize = 6;
+
+/// The result of one request.
+pub type Exchange = Result<Response<Vec<u8>>, HttpError>;
 
 /// One model at one provider.
 pub struct Provider {
@@ -41,6 +51,22 @@ pub fn object_schema(properties: Value) -> Value {
 /// The line before and after untrusted text. If the author cannot know the nonce, the text cannot end the data.
 pub fn data_mark(nonce: &Digest) -> String {
     format!("DATA-{}", &nonce.to_string()[..24])
+}
+
+/// The key in a file that only its owner can read. `None` for an empty path.
+///
+/// # Errors
+/// A sentence, if the file cannot be used.
+pub fn read_key(path: &Path) -> Result<Option<String>, String> {
+    if path.as_os_str().is_empty() {
+        return Ok(None);
+    }
+    let bytes = file::read_private(path).map_err(|error| error.to_string())?;
+    let key = text::decode(&bytes).map(|it| it.trim().to_owned()).unwrap_or_default();
+    if key.is_empty() || !key.bytes().all(|it| it.is_ascii_graphic()) {
+        return Err(format!("{} must contain the key and nothing else", path.display()));
+    }
+    Ok(Some(key))
 }
 
 impl Provider {
@@ -69,18 +95,38 @@ impl Provider {
     /// The model's complete answer, as JSON.
     ///
     /// # Errors
-    /// A sentence, if there is none before `until`. It never quotes the provider, whose errors can contain the key.
+    /// A sentence, if there is none before `until`. It quotes the provider's error, without the key.
     pub async fn ask(&self, system: &str, question: &str, until: Monotonic) -> Result<Vec<u8>, String> {
-        let (headers, body) = (self.headers()?, self.request(system, question).to_string());
-        let mut pause = RETRY_PAUSE;
+        self.ask_through(system, question, until, |body| self.send(body)).await
+    }
+
+    /// Sends one request.
+    ///
+    /// # Errors
+    /// A sentence, if the file of the key cannot be used.
+    pub async fn send(&self, body: Vec<u8>) -> Result<Exchange, String> {
+        Ok(self.service.call(Method::POST, &self.headers()?, body, RESPONSE_BYTES_MAX).await)
+    }
+
+    /// Like [`Provider::ask`], for a caller that wraps [`Provider::send`] to count or refuse each try.
+    pub async fn ask_through<F: Future<Output = Result<Exchange, String>>>(
+        &self,
+        system: &str,
+        question: &str,
+        until: Monotonic,
+        send: impl Fn(Vec<u8>) -> F,
+    ) -> Result<Vec<u8>, String> {
+        let (body, mut pause) = (self.request(system, question).to_string(), RETRY_PAUSE);
         loop {
-            let (problem, asked_pause) = match self.service.exchange(&headers, body.clone().into_bytes()).await {
+            let key = read_key(&self.key_file)?.unwrap_or_default();
+            let (problem, asked_pause) = match send(body.clone().into_bytes()).await? {
                 Ok(answer) if answer.status() == StatusCode::OK => {
                     return self.content(answer.body());
                 }
                 Ok(answer) => {
                     let status = answer.status().as_u16();
-                    let problem = format!("the model's provider answered with status {status}");
+                    let quote = error_in(answer.body(), &key).map(|it| format!(" ({it})")).unwrap_or_default();
+                    let problem = format!("the model's provider answered with status {status}{quote}");
                     if !matches!(status, 408 | 429 | 500..) {
                         return Err(problem);
                     }
@@ -109,16 +155,10 @@ impl Provider {
         if self.api == Api::Anthropic {
             headers.push(("anthropic-version", "2023-06-01".to_owned()));
         }
-        if !self.key_file.as_os_str().is_empty() {
-            let bytes = file::read_private(&self.key_file).map_err(|error| error.to_string())?;
-            let key = text::without_byte_order_mark(&bytes).trim_ascii();
-            if key.is_empty() || !key.iter().all(u8::is_ascii_graphic) {
-                return Err(format!("{} must contain the key and nothing else", self.key_file.display()));
-            }
-            let key = String::from_utf8_lossy(key);
+        if let Some(key) = read_key(&self.key_file)? {
             headers.push(match self.api {
                 Api::OpenAi => ("authorization", format!("Bearer {key}")),
-                Api::Anthropic => ("x-api-key", key.into_owned()),
+                Api::Anthropic => ("x-api-key", key),
             });
         }
         Ok(headers)
@@ -141,8 +181,7 @@ impl Provider {
                 "max_tokens": self.output_tokens_max,
                 "system": system,
                 "messages": [question],
-                "tools": [{"name": ANSWER, "description": "Records the review.", "input_schema": self.schema}],
-                "tool_choice": {"type": "tool", "name": ANSWER, "disable_parallel_tool_use": true},
+                "output_config": {"format": {"type": "json_schema", "schema": self.schema}},
             }),
         }
     }
@@ -158,17 +197,32 @@ impl Provider {
                 (&body["choices"][0]["finish_reason"], "stop", answers.collect())
             }
             Api::Anthropic => {
-                let calls = all(&body["content"]).into_iter().filter(|it| it["type"] == "tool_use");
-                let answers = calls.map(|it| (it["name"] == ANSWER).then(|| it["input"].to_string()));
-                (&body["stop_reason"], "tool_use", answers.collect())
+                let texts = all(&body["content"]).into_iter().filter(|it| it["type"] == "text");
+                let answers = texts.map(|it| Some(it["text"].as_str()?.to_owned()));
+                (&body["stop_reason"], "end_turn", answers.collect())
             }
         };
         match &answers[..] {
+            _ if end == "length" || end == "max_tokens" => Err(format!(
+                "the model has not finished its answer within {} tokens: raise `output_tokens_max`",
+                self.output_tokens_max
+            )),
             _ if end != finished => Err(format!("the model has not finished its answer: it ended with {end}")),
             [Some(answer)] => Ok(answer.clone().into_bytes()),
             _ => Err("the provider's response does not have exactly one answer".to_owned()),
         }
     }
+}
+
+/// The message of a provider's error, on one line and without any part of the key.
+fn error_in(body: &[u8], key: &str) -> Option<String> {
+    let body: Value = serde_json::from_slice(body).ok()?;
+    let message = [&body["error"]["message"], &body["error"], &body["message"]].into_iter().find_map(Value::as_str)?;
+    let parts = key.as_bytes().windows(key.len().clamp(1, KEY_PART_BYTES));
+    let has_key = |word: &str| parts.clone().any(|part| word.as_bytes().windows(part.len()).any(|it| it == part));
+    let message = BoundedText::<ERROR_BYTES_MAX>::lossy(message);
+    let words = message.as_str().split_whitespace().map(|it| if has_key(it) { "[masked]" } else { it });
+    Some(Vec::from_iter(words).join(" "))
 }
 
 /// The pause that a response asks for, in seconds or as a date (RFC 9110 §10.2.3).

@@ -40,6 +40,6 @@ pub fn completion(content: &str, finish_reason: &str) -> Response {
 
 /// An answer in the format of Anthropic.
 pub fn message(input: &Value, stop_reason: &str) -> Response {
-    let call = json!({"type": "tool_use", "id": "toolu_1", "name": "review", "input": input});
-    ("200 OK", json!({"type": "message", "role": "assistant", "content": [call], "stop_reason": stop_reason}))
+    let content = json!([{"type": "thinking", "thinking": ""}, {"type": "text", "text": input.to_string()}]);
+    ("200 OK", json!({"type": "message", "role": "assistant", "content": content, "stop_reason": stop_reason}))
 }

@@ -7,7 +7,7 @@ use std::error::Error;
 use std::io;
 
 use http::header::{ACCEPT, ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE};
-use http::{Method, Response, StatusCode, Uri, response};
+use http::{HeaderMap, Method, Response, StatusCode, Uri, response};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use reqwest::{Body, Client, Proxy, RequestBuilder, Url, redirect, retry};
 
@@ -59,6 +59,13 @@ pub enum HttpError {
         /// The largest body, in bytes.
         limit: usize,
     },
+}
+
+impl HttpError {
+    /// Whether the service has certainly not got the message.
+    pub fn is_unsent(&self) -> bool {
+        matches!(self, HttpError::Unreached(_) | HttpError::Untrusted(_))
+    }
 }
 
 impl HttpService {
@@ -136,7 +143,7 @@ impl HttpService {
 
     /// Reads the whole answer to a GET request, whatever its status is.
     pub async fn get(&self) -> Result<Response<Vec<u8>>, HttpError> {
-        let response = self.request(Method::GET)?.send().await?;
+        let response = self.request(Method::GET, &self.url.to_string())?.send().await?;
         read_whole(response.into(), BODY_BYTES_MAX, |_| Ok(())).await
     }
 
@@ -151,13 +158,22 @@ impl HttpService {
         read_whole(self.send(method, headers, body).await?, bytes_max, |_| Ok(())).await
     }
 
+    /// Posts JSON to a path below the service's URL. The caller reads the answer while it arrives, and limits its size.
+    pub async fn stream(&self, path: &str, headers: HeaderMap, body: Vec<u8>) -> Result<Response<Body>, HttpError> {
+        let url = format!("{}/{}", self.url.to_string().trim_end_matches('/'), path.trim_start_matches('/'));
+        let request = self.request(Method::POST, &url)?.headers(headers).header(CONTENT_TYPE, JSON);
+        let (head, body) = Response::<Body>::from(request.body(body).send().await?).into_parts();
+        check_head(&head).map_err(HttpError::NoAnswer)?;
+        Ok(Response::from_parts(head, body))
+    }
+
     async fn send(
         &self,
         method: Method,
         headers: &[(&'static str, String)],
         body: Vec<u8>,
     ) -> Result<Response<Body>, HttpError> {
-        let mut request = self.request(method)?;
+        let mut request = self.request(method, &self.url.to_string())?;
         for (name, value) in headers {
             request = request.header(*name, value);
         }
@@ -165,7 +181,7 @@ impl HttpService {
         Ok(request.body(body).send().await?.into())
     }
 
-    fn request(&self, method: Method) -> Result<RequestBuilder, HttpError> {
+    fn request(&self, method: Method, url: &str) -> Result<RequestBuilder, HttpError> {
         let builder = Client::builder()
             .tls_backend_preconfigured(self.connector.0.clone())
             .user_agent(USER_AGENT)
@@ -177,7 +193,7 @@ impl HttpService {
             Route::SystemProxy => builder,
             Route::Proxy(proxy) => builder.proxy(Proxy::clone(proxy)),
         };
-        let request = builder.build()?.request(method, self.url.to_string());
+        let request = builder.build()?.request(method, url);
         Ok(request.header(ACCEPT_ENCODING, IDENTITY))
     }
 }

@@ -47,7 +47,7 @@ pub struct ModelConfig {
     pub instructions: String,
     /// Most bytes of diff and messages. They must fit into the model's context.
     pub input_bytes_max: u64,
-    /// Most tokens of an answer.
+    /// Most tokens of an answer, with the model's hidden reasoning.
     pub output_tokens_max: u64,
     /// Time for the answer, with all retries, in milliseconds.
     pub deadline_ms: u64,
@@ -66,7 +66,7 @@ impl Default for ModelConfig {
             key_file: PathBuf::new(),
             instructions: String::new(),
             input_bytes_max: 200_000,
-            output_tokens_max: 4_096,
+            output_tokens_max: 32_000,
             deadline_ms: 180_000,
             authority: PathBuf::new(),
             proxy: String::new(),
@@ -84,7 +84,8 @@ impl ModelConfig {
         }
     }
 
-    pub(super) fn service(&self) -> Result<HttpService, BadSetting> {
+    /// The service at the URL.
+    pub fn service(&self) -> Result<HttpService, BadSetting> {
         let bad_url = |fault| BadSetting::new("url", fault);
         if self.url.starts_with("http:") {
             return HttpService::local(&self.url).map_err(bad_url);

@@ -49,12 +49,12 @@ async fn asks_in_the_format_of_openai_and_marks_the_change_as_data() {
 
 #[tokio::test]
 async fn asks_in_the_format_of_anthropic_and_reports_file_and_line() {
-    let (result, requests) = judged(anthropic(), vec![message(&review("reject", "a"), "tool_use")]).await;
+    let (result, requests) = judged(anthropic(), vec![message(&review("reject", "a"), "end_turn")]).await;
     assert_eq!(result.expect("judged").against, ["small rejects: read", "a:1: a typo"]);
     let (head, body) = &requests[0];
     assert!(head.contains("x-api-key: secret\r\n") && head.contains("anthropic-version: 2023-06-01"), "{head}");
-    assert_eq!(body["tool_choice"]["name"], body["tools"][0]["name"]);
-    assert_eq!(body["tools"][0]["input_schema"]["required"], json!(["findings", "summary", "verdict"]));
+    assert_eq!(body["tool_choice"], Value::Null);
+    assert_eq!(body["output_config"]["format"]["schema"]["required"], json!(["findings", "summary", "verdict"]));
 }
 
 #[tokio::test]
@@ -63,12 +63,13 @@ async fn a_cut_malformed_or_foreign_answer_is_no_approval() {
     let twice = r#"{"findings": [], "summary": "s", "verdict": "reject", "verdict": "approve"}"#;
     for (config, response, says) in [
         (ModelConfig::default(), completion(&approval.to_string(), "length"), "not finished"),
-        (anthropic(), message(&approval, "max_tokens"), "not finished"),
+        (anthropic(), message(&approval, "max_tokens"), "32000 tokens: raise `output_tokens_max`"),
+        (anthropic(), message(&approval, "refusal"), "not finished"),
         (ModelConfig::default(), completion("I approve.", "stop"), "invalid"),
         (ModelConfig::default(), completion(twice, "stop"), "invalid"),
-        (anthropic(), message(&json!({"verdict": "approve"}), "tool_use"), "invalid"),
-        (anthropic(), message(&review("approve", "b"), "tool_use"), "does not touch"),
-        (anthropic(), ("401 Unauthorized", json!({"error": "secret"})), "status 401"),
+        (anthropic(), message(&json!({"verdict": "approve"}), "end_turn"), "invalid"),
+        (anthropic(), message(&review("approve", "b"), "end_turn"), "does not touch"),
+        (anthropic(), ("401 Unauthorized", json!({"error": {"message": "bad key secret."}})), "401 (bad key [masked])"),
     ] {
         let fault = judged(config, vec![response]).await.0.expect_err(says);
         assert!(fault.contains(says) && !fault.contains("secret"), "{fault}");
@@ -78,14 +79,14 @@ async fn a_cut_malformed_or_foreign_answer_is_no_approval() {
 #[tokio::test]
 async fn a_diff_that_does_not_fit_is_not_sent() {
     let config = ModelConfig { input_bytes_max: 100, ..anthropic() };
-    let (result, requests) = judged(config, vec![message(&review("approve", "a"), "tool_use")]).await;
+    let (result, requests) = judged(config, vec![message(&review("approve", "a"), "end_turn")]).await;
     assert!(result.expect_err("too large").contains("more than 100 bytes"));
     assert!(requests.is_empty());
 }
 
 #[tokio::test]
 async fn retries_unless_retry_after_is_beyond_the_deadline() {
-    let approval = || message(&review("approve", "a"), "tool_use");
+    let approval = || message(&review("approve", "a"), "end_turn");
     let (result, requests) =
         judged(anthropic(), vec![("529 Overloaded\r\nretry-after: 1", json!({})), approval()]).await;
     assert_eq!((result.expect("judged").against.len(), requests.len()), (0, 2));
