@@ -70,7 +70,10 @@ pub(crate) fn open_jobs(authority: &Authority, runner: &ClientIdentityV1) -> Vec
     let checks = authority.checks.values().filter_map(|job| {
         let check = authority.open_check(job)?;
         let repository = &job.request.land.resource.repository;
-        let is_free = |subject| authority.stop_of(Act::Check(repository, subject)).is_none();
+        let is_free = |subject| {
+            authority.stop_of(Act::Check(repository, subject)).is_none()
+                && job.mission.is_none_or(|it| authority.stop_of(Act::Run(it, repository, subject)).is_none())
+        };
         let may_run = authority.governance.as_ref()?.may_check(runner, check, &job.requester);
         let sender = job.queued.as_ref().map_or(&job.requester, |(gate, _)| gate);
         (may_run && is_free(&job.requester) && is_free(&runner.subject_id)).then(|| OpenJob {
@@ -161,8 +164,11 @@ impl Dispatch {
 
     /// The workers and reviewers that ask for work. Only the parties of `run` keep their log about it.
     pub(crate) fn crew(&self, run: Option<&Run>) -> Vec<v1::CrewMember> {
+        // After a restart, the earlier process counts as alive for a while. The later announcement replaces its one.
+        let mut alive = Vec::from_iter(self.alive());
+        alive.sort_by_key(|it| it.heard_at);
         let announced: BTreeMap<_, _> =
-            self.alive().filter_map(|it| Some((&it.name, it.announcement.clone()?))).collect();
+            alive.into_iter().filter_map(|it| Some((&it.name, it.announcement.clone()?))).collect();
         let mut announced = Vec::from_iter(announced);
         announced.sort_by_key(|(_, it)| it.priority);
         let member = |(name, mut announcement): (&SubjectId, v1::Announcement)| {
@@ -288,6 +294,19 @@ mod tests {
         assert_eq!(jobs("subject:runner"), (0, 1));
         assert_eq!(jobs("repository:repo"), (0, 0));
         assert_eq!(jobs("repository:docs"), (1, 0));
+    }
+
+    #[test]
+    fn a_stop_of_its_mission_ends_a_check_with_hosts() {
+        use redlatch_kit::journal::*;
+
+        for (scope, expected) in [("subject:other", 1), ("mission:m1", 0)] {
+            let mut world = World::awaiting_check_with_host();
+            let request = world.request_check(&world.run_proposal(world.run_commit()));
+            world.ok(request);
+            world.latch(Outbox::new().red(&world, &id(scope)));
+            assert_eq!(open_jobs(&world.state.authority, &world.governance().subjects[&id("runner")]).len(), expected);
+        }
     }
 
     #[test]

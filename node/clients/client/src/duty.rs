@@ -20,15 +20,16 @@ use redlatch_link::text::cut_list;
 use redlatch_link::world;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::{Accepted, Event};
+use redlatch_types::limits::USAGE_LEVEL;
 use redlatch_types::records::{
     ContractV1, MissionActV1, MissionBasis, MissionChange, MissionCommandV1, MissionEventV1, ProofMethod, RunActV1,
     RunChange,
 };
-use redlatch_types::{Bytes, Digest, MissionNumber, Name, Refusal, SubjectId};
+use redlatch_types::{Bytes, Canonical, Digest, MissionNumber, Name, Refusal, SubjectId};
 
 pub use checkout::{Change, Checkout};
 pub(crate) use checkout::{compare, object_id};
-pub use packet::{Packet, Remark};
+pub use packet::{Packet, Remark, SeatOrders};
 
 use crate::attest::source;
 use crate::client::request::Request;
@@ -127,12 +128,42 @@ impl Assignment {
         contract.ok_or_else(|| refused(Refusal::WrongState))
     }
 
+    /// The steps for which this worker must prove that it is ready.
+    ///
+    /// # Errors
+    /// [`Failure`] unless a receipt proves that persons have confirmed the mission.
+    pub async fn steps_to_prepare(&self) -> Result<Vec<&ContractV1>, Failure> {
+        let confirms = |it: &MissionEventV1| {
+            matches!(it.change, MissionChange::Confirmed(_, true)) && Digest::of(&it.to_canonical()) == self.id
+        };
+        match self.facts.events.iter().find(|it| confirms(it)) {
+            Some(event) if confirms(&self.proven(self.facts.number, event.head).await?) => {}
+            _ => return Err(unproven("the confirmation")),
+        }
+        Ok(self.facts.brief.steps.iter().filter(|it| it.terms.required_workers.contains(self.subject())).collect())
+    }
+
     /// Reports about the run or panel.
     ///
     /// # Errors
     /// [`Failure`] if the journal refuses the report, or after a long outage.
     pub async fn report(&self, act: RunActV1) -> Result<(), Failure> {
         self.submit(act, &Request::unrepeatable()).await.map(drop)
+    }
+
+    /// Whether the journal takes reports about what programs use, and about tries without a verdict.
+    pub fn records_usage(&self) -> bool {
+        self.rules.feature_level >= USAGE_LEVEL
+    }
+
+    /// Like [`Assignment::report`], for a report on which the service acts.
+    ///
+    /// # Errors
+    /// [`Failure`] unless a receipt proves that the journal has accepted it.
+    pub async fn report_proven(&self, act: RunActV1) -> Result<(), Failure> {
+        let head = self.submit(act.clone(), &Request::unrepeatable()).await?;
+        let event = self.proven(self.facts.number, head).await?;
+        (run_act(&event) == Some(act)).then_some(()).ok_or_else(|| unproven("the report"))
     }
 
     /// Returns the number of the event. Each try has the same event id, so it gets the first outcome.

@@ -5,7 +5,7 @@
 //! - `judge` reviews a commit, and answers in a panel.
 //! - `evidence` judges a release, and seals verdicts on landings that persons decide.
 //! - `prompt` is what a program reads, and `reply` what it writes.
-//! - `provider` starts the program.
+//! - `provider` starts the program, and `permit` says what it may reach and spend.
 //!
 //! Only the inbox must survive a restart. It has a file for each acknowledged run and for each sealed answer. The
 //! file of a run is empty and stays, because a recovered journal can ask about that run again.
@@ -14,6 +14,7 @@ mod advice;
 mod evidence;
 mod execute;
 mod judge;
+mod permit;
 mod prompt;
 mod provider;
 mod reply;
@@ -67,9 +68,10 @@ impl Agent {
         let mission = MissionNumber(duty.mission);
         tracing::info!(mission = %mission.id(), %kind, %id, "began a duty");
         self.client.refresh_rosters().await?;
-        let (assignment, folder) = (&self.client.assignment(mission, id).await?, self.provider.folder());
+        let (assignment, folder) = (&Arc::new(self.client.assignment(mission, id).await?), self.provider.folder());
         let served: BoxFuture<'_, _> = match kind {
             DutyKind::Execute => Box::pin(self.execute(assignment)),
+            DutyKind::Prepare => Box::pin(self.provider.prove_ready(assignment)),
             DutyKind::Clean => Box::pin(self.clean(assignment)),
             DutyKind::Check => Box::pin(assignment.request_checks(folder)),
             DutyKind::Review => Box::pin(self.review(assignment)),
@@ -81,12 +83,18 @@ impl Agent {
             DutyKind::Complete => Box::pin(assignment.complete()),
             DutyKind::TakeOver => Box::pin(assignment.report(RunActV1::TakeOver(assignment.facts.state.agent.clone()))),
         };
-        let is_in_panel = matches!(kind, DutyKind::Seal | DutyKind::Reveal | DutyKind::Choose);
-        served.await.inspect_err(|failure| {
-            if !is_in_panel {
-                self.provider.show(id, &format!("redlatch: {kind}: {}\n", failure.text));
-            }
-        })
+        let Err(failure) = served.await else {
+            return Ok(());
+        };
+        if !matches!(kind, DutyKind::Seal | DutyKind::Reveal | DutyKind::Choose) {
+            self.provider.show(id, &format!("redlatch: {kind}: {}\n", failure.text));
+        }
+        if kind.gives_verdict() {
+            // The output of a member could show its answer before the others have sealed theirs.
+            let reason = if kind == DutyKind::Seal { "the log of its service says why" } else { &failure.text };
+            judge::report_no_verdict(assignment, reason).await;
+        }
+        Err(failure)
     }
 }
 

@@ -112,8 +112,14 @@ pub struct ProviderConfig {
     pub ready_command: String,
     /// What the provider can do, in the words that briefs use.
     pub capabilities: Vec<String>,
-    /// The hosts to which the program sends code. With any, it has the host's network.
+    /// The hosts to which the program sends code. With any, and without the proxy, it has the host's network.
     pub hosts: Vec<String>,
+    /// Whether the program reaches its hosts only through the proxy. `api` implies that.
+    pub proxy: bool,
+    /// The provider that the proxy calls for the program, with a key that the program never has.
+    pub api: Option<ApiConfig>,
+    /// The prices of `api` or `model`, by the beginning of a model's name. With any, calls count against the budget.
+    pub prices: BTreeMap<String, Price>,
     /// The service with the lowest one comes first in a brief that names none.
     pub priority: u32,
     /// How long the program may print nothing, in seconds.
@@ -138,17 +144,86 @@ impl Default for ProviderConfig {
             ready_command: String::new(),
             capabilities: Vec::new(),
             hosts: Vec::new(),
+            proxy: false,
+            api: None,
+            prices: BTreeMap::new(),
             priority: 0,
             idle_seconds: 600,
             brain_seconds: 10,
-            rate_limit_texts: ["rate limit", "rate_limit", "usage limit", "too many requests"]
-                .map(str::to_owned)
-                .into(),
+            rate_limit_texts: [
+                "rate limit",
+                "rate_limit",
+                "usage limit",
+                "too many requests",
+                "overloaded",
+                "quota exceeded",
+            ]
+            .map(str::to_owned)
+            .into(),
             accepts_delegation: false,
             key_files: BTreeMap::new(),
             model: None,
         }
     }
+}
+
+/// The format of a provider's calls.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ApiKind {
+    /// Messages.
+    Anthropic,
+    /// Responses and chat completions.
+    OpenAi,
+    /// Generated content.
+    Gemini,
+}
+
+/// The section `[worker.api]` or `[reviewer.api]`.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default)]
+pub struct ApiConfig {
+    /// The provider's format.
+    pub kind: ApiKind,
+    /// The base URL, as the provider's own clients take it. Only a server on this machine may do without TLS.
+    pub url: String,
+    /// File with the key. Only the owner may be able to read it. Empty: no key is sent.
+    pub key_file: PathBuf,
+    /// Whether the key is sent as a bearer token, as many gateways expect.
+    pub bearer: bool,
+    /// PEM file with the authority that issued the provider's certificate. Empty: the authorities of the system.
+    pub authority: PathBuf,
+    /// The largest context of the models. A call with media or stored input reserves so many tokens.
+    pub input_tokens_max: u64,
+    /// The longest answer of the models. A call that names no limit reserves so many tokens.
+    pub output_tokens_max: u64,
+}
+
+impl Default for ApiConfig {
+    fn default() -> ApiConfig {
+        ApiConfig {
+            kind: ApiKind::Anthropic,
+            url: String::new(),
+            key_file: PathBuf::new(),
+            bearer: false,
+            authority: PathBuf::new(),
+            input_tokens_max: 1_050_000,
+            output_tokens_max: 128_000,
+        }
+    }
+}
+
+/// What a million tokens cost, in the unit of the missions' budgets.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+pub struct Price {
+    /// Input that is not cached.
+    pub input: u64,
+    /// Output and reasoning.
+    pub output: u64,
+    /// Input from the provider's cache. Default: `input`.
+    pub cache_read: Option<u64>,
+    /// Input that the provider adds to its cache. Default: twice `input`.
+    pub cache_write: Option<u64>,
 }
 
 /// The section `[listen]`.
@@ -177,6 +252,8 @@ pub struct SandboxConfig {
     pub network: bool,
     /// Whether the setup of a check has the host's network, also if the check has not.
     pub setup_network: bool,
+    /// The private or local addresses and networks at which the proxy connects to a listed host.
+    pub private_addresses: Vec<String>,
     /// Size of all cached results of setups on the disk, in bytes.
     pub setup_cache_bytes_max: u64,
     /// Whether a check begins with the home folder that it has left on a landed commit.
@@ -200,6 +277,7 @@ impl Default for SandboxConfig {
             hidden: Vec::new(),
             network: false,
             setup_network: false,
+            private_addresses: Vec::new(),
             setup_cache_bytes_max: 16 << 30,
             cache: false,
             memory_bytes_max: 8 << 30,

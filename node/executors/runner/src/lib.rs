@@ -8,7 +8,8 @@
 //!
 //! With the key of an agent, the same program is the worker or the reviewer of runs: see `agent`.
 //!
-//! The runner listens for nothing. It must not decide a landing, and must not run a command outside the sandbox.
+//! The runner listens only inside its sandboxes: see `proxy`. It must not decide a landing, and must not run a command
+//! outside the sandbox.
 
 #![forbid(unsafe_code)]
 
@@ -20,6 +21,8 @@ pub mod config;
 pub mod measure;
 #[cfg(not(madsim))]
 pub mod model;
+#[cfg(not(madsim))]
+mod proxy;
 pub mod pull;
 #[cfg(not(madsim))]
 pub mod sandbox;

@@ -53,9 +53,9 @@ impl Drop for Job {
 }
 
 fn skip_time(job: &Kind) -> Duration {
-    let judging = [DutyKind::Review, DutyKind::Seal, DutyKind::Choose];
+    let starts_program = |it: DutyKind| it.gives_verdict() || it == DutyKind::Prepare;
     match job {
-        Kind::Duty(duty) if judging.iter().all(|it| it.word() != duty.kind) => RETRY_PAUSE,
+        Kind::Duty(duty) if !duty.kind.parse().is_ok_and(starts_program) => RETRY_PAUSE,
         _ => SKIP_TIME,
     }
 }

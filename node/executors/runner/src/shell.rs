@@ -5,8 +5,9 @@ use std::sync::Arc;
 use crate::agent::{Agent, Provider, ProviderSetup};
 use crate::config::RunnerConfig;
 use crate::measure::Measuring;
+use crate::proxy::Dialer;
 use crate::pull::{Pull, Worker};
-use crate::sandbox::{Bubblewrap, Isolation};
+use crate::sandbox::{Bubblewrap, Isolation, socket};
 use crate::trial::of_client;
 use crate::worker::ClientWorker;
 use futures::future::BoxFuture;
@@ -33,6 +34,10 @@ pub fn main() -> std::process::ExitCode {
                 Err(failure) => failure.report(),
             }
         }
+        [_, command] if command == socket::COMMAND => match socket::listen() {
+            Ok(()) => std::process::ExitCode::SUCCESS,
+            Err(error) => Failure::new(ExitCode::Error, format!("cannot open the proxy's socket: {error}")).report(),
+        },
         _ => redlatch_service::shell::main::<Runner>(),
     }
 }
@@ -96,10 +101,12 @@ impl Service for Runner {
             ci.open().map_err(|it| invalid(it).hint("check its keys `url`, `forge` and `token_file`"))?;
             hidden.push(&ci.token_file);
         }
+        hidden.extend(provider.iter().filter_map(ProviderSetup::key_file));
+        Dialer::new(&config.sandbox.private_addresses)?;
         let isolation = Isolation::find(&config.sandbox, &hidden)?;
         // Without isolation, a coding agent could read every key of a development organism, and send it away.
-        let is_required =
-            genesis.kind == OrganismKind::Production || provider.as_ref().is_some_and(ProviderSetup::needs_network);
+        let is_required = genesis.kind == OrganismKind::Production
+            || provider.iter().any(|it| it.needs_network() || it.needs_proxy());
         if let (Isolation::None(reason), true) = (&isolation, is_required) {
             return Err(
                 Failure::new(ExitCode::Usage, format!("checks cannot be isolated: {reason}")).hint(Isolation::remedy())
@@ -133,6 +140,7 @@ impl Service for Runner {
         }
         let mut sandbox = config.sandbox.clone();
         sandbox.network |= files.provider.as_ref().is_some_and(ProviderSetup::needs_network);
+        sandbox.network &= !files.provider.as_ref().is_some_and(ProviderSetup::needs_proxy);
         let sandbox = Bubblewrap::new(sandbox, files.isolation, &config.data)?;
         // The duties of a run follow each other.
         let slots = files.provider.as_ref().map_or(config.slots, |_| 1);

@@ -20,6 +20,8 @@ use crate::sandbox::Bubblewrap;
 
 /// How often an idle runner looks whether a commit has landed.
 const FILL_INTERVAL: Duration = Duration::from_secs(2);
+/// How often a runner looks for a stop while a check with hosts fills its cache.
+const STOP_INTERVAL: Duration = Duration::from_millis(500);
 /// Most caches. The one whose check has passed least recently is dropped first.
 const CACHES_MAX: usize = 16;
 /// How long a job may take besides its command. After that another runner gets it.
@@ -150,9 +152,23 @@ impl ClientWorker {
         }
     }
 
+    /// Waits until a stop covers a check, or until the nodes cannot tell. A fill is no job, so no leader ends it.
+    async fn until_stopped(&self, job: &ProvenJob) -> Result<GateVerdict, Failure> {
+        loop {
+            world::sleep(STOP_INTERVAL).await;
+            if self.client.is_check_stopped(job).await? {
+                return Err(Failure::new(redlatch_client::ExitCode::Unavailable, "a stop covers the check"));
+            }
+        }
+    }
+
     async fn fill_cache(&self, job: &ProvenJob, head: Bytes) {
         let (key, commit) = (job.cache_key(), hex::encode(&head.0));
-        let ran = job.fill_cache(&commit, &self.sandbox).await;
+        let ran = tokio::select! {
+            biased;
+            ran = job.fill_cache(&commit, &self.sandbox) => ran,
+            stopped = self.until_stopped(job), if job.job.check.terms.has_hosts() => stopped,
+        };
         let mut passed = self.passed();
         let entry = passed.iter_mut().find(|it| it.job.cache_key() == key);
         // Otherwise the cache may still hold what an undone commit has left.

@@ -6,16 +6,19 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use redlatch_client::Failure;
 use redlatch_client::client::random;
-use redlatch_client::runner::{EvidenceJob, Material, ProvenLanding};
+use redlatch_client::duty::Assignment;
+use redlatch_client::runner::{EvidenceJob, Material, ProvenLanding, ProvenRelease};
 use redlatch_link::file::{self, Access};
 use redlatch_types::limits::{INTENT_TTL_MS_MAX, SEAL_TTL_MS};
-use redlatch_types::records::{EvidenceActV1, ReviewV1};
+use redlatch_types::records::{AccessV1, EvidenceActV1, ReviewV1};
 use redlatch_types::{Canonical, Digest, IntentDigest, MissionNumber};
 
-use super::judge::{rejection, sealed};
+use super::judge::{rejection, report_no_verdict, sealed};
+use super::permit::Permit;
 use super::prompt::{Prompt, Role};
 use super::{Agent, failure};
 
@@ -52,16 +55,27 @@ impl Agent {
         material: &Material,
         prompt: &Prompt<'_>,
         seconds: u64,
+        permit: &Permit,
     ) -> Result<ReviewV1, Failure> {
         match &material.defect {
             Some(defect) => Ok(rejection(defect)),
-            None => self.provider.ask(id, material.tree(), prompt, seconds).await,
+            None => self.provider.ask(id, material.tree(), prompt, seconds, permit).await,
         }
     }
 
     async fn review_release(&self, mission: MissionNumber) -> Result<EvidenceActV1, Failure> {
         let release = self.client.proven_release(mission).await?;
-        let (manifest, digest) = (&release.manifest, release.manifest.digest());
+        let assignment = Arc::new(self.client.assignment(mission, release.manifest.digest()).await?);
+        let review = self.judge_release(&release, &assignment).await;
+        if let Err(failure) = &review {
+            report_no_verdict(&assignment, &failure.text).await;
+        }
+        Ok(EvidenceActV1::Review(mission, assignment.id, review?))
+    }
+
+    async fn judge_release(&self, release: &ProvenRelease, assignment: &Arc<Assignment>) -> Result<ReviewV1, Failure> {
+        let (manifest, digest) = (&release.manifest, assignment.id);
+        let permit = self.provider.permit(assignment, &AccessV1::default())?;
         self.provider.check_hosts(&manifest.terms.hosts)?;
         self.provider.check_tries(digest)?;
         let material = release.material(self.provider.folder()).await?;
@@ -70,8 +84,8 @@ impl Agent {
             files: manifest.files().map(|it| format!("{}  {}", it.digest, it.name)).collect(),
             ..prompt(Role::Release, &material)
         };
-        let review = self.verdict(digest, &material, &prompt, manifest.terms.time_limit_seconds).await?;
-        Ok(EvidenceActV1::Review(mission, digest, review))
+        let review = self.verdict(digest, &material, &prompt, manifest.terms.time_limit_seconds, &permit).await;
+        permit.settle(assignment).await.and(review)
     }
 
     /// The file of a verdict. Its extension is the state time until which the journal can ask for it, also after a recovery.
@@ -88,7 +102,8 @@ impl Agent {
             self.provider.check_tries(intent.0)?;
             remove_expired(&self.inbox, landing.intent.expires_at.saturating_sub(INTENT_TTL_MS_MAX));
             let material = landing.material(self.provider.folder()).await?;
-            let review = self.verdict(intent.0, &material, &prompt(Role::Landing, &material), LANDING_SECONDS).await?;
+            let (prompt, permit) = (prompt(Role::Landing, &material), Permit::of_operator());
+            let review = self.verdict(intent.0, &material, &prompt, LANDING_SECONDS, &permit).await?;
             file::create_file(&entry, &(review, random()).to_canonical(), Access::Private)?;
         }
         let (review, salt) = sealed(&entry)?;

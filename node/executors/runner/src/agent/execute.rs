@@ -5,6 +5,7 @@
 //! ```
 
 use std::fs;
+use std::sync::Arc;
 
 use redlatch_client::brain::Brain;
 use redlatch_client::duty::{Assignment, Checkout, Packet};
@@ -12,9 +13,11 @@ use redlatch_client::mission::Act;
 use redlatch_client::{Failure, escape};
 use redlatch_link::file::{self, Access, FileError};
 use redlatch_link::platform;
+use redlatch_link::world::Monotonic;
 use redlatch_types::records::{ContractV1, DebriefV1, LongText, RunActV1, RunEnd, RunPhase, WorkTermsV1};
 use redlatch_types::{Bytes, Digest};
 
+use super::permit::Permit;
 use super::prompt::{Prompt, Role};
 use super::provider::{EXECUTION_VARIABLE, Fault, Output};
 use super::reply::WorkReply;
@@ -38,7 +41,7 @@ fn failed(Fault(end, reason): Fault, debrief: DebriefV1) -> RunActV1 {
 }
 
 impl Agent {
-    pub(super) async fn execute(&self, assignment: &Assignment) -> Result<(), Failure> {
+    pub(super) async fn execute(&self, assignment: &Arc<Assignment>) -> Result<(), Failure> {
         let fail = |end, reason: &str| assignment.report(failed(Fault(end, reason.to_owned()), DebriefV1::default()));
         if assignment.run()?.phase != RunPhase::Dispatching {
             self.check_acknowledged(assignment)?;
@@ -46,24 +49,32 @@ impl Agent {
         }
         let contract = assignment.contract().await?;
         let terms = contract.terms.work_optional.as_deref().ok_or_else(|| failure("the contract has no work"))?;
-        let checkout = match self.prepare(assignment, &contract, terms).await {
-            Ok(checkout) => checkout,
+        let (permit, checkout) = match self.prepare(assignment, &contract, terms).await {
+            Ok(prepared) => prepared,
             Err(failure) => return fail(RunEnd::Unready, &failure.text).await,
         };
         let packet = self.acknowledge(assignment, &contract, &checkout).await?;
         let has_previous = packet.previous.as_ref().is_some_and(|(it, _)| checkout.continue_from(it).is_ok());
         let prompt = Prompt { has_previous, ..Prompt::new(Role::Worker, &packet, &checkout.base()) };
         let (id, tree, provider) = (assignment.id, checkout.tree(), &self.provider);
-        let brain = self.brain(&contract, &checkout);
+        let (brain, permitted, begun) = (self.brain(&contract, &checkout), &permit, Monotonic::now());
         let ran = advice::before(brain, &packet.task, provider.brain_wait(), |brain| async move {
             let prompt = Prompt { brain, ..prompt };
-            provider.run(id, tree, &prompt, terms.time_limit_seconds).await
+            provider.run(id, tree, &prompt, terms.time_limit_seconds, permitted).await
         });
         let (log, output) = match ran.await {
             Ok(ended) => ended,
-            Err(failure) => return fail(RunEnd::Unready, &failure.text).await,
+            Err(failure) => {
+                provider.count_run(Some(begun.elapsed()));
+                return fail(RunEnd::Unready, &failure.text).await;
+            }
         };
-        Execution { assignment, terms, checkout, packet }.report(&log, output).await
+        let execution = Execution { assignment, terms, checkout, packet };
+        let Some(act) = execution.finish(&log, output, permit).await? else {
+            return Ok(());
+        };
+        provider.count_run(matches!(act, RunActV1::Fail(..)).then(|| begun.elapsed()));
+        assignment.report(act).await
     }
 
     /// The brain of the base commit, if its program is installed. Its snapshots stay out of the checkout, for later runs.
@@ -76,13 +87,14 @@ impl Agent {
 
     async fn prepare<'a>(
         &self,
-        assignment: &'a Assignment,
+        assignment: &'a Arc<Assignment>,
         contract: &ContractV1,
         terms: &WorkTermsV1,
-    ) -> Result<Checkout<'a>, Failure> {
+    ) -> Result<(Permit, Checkout<'a>), Failure> {
         let is_delegated = !assignment.facts.brief.steps.contains(contract);
-        self.provider.admit_work(terms, is_delegated).await?;
-        assignment.check_out_head(self.provider.folder(), contract).await
+        let permit = self.provider.permit(assignment, &contract.terms.access)?;
+        self.provider.admit_work(assignment.id, terms, is_delegated).await?;
+        Ok((permit, assignment.check_out_head(self.provider.folder(), contract).await?))
     }
 
     /// Stores the execution id, and then gets the journal's permission to start.
@@ -128,25 +140,33 @@ impl Agent {
 }
 
 impl Execution<'_> {
-    async fn report(self, log: &[u8], output: Result<Output, Fault>) -> Result<(), Failure> {
+    /// Stores log, cost and commit, and removes the checkout. Returns the report, unless the run has ended already.
+    async fn finish(
+        self,
+        log: &[u8],
+        output: Result<Output, Fault>,
+        permit: Permit,
+    ) -> Result<Option<RunActV1>, Failure> {
         let pushed = self.checkout.push_log(log).await;
         let mut debrief = DebriefV1 {
             log_optional: pushed.inspect_err(|failure| tracing::warn!(%failure, "cannot store a log")).ok(),
             ..DebriefV1::default()
         };
-        let act = match self.result(output, &mut debrief).await {
-            Ok(Some(commit)) => RunActV1::Deliver(commit, debrief),
-            Ok(None) => return Ok(()),
-            Err(fault) => failed(fault, debrief),
-        };
-        drop(self.checkout);
-        self.assignment.report(act).await
+        // The report about the budget has no debrief, and a founder wants to see what the money has bought.
+        if let Some(log) = debrief.log_optional.filter(|_| permit.meter.needed().is_some()) {
+            let _ = self.assignment.act(&Act::Note(format!("redlatch check log {log}"))).await;
+        }
+        permit.settle(self.assignment).await?;
+        Ok(match self.result(output, &mut debrief).await {
+            Ok(commit) => commit.map(|it| RunActV1::Deliver(it, debrief)),
+            Err(fault) => Some(failed(fault, debrief)),
+        })
     }
 
     /// The commit, once the gate has it. `None` if the program has delegated a part, which ends this run.
     async fn result(&self, output: Result<Output, Fault>, debrief: &mut DebriefV1) -> Result<Option<Bytes>, Fault> {
         let (output, checkout) = (output?, &self.checkout);
-        if let Some(delegation) = WorkReply::read(&output.reply)?.fill(debrief)? {
+        if let Some(delegation) = WorkReply::read(&output.reply).fill(debrief)? {
             let log = debrief.log_optional.map(|it| format!("redlatch check log {it}"));
             let notes: Vec<String> = debrief.notes.iter().map(ToString::to_string).chain(log).collect();
             self.assignment.act(&Act::Note(notes.join("; "))).await?;

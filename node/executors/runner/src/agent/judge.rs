@@ -1,12 +1,13 @@
 //! Duties that only read: the review of a commit, and the answers in a panel. What the program changes is thrown away.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use redlatch_client::client::random;
 use redlatch_client::duty::Assignment;
 use redlatch_client::{ExitCode, Failure, escape};
 use redlatch_link::file::{self, Access, FileError};
-use redlatch_types::records::{LongText, ReviewV1, ReviewVerdict, RunActV1, RunChange};
+use redlatch_types::records::{AccessV1, LongText, ReviewV1, ReviewVerdict, RunActV1, RunChange, Text};
 use redlatch_types::{Canonical, Digest};
 
 use super::prompt::{Prompt, Role};
@@ -26,9 +27,18 @@ pub(super) fn sealed(entry: &Path) -> Result<(ReviewV1, Digest), Failure> {
     Canonical::from_canonical(&file::read_file(entry)?).map_err(|_| failure(format!("{} is damaged", entry.display())))
 }
 
+/// Records a try without a verdict. The journal refuses that if the duty has ended meanwhile.
+pub(super) async fn report_no_verdict(assignment: &Assignment, reason: &str) {
+    if assignment.records_usage()
+        && let Err(failure) = assignment.report(RunActV1::NoVerdict(Text::lossy(reason))).await
+    {
+        tracing::info!(%failure, "a failed try is not recorded");
+    }
+}
+
 impl Agent {
     /// The program works in the base. So a change cannot bring settings or hooks for its own reviewer.
-    pub(super) async fn review(&self, assignment: &Assignment) -> Result<(), Failure> {
+    pub(super) async fn review(&self, assignment: &Arc<Assignment>) -> Result<(), Failure> {
         let contract = assignment.contract().await?;
         let terms = contract.terms.work_optional.as_deref().filter(|it| it.reviewers.contains(assignment.subject()));
         let terms = terms.ok_or_else(|| failure("the contract does not name this reviewer"))?;
@@ -55,7 +65,8 @@ impl Agent {
                 match forbidden {
                     Some(path) => rejection(&format!("{} is outside the permitted paths", escape::value(path))),
                     None => {
-                        self.provider.ask(assignment.id, checkout.tree(), &prompt, terms.time_limit_seconds).await?
+                        self.ask(assignment, &contract.terms.access, checkout.tree(), &prompt, terms.time_limit_seconds)
+                            .await?
                     }
                 }
             }
@@ -65,7 +76,7 @@ impl Agent {
     }
 
     /// Stores the answer before its seal is sent, so that a restart can still show it.
-    pub(super) async fn seal(&self, assignment: &Assignment) -> Result<(), Failure> {
+    pub(super) async fn seal(&self, assignment: &Arc<Assignment>) -> Result<(), Failure> {
         let entry = self.entry(assignment);
         if !entry.exists() {
             let answer = self.answer(assignment, Role::Member).await?;
@@ -76,7 +87,7 @@ impl Agent {
     }
 
     /// The answer leaves this host only after a receipt proves that no other member can still seal one.
-    pub(super) async fn reveal(&self, assignment: &Assignment) -> Result<(), Failure> {
+    pub(super) async fn reveal(&self, assignment: &Arc<Assignment>) -> Result<(), Failure> {
         assignment.proven_change(|it| (*it == RunChange::SealsClosed).then_some(())).await?;
         let (answer, salt) = sealed(&self.entry(assignment))?;
         assignment.report(RunActV1::Reveal(answer, salt)).await?;
@@ -84,12 +95,12 @@ impl Agent {
         Ok(std::fs::remove_file(&entry).map_err(FileError::io("remove", &entry))?)
     }
 
-    pub(super) async fn choose(&self, assignment: &Assignment) -> Result<(), Failure> {
+    pub(super) async fn choose(&self, assignment: &Arc<Assignment>) -> Result<(), Failure> {
         let answer = self.answer(assignment, Role::Chair).await?;
         assignment.report(RunActV1::Choose(answer)).await
     }
 
-    async fn answer(&self, assignment: &Assignment, role: Role) -> Result<ReviewV1, Failure> {
+    async fn answer(&self, assignment: &Arc<Assignment>, role: Role) -> Result<ReviewV1, Failure> {
         let (contract, subject) = (assignment.contract().await?, assignment.subject());
         let terms =
             contract.terms.panel_optional.as_deref().filter(|it| it.chair == *subject || it.members.contains(subject));
@@ -101,6 +112,20 @@ impl Agent {
         if role == Role::Chair {
             prompt.answers = assignment.answers(&contract).await?;
         }
-        self.provider.ask(assignment.id, checkout.tree(), &prompt, terms.time_limit_seconds).await
+        self.ask(assignment, &contract.terms.access, checkout.tree(), &prompt, terms.time_limit_seconds).await
+    }
+
+    /// One try for a verdict, within the mission's hosts and budget.
+    async fn ask(
+        &self,
+        assignment: &Arc<Assignment>,
+        access: &AccessV1,
+        tree: &Path,
+        prompt: &Prompt<'_>,
+        seconds: u64,
+    ) -> Result<ReviewV1, Failure> {
+        let permit = self.provider.permit(assignment, access)?;
+        let verdict = self.provider.ask(assignment.id, tree, prompt, seconds, &permit).await;
+        permit.settle(assignment).await.and(verdict)
     }
 }

@@ -129,6 +129,7 @@ impl<'a> Prompt<'a> {
         sections(&[
             ("Goal of the mission", &packet.goal),
             ("Task", &packet.task),
+            ("Your seat", &packet.seat.instruction),
             ("Only these paths may change", &packet.paths.join("\n")),
             ("Checks", &packet.checks.join("\n")),
             ("Commit", &self.commit),

@@ -1,32 +1,34 @@
 //! Starts the configured program or asks the configured model, and knows whether this host is ready for that.
 
+mod ready;
 mod script;
+mod section;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::fs;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use redlatch_client::Failure;
 use redlatch_client::attest::{Sandbox, TaskEnd};
-use redlatch_client::mission::DELEGATION_CAPABILITY;
+use redlatch_client::duty::Assignment;
 use redlatch_client::secret::Masker;
-use redlatch_client::{ExitCode, Failure};
 use redlatch_link::file::{self, Access, FileError};
-use redlatch_link::text;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_service::diagnostics::Condition;
-use redlatch_types::limits::MISSION_LISTED_MAX;
-use redlatch_types::records::{ReviewV1, RunEnd, Text, WorkTermsV1};
-use redlatch_types::{Digest, Name};
+use redlatch_types::limits::{USAGE_LEVEL, VERDICT_TRIES_MAX};
+use redlatch_types::records::{AccessV1, ReviewV1, RunEnd, Text, WorkTermsV1};
+use redlatch_types::{Digest, MissionNumber, Name};
 
 use super::failure;
+use super::permit::Permit;
 use super::prompt::{Prompt, Role};
 use super::reply;
-use crate::config::{ProviderConfig, RunnerConfig};
-use crate::model::Model;
+use crate::proxy::Proxy;
 use crate::sandbox::{Bubblewrap, LiveLog, Program};
+pub use section::ProviderSetup;
 
 /// The variable with the execution id. It marks every process of a run.
 pub(super) const EXECUTION_VARIABLE: &str = "REDLATCH_EXECUTION";
@@ -38,11 +40,9 @@ const FAILURE_PAUSE: Duration = Duration::from_secs(5 * 60);
 const READY_TIME_LIMIT: Duration = Duration::from_secs(60);
 /// How often a host that is not ready is tried again.
 const READY_INTERVAL: Duration = Duration::from_secs(10);
-/// Longest wait for the brain. The journal gives a run ten minutes beyond its time limit.
-const BRAIN_SECONDS_MAX: u64 = 120;
-/// How often one question is asked at most. No budget covers these calls.
-const ASKS_MAX: usize = 5;
-/// How many calls are remembered for that limit.
+/// The pause after the first quick failure. Each further one is four times as long, up to [`FAILURE_PAUSE`].
+const FIRST_PAUSE: Duration = Duration::from_secs(5);
+/// How many calls are remembered, to limit the tries of a question.
 const ASKS_KEPT: usize = 4_096;
 /// Most bytes of a program's answer, patch and new content of Git LFS.
 const OUTPUT_BYTES_MAX: u64 = 64 << 20;
@@ -68,78 +68,6 @@ pub(super) struct Output {
     pub(super) masker: Masker,
 }
 
-/// A checked section `[worker]` or `[reviewer]`.
-pub struct ProviderSetup {
-    role: Role,
-    config: ProviderConfig,
-    model: Option<Model>,
-}
-
-impl ProviderSetup {
-    /// `None` for a runner of checks.
-    pub fn of(config: &RunnerConfig) -> Result<Option<ProviderSetup>, Failure> {
-        let usage = |text: &str| Err(Failure::new(ExitCode::Usage, text));
-        let (role, mut config) = match (&config.worker, &config.reviewer) {
-            (None, None) => return Ok(None),
-            (Some(it), None) => (Role::Worker, it.clone()),
-            (None, Some(it)) => (Role::Reviewer, it.clone()),
-            (Some(_), Some(_)) => {
-                return usage("[worker] and [reviewer] need two processes, each with its own key");
-            }
-        };
-        let section: &str = role.into();
-        match (config.command.trim(), &config.model) {
-            (_, Some(_)) if role == Role::Worker => {
-                return usage("a model cannot edit files: set `worker.command`");
-            }
-            ("", None) => return usage(&format!("`{section}.command` is not set")),
-            ("", Some(_)) | (_, None) => {}
-            (_, Some(_)) => {
-                return usage("set `reviewer.command` or [reviewer.model], and not both");
-            }
-        }
-        let model = config.model.as_ref().map(Model::new).transpose()?;
-        config.hosts.extend(model.iter().map(Model::host));
-        config.capabilities.extend(config.accepts_delegation.then(|| DELEGATION_CAPABILITY.to_owned()));
-        for (key, names) in [("hosts", &mut config.hosts), ("capabilities", &mut config.capabilities)] {
-            names.iter_mut().for_each(|it| it.make_ascii_lowercase());
-            if let Some((name, error)) = names.iter().find_map(|it| Some((it, Name::new(it).err()?))) {
-                return usage(&format!("`{section}.{key}` has {name:?}: {error}"));
-            } else if names.len() > MISSION_LISTED_MAX {
-                return usage(&format!("`{section}.{key}` has more than {MISSION_LISTED_MAX} entries"));
-            }
-        }
-        if config.idle_seconds == 0 {
-            return usage(&format!("`{section}.idle_seconds` must be at least 1"));
-        }
-        if config.brain_seconds > BRAIN_SECONDS_MAX {
-            return usage(&format!("`{section}.brain_seconds` must be at most {BRAIN_SECONDS_MAX}"));
-        }
-        let setup = ProviderSetup { role, config, model };
-        setup.keys()?;
-        Ok(Some(setup))
-    }
-
-    /// Whether the program needs the host's network.
-    pub fn needs_network(&self) -> bool {
-        self.model.is_none() && !self.config.hosts.is_empty()
-    }
-
-    /// Read for each program, so that a new key needs no restart.
-    fn keys(&self) -> Result<BTreeMap<String, String>, Failure> {
-        let mut keys = BTreeMap::new();
-        for (variable, path) in &self.config.key_files {
-            let bytes = file::read_private(path)?;
-            let key = text::decode(&bytes).map(|it| it.trim().to_owned()).unwrap_or_default();
-            if key.is_empty() || key.contains(char::is_control) {
-                return Err(Failure::new(ExitCode::Usage, format!("{} must have the key on one line", path.display())));
-            }
-            keys.insert(variable.clone(), key);
-        }
-        Ok(keys)
-    }
-}
-
 /// The program or model of one service.
 pub struct Provider {
     setup: ProviderSetup,
@@ -156,11 +84,36 @@ struct State {
     log: Option<(Digest, Arc<LiveLog>)>,
     /// The question of each recent call, the latest first. Several questions can be open at a time.
     asked: VecDeque<Digest>,
+    /// The mission and its last branch. A founder's answer begins another round, with new tries and no pause.
+    round: Option<(MissionNumber, u64)>,
+    /// Runs in a row that have failed quickly in this round, and when the last one has.
+    quick_failures: Option<(u64, Monotonic)>,
+}
+
+/// The pause after so many failures in a row.
+fn pause_after(failures: u64) -> Duration {
+    (0..failures).fold(Duration::ZERO, |pause, _| (pause * 4).clamp(FIRST_PAUSE, FAILURE_PAUSE))
 }
 
 impl State {
+    fn tries(&self, id: Digest) -> u64 {
+        self.asked.iter().filter(|it| **it == id).count() as u64
+    }
+
     fn has_tries(&self, id: Digest) -> bool {
-        self.asked.iter().filter(|it| **it == id).count() < ASKS_MAX
+        self.tries(id) < VERDICT_TRIES_MAX
+    }
+
+    /// `failed_after` is how long the program has run, if the run has failed.
+    fn count_run(&mut self, failed_after: Option<Duration>, now: Monotonic) {
+        let before = self.quick_failures.map_or(0, |(count, _)| count);
+        self.quick_failures = failed_after.filter(|it| *it < FAILURE_PAUSE).map(|_| (before + 1, now));
+    }
+
+    /// How long the next run must still wait.
+    fn pause(&self, now: Monotonic) -> Duration {
+        let after_failures = self.quick_failures.map(|(count, at)| at.plus(pause_after(count)));
+        self.paused_until.max(after_failures).map_or(Duration::ZERO, |it| it.since(now))
     }
 
     fn count_try(&mut self, id: Digest) {
@@ -217,8 +170,8 @@ impl Provider {
             capabilities: config.capabilities.clone(),
             hosts: config.hosts.clone(),
             priority: config.priority,
-            is_confined: false,
-            is_priced: false,
+            is_confined: self.is_confined(),
+            is_priced: self.is_priced(),
             unready: state.unready.clone().unwrap_or_default(),
             log: state.log.as_ref().map(|(id, log)| {
                 let (offset, end) = log.end();
@@ -248,6 +201,37 @@ impl Provider {
         other.map_or(Ok(()), |it| Err(failure(format!("persons have not confirmed the provider's host {it}"))))
     }
 
+    fn is_confined(&self) -> bool {
+        self.setup.model.is_some() || self.sandbox.is_confined()
+    }
+
+    fn is_priced(&self) -> bool {
+        !self.setup.config.prices.is_empty()
+    }
+
+    /// Refuses a duty if this service no longer does what persons have relied on.
+    pub(super) fn permit(&self, assignment: &Arc<Assignment>, access: &AccessV1) -> Result<Permit, Failure> {
+        let own = assignment.subject();
+        if access.confined.contains(own) && !self.is_confined() {
+            return Err(failure("persons have confirmed a program without the host's network, and this one has it"));
+        } else if access.priced.contains(own) && !self.is_priced() {
+            return Err(failure("persons have confirmed calls within the budget, and `prices` is not set"));
+        } else if self.is_priced() && !assignment.records_usage() {
+            return Err(failure(format!("`prices` needs feature level {USAGE_LEVEL}")));
+        }
+        let (mut state, round) = (self.state(), (assignment.facts.number, assignment.facts.state.last_branch));
+        if state.round.replace(round) != Some(round) {
+            state.quick_failures = None;
+            state.asked.retain(|it| *it != assignment.id);
+        }
+        Ok(Permit::new(assignment, access))
+    }
+
+    /// Makes the next run wait if this one has failed quickly, whatever the provider has said.
+    pub(super) fn count_run(&self, failed_after: Option<Duration>) {
+        self.state().count_run(failed_after, Monotonic::now());
+    }
+
     pub(super) fn check_reviewer(&self) -> Result<(), Failure> {
         match self.setup.role {
             Role::Reviewer => Ok(()),
@@ -255,8 +239,13 @@ impl Provider {
         }
     }
 
-    /// Checks that this host can do the work now. Waits if the provider has just refused a run.
-    pub(super) async fn admit_work(&self, terms: &WorkTermsV1, is_delegated: bool) -> Result<(), Failure> {
+    fn check_capabilities(&self, needed: &[Name]) -> Result<(), Failure> {
+        let missing = needed.iter().find(|it| !self.setup.config.capabilities.contains(&it.to_string()));
+        missing.map_or(Ok(()), |it| Err(failure(format!("the provider lacks the capability {it}"))))
+    }
+
+    /// Refuses work that the configuration does not fit.
+    fn check_work(&self, terms: &WorkTermsV1, is_delegated: bool) -> Result<(), Failure> {
         let config = &self.setup.config;
         if self.setup.role != Role::Worker {
             return Err(failure("this service is no worker"));
@@ -264,15 +253,21 @@ impl Provider {
             return Err(failure(
                 "no person has confirmed a delegated task, and `worker.accepts_delegation` is not set",
             ));
-        } else if let Some(missing) =
-            terms.capabilities.iter().find(|it| !config.capabilities.contains(&it.to_string()))
-        {
-            return Err(failure(format!("the provider lacks the capability {missing}")));
         }
-        self.check_hosts(&terms.hosts)?;
-        let paused_until = self.state().paused_until;
-        if let Some(until) = paused_until {
-            world::sleep(until.since(Monotonic::now())).await;
+        self.check_capabilities(&terms.capabilities)?;
+        self.check_hosts(&terms.hosts)
+    }
+
+    /// Checks that this host can do the work now. Waits if the provider has just refused a run.
+    pub(super) async fn admit_work(&self, id: Digest, terms: &WorkTermsV1, is_delegated: bool) -> Result<(), Failure> {
+        self.check_work(terms, is_delegated)?;
+        let wait = self.state().pause(Monotonic::now());
+        if !wait.is_zero() {
+            self.show(
+                id,
+                &format!("redlatch: the last run has failed, so this one waits {:.0} s\n", wait.as_secs_f32()),
+            );
+            world::sleep(wait).await;
         }
         let pause = |_: &Failure| self.state().paused_until = Some(Monotonic::now().plus(FAILURE_PAUSE));
         self.check_ready().await.inspect_err(pause)
@@ -293,16 +288,31 @@ impl Provider {
         let folder = tempfile::tempdir_in(self.folder()).map_err(FileError::io("write", self.folder()))?;
         let tree = folder.path().join("tree");
         fs::create_dir(&tree).map_err(FileError::io("create", &tree))?;
+        let permit = Permit::of_operator();
         let script = format!("git --version >/dev/null || exit\n{}", self.setup.config.ready_command);
-        let end = self.sandbox.run_program(self.program(&tree, &script, READY_TIME_LIMIT)?).await?;
+        let end = self.sandbox.run_program(self.program(&tree, &script, READY_TIME_LIMIT, &permit)?).await?;
         self.check_end(&end).map_err(|Fault(_, reason)| failure(format!("`ready_command`: {reason}")))
     }
 
-    fn program(&self, tree: &Path, script: &str, time_limit: Duration) -> Result<Program, Failure> {
+    /// The proxy permits the hosts of this service and of the step, and not those of the step's other services.
+    fn proxy(&self, permit: &Permit) -> Option<Arc<Proxy>> {
+        let hosts = self.setup.config.hosts.iter().map(String::as_str);
+        let proxy = Proxy {
+            upstream: self.setup.upstream.clone(),
+            has_fetch_tools: permit.access.has_fetch_tools,
+            meter: Arc::clone(&permit.meter),
+            ..Proxy::new(hosts.chain(permit.access.hosts.iter().map(Name::as_str)), self.sandbox.dialer())
+        };
+        (self.sandbox.is_confined() && (self.setup.needs_proxy() || !proxy.hosts.is_empty())).then(|| Arc::new(proxy))
+    }
+
+    fn program(&self, tree: &Path, script: &str, time_limit: Duration, permit: &Permit) -> Result<Program, Failure> {
+        self.setup.upstream.iter().try_for_each(|it| it.key().map(drop)).map_err(failure)?;
         let variables = self.setup.keys()?;
         Ok(Program {
             masker: Masker::new(variables.values().map(String::as_str)),
             variables,
+            proxy: self.proxy(permit),
             idle_limit: Duration::from_secs(self.setup.config.idle_seconds),
             ..Program::new(tree, script, time_limit)
         })
@@ -315,6 +325,7 @@ impl Provider {
         tree: &Path,
         prompt: &Prompt<'_>,
         seconds: u64,
+        permit: &Permit,
     ) -> Result<(Vec<u8>, Result<Output, Fault>), Failure> {
         let (own, output) = (tree.join(".git/redlatch"), tree.with_file_name("output"));
         let packet = serde_json::to_vec(prompt).map_err(|error| failure(error.to_string()))?;
@@ -323,10 +334,11 @@ impl Provider {
         file::create_file(&own.join("packet.json"), &packet, Access::Private)?;
         file::create_file(&output, b"", Access::Private)?;
 
-        let mut program = self.program(tree, script::SCRIPT, Duration::from_secs(seconds))?;
+        let mut program = self.program(tree, script::SCRIPT, Duration::from_secs(seconds), permit)?;
         let variables = [
             (EXECUTION_VARIABLE, id.to_string()),
             ("REDLATCH_COMMAND", self.setup.config.command.clone()),
+            ("REDLATCH_SETUP", prompt.packet.seat.setup.clone()),
             ("REDLATCH_ROLE", <&str>::from(prompt.role).to_owned()),
             ("REDLATCH_BASE", prompt.base.clone()),
             ("REDLATCH_COMMIT", prompt.commit.clone()),
@@ -340,7 +352,14 @@ impl Provider {
         }
         let masker = program.masker.clone();
         let end = self.sandbox.run_program(program).await?;
-        let left = self.check_end(&end).and_then(|()| Ok(read_output(&output, masker)?));
+        // A program may show only a status, so the proxy's last line joins the reason.
+        let note = String::from_utf8_lossy(&masker.masked(permit.meter.notes().pop().unwrap_or_default().as_bytes()))
+            .into_owned();
+        let explained = |Fault(end, text)| match text.contains(note.trim_end()) {
+            true => Fault(end, text),
+            false => Fault(end, format!("{note}{text}")),
+        };
+        let left = self.check_end(&end).map_err(explained).and_then(|()| Ok(read_output(&output, masker)?));
         Ok(([prompt.log_head().into_bytes(), end.log].concat(), left))
     }
 
@@ -351,8 +370,11 @@ impl Provider {
         }
         let last = String::from_utf8_lossy(&end.log[end.log.len().saturating_sub(REASON_BYTES)..]);
         let reason = format!("the program has ended with {status}. {last}").trim_end().to_owned();
+        // In a line of JSON, figures can follow the provider's error.
+        let line = end.log.trim_ascii_end().rsplit(|it| *it == b'\n').next().unwrap_or_default();
+        let searched = format!("{last}\n{}", String::from_utf8_lossy(line)).to_lowercase();
         let mut texts = self.setup.config.rate_limit_texts.iter().filter(|it| !it.is_empty());
-        if status.code() == Some(RATE_LIMITED) || texts.any(|it| last.to_lowercase().contains(&it.to_lowercase())) {
+        if status.code() == Some(RATE_LIMITED) || texts.any(|it| searched.contains(&it.to_lowercase())) {
             self.state().paused_until = Some(Monotonic::now().plus(FAILURE_PAUSE));
             return Err(Fault(RunEnd::RateLimited, reason));
         }
@@ -362,7 +384,7 @@ impl Provider {
     /// Refuses a question that has had all its tries.
     pub(super) fn check_tries(&self, id: Digest) -> Result<(), Failure> {
         if !self.state().has_tries(id) {
-            return Err(failure(format!("no verdict after {ASKS_MAX} tries"))
+            return Err(failure(format!("no verdict after {VERDICT_TRIES_MAX} tries"))
                 .hint("repair the provider, and restart this service"));
         }
         Ok(())
@@ -375,14 +397,20 @@ impl Provider {
         tree: &Path,
         prompt: &Prompt<'_>,
         seconds: u64,
+        permit: &Permit,
     ) -> Result<ReviewV1, Failure> {
+        self.check_capabilities(&prompt.packet.seat.capabilities)?;
         self.check_tries(id)?;
+        // The loop of jobs has already paused after the last try.
+        let tries = self.state().tries(id);
+        world::sleep(pause_after(tries.saturating_sub(1))).await;
         self.state().count_try(id);
         if let Some(model) = &self.setup.model {
-            let answer = model.ask(&prompt.instructions(), &prompt.data()).await;
+            let price = self.setup.model_price()?;
+            let answer = model.ask_within(&prompt.instructions(), &prompt.data(), &permit.meter, price).await;
             return reply::review(&answer.map_err(failure)?, b"");
         }
-        let (log, output) = self.run(id, tree, prompt, seconds).await?;
+        let (log, output) = self.run(id, tree, prompt, seconds, permit).await?;
         reply::review(&output.map_err(|Fault(_, reason)| failure(reason))?.reply, &log)
     }
 }
@@ -406,10 +434,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_pause_grows_with_each_quick_failure_in_a_row() {
+        let (mut state, now, quick) = (State::default(), Monotonic::now(), Some(Duration::from_secs(2)));
+        let pauses = [quick, quick, quick, quick, quick, None, quick, Some(FAILURE_PAUSE)].map(|failed_after| {
+            state.count_run(failed_after, now);
+            state.pause(now).as_secs()
+        });
+        assert_eq!(pauses, [5, 20, 80, 300, 300, 0, 5, 0]);
+    }
+
+    #[test]
     fn two_questions_that_fail_in_turn_each_get_their_tries_once() {
         let mut state = State::default();
         let questions = [Digest([1; 32]), Digest([2; 32])];
-        for id in questions.repeat(ASKS_MAX) {
+        for id in (0..VERDICT_TRIES_MAX).flat_map(|_| questions) {
             assert!(state.has_tries(id));
             state.count_try(id);
         }

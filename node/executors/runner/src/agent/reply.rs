@@ -6,6 +6,7 @@ use redlatch_link::text::{cut_list, without_byte_order_mark};
 use redlatch_types::records::{BoundedText, DebriefV1, LongText, ReviewV1, Text};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::{Map, Value};
 
 use super::failure;
 
@@ -40,8 +41,7 @@ struct Part {
 struct Verdict {
     verdict: String,
     summary: String,
-    #[serde(default)]
-    findings: Vec<String>,
+    findings: Option<Vec<String>>,
 }
 
 fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Failure> {
@@ -63,11 +63,16 @@ fn texts(all: &[String], max: usize) -> Vec<Text> {
 }
 
 impl WorkReply {
-    pub(super) fn read(bytes: &[u8]) -> Result<WorkReply, Failure> {
-        match bytes.trim_ascii() {
-            [] => Ok(WorkReply::default()),
-            _ => parse(bytes),
+    /// An unreadable answer becomes a note, because the work is in the files. `null` means absent.
+    pub(super) fn read(bytes: &[u8]) -> WorkReply {
+        if bytes.trim_ascii().is_empty() {
+            return WorkReply::default();
         }
+        let reply = parse(bytes).and_then(|mut members: Map<String, Value>| {
+            members.retain(|_, it| !it.is_null());
+            parse(Value::Object(members).to_string().as_bytes())
+        });
+        reply.unwrap_or_else(|failure| WorkReply { notes: vec![failure.text], ..WorkReply::default() })
     }
 
     /// Puts the texts into the debrief. Returns the part that the program wants to delegate.
@@ -95,7 +100,7 @@ pub(super) fn review(result: &[u8], output: &[u8]) -> Result<ReviewV1, Failure> 
     let review = ReviewV1 {
         verdict: answer.verdict.to_uppercase().parse().map_err(|error| failure(format!("verdict: {error}")))?,
         summary: summary(&answer.summary),
-        findings: texts(&answer.findings, FINDINGS_MAX),
+        findings: texts(&answer.findings.unwrap_or_default(), FINDINGS_MAX),
     };
     match review.summary.as_str() {
         "" => Err(failure("the verdict has no summary")),
@@ -140,6 +145,15 @@ mod tests {
         assert_eq!(verdict(r#"{"verdict": "fine", "summary": "a"}"#, ""), None);
         assert_eq!(verdict(r#"{"verdict": "APPROVE", "summary": " "}"#, ""), None);
         assert_eq!(verdict(r#"{"verdict": "REJECT", "verdict": "APPROVE", "summary": "a"}"#, ""), None);
+    }
+
+    #[test]
+    fn an_unreadable_answer_of_a_worker_is_only_a_note() {
+        let reply = WorkReply::read(br#"{"outcome": "done", "deviations": null}"#);
+        assert_eq!((&*reply.outcome, reply.notes.len()), ("done", 0));
+        for answer in ["I am done.", r#"{"notes": 7}"#] {
+            assert!(WorkReply::read(answer.as_bytes()).notes[0].starts_with("cannot read the program's answer"));
+        }
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::PermissionsExt;
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -15,7 +16,7 @@ use redlatch_types::{Canonical, Digest};
 use rustix::process::{Resource, getegid, geteuid, getrlimit};
 use tempfile::TempDir;
 
-use super::Program;
+use super::{Program, socket};
 use crate::config::SandboxConfig;
 
 /// What programs need of the system, where it exists. The rest of `/etc` stays hidden, because keys are there.
@@ -58,6 +59,8 @@ const WRITABLE: [&str; 4] = ["/check", "/tmp", "/var/tmp", "/dev/shm"];
 /// the result of its setup, and the list of the dependency files.
 const MOUNTS: [&str; 8] =
     ["/source", "/check", "/cache", "/next-cache", "/output", "/artifacts", "/installed", "/dependency-files"];
+/// Where a sandbox with a proxy has the runner's program, which opens the socket.
+const RUNNER: &str = "/redlatch-runner";
 /// The first of 512 user ids that neither Debian nor systemd gives to an account. Commands of a root runner get one.
 const FIRST_USER: u32 = 60_600;
 /// Runs inside: copies the checkout, adds the setup's result and the cache, runs the script, and keeps the home folder if
@@ -81,6 +84,8 @@ pub(super) struct Launch {
     /// The account that the command gets, if this process is root.
     pub(super) user: Option<u32>,
     pub(super) is_isolated: bool,
+    /// The input of the first process, through which it sends the proxy's socket.
+    pub(super) channel: Option<UnixStream>,
     /// Files that the command needs until its end.
     own: TempDir,
 }
@@ -115,7 +120,8 @@ impl Launch {
             }
             give_to(user, [tree, own.path()].into_iter().chain(next).chain(output).chain(files))?;
         }
-        let mut launch = Launch { words: Vec::new(), variables: BTreeMap::new(), user, is_isolated, own };
+        let mut launch =
+            Launch { words: Vec::new(), variables: BTreeMap::new(), user, is_isolated, channel: None, own };
         let host = [
             Some(tree),
             Some(launch.own.path()),
@@ -132,7 +138,7 @@ impl Launch {
             for (path, name) in inside.iter_mut().zip(MOUNTS) {
                 *path = path.is_some().then(|| name.into());
             }
-            launch.bubblewrap(config, config.network || program.has_network, &host)?;
+            launch.bubblewrap(config, program, &host)?;
         }
         let [source, work, filled, next, output, files, installed, _] = inside.map(Option::unwrap_or_default);
         let script = match program.is_check {
@@ -160,6 +166,7 @@ impl Launch {
         let configured = config.environment.iter().map(|(name, value)| (name.clone(), expanded(value)));
         self.variables.extend(configured);
         self.variables.extend(program.variables.clone());
+        self.variables.extend(program.proxy.iter().flat_map(|it| it.variables()));
         if let Some(artifacts) = &program.artifacts {
             self.variables.extend([
                 ("REDLATCH_ARTIFACTS".to_owned(), files.display().to_string()),
@@ -180,7 +187,9 @@ impl Launch {
         self.words.extend(words.into_iter().map(Into::into));
     }
 
-    fn bubblewrap(&mut self, config: &SandboxConfig, has_network: bool, host: &[Option<PathBuf>; 8]) -> io::Result<()> {
+    fn bubblewrap(&mut self, config: &SandboxConfig, command: &Program, host: &[Option<PathBuf>; 8]) -> io::Result<()> {
+        let has_proxy = command.proxy.is_some();
+        let has_network = (config.network || command.has_network) && !has_proxy;
         self.add([program("bwrap")?]);
         self.add([
             "--die-with-parent",
@@ -198,6 +207,9 @@ impl Launch {
         }
         self.system_mounts(config, has_network);
         self.own_mounts(host)?;
+        if has_proxy {
+            self.add([Path::new("--ro-bind"), &own_program()?, Path::new(RUNNER)]);
+        }
         self.add(["--remount-ro", "/dev", "--remount-ro", "/", "--chdir", "/", "--"]);
         if let Some(user) = self.user {
             self.add([program("setpriv")?]);
@@ -206,7 +218,9 @@ impl Launch {
         let processes = config.processes_max.min(getrlimit(Resource::Nproc).maximum.unwrap_or(u64::MAX));
         self.add([program("prlimit")?]);
         self.add([&format!("--nproc={processes}"), &format!("--fsize={}", config.disk_bytes_max), "--core=0"]);
-
+        if has_proxy {
+            self.add(["/bin/sh", "-c", &format!(r#""$0" {} && exec "$@" </dev/null"#, socket::COMMAND), RUNNER]);
+        }
         Ok(())
     }
 
@@ -264,6 +278,12 @@ impl Launch {
         }
         Ok(())
     }
+}
+
+/// The file of this program. After an upgrade, Linux marks the path, and the new file serves as well.
+fn own_program() -> io::Result<PathBuf> {
+    let path = std::env::current_exe()?;
+    Ok(path.to_str().and_then(|it| it.strip_suffix(" (deleted)")).map(PathBuf::from).unwrap_or(path))
 }
 
 fn unused_account() -> u32 {

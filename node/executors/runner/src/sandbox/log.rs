@@ -10,7 +10,7 @@ use redlatch_types::limits::RUN_LIVE_LOG_BYTES_MAX;
 /// Bytes that are kept from the beginning.
 const HEAD_BYTES: usize = 256 * 1024;
 /// Bytes that are kept from the end. The rest of the limit is for the runner's own lines.
-const TAIL_BYTES: usize = 767 * 1024;
+const TAIL_BYTES: usize = 735 * 1024;
 const _: () = assert!(((HEAD_BYTES + TAIL_BYTES) as u64) < LOG_BYTES_MAX);
 
 /// The end of the output, for readers in other threads.

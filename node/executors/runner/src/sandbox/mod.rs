@@ -5,6 +5,7 @@
 //!   /artifacts, for a release                 read-only
 //!   /check, /tmp, /var/tmp, /dev/shm          in memory, of limited size, gone at the end
 //!   processes, network, IPC                   namespaces of its own
+//!   listed hosts                              through the proxy, on one socket
 //! ```
 //!
 //! A cgroup limits memory and processes, if the service manager has delegated one. Otherwise a watchdog and a resource
@@ -14,11 +15,13 @@ mod cgroup;
 mod launch;
 mod log;
 mod setup;
+pub(crate) mod socket;
 #[cfg(test)]
 mod tests;
 mod watch;
 
 use std::collections::BTreeMap;
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -28,14 +31,15 @@ use std::{fs, io};
 
 use futures::channel::oneshot;
 use futures::future::BoxFuture;
-use redlatch_client::attest::{Artifacts, Cache, Sandbox, Setups, Task, TaskEnd};
+use redlatch_client::attest::{Artifacts, Cache, Hosts, Sandbox, Setups, Task, TaskEnd};
 use redlatch_client::secret::Masker;
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::file::FileError;
-use redlatch_types::Digest;
+use redlatch_types::{Digest, Name};
 use tempfile::TempDir;
 
 use crate::config::SandboxConfig;
+use crate::proxy::{Dialer, Proxy};
 use cgroup::Cgroups;
 use launch::Launch;
 pub(crate) use log::LiveLog;
@@ -67,6 +71,8 @@ pub(crate) struct Program {
     pub(crate) artifacts: Option<Artifacts>,
     /// Whether it has the network, also if other commands have not.
     pub(crate) has_network: bool,
+    /// Its only way out. With a proxy it never has the network.
+    pub(crate) proxy: Option<Arc<Proxy>>,
     /// The archive of what a setup has installed. It is unpacked before the command starts.
     pub(crate) installed: Option<PathBuf>,
     /// The list of a setup's dependency files.
@@ -89,6 +95,7 @@ impl Program {
             output: None,
             artifacts: None,
             has_network: false,
+            proxy: None,
             installed: None,
             dependency_files: None,
             masker: Masker::default(),
@@ -186,6 +193,7 @@ pub struct Bubblewrap(Arc<Shared>);
 struct Shared {
     config: SandboxConfig,
     is_isolated: bool,
+    dialer: Arc<Dialer>,
     /// For checkouts and caches.
     folder: TempDir,
     /// The results of setups. Unlike `folder`, it survives a restart.
@@ -215,6 +223,7 @@ impl Bubblewrap {
         tracing::info!(is_isolated, has_cgroup = cgroups.is_some(), "the sandbox is ready");
         Ok(Bubblewrap(Arc::new(Shared {
             setups: setup::Store::new(data, &config),
+            dialer: Arc::new(Dialer::new(&config.private_addresses)?),
             config,
             is_isolated,
             folder,
@@ -223,15 +232,54 @@ impl Bubblewrap {
         })))
     }
 
-    /// Runs a program to its end. Dropping the future ends all its processes.
+    /// Whether commands reach only what a proxy permits.
+    pub(crate) fn is_confined(&self) -> bool {
+        self.0.is_isolated && !self.0.config.network
+    }
+
+    /// The rules for the connections of proxies.
+    pub(crate) fn dialer(&self) -> &Arc<Dialer> {
+        &self.0.dialer
+    }
+
+    /// The proxy for a check or setup with these hosts. `None` if it needs none.
+    pub(crate) fn proxy_for(&self, hosts: &[Name]) -> Option<Arc<Proxy>> {
+        let is_needed = self.is_confined() && !hosts.is_empty();
+        is_needed.then(|| Arc::new(Proxy::new(hosts.iter().map(Name::as_str), self.dialer())))
+    }
+
+    /// Runs a program to its end. Dropping the future ends all its processes and connections.
     pub(crate) async fn run_program(&self, program: Program) -> Result<TaskEnd, redlatch_client::Failure> {
+        let end = self.supervise(program).await;
+        end.map_err(|error| Failure::new(ExitCode::Error, format!("the sandbox does not work: {error}")).into())
+    }
+
+    async fn supervise(&self, program: Program) -> io::Result<TaskEnd> {
         let (shared, is_cancelled) = (Arc::clone(&self.0), Arc::new(AtomicBool::new(false)));
+        let (proxy, live, masker) = (program.proxy.clone(), Arc::clone(&program.live), program.masker.clone());
+        let (channel, inside) = proxy.as_ref().map(|_| UnixStream::pair()).transpose()?.unzip();
         let (sender, ended) = oneshot::channel();
         let cancel = Arc::clone(&is_cancelled);
-        let thread = thread::spawn(move || drop(sender.send(shared.run(&program, &is_cancelled))));
-        let _supervisor = Supervisor(cancel, Some(thread));
-        let end = ended.await.map_err(io::Error::other).flatten();
-        end.map_err(|error| Failure::new(ExitCode::Error, format!("the sandbox does not work: {error}")).into())
+        let thread = thread::spawn(move || drop(sender.send(shared.run(&program, inside, &is_cancelled))));
+        let supervisor = Supervisor(cancel, Some(thread));
+        let Some((proxy, channel)) = proxy.zip(channel) else {
+            return ended.await.map_err(io::Error::other)?;
+        };
+        let budget = async {
+            proxy.meter.exhausted().await;
+            supervisor.0.store(true, Ordering::Relaxed);
+            std::future::pending().await
+        };
+        let mut end = tokio::select! {
+            end = ended => end.map_err(io::Error::other)??,
+            failed = socket::serve(&proxy, channel) => match failed? {},
+            never = budget => never,
+        };
+        // The end of a log has a verdict or a summary, so the proxy's lines come first.
+        let notes = masker.masked(proxy.meter.notes().concat().as_bytes());
+        live.add(&notes);
+        end.log.splice(..0, notes);
+        Ok(end)
     }
 
     /// Drops a cache.
@@ -256,7 +304,7 @@ impl Bubblewrap {
 }
 
 impl Shared {
-    fn run(&self, program: &Program, is_cancelled: &AtomicBool) -> io::Result<TaskEnd> {
+    fn run(&self, program: &Program, channel: Option<UnixStream>, is_cancelled: &AtomicBool) -> io::Result<TaskEnd> {
         let caches = || self.caches.lock().unwrap_or_else(PoisonError::into_inner);
         if let Cache::Replace(key) = program.cache {
             caches().remove(&key);
@@ -269,7 +317,8 @@ impl Shared {
             }
         };
         let (read, write) = (filled.as_deref().map(TempDir::path), next.as_ref().map(|(_, it)| it.path()));
-        let launch = Launch::new(&self.config, self.is_isolated, program, read, write)?;
+        let mut launch = Launch::new(&self.config, self.is_isolated, program, read, write)?;
+        launch.channel = channel;
         let cgroup = self.cgroups.as_ref().map(|it| it.create(&self.config)).transpose()?;
         let end = watch::run(launch, &self.config, cgroup.as_ref(), program, is_cancelled)?;
         if let Some((key, next)) = next.filter(|_| end.status.as_ref().is_ok_and(|it| it.success())) {
@@ -302,6 +351,14 @@ impl Sandbox for Bubblewrap {
 
     fn run<'a>(&'a self, task: Task<'a>) -> BoxFuture<'a, Result<TaskEnd, redlatch_client::Failure>> {
         Box::pin(self.run_program(Program::of_task(task)))
+    }
+
+    fn run_with_hosts<'a>(
+        &'a self,
+        task: Task<'a>,
+        hosts: &'a Hosts,
+    ) -> BoxFuture<'a, Result<TaskEnd, redlatch_client::Failure>> {
+        Box::pin(self.run_behind_proxy(Program::of_task(task), hosts))
     }
 
     fn setups(&self) -> Option<&dyn Setups> {

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use redlatch_client::attest::{Setup, SetupEnd, Setups, Task, TaskEnd, self_checking};
+use redlatch_client::attest::{Hosts, Setup, SetupEnd, Setups, Task, TaskEnd, self_checking};
 use redlatch_client::{ExitCode, Failure};
 use redlatch_link::file::{self, Access};
 use redlatch_types::{Bytes, Canonical, Digest};
@@ -131,6 +131,22 @@ fn setup_end(end: &TaskEnd) -> SetupEnd {
 }
 
 impl Bubblewrap {
+    /// Runs a check or a setup behind a proxy for its hosts, if it lists any.
+    pub(super) async fn run_behind_proxy(&self, program: Program, hosts: &Hosts) -> Result<TaskEnd, Failure> {
+        let Some(proxy) = self.proxy_for(&hosts.listed) else {
+            return self.run_program(program).await;
+        };
+        let mut end = self.run_program(Program { proxy: Some(Arc::clone(&proxy)), ..program }).await?;
+        hosts.record(&proxy.traffic());
+        // A command that prints nothing must not pass because of the proxy's lines.
+        let is_output = |line: &str| !line.trim().is_empty() && !line.starts_with("redlatch: the proxy ");
+        if end.status.as_ref().is_ok_and(|it| it.success()) && !String::from_utf8_lossy(&end.log).lines().any(is_output)
+        {
+            end.log.clear();
+        }
+        Ok(end)
+    }
+
     /// The program that runs a setup, and writes its result to a new file in `folder`.
     fn setup_program(
         &self,
@@ -161,7 +177,7 @@ impl Bubblewrap {
         }
         let folder = tempfile::tempdir_in(self.0.folder.path()).map_err(failed)?;
         let (program, archive) = self.setup_program(task, setup, folder.path(), true)?;
-        let ending = match setup_end(&self.run_program(program).await?) {
+        let ending = match setup_end(&self.run_behind_proxy(program, &setup.hosts).await?) {
             SetupEnd::Ran => WHOLE,
             SetupEnd::Read(_) => DOWNLOADS,
             SetupEnd::Cached | SetupEnd::Failed => return Ok(()),
@@ -169,7 +185,12 @@ impl Bubblewrap {
         self.0.setups.insert(&setup.key, head, ending, &archive).map_err(failed)
     }
 
-    async fn run_after_setup(&self, task: Task<'_>, setup: &Setup) -> Result<(SetupEnd, TaskEnd), Failure> {
+    async fn run_after_setup(
+        &self,
+        task: Task<'_>,
+        hosts: &Hosts,
+        setup: &Setup,
+    ) -> Result<(SetupEnd, TaskEnd), Failure> {
         let mut check = Program::of_task(task);
         if !self.0.is_isolated {
             // Each command has another folder then, and an installation does not survive a move.
@@ -190,16 +211,16 @@ impl Bubblewrap {
         if check.installed.as_ref().and_then(|it| it.extension()) != Some(WHOLE.as_ref()) {
             let (mut program, archive) = self.setup_program(task, setup, folder.path(), false)?;
             program.installed = check.installed.replace(archive);
-            let mut end = self.run_program(program).await?;
+            let mut end = self.run_behind_proxy(program, &setup.hosts).await?;
             how = setup_end(&end);
             if how == SetupEnd::Failed {
-                if !self.0.config.setup_network && !self.0.config.network {
+                if !self.0.config.setup_network && !self.0.config.network && setup.hosts.listed.is_empty() {
                     end.log.extend(b"\nredlatch: the setup has no network on this runner\n");
                 }
                 return Ok((how, end));
             }
         }
-        Ok((how, self.run_program(check).await?))
+        Ok((how, self.run_behind_proxy(check, hosts).await?))
     }
 }
 
@@ -220,8 +241,9 @@ impl Setups for Bubblewrap {
     fn run_after<'a>(
         &'a self,
         task: Task<'a>,
+        hosts: &'a Hosts,
         setup: &'a Setup,
     ) -> BoxFuture<'a, Result<(SetupEnd, TaskEnd), Failure>> {
-        Box::pin(self.run_after_setup(task, setup))
+        Box::pin(self.run_after_setup(task, hosts, setup))
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, PipeReader, Read};
+use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -31,13 +32,13 @@ const JOIN: &str = r#"{ [ -z "$0" ] || echo $$ >"$0"; } && exec "$@""#;
 
 /// Runs a command to its end. None of its processes remains.
 pub(super) fn run(
-    launch: Launch,
+    mut launch: Launch,
     config: &SandboxConfig,
     cgroup: Option<&Cgroup>,
     program: &Program,
     is_cancelled: &AtomicBool,
 ) -> io::Result<TaskEnd> {
-    let (mut output, mut process) = start(&launch, cgroup)?;
+    let (mut output, mut process) = start(&mut launch, cgroup)?;
     let mut log = Log::new(program.masker.clone(), program.live.clone());
     let (started, time_limit) = (Monotonic::now(), program.time_limit);
     let (mut measured_at, mut written_at) = (started, started);
@@ -90,14 +91,15 @@ impl Drop for Process {
     }
 }
 
-fn start(launch: &Launch, cgroup: Option<&Cgroup>) -> io::Result<(PipeReader, Process)> {
+fn start(launch: &mut Launch, cgroup: Option<&Cgroup>) -> io::Result<(PipeReader, Process)> {
     let (output, writer) = io::pipe()?;
     // A command under another account opens /dev/stderr by its name.
     rustix::fs::fchmod(&writer, Mode::from_raw_mode(0o622))?;
     let mut command = Command::new("/bin/sh");
     command.args(["-c", JOIN]).arg(cgroup.map(Cgroup::members).unwrap_or_default()).args(&launch.words);
     command.env_clear().envs(&launch.variables).current_dir("/").process_group(0);
-    command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
+    command.stdin(launch.channel.take().map_or_else(Stdio::null, |it| OwnedFd::from(it).into()));
+    command.stdout(writer.try_clone()?).stderr(writer);
     if let Some(user) = launch.user.filter(|_| !launch.is_isolated) {
         command.uid(user).gid(user);
     }

@@ -2,7 +2,7 @@
 //!
 //! Git applies the project's attributes to a worker's files here, so filters run only in the sandbox. A commit can have
 //! files that its own attributes would change. So the script normalises all files before and after the program, and
-//! takes only the difference.
+//! takes only the difference. A step's setup comes before both, so its changes stay out of the patch.
 
 use crate::agent::reply::REPLY_BYTES_MAX;
 
@@ -12,8 +12,16 @@ pub(super) const SCRIPT: &str = r#"own=$PWD/.git/redlatch
 export REDLATCH_PROMPT="$own/prompt.md" REDLATCH_PACKET="$own/packet.json" REDLATCH_RESULT="$HOME/result.json"
 printf '[filter "lfs"]\nprocess = git-lfs filter-process\nrequired\n[lfs]\nskipDownloadErrors\n[core]\nsafecrlf = false\n' >>.git/config || exit
 normalised() { index=$(git write-tree) && git read-tree "$index" && git add -u && git write-tree; }
+set_up() {
+    [ -n "$REDLATCH_SETUP" ] || return 0
+    /bin/sh -c "$REDLATCH_SETUP" </dev/null || {
+        echo "redlatch: the setup has ended with status $?"
+        [ "$start" != "$(git rev-parse "$REDLATCH_BASE^{tree}")" ] || return
+    }
+    git add -A
+}
 if [ "$REDLATCH_ROLE" = worker ]; then
-    start=$(git write-tree) && before=$(normalised) && git read-tree "$start" && known=$(find .git -path '.git/lfs/objects/*') || exit
+    start=$(git write-tree) && set_up && before=$(normalised) && git read-tree "$start" && known=$(find .git -path '.git/lfs/objects/*') || exit
     git update-index -q --refresh >/dev/null
 fi
 /bin/sh -c "$REDLATCH_COMMAND" <"$REDLATCH_PROMPT" || exit
@@ -109,6 +117,12 @@ mod tests {
     fn keeps_the_previous_attempt_and_replaces_a_file_by_a_folder() {
         let (patch, _) = work("echo b >earlier; git add earlier", "rm file; mkdir file; echo c >file/inner");
         assert_eq!(paths(&patch), ["earlier", "file", "file/inner"]);
+    }
+
+    #[test]
+    fn a_worker_can_repair_a_previous_attempt_that_breaks_the_setup() {
+        let (patch, _) = work("echo b >earlier; git add earlier; REDLATCH_SETUP='touch tool; false'", "cp tool new");
+        assert_eq!(paths(&patch), ["earlier", "new"]);
     }
 
     #[test]

@@ -26,6 +26,7 @@ impl Commit<'_> {
         let setup = Setup {
             command: setup.to_owned(),
             dependency_files: vec!["lock".to_owned()],
+            hosts: Hosts::default(),
             key,
             cached_commit: sandbox.cached_commit(&key),
         };
@@ -41,8 +42,8 @@ impl Commit<'_> {
     }
 
     fn run(&self, command: &str) -> (SetupEnd, String) {
-        let (how, end) =
-            block_on(self.sandbox.run_after(self.task(command), &self.setup)).expect("the sandbox must work");
+        let (how, end) = block_on(self.sandbox.run_after(self.task(command), &Hosts::default(), &self.setup))
+            .expect("the sandbox must work");
         (how, String::from_utf8_lossy(&end.log).into_owned())
     }
 }

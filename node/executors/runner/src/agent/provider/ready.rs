@@ -1,0 +1,46 @@
+//! A worker's proof that it is ready, before its mission opens.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use redlatch_client::Failure;
+use redlatch_client::duty::Assignment;
+use redlatch_types::records::{ContractV1, RunActV1, Text};
+
+use super::{Fault, Provider, failure};
+
+impl Provider {
+    /// Tries each step that requires this worker, and reports the result.
+    pub(in crate::agent) async fn prove_ready(&self, assignment: &Arc<Assignment>) -> Result<(), Failure> {
+        let steps = assignment.steps_to_prepare().await?;
+        let tried = async {
+            for step in steps {
+                self.try_step(assignment, step).await?;
+            }
+            self.check_ready().await
+        };
+        match tried.await {
+            Ok(()) => assignment.report(RunActV1::Ready).await,
+            Err(failure) => assignment.report(RunActV1::Unready(Text::lossy(&failure.text))).await.and(Err(failure)),
+        }
+    }
+
+    async fn try_step(&self, assignment: &Arc<Assignment>, step: &ContractV1) -> Result<(), Failure> {
+        let work = step.terms.work_optional.as_deref().ok_or_else(|| failure("the contract has no work"))?;
+        self.check_work(work, false)?;
+        let permit = self.permit(assignment, &step.terms.access)?;
+        // An earlier landing can create the branch, or the files that this step's setup needs.
+        let mut earlier = assignment.facts.brief.steps.iter().take_while(|it| !std::ptr::eq(*it, step));
+        if earlier.any(|it| it.landing() == step.landing()) {
+            return Ok(());
+        }
+        let checkout = assignment.check_out_head(self.folder(), step).await?;
+        let Some(setup) = &step.terms.setup_optional else {
+            return Ok(());
+        };
+        let time_limit = Duration::from_secs(work.time_limit_seconds);
+        let end = self.sandbox.run_program(self.program(checkout.tree(), setup.as_str(), time_limit, &permit)?).await?;
+        permit.settle(assignment).await?;
+        self.check_end(&end).map_err(|Fault(_, reason)| failure(format!("`setup`: {reason}")))
+    }
+}

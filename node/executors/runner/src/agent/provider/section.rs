@@ -1,0 +1,165 @@
+//! Checks the section `[worker]` or `[reviewer]`, and says what network its program gets.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use redlatch_client::mission::DELEGATION_CAPABILITY;
+use redlatch_client::{ExitCode, Failure};
+use redlatch_link::{file, text};
+use redlatch_types::Name;
+use redlatch_types::endpoint::Endpoint;
+use redlatch_types::limits::MISSION_LISTED_MAX;
+
+use crate::agent::prompt::Role;
+use crate::config::{Price, ProviderConfig, RunnerConfig};
+use crate::model::Model;
+use crate::proxy::{Upstream, price_of};
+
+/// Longest wait for the brain. The journal gives a run ten minutes beyond its time limit.
+const BRAIN_SECONDS_MAX: u64 = 120;
+
+/// A checked section `[worker]` or `[reviewer]`.
+pub struct ProviderSetup {
+    pub(super) role: Role,
+    pub(super) config: ProviderConfig,
+    pub(super) model: Option<Model>,
+    pub(super) upstream: Option<Arc<Upstream>>,
+}
+
+impl ProviderSetup {
+    /// `None` for a runner of checks.
+    pub fn of(config: &RunnerConfig) -> Result<Option<ProviderSetup>, Failure> {
+        let usage = |text: &str| Err(Failure::new(ExitCode::Usage, text));
+        let (role, mut config) = match (&config.worker, &config.reviewer) {
+            (None, None) => return Ok(None),
+            (Some(it), None) => (Role::Worker, it.clone()),
+            (None, Some(it)) => (Role::Reviewer, it.clone()),
+            (Some(_), Some(_)) => {
+                return usage("[worker] and [reviewer] need two processes, each with its own key");
+            }
+        };
+        let section: &str = role.into();
+        match (config.command.trim(), &config.model) {
+            (_, Some(_)) if role == Role::Worker => {
+                return usage("a model cannot edit files: set `worker.command`");
+            }
+            ("", None) => return usage(&format!("`{section}.command` is not set")),
+            ("", Some(_)) | (_, None) => {}
+            (_, Some(_)) => {
+                return usage("set `reviewer.command` or [reviewer.model], and not both");
+            }
+        }
+        let upstream = upstream(section, &mut config)?;
+        let model = config.model.as_ref().map(Model::new).transpose()?;
+        config.hosts.extend(model.iter().map(Model::host));
+        config.capabilities.extend(config.accepts_delegation.then(|| DELEGATION_CAPABILITY.to_owned()));
+        for (key, names) in [("hosts", &mut config.hosts), ("capabilities", &mut config.capabilities)] {
+            names.iter_mut().for_each(|it| it.make_ascii_lowercase());
+            if let Some((name, error)) = names.iter().find_map(|it| Some((it, Name::new(it).err()?))) {
+                return usage(&format!("`{section}.{key}` has {name:?}: {error}"));
+            } else if names.len() > MISSION_LISTED_MAX {
+                return usage(&format!("`{section}.{key}` has more than {MISSION_LISTED_MAX} entries"));
+            }
+        }
+        if config.idle_seconds == 0 {
+            return usage(&format!("`{section}.idle_seconds` must be at least 1"));
+        }
+        if config.brain_seconds > BRAIN_SECONDS_MAX {
+            return usage(&format!("`{section}.brain_seconds` must be at most {BRAIN_SECONDS_MAX}"));
+        }
+        let setup = ProviderSetup { role, config, model, upstream };
+        setup.model_price()?;
+        setup.keys()?;
+        Ok(Some(setup))
+    }
+
+    /// Whether the program needs the host's network.
+    pub fn needs_network(&self) -> bool {
+        self.model.is_none() && !self.config.hosts.is_empty() && !self.config.proxy
+    }
+
+    /// Whether the program must have no other way out than the proxy.
+    pub fn needs_proxy(&self) -> bool {
+        self.config.proxy
+    }
+
+    /// The file with the key that the program must not read.
+    pub(crate) fn key_file(&self) -> Option<&Path> {
+        self.config.api.as_ref().map(|it| it.key_file.as_path())
+    }
+
+    /// The price of `[reviewer.model]`.
+    pub(super) fn model_price(&self) -> Result<Price, Failure> {
+        let price = self.config.model.as_ref().map(|it| price_of(&self.config.prices, &it.model)).transpose();
+        let missing = |_| Failure::new(ExitCode::Usage, "`reviewer.prices` has no entry for `reviewer.model.model`");
+        price.map(Option::unwrap_or_default).map_err(missing)
+    }
+
+    /// Read for each program, so that a new key needs no restart.
+    pub(super) fn keys(&self) -> Result<BTreeMap<String, String>, Failure> {
+        let mut keys = BTreeMap::new();
+        for (variable, path) in &self.config.key_files {
+            let bytes = file::read_private(path)?;
+            let key = text::decode(&bytes).map(|it| it.trim().to_owned()).unwrap_or_default();
+            if key.is_empty() || key.contains(char::is_control) {
+                return Err(Failure::new(ExitCode::Usage, format!("{} must have the key on one line", path.display())));
+            }
+            keys.insert(variable.clone(), key);
+        }
+        Ok(keys)
+    }
+}
+
+/// Checks the settings of the proxy, and gives each host the name that persons confirm.
+fn upstream(section: &str, config: &mut ProviderConfig) -> Result<Option<Arc<Upstream>>, Failure> {
+    let invalid = |key: &str, what: &str| Failure::new(ExitCode::Usage, format!("`{section}.{key}`: {what}"));
+    if config.model.is_some() && (config.api.is_some() || config.proxy) {
+        return Err(invalid("model", "it has no program, so remove `api` and `proxy`"));
+    } else if config.model.is_none() && config.api.is_none() && !config.prices.is_empty() {
+        return Err(invalid("prices", &format!("only the calls to [{section}.api] can be measured")));
+    } else if config.api.iter().any(|api| config.key_files.values().any(|it| *it == api.key_file)) {
+        return Err(invalid("key_files", "it would give the key of `api` to the program, so remove that entry"));
+    }
+    config.proxy |= config.api.is_some();
+    for host in config.hosts.iter_mut().filter(|_| config.proxy) {
+        *host = host.parse::<Endpoint>().map_err(|it| invalid("hosts", &it.to_string()))?.into_name().to_string();
+    }
+    let upstream = config.api.as_ref().map(|it| Upstream::new(it, &config.prices)).transpose();
+    let upstream = upstream.map_err(|bad| invalid(&format!("api.{}", bad.key), &bad.what))?;
+    config.hosts.extend(upstream.iter().map(|it| it.endpoint.clone().into_name().to_string()));
+    Ok(upstream.map(Arc::new))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn setup(mut section: Value) -> Result<ProviderSetup, String> {
+        section["command"] = json!("agent");
+        let config = RunnerConfig { worker: serde_json::from_value(section).unwrap(), ..RunnerConfig::default() };
+        ProviderSetup::of(&config).map(Option::unwrap).map_err(|it| it.text)
+    }
+
+    #[test]
+    fn a_section_keeps_the_network_until_it_names_the_proxy_or_an_api() {
+        assert!(setup(json!({"hosts": ["a.example"]})).unwrap().needs_network());
+        assert!(!setup(json!({"hosts": ["a.example"], "proxy": true})).unwrap().needs_network());
+        let switched = setup(json!({"hosts": ["A.example:80"], "api": {"url": "http://localhost:1"}})).unwrap();
+        assert!(!switched.needs_network());
+        assert_eq!(switched.config.hosts, ["a.example/80", "localhost/1"]);
+    }
+
+    #[test]
+    fn refuses_settings_that_would_only_seem_to_protect() {
+        for (section, key) in [
+            (json!({"prices": {"": {"input": 1, "output": 1}}}), "`worker.prices`"),
+            (json!({"api": {"key_file": "/key"}, "key_files": {"KEY": "/key"}}), "`worker.key_files`"),
+            (json!({"api": {"url": "http://a.example"}}), "`worker.api.url`"),
+        ] {
+            assert!(setup(section).err().unwrap().starts_with(key), "{key}");
+        }
+    }
+}

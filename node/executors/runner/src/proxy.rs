@@ -1,0 +1,177 @@
+//! The only way out of a sandbox: one proxy for each start of a program.
+//!
+//! ```text
+//!   program ─▶ socket ─┬─ CONNECT, http://… ─▶ listed? ─▶ address ─▶ journal ─▶ tunnel
+//!                      └─ a model's route ───▶ request ─▶ maximum ─▶ journal ─▶ key ─▶ provider ─▶ tokens
+//! ```
+//!
+//! - `address`, `request` and `tokens` decide, and are pure.
+//! - `meter` counts, and gets the journal's permission.
+//! - `tunnel` connects to listed hosts, and `upstream` calls the provider.
+//!
+//! The proxy must not intercept TLS, and must not give the key to the program.
+
+mod address;
+mod denial;
+mod meter;
+mod request;
+#[cfg(test)]
+mod tests;
+mod tokens;
+mod tunnel;
+mod upstream;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::channel::mpsc;
+use futures::future::BoxFuture;
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Method, Request, Response};
+use hyper_util::rt::TokioIo;
+use redlatch_link::world;
+use redlatch_types::endpoint::Endpoint;
+use redlatch_types::records::TrafficV1;
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+
+use denial::{Body, Denial};
+pub(crate) use meter::{Ledger, Meter};
+pub(crate) use tokens::{TokenReader, Tokens, is_free, price_of};
+pub(crate) use tunnel::Dialer;
+pub(crate) use upstream::Upstream;
+
+/// Where the proxy listens in the network of a sandbox.
+pub(crate) const ADDRESS: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::LOCALHOST, 7999);
+/// Most connections of one program. Further ones wait.
+const CONNECTIONS_MAX: usize = 128;
+/// Pause after a connection could not be accepted.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// Takes work that goes on after its answer has begun. The work ends with the task of its connection.
+type Background = mpsc::UnboundedSender<BoxFuture<'static, ()>>;
+
+/// What one program may reach.
+pub(crate) struct Proxy {
+    pub(crate) hosts: BTreeSet<Endpoint>,
+    pub(crate) dialer: Arc<Dialer>,
+    pub(crate) upstream: Option<Arc<Upstream>>,
+    /// Whether persons have confirmed the provider's own tools.
+    pub(crate) has_fetch_tools: bool,
+    pub(crate) meter: Arc<Meter>,
+}
+
+impl Proxy {
+    /// A proxy without a provider, which reports to no journal.
+    pub(crate) fn new<'a>(hosts: impl IntoIterator<Item = &'a str>, dialer: &Arc<Dialer>) -> Proxy {
+        Proxy {
+            hosts: hosts.into_iter().filter_map(|it| it.parse().ok()).collect(),
+            dialer: Arc::clone(dialer),
+            upstream: None,
+            has_fetch_tools: false,
+            meter: Meter::new(None),
+        }
+    }
+
+    /// The hosts that the program has asked for so far.
+    pub(crate) fn traffic(&self) -> TrafficV1 {
+        self.meter.traffic()
+    }
+
+    /// The variables that lead a program here. Its own servers on the loopback address need no proxy.
+    pub(crate) fn variables(&self) -> BTreeMap<String, String> {
+        let url = format!("http://{ADDRESS}");
+        let own = ["localhost", "127.0.0.1", "::1"];
+        let is_listed = self.hosts.iter().any(|it| own.contains(&it.host()));
+        let direct = if is_listed { ADDRESS.to_string() } else { own.join(",") };
+        let mut variables = BTreeMap::new();
+        for (name, value) in [("http_proxy", &url), ("https_proxy", &url), ("no_proxy", &direct)] {
+            variables.extend([name.to_owned(), name.to_uppercase()].map(|it| (it, value.clone())));
+        }
+        variables.extend(self.upstream.iter().flat_map(|it| it.variables(&url, self.has_fetch_tools)));
+        variables
+    }
+
+    /// Serves until the future is dropped, which closes all connections.
+    pub(crate) async fn serve(self: &Arc<Self>, listener: TcpListener) -> Infallible {
+        let mut connections = JoinSet::new();
+        loop {
+            if connections.len() >= CONNECTIONS_MAX {
+                connections.join_next().await;
+            }
+            let Ok((stream, _)) = listener.accept().await else {
+                world::sleep(ACCEPT_PAUSE).await;
+                continue;
+            };
+            let _ = stream.set_nodelay(true);
+            let (proxy, (background, work)) = (Arc::clone(self), mpsc::unbounded());
+            let service = service_fn(move |request| Arc::clone(&proxy).answer(request, background.clone()));
+            let served = http1::Builder::new().serve_connection(TokioIo::new(stream), service).with_upgrades();
+            let work: BoxFuture<'static, ()> = Box::pin(work.for_each_concurrent(None, std::convert::identity));
+            connections.spawn(futures::future::join(served, work));
+        }
+    }
+
+    async fn answer(
+        self: Arc<Self>,
+        request: Request<Incoming>,
+        background: Background,
+    ) -> Result<Response<Body>, Infallible> {
+        let is_own = request.uri().authority().is_none_or(|it| it.as_str() == ADDRESS.to_string());
+        if !is_own {
+            return Ok(self.connect(request, &background).await.unwrap_or_else(|it| self.refuse(&it)));
+        } else if request.method() != Method::CONNECT {
+            return self.call_model(request).await;
+        }
+        // Some clients ask for a tunnel to every URL, also to that of the proxy.
+        let _ = background.unbounded_send(Box::pin(async move {
+            if let Ok(tunnel) = hyper::upgrade::on(request).await {
+                let service = service_fn(move |request| Arc::clone(&self).call_model(request));
+                let _ = http1::Builder::new().serve_connection(tunnel, service).await;
+            }
+        }));
+        Ok(Response::default())
+    }
+
+    async fn call_model(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
+        // Programs probe their base URL with other methods. That is worth no line in the log.
+        let Some(upstream) = self.upstream.as_ref().filter(|_| request.method() == Method::POST) else {
+            return Ok(Denial::Route(request.uri().path().to_owned()).response());
+        };
+        Ok(upstream.call(request, self.has_fetch_tools, &self.meter).await.unwrap_or_else(|it| self.refuse(&it)))
+    }
+
+    async fn connect(&self, request: Request<Incoming>, background: &Background) -> Result<Response<Body>, Denial> {
+        let uri = request.uri();
+        let is_tunnel = request.method() == Method::CONNECT;
+        let target = format!("{}:{}", uri.host().unwrap_or_default(), uri.port_u16().unwrap_or(80));
+        let route = match target.parse::<Endpoint>() {
+            _ if !is_tunnel && uri.scheme_str() != Some("http") => return Err(Denial::Scheme),
+            Ok(it) if self.upstream.iter().any(|own| own.is_provider(&it)) => Err(Denial::Provider(it)),
+            Ok(it) if self.hosts.contains(&it) => self.dialer.route(it, is_tunnel).await,
+            Ok(_) | Err(_) => Err(Denial::Unlisted(target.clone())),
+        };
+        if let Err(Denial::Provider(_) | Denial::Unlisted(_) | Denial::Private(..)) = route {
+            self.meter.refuse(&target).await;
+        }
+        let route = route?;
+        self.meter.contact(route.endpoint.clone().into_name()).await?;
+        let (response, work) = match is_tunnel {
+            true => (Response::default(), route.tunnel(request, Arc::clone(&self.meter)).await?),
+            false => route.forward(request).await?,
+        };
+        let _ = background.unbounded_send(work);
+        Ok(response)
+    }
+
+    fn refuse(&self, denial: &Denial) -> Response<Body> {
+        self.meter.note(denial);
+        denial.response()
+    }
+}

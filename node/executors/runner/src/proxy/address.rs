@@ -1,0 +1,44 @@
+//! Which addresses are on the public internet, by IANA's registries of special addresses. Pure.
+
+use std::net::{IpAddr, Ipv4Addr};
+
+pub(super) fn is_public(address: IpAddr) -> bool {
+    match address.to_canonical() {
+        IpAddr::V4(it) => is_public_v4(it),
+        IpAddr::V6(it) => match (it.segments(), it.octets()) {
+            // NAT64 leads to the IPv4 address at the end.
+            ([0x64, 0xff9b, 0, 0, 0, 0, ..], [.., a, b, c, d]) => is_public_v4(Ipv4Addr::new(a, b, c, d)),
+            // Protocols such as Teredo, documentation, and 6to4.
+            ([0x2001, 0..0x200 | 0xdb8, ..] | [0x2002 | 0x3fff, ..], _) => false,
+            ([first, ..], _) => (0x2000..0x4000).contains(&first),
+        },
+    }
+}
+
+fn is_public_v4(address: Ipv4Addr) -> bool {
+    // This network, multicast and reserved, carriers' NAT, protocols, benchmarks, and the host services of Azure.
+    let is_special = matches!(
+        address.octets(),
+        [0 | 224.., ..] | [100, 64..128, ..] | [192, 0, 0, _] | [198, 18 | 19, ..] | [168, 63, 129, 16]
+    );
+    let is_local = address.is_private() || address.is_loopback() || address.is_link_local();
+    !is_special && !is_local && !address.is_documentation()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_global_unicast_addresses_are_public() {
+        let private = "0.0.0.0 10.1.2.3 100.64.0.0 100.127.255.255 127.9.9.9 169.254.1.1 172.31.0.1 192.0.0.8 \
+                       192.168.0.1 198.19.0.1 224.0.0.1 255.255.255.255 :: ::1 ::ffff:127.0.0.1 ::10.0.0.1 \
+                       64:ff9b::10.0.0.1 64:ff9b:1::1 2001::1 2002:a00:1:: fd00::1 fe80::1 ff02::1";
+        let public = "11.0.0.1 100.128.0.0 172.32.0.1 223.1.1.1 ::ffff:11.0.0.1 64:ff9b::11.0.0.1 2001:200::1 2a00::1";
+        for (addresses, expected) in [(private, false), (public, true)] {
+            for address in addresses.split(' ') {
+                assert_eq!(is_public(address.parse().unwrap()), expected, "{address}");
+            }
+        }
+    }
+}

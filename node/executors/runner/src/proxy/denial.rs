@@ -1,0 +1,61 @@
+//! Why the proxy does not serve a request, and how it says so.
+
+use std::io;
+use std::net::IpAddr;
+
+use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt, Full};
+use hyper::body::Bytes;
+use hyper::header::{CONTENT_TYPE, HeaderValue};
+use hyper::{Response, StatusCode};
+use redlatch_types::endpoint::Endpoint;
+use serde_json::json;
+
+/// The body of an answer.
+pub(super) type Body = UnsyncBoxBody<Bytes, io::Error>;
+
+/// Why a request has no answer from its host. A text that the program has chosen is cut.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Denial {
+    #[error("the proxy has refused {0:.100}, because persons have not confirmed this host and port")]
+    Unlisted(String),
+    #[error("the proxy has refused {0}, because {1} is a private or local address; see `sandbox.private_addresses`")]
+    Private(Endpoint, IpAddr),
+    #[error("the proxy has refused a tunnel to the provider {0}; use the base URL in the program's variables")]
+    Provider(Endpoint),
+    #[error("the proxy has refused a request outside a tunnel whose URL does not begin with http://")]
+    Scheme,
+    #[error("the proxy has refused {0:.100}, because it is no route of a model")]
+    Route(String),
+    #[error("the proxy has refused the provider's own {0:.100}, because the step does not have `fetch_tools = true`")]
+    Fetch(String),
+    #[error("the proxy has refused a call: {0:.300}")]
+    Invalid(String),
+    #[error("the proxy has refused {0:.100}, because `prices` has no entry for it")]
+    Unpriced(String),
+    #[error("the proxy has refused a call, because the mission's budget does not cover its maximum of {0}")]
+    Budget(u64),
+    #[error("the proxy has refused a request that the journal has not permitted: {0}")]
+    Journal(String),
+    #[error("the proxy cannot reach {0}: {1}")]
+    Unreached(Endpoint, String),
+}
+
+impl Denial {
+    /// An error that the clients of all three providers show. They retry only after a status from 500 on.
+    pub(super) fn response(&self) -> Response<Body> {
+        let status = match self {
+            Denial::Route(_) => StatusCode::NOT_FOUND,
+            Denial::Scheme | Denial::Invalid(_) | Denial::Unpriced(_) => StatusCode::BAD_REQUEST,
+            Denial::Budget(_) => StatusCode::PAYMENT_REQUIRED,
+            Denial::Unreached(..) | Denial::Journal(_) => StatusCode::BAD_GATEWAY,
+            Denial::Unlisted(_) | Denial::Private(..) | Denial::Provider(_) | Denial::Fetch(_) => StatusCode::FORBIDDEN,
+        };
+        let error = json!({"type": "redlatch_proxy", "code": status.as_u16(), "message": format!("redlatch: {self}")});
+        let body = Full::from(format!("{}\n", json!({"type": "error", "error": error})));
+        let mut response = Response::new(body.map_err(io::Error::other).boxed_unsync());
+        *response.status_mut() = status;
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        response
+    }
+}

@@ -1,0 +1,260 @@
+//! Reads a program's call to a model: its route, what the provider would fetch, and its most tokens. Pure.
+//!
+//! The provider gets the JSON as it was read here, so both see the same members.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::denial::Denial;
+use super::tokens::Tokens;
+use crate::config::{ApiConfig, ApiKind};
+
+/// How the types of the tools begin that run in the sandbox. Every other tool runs at the provider.
+const OWN_TOOLS: [&str; 9] =
+    ["custom", "function", "namespace", "local_shell", "apply_patch", "bash_", "text_editor_", "computer", "memory_"];
+/// Members that let a provider or gateway contact other hosts, or that can bring stored tools.
+const FETCHING: [&str; 9] = [
+    "mcpservers",
+    "websearchoptions",
+    "container",
+    "prompt",
+    "cachedcontent",
+    "plugins",
+    "apibase",
+    "baseurl",
+    "extrabody",
+];
+/// Members with a URL that the provider would read.
+const URLS: [&str; 4] = ["url", "imageurl", "fileurl", "fileuri"];
+/// Members for media and stored input, which can have more tokens than bytes.
+const OPAQUE: [&str; 8] =
+    ["source", "imageurl", "inlinedata", "filedata", "fileid", "inputaudio", "previousresponseid", "conversation"];
+/// Members with the program's own data, in which a name means nothing to the provider.
+const DATA: [&str; 12] = [
+    "inputschema",
+    "inputexamples",
+    "outputschema",
+    "parameters",
+    "parametersjsonschema",
+    "responsejsonschema",
+    "responseschema",
+    "schema",
+    "args",
+    "arguments",
+    "response",
+    "metadata",
+];
+/// Members that limit the answer.
+const LIMITS: [&str; 3] = ["maxtokens", "maxcompletiontokens", "maxoutputtokens"];
+
+/// A call that may be forwarded.
+#[derive(Debug)]
+pub(super) struct Call {
+    /// What follows the provider's URL.
+    pub(super) path: String,
+    pub(super) body: Vec<u8>,
+    /// The model, after its tier if that is not the standard one: `priority/NAME`.
+    pub(super) model: String,
+    /// `None` for a route that only counts tokens.
+    pub(super) maximum: Option<Tokens>,
+}
+
+/// What a search of the whole request has found.
+#[derive(Default)]
+struct Found {
+    fetching: Option<String>,
+    is_opaque: bool,
+}
+
+/// The members that are not null. Providers accept several spellings of a name, so two of them are refused.
+fn members(object: &Value) -> Result<BTreeMap<String, &Value>, Denial> {
+    let mut members = BTreeMap::new();
+    for (name, value) in object.as_object().into_iter().flatten() {
+        if members.insert(name.replace('_', "").to_lowercase(), value).is_some() {
+            return Err(Denial::Invalid(format!("it has {name} in two spellings")));
+        }
+    }
+    members.retain(|_, it| !it.is_null());
+    Ok(members)
+}
+
+/// A provider may take one value for a list of one.
+fn list(value: &Value) -> &[Value] {
+    value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice)
+}
+
+/// The name of a tool, if it runs at the provider.
+fn remote_tool(kind: ApiKind, tool: &Value) -> Result<Option<String>, Denial> {
+    let members = members(tool)?;
+    Ok(match members.get("type").map(|it| it.as_str().unwrap_or_default()) {
+        _ if !tool.is_object() => Some("without a name".to_owned()),
+        _ if kind == ApiKind::Gemini => members.into_keys().find(|it| it != "functiondeclarations"),
+        Some("tool_search") if tool["execution"] == "client" => None,
+        Some(name) => OWN_TOOLS.iter().all(|it| !name.starts_with(it)).then(|| name.to_owned()),
+        None => (!members.contains_key("inputschema")).then(|| "without a type".to_owned()),
+    })
+}
+
+impl Found {
+    fn search(&mut self, kind: ApiKind, value: &Value) -> Result<(), Denial> {
+        if let Value::Array(all) = value {
+            return all.iter().try_for_each(|it| self.search(kind, it));
+        }
+        let members = members(value)?;
+        // An item that has little more than its id refers to a stored one.
+        self.is_opaque |= members.contains_key("id") && members.keys().all(|it| it == "id" || it == "type");
+        for (name, member) in members {
+            let is_data = DATA.contains(&&*name) || (name == "input" && value["type"] == "tool_use");
+            self.is_opaque |= OPAQUE.contains(&&*name);
+            if URLS.contains(&&*name) && member.as_str().is_some_and(|it| !it.starts_with("data:")) {
+                self.fetching = Some("download of a URL".to_owned());
+            }
+            for tool in list(member).iter().filter(|_| name == "tools") {
+                self.fetching = remote_tool(kind, tool)?.map(|it| format!("tool {it}")).or(self.fetching.take());
+            }
+            if !is_data {
+                self.search(kind, member)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The path after the provider's URL, the model if the path names one, and whether the call costs something.
+fn route(kind: ApiKind, path: &str) -> Option<(&str, Option<&str>, bool)> {
+    match (kind, path) {
+        (ApiKind::Anthropic, "/v1/messages") => Some((path, None, true)),
+        (ApiKind::Anthropic, "/v1/messages/count_tokens") => Some((path, None, false)),
+        (ApiKind::OpenAi, "/v1/responses" | "/v1/responses/compact" | "/v1/chat/completions") => {
+            Some((path.strip_prefix("/v1")?, None, true))
+        }
+        (ApiKind::Gemini, _) => {
+            let rest = path.strip_prefix("/v1beta/models/").or(path.strip_prefix("/v1/models/"))?;
+            let (model, method) = rest.split_once(':')?;
+            let is_name = model.bytes().all(|it| it.is_ascii_alphanumeric() || b"-._".contains(&it));
+            let is_paid = matches!(method, "generateContent" | "streamGenerateContent");
+            (is_name && (is_paid || method == "countTokens")).then_some((path, Some(model), is_paid))
+        }
+        (ApiKind::Anthropic | ApiKind::OpenAi, _) => None,
+    }
+}
+
+/// The most tokens of the answer. A route ignores the limits of other routes, so only its own member counts.
+fn output_tokens(api: &ApiConfig, path: &str, json: &Value) -> Result<u64, Denial> {
+    let top = members(json)?;
+    let nested = members(top.get("generationconfig").unwrap_or(&&Value::Null))?;
+    let mut counts = top.get("n").into_iter().chain(nested.get("candidatecount"));
+    if counts.any(|it| **it != 1) || top.get("background").is_some_and(|it| **it != false) {
+        return Err(Denial::Invalid("it asks for several answers, or for one in the background".to_owned()));
+    }
+    let own = match (api.kind, path) {
+        (ApiKind::Anthropic, _) => &json["max_tokens"],
+        (ApiKind::Gemini, _) => &json["generationConfig"]["maxOutputTokens"],
+        (ApiKind::OpenAi, "/responses") => &json["max_output_tokens"],
+        (ApiKind::OpenAi, "/chat/completions") => json.get("max_completion_tokens").unwrap_or(&json["max_tokens"]),
+        (ApiKind::OpenAi, _) => &Value::Null,
+    };
+    let limits = LIMITS.iter().filter_map(|it| top.get(*it).copied()).chain([own]);
+    Ok(limits.map(|it| it.as_u64().filter(|it| *it > 0).unwrap_or(api.output_tokens_max)).fold(0, u64::max))
+}
+
+impl Call {
+    /// Takes the path of a POST request, with its query.
+    pub(super) fn read(api: &ApiConfig, target: &str, body: &[u8], has_fetch_tools: bool) -> Result<Call, Denial> {
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        let (path, model, is_paid) = route(api.kind, path).ok_or_else(|| Denial::Route(path.to_owned()))?;
+        let json = serde_json::from_slice(body).map_err(|it| Denial::Invalid(format!("its body is no JSON: {it}")))?;
+        let mut json = Value::Object(json);
+        let top = members(&json)?;
+        let model = model.or(json["model"].as_str()).ok_or(Denial::Invalid("it names no model".to_owned()))?;
+
+        let mut found = Found::default();
+        found.search(api.kind, &json)?;
+        let member = FETCHING.iter().find(|it| top.get(**it).is_some_and(|it| !list(it).is_empty()));
+        let searches = model.contains("search") || model.ends_with(":online");
+        let fetching = found.fetching.or(member.map(|it| format!("option {it}")));
+        let fetching = fetching.or(searches.then(|| format!("search in {model}")));
+        if let Some(what) = fetching.clone().filter(|_| !has_fetch_tools) {
+            return Err(Denial::Fetch(what));
+        }
+
+        let mut tiers = ["servicetier", "speed"].iter().filter_map(|it| Some(top.get(*it)?.as_str().unwrap_or("?")));
+        let tier = tiers.find(|it| !matches!(*it, "auto" | "default" | "standard" | "standard_only" | "flex"));
+        let model = tier.map_or(model.to_owned(), |it| format!("{it}/{model}"));
+        let mut maximum = Tokens::at_most(body.len(), output_tokens(api, path, &json)?);
+        if found.is_opaque || fetching.is_some() {
+            maximum.input = api.input_tokens_max;
+        }
+        if path == "/chat/completions" && json["stream"] == true {
+            json["stream_options"] = serde_json::json!({"include_usage": true});
+        }
+        // Other parameters could set members of the request, or bring another key.
+        let query = query.split('&').find(|it| matches!(*it, "alt=sse" | "beta=true"));
+        let path = query.map_or(path.to_owned(), |it| format!("{path}?{it}"));
+        Ok(Call { path, body: json.to_string().into_bytes(), model, maximum: is_paid.then_some(maximum) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ANTHROPIC: (ApiKind, &str) = (ApiKind::Anthropic, "/v1/messages");
+    const OPENAI: (ApiKind, &str) = (ApiKind::OpenAi, "/v1/responses");
+    const GEMINI: (ApiKind, &str) = (ApiKind::Gemini, "/v1beta/models/m:streamGenerateContent?key=k&alt=sse");
+
+    fn read((kind, path): (ApiKind, &str), members: &str, has_fetch_tools: bool) -> Result<Call, Denial> {
+        let body = format!(r#"{{"model": "m", {members}}}"#);
+        Call::read(&ApiConfig { kind, ..ApiConfig::default() }, path, body.as_bytes(), has_fetch_tools)
+    }
+
+    #[test]
+    fn forwards_only_the_routes_of_models() {
+        let path = |route| read(route, r#""stream": true"#, true).map(|it| it.path);
+        assert_eq!(path(OPENAI).unwrap(), "/responses");
+        assert_eq!(path(GEMINI).unwrap(), "/v1beta/models/m:streamGenerateContent?alt=sse");
+        for other in ["/v1/files", "/v1/messages/batches", "/v1/messages/../files", "/v1/models/../x:generateContent"] {
+            for (kind, _) in [ANTHROPIC, OPENAI, GEMINI] {
+                assert_eq!(path((kind, other)), Err(Denial::Route(other.to_owned())));
+            }
+        }
+    }
+
+    #[test]
+    fn the_provider_fetches_only_if_persons_have_confirmed_it() {
+        for (route, members) in [
+            (ANTHROPIC, r#""tools": [{"type": "web_fetch_20250910"}, {"type": "custom"}]"#),
+            (ANTHROPIC, r#""tools": [{"type": "of_next_year"}]"#),
+            (ANTHROPIC, r#""mcp_servers": [{}]"#),
+            (ANTHROPIC, r#""messages": [{"content": [{"source": {"type": "url", "url": "https://a.example"}}]}]"#),
+            (OPENAI, r#""tools": [{"type": "namespace", "tools": [{"type": "web_search"}]}]"#),
+            (OPENAI, r#""input": [{"content": [{"image_url": "https://a.example"}]}]"#),
+            (OPENAI, r#""model": "m-search""#),
+            (GEMINI, r#""tools": {"functionDeclarations": [], "url_context": {}}"#),
+            (GEMINI, r#""contents": [{"parts": [{"file_data": {"file_uri": "https://a.example"}}]}]"#),
+        ] {
+            assert!(matches!(read(route, members, false), Err(Denial::Fetch(_))), "{members}");
+            assert_eq!(
+                read(route, members, true).unwrap().maximum.unwrap().input,
+                ApiConfig::default().input_tokens_max
+            );
+        }
+        let own = r#""tools": [{"name": "get", "input_schema": {"url": "a"}}],
+                     "messages": [{"content": [{"type": "tool_use", "input": {"url": "https://a.example"}}]}]"#;
+        assert!(read(ANTHROPIC, own, false).unwrap().maximum.unwrap().input < 10_000);
+    }
+
+    #[test]
+    fn no_spelling_makes_the_maximum_smaller_than_the_answer() {
+        let output = |route, members| read(route, members, false).ok().map(|it| it.maximum.unwrap().output);
+        let default = Some(ApiConfig::default().output_tokens_max);
+        assert_eq!(output(ANTHROPIC, r#""max_tokens": 1, "max_tokens": 9"#), Some(9));
+        assert_eq!(output(GEMINI, r#""generationConfig": {"maxOutputTokens": 9}"#), Some(9));
+        assert_eq!(output(GEMINI, r#""generationConfig": {"maxOutputTokens": 0}"#), default);
+        assert_eq!(output(OPENAI, r#""max_tokens": 1"#), default);
+        assert_eq!(output(GEMINI, r#""generationConfig": {"maxOutputTokens": 1, "max_output_tokens": 9}"#), None);
+        assert_eq!(output(OPENAI, r#""n": 2"#), None);
+        assert_eq!(read(OPENAI, r#""service_tier": "priority""#, false).unwrap().model, "priority/m");
+    }
+}

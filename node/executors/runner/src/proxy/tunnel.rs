@@ -1,0 +1,207 @@
+//! Connects to a listed host, at an address that it has checked.
+
+use std::error::Error;
+use std::io;
+use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::{BoxFuture, Either, select};
+use http_body_util::BodyExt;
+use hyper::body::Incoming;
+use hyper::header::{HOST, PROXY_AUTHORIZATION, UPGRADE};
+use hyper::{Request, Response, Uri};
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::client::legacy::connect::proxy::Tunnel;
+use hyper_util::client::proxy::matcher::{Intercept, Matcher};
+use hyper_util::rt::TokioIo;
+use ipnet::IpNet;
+use redlatch_link::exit::{self, ExitCode, Failure};
+use redlatch_link::world;
+use redlatch_types::endpoint::Endpoint;
+use rustls::server::Acceptor;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tower::ServiceExt;
+
+use super::address::is_public;
+use super::denial::{Body, Denial};
+use super::meter::Meter;
+
+/// Time limit for the connection to one address.
+const CONNECT_DEADLINE: Duration = Duration::from_secs(10);
+/// The first byte of a TLS handshake.
+const TLS_HANDSHAKE: u8 = 22;
+/// Most bytes of a TLS client's first message.
+const HELLO_BYTES_MAX: usize = 64 << 10;
+
+type AnyError = Box<dyn Error + Send + Sync>;
+
+/// The operator's rules for the connections of all programs.
+pub(crate) struct Dialer {
+    private: Vec<IpNet>,
+    /// The proxy of the company, from `HTTPS_PROXY` and the like.
+    pub(super) outer: Matcher,
+}
+
+/// A checked way to a host.
+pub(super) struct Route {
+    pub(super) endpoint: Endpoint,
+    addresses: Vec<SocketAddr>,
+    /// This proxy gets the name, and resolves it again.
+    outer: Option<Intercept>,
+}
+
+impl Dialer {
+    /// Takes `sandbox.private_addresses`.
+    pub(crate) fn new(private: &[String]) -> Result<Dialer, Failure> {
+        let network = |it: &String| {
+            it.parse().or_else(|_| it.parse::<IpAddr>().map(IpNet::from)).map_err(|_| {
+                Failure::new(ExitCode::Usage, format!("`sandbox.private_addresses` has {it:?}"))
+                    .hint("write an address such as 10.1.2.3, or a network such as 10.1.0.0/16")
+            })
+        };
+        Ok(Dialer { private: private.iter().map(network).collect::<Result<_, _>>()?, outer: Matcher::from_env() })
+    }
+
+    fn permits(&self, address: IpAddr) -> bool {
+        let address = address.to_canonical();
+        self.private.iter().any(|it| it.contains(&address)) || (is_public(address) && !is_own(address))
+    }
+
+    /// Resolves the host once. Behind a company's proxy, public names often do not resolve.
+    pub(super) async fn route(&self, endpoint: Endpoint, is_tunnel: bool) -> Result<Route, Denial> {
+        let url = format!("{}://{endpoint}", if is_tunnel { "https" } else { "http" });
+        let outer = url.parse().ok().and_then(|it| self.outer.intercept(&it));
+        let found = match tokio::net::lookup_host(endpoint.to_string()).await {
+            Ok(found) => Vec::from_iter(found),
+            Err(_) if outer.is_some() => Vec::new(),
+            Err(error) => return Err(Denial::Unreached(endpoint, error.to_string())),
+        };
+        let (addresses, refused): (Vec<_>, Vec<_>) = found.into_iter().partition(|it| self.permits(it.ip()));
+        match refused.first().filter(|_| addresses.is_empty() || outer.is_some()) {
+            Some(address) => Err(Denial::Private(endpoint, address.ip())),
+            None => Ok(Route { endpoint, addresses, outer }),
+        }
+    }
+}
+
+/// Whether this host has the address. The route to such an address begins there too. Sends nothing.
+fn is_own(address: IpAddr) -> bool {
+    let socket = UdpSocket::bind(if address.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" });
+    let source = socket.and_then(|it| it.connect((address, 9)).and_then(|()| it.local_addr()));
+    source.is_ok_and(|it| it.ip() == address)
+}
+
+impl Route {
+    fn unreached(&self, error: &AnyError) -> Denial {
+        Denial::Unreached(self.endpoint.clone(), exit::chain(&**error))
+    }
+
+    async fn connect(&self, is_tunnel: bool) -> Result<TcpStream, AnyError> {
+        if let Some(outer) = &self.outer {
+            let mut connector = HttpConnector::new();
+            connector.set_connect_timeout(Some(CONNECT_DEADLINE));
+            if !is_tunnel {
+                return Ok(connector.oneshot(outer.uri().clone()).await?.into_inner());
+            }
+            let tunnel = Tunnel::new(outer.uri().clone(), connector);
+            let tunnel = outer.basic_auth().cloned().into_iter().fold(tunnel, Tunnel::with_auth);
+            let target: Uri = self.endpoint.to_string().parse()?;
+            return Ok(tunnel.oneshot(target).await?.into_inner());
+        }
+        let mut last = io::Error::from(io::ErrorKind::TimedOut);
+        for address in &self.addresses {
+            match world::timeout(CONNECT_DEADLINE, TcpStream::connect(address)).await {
+                Ok(Ok(stream)) => return Ok(stream),
+                Ok(Err(error)) => last = error,
+                Err(_) => {}
+            }
+        }
+        Err(last.into())
+    }
+
+    /// Connects, and returns the work that copies the bytes.
+    pub(super) async fn tunnel(
+        self,
+        request: Request<Incoming>,
+        meter: Arc<Meter>,
+    ) -> Result<BoxFuture<'static, ()>, Denial> {
+        let host = self.connect(true).await.map_err(|it| self.unreached(&it))?;
+        Ok(Box::pin(async move { drop(self.copy(request, host, &meter).await) }))
+    }
+
+    async fn copy(&self, request: Request<Incoming>, mut host: TcpStream, meter: &Meter) -> io::Result<()> {
+        let program = hyper::upgrade::on(request).await.map_err(io::Error::other)?;
+        host.set_nodelay(true)?;
+        let (mut from_program, mut to_program) = tokio::io::split(TokioIo::new(program));
+        let (mut from_host, mut to_host) = host.split();
+        let sent = async {
+            let (first, name) = read_hello(&mut from_program).await?;
+            // Many sites share the addresses of a content network, which chooses the site by this name.
+            if let Some(other) = name.filter(|it| it.trim_end_matches('.') != self.endpoint.host()) {
+                meter.refuse(&other).await;
+                meter.note(&Denial::Unlisted(other));
+                return Err(io::ErrorKind::PermissionDenied.into());
+            }
+            to_host.write_all(&first).await?;
+            tokio::io::copy(&mut from_program, &mut to_host).await?;
+            to_host.shutdown().await
+        };
+        let received = async {
+            tokio::io::copy(&mut from_host, &mut to_program).await?;
+            to_program.shutdown().await
+        };
+        futures::future::try_join(sent, received).await.map(drop)
+    }
+
+    /// Sends one request without TLS. Returns the answer, and the work that reads its body.
+    pub(super) async fn forward(
+        self,
+        request: Request<Incoming>,
+    ) -> Result<(Response<Body>, BoxFuture<'static, ()>), Denial> {
+        let exchange = async {
+            let request = self.addressed(request)?;
+            let stream = TokioIo::new(self.connect(false).await?);
+            let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await?;
+            let (response, work) = match select(Box::pin(sender.send_request(request)), connection).await {
+                Either::Left((response, connection)) => (response?, connection.map(drop).boxed()),
+                Either::Right((_, response)) => (response.await?, std::future::ready(()).boxed()),
+            };
+            Ok((response.map(|it| it.map_err(io::Error::other).boxed_unsync()), work))
+        };
+        exchange.await.map_err(|it| self.unreached(&it))
+    }
+
+    /// Makes the checked host the only one that the request names.
+    fn addressed(&self, mut request: Request<Incoming>) -> Result<Request<Incoming>, AnyError> {
+        let host = self.endpoint.to_string();
+        let host = host.trim_end_matches(":80");
+        let origin = self.outer.as_ref().map(|_| format!("http://{host}")).unwrap_or_default();
+        let path = request.uri().path_and_query().map(ToString::to_string).unwrap_or_default();
+        *request.uri_mut() = format!("{origin}{path}").parse()?;
+        let headers = request.headers_mut();
+        headers.insert(HOST, host.parse()?);
+        headers.remove(UPGRADE);
+        headers.remove(PROXY_AUTHORIZATION);
+        headers.extend(self.outer.iter().filter_map(|it| Some((PROXY_AUTHORIZATION, it.basic_auth()?.clone()))));
+        Ok(request)
+    }
+}
+
+/// The first bytes of a connection. If they begin TLS, also the name of the server that the client asks for.
+async fn read_hello(program: &mut (impl AsyncRead + Unpin)) -> io::Result<(Vec<u8>, Option<String>)> {
+    let (mut first, mut acceptor, mut part) = (Vec::new(), Acceptor::default(), [0; 1_024]);
+    loop {
+        let count = program.read(&mut part).await?;
+        first.extend(&part[..count]);
+        if first.first() != Some(&TLS_HANDSHAKE) {
+            return Ok((first, None));
+        } else if count == 0 || first.len() > HELLO_BYTES_MAX || acceptor.read_tls(&mut &part[..count])? < count {
+            return Err(io::ErrorKind::InvalidData.into());
+        } else if let Some(accepted) = acceptor.accept().map_err(|(error, _)| io::Error::other(error))? {
+            return Ok((first, accepted.client_hello().server_name().map(str::to_ascii_lowercase)));
+        }
+    }
+}

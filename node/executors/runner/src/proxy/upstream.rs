@@ -1,0 +1,167 @@
+//! Adds the key to a program's call, sends it to the provider, and streams the answer back.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+
+use futures::{StreamExt, TryStreamExt, stream};
+use http_body_util::{BodyExt, Limited, StreamBody};
+use hyper::body::{Bytes, Frame, Incoming};
+use hyper::header::{CONTENT_TYPE, HeaderValue};
+use hyper::{HeaderMap, Request, Response, Uri};
+use redlatch_client::secret::Masker;
+use redlatch_link::model::{BadSetting, ModelConfig, read_key};
+use redlatch_link::transport::{HttpError, HttpService};
+use redlatch_types::endpoint::Endpoint;
+use tokio::sync::Semaphore;
+
+use super::denial::{Body, Denial};
+use super::meter::{Charge, Meter};
+use super::request::Call;
+use super::tokens::{TokenReader, Tokens, is_free, price_of};
+use crate::config::{ApiConfig, ApiKind, Price};
+
+/// What the program has in place of the key.
+const PLACEHOLDER: &str = "redlatch-placeholder";
+/// Most bytes of a request.
+const REQUEST_BYTES_MAX: usize = 32 << 20;
+/// Most requests that are in memory at a time. Further ones wait.
+const REQUESTS_MAX: usize = 16;
+/// The providers' own hosts. Through a tunnel, a program could use another key there, and any tool.
+const PROVIDERS: [&str; 3] = ["api.anthropic.com", "api.openai.com", "generativelanguage.googleapis.com"];
+/// The headers of the program that the provider gets.
+const SENT: [&str; 11] = [
+    "accept",
+    "user-agent",
+    "anthropic-version",
+    "anthropic-beta",
+    "openai-beta",
+    "originator",
+    "session-id",
+    "x-app",
+    "x-codex-beta-features",
+    "x-openai-internal-codex-responses-lite",
+    "x-goog-api-client",
+];
+/// The headers of the provider that the program gets.
+const RETURNED: [&str; 6] =
+    ["content-type", "retry-after", "retry-after-ms", "request-id", "x-request-id", "x-should-retry"];
+
+/// A provider, or a company's gateway to it.
+pub(crate) struct Upstream {
+    config: ApiConfig,
+    prices: BTreeMap<String, Price>,
+    pub(crate) endpoint: Endpoint,
+    service: HttpService,
+    requests: Semaphore,
+}
+
+fn only(names: &[&str], headers: &HeaderMap) -> HeaderMap {
+    let kept = headers.iter().filter(|(name, _)| names.contains(&name.as_str()));
+    kept.map(|(name, value)| (name.clone(), value.clone())).collect()
+}
+
+impl Upstream {
+    /// Checks the settings and the key. Sends nothing.
+    pub(crate) fn new(config: &ApiConfig, prices: &BTreeMap<String, Price>) -> Result<Upstream, BadSetting> {
+        let bad_url = |what: String| BadSetting { key: "url", what };
+        let (url, authority) = (config.url.clone(), config.authority.clone());
+        let settings = ModelConfig { url, authority, ..ModelConfig::default() };
+        let service = settings.service()?.through_system_proxy();
+        let url = config.url.parse::<Uri>().ok().filter(|it| it.query().is_none());
+        let url = url.ok_or_else(|| bad_url("it must have no query".to_owned()))?;
+        let port = url.port_u16().unwrap_or(if url.scheme_str() == Some("http") { 80 } else { 443 });
+        let endpoint = format!("{}:{port}", settings.host().unwrap_or_default()).parse::<Endpoint>();
+        let upstream = Upstream {
+            config: config.clone(),
+            prices: prices.clone(),
+            endpoint: endpoint.map_err(|it| bad_url(it.to_string()))?,
+            service,
+            requests: Semaphore::new(REQUESTS_MAX),
+        };
+        upstream.key().map_err(|what| BadSetting { key: "key_file", what })?;
+        Ok(upstream)
+    }
+
+    /// Read for each call, so that a new key needs no restart. `None` for a server without keys.
+    pub(crate) fn key(&self) -> Result<Option<String>, String> {
+        read_key(&self.config.key_file)
+    }
+
+    pub(super) fn is_provider(&self, endpoint: &Endpoint) -> bool {
+        *endpoint == self.endpoint || PROVIDERS.contains(&endpoint.host())
+    }
+
+    /// The variables that lead the provider's clients to the proxy at `url`.
+    pub(super) fn variables(&self, url: &str, has_fetch_tools: bool) -> [(String, String); 3] {
+        let (base, path, key) = match self.config.kind {
+            ApiKind::Anthropic => ("ANTHROPIC_BASE_URL", "", "ANTHROPIC_API_KEY"),
+            ApiKind::OpenAi => ("OPENAI_BASE_URL", "/v1", "OPENAI_API_KEY"),
+            ApiKind::Gemini => ("GOOGLE_GEMINI_BASE_URL", "", "GEMINI_API_KEY"),
+        };
+        let fetch_tools = ("REDLATCH_FETCH_TOOLS", if has_fetch_tools { "1" } else { "" });
+        [(base, &*format!("{url}{path}")), (key, PLACEHOLDER), fetch_tools].map(|(name, it)| (name.into(), it.into()))
+    }
+
+    /// The headers for the provider, and a masker for the key, which a provider's error can quote.
+    fn headers(&self, of_program: &HeaderMap) -> Result<(HeaderMap, Masker), String> {
+        let (mut headers, key) = (only(&SENT, of_program), self.key()?);
+        if let Some(key) = &key {
+            let (name, value) = match (self.config.kind, self.config.bearer) {
+                (ApiKind::OpenAi, _) | (_, true) => ("authorization", format!("Bearer {key}")),
+                (ApiKind::Anthropic, false) => ("x-api-key", key.clone()),
+                (ApiKind::Gemini, false) => ("x-goog-api-key", key.clone()),
+            };
+            headers.insert(name, HeaderValue::try_from(value).map_err(|it| it.to_string())?);
+        }
+        Ok((headers, Masker::new(key.as_deref().into_iter())))
+    }
+
+    pub(super) async fn call(
+        &self,
+        request: Request<Incoming>,
+        has_fetch_tools: bool,
+        meter: &Arc<Meter>,
+    ) -> Result<Response<Body>, Denial> {
+        let unreached = |what: String| Denial::Unreached(self.endpoint.clone(), what);
+        let _turn = self.requests.acquire().await;
+        let (head, body) = request.into_parts();
+        let too_large = || Denial::Invalid(format!("it is cut, or has more than {REQUEST_BYTES_MAX} bytes"));
+        let body = Limited::new(body, REQUEST_BYTES_MAX).collect().await.map_err(|_| too_large())?.to_bytes();
+        let target = head.uri.path_and_query().map_or("", |it| it.as_str());
+        let call = Call::read(&self.config, target, &body, has_fetch_tools)?;
+        let price = call.maximum.map(|_| price_of(&self.prices, &call.model)).transpose()?;
+        let (headers, masker) = self.headers(&head.headers).map_err(unreached)?;
+
+        meter.contact(self.endpoint.clone().into_name()).await?;
+        let mut charge = meter.reserve(call.maximum.unwrap_or_default(), price.unwrap_or_default()).await?;
+        let answer = self.service.stream(&call.path, headers, call.body).await;
+        if answer.as_ref().map_or_else(HttpError::is_unsent, |it| is_free(it.status().as_u16())) {
+            charge.correct(Tokens::default());
+        }
+        let answer = answer.map_err(|it| unreached(format!("it {it}")))?;
+        if !answer.status().is_success() {
+            meter.note(&format!("the provider has answered with status {}", answer.status().as_u16()));
+        }
+        Ok(self.relay(answer.map(|it| it.map_err(io::Error::other).boxed_unsync()), charge, masker))
+    }
+
+    /// Passes on each part as it arrives. The usage is counted before the program sees it.
+    fn relay(&self, answer: Response<Body>, mut charge: Charge, mut masker: Masker) -> Response<Body> {
+        let (head, body) = answer.into_parts();
+        let is_stream =
+            head.headers.get(CONTENT_TYPE).is_some_and(|it| it.as_bytes().starts_with(b"text/event-stream"));
+        let mut reader = TokenReader::new(self.config.kind, is_stream);
+        let parts = body.into_data_stream().map_ok(|it| (it, false)).chain(stream::iter([Ok((Bytes::new(), true))]));
+        let frames = parts.map_ok(move |(bytes, is_last)| {
+            if let Some(tokens) = reader.push(&bytes, is_last) {
+                charge.correct(tokens);
+            }
+            Frame::data(Bytes::from(masker.push(&bytes, is_last)))
+        });
+        let mut response = Response::new(StreamBody::new(frames).boxed_unsync());
+        *response.status_mut() = head.status;
+        *response.headers_mut() = only(&RETURNED, &head.headers);
+        response
+    }
+}
