@@ -87,6 +87,12 @@ impl Provider {
         Ok(provider)
     }
 
+    /// Uses the proxy that the environment names, if any.
+    #[must_use]
+    pub fn through_system_proxy(self) -> Provider {
+        Provider { service: self.service.through_system_proxy(), ..self }
+    }
+
     /// The model's name at the provider.
     pub fn model(&self) -> &str {
         &self.model

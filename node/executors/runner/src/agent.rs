@@ -69,6 +69,7 @@ impl Agent {
         tracing::info!(mission = %mission.id(), %kind, %id, "began a duty");
         self.client.refresh_rosters().await?;
         let (assignment, folder) = (&Arc::new(self.client.assignment(mission, id).await?), self.provider.folder());
+        self.provider.enter_round(assignment);
         let served: BoxFuture<'_, _> = match kind {
             DutyKind::Execute => Box::pin(self.execute(assignment)),
             DutyKind::Prepare => Box::pin(self.provider.prove_ready(assignment)),
@@ -109,6 +110,8 @@ impl Worker for Agent {
 
     fn run(&self, job: Kind) -> BoxFuture<'_, Result<bool, String>> {
         Box::pin(async move {
+            // The journal keeps one count for each service, and a mission can close after the next report.
+            self.provider.settle_last().await;
             let served = match job {
                 Kind::Duty(duty) => self.serve(duty).await,
                 Kind::Evidence(job) => self.serve_evidence(&job).await,

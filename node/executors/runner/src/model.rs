@@ -42,10 +42,9 @@ impl Model {
             "summary": {"type": "string"},
             "verdict": {"type": "string", "enum": ["APPROVE", "CHANGE", "REJECT"]},
         }));
-        Ok(Model {
-            provider: Provider::new(config, schema).map_err(|bad| invalid(bad.key, &bad.what))?,
-            config: config.clone(),
-        })
+        let provider = Provider::new(config, schema).map_err(|bad| invalid(bad.key, &bad.what))?;
+        let provider = if config.proxy.is_empty() { provider.through_system_proxy() } else { provider };
+        Ok(Model { provider, config: config.clone() })
     }
 
     /// The host that sees the code.

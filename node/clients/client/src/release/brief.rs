@@ -164,7 +164,8 @@ impl Brief {
             terms.branch.reference = one_line("branch", &full_ref(branch.trim()))?;
         }
         if let Some(hosts) = &self.hosts {
-            terms.hosts = names("hosts", hosts)?;
+            terms.hosts =
+                names("hosts", &Vec::from_iter(hosts.iter().map(|it| it.trim_end_matches(":443").replace(':', "/"))))?;
         }
         terms.time_limit_seconds = self.time_limit.unwrap_or(terms.time_limit_seconds);
         terms.validate().map_err(|it| usage(&it.to_string()).hint(GUIDE))?;

@@ -66,6 +66,7 @@ impl Agent {
     async fn review_release(&self, mission: MissionNumber) -> Result<EvidenceActV1, Failure> {
         let release = self.client.proven_release(mission).await?;
         let assignment = Arc::new(self.client.assignment(mission, release.manifest.digest()).await?);
+        self.provider.enter_round(&assignment);
         let review = self.judge_release(&release, &assignment).await;
         if let Err(failure) = &review {
             report_no_verdict(&assignment, &failure.text).await;

@@ -6,6 +6,7 @@
 
 use std::fs;
 use std::sync::Arc;
+use std::time::Duration;
 
 use redlatch_client::brain::Brain;
 use redlatch_client::duty::{Assignment, Checkout, Packet};
@@ -49,9 +50,14 @@ impl Agent {
         }
         let contract = assignment.contract().await?;
         let terms = contract.terms.work_optional.as_deref().ok_or_else(|| failure("the contract has no work"))?;
+        let unready = |failure: Failure| {
+            self.provider.count_run(Some(Duration::ZERO));
+            fail(RunEnd::Unready, &failure.text)
+        };
+        self.provider.pause(assignment.id).await;
         let (permit, checkout) = match self.prepare(assignment, &contract, terms).await {
             Ok(prepared) => prepared,
-            Err(failure) => return fail(RunEnd::Unready, &failure.text).await,
+            Err(failure) => return unready(failure).await,
         };
         let packet = self.acknowledge(assignment, &contract, &checkout).await?;
         let has_previous = packet.previous.as_ref().is_some_and(|(it, _)| checkout.continue_from(it).is_ok());
@@ -64,10 +70,7 @@ impl Agent {
         });
         let (log, output) = match ran.await {
             Ok(ended) => ended,
-            Err(failure) => {
-                provider.count_run(Some(begun.elapsed()));
-                return fail(RunEnd::Unready, &failure.text).await;
-            }
+            Err(failure) => return unready(failure).await,
         };
         let execution = Execution { assignment, terms, checkout, packet };
         let Some(act) = execution.finish(&log, output, permit).await? else {
@@ -93,7 +96,7 @@ impl Agent {
     ) -> Result<(Permit, Checkout<'a>), Failure> {
         let is_delegated = !assignment.facts.brief.steps.contains(contract);
         let permit = self.provider.permit(assignment, &contract.terms.access)?;
-        self.provider.admit_work(assignment.id, terms, is_delegated).await?;
+        self.provider.admit_work(terms, is_delegated).await?;
         Ok((permit, assignment.check_out_head(self.provider.folder(), contract).await?))
     }
 
@@ -166,7 +169,7 @@ impl Execution<'_> {
     /// The commit, once the gate has it. `None` if the program has delegated a part, which ends this run.
     async fn result(&self, output: Result<Output, Fault>, debrief: &mut DebriefV1) -> Result<Option<Bytes>, Fault> {
         let (output, checkout) = (output?, &self.checkout);
-        if let Some(delegation) = WorkReply::read(&output.reply).fill(debrief)? {
+        if let Some(delegation) = WorkReply::read(&output.reply).fill(debrief) {
             let log = debrief.log_optional.map(|it| format!("redlatch check log {it}"));
             let notes: Vec<String> = debrief.notes.iter().map(ToString::to_string).chain(log).collect();
             self.assignment.act(&Act::Note(notes.join("; "))).await?;

@@ -26,7 +26,7 @@ use super::failure;
 use super::permit::Permit;
 use super::prompt::{Prompt, Role};
 use super::reply;
-use crate::proxy::Proxy;
+use crate::proxy::{Meter, Proxy};
 use crate::sandbox::{Bubblewrap, LiveLog, Program};
 pub use section::ProviderSetup;
 
@@ -81,6 +81,8 @@ struct State {
     unready: Option<String>,
     /// No run starts before, so that a short outage does not use up all attempts.
     paused_until: Option<Monotonic>,
+    /// The count of the last program of a mission.
+    meter: Option<Arc<Meter>>,
     log: Option<(Digest, Arc<LiveLog>)>,
     /// The question of each recent call, the latest first. Several questions can be open at a time.
     asked: VecDeque<Digest>,
@@ -213,18 +215,24 @@ impl Provider {
     pub(super) fn permit(&self, assignment: &Arc<Assignment>, access: &AccessV1) -> Result<Permit, Failure> {
         let own = assignment.subject();
         if access.confined.contains(own) && !self.is_confined() {
-            return Err(failure("persons have confirmed a program without the host's network, and this one has it"));
+            return Err(failure("persons have confirmed only some hosts: set `api` or `proxy = true`"));
         } else if access.priced.contains(own) && !self.is_priced() {
-            return Err(failure("persons have confirmed calls within the budget, and `prices` is not set"));
+            return Err(failure("persons have confirmed calls within the budget: set `prices`"));
         } else if self.is_priced() && !assignment.records_usage() {
             return Err(failure(format!("`prices` needs feature level {USAGE_LEVEL}")));
         }
+        let permit = Permit::new(assignment, access);
+        self.state().meter = Some(Arc::clone(&permit.meter));
+        Ok(permit)
+    }
+
+    /// Forgets tries and pauses if the assignment belongs to another round.
+    pub(super) fn enter_round(&self, assignment: &Assignment) {
         let (mut state, round) = (self.state(), (assignment.facts.number, assignment.facts.state.last_branch));
         if state.round.replace(round) != Some(round) {
-            state.quick_failures = None;
+            (state.quick_failures, state.paused_until) = (None, None);
             state.asked.retain(|it| *it != assignment.id);
         }
-        Ok(Permit::new(assignment, access))
     }
 
     /// Makes the next run wait if this one has failed quickly, whatever the provider has said.
@@ -258,9 +266,8 @@ impl Provider {
         self.check_hosts(&terms.hosts)
     }
 
-    /// Checks that this host can do the work now. Waits if the provider has just refused a run.
-    pub(super) async fn admit_work(&self, id: Digest, terms: &WorkTermsV1, is_delegated: bool) -> Result<(), Failure> {
-        self.check_work(terms, is_delegated)?;
+    /// Waits if the last run has failed.
+    pub(super) async fn pause(&self, id: Digest) {
         let wait = self.state().pause(Monotonic::now());
         if !wait.is_zero() {
             self.show(
@@ -269,6 +276,19 @@ impl Provider {
             );
             world::sleep(wait).await;
         }
+    }
+
+    /// Reports the cost of the last program, if a cancelled job has not done that yet.
+    pub(super) async fn settle_last(&self) {
+        let meter = self.state().meter.take();
+        if let Some(meter) = meter {
+            meter.settle().await;
+        }
+    }
+
+    /// Checks that this host can do the work now.
+    pub(super) async fn admit_work(&self, terms: &WorkTermsV1, is_delegated: bool) -> Result<(), Failure> {
+        self.check_work(terms, is_delegated)?;
         let pause = |_: &Failure| self.state().paused_until = Some(Monotonic::now().plus(FAILURE_PAUSE));
         self.check_ready().await.inspect_err(pause)
     }

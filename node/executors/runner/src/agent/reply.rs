@@ -3,6 +3,7 @@
 use redlatch_client::Failure;
 use redlatch_client::mission::Delegation;
 use redlatch_link::text::{cut_list, without_byte_order_mark};
+use redlatch_types::SubjectId;
 use redlatch_types::records::{BoundedText, DebriefV1, LongText, ReviewV1, Text};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -76,16 +77,15 @@ impl WorkReply {
     }
 
     /// Puts the texts into the debrief. Returns the part that the program wants to delegate.
-    pub(super) fn fill(self, debrief: &mut DebriefV1) -> Result<Option<Delegation>, Failure> {
+    pub(super) fn fill(self, debrief: &mut DebriefV1) -> Option<Delegation> {
         debrief.outcome = summary(&self.outcome);
         debrief.deviations = texts(&self.deviations, NOTES_MAX);
         debrief.notes = texts(&self.notes, NOTES_MAX);
         debrief.carry_forward = texts(&self.carry_forward, NOTES_MAX);
-        let Some(Part { work, paths, to }) = self.delegate else {
-            return Ok(None);
-        };
-        let to = to.map(|it| it.parse()).transpose().map_err(|error| failure(format!("delegate.to: {error}")))?;
-        Ok(Some(Delegation { work, paths, to, attempts: None }))
+        let Part { work, paths, to } = self.delegate?;
+        let note = |error: &_| debrief.notes.push(Text::lossy(&format!("cannot read `delegate.to`: {error}")));
+        let to = to.map(|it| it.parse::<SubjectId>()).transpose().inspect_err(note).ok()?;
+        Some(Delegation { work, paths, to, attempts: None })
     }
 }
 
@@ -166,7 +166,7 @@ mod tests {
             carry_forward: list,
             delegate: None,
         };
-        reply.fill(&mut debrief).expect("valid");
+        reply.fill(&mut debrief);
         assert!(debrief.to_canonical().len() < MISSION_BYTES_MAX - 1_024);
         assert_eq!(debrief.notes[NOTES_MAX - 1].as_str(), "and 89 more");
     }

@@ -25,7 +25,7 @@ pub(crate) enum Denial {
     Provider(Endpoint),
     #[error("the proxy has refused a request outside a tunnel whose URL does not begin with http://")]
     Scheme,
-    #[error("the proxy has refused {0:.100}, because it is no route of a model")]
+    #[error("the proxy has refused {0:.100}, because it is not a model route")]
     Route(String),
     #[error("the proxy has refused the provider's own {0:.100}, because the step does not have `fetch_tools = true`")]
     Fetch(String),
@@ -37,7 +37,7 @@ pub(crate) enum Denial {
     Budget(u64),
     #[error("the proxy has refused a request that the journal has not permitted: {0}")]
     Journal(String),
-    #[error("the proxy cannot reach {0}: {1}")]
+    #[error("the proxy has no answer from {0}: {1}")]
     Unreached(Endpoint, String),
 }
 

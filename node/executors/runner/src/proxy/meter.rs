@@ -113,7 +113,8 @@ impl Meter {
             if failure.refusal != Some(Refusal::BudgetExceeded) {
                 return Err(Denial::Journal(failure.text));
             }
-            reservation.sent = before;
+            // If the journal had the earlier amount, it would not have refused that amount now.
+            reservation.sent = before.map(|it| if it == cost { reservation.granted } else { it });
             return Err(Denial::Budget(cost));
         }
         reservation.granted = cost;
@@ -137,13 +138,14 @@ impl Meter {
         Ok(())
     }
 
-    /// Counts a refused host. It reaches the journal with the next report, which is now if there was none yet.
+    /// Records a refused host.
     pub(super) async fn refuse(&self, target: &str) {
         let name = target.parse().ok().map(Endpoint::into_name);
         let traffic = TrafficV1 { is_cut: name.is_none(), refused: name.into_iter().collect(), ..TrafficV1::default() };
+        let before = self.traffic();
         self.totals.send_modify(|it| it.usage.traffic.add(&traffic));
-        let mut reservation = self.reservation.lock().await;
-        if reservation.sent.is_none() {
+        if self.traffic() != before {
+            let mut reservation = self.reservation.lock().await;
             // The request is refused in any case.
             let _ = self.send(&mut reservation, self.report(0)).await;
         }
@@ -152,11 +154,11 @@ impl Meter {
     /// Reserves the maximum of a call. If the budget is short, the open calls end first, because they return a part.
     pub(crate) async fn reserve(self: &Arc<Self>, maximum: Tokens, price: Price) -> Result<Charge, Denial> {
         let cost = maximum.cost_max(price);
-        let mut reservation = self.reservation.lock().await;
         while self.needed().is_none() {
-            let is_alone = self.totals.borrow().open_calls == 0;
+            let mut reservation = self.reservation.lock().await;
+            let open_calls = self.totals.borrow().open_calls;
             let needed = self.totals.borrow().cost.saturating_add(cost).div_ceil(UNIT);
-            match self.cover(&mut reservation, needed, cost / UNIT / 2).await {
+            match self.cover(&mut reservation, needed, cost / UNIT / 4).await {
                 Ok(()) => {
                     self.totals.send_modify(|it| {
                         it.cost = it.cost.saturating_add(cost);
@@ -164,8 +166,11 @@ impl Meter {
                     });
                     return Ok(Charge { meter: Arc::clone(self), price, cost, tokens: Tokens::default() });
                 }
-                Err(Denial::Budget(_)) if is_alone => self.totals.send_modify(|it| it.needed = Some(needed)),
-                Err(Denial::Budget(_)) => drop(self.totals.subscribe().wait_for(|it| it.open_calls == 0).await),
+                Err(Denial::Budget(_)) if open_calls == 0 => self.totals.send_modify(|it| it.needed = Some(needed)),
+                Err(Denial::Budget(_)) => {
+                    drop(reservation);
+                    drop(self.totals.subscribe().wait_for(|it| it.open_calls < open_calls).await);
+                }
                 Err(other) => return Err(other),
             }
         }

@@ -11,7 +11,7 @@ use super::tokens::Tokens;
 use crate::config::{ApiConfig, ApiKind};
 
 /// How the types of the tools begin that run in the sandbox. Every other tool runs at the provider.
-const OWN_TOOLS: [&str; 9] =
+const LOCAL_TOOL_PREFIXES: [&str; 9] =
     ["custom", "function", "namespace", "local_shell", "apply_patch", "bash_", "text_editor_", "computer", "memory_"];
 /// Members that let a provider or gateway contact other hosts, or that can bring stored tools.
 const FETCHING: [&str; 9] = [
@@ -47,6 +47,8 @@ const DATA: [&str; 12] = [
 ];
 /// Members that limit the answer.
 const LIMITS: [&str; 3] = ["maxtokens", "maxcompletiontokens", "maxoutputtokens"];
+/// Most values in a request. In memory, a value can be a hundred times as large as its text.
+const VALUES_MAX: usize = 200_000;
 
 /// A call that may be forwarded.
 #[derive(Debug)]
@@ -62,7 +64,7 @@ pub(super) struct Call {
 
 /// What a search of the whole request has found.
 #[derive(Default)]
-struct Found {
+struct RequestScan {
     fetching: Option<String>,
     is_opaque: bool,
 }
@@ -79,6 +81,20 @@ fn members(object: &Value) -> Result<BTreeMap<String, &Value>, Denial> {
     Ok(members)
 }
 
+/// At least the number of values inside a JSON text.
+fn count_values(json: &[u8]) -> usize {
+    let (mut bytes, mut is_text, mut count) = (json.iter(), false, 0);
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'\\' => _ = bytes.next(),
+            b'"' => is_text = !is_text,
+            b',' | b'[' | b'{' if !is_text => count += 1,
+            _ => {}
+        }
+    }
+    count
+}
+
 /// A provider may take one value for a list of one.
 fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice)
@@ -91,12 +107,12 @@ fn remote_tool(kind: ApiKind, tool: &Value) -> Result<Option<String>, Denial> {
         _ if !tool.is_object() => Some("without a name".to_owned()),
         _ if kind == ApiKind::Gemini => members.into_keys().find(|it| it != "functiondeclarations"),
         Some("tool_search") if tool["execution"] == "client" => None,
-        Some(name) => OWN_TOOLS.iter().all(|it| !name.starts_with(it)).then(|| name.to_owned()),
+        Some(name) => LOCAL_TOOL_PREFIXES.iter().all(|it| !name.starts_with(it)).then(|| name.to_owned()),
         None => (!members.contains_key("inputschema")).then(|| "without a type".to_owned()),
     })
 }
 
-impl Found {
+impl RequestScan {
     fn search(&mut self, kind: ApiKind, value: &Value) -> Result<(), Denial> {
         if let Value::Array(all) = value {
             return all.iter().try_for_each(|it| self.search(kind, it));
@@ -105,7 +121,8 @@ impl Found {
         // An item that has little more than its id refers to a stored one.
         self.is_opaque |= members.contains_key("id") && members.keys().all(|it| it == "id" || it == "type");
         for (name, member) in members {
-            let is_data = DATA.contains(&&*name) || (name == "input" && value["type"] == "tool_use");
+            let is_data = DATA.contains(&&*name)
+                || (kind == ApiKind::Anthropic && name == "input" && value["type"] == "tool_use");
             self.is_opaque |= OPAQUE.contains(&&*name);
             if URLS.contains(&&*name) && member.as_str().is_some_and(|it| !it.starts_with("data:")) {
                 self.fetching = Some("download of a URL".to_owned());
@@ -164,12 +181,15 @@ impl Call {
     pub(super) fn read(api: &ApiConfig, target: &str, body: &[u8], has_fetch_tools: bool) -> Result<Call, Denial> {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let (path, model, is_paid) = route(api.kind, path).ok_or_else(|| Denial::Route(path.to_owned()))?;
-        let json = serde_json::from_slice(body).map_err(|it| Denial::Invalid(format!("its body is no JSON: {it}")))?;
+        if count_values(body) > VALUES_MAX {
+            return Err(Denial::Invalid(format!("it has more than {VALUES_MAX} values")));
+        }
+        let json = serde_json::from_slice(body).map_err(|it| Denial::Invalid(format!("its body is not JSON: {it}")))?;
         let mut json = Value::Object(json);
         let top = members(&json)?;
         let model = model.or(json["model"].as_str()).ok_or(Denial::Invalid("it names no model".to_owned()))?;
 
-        let mut found = Found::default();
+        let mut found = RequestScan::default();
         found.search(api.kind, &json)?;
         let member = FETCHING.iter().find(|it| top.get(**it).is_some_and(|it| !list(it).is_empty()));
         let searches = model.contains("search") || model.ends_with(":online");
@@ -243,6 +263,13 @@ mod tests {
         let own = r#""tools": [{"name": "get", "input_schema": {"url": "a"}}],
                      "messages": [{"content": [{"type": "tool_use", "input": {"url": "https://a.example"}}]}]"#;
         assert!(read(ANTHROPIC, own, false).unwrap().maximum.unwrap().input < 10_000);
+    }
+
+    #[test]
+    fn limits_the_values_of_a_request_and_not_its_text() {
+        let values = "0,".repeat(VALUES_MAX);
+        assert!(read(ANTHROPIC, &format!(r#""a": "\"{values}""#), false).is_ok());
+        assert!(read(ANTHROPIC, &format!(r#""a": [{values}0]"#), false).is_err());
     }
 
     #[test]

@@ -35,9 +35,9 @@ async fn server() -> (TcpListener, String) {
     (listener, address)
 }
 
-fn dialer(private: &str, outer: &str) -> Arc<Dialer> {
+fn dialer(private: &str, parent: &str) -> Arc<Dialer> {
     let mut dialer = Dialer::new(&[private.to_owned()]).unwrap();
-    dialer.outer = Matcher::builder().all(outer).build();
+    dialer.parent = Matcher::builder().all(parent).build();
     Arc::new(dialer)
 }
 
@@ -138,10 +138,10 @@ async fn connects_only_to_a_listed_port_at_a_permitted_address() {
 
 #[tokio::test]
 async fn a_tunnel_goes_through_the_proxy_of_a_company_and_closes_with_the_job() {
-    let ((outer, url), (_listed, host)) = (server().await, server().await);
+    let ((parent, url), (_listed, host)) = (server().await, server().await);
     let served = Served::new(Proxy::new([&*host], &dialer("127.0.0.1", &format!("http://a:b@{url}")))).await;
     let (program, stream) = tokio::join!(served.tunnel(&host), async {
-        let (mut stream, _) = outer.accept().await.unwrap();
+        let (mut stream, _) = parent.accept().await.unwrap();
         let head = read_until(&mut stream, "\r\n\r\n").await;
         assert!(head.starts_with(&format!("CONNECT {host} ")) && head.contains("Basic YTpi"), "{head}");
         stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.map(|()| stream)
@@ -167,7 +167,7 @@ async fn passes_tls_unchanged_unless_it_asks_for_another_site() {
         hello.retain(|_| passes);
         assert_eq!(rest(listed.accept().await.unwrap().0).await, String::from_utf8_lossy(&hello));
     }
-    assert!(served.proxy.traffic().refused.contains(&"other.example".parse().unwrap()));
+    assert!(served.proxy.traffic().refused.iter().any(|it| it.as_str().starts_with("other.example/")));
 }
 
 #[tokio::test]

@@ -47,7 +47,7 @@ impl Tokens {
     }
 }
 
-/// The entry with the longest beginning of the model's name. Without any prices, nothing is charged.
+/// The entry with the longest matching prefix of the model's name. Without any prices, nothing is charged.
 pub(crate) fn price_of(prices: &BTreeMap<String, Price>, model: &str) -> Result<Price, Denial> {
     let price = prices.iter().rfind(|(name, _)| model.starts_with(*name)).map(|(_, it)| *it);
     price.or(prices.is_empty().then(Price::default)).ok_or_else(|| Denial::Unpriced(format!("the model {model}")))

@@ -42,7 +42,7 @@ type AnyError = Box<dyn Error + Send + Sync>;
 pub(crate) struct Dialer {
     private: Vec<IpNet>,
     /// The proxy of the company, from `HTTPS_PROXY` and the like.
-    pub(super) outer: Matcher,
+    pub(super) parent: Matcher,
 }
 
 /// A checked way to a host.
@@ -50,7 +50,7 @@ pub(super) struct Route {
     pub(super) endpoint: Endpoint,
     addresses: Vec<SocketAddr>,
     /// This proxy gets the name, and resolves it again.
-    outer: Option<Intercept>,
+    parent: Option<Intercept>,
 }
 
 impl Dialer {
@@ -62,7 +62,7 @@ impl Dialer {
                     .hint("write an address such as 10.1.2.3, or a network such as 10.1.0.0/16")
             })
         };
-        Ok(Dialer { private: private.iter().map(network).collect::<Result<_, _>>()?, outer: Matcher::from_env() })
+        Ok(Dialer { private: private.iter().map(network).collect::<Result<_, _>>()?, parent: Matcher::from_env() })
     }
 
     fn permits(&self, address: IpAddr) -> bool {
@@ -73,21 +73,21 @@ impl Dialer {
     /// Resolves the host once. Behind a company's proxy, public names often do not resolve.
     pub(super) async fn route(&self, endpoint: Endpoint, is_tunnel: bool) -> Result<Route, Denial> {
         let url = format!("{}://{endpoint}", if is_tunnel { "https" } else { "http" });
-        let outer = url.parse().ok().and_then(|it| self.outer.intercept(&it));
+        let parent = url.parse().ok().and_then(|it| self.parent.intercept(&it));
         let found = match tokio::net::lookup_host(endpoint.to_string()).await {
             Ok(found) => Vec::from_iter(found),
-            Err(_) if outer.is_some() => Vec::new(),
+            Err(_) if parent.is_some() => Vec::new(),
             Err(error) => return Err(Denial::Unreached(endpoint, error.to_string())),
         };
         let (addresses, refused): (Vec<_>, Vec<_>) = found.into_iter().partition(|it| self.permits(it.ip()));
-        match refused.first().filter(|_| addresses.is_empty() || outer.is_some()) {
+        match refused.first().filter(|_| addresses.is_empty() || parent.is_some()) {
             Some(address) => Err(Denial::Private(endpoint, address.ip())),
-            None => Ok(Route { endpoint, addresses, outer }),
+            None => Ok(Route { endpoint, addresses, parent }),
         }
     }
 }
 
-/// Whether this host has the address. The route to such an address begins there too. Sends nothing.
+/// Whether this machine owns the address. The kernel then chooses it as the source. Sends nothing.
 fn is_own(address: IpAddr) -> bool {
     let socket = UdpSocket::bind(if address.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" });
     let source = socket.and_then(|it| it.connect((address, 9)).and_then(|()| it.local_addr()));
@@ -100,14 +100,14 @@ impl Route {
     }
 
     async fn connect(&self, is_tunnel: bool) -> Result<TcpStream, AnyError> {
-        if let Some(outer) = &self.outer {
+        if let Some(parent) = &self.parent {
             let mut connector = HttpConnector::new();
             connector.set_connect_timeout(Some(CONNECT_DEADLINE));
             if !is_tunnel {
-                return Ok(connector.oneshot(outer.uri().clone()).await?.into_inner());
+                return Ok(connector.oneshot(parent.uri().clone()).await?.into_inner());
             }
-            let tunnel = Tunnel::new(outer.uri().clone(), connector);
-            let tunnel = outer.basic_auth().cloned().into_iter().fold(tunnel, Tunnel::with_auth);
+            let tunnel = Tunnel::new(parent.uri().clone(), connector);
+            let tunnel = parent.basic_auth().cloned().into_iter().fold(tunnel, Tunnel::with_auth);
             let target: Uri = self.endpoint.to_string().parse()?;
             return Ok(tunnel.oneshot(target).await?.into_inner());
         }
@@ -141,6 +141,7 @@ impl Route {
             let (first, name) = read_hello(&mut from_program).await?;
             // Many sites share the addresses of a content network, which chooses the site by this name.
             if let Some(other) = name.filter(|it| it.trim_end_matches('.') != self.endpoint.host()) {
+                let other = format!("{other}:{}", self.endpoint.port());
                 meter.refuse(&other).await;
                 meter.note(&Denial::Unlisted(other));
                 return Err(io::ErrorKind::PermissionDenied.into());
@@ -178,14 +179,14 @@ impl Route {
     fn addressed(&self, mut request: Request<Incoming>) -> Result<Request<Incoming>, AnyError> {
         let host = self.endpoint.to_string();
         let host = host.trim_end_matches(":80");
-        let origin = self.outer.as_ref().map(|_| format!("http://{host}")).unwrap_or_default();
+        let origin = self.parent.as_ref().map(|_| format!("http://{host}")).unwrap_or_default();
         let path = request.uri().path_and_query().map(ToString::to_string).unwrap_or_default();
         *request.uri_mut() = format!("{origin}{path}").parse()?;
         let headers = request.headers_mut();
         headers.insert(HOST, host.parse()?);
         headers.remove(UPGRADE);
         headers.remove(PROXY_AUTHORIZATION);
-        headers.extend(self.outer.iter().filter_map(|it| Some((PROXY_AUTHORIZATION, it.basic_auth()?.clone()))));
+        headers.extend(self.parent.iter().filter_map(|it| Some((PROXY_AUTHORIZATION, it.basic_auth()?.clone()))));
         Ok(request)
     }
 }

@@ -12,6 +12,7 @@ use hyper::{HeaderMap, Request, Response, Uri};
 use redlatch_client::secret::Masker;
 use redlatch_link::model::{BadSetting, ModelConfig, read_key};
 use redlatch_link::transport::{HttpError, HttpService};
+use redlatch_link::world;
 use redlatch_types::endpoint::Endpoint;
 use tokio::sync::Semaphore;
 
@@ -26,11 +27,11 @@ const PLACEHOLDER: &str = "redlatch-placeholder";
 /// Most bytes of a request.
 const REQUEST_BYTES_MAX: usize = 32 << 20;
 /// Most requests that are in memory at a time. Further ones wait.
-const REQUESTS_MAX: usize = 16;
+const REQUESTS_MAX: usize = 8;
 /// The providers' own hosts. Through a tunnel, a program could use another key there, and any tool.
 const PROVIDERS: [&str; 3] = ["api.anthropic.com", "api.openai.com", "generativelanguage.googleapis.com"];
 /// The headers of the program that the provider gets.
-const SENT: [&str; 11] = [
+const REQUEST_HEADERS: [&str; 11] = [
     "accept",
     "user-agent",
     "anthropic-version",
@@ -44,7 +45,7 @@ const SENT: [&str; 11] = [
     "x-goog-api-client",
 ];
 /// The headers of the provider that the program gets.
-const RETURNED: [&str; 6] =
+const RESPONSE_HEADERS: [&str; 6] =
     ["content-type", "retry-after", "retry-after-ms", "request-id", "x-request-id", "x-should-retry"];
 
 /// A provider, or a company's gateway to it.
@@ -105,7 +106,7 @@ impl Upstream {
 
     /// The headers for the provider, and a masker for the key, which a provider's error can quote.
     fn headers(&self, of_program: &HeaderMap) -> Result<(HeaderMap, Masker), String> {
-        let (mut headers, key) = (only(&SENT, of_program), self.key()?);
+        let (mut headers, key) = (only(&REQUEST_HEADERS, of_program), self.key()?);
         if let Some(key) = &key {
             let (name, value) = match (self.config.kind, self.config.bearer) {
                 (ApiKind::OpenAi, _) | (_, true) => ("authorization", format!("Bearer {key}")),
@@ -128,8 +129,8 @@ impl Upstream {
         let (head, body) = request.into_parts();
         let too_large = || Denial::Invalid(format!("it is cut, or has more than {REQUEST_BYTES_MAX} bytes"));
         let body = Limited::new(body, REQUEST_BYTES_MAX).collect().await.map_err(|_| too_large())?.to_bytes();
-        let target = head.uri.path_and_query().map_or("", |it| it.as_str());
-        let call = Call::read(&self.config, target, &body, has_fetch_tools)?;
+        let (api, target) = (self.config.clone(), head.uri.path_and_query().map_or("", |it| it.as_str()).to_owned());
+        let call = world::blocking(move || Call::read(&api, &target, &body, has_fetch_tools)).await?;
         let price = call.maximum.map(|_| price_of(&self.prices, &call.model)).transpose()?;
         let (headers, masker) = self.headers(&head.headers).map_err(unreached)?;
 
@@ -139,7 +140,7 @@ impl Upstream {
         if answer.as_ref().map_or_else(HttpError::is_unsent, |it| is_free(it.status().as_u16())) {
             charge.correct(Tokens::default());
         }
-        let answer = answer.map_err(|it| unreached(format!("it {it}")))?;
+        let answer = answer.map_err(|it| unreached(format!("the provider {it}")))?;
         if !answer.status().is_success() {
             meter.note(&format!("the provider has answered with status {}", answer.status().as_u16()));
         }
@@ -161,7 +162,7 @@ impl Upstream {
         });
         let mut response = Response::new(StreamBody::new(frames).boxed_unsync());
         *response.status_mut() = head.status;
-        *response.headers_mut() = only(&RETURNED, &head.headers);
+        *response.headers_mut() = only(&RESPONSE_HEADERS, &head.headers);
         response
     }
 }

@@ -114,11 +114,12 @@ impl ProviderSetup {
 /// Checks the settings of the proxy, and gives each host the name that persons confirm.
 fn upstream(section: &str, config: &mut ProviderConfig) -> Result<Option<Arc<Upstream>>, Failure> {
     let invalid = |key: &str, what: &str| Failure::new(ExitCode::Usage, format!("`{section}.{key}`: {what}"));
+    let real = |path: &Path| path.canonicalize().unwrap_or(path.to_owned());
     if config.model.is_some() && (config.api.is_some() || config.proxy) {
         return Err(invalid("model", "it has no program, so remove `api` and `proxy`"));
     } else if config.model.is_none() && config.api.is_none() && !config.prices.is_empty() {
         return Err(invalid("prices", &format!("only the calls to [{section}.api] can be measured")));
-    } else if config.api.iter().any(|api| config.key_files.values().any(|it| *it == api.key_file)) {
+    } else if config.api.iter().any(|api| config.key_files.values().any(|it| real(it) == real(&api.key_file))) {
         return Err(invalid("key_files", "it would give the key of `api` to the program, so remove that entry"));
     }
     config.proxy |= config.api.is_some();
