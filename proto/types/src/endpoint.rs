@@ -41,6 +41,11 @@ impl Endpoint {
     }
 }
 
+/// The hosts of a record, as a person types them.
+pub fn as_typed<'a>(hosts: impl IntoIterator<Item = &'a Name>) -> Vec<String> {
+    hosts.into_iter().map(|it| it.as_str().replace('/', ":")).collect()
+}
+
 impl FromStr for Endpoint {
     type Err = BadEndpoint;
 

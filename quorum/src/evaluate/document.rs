@@ -312,6 +312,8 @@ fn check_terms(it: &CheckTermsV1) -> Value {
         old_tests_may_change: |it: &bool| json!(it),
         needs_lfs: |it: &bool| json!(it),
         ci_optional: optional(text),
+        hosts: list(text),
+        setup_hosts: list(text),
     })(it)
 }
 

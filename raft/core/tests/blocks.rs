@@ -67,6 +67,7 @@ fn receipt(world: &mut World, land: &LandPayload, check: &CheckV1, path: &str, c
         definition_digest: check.digest(),
         base_commit: land.old.clone(),
         is_redefined: false,
+        traffic_optional: None,
         old_tests_optional: None,
         request_id: world.state.authority.checks[&request.job_id()].request_id,
         blocks: constitution.ratified_blocks(&check.repository).map(|it| it.resolve(&[path.to_owned()], "")).collect(),

@@ -147,7 +147,7 @@ pub(super) fn change_sandboxes(
         sandbox.network = project.network().unwrap_or(sandbox.network);
         if let Some((survey, check)) = survey.as_ref().zip(check) {
             let host = survey.host(&absolute);
-            let new = host.sandbox(&check.command, &check.setup, sandbox.network);
+            let new = host.sandbox(&check.command, &check.setup, sandbox.network || !check.hosts.is_empty());
             let is_kept = |it: &PathBuf| it.exists() && host.may_show(it) && !new.toolchains.contains(it);
             sandbox.toolchains.retain(is_kept);
             sandbox.toolchains.splice(..0, new.toolchains);

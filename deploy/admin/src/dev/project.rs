@@ -46,6 +46,13 @@ pub(super) struct Project {
     /// Give the check the content of Git LFS files in place of their pointers.
     #[arg(long)]
     lfs: bool,
+    /// A host that the setup may reach, such as a package registry; may be repeated. It then has no other network. ''
+    /// removes the list.
+    #[arg(long = "setup-host", value_name = "HOST[:PORT]", conflicts_with = "network")]
+    setup_hosts: Vec<String>,
+    /// A host that the check itself may reach; may be repeated. '' removes the list.
+    #[arg(long = "host", value_name = "HOST[:PORT]", conflicts_with = "network")]
+    hosts: Vec<String>,
     /// Let the check itself use the network, and not only its setup.
     #[arg(long)]
     network: bool,
@@ -114,7 +121,7 @@ impl Project {
         shape.more_runners = self.runner_names().skip(1).collect();
         shape.checks = vec![check.record().map_err(usage)?];
         let absolute = std::path::absolute(folder).map_err(FileError::io("find", folder))?;
-        shape.sandbox = Some(survey.sandbox(&absolute, &check.command, &check.setup, self.network));
+        shape.sandbox = Some(survey.sandbox(&absolute, &check, self.network));
         if let Some(protection) = self.protection(&check.repository) {
             shape.protections = vec![protection.record().map_err(usage)?];
         }
@@ -140,6 +147,14 @@ impl Project {
         if check.setup != old.setup {
             check.dependency_paths.clear();
         }
+        if check.setup.is_empty() {
+            check.setup_hosts.clear();
+        }
+        for (hosts, typed) in [(&mut check.hosts, &self.hosts), (&mut check.setup_hosts, &self.setup_hosts)] {
+            if !typed.is_empty() {
+                *hosts = typed.iter().filter(|it| !it.is_empty()).cloned().collect();
+            }
+        }
         if !self.paths.is_empty() || has_usual_paths && (&check.command, &check.setup) != (&old.command, &old.setup) {
             check.paths.clone_from(&self.paths);
         }
@@ -148,7 +163,8 @@ impl Project {
 
     /// Whether an option is about the check's definition.
     pub(super) fn defines_check(&self) -> bool {
-        self.check.is_some() || self.setup.is_some() || !self.paths.is_empty() || self.lfs
+        let has_list = [&self.paths, &self.hosts, &self.setup_hosts].iter().any(|it| !it.is_empty());
+        self.check.is_some() || self.setup.is_some() || has_list || self.lfs
     }
 
     /// Whether the check is to have the network. `None` if no option says so.

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use redlatch_client::environment;
 use redlatch_client::git::{Git, USUAL_DEFAULTS};
+use redlatch_client::propose::Check;
 use redlatch_terminal::output;
 
 use super::ecosystem::{Commands, Files, Names};
@@ -80,8 +81,9 @@ impl Survey {
     }
 
     /// The sandbox for a check of this project. Names the installed copies that it hides.
-    pub(crate) fn sandbox(&self, organism: &Path, command: &str, setup: &str, network: bool) -> Sandbox {
-        let sandbox = self.host(organism).sandbox(command, setup, network);
+    pub(crate) fn sandbox(&self, organism: &Path, check: &Check, network: bool) -> Sandbox {
+        let may_download = network || !check.hosts.is_empty();
+        let sandbox = Sandbox { network, ..self.host(organism).sandbox(&check.command, &check.setup, may_download) };
         for copy in sandbox.hidden.iter().filter(|it| !self.trees.contains(it)) {
             output::note(&format!(
                 "the check does not see {}, which is an installed copy of the project",

@@ -38,10 +38,7 @@ pub async fn try_check(client: &Client, check: &CheckV1, folder: Option<&Path>) 
     let known = client.config().address_of(name).or(added.map(|it| it.url.as_str()));
     let sandbox = match folder.map(|it| it.join(RUNNER_FILE)).filter(|it| it.exists()) {
         Some(file) => read_service(&file)?.1,
-        None => {
-            let Check { command, setup, .. } = Check::of(check);
-            Table::try_from(Survey::of(".").sandbox(work.path(), &command, &setup, false)).unwrap_or_default()
-        }
+        None => Table::try_from(Survey::of(".").sandbox(work.path(), &Check::of(check), false)).unwrap_or_default(),
     };
     let request = Request {
         check: check.to_canonical(),
@@ -70,17 +67,19 @@ pub fn report(trial: &Trial) {
 pub(super) fn describe(folder: &Path, check: &Check) -> Result<(), Failure> {
     let (_, sandbox) = read_service(&folder.join(RUNNER_FILE))?;
     let has = |key| sandbox.get(key).and_then(toml::Value::as_bool) == Some(true);
-    let reach = |has_network| {
-        if has_network { "with the network" } else { "without the network" }
+    let reach = |has_network, hosts: &[String]| match hosts {
+        [_, ..] if !has("network") => format!("with access only to {}", hosts.join(", ")),
+        _ if has_network => "with the network".to_owned(),
+        _ => "without the network".to_owned(),
     };
     if !check.setup.is_empty() {
         output::note(&format!(
             "setup, {}: {}",
-            reach(has("network") || has("setup_network")),
+            reach(has("network") || has("setup_network"), &check.setup_hosts),
             escape::line(&check.setup)
         ));
     }
-    output::note(&format!("check, {}: {}", reach(has("network")), escape::line(&check.command)));
+    output::note(&format!("check, {}: {}", reach(has("network"), &check.hosts), escape::line(&check.command)));
     let what = match check.test_paths.is_empty() {
         true => "changes how the check runs",
         false => "weakens the tests, or changes how they run",

@@ -54,6 +54,9 @@ pub(crate) struct Ratify {
     /// A file or folder that defines the checks; may be repeated. Default: as for `propose check`.
     #[arg(long, value_name = "PATTERN")]
     defined_by: Vec<String>,
+    /// A host that the checks may reach; may be repeated. The default port is 443.
+    #[arg(long = "host", value_name = "HOST[:PORT]")]
+    hosts: Vec<String>,
     #[command(flatten)]
     tests: crate::propose::TestOptions,
     /// With `high`, a landing that touches the block is a case of high risk. Nothing else changes. Default: as before.
@@ -87,6 +90,7 @@ pub(crate) async fn run(command: BlockCommand, common: &Common) -> Done {
                 time_limit: it.time_limit,
                 runners: it.runners.clone(),
                 paths: it.defined_by.clone(),
+                hosts: it.hosts.clone(),
                 test_paths: it.tests.test_paths.clone(),
                 no_test_paths: it.tests.no_test_paths,
                 old_tests_may_change: it.tests.old_tests_may_change,

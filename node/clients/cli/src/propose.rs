@@ -502,6 +502,12 @@ struct NamedCheck {
     /// files of the setup's programs.
     #[arg(long = "dependency-path", value_name = "PATTERN", requires = "setup")]
     dependency_paths: Vec<String>,
+    /// A host that the setup may reach, such as a package registry; may be repeated. It then has no other network.
+    #[arg(long = "setup-host", value_name = "HOST[:PORT]", requires = "setup")]
+    setup_hosts: Vec<String>,
+    /// A host that the command may reach; may be repeated. The default port is 443.
+    #[arg(long = "host", value_name = "HOST[:PORT]", requires = "command")]
+    hosts: Vec<String>,
     #[command(flatten)]
     tests: TestOptions,
     /// Give the check the content of Git LFS files in place of their pointers.
@@ -582,6 +588,8 @@ impl From<NamedCheck> for Check {
             runners: it.runners,
             paths: it.paths,
             setup: it.setup.unwrap_or_default(),
+            hosts: it.hosts,
+            setup_hosts: it.setup_hosts,
             dependency_paths: it.dependency_paths,
             test_paths: it.tests.test_paths,
             no_test_paths: it.tests.no_test_paths,

@@ -13,6 +13,7 @@ pub(crate) mod checkout;
 mod children;
 pub(crate) mod ci;
 pub(crate) mod history;
+mod hosts;
 pub(crate) mod isolated;
 mod pipes;
 pub(crate) mod setup;
@@ -44,6 +45,7 @@ use children::Children;
 use pipes::{FailedWriter, Script};
 
 pub use ci::{CiReader, CiResult};
+pub use hosts::Hosts;
 pub use isolated::{Artifacts, Cache, Sandbox, Task, TaskEnd};
 pub use pipes::{check_passable, self_checking};
 pub use setup::{Setup, SetupEnd, Setups};

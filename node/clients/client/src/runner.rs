@@ -182,6 +182,7 @@ impl ProvenJob {
             is_redefined: redefining.is_some(),
             request_id: self.request_id,
             blocks,
+            traffic_optional: Some(workspace.all_hosts.traffic()).filter(|it| !it.is_empty()).map(Box::new),
             old_tests_optional,
         });
         let finding = redefining.map(|it| {
@@ -280,9 +281,7 @@ impl Client {
     pub async fn landed_head(&self, proven: &ProvenJob) -> Result<Option<Bytes>, Failure> {
         let request = &proven.job.request;
         let (client, branch) = (self.for_call().await?, &request.land.resource);
-        let (signer, rules) = client.signer().await?;
-        let reach = Reach::of_landing_work(std::slice::from_ref(&branch.repository), &signer.subject.subject_id);
-        if rules.grounds.iter().any(|it| reach.meets(&it.scopes)) {
+        if self.is_check_stopped(proven).await? {
             return Ok(None);
         }
         let head = client.protected_head(branch).await?;
@@ -290,6 +289,17 @@ impl Client {
             return Ok(None);
         };
         Ok((proven.landed_commit()? == Some(hex::encode(&head.0))).then_some(head))
+    }
+
+    /// Whether a stop covers this runner, or the job's repository.
+    ///
+    /// # Errors
+    /// [`Failure`] if the nodes do not answer.
+    pub async fn is_check_stopped(&self, proven: &ProvenJob) -> Result<bool, Failure> {
+        let (client, repository) = (self.for_call().await?, &proven.job.check.repository);
+        let (signer, rules) = client.signer().await?;
+        let reach = Reach::of_landing_work(std::slice::from_ref(repository), &signer.subject.subject_id);
+        Ok(rules.grounds.iter().any(|it| reach.meets(&it.scopes)))
     }
 
     /// The base of a job with a setup, if a landing has made it the head of a protected branch. A job of the queue gets

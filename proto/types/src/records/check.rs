@@ -15,10 +15,12 @@ use super::gate::GateReceiptV1;
 use super::old_tests::OldTestsV1;
 use super::queue::RequestedV1;
 use super::refs::PullRequestV1;
+use super::usage::TrafficV1;
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
+use crate::endpoint::Endpoint;
 use crate::ids::{EventId, Name, SubjectId};
-use crate::limits::{CHECK_LISTED_MAX, CHECK_SECONDS_MAX};
+use crate::limits::{CHECK_HOSTS_MAX, CHECK_LISTED_MAX, CHECK_SECONDS_MAX};
 use crate::pattern::Pattern;
 
 /// A check that every landing on some refs must pass. It is a part of the constitution.
@@ -74,12 +76,33 @@ pub struct CheckTermsV1 {
     /// The result of the forge's CI that counts in place of a command.
     #[n(5)]
     pub ci_optional: Option<Box<ForgeCiV1>>,
+    /// The hosts that the command may reach through the runner's proxy. Not encoded if empty.
+    #[n(6)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub hosts: Vec<Name>,
+    /// The same for the setup, which then has no other network.
+    #[n(7)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub setup_hosts: Vec<Name>,
 }
 
 impl CheckTermsV1 {
     /// Whether there are no terms.
     pub fn is_empty(&self) -> bool {
         *self == CheckTermsV1::default()
+    }
+
+    /// Whether the command or the setup lists a host.
+    pub fn has_hosts(&self) -> bool {
+        !self.hosts.is_empty() || !self.setup_hosts.is_empty()
+    }
+
+    /// Whether a result under these terms can have this traffic.
+    pub fn permits(&self, traffic: &TrafficV1) -> bool {
+        self.has_hosts()
+            && !traffic.is_empty()
+            && traffic.refused.len() <= CHECK_HOSTS_MAX
+            && traffic.contacted.iter().all(|it| self.hosts.contains(it) || self.setup_hosts.contains(it))
     }
 }
 
@@ -111,11 +134,17 @@ pub enum BadCheck {
     #[error("every workflow can write results with this id, so name the workflow instead")]
     SharedCi,
     /// A term for the sandbox, together with `ci_optional`.
-    #[error("the forge's CI runs it, so it cannot have its own command, setup or LFS content")]
+    #[error("the forge's CI runs it, so it cannot have its own command, setup, hosts or LFS content")]
     CiCommand,
     /// `defining_paths`, together with `ci_optional`.
     #[error("its paths must name each workflow folder of the forge")]
     CiPaths,
+    /// `hosts` or `setup_hosts`.
+    #[error("its command and its setup can each list {CHECK_HOSTS_MAX} hosts, such as example.org or example.org:8443")]
+    Hosts,
+    /// `setup_hosts`, without `setup_optional`.
+    #[error("it lists hosts for a setup, but has no setup")]
+    SetupHosts,
 }
 
 impl CheckV1 {
@@ -144,6 +173,8 @@ impl CheckV1 {
         let is_pattern = |it: &Text| Pattern::new(it.as_str()).is_ok();
         let are_paths = |it: &Vec<Text>| it.len() <= CHECK_LISTED_MAX && it.iter().all(is_pattern);
         let is_blank = |it: &Text| it.as_str().trim().is_empty();
+        let is_host = |name: &Name| name.as_str().parse::<Endpoint>().is_ok_and(|it| it.into_name() == *name);
+        let are_hosts = |it: &[Name]| it.len() <= CHECK_HOSTS_MAX && it.iter().all(is_host);
         let terms = &self.terms;
         if !is_bounded(self.ref_prefixes.len()) || !self.ref_prefixes.iter().all(is_branch) {
             Err(BadCheck::Refs)
@@ -157,6 +188,10 @@ impl CheckV1 {
             Err(BadCheck::Runners)
         } else if ![&self.defining_paths, &terms.dependency_paths, &terms.test_paths].into_iter().all(are_paths) {
             Err(BadCheck::Paths)
+        } else if !are_hosts(&terms.hosts) || !are_hosts(&terms.setup_hosts) {
+            Err(BadCheck::Hosts)
+        } else if terms.setup_optional.is_none() && !terms.setup_hosts.is_empty() {
+            Err(BadCheck::SetupHosts)
         } else {
             terms.ci_optional.as_ref().map_or(Ok(()), |it| it.validate(self))
         }
@@ -273,6 +308,9 @@ pub struct CheckedV1 {
     /// Present if the check has passed, and a test path differs between the two commits.
     #[n(5)]
     pub old_tests_optional: Option<Box<OldTestsV1>>,
+    /// Present if a command or a setup of the job has asked the runner's proxy for a host.
+    #[n(6)]
+    pub traffic_optional: Option<Box<TrafficV1>>,
 }
 
 impl GateReceiptV1 {
@@ -329,6 +367,23 @@ mod tests {
             assert_eq!(fault(ci, path, ForgeCiV1::COMMAND), expected);
         }
         assert_eq!(fault(ForgeCiV1::GithubWorkflow(name()), folder, "true"), Some(BadCheck::CiCommand));
+    }
+
+    #[test]
+    fn refuses_hosts_that_no_proxy_could_use() {
+        let hosts = |name, count| vec![Name::new(name).expect("a name"); count];
+        let ci = Some(Box::new(ForgeCiV1::GithubWorkflow(Text::lossy("test.yml"))));
+        for (hosts, setup_hosts, ci_optional, expected) in [
+            (hosts("a/80", CHECK_HOSTS_MAX), vec![], None, None),
+            (hosts("a", CHECK_HOSTS_MAX + 1), vec![], None, Some(BadCheck::Hosts)),
+            (vec![], hosts("a/443", 1), None, Some(BadCheck::Hosts)),
+            (vec![], hosts("a", 1), None, Some(BadCheck::SetupHosts)),
+            (hosts("a", 1), vec![], ci, Some(BadCheck::CiCommand)),
+        ] {
+            let terms = CheckTermsV1 { hosts, setup_hosts, ci_optional, ..CheckTermsV1::default() };
+            let check = CheckV1 { terms, command: Text::lossy(ForgeCiV1::COMMAND), ..check(&[]) };
+            assert_eq!(check.validate().err(), expected);
+        }
     }
 
     #[test]

@@ -68,9 +68,10 @@ impl ForgeCiV1 {
         };
         let is_defining = |folder: &&str| check.defining_paths.iter().any(|it| it.as_str() == *folder);
         let has_setup = check.terms.setup_optional.is_some() || !check.terms.dependency_paths.is_empty();
+        let needs_sandbox = has_setup || check.terms.needs_lfs || check.terms.has_hosts();
         if !is_named {
             Err(BadCheck::CiName)
-        } else if check.command.as_str() != Self::COMMAND || has_setup || check.terms.needs_lfs {
+        } else if check.command.as_str() != Self::COMMAND || needs_sandbox {
             Err(BadCheck::CiCommand)
         } else if !self.workflow_folders().iter().all(is_defining) {
             Err(BadCheck::CiPaths)

@@ -602,6 +602,7 @@ async fn recomputes_whether_a_landing_changes_the_definition_of_its_check() {
             definition_digest: check.digest(),
             base_commit: Bytes(bytes(&old)),
             is_redefined,
+            traffic_optional: None,
             old_tests_optional: None,
             request_id: EventId(Digest::ZERO),
             blocks: Vec::new(),

@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{BlockReceiptV1, BlockScopeV1, CheckRequestV1, OldTestsV1, RequestedV1};
-use redlatch_types::{Bytes, Envelope, EventId, SubjectId};
+use redlatch_types::{Bytes, Envelope, EventId, MissionNumber, SubjectId};
 
 /// One check of one commit on one base.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
@@ -26,6 +26,9 @@ pub struct CheckJob {
     /// The gate that has sent it for a landing request, and that request.
     #[n(5)]
     pub queued: Option<(SubjectId, RequestedV1)>,
+    /// The mission that the commit is for, if the check lists hosts. The result can come after the end of its run.
+    #[n(6)]
+    pub mission: Option<MissionNumber>,
 }
 
 /// What the state keeps of a runner's receipt.

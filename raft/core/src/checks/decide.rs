@@ -6,7 +6,7 @@ use redlatch_types::records::{
     BlockReceiptV1, BlockScopeV1, CheckJobV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1, LandPayload,
     OldTestsV1, ProposalV1, RequestedV1,
 };
-use redlatch_types::{Digest, Name, Refusal, Signed};
+use redlatch_types::{Canonical, Digest, Name, Refusal, Signed};
 
 use crate::admit::ClientCommand;
 use crate::authority::{Authority, Governance};
@@ -68,7 +68,10 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReceiptV1>) -> Decis
     let (governance, receipt, envelope) = (governance(state)?, signed.record(), signed.envelope());
     check_scope(governance, signed.scope())?;
     let scopes = receipt.check_optional.as_ref().map_or(0, |it| it.blocks.len());
-    ensure(envelope.body.0.len() <= CHECK_RECEIPT_BYTES_MAX + scopes * BLOCK_SCOPE_BYTES_MAX, Refusal::LimitExceeded)?;
+    let traffic = receipt.check_optional.as_ref().and_then(|it| it.traffic_optional.as_deref());
+    // The check's terms bound the traffic below.
+    let added_bytes = scopes * BLOCK_SCOPE_BYTES_MAX + traffic.map_or(0, |it| it.to_canonical().len());
+    ensure(envelope.body.0.len() <= CHECK_RECEIPT_BYTES_MAX + added_bytes, Refusal::LimitExceeded)?;
     let runner = governance.subject_by_key(signed.key()).ok_or(Refusal::Unauthorized)?;
     let (id, checked) = receipt.job_id().zip(receipt.check_optional.as_ref()).ok_or(Refusal::CandidateMismatch)?;
     let job = state.checks.get(&id).ok_or(Refusal::Expired)?;
@@ -85,7 +88,7 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReceiptV1>) -> Decis
     let has_all_blocks =
         blocks().count() == scopes && blocks().zip(&checked.blocks).all(|(block, it)| block.has_scope(it));
     let has_tests = checked.old_tests_optional.is_none() || !check.terms.test_paths.is_empty();
-    ensure(has_all_blocks && has_tests, Refusal::StaleScope)?;
+    ensure(has_all_blocks && has_tests && traffic.is_none_or(|it| check.terms.permits(it)), Refusal::StaleScope)?;
     let event = Event::CheckReported(runner.subject_id.clone(), Box::new(receipt.clone()), envelope.clone());
     Ok((vec![event], Accepted::CheckReported(id)))
 }

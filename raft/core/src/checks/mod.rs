@@ -16,7 +16,7 @@ use redlatch_types::limits::{CHECK_TTL_MS, CHECKS_KEPT_PER_SUBJECT_MAX};
 use redlatch_types::records::{
     ActorKind, BaseV1, CheckJobV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1, GitRef, LandPayload,
 };
-use redlatch_types::{Envelope, Refusal, SubjectId};
+use redlatch_types::{Envelope, MissionNumber, Refusal, SubjectId};
 
 pub(crate) use blocks::{amended, landed};
 pub(crate) use decide::{check_landing, job, report, request};
@@ -128,13 +128,29 @@ pub(crate) fn requested(state: &mut Authority, asked: &CheckJobV1, origin: &Orig
         request_id: origin.event_id,
         requested_at: state.clock.state_time,
         result: None,
+        mission: mission_of(state, asked).filter(|_| asked.check.terms.has_hosts()),
     };
     state.checks.insert(id, job);
 }
 
-/// Stores a result.
+/// The mission that the job's landing request names, or whose last run has made the commit.
+fn mission_of(state: &Authority, asked: &CheckJobV1) -> Option<MissionNumber> {
+    if let Some(requested) = &asked.requested_optional {
+        return state.request(&requested.request_id)?.request.mission_id_optional.as_ref()?.number();
+    }
+    let number = state.mission_in_slot()?;
+    let made = state.mission(number)?.work.run.as_ref()?.landing()?;
+    (made == asked.request.land).then_some(number)
+}
+
+/// Stores a result, and adds its hosts to the privacy receipt of its mission.
 pub(crate) fn reported(state: &mut Authority, runner: &SubjectId, receipt: &GateReceiptV1, envelope: &Envelope) {
     if let Some(job) = receipt.job_id().and_then(|id| state.checks.get_mut(&id)) {
+        if let Some(traffic) = receipt.check_optional.as_ref().and_then(|it| it.traffic_optional.as_ref())
+            && let Some(mission) = state.missions.as_mut().and_then(|it| it.live.get_mut(&job.mission?))
+        {
+            mission.work.usage.traffic.add(traffic);
+        }
         job.result = Some(CheckResult {
             runner: runner.clone(),
             receipt: envelope.clone(),

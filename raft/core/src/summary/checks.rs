@@ -1,5 +1,6 @@
 //! The terms of named checks and of blocks.
 
+use redlatch_types::endpoint::as_typed;
 use redlatch_types::records::{BlockReceiptV1, BlockV1, CheckTermsV1, CheckV1};
 
 use super::terms::{Term, list, term};
@@ -19,12 +20,27 @@ pub(super) fn check(it: &CheckV1) -> Vec<Term> {
 }
 
 fn check_terms(it: &CheckTermsV1) -> Vec<Term> {
-    let CheckTermsV1 { setup_optional, dependency_paths, test_paths, old_tests_may_change, needs_lfs, ci_optional } =
-        it;
+    let CheckTermsV1 {
+        setup_optional,
+        dependency_paths,
+        test_paths,
+        old_tests_may_change,
+        needs_lfs,
+        ci_optional,
+        hosts,
+        setup_hosts,
+    } = it;
     let listed = |name, paths: &Vec<_>| (!paths.is_empty()).then(|| term(name, list(paths)));
+    let reached = |name, hosts: &Vec<_>| {
+        let text = format!("{} (any host on a runner with network = true)", list(&as_typed(hosts)));
+        (!hosts.is_empty()).then(|| term(name, text))
+    };
+    let setup = if setup_hosts.is_empty() { "  setup, with the network" } else { "  setup" };
     let terms = [
+        reached("  command may reach", hosts),
         ci_optional.as_ref().map(|it| term("  passes by", it)),
-        setup_optional.as_ref().map(|it| term("  setup, with the network", it)),
+        setup_optional.as_ref().map(|it| term(setup, it)),
+        reached("  setup may reach", setup_hosts),
         listed("  setup cached by", dependency_paths),
         listed("  tests", test_paths),
         old_tests_may_change.then(|| term("  old tests", "may change without persons, if the commit passes them")),

@@ -284,6 +284,7 @@ fn check(world: &mut World, commit: u8, name: &str, verdict: GateVerdict) -> Opt
         definition_digest: request.definition_digest,
         base_commit: request.land.old,
         is_redefined: false,
+        traffic_optional: None,
         old_tests_optional: None,
         request_id: record.event_id,
         blocks: blocks.map(|it| it.scope_in(&[])).collect(),

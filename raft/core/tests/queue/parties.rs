@@ -185,6 +185,7 @@ impl World {
                 definition_digest: job.request.definition_digest,
                 base_commit: land.old,
                 is_redefined: false,
+                traffic_optional: None,
                 old_tests_optional: None,
                 blocks: Vec::new(),
                 request_id: job.request_id,

@@ -1,7 +1,7 @@
 //! A named check, its requests and its results.
 
 use redlatch_types::command::RawCommand;
-use redlatch_types::limits::CHECK_LEVEL;
+use redlatch_types::limits::{CHECK_LEVEL, USAGE_LEVEL};
 use redlatch_types::records::*;
 use redlatch_types::{Bytes, Canonical, Envelope};
 
@@ -26,6 +26,17 @@ impl World {
     pub fn with_check() -> World {
         let mut world = World::with_runner(CHECK_LEVEL);
         world.make_change(world.amendment(|it| it.checks = vec![unit_check()]));
+        world
+    }
+
+    /// An organism whose first run waits for a check that may reach the host `listed`.
+    pub fn awaiting_check_with_host() -> World {
+        let (mut world, mut check) = (World::with_crew(), unit_check());
+        world.raise_level(USAGE_LEVEL);
+        check.terms.hosts = vec![id("listed")];
+        world.make_change(world.amendment(|it| it.checks = vec![check]));
+        world.start_mission(brief_with_step(work_contract(|_| {})));
+        world.run_until(RunPhase::Gate);
         world
     }
 
@@ -56,6 +67,7 @@ impl World {
             definition_digest: request.definition_digest,
             base_commit: request.base_commit().clone(),
             is_redefined: false,
+            traffic_optional: None,
             old_tests_optional: None,
             blocks: Vec::new(),
             request_id: self.state.authority.checks[&request.job_id()].request_id,

@@ -21,7 +21,7 @@ use super::checkout::tags;
 use super::ci::{self, CiReader};
 use super::history::History;
 use super::setup::{Setup, SetupEnd, Setups};
-use super::{Attest, CommandEnd, Run, checkout, failed, findings, lacks, receipt, source};
+use super::{Attest, CommandEnd, Hosts, Run, checkout, failed, findings, lacks, receipt, source};
 use crate::clone::Remote;
 use crate::failure::{Failure, usage};
 use crate::git::{Git, ObjectFormat, ObjectId};
@@ -43,6 +43,11 @@ pub trait Sandbox: Send + Sync {
 
     /// Runs a command to its end. Dropping the future ends all its processes.
     fn run<'a>(&'a self, task: Task<'a>) -> BoxFuture<'a, Result<TaskEnd, Failure>>;
+
+    /// Runs a command that may reach some hosts, and records its traffic. By default it gets no additional network.
+    fn run_with_hosts<'a>(&'a self, task: Task<'a>, _hosts: &'a Hosts) -> BoxFuture<'a, Result<TaskEnd, Failure>> {
+        self.run(task)
+    }
 
     /// The part that runs setups. Without it, a check with a setup fails.
     fn setups(&self) -> Option<&dyn Setups> {
@@ -117,6 +122,8 @@ pub(crate) struct Workspace<'a> {
     pub(crate) setup_cache: Option<(Digest, Bytes)>,
     /// Reads the result, if the terms name the forge's CI.
     pub(crate) ci: Option<Arc<dyn CiReader>>,
+    /// Has the traffic of all runs in this clone.
+    pub(crate) all_hosts: Hosts,
     pub(crate) folder: TempDir,
 }
 
@@ -153,6 +160,7 @@ impl<'a> Workspace<'a> {
             protection: None,
             setup_cache: None,
             ci: None,
+            all_hosts: Hosts::default(),
             folder,
         })
     }
@@ -260,13 +268,14 @@ impl<'a> Workspace<'a> {
 
     /// The setup of a commit, if the check has one. If the protected head has the same dependency files, that head fills
     /// the cache first.
-    async fn prepare_setup(&self, id: &ObjectId) -> Result<Option<(&dyn Setups, Setup)>, Failure> {
+    async fn prepare_setup(&self, id: &ObjectId, hosts: &Hosts) -> Result<Option<(&dyn Setups, Setup)>, Failure> {
         if self.terms.setup_optional.is_none() {
             return Ok(None);
         }
         let (Some(setups), Some(mut setup)) = (self.sandbox.setups(), self.setup_of(id).await?) else {
             return Err(usage("this sandbox runs no setup"));
         };
+        setup.hosts = hosts.clone();
         if let Some((_, head)) = &self.setup_cache
             && let Some((head_id, _)) = ObjectId::of_bytes(&head.0)
         {
@@ -335,14 +344,15 @@ impl<'a> Workspace<'a> {
             }
             return Ok((receipt(attest, command, candidate, found, run.environment), run.log));
         }
+        let (hosts, setup_hosts) = (Hosts::new(&self.terms.hosts), Hosts::new(&self.terms.setup_hosts));
         let prepared = async {
             obstacle.map_or(Ok(()), Err)?;
             super::pipes::self_checking(&attest.command, Path::new(""))?;
-            let setup = self.prepare_setup(id).await?;
+            let setup = self.prepare_setup(id, &setup_hosts).await?;
             self.check_out(id, landed).await.map(|note| (setup, note))
         };
-        let ((setup_end, run), note) = match prepared.await {
-            Ok((setup, note)) => (self.run_task(setup, cache).await?, note),
+        let ((setup_end, mut run), note) = match prepared.await {
+            Ok((setup, note)) => (self.run_task(setup, &hosts, cache).await?, note),
             // An outage says nothing about the commit.
             Err(failure) if failure.code == ExitCode::Unavailable && !has_obstacle => {
                 return Err(failure);
@@ -350,6 +360,14 @@ impl<'a> Workspace<'a> {
             Err(failure) => ((None, Run::prevented(failure.text)), None),
         };
         let mut found = findings(&run, None);
+        // The verdict comes first, because these lines are no output of the command.
+        for (hosts, part, option) in [(setup_hosts, "setup", "--setup-host"), (hosts, "check", "--host")] {
+            let lines = hosts.log_lines(part, option, found.verdict == GateVerdict::Failed);
+            run.log.extend((!lines.is_empty() && !run.log.ends_with(b"\n")).then_some(b'\n'));
+            run.log.extend(lines.bytes());
+            self.all_hosts.record(&hosts.traffic());
+        }
+        (found.log_digest, found.log_bytes) = (Digest::of(&run.log), run.log.len() as u64);
         if let Some(end) = setup_end {
             end.add_to(&mut found.findings);
         }
@@ -361,15 +379,16 @@ impl<'a> Workspace<'a> {
     async fn run_task(
         &self,
         setup: Option<(&dyn Setups, Setup)>,
+        hosts: &Hosts,
         cache: Cache,
     ) -> Result<(Option<SetupEnd>, Run), Failure> {
         let (started_at, task) = (world::now_unix_ms(), self.task(cache));
         let (setup_end, end) = match setup {
             Some((setups, setup)) => {
-                let (setup_end, end) = setups.run_after(task, &setup).await?;
+                let (setup_end, end) = setups.run_after(task, hosts, &setup).await?;
                 (Some(setup_end), end)
             }
-            None => (None, self.sandbox.run(task).await?),
+            None => (None, self.sandbox.run_with_hosts(task, hosts).await?),
         };
         let run = Run {
             end: end.status.map_or_else(CommandEnd::Stopped, CommandEnd::Exit),

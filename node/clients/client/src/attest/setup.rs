@@ -10,7 +10,7 @@ use futures::future::BoxFuture;
 use redlatch_types::records::{CheckTermsV1, CheckV1, Text, path_matcher};
 use redlatch_types::{Bytes, Canonical, Digest, Name, SubjectId};
 
-use super::{Task, TaskEnd};
+use super::{Hosts, Task, TaskEnd};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::in_force::InForce;
@@ -30,9 +30,13 @@ pub trait Setups: Send + Sync {
     /// Runs the setup in the task's checkout of `head`, and caches its result if it passes. Only for a protected head.
     fn fill<'a>(&'a self, task: Task<'a>, setup: &'a Setup, head: &'a Bytes) -> BoxFuture<'a, ()>;
 
-    /// Runs the setup or copies its cached result, and then runs the task.
-    fn run_after<'a>(&'a self, task: Task<'a>, setup: &'a Setup)
-    -> BoxFuture<'a, Result<(SetupEnd, TaskEnd), Failure>>;
+    /// Runs the setup or copies its cached result, and then runs the task, which may reach `hosts`.
+    fn run_after<'a>(
+        &'a self,
+        task: Task<'a>,
+        hosts: &'a Hosts,
+        setup: &'a Setup,
+    ) -> BoxFuture<'a, Result<(SetupEnd, TaskEnd), Failure>>;
 }
 
 /// The setup for one commit.
@@ -42,6 +46,8 @@ pub struct Setup {
     pub command: String,
     /// The files of the commit that a setup may read if its result is to be cached.
     pub dependency_files: Vec<String>,
+    /// The hosts that it may reach. With a listed host it has no other network.
+    pub hosts: Hosts,
     /// Names the result in the cache.
     pub key: Digest,
     /// The commit whose cached result may serve.
@@ -90,7 +96,13 @@ impl Setup {
         let listed = String::from_iter(entries.iter().map(|(id, path)| format!("{id}\t{path}\0")));
         Some(Setup {
             command: command.to_string(),
-            key: Digest::of_parts(&[&owner.0, &command.to_canonical(), listed.as_bytes()]),
+            hosts: Hosts::new(&terms.setup_hosts),
+            key: Digest::of_parts(&[
+                &owner.0,
+                &command.to_canonical(),
+                &terms.setup_hosts.to_canonical(),
+                listed.as_bytes(),
+            ]),
             dependency_files: entries.iter().map(|(_, path)| (*path).to_owned()).collect(),
             cached_commit: None,
         })
@@ -124,7 +136,8 @@ impl Client {
             let terms = check.map(|it| it.terms.clone()).unwrap_or_default();
             shown.push(terms.clone());
             if shown.iter().filter(|it| **it == terms).count() >= majority {
-                return Ok(terms);
+                // Persons have listed these hosts for the check's own command.
+                return Ok(CheckTermsV1 { hosts: Vec::new(), ..terms });
             }
         }
         let text = format!("no majority of the nodes shows the same setup for {repository}");
@@ -137,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_dependency_files_and_the_owner_change_the_key() {
+    fn only_the_dependency_files_the_hosts_and_the_owner_change_the_key() {
         let terms = CheckTermsV1 {
             setup_optional: Some(Text::lossy("npm ci")),
             dependency_paths: vec![Text::lossy("**/package.json")],
@@ -152,5 +165,8 @@ mod tests {
         assert_eq!(first.key, setup(b"main", "aa", "cc").key);
         assert_ne!(first.key, setup(b"main", "cc", "bb").key);
         assert_ne!(first.key, setup(b"other", "aa", "bb").key);
+        let confined = CheckTermsV1 { setup_hosts: vec![Name::new("example.org").expect("a name")], ..terms.clone() };
+        let [open, confined] = [&terms, &confined].map(|it| Setup::of(it, Digest::ZERO, "").expect("a setup").key);
+        assert_ne!(open, confined);
     }
 }

@@ -4,10 +4,18 @@
 pub(crate) const BASE_FAILS: &str = "its base fails too";
 
 /// Texts in a log, in lower case, and what they usually mean. The first match counts.
-const CAUSES: [(&[&str], &str); 9] = [
+const CAUSES: [(&[&str], &str); 11] = [
+    (
+        &["`sandbox.private_addresses` must"],
+        "a listed host has a private address: the runner's operator can list it in `sandbox.private_addresses`",
+    ),
+    (
+        &["to permit a host"],
+        "the proxy has refused a host: list it with --setup-host for the setup, or with --host for the command",
+    ),
     (
         &["the setup has no network"],
-        "the runner gives the setup no network: its operator can set `sandbox.setup_network`",
+        "the runner gives the setup no network: list its registry with --setup-host, or the operator can set `sandbox.setup_network`",
     ),
     (
         &["no space left on device", "bytes of memory", "file size limit"],
@@ -27,7 +35,7 @@ const CAUSES: [(&[&str], &str); 9] = [
             "offline mode",
             "dns error",
         ],
-        "a download has failed: a setup needs a registry that this machine reaches, and --setup '' leaves it out; the check itself has the network only with --network",
+        "a download has failed: a setup needs a registry that this machine reaches, and --setup '' leaves it out; the check itself needs --host or --network",
     ),
     (&["no tests ran"], "the command finds no tests: name another one with --check"),
     (

@@ -1,6 +1,9 @@
 //! A named check, as people write it: in the file of the constitution, and for `redlatch propose check`.
 
+use std::collections::BTreeSet;
+
 use redlatch_types::Digest;
+use redlatch_types::endpoint::{Endpoint, as_typed};
 use redlatch_types::limits::{CHECKS_PER_REPOSITORY_MAX, SCOPE_LEVEL};
 
 use redlatch_types::records::{ActorKind, CheckTermsV1, CheckV1, ConstitutionV1, Text};
@@ -41,6 +44,12 @@ pub struct Check {
     /// The command that installs the dependencies, with the network. Empty: none.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub setup: String,
+    /// The hosts that the command may reach, such as `example.org` or `example.org:8443`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hosts: Vec<String>,
+    /// The hosts that the setup may reach, in place of the network.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub setup_hosts: Vec<String>,
     /// Patterns of the files that the setup reads.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dependency_paths: Vec<String>,
@@ -75,6 +84,8 @@ impl Check {
             runners: check.runners.iter().map(ToString::to_string).collect(),
             paths: texts(&check.defining_paths),
             setup: terms.setup_optional.as_ref().map(Text::to_string).unwrap_or_default(),
+            hosts: as_typed(&terms.hosts),
+            setup_hosts: as_typed(&terms.setup_hosts),
             dependency_paths: texts(&terms.dependency_paths),
             test_paths: texts(&terms.test_paths),
             no_test_paths: false,
@@ -94,6 +105,10 @@ impl Check {
         let all = ["refs/heads/".to_owned()];
         let refs = if self.refs.is_empty() { &all } else { &self.refs[..] };
         let paths = |list: &[String]| parse::patterns(list).map_err(|flaw| about(&flaw));
+        let hosts = |list: &[String]| {
+            let names: Result<BTreeSet<_>, _> = list.iter().map(|it| it.parse().map(Endpoint::into_name)).collect();
+            names.map(Vec::from_iter).map_err(|fault| about(&fault))
+        };
         let runners = self.runners.iter().map(|it| it.parse().map_err(|fault| about(&fault)));
         let check = CheckV1 {
             repository: self.repository.parse().map_err(|fault| about(&fault))?,
@@ -109,6 +124,8 @@ impl Check {
                 test_paths: paths(&self.test_paths)?,
                 old_tests_may_change: self.old_tests_may_change,
                 needs_lfs: self.lfs,
+                hosts: hosts(&self.hosts)?,
+                setup_hosts: hosts(&self.setup_hosts)?,
                 ci_optional: self.ci.as_ref().map(Ci::record).transpose().map_err(|it| about(&it))?.map(Box::new),
             },
         };
@@ -180,6 +197,8 @@ impl Check {
             .texts("runners", &self.runners)
             .texts("paths", &self.paths)
             .unless("setup", &self.setup, "")
+            .texts("hosts", &self.hosts)
+            .texts("setup_hosts", &self.setup_hosts)
             .texts("dependency_paths", &self.dependency_paths)
             .texts("test_paths", &self.test_paths)
             .unless("no_test_paths", self.no_test_paths, "false")
@@ -237,7 +256,7 @@ pub(super) fn check_usable(next: &ConstitutionV1, in_force: &InForce) -> Result<
         let siblings = || next.all_checks().filter(|it| it.repository == *repository);
         if in_force.feature_level < SCOPE_LEVEL && !check.terms.is_empty() {
             return Err(format!(
-                "check {name}: CI, a setup, terms about tests and LFS content need feature level {SCOPE_LEVEL}: \
+                "check {name}: CI, a setup, hosts, terms about tests and LFS content need feature level {SCOPE_LEVEL}: \
                  run redlatch raise-level first"
             ));
         }

@@ -31,6 +31,7 @@ async fn rejects_a_hidden_block_and_a_wrong_resolution_hash() {
                 definition_digest: check.digest(),
                 base_commit: Bytes(from.clone()),
                 is_redefined: false,
+                traffic_optional: None,
                 old_tests_optional: None,
                 request_id: EventId(Digest::ZERO),
                 blocks: vec![scope.clone()],

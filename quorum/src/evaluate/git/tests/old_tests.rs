@@ -28,6 +28,7 @@ async fn rejects_what_a_runner_hides_about_the_old_tests() {
             is_redefined: false,
             request_id: EventId(Digest::ZERO),
             blocks: Vec::new(),
+            traffic_optional: None,
             old_tests_optional: signed.clone(),
         };
         let file = receipt(&new, &key(7), |it| it.check_optional = Some(checked));

@@ -170,6 +170,7 @@ mod tests {
             is_redefined: false,
             request_id: redlatch_types::EventId(Digest::ZERO),
             blocks: Vec::new(),
+            traffic_optional: None,
             old_tests_optional: Some(Box::new(tests.clone())),
         };
         let file = gate_receipt(&world, 1, |it| it.check_optional = Some(checked), RUNNER).to_canonical();
