@@ -2,11 +2,12 @@
 //! mission freezes them.
 
 use std::collections::BTreeSet;
+use std::fmt;
 
 use minicbor::{Decode, Encode};
 
 use super::action::GitRef;
-use super::base::Text;
+use super::base::{Text, words};
 use super::release::ManifestV1;
 use crate::ids::{Name, SubjectId};
 use crate::limits::{CHECK_SECONDS_MAX, MISSION_LISTED_MAX, RUN_ATTEMPTS_MAX, RUN_PARTIES_MAX};
@@ -32,6 +33,49 @@ pub struct StepTermsV1 {
     #[n(4)]
     #[cbor(skip_if = "AccessV1::is_empty")]
     pub access: AccessV1,
+    /// What is asked of the services in each role. Not encoded if empty, as it is below feature level 10.
+    #[n(5)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub seats: Vec<SeatTermsV1>,
+    /// The workers that prove their readiness before the mission opens. Not encoded if empty.
+    #[n(6)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub required_workers: Vec<SubjectId>,
+    /// The command that prepares a worker's checkout, for that proof and for each run.
+    #[n(7)]
+    pub setup_optional: Option<Text>,
+}
+
+words! {
+    /// What a service does in a step.
+    SeatRole {
+        /// It makes the commit.
+        1 Worker "worker",
+        /// It judges the commit.
+        2 Reviewer "reviewer",
+        /// It answers in the panel.
+        3 Member "member",
+        /// It decides for the panel.
+        4 Chair "chair",
+    }
+}
+
+/// What is asked of all services in a role, or of one member of the panel.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct SeatTermsV1 {
+    /// The role.
+    #[n(0)]
+    pub role: SeatRole,
+    /// The one member. `None` for all services in the role.
+    #[n(1)]
+    pub member_optional: Option<SubjectId>,
+    /// What the provider must be able to do. [`WorkTermsV1`] has the capabilities of the workers.
+    #[n(2)]
+    pub capabilities: Vec<Name>,
+    /// What the program is told besides the task. Can be empty.
+    #[n(3)]
+    pub instruction: Text,
 }
 
 /// What persons permit the programs of a step, and what they rely on. A service refuses a duty if it is listed here
@@ -156,6 +200,9 @@ pub enum BadTerms {
     /// `members` or `chair`.
     #[error("a panel needs 2 to {RUN_PARTIES_MAX} different members, and another agent as its chair")]
     Panel,
+    /// `seats`, `required_workers` or `setup_optional`.
+    #[error("seats and setup must be about the step's own workers, reviewers and panel")]
+    Seats,
 }
 
 /// Whether a list has 1 to `max` entries, and no repeats.
@@ -195,7 +242,30 @@ impl StepTermsV1 {
             check_programs(panel.time_limit_seconds, &panel.hosts)?;
         }
         ensure(self.access.hosts.iter().all(|it| places.contains(it)), BadTerms::Hosts)?;
+        ensure(self.has_valid_seats(), BadTerms::Seats)?;
         ensure(self.deadline_seconds_optional != Some(0), BadTerms::Deadline)
+    }
+
+    fn has_valid_seats(&self) -> bool {
+        let (work, panel) = (self.work_optional.as_deref(), self.panel_optional.as_deref());
+        let exists = |seat: &SeatTermsV1| match (seat.role, &seat.member_optional) {
+            (SeatRole::Worker | SeatRole::Reviewer, None) => work.is_some(),
+            (SeatRole::Member | SeatRole::Chair, None) => panel.is_some(),
+            (role, Some(member)) => role == SeatRole::Member && panel.is_some_and(|it| it.members.contains(member)),
+        };
+        self.seats.iter().all(exists)
+            && self.required_workers.iter().all(|worker| work.is_some_and(|it| it.workers.contains(worker)))
+            && (self.setup_optional.is_none() || work.is_some())
+    }
+
+    /// Whether the step has seats, required workers or a setup. These need feature level 10.
+    pub fn has_seats(&self) -> bool {
+        !self.seats.is_empty() || !self.required_workers.is_empty() || self.setup_optional.is_some()
+    }
+
+    /// The seats of workers and reviewers. A delegation keeps them.
+    pub fn work_seats(&self) -> Vec<SeatTermsV1> {
+        self.seats.iter().filter(|it| matches!(it.role, SeatRole::Worker | SeatRole::Reviewer)).cloned().collect()
     }
 }
 

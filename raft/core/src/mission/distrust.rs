@@ -30,6 +30,7 @@ pub(super) fn due(state: &Authority) -> Option<(MissionNumber, &Mission, &Subjec
     let missions = state.missions.as_ref()?;
     missions.live.iter().find_map(|(number, mission)| {
         let confirmers = mission.confirmed_by.iter().filter(|_| missions.slot != Some(*number));
+        let confirmers = confirmers.chain(mission.work.preparation.iter().flat_map(|it| &it.signers));
         let panels = mission.work.progress.values().flat_map(|it| &it.panel);
         let mut parties = confirmers.chain(&mission.provers).chain(panels.flat_map(|it| it.seals.keys()));
         Some((*number, mission, parties.find(is_stopped)?))

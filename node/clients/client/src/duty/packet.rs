@@ -4,9 +4,9 @@ use std::path::Path;
 
 use redlatch_types::records::{
     ContractV1, DebriefV1, GateReceiptV1, MissionActV1, MissionBasis, MissionChange, MissionEventV1, PacketV1,
-    ReviewV1, RunActV1, RunChange, RunEnd, Text,
+    ReviewV1, RunActV1, RunChange, RunEnd, SeatRole, StepTermsV1, Text,
 };
-use redlatch_types::{Bytes, Canonical, Digest, Envelope};
+use redlatch_types::{Bytes, Canonical, Digest, Envelope, Name};
 use serde::Serialize;
 
 use super::{Assignment, run_act, unproven};
@@ -39,6 +39,23 @@ pub struct Packet {
     /// The last commit of an earlier attempt, and why it has not landed.
     #[serde(skip)]
     pub previous: Option<(Bytes, RunEnd)>,
+    /// What persons have confirmed for this service's seat.
+    #[serde(flatten)]
+    pub seat: SeatOrders,
+}
+
+/// What a step asks of one service in one role.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct SeatOrders {
+    /// What the program is told besides the task, one instruction on each line.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub instruction: String,
+    /// What the provider must be able to do.
+    #[serde(skip)]
+    pub capabilities: Vec<Name>,
+    /// The command that runs before a worker's program. Can be empty.
+    #[serde(skip)]
+    pub setup: String,
 }
 
 /// What one party has said.
@@ -112,7 +129,24 @@ impl Assignment {
             digest: packet.digest(),
             base: packet.base.clone(),
             previous,
+            seat: self.seat(&contract.terms, packet.base.0.is_empty()),
         })
+    }
+
+    fn seat(&self, terms: &StepTermsV1, is_panel: bool) -> SeatOrders {
+        let subject = self.subject();
+        let role = match is_panel {
+            true if terms.panel_optional.iter().any(|it| it.chair == *subject) => SeatRole::Chair,
+            true => SeatRole::Member,
+            false if terms.work_optional.iter().any(|it| it.workers.contains(subject)) => SeatRole::Worker,
+            false => SeatRole::Reviewer,
+        };
+        let own = terms.seats.iter().filter(|it| it.role == role && it.member_optional.iter().all(|it| it == subject));
+        SeatOrders {
+            instruction: Vec::from_iter(own.clone().map(|it| it.instruction.as_str())).join("\n").trim().to_owned(),
+            capabilities: own.flat_map(|it| it.capabilities.clone()).collect(),
+            setup: terms.setup_optional.iter().filter(|_| role == SeatRole::Worker).map(Text::as_str).collect(),
+        }
     }
 
     async fn remark(&self, contract: &ContractV1, event: &MissionEventV1) -> Remark {

@@ -21,6 +21,7 @@ use redlatch_types::records::{
 use redlatch_types::{Name, SubjectId};
 use serde::Deserialize;
 
+use super::seats::{self, ByRole, MemberFile};
 use super::terms::{self, Defaults};
 use super::{form, limits, parse_number};
 use crate::attest;
@@ -64,13 +65,17 @@ pub(super) struct StepFile {
     pub(super) work: Option<String>,
     pub(super) workers: Vec<String>,
     pub(super) reviewers: Vec<String>,
-    pub(super) needs: Vec<String>,
+    #[serde(deserialize_with = "seats::read_needs")]
+    pub(super) needs: ByRole<Vec<String>>,
+    pub(super) instructions: ByRole<String>,
+    pub(super) setup: Option<String>,
     pub(super) paths: Option<Vec<String>>,
     pub(super) attempts: Option<u64>,
     pub(super) cost: Option<u64>,
     pub(super) time_limit: Option<u64>,
     pub(super) deadline: Option<u64>,
-    pub(super) panel: Option<Vec<String>>,
+    #[serde(deserialize_with = "seats::read_panel")]
+    pub(super) panel: Option<Vec<MemberFile>>,
     pub(super) chair: Option<String>,
     pub(super) ask: Option<String>,
     pub(super) hosts: Vec<String>,

@@ -52,6 +52,8 @@ pub(super) fn delegation(state: &Mission, asked: &Delegation) -> Result<BranchV1
         terms: StepTermsV1 {
             work_optional: Some(Box::new(part)),
             access: state.current_contract().map(|it| it.terms.access.clone()).unwrap_or_default(),
+            seats: state.current_contract().map(|it| it.terms.work_seats()).unwrap_or_default(),
+            setup_optional: state.current_contract().and_then(|it| it.terms.setup_optional.clone()),
             ..StepTermsV1::default()
         },
     };

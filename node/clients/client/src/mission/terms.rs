@@ -7,13 +7,14 @@ use redlatch_link::spelling::plain_pattern;
 use redlatch_proto::v1;
 use redlatch_types::limits::RUN_PARTIES_MAX;
 use redlatch_types::records::{
-    ActorKind, ClientIdentityV1, ContractV1, GitRef, LongText, PanelTermsV1, ProofMethod, StepPhase, StepTermsV1, Text,
-    WorkTermsV1,
+    ActorKind, BadTerms, ClientIdentityV1, ContractV1, GitRef, LongText, PanelTermsV1, ProofMethod, SeatRole,
+    StepPhase, StepTermsV1, Text, WorkTermsV1,
 };
 use redlatch_types::{Name, Refusal, SubjectId};
 
 use super::brief::{StepFile, name, names, text};
 use super::hints::{because, join};
+use super::seats;
 use crate::failure::{Failure, usage};
 use crate::in_force::InForce;
 
@@ -64,25 +65,30 @@ impl StepFile {
         earlier: &[ContractV1],
     ) -> Result<ContractV1, Failure> {
         self.check_keys(contract.method)?;
+        self.check_roles()?;
         contract.task_optional = self.task(&contract)?;
         let work = self.work.as_ref().map(|_| self.named_work(&contract, cost));
         let mut work = work.transpose()?;
-        let members = self.panel.as_deref().map(|it| subjects("panel", it)).transpose()?;
+        let members = self.panel.iter().flatten().map(|it| it.name.as_deref().map(|it| name("panel", it)).transpose());
+        let members: Vec<Option<SubjectId>> = members.collect::<Result<_, _>>()?;
         let chair: Option<SubjectId> = self.chair.as_deref().map(|it| name("chair", it)).transpose()?;
         let repository = &contract.place;
-        let chair_and_hosts = match defaults {
+        let panel = match defaults {
             Defaults::Announced(rules, announced) => {
                 let crew = Crew { rules, members: announced, repository };
-                work.iter_mut().try_for_each(|it| crew.staff(it))?;
-                members.as_deref().map(|it| crew.chair_and_hosts(it, chair)).transpose()?
+                work.iter_mut().try_for_each(|it| crew.staff(it, &self.needs_of(SeatRole::Reviewer)?))?;
+                self.panel.as_ref().map(|_| crew.panel(self, &members, chair.as_slice())).transpose()?
             }
             Defaults::Proposed(_) => {
                 let proposed = self.same_terms(defaults.proposed(contract.phase, earlier))?;
                 work = work.zip(proposed.work_optional).map(|(named, it)| staffed_like(named, *it));
-                proposed.panel_optional.map(|it| (chair.unwrap_or(it.chair), it.hosts))
+                proposed.panel_optional.map(|it| {
+                    let members = members.into_iter().zip(it.members).map(|(named, it)| named.unwrap_or(it));
+                    (members.collect(), chair.unwrap_or(it.chair), it.hosts)
+                })
             }
         };
-        let panel = members.zip(chair_and_hosts).map(|(members, (chair, hosts))| PanelTermsV1 {
+        let panel = panel.map(|(members, chair, hosts)| PanelTermsV1 {
             members,
             chair,
             time_limit_seconds: self.time_limit.unwrap_or(TIME_LIMIT_SECONDS),
@@ -95,6 +101,7 @@ impl StepFile {
             deadline_seconds_optional: self.deadline,
             ..StepTermsV1::default()
         };
+        self.add_seats(&mut contract.terms, defaults, defaults.proposed(contract.phase, earlier))?;
         self.add_access(&mut contract.terms, defaults, defaults.proposed(contract.phase, earlier))?;
         Ok(contract)
     }
@@ -111,7 +118,7 @@ impl StepFile {
     fn same_terms(&self, proposed: Option<&ContractV1>) -> Result<StepTermsV1, Failure> {
         let terms = proposed.map(|it| it.terms.clone()).unwrap_or_default();
         if self.work.is_some() == terms.work_optional.is_some()
-            && self.panel.is_some() == terms.panel_optional.is_some()
+            && self.panel.as_ref().map(Vec::len) == terms.panel_optional.as_ref().map(|it| it.members.len())
         {
             return Ok(terms);
         }
@@ -126,7 +133,7 @@ impl StepFile {
             ("work", work, "land, or no method", method == ProofMethod::Landing),
             ("workers", !self.workers.is_empty(), "work", work),
             ("reviewers", !self.reviewers.is_empty(), "work", work),
-            ("needs", !self.needs.is_empty(), "work", work),
+            ("setup", self.setup.is_some(), "work", work),
             ("paths", self.paths.is_some(), "work", work),
             ("attempts", self.attempts.is_some(), "work", work),
             ("cost", self.cost.is_some(), "work", work),
@@ -155,7 +162,7 @@ impl StepFile {
             attempts: self.attempts.unwrap_or(ATTEMPTS),
             cost: self.cost.unwrap_or(cost),
             time_limit_seconds: self.time_limit.unwrap_or(TIME_LIMIT_SECONDS),
-            capabilities: names("needs", &self.needs)?,
+            capabilities: self.needs_of(SeatRole::Worker)?,
             hosts: Vec::new(),
         })
     }
@@ -212,7 +219,7 @@ pub(crate) fn reviewers_and_hosts(
 
 impl Crew<'_> {
     /// Completes the terms that a file names.
-    fn staff(&self, work: &mut WorkTermsV1) -> Result<(), Failure> {
+    fn staff(&self, work: &mut WorkTermsV1, reviewer_needs: &[Name]) -> Result<(), Failure> {
         work.checks = self.rules.constitution.checks_of(&work.branch).map(|it| it.name.clone()).collect();
         if work.checks.is_empty() {
             let cause =
@@ -222,25 +229,43 @@ impl Crew<'_> {
         }
         work.workers = self.choose(WORKER, &work.workers, |id| self.misfit(id, &[WORKER], &work.capabilities))?;
         work.reviewers = self.choose(REVIEWER, &work.reviewers, |id| {
-            self.own_work(id, &work.workers).or_else(|| self.misfit(id, &[REVIEWER], &[]))
+            self.own_work(id, &work.workers).or_else(|| self.misfit(id, &[REVIEWER], reviewer_needs))
         })?;
         work.hosts = self.hosts(work.workers.iter().chain(&work.reviewers))?;
         Ok(())
     }
 
-    fn chair_and_hosts(
+    /// Members, chair and hosts of the step's panel. Each seat without a name gets another service.
+    fn panel(
         &self,
-        members: &[SubjectId],
-        chair: Option<SubjectId>,
-    ) -> Result<(SubjectId, Vec<Name>), Failure> {
-        let misfit = |id: &SubjectId| self.misfit(id, &[WORKER, REVIEWER], &[]);
-        self.choose("panel member", members, misfit)?;
-        let mut chairs =
-            self.choose("chair", chair.as_slice(), |id| self.own_work(id, members).or_else(|| misfit(id)))?;
+        step: &StepFile,
+        members: &[Option<SubjectId>],
+        chair: &[SubjectId],
+    ) -> Result<(Vec<SubjectId>, SubjectId, Vec<Name>), Failure> {
+        if !(2..=RUN_PARTIES_MAX).contains(&members.len()) {
+            return Err(usage(&BadTerms::Panel.to_string()));
+        }
+        let misfit = |id: &SubjectId, needs: &[Name]| self.misfit(id, &[WORKER, REVIEWER], needs);
+        let candidates = |chair: &[SubjectId]| -> Result<Vec<_>, Failure> {
+            let seats = step.panel.iter().flatten().zip(members).map(|(seat, named)| {
+                let needs = [step.needs_of(SeatRole::Member)?, names("needs", &seat.needs)?].concat();
+                self.choose("panel member", named.as_slice(), |id| misfit(id, &needs).or(self.own_work(id, chair)))
+            });
+            seats.collect()
+        };
+        // A seat that no service fits gets its own refusal.
+        candidates(&[])?;
+        let (named, needs) = (Vec::from_iter(members.iter().flatten().cloned()), step.needs_of(SeatRole::Chair)?);
+        let mut chairs = self.choose("chair", chair, |id| self.own_work(id, &named).or_else(|| misfit(id, &needs)))?;
         chairs.sort_by_key(|it| self.misfit(it, &[REVIEWER], &[]).is_some());
-        let chair = chairs.swap_remove(0);
+        let seated = chairs.into_iter().find_map(|chair| {
+            Some((seats::assign(&candidates(std::slice::from_ref(&chair)).ok()?, Vec::new())?, chair))
+        });
+        let (members, chair) = seated.ok_or_else(|| {
+            usage("too few services fit the panel: each seat and the chair need a different one").hint(START_HINT)
+        })?;
         let hosts = self.hosts(members.iter().chain([&chair]))?;
-        Ok((chair, hosts))
+        Ok((members, chair, hosts))
     }
 
     /// The named subjects, or else the services that are ready and fit the post. Never empty.

@@ -74,6 +74,7 @@ impl Material {
             digest: Digest::ZERO,
             base: base.clone(),
             previous: None,
+            seat: crate::duty::SeatOrders::default(),
         };
         Ok(Material { packet, commit: id.to_string(), diff: String::new(), artifacts: None, defect: None, git, folder })
     }

@@ -1,0 +1,197 @@
+//! The seats of a step: what each service must be able to do, what it is told, and which workers prove their readiness.
+
+use redlatch_types::limits::USAGE_LEVEL;
+use redlatch_types::records::{ContractV1, SeatRole, SeatTermsV1, StepTermsV1};
+use redlatch_types::{MissionNumber, Name, Refusal, SubjectId};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Deserializer};
+
+use super::brief::{StepFile, names, one_line, text};
+use super::hints::{because, join};
+use super::terms::Defaults;
+use crate::failure::{Failure, usage};
+
+/// One value for each role.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct ByRole<T: Default> {
+    worker: T,
+    reviewer: T,
+    member: T,
+    chair: T,
+}
+
+/// One seat of a panel.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct MemberFile {
+    pub(super) name: Option<String>,
+    pub(super) needs: Vec<String>,
+    instruction: String,
+}
+
+impl<T: Default> ByRole<T> {
+    fn of(&self, role: SeatRole) -> &T {
+        match role {
+            SeatRole::Worker => &self.worker,
+            SeatRole::Reviewer => &self.reviewer,
+            SeatRole::Member => &self.member,
+            SeatRole::Chair => &self.chair,
+        }
+    }
+}
+
+/// Reads a table. Any other value is short for the table's member `key`.
+fn table<T: DeserializeOwned, E: serde::de::Error>(key: &str, value: toml::Value) -> Result<T, E> {
+    let table = match value {
+        toml::Value::Table(table) => table,
+        short => toml::Table::from_iter([(key.to_owned(), short)]),
+    };
+    table.try_into().map_err(|error: toml::de::Error| E::custom(error.message()))
+}
+
+pub(super) fn read_needs<'a, D: Deserializer<'a>>(input: D) -> Result<ByRole<Vec<String>>, D::Error> {
+    table("worker", toml::Value::deserialize(input)?)
+}
+
+pub(super) fn read_panel<'a, D: Deserializer<'a>>(input: D) -> Result<Option<Vec<MemberFile>>, D::Error> {
+    Vec::deserialize(input)?.into_iter().map(|it| table("name", it).map(Some)).collect()
+}
+
+impl StepFile {
+    /// The capabilities of all services in a role.
+    pub(super) fn needs_of(&self, role: SeatRole) -> Result<Vec<Name>, Failure> {
+        names("needs", self.needs.of(role))
+    }
+
+    /// Refuses needs or an instruction for a role that the step does not have.
+    pub(super) fn check_roles(&self) -> Result<(), Failure> {
+        SeatRole::ALL.iter().try_for_each(|role| {
+            let (key, exists) = match role {
+                SeatRole::Worker | SeatRole::Reviewer => ("work", self.work.is_some()),
+                SeatRole::Member | SeatRole::Chair => ("panel", self.panel.is_some()),
+            };
+            if exists || self.needs.of(*role).is_empty() && self.instructions.of(*role).is_empty() {
+                return Ok(());
+            }
+            Err(usage(&format!("needs and instructions of a {role} are only for a step with {key}"))
+                .hint("see docs/guides/seats.md"))
+        })
+    }
+
+    /// Completes terms that have their parties. A renewal keeps the required workers of the `proposed` step.
+    pub(super) fn add_seats(
+        &self,
+        terms: &mut StepTermsV1,
+        defaults: Defaults<'_>,
+        proposed: Option<&ContractV1>,
+    ) -> Result<(), Failure> {
+        for &role in SeatRole::ALL {
+            let capabilities = if role == SeatRole::Worker { Vec::new() } else { self.needs_of(role)? };
+            let instruction = text("instructions", self.instructions.of(role))?;
+            terms.seats.push(SeatTermsV1 { role, member_optional: None, capabilities, instruction });
+        }
+        for (seat, member) in self.panel.iter().flatten().zip(terms.panel_optional.iter().flat_map(|it| &it.members)) {
+            terms.seats.push(SeatTermsV1 {
+                role: SeatRole::Member,
+                member_optional: Some(member.clone()),
+                capabilities: names("needs", &seat.needs)?,
+                instruction: text("instruction", &seat.instruction)?,
+            });
+        }
+        terms.seats.retain(|it| !it.capabilities.is_empty() || !it.instruction.as_str().is_empty());
+        terms.setup_optional = self.setup.as_deref().map(|it| one_line("setup", it)).transpose()?;
+        let must_prove = match defaults {
+            Defaults::Announced(rules, _) if rules.feature_level >= USAGE_LEVEL => {
+                !self.workers.is_empty() || self.setup.is_some()
+            }
+            Defaults::Announced(..) if terms.has_seats() => {
+                let cause = format!("setup, instructions and needs for other roles need feature level {USAGE_LEVEL}");
+                return Err(because(Refusal::FeatureLevel, &cause).hint("redlatch upgrade check shows the next step"));
+            }
+            Defaults::Announced(..) => false,
+            Defaults::Proposed(_) => proposed.is_some_and(|it| !it.terms.required_workers.is_empty()),
+        };
+        if let Some(work) = terms.work_optional.as_ref().filter(|_| must_prove) {
+            terms.required_workers.clone_from(&work.workers);
+        }
+        Ok(())
+    }
+}
+
+/// Gives each seat another one of its candidates, and prefers earlier ones. `None` if that is not possible.
+pub(super) fn assign(candidates: &[Vec<SubjectId>], taken: Vec<SubjectId>) -> Option<Vec<SubjectId>> {
+    let Some(own) = candidates.get(taken.len()) else {
+        return Some(taken);
+    };
+    // The later seats can block only as many candidates as they are.
+    let mut free = own.iter().filter(|it| !taken.contains(it)).take(candidates.len() - taken.len());
+    free.find_map(|it| assign(candidates, [&taken[..], std::slice::from_ref(it)].concat()))
+}
+
+/// The command with which a founder lets the mission open without the proofs of its workers.
+pub(super) fn waiver(mission: MissionNumber) -> String {
+    format!("redlatch mission answer {} --waive-readiness --reason TEXT", mission.id())
+}
+
+/// What a person must know before they confirm the step.
+pub(super) fn rows(terms: &StepTermsV1) -> Vec<(&'static str, String)> {
+    let mut rows = Vec::new();
+    for seat in &terms.seats {
+        let holder = seat.member_optional.as_ref().map_or(seat.role.to_string(), |it| format!("member {it}"));
+        let parts = [("seat needs", join(&seat.capabilities)), ("instruction", seat.instruction.to_string())];
+        rows.extend(parts.iter().filter(|(_, it)| !it.is_empty()).map(|(name, it)| (*name, format!("{holder}: {it}"))));
+    }
+    rows.extend(terms.setup_optional.iter().map(|it| ("setup command", it.to_string())));
+    rows.push(("must be ready", join(&terms.required_workers)));
+    rows.retain(|(_, it)| !it.is_empty());
+    rows
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::brief::tests::brief_with;
+    use super::super::terms::tests::organism;
+    use super::*;
+
+    /// The terms that a person reads, or the refusal.
+    fn shown(keys: &str, level: u64) -> String {
+        let (mut rules, crew) = organism();
+        rules.feature_level = level;
+        let file = format!("goal = 'g'\n[[steps]]\nwork = 'w'\n{keys}");
+        let brief = match brief_with(&file, Defaults::Announced(&rules, &crew)) {
+            Ok(brief) => brief,
+            Err(failure) => return failure.text,
+        };
+        assert_eq!(brief_with(&file, Defaults::Proposed(&brief.steps)).unwrap(), brief, "a renewal");
+        Vec::from_iter(super::super::runs::terms(&brief.steps[0].terms).iter().map(|it| format!("{}: {}", it.0, it.1)))
+            .join("; ")
+    }
+
+    #[test]
+    fn capabilities_choose_each_seat() {
+        for (keys, expected) in [
+            ("needs = ['skill-ada']", "worker: ada; fallback workers: (none); reviewers: rev"),
+            ("needs.reviewer = ['law']", "rev lacks the capability law"),
+            ("panel = [{}, { needs = ['skill-zed'] }]", "panel: ada, zed; chair: rev"),
+            ("panel = [{}, {}]\nneeds.chair = ['skill-zed']", "panel: ada, rev; chair: zed"),
+            ("panel = [{}, {}]\nneeds.member = ['skill-zed']", "too few services"),
+            ("panel = ['zed', { name = 'ada', needs = ['law'] }]", "ada cannot be a panel member"),
+            ("panel = ['zed', { instruction = 'be brief' }]", "instruction: member ada: be brief"),
+            ("instructions.chair = 'be brief'", "only for a step with panel"),
+            ("needs.judge = ['law']", "judge"),
+            ("workers = ['ada']", "must be ready: ada"),
+            ("setup = 'make tools'", "setup command: make tools; must be ready: zed, ada"),
+        ] {
+            let shown = shown(keys, USAGE_LEVEL);
+            assert!(shown.contains(expected), "{keys}: {shown}");
+        }
+    }
+
+    #[test]
+    fn an_earlier_level_has_no_seats() {
+        let named = shown("workers = ['ada']", USAGE_LEVEL - 1);
+        assert!(named.starts_with("worker: ada") && !named.contains("must be ready"), "{named}");
+        assert!(shown("setup = 'make tools'", USAGE_LEVEL - 1).contains("need feature level 10"));
+    }
+}

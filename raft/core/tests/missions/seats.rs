@@ -1,0 +1,105 @@
+//! Workers that prove their readiness before the mission opens, and what a delegation keeps of the seats.
+
+use redlatch_types::limits::{READY_TRIES_MAX, USAGE_LEVEL};
+
+use super::delegation::delegation;
+use super::runs::duties;
+use super::*;
+
+fn step() -> ContractV1 {
+    let mut step = work_contract(|_| {});
+    step.terms.required_workers = vec![id("worker"), id("fallback")];
+    step.terms.setup_optional = Some(Text::lossy("make tools"));
+    step.terms.seats = vec![SeatTermsV1 {
+        role: SeatRole::Reviewer,
+        member_optional: None,
+        capabilities: Vec::new(),
+        instruction: Text::lossy("look for races"),
+    }];
+    step
+}
+
+/// A confirmed mission, and the id of its workers' duty.
+fn confirmed() -> (World, Digest) {
+    let mut world = World::with_crew();
+    world.raise_level(USAGE_LEVEL);
+    world.propose_mission(brief_with_step(step()));
+    assert_eq!(duties(&world, "worker"), [], "no person has confirmed the setup");
+    alice_says(&mut world, WORK, MissionDecision::Confirm);
+    assert_eq!(next(&world), Some(NextAct::Prepare));
+    let duty = world.state.authority.duties(&id("worker"))[0].id;
+    (world, duty)
+}
+
+fn next(world: &World) -> Option<NextAct> {
+    world.state.authority.mission_next_act(WORK)
+}
+
+#[test]
+pub(crate) fn ksp_pb4_a_mission_opens_once_its_required_workers_are_ready() {
+    let (mut world, duty) = confirmed();
+    world.start_mission(brief());
+    assert_eq!(world.report_about(duty, "reviewer", RunActV1::Ready), Err(Refusal::WrongState));
+    assert_eq!(world.report_about(Digest::ZERO, "worker", RunActV1::Ready), Err(Refusal::WrongState));
+    world.report_about(duty, "worker", RunActV1::Ready).unwrap();
+    world.report_about(duty, "fallback", RunActV1::Unready(Text::lossy("no compiler"))).unwrap();
+    assert_eq!(slot(&world), None);
+    world.report_about(duty, "fallback", RunActV1::Ready).unwrap();
+    assert_eq!(duties(&world, "worker"), [DutyKind::Execute]);
+    assert_replays(&world);
+}
+
+#[test]
+fn a_founder_waives_the_proof_of_a_worker_that_is_not_ready() {
+    let (mut world, duty) = confirmed();
+    let waiver = world.alice_answers(WORK, MissionDecision::WaiveReadiness);
+    for _ in 0..READY_TRIES_MAX {
+        world.report_about(duty, "worker", RunActV1::Unready(Text::lossy("no compiler"))).unwrap();
+    }
+    assert_eq!((next(&world), duties(&world, "worker")), (Some(NextAct::Unready), Vec::new()));
+    world.ok(waiver);
+    assert_eq!(slot(&world), Some(WORK));
+    assert_replays(&world);
+}
+
+#[test]
+fn only_a_founder_waives() {
+    let (mut world, _) = confirmed();
+    world.governance_mut().human_keys.values_mut().for_each(|it| it.key.scopes.clear());
+    let waiver = world.alice_answers(WORK, MissionDecision::WaiveReadiness);
+    assert_eq!(world.refused(waiver), Refusal::ApproverExcluded);
+}
+
+#[test]
+fn a_red_ends_the_duty_and_voids_the_proof_of_its_worker() {
+    for (stopped, expected) in [("fallback", NextAct::Prepare), ("worker", NextAct::Confirm)] {
+        let (mut world, duty) = confirmed();
+        world.report_about(duty, "worker", RunActV1::Ready).unwrap();
+        world.latch(Outbox::new().red(&world, &RedScope::Subject(id(stopped))));
+        assert_eq!(world.report_about(duty, "fallback", RunActV1::Ready), Err(Refusal::WrongState));
+        assert_eq!(next(&world), Some(expected));
+    }
+}
+
+#[test]
+fn a_delegation_keeps_the_setup_and_the_instructions() {
+    let (mut world, _) = confirmed();
+    alice_says(&mut world, WORK, MissionDecision::WaiveReadiness);
+    let mut delegate = |seats, setup| {
+        let MissionActV1::Branch(mut branch) = delegation(|_| {}) else { panic!("a delegation is a branch") };
+        (branch.contract.terms.seats, branch.contract.terms.setup_optional) = (seats, Some(Text::lossy(setup)));
+        world.act_as("worker", MissionActV1::Branch(branch))
+    };
+    assert_eq!(delegate(Vec::new(), "make tools"), Err(Refusal::Unauthorized));
+    assert_eq!(delegate(step().terms.seats, "make more"), Err(Refusal::Unauthorized));
+    assert_eq!(delegate(step().terms.seats, "make tools"), Ok(()));
+}
+
+#[test]
+fn seats_and_their_commands_need_feature_level_10() {
+    let mut world = World::with_work(work_contract(|_| {}));
+    let waiver = world.alice_answers(WORK, MissionDecision::WaiveReadiness);
+    assert_eq!(world.refused(waiver), Refusal::FeatureLevel);
+    assert_eq!(world.report_as("worker", RunActV1::Ready), Err(Refusal::FeatureLevel));
+    assert_eq!(world.act_as("agent", MissionActV1::New(Box::new(brief_with_step(step())))), Err(Refusal::FeatureLevel));
+}
