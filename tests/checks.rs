@@ -255,11 +255,11 @@ fn two_commands_lead_from_a_clone_to_its_first_landing() {
 
 fn a_failure_names_its_test_and_counts_the_tries(clone: &Checkout) {
     let landed = clone.landed("main");
-    clone.commit("broken.test", "printf 'it \\033[2Kbroke\\n'; false\n");
+    clone.commit("broken.test", "printf 'it \\033[31mbroke\\033[2J\\n'; false\n");
     let failed = clone.run("land");
     failed.assert_exit(REFUSED, &["refused: check test has failed", "  | FAILED broken.test", "redlatch check log"]);
     assert!(!failed.err.contains("check_missing"), "{failed:#?}");
-    assert!(!failed.err.contains('\x1b'), "{failed:#?}");
+    assert!(!failed.err.contains('\x1b') && failed.err.contains("it broke"), "{failed:#?}");
     clone.run("land").assert_exit(REFUSED, &["try 2 of this commit"]);
     assert_eq!(clone.landed("main"), landed);
 

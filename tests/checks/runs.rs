@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 
+use redlatch_fakes::model;
+use serde_json::json;
+
 use super::*;
 
 const KEY: &str = "sk-0123456789abcdef";
@@ -36,7 +39,8 @@ impl Crew {
 
     fn start_service(&mut self, name: &'static str) {
         let section = format!(
-            "[{}]\ncommand = 'sh {}'\naccepts_delegation = {}\nbrain_seconds = 120\nkey_files.API_KEY = '{}'\n",
+            "[{}]\ncommand = 'sh {}'\naccepts_delegation = {}\nbrain_seconds = 120\ncapabilities = ['as-{name}']\n\
+             key_files.API_KEY = '{}'\n",
             if name == "reviewer" { name } else { "worker" },
             self.organism.path(&format!("signals/{name}.sh")),
             name == "second",
@@ -117,7 +121,8 @@ impl Crew {
     fn approve_landing(&self, mission: &str) {
         self.wait_for(mission, "/run/phase", "merge_wait");
         let before = self.clone.landed("main");
-        self.watch(mission, " approve ");
+        let sentence = format!("{mission} waits for approver or deputy to decide the landing");
+        assert!(self.watch(mission, " approve ").contains(&sentence));
         self.clone.approve();
         eventually("the branch moves", STEP_TIMEOUT, || (self.clone.landed("main") != before).then_some(()));
     }
@@ -190,6 +195,86 @@ fn runs_learn_from_findings_and_obey_their_terms_and_a_red() {
     a_red_ends_the_program_and_the_work_goes_on_after_the_reset(&crew);
     a_reviewer_shows_its_verdicts_only_after_persons_decide(&mut crew);
     a_runner_that_cannot_demote_measures_no_agent(&crew);
+}
+
+#[test]
+fn a_cancelled_mission_ends_after_its_worker_has_cleaned_and_claimed_the_reset() {
+    let crew = Crew::start("runs-cancelled");
+    crew.script("first", &crew.hold("work"));
+    crew.begin("m1", "[[steps]]\nphase = 'reset'\nread = 'token'\nexpected = 'absent'");
+    crew.watch("m1", "holds work");
+    crew.clone.json("approver", "mission close m1 --outcome cancelled --reason unwanted --yes");
+    crew.watch("m1", "run_cleaned");
+    crew.wait_for("m1", "/next", "verify");
+    crew.clone.json("runner", &format!("mission verify m1 --folder {}", crew.organism.path("signals")));
+    assert_eq!(events(&crew.wait_for("m1", "/state", "cancelled"), "run_ended", "note"), ["interrupted"]);
+}
+
+#[test]
+fn seats_get_their_instructions_once_the_workers_are_ready_or_a_founder_waives() {
+    let crew = Crew::start("runs-seats");
+    let own = r#"seat=$(grep -o 'seat-[a-z]*' $REDLATCH_PROMPT | xargs)
+        if [ $REDLATCH_ROLE = worker ]; then mv tool feature; echo "{\"outcome\": \"$seat.\"}"
+        else [ ! -e tool ]; echo "{\"verdict\": \"APPROVE\", \"summary\": \"$seat.\", \"findings\": [\"x\"]}"
+        fi | tr - _ >$REDLATCH_RESULT"#;
+    for name in ["first", "second", "reviewer"] {
+        crew.script(name, own);
+    }
+    let keys = format!(
+        "setup = 'ls check.sh {} && touch tool litter'\npaths = ['feature']\n\
+         needs = {{ worker = ['as-second'], reviewer = ['as-reviewer'] }}\n\
+         instructions = {{ worker = 'seat-w', reviewer = 'seat-r', member = 'seat-m', chair = 'seat-c' }}\n\
+         panel = [{{}}, {{ needs = ['as-first'], instruction = 'seat-own' }}]",
+        crew.organism.path("signals/compiler")
+    );
+    crew.clone.json("agent", &crew.proposal(&keys));
+    let confirmed = crew.organism.tool_as("approver", &[], &["mission", "confirm", "m1", "--yes"]);
+    confirmed.assert_exit(0, &["ls check.sh", "reviewer: as-reviewer", "member first: seat-own"]);
+    let watched = crew.watch("m1", "--waive-readiness");
+    assert!(watched.contains("second is not ready") && watched.contains("compiler"), "{watched}");
+
+    crew.release("compiler");
+    crew.clone.json("approver", "mission answer m1 --waive-readiness --reason installed --yes");
+    crew.approve_landing("m1");
+    let notes = crew.wait_for("m1", "/state", "complete")["events"].to_string();
+    for told in ["seat_m seat_own", "seat_m", "seat_c", "seat_w", "seat_r"] {
+        assert!(notes.contains(&format!(": {told}.")), "{told}: {notes}");
+    }
+    crew.begin("m2", "workers = ['first']\nsetup = 'ls feature'");
+    assert_eq!(events(&crew.wait_for("m2", "/state", "open"), "worker_ready", "by"), ["first"]);
+}
+
+#[test]
+fn a_reviewer_spends_within_the_budget_and_its_failures_are_recorded() {
+    let mut crew = Crew::start("runs-budget");
+    let mut approval = model::completion(r#"{"verdict": "APPROVE", "summary": "fine"}"#, "stop");
+    approval.1["usage"] = json!({"prompt_tokens": 9, "completion_tokens": 7});
+    let (url, requests) = model::serve(vec![("401 No", json!({"error": "the key has expired"})), approval]);
+    let priced = "prices.m = { input = 0, output = 1000000 }";
+    // A new process tries at once.
+    let restart = |crew: &mut Crew, prices: &str| {
+        crew.kill("reviewer");
+        let section =
+            format!("[reviewer]\n{prices}\nmodel = {{ url = '{url}', model = 'm', output_tokens_max = 100 }}\n");
+        crew.services.insert("reviewer", Runner::start_with(&crew.organism, "reviewer", "reviewer", &section));
+    };
+    restart(&mut crew, priced);
+    crew.script("first", "touch feature; echo 'I am done.' >$REDLATCH_RESULT");
+    crew.clone.run(&crew.proposal("")).assert_exit(2, &["set `budget`"]);
+    let brief = crew.organism.file("brief.toml", "goal = 'g'\nbudget = 99\n[[steps]]\nland = 'main'\nwork = 'w'");
+    crew.clone.json("agent", &format!("mission new {brief}"));
+    restart(&mut crew, "");
+    crew.clone.json("approver", "mission confirm m1 --yes");
+    crew.watch("m1", "has failed to answer: persons have confirmed calls within the budget");
+
+    restart(&mut crew, priced);
+    assert_eq!(events(&crew.wait_for("m1", "/next", "judge"), "run_ended", "note"), ["over_budget"]);
+    assert_eq!(requests.try_iter().count(), 0);
+    crew.clone.json("approver", "mission answer m1 --yes");
+    crew.watch("m1", "has failed to answer: the model's provider answered with status 401 (the key has expired)");
+    restart(&mut crew, priced);
+    let shown = crew.wait_for("m1", "/run/phase", "merge_wait");
+    assert_eq!([&shown["spent"], &shown["budget"]], ["7", "299"]);
 }
 
 fn a_panel_plans_and_a_delegate_lands_a_part(crew: &Crew) {
@@ -280,6 +365,13 @@ fn a_red_ends_the_program_and_the_work_goes_on_after_the_reset(crew: &Crew) {
     crew.release("work");
     crew.organism.wait_until_stops_end("after the drill");
     crew.organism.propose_and_approve(&["reset", "--cause", "drill"]);
+    crew.wait_for("m2", "/run/phase", "merge_wait");
+    let watched = crew.watch("m2", " approve ");
+    let sentence = watched.lines().find(|it| it.contains("to decide the landing")).expect(&watched);
+    for view in ["next", "show"] {
+        assert!(crew.clone.run(&format!("mission {view} m2")).out.contains(sentence), "{view}");
+    }
+    assert_eq!(crew.clone.json("agent", "mission next m2")["who"][0], "approver");
     crew.approve_landing("m2");
     crew.wait_for("m2", "/state", "complete");
 }

@@ -55,6 +55,7 @@ class Agent:
             elif data.get("waits_for") == "land" and not Path("mission.test").exists():
                 commit("mission.test", "true")
             elif data.get("waits_for") == "confirm":
+                assert data["waiting"].endswith(" to confirm its scope"), data
                 person("mission", "confirm", data["mission"], "--yes")
             elif data.get("waits_for") == "judge":
                 person("mission", "answer", data["mission"], "--yes")
@@ -86,6 +87,10 @@ async def makes_a_guarded_call(agent: Agent) -> None:
     inputs = dict.fromkeys(action["inputs"], "check.sh")
     called = await agent.follow("call", {"action": action["action"], "inputs": inputs})
     assert called["untrusted_data"]["output"].startswith("1 "), called
+    second = await agent.call("call", {"action": action["action"], "inputs": inputs, "arguments": {"unused": None}})
+    assert second["untrusted_data"]["repeats"] == called["untrusted_data"]["intent"], second
+    assert "second call" in second["next"]["text"], second
+    await agent.call("withdraw", {"intent": second["untrusted_data"]["intent"]})
 
 
 def fast_forward(candidate: str) -> None:
@@ -129,6 +134,7 @@ async def stops_at_a_red(agent: Agent) -> None:
 
 async def main() -> None:
     server = json.loads(Path(".mcp.json").read_text())["mcpServers"]["redlatch"]
+    server["args"] += ["--wait", "2"]
     async with Client(StdioServerParameters(**server)) as client:
         assert client.protocol_version == "2026-07-28"
         agent = Agent(client)

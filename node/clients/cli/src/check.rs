@@ -61,7 +61,8 @@ pub(crate) async fn run(command: CheckCommand, common: &Common) -> Done {
             };
             let answer = client.check_log(&of, digest).await?;
             common.print(&answer, |it| {
-                it.log.lines().map(|line| escape::line(&line.replace('\t', "    ")) + "\n").collect()
+                let log = redlatch_client::logs::without_colours(&it.log);
+                log.lines().map(|line| escape::line(&line.replace('\t', "    ")) + "\n").collect()
             })
         }
     }

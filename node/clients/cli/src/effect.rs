@@ -165,7 +165,7 @@ pub(crate) fn framed(text: &str) -> String {
 }
 
 fn called_text(answer: &Called) -> String {
-    framed(answer.output.as_deref().unwrap_or_default())
+    framed(&redlatch_client::logs::without_colours(answer.output.as_deref().unwrap_or_default()))
         + &output::lines(&[
             ("intent", answer.intent.clone()),
             ("state", answer.state.clone()),

@@ -89,7 +89,7 @@ pub(crate) enum MissionCommand {
         #[arg(long = "note", value_name = "TEXT", required = true)]
         notes: Vec<String>,
     },
-    /// End your mission as failed.
+    /// End your mission as failed, after its cleanup. Over a blocking branch, this asks a founder.
     GiveUp {
         #[command(flatten)]
         act: AgentAct,
@@ -282,7 +282,8 @@ pub(crate) async fn run(command: MissionCommand, common: &Common) -> Done {
         }
         MissionCommand::Next { mission } => {
             let mut answer = agent()?.next_step(mission).await?;
-            answer.command = answer.command.map(|it| common.repeat_dir(&it));
+            answer.command =
+                answer.command.map(|it| common.repeat_dir_in(&it, &["mission", "land", "release", "approve"]));
             common.print(&answer, next_text)
         }
         MissionCommand::Watch { mission } => watch::run(mission, common).await,

@@ -65,6 +65,7 @@ pub mod journal;
 pub mod land;
 mod landed;
 mod limits;
+pub mod logs;
 pub mod lookup;
 pub mod manifest;
 pub mod mission;

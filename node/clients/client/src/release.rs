@@ -213,7 +213,7 @@ async fn live_manifest(client: &Client, mission: MissionNumber) -> Result<Option
 }
 
 /// The latest candidate of each release, unproven.
-async fn candidates(client: &Client) -> Result<Vec<Candidate>, Failure> {
+pub(crate) async fn candidates(client: &Client) -> Result<Vec<Candidate>, Failure> {
     let request = v1::EvidenceRequest { with_candidates: true, ..Default::default() };
     let answer = client.ask(async |left| client.nodes.evidence(request, left).await).await?;
     answer.candidates.iter().map(|it| Candidate::from_canonical(it).map_err(unreadable)).collect()

@@ -16,7 +16,7 @@ use redlatch_link::nodes::CallError;
 use redlatch_link::world;
 use redlatch_proto::v1::{self, ClusterResponse};
 use redlatch_types::Name;
-use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
+use redlatch_types::limits::{PROOF_TEST_AGE_MS_MAX, RUN_LEVEL};
 use redlatch_types::records::RosterNode;
 
 use crate::answer::{Decimal, Drift, Node, PendingRollback, Status, UnlistedBuild};
@@ -42,7 +42,17 @@ pub(crate) async fn of_all(client: &Client) -> Result<(Reported, Option<InForce>
     report.parties = parties;
     report.verifiers = verifiers;
     let rules = add_backup_and_hints(client, &mut report).await;
+    if report.feature_level.0 >= RUN_LEVEL && report.has_majority() {
+        let crew = client.nodes.crew(client.left().min(NODE_TIMEOUT)).await.unwrap_or_default();
+        report.hints.extend(crew.members.iter().filter_map(network_hint));
+    }
     Ok(((report, reports_of_leader(&answers)), rules))
+}
+
+/// Names a worker or reviewer whose program can reach any host.
+fn network_hint(member: &v1::CrewMember) -> Option<String> {
+    member.announcement.as_ref().filter(|it| !it.is_confined)?;
+    Some(format!("the program of {} has its host's whole network: to limit it, see docs/operate/proxy.md", member.name))
 }
 
 fn reports_of_leader(answers: &[Result<ClusterResponse, CallError>]) -> Vec<v1::PartyReport> {
@@ -278,5 +288,18 @@ fn pending_rollback(rollback: v1::Rollback) -> PendingRollback {
         intent: hex::encode(&rollback.intent_digest),
         resource: rollback.resource,
         state: rollback.state,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_service_that_is_not_confined_gets_a_hint() {
+        for is_confined in [false, true] {
+            let announcement = Some(v1::Announcement { is_confined, ..Default::default() });
+            assert_eq!(network_hint(&v1::CrewMember { name: "zed".to_owned(), announcement }).is_none(), is_confined);
+        }
     }
 }

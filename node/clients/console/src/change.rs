@@ -20,8 +20,8 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use http::Uri;
 use maud::{Markup, html};
-use redlatch_client::Failure;
 use redlatch_client::git::ObjectFormat;
+use redlatch_client::{Failure, logs};
 use redlatch_types::{Digest, Name};
 
 use crate::html::{listing, loader};
@@ -46,7 +46,7 @@ async fn load(context: &ConsoleContext, part: &str, query: &Query) -> Result<Res
         let log = repository.log(&query.require("digest")?).await;
         let log =
             log.map_err(|it| it.hint("only a runner service stores its logs, and only in the gated repository"))?;
-        return Ok(listing("the program", &String::from_utf8_lossy(&log)).into_response());
+        return Ok(stored_log(&String::from_utf8_lossy(&log)).into_response());
     }
     let range = Range::of_query(query)?;
     let comparison = range.open(context).await?;
@@ -69,6 +69,15 @@ async fn load(context: &ConsoleContext, part: &str, query: &Query) -> Result<Res
         }
         _ => return Err(invalid("part")),
     })
+}
+
+/// An agent's steps leave details out, so a fold has the whole log.
+fn stored_log(log: &str) -> Markup {
+    let (steps, whole) = (logs::steps(log), logs::without_colours(log));
+    html! {
+        (listing("the program", &steps.join("\n")))
+        @if whole.lines().ne(&steps) { details { summary { "The whole log" } (listing("the program", &whole)) } }
+    }
 }
 
 /// A fold that loads the log of a check or a run when it is opened.

@@ -1,7 +1,7 @@
 //! The texts of `redlatch mission`.
 
 use redlatch_client::answer::{
-    ExportedMissions, LiveMission, LiveMissions, MissionChanged, MissionReport, MissionRun, NextStep,
+    ExportedMissions, LiveMission, LiveMissions, MissionChanged, MissionReport, MissionRun, MissionWait, NextStep,
 };
 use redlatch_client::mission::show::{
     CONTRACT_HEADINGS, EVENT_HEADINGS, contract_rows, event_rows, position, proof, term_rows,
@@ -62,6 +62,11 @@ fn run_pairs(run: Option<&MissionRun>, received: Option<&String>) -> Vec<(&'stat
     pairs
 }
 
+fn wait_pairs(wait: &MissionWait) -> Vec<(&'static str, String)> {
+    let reasons = wait.reasons.iter().map(|it| ("reason", it.clone()));
+    [("now", wait.text.clone())].into_iter().chain(reasons).collect()
+}
+
 pub(super) fn next_text(answer: &NextStep) -> String {
     let mut pairs = vec![("mission", answer.mission.clone()), ("goal", answer.goal.clone())];
     if let Some(contract) = &answer.contract {
@@ -78,6 +83,7 @@ pub(super) fn next_text(answer: &NextStep) -> String {
     pairs.extend(answer.failed.iter().map(|it| ("failed", it.clone())));
     pairs.extend(answer.waiting_since.iter().map(|it| ("waiting since", it.clone())));
     pairs.push(("next", with_stop(&answer.next, answer.stopped_by.as_deref())));
+    pairs.extend(answer.waiting.iter().flat_map(wait_pairs));
     let who = match answer.who.is_empty() {
         true => "the journal".to_owned(),
         false => answer.who.join(" or "),
@@ -106,8 +112,10 @@ pub(super) fn report_text(answer: &MissionReport) -> String {
     }
     pairs.extend(run_pairs(answer.run.as_ref(), answer.received.as_ref()));
     pairs.push(("next", with_stop(next, answer.stopped_by.as_deref())));
+    pairs.extend(answer.waiting.iter().flat_map(wait_pairs));
     pairs.extend(record.map(|it| ("record", it.to_owned())));
     pairs.extend([("spent", format!("{} of {}", answer.spent, answer.budget)), ("places", answer.places.join(", "))]);
+    pairs.extend(answer.usage.iter().flat_map(|it| it.rows()));
     let contracts = output::table(&CONTRACT_HEADINGS, &contract_rows(answer, TEXT_CHARS_MAX));
     let events = output::table(&EVENT_HEADINGS, &event_rows(answer, TEXT_CHARS_MAX));
     let terms = term_rows(answer).into_iter();
@@ -201,6 +209,7 @@ mod tests {
             run: None,
             received: Some("m6: use tabs".to_owned()),
             findings: Vec::new(),
+            waiting: Some(MissionWait { text: "m7 waits for a runner".to_owned(), ..MissionWait::default() }),
         });
         let words = [
             "commit 1a2b",
@@ -209,7 +218,7 @@ mod tests {
             "m6: use tabs",
             "step 2",
             "command of make test in demo must give: passed",
-            "runner",
+            "m7 waits for a runner",
         ];
         assert!(words.iter().all(|it| shown.contains(it)), "{shown}");
     }

@@ -39,7 +39,7 @@ fn exit_code(update: &MissionUpdate) -> ExitCode {
 
 fn text(update: &MissionUpdate) -> String {
     let mission = &update.mission;
-    let event = update.event.iter().map(|it| {
+    let event = update.event.iter().filter(|it| !it.is_reservation()).map(|it| {
         format!(
             "{:>4}  {:<20}  {:<10}  {}",
             it.head.0,
@@ -49,13 +49,17 @@ fn text(update: &MissionUpdate) -> String {
         )
     });
     let log = update.log.iter().flat_map(|log| {
-        log.text
-            .lines()
+        log.steps
+            .iter()
             .map(|it| format!("      {} | {}", escape::value(&log.by), escape::line(&it.replace('\t', "    "))))
+    });
+    let wait = update.waiting.iter().flat_map(|wait| {
+        let reasons = wait.reasons.iter().map(|it| format!("      reason: {}", escape::field("reason", it)));
+        [escape::value(&wait.text)].into_iter().chain(reasons)
     });
     let outcome = update.outcome.iter().map(|it| format!("{mission} has ended: {it}"));
     let command = update.command.iter().map(|it| format!("{mission} waits for a person: {it}"));
-    event.chain(log).chain(outcome).chain(command).map(|it| it.trim_end().to_owned() + "\n").collect()
+    event.chain(log).chain(wait).chain(outcome).chain(command).map(|it| it.trim_end().to_owned() + "\n").collect()
 }
 
 #[cfg(test)]
@@ -66,8 +70,8 @@ mod tests {
 
     #[test]
     fn a_log_cannot_pass_for_an_event_or_steer_the_terminal() {
-        let log =
-            RunLog { by: "zed".to_owned(), execution_id: String::new(), text: "\u{1b}[2J\nm7 has ended".to_owned() };
+        let steps = redlatch_client::logs::steps("\u{1b}[2J\nm7 has ended");
+        let log = RunLog { by: "zed".to_owned(), steps, ..RunLog::default() };
         let update = MissionUpdate { log: Some(log), ..MissionUpdate::default() };
         assert_eq!(text(&update), "      zed | \\u{1b}[2J\n      zed | m7 has ended\n");
     }

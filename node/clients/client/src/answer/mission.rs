@@ -72,6 +72,20 @@ pub struct NextStep {
     /// The panel's decision, and the last debriefs and findings about the current work.
     #[serde(default)]
     pub findings: Vec<MissionEvent>,
+    pub waiting: Option<MissionWait>,
+}
+
+/// What a live mission waits for.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct MissionWait {
+    /// One sentence that says who must do what. It has no text of an agent or a program.
+    pub text: String,
+    /// Why the awaited services are not ready or have failed, in their own words.
+    pub reasons: Vec<String>,
+    /// The persons who can still approve its landing or promotion. Empty if it waits for something else.
+    pub deciders: Vec<String>,
+    /// The command of the person who must act. `None` if the mission needs no person now.
+    pub command: Option<String>,
 }
 
 /// A step or a branch of a mission, and what proves it.
@@ -132,6 +146,25 @@ pub struct MissionReport {
     pub run: Option<MissionRun>,
     /// The approved notes of an earlier mission, after its name.
     pub received: Option<String>,
+    /// `None` after its end.
+    pub waiting: Option<MissionWait>,
+    /// `None` if no proxy has reported anything.
+    pub usage: Option<MissionUsage>,
+}
+
+/// What the proxies have measured. The mission's `spent` includes `cost` and `reserved`.
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct MissionUsage {
+    pub input_tokens: Decimal,
+    pub output_tokens: Decimal,
+    /// The cost of the programs that have ended.
+    pub cost: Decimal,
+    /// The reservations of the programs that still run, or whose service has crashed.
+    pub reserved: Decimal,
+    pub contacted: Vec<String>,
+    pub refused: Vec<String>,
+    /// Whether a host is missing in these lists.
+    pub is_cut: bool,
 }
 
 /// `mission export`.
@@ -178,11 +211,14 @@ pub struct MissionRun {
 }
 
 /// A part of what the program of a worker or reviewer has printed.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct RunLog {
     pub by: String,
     pub execution_id: String,
     pub text: String,
+    /// The output for people: no colours, and sentences in place of an agent's JSON events.
+    #[serde(default)]
+    pub steps: Vec<String>,
 }
 
 /// One line of `mission watch`. Exactly one of the optional members is set.
@@ -191,6 +227,7 @@ pub struct MissionUpdate {
     pub mission: String,
     pub event: Option<MissionEvent>,
     pub log: Option<RunLog>,
+    pub waiting: Option<MissionWait>,
     /// How the mission has ended.
     pub outcome: Option<String>,
     /// The command of the person who must decide now.

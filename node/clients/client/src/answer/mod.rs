@@ -73,7 +73,7 @@ pub use intent_report::{Advice, Decision, Finding, IntentLeaf, IntentReport, Sen
 pub use manifest::{Fact, Manifest, Present};
 pub use mission::{
     ExportedMissions, LiveMission, LiveMissions, MissionChanged, MissionContract, MissionEvent, MissionReport,
-    MissionRun, MissionTerm, MissionUpdate, NextStep, RunLog,
+    MissionRun, MissionTerm, MissionUpdate, MissionUsage, MissionWait, NextStep, RunLog,
 };
 pub use queue::{Queue, QueueEntry};
 pub use receipt::{Invalid, PolicyUpdated, Proof, Valid};

@@ -396,14 +396,19 @@ structures! {
     MissionEvent { head, change, by, note }
     MissionReport {
         mission, goal, state, ended_at, record, agent, path, next, stopped_by, budget, spent, places, used, steps,
-        branches, events, run, received
+        branches, events, run, received, waiting, usage
     }
     ExportedMissions { folder, missions, records, confirmed }
-    NextStep { mission, goal, next, who, stopped_by, contract, claimed, declined, command, failed, waiting_since, run, received, findings }
+    NextStep {
+        mission, goal, next, who, stopped_by, contract, claimed, declined, command, failed, waiting_since, run,
+        received, findings, waiting
+    }
     MissionRun { phase, attempt, worker, execution_id, commit }
     MissionTerm { name, value }
-    MissionUpdate { mission, event, log, outcome, command }
-    RunLog { by, execution_id, text }
+    MissionUpdate { mission, event, log, outcome, command, waiting }
+    MissionUsage { input_tokens, output_tokens, cost, reserved, contacted, refused, is_cut }
+    MissionWait { text, reasons, deciders, command }
+    RunLog { by, execution_id, text, steps }
     NewKey { public_key, file }
     KeyStatus { quorum_key_epoch, confirmed, roster_epoch, verifiers }
     SeatedVerifier { verifier, seat, domain, vote_key, may_be_down }
@@ -430,7 +435,7 @@ structures! {
     AskedPeer { name, address, answered, build_id, clock_skew_ms }
     Actions { actions, unanswered }
     DefinedAction { action, realm, about, resource, arguments, inputs }
-    Called { intent, state, decided_by, detail, exit_code, output_digest, output }
+    Called { intent, state, decided_by, detail, exit_code, output_digest, output, repeats }
     CheckedActions { checked }
     AskedVerifier { name, note }
     IssuedCertificates { certificates }

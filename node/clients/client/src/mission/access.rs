@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_proto::v1;
-use redlatch_types::endpoint::Endpoint;
+use redlatch_types::endpoint::{Endpoint, as_typed};
 use redlatch_types::limits::USAGE_LEVEL;
 use redlatch_types::records::{AccessV1, BriefV1, ContractV1, StepTermsV1};
 use redlatch_types::{Refusal, SubjectId};
@@ -75,7 +75,7 @@ pub(super) fn rows(terms: &StepTermsV1) -> impl Iterator<Item = (&'static str, S
     let access = &terms.access;
     let fetches = if access.has_fetch_tools { "the providers may fetch from any host" } else { "" };
     let rows = [
-        ("other hosts", join(&access.hosts)),
+        ("other hosts", join(&as_typed(&access.hosts))),
         ("fetch tools", fetches.to_owned()),
         ("may reach any host", others(terms, &access.confined)),
         ("within the budget", join(&access.priced)),

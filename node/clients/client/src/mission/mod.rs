@@ -10,6 +10,7 @@
 mod access;
 mod act;
 pub(crate) mod brief;
+mod closing;
 mod export;
 pub mod facts;
 mod form;
@@ -17,17 +18,20 @@ mod handover;
 pub(crate) mod hints;
 pub(crate) mod history;
 mod limits;
+mod measured;
 pub mod outline;
 mod person;
 mod propose;
 pub mod question;
 mod repository;
 pub mod runs;
+mod seats;
 pub mod show;
 mod target;
 pub(crate) mod terms;
 pub mod timeline;
 mod verify;
+pub mod waiting;
 mod watch;
 
 use std::path::Path;
@@ -56,7 +60,7 @@ use crate::in_force::InForce;
 use crate::progress::Reporter;
 use crate::push;
 use brief::{Caller, names, text};
-use facts::{MissionFacts, fetch_head, fetch_live_state};
+use facts::{MissionFacts, fetch_head, fetch_live_state, fetch_state};
 
 pub use act::{Act, Branch, Claim, Delegation};
 pub use brief::ContractOptions;
@@ -175,7 +179,11 @@ async fn carry_out(
         },
     };
     let (mission, head) = accepted(submitted)?;
-    Ok(changed(mission, head, act.result(), Some(attempt.request.event)))
+    let result = match act {
+        Act::GiveUp(_) => closing::result(client, mission, head).await?,
+        _ => act.result(),
+    };
+    Ok(changed(mission, head, result, Some(attempt.request.event)))
 }
 
 /// The act, and the number of the mission's last event.
@@ -374,8 +382,8 @@ fn changed(mission: MissionNumber, head: u64, result: &str, event: Option<EventI
 }
 
 /// Submits evidence or an answer about the event `head` of a mission. The journal refuses a repeat, because the mission
-/// has another event since, or has ended. So this looks whether the next event is this very record. Returns the number
-/// of its event.
+/// has another event since, or has ended. So this looks whether the next event is this very record. Notes can come
+/// before an answer. Returns the number of its event.
 async fn submit_once(client: &Client, command: &RawCommand, mission: MissionNumber, head: u64) -> Result<u64, Failure> {
     let submitted = client.submit(command).await?;
     let refusal = match submitted.accepted() {
@@ -384,9 +392,14 @@ async fn submit_once(client: &Client, command: &RawCommand, mission: MissionNumb
         Err(refusal) => refusal,
     };
     if matches!(refusal, Refusal::StaleHead | Refusal::UnknownMission) {
-        let (_, leaf) = client.leaf(&IndexKey::Mission(mission, head + 1)).await?;
-        if is_recorded(&leaf, command) {
-            return Ok(head + 1);
+        let last = fetch_state(client, mission).await?.map_or(u64::MAX, |(_, it)| it.head.max(head + 1));
+        for next in head + 1..=last {
+            let (_, leaf) = client.leaf(&IndexKey::Mission(mission, next)).await?;
+            if is_recorded(&leaf, command) {
+                return Ok(next);
+            } else if !closing::change_in(&leaf).is_some_and(|it| it.keeps_question()) {
+                break;
+            }
         }
     }
     Err(hints::refused_record(client, mission, command, refusal).await)

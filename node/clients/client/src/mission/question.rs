@@ -15,9 +15,16 @@ use redlatch_types::{Digest, Refusal};
 
 use super::facts::MissionFacts;
 use super::hints::{self, join};
-use super::{runs, show, submit_once};
+use super::{closing, runs, show, submit_once};
 use crate::client::Client;
 use crate::failure::{Failure, refused, usage};
+
+// Names of the rows that can change while the question stays the same.
+const LAST_EVENT: &str = "last event";
+const SPENT: &str = "spent";
+const UNCLEANED_HOSTS: &str = "check the hosts of";
+const EARLIER_FINDINGS: &str = "earlier findings";
+const OPEN_CLEANUP: &str = "not proven to be gone";
 
 /// What a person reads about a mission.
 pub struct Reading {
@@ -38,7 +45,7 @@ impl Reading {
                 true => first.to_string(),
                 false => format!("{first} or {present}"),
             },
-            facts: vec![("mission", mission.number.id().to_string()), ("last event", mission.state.head.to_string())],
+            facts: vec![("mission", mission.number.id().to_string()), (LAST_EVENT, mission.state.head.to_string())],
             texts: vec![("goal".to_owned(), mission.brief.goal.to_string())],
         }
     }
@@ -54,6 +61,9 @@ impl Reading {
             ("budget", mission.state.budget.to_string()),
             ("places", join(&brief.places)),
         ]);
+        if !mission.state.awaited_workers().is_empty() {
+            self.facts.push(("not proven ready", join(&mission.state.awaited_workers())));
+        }
         if !brief.contacts.is_empty() {
             self.facts.push(("contacts", join(&brief.contacts)));
         }
@@ -115,7 +125,7 @@ impl Reading {
         }
         if runs::has_earlier_findings(&mission.state) {
             let text = format!("not shown here: see redlatch mission show {}", mission.number.id());
-            self.push_text("earlier findings", text);
+            self.push_text(EARLIER_FINDINGS, text);
         }
         for event in mission.findings() {
             let author = match &event.basis {
@@ -135,17 +145,38 @@ impl Reading {
         Ok(())
     }
 
+    /// Adds what is not proven to be gone yet.
+    pub fn push_cleanup(&mut self, mission: &MissionFacts) {
+        self.facts.extend(mission.state.open_cleanup().map(|it| (OPEN_CLEANUP, closing::cleanup_words(&it))));
+    }
+
+    /// The text that must be the same when the person signs. It lacks what a note or a program's report can change.
+    pub fn binding_text(&self, mission: &MissionFacts) -> String {
+        let (mut facts, mut texts) = (self.facts.clone(), self.texts.clone());
+        facts.retain(|(name, _)| ![LAST_EVENT, SPENT, UNCLEANED_HOSTS, OPEN_CLEANUP].contains(name));
+        facts.push(("asked at", mission.state.question_head().to_string()));
+        // While programs run, their findings grow, and a person can only end the mission or unblock a branch.
+        if mission.summary.next != "judge" {
+            texts.retain(|(name, _)| name != EARLIER_FINDINGS && !(name.contains(" by ") && name.ends_with(", note")));
+        }
+        Reading { facts, texts, authors: String::new() }.to_text()
+    }
+
     fn push_stall(&mut self, mission: &MissionFacts, stall: Stall) {
         let ((cause, after_yes), state) = (runs::stall_words(stall), &mission.state);
         self.facts.push(("you are called because", cause.to_owned()));
-        self.facts.push(("spent", format!("{} of {}", state.spent, state.budget)));
+        self.facts.push((SPENT, format!("{} of {}", state.spent, state.budget)));
+        if let Some(amount) = runs::asked_amount(state) {
+            let total = state.budget.saturating_add(amount);
+            self.facts.push(("budget after a yes", format!("it grows by {amount}, to {total}")));
+        }
         if stall == Stall::Cleanup {
-            self.facts.push(("check the hosts of", join(state.work.uncleaned.values())));
+            self.facts.push((UNCLEANED_HOSTS, join(state.work.uncleaned.values())));
         }
         let close = format!("redlatch mission close {} --outcome failed --reason TEXT", mission.number.id());
         self.facts.extend([
             ("if yes", after_yes.to_owned()),
-            ("if no", runs::AFTER_NO.to_owned()),
+            ("if no", runs::after_no(stall).to_owned()),
             ("if you close it", format!("{}: {close}", runs::AFTER_CLOSE)),
         ]);
         if let Some(step) = state.current_step().and_then(|it| mission.brief.steps.get(it)) {
@@ -206,7 +237,9 @@ pub fn words(decision: &MissionDecision) -> (&'static str, &'static str) {
         MissionDecision::Approve => ("approve", "approved"),
         MissionDecision::Decline => ("decline", "declined"),
         MissionDecision::Unblock(_) => ("unblock", "unblocked"),
+        MissionDecision::WaiveReadiness => ("waive", "waived"),
         MissionDecision::Close(outcome) => ("close", outcome.word()),
+        MissionDecision::WaiveCleanup(outcome) => ("waive", outcome.word()),
     }
 }
 
@@ -214,7 +247,11 @@ pub fn words(decision: &MissionDecision) -> (&'static str, &'static str) {
 fn needs_reason(decision: &MissionDecision) -> bool {
     match decision {
         MissionDecision::Confirm | MissionDecision::Approve => false,
-        MissionDecision::Decline | MissionDecision::Unblock(_) | MissionDecision::Close(_) => true,
+        MissionDecision::WaiveReadiness
+        | MissionDecision::Decline
+        | MissionDecision::Unblock(_)
+        | MissionDecision::Close(_)
+        | MissionDecision::WaiveCleanup(_) => true,
     }
 }
 
@@ -245,7 +282,13 @@ pub fn unsigned_answer(
         return Err(not_asked());
     }
     let question = mission.state.question(&decision);
-    Ok(MissionAnswerV1::unsigned(mission.number, mission.state.head, question.ok_or_else(not_asked)?, decision, reason))
+    Ok(MissionAnswerV1::unsigned(
+        mission.number,
+        state.question_head(),
+        question.ok_or_else(not_asked)?,
+        decision,
+        reason,
+    ))
 }
 
 /// Whether the mission waits for such an answer. Otherwise the journal would refuse it after the person has signed.
@@ -255,13 +298,34 @@ fn is_asked(mission: &MissionFacts, decision: &MissionDecision) -> bool {
     let contract = state.current_contract().filter(|_| state.awaited_panel().is_none());
     let is_judged = contract.is_some_and(|it| it.method == ProofMethod::Judgement);
     match decision {
-        MissionDecision::Confirm => !is_open && !matches!(mission.summary.next.as_str(), "ready" | "wait"),
+        MissionDecision::Confirm => {
+            !is_open && !matches!(mission.summary.next.as_str(), "ready" | "wait" | "prepare" | "unready")
+        }
+        MissionDecision::WaiveReadiness => !state.awaited_workers().is_empty(),
         MissionDecision::Approve => is_judged,
         MissionDecision::Decline => is_judged || !is_open,
         // The person reads only about the current branch.
         MissionDecision::Unblock(branch) => current_branch(mission) == Some(*branch),
-        MissionDecision::Close(_) => true,
+        MissionDecision::Close(_) | MissionDecision::WaiveCleanup(_) => true,
     }
+}
+
+/// The word for what an answer has done. `mission` is from before the answer, and `head` is the answer's event.
+///
+/// # Errors
+/// [`Failure`] if no node has that event in time.
+pub async fn result(
+    client: &Client,
+    mission: &MissionFacts,
+    decision: &MissionDecision,
+    head: u64,
+) -> Result<&'static str, Failure> {
+    let may_wait = match decision {
+        MissionDecision::Close(_) => mission.state.open_cleanup().is_some(),
+        MissionDecision::Approve => runs::stall(&mission.state) == Some(Stall::GiveUp),
+        _ => false,
+    };
+    if may_wait { closing::result(client, mission.number, head).await } else { Ok(words(decision).1) }
 }
 
 /// Submits a signed answer. Returns the number of its event.
@@ -332,6 +396,8 @@ pub(super) mod tests {
             branches: BTreeMap::new(),
             last_branch: 0,
             provers: BTreeSet::new(),
+            closing: None,
+            asked_at: None,
             ended_branches: Digest::ZERO,
             budget: 0,
             spent: 0,
@@ -360,6 +426,18 @@ pub(super) mod tests {
         assert_eq!(answer(yes.clone(), ""), Ok(yes));
         assert_eq!(answer(no.clone(), " "), Err(ExitCode::Usage));
         assert_eq!(answer(no.clone(), "a test is missing"), Ok(no));
+    }
+
+    #[test]
+    fn a_note_changes_neither_the_answer_nor_its_binding_text() {
+        let signed = |head, asked_at| {
+            let mut mission = mission(true);
+            (mission.state.head, mission.state.asked_at) = (head, asked_at);
+            let answer = unsigned_answer(&mission, MissionDecision::Approve, Text::default()).expect("a question");
+            (answer, Reading::new(&mission).binding_text(&mission))
+        };
+        assert_eq!(signed(2, None), signed(3, Some(2)));
+        assert_ne!(signed(2, None).1, signed(3, None).1);
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Runs, panels and their terms, in words for people.
 
 use redlatch_journal::mission::{Mission, PanelStage, PositionId, Progress};
+use redlatch_types::endpoint::as_typed;
 use redlatch_types::records::{
     BranchKind, DebriefV1, GateFindingsV1, GateReceiptV1, MissionActV1, MissionChange, MissionEventV1, OpenBranchV1,
     ReviewV1, RunActV1, RunChange, RunPhase, Stall, StepTermsV1, Text,
@@ -17,7 +18,8 @@ const FINDINGS_MAX: usize = 4;
 /// What a founder's no does in a stalled mission.
 pub const AFTER_NO: &str = "the mission keeps waiting, and later attempts receive your reason";
 /// What the end of a stalled mission does.
-pub const AFTER_CLOSE: &str = "the mission ends without success and frees the slot; its landings stay";
+pub const AFTER_CLOSE: &str =
+    "the mission ends without success and frees the slot after its cleanup; its landings stay";
 
 /// Every term of a step, by name.
 pub(super) fn terms(terms: &StepTermsV1) -> Vec<(&'static str, String)> {
@@ -34,7 +36,7 @@ pub(super) fn terms(terms: &StepTermsV1) -> Vec<(&'static str, String)> {
             ("cost of an attempt", work.cost.to_string()),
             ("time limit", seconds(work.time_limit_seconds)),
             ("capabilities", join(&work.capabilities)),
-            ("provider hosts", join(&work.hosts)),
+            ("provider hosts", join(&as_typed(&work.hosts))),
         ]);
     }
     if let Some(panel) = &terms.panel_optional {
@@ -42,9 +44,10 @@ pub(super) fn terms(terms: &StepTermsV1) -> Vec<(&'static str, String)> {
             ("panel", join(&panel.members)),
             ("chair", panel.chair.to_string()),
             ("panel time limit", seconds(panel.time_limit_seconds)),
-            ("panel hosts", join(&panel.hosts)),
+            ("panel hosts", join(&as_typed(&panel.hosts))),
         ]);
     }
+    rows.extend(super::seats::rows(terms));
     rows.extend(super::access::rows(terms));
     rows.extend(terms.deadline_seconds_optional.map(|it| ("deadline", seconds(it))));
     for (_, value) in rows.iter_mut().filter(|(_, it)| it.is_empty()) {
@@ -64,6 +67,11 @@ pub fn stall(state: &Mission) -> Option<Stall> {
     stall_of(state.branches.get(&state.path.last()?.branch?)?)
 }
 
+/// What a founder's no does.
+pub fn after_no(stall: Stall) -> &'static str {
+    if stall == Stall::GiveUp { "the work returns to the blocking branch" } else { AFTER_NO }
+}
+
 /// What has happened, and what a founder's yes does.
 pub fn stall_words(stall: Stall) -> (&'static str, &'static str) {
     let again = "the work goes on, with all its attempts and its whole time again";
@@ -78,6 +86,10 @@ pub fn stall_words(stall: Stall) -> (&'static str, &'static str) {
             ("the budget does not cover the next call to a provider", "the budget grows, and the attempt begins again")
         }
         Stall::NoVerdict => ("the reviewers or the panel have failed in all their tries", again),
+        Stall::GiveUp => (
+            "the agent wants to give up while a blocking branch is open",
+            "the mission ends as failed, after its cleanup",
+        ),
         Stall::Deadline => ("the deadline has passed", again),
         Stall::Unanswered => ("checks, review, panel or landing have not ended in time", again),
         Stall::Terms => (
@@ -89,9 +101,14 @@ pub fn stall_words(stall: Stall) -> (&'static str, &'static str) {
         }
         Stall::Cleanup => (
             "a worker has not reported that its checkout and processes are gone",
-            "you state that they are gone, and the mission can complete",
+            "you state that they are gone, and the mission can end",
         ),
     }
+}
+
+/// What a yes in the current branch adds to the budget. `None` if it adds nothing.
+pub(super) fn asked_amount(state: &Mission) -> Option<u64> {
+    Some(state.branches.get(&state.path.last()?.branch?)?.amount).filter(|it| *it > 0)
 }
 
 /// The progress at the current or the stalled position.
@@ -112,6 +129,14 @@ pub(super) fn finding_heads(state: &Mission, events: &[MissionEventV1]) -> Vec<u
     if let Some(progress) = progress(state) {
         heads.extend(progress.plan);
         heads.extend(progress.findings.iter().rev().take(FINDINGS_MAX).rev());
+    }
+    for worker in state.awaited_workers() {
+        let failure = state.work.preparation.as_ref().map(|it| MissionChange::Run(it.id, RunChange::Unready(worker)));
+        heads.extend(events.iter().rfind(|it| Some(&it.change) == failure.as_ref()).map(|it| it.head));
+    }
+    if stall(state) == Some(Stall::GiveUp) {
+        let asked = events.iter().rfind(|it| matches!(act(it), Some(MissionActV1::GiveUp(_))));
+        heads.extend(asked.map(|it| it.head));
     }
     if stall(state) == Some(Stall::FailedStep) {
         let failed = events.iter().rfind(|it| matches!(it.change, MissionChange::Failed(_)));
@@ -215,9 +240,12 @@ fn words(change: &RunChange, act: Option<&RunActV1>) -> String {
         RunChange::Delivered(commit) => format!("commit {}", hex::encode(&commit.0)),
         RunChange::Checked(_) => "all checks have passed".to_owned(),
         RunChange::Ended(end, _) => end.to_string(),
+        RunChange::Reserved(_, meter) => format!("its program may spend {}", meter.cost),
+        RunChange::Settled(_, meter) => super::measured::of_program(meter),
         RunChange::OverBudget(service, needed) => {
             format!("the program of {service} needed {needed} with its next call")
         }
+        RunChange::Unready(worker) => format!("{worker} is not ready"),
         RunChange::NoVerdict(service) => format!("{service} has failed to answer"),
         _ => String::new(),
     };
@@ -225,7 +253,7 @@ fn words(change: &RunChange, act: Option<&RunActV1>) -> String {
         Some(RunActV1::Deliver(_, it) | RunActV1::Fail(_, it)) => debrief(it),
         Some(RunActV1::Review(.., it) | RunActV1::Reveal(it, _)) => answer(it, "finding"),
         Some(RunActV1::Choose(it)) => answer(it, "reason"),
-        Some(RunActV1::NoVerdict(reason)) => reason.to_string(),
+        Some(RunActV1::NoVerdict(reason) | RunActV1::Unready(reason)) => reason.to_string(),
         Some(RunActV1::TakeOver(silent)) => format!("{silent} has missed its heartbeats"),
         _ => failed_check(change)
             .map_or_else(String::new, |(command, it)| format!("`{command}`{}", labelled("finding", &it.findings))),

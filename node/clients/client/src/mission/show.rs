@@ -8,7 +8,7 @@ use redlatch_model::view::shorten;
 use redlatch_proto::v1;
 use redlatch_types::records::{
     ActionClass, BriefV1, ContractV1, GitRef, MissionActV1, MissionBasis, MissionChange, MissionEventV1, OpenBranchV1,
-    ProofMethod, RunPhase, RunnerEvidence, StepPhase,
+    ProofMethod, RunPhase, RunnerEvidence, Stall, StepPhase,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Digest, MissionNumber, Name, SubjectId};
@@ -21,7 +21,7 @@ use super::facts::{
 use super::history::{BranchState, History, last_no};
 use super::question::current_branch;
 use super::terms::person_of;
-use super::{hints, runs};
+use super::{hints, measured, runs, waiting};
 use crate::answer::{
     Decimal, LiveMission, LiveMissions, MissionContract, MissionEvent, MissionReport, MissionTerm, NextStep,
 };
@@ -114,15 +114,21 @@ pub(super) async fn given_or_current(client: &Client, given: Option<MissionNumbe
 async fn next(client: &Client, given: Option<MissionNumber>) -> Result<NextStep, Failure> {
     let number = given_or_current(client, given).await?;
     let facts = MissionFacts::fetch(client, number).await?;
-    let mut answer = next_step(&facts, &client.in_force().await?)?;
+    let rules = client.in_force().await?;
+    let mut answer = next_step(&facts, &rules)?;
     answer.command = answer.command.map(|it| match answer.next.as_str() {
-        "confirm" | "judge" => authenticator::command_for_person(client.genesis.kind, it),
+        "confirm" | "judge" | "unready" => authenticator::command_for_person(client.genesis.kind, it),
         _ => it,
     });
+    let wait = waiting::fetch(client, &facts.summary, &facts.state, &rules).await;
+    if answer.next == "run" && !wait.deciders.is_empty() {
+        (answer.who, answer.command) = (wait.deciders.clone(), wait.command.clone());
+    }
+    answer.waiting = Some(wait);
     Ok(answer)
 }
 
-/// What a mission waits for, which proof that needs, and who must act.
+/// What a mission waits for, which proof that needs, and who must act. [`Client::next_step`] adds `waiting`.
 ///
 /// # Errors
 /// [`Failure`] if a text does not have the digest in the state.
@@ -144,6 +150,7 @@ pub fn next_step(facts: &MissionFacts, rules: &InForce) -> Result<NextStep, Fail
         run: runs::current(&facts.state),
         findings: facts.findings().map(|it| event(it, rules)).collect(),
         received: facts.received.clone(),
+        waiting: None,
     })
 }
 
@@ -167,14 +174,15 @@ fn who(next: &str, facts: &MissionFacts, contract: Option<&ContractV1>, rules: &
             let verifiers = contract.iter().flat_map(|it| &it.verifiers);
             verifiers.map(ToString::to_string).collect()
         }
-        "confirm" | "judge" => persons(next, &facts.state, rules),
+        "prepare" => facts.state.awaited_workers().iter().map(ToString::to_string).collect(),
+        "confirm" | "judge" | "unready" => persons(next, &facts.state, rules),
         "panel" | "run" | "clean" => services(next, &facts.state, rules).iter().map(ToString::to_string).collect(),
         _ => vec![facts.state.agent.to_string()],
     }
 }
 
 /// The workers, runners or reviewers for which the mission waits.
-fn services(next: &str, state: &Mission, rules: &InForce) -> Vec<SubjectId> {
+pub(super) fn services(next: &str, state: &Mission, rules: &InForce) -> Vec<SubjectId> {
     match (next, state.open_run()) {
         ("panel", _) => runs::awaited_members(state).unwrap_or_default(),
         ("clean", _) => Vec::from_iter(BTreeSet::from_iter(state.work.uncleaned.values().cloned())),
@@ -200,6 +208,7 @@ pub fn persons(next: &str, mission: &Mission, rules: &InForce) -> Vec<String> {
     agents.extend(mission.work.principal.iter().chain([&mission.agent]));
     let can_act = |person: &&SubjectId| match next {
         "confirm" => !mission.confirmed_by.contains(*person),
+        "unready" => true,
         "judge" if runs::stall(mission).is_some() => true,
         "judge" => agents.iter().all(|it| person_of(rules, it) != *person),
         _ => false,
@@ -219,7 +228,8 @@ fn command(next: &str, facts: &MissionFacts, contract: Option<&ContractV1>, rule
         return Some(format!("redlatch release new {} --commit {commit}", manifest.version));
     }
     Some(match next {
-        "panel" | "run" | "clean" => watch,
+        "panel" | "run" | "clean" | "prepare" => watch,
+        "unready" => super::seats::waiver(facts.number),
         "claim" | "complete" if facts.state.is_unattended() => watch,
         "ready" => format!("redlatch mission new FILE --renew {id}"),
         "confirm" => mission,
@@ -330,7 +340,10 @@ fn shown_branch(branch: &OpenBranchV1, state: BranchState, contract: Option<&Con
         cause: None,
         state: String::new(),
         phase: branch.contract.phase.to_string(),
-        claim: format!("the work may go on, although {cause}"),
+        claim: match runs::stall_of(branch) {
+            Some(Stall::GiveUp) => format!("the mission may end as failed: {cause}"),
+            _ => format!("the work may go on, although {cause}"),
+        },
         method: branch.contract.method.to_string(),
         place: String::new(),
         target: target.to_owned(),
@@ -405,7 +418,10 @@ pub(super) async fn fetch_report(
     let brief = fetch_brief(client, number).await?;
     let rules = client.in_force().await?;
     let received = fetch_received(client, live.as_ref().map(|it| &it.1), &events).await?;
-    let answer = report(number, &brief, &events, live.as_ref(), recorded, received, &rules);
+    let mut answer = report(number, &brief, &events, live.as_ref(), recorded, received, &rules);
+    if let Some((summary, state)) = live.filter(|_| answer.ended_at.is_none()) {
+        answer.waiting = Some(waiting::fetch(client, &summary, &state, &rules).await);
+    }
     Ok((answer, brief, events))
 }
 
@@ -437,10 +453,8 @@ pub(super) fn report(
         shown_branch(branch, *state, contract.as_ref())
     });
     let spent = live.map(|(_, state)| state.spent);
-    let record = closed.map(|it| match it.end_number <= recorded {
-        true => "written",
-        false => "pending",
-    });
+    let record = closed.map(|it| if it.end_number <= recorded { "written" } else { "pending" });
+    let usage = closed.map(|it| &it.usage).or(live.map(|(_, state)| &state.work.usage));
     let used: Vec<&Name> = match (live, closed) {
         (_, Some(packet)) => packet.used.iter().collect(),
         (Some((_, state)), None) => state.used.iter().collect(),
@@ -465,6 +479,8 @@ pub(super) fn report(
         events: events.iter().map(|it| event(it, rules)).collect(),
         run: live.map_or_else(|| runs::last(events), |(_, state)| runs::current(state)),
         received,
+        waiting: None,
+        usage: usage.and_then(|it| measured::of_mission(it, events)),
     }
 }
 
@@ -529,6 +545,7 @@ pub(super) fn event_note(event: &MissionEventV1) -> String {
         }
         _ => act(event).map_or_else(String::new, |act| note(&act)),
     };
+    let note = super::closing::note(&event.change, note);
     match branch_of(&event.change) {
         Some(branch) if note.is_empty() => format!("branch {branch}"),
         Some(branch) => format!("branch {branch}: {note}"),
@@ -627,11 +644,13 @@ pub fn term_rows(answer: &MissionReport) -> Vec<(String, Vec<(&str, String)>)> {
 /// The events, with texts of at most this many characters. Work notes and the reports of runs and panels stay whole.
 pub fn event_rows(answer: &MissionReport, chars_max: usize) -> Vec<Vec<String>> {
     let row = |it: &MissionEvent| {
-        let is_whole = ["run_", "panel_", "noted"].iter().any(|start| it.change.starts_with(start));
+        let is_whole = ["run_", "panel_", "usage_", "no_verdict", "noted", "closing", "closed"]
+            .iter()
+            .any(|start| it.change.starts_with(start));
         let note = shorten(it.note.clone(), if is_whole { usize::MAX } else { chars_max });
         vec![it.head.to_string(), it.change.clone(), it.by.clone(), note]
     };
-    answer.events.iter().map(row).collect()
+    answer.events.iter().filter(|it| !it.is_reservation()).map(row).collect()
 }
 
 #[cfg(test)]

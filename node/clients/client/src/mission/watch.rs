@@ -3,22 +3,23 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use redlatch_journal::mission::Mission;
 use redlatch_link::exit::ExitCode;
-use redlatch_link::world;
+use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::MissionNumber;
 use redlatch_types::records::MissionChange;
 
 use super::facts::{fetch_events_after, fetch_live, fetch_state};
-use super::{hints, show};
-use crate::answer::{MissionUpdate, RunLog};
-use crate::authenticator::command_for_person;
+use super::{hints, show, waiting};
+use crate::answer::{MissionUpdate, MissionWait, RunLog};
 use crate::client::Client;
 use crate::failure::Failure;
+use crate::logs;
 
 /// Pause between two questions to the nodes.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// Pause between two questions about the parties, while the mission's state stays the same.
+const WAIT_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the leader may take to send the logs. Views go on without them.
 const LOG_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -31,6 +32,8 @@ pub struct Watch {
     /// By author and execution id.
     logs: BTreeMap<(String, Vec<u8>), LogCursor>,
     pending: VecDeque<MissionUpdate>,
+    /// The last sentence, when it was fetched, and for which state.
+    wait: Option<(MissionWait, Monotonic, v1::LiveMission)>,
     is_over: bool,
 }
 
@@ -53,7 +56,15 @@ impl Client {
         if !(1..=last).contains(&mission.0) {
             return Err(hints::not_live(mission, MissionNumber(last)));
         }
-        Ok(Watch { client, mission, head: 0, logs: BTreeMap::new(), pending: VecDeque::new(), is_over: false })
+        Ok(Watch {
+            client,
+            mission,
+            head: 0,
+            logs: BTreeMap::new(),
+            pending: VecDeque::new(),
+            wait: None,
+            is_over: false,
+        })
     }
 
     /// The last lines that worker and reviewers have printed in the open mission's last run. Empty if no leader answers.
@@ -61,7 +72,10 @@ impl Client {
         let tail = |(by, log): (String, v1::LiveLog)| {
             let text = String::from_utf8_lossy(&log.end);
             let skipped = text.lines().count().saturating_sub(lines_max);
-            RunLog { by, execution_id: hex::encode(&log.id), text: text.split_inclusive('\n').skip(skipped).collect() }
+            let mut steps = logs::steps(&(logs::gap(log.offset) + &text));
+            steps.drain(..steps.len().saturating_sub(lines_max));
+            let text = text.split_inclusive('\n').skip(skipped).collect();
+            RunLog { by, execution_id: hex::encode(&log.id), text, steps }
         };
         match self.for_call().await {
             Ok(client) => live_logs(&client).await.into_iter().map(tail).collect(),
@@ -70,8 +84,13 @@ impl Client {
     }
 }
 
+/// The workers and reviewers that ask for work. `None` if no leader answers.
+pub(super) async fn crew(client: &Client) -> Option<Vec<v1::CrewMember>> {
+    Some(client.nodes.crew(LOG_TIMEOUT).await.ok()?.members)
+}
+
 async fn live_logs(client: &Client) -> Vec<(String, v1::LiveLog)> {
-    let members = client.nodes.crew(LOG_TIMEOUT).await.unwrap_or_default().members;
+    let members = crew(client).await.unwrap_or_default();
     let logs = members.into_iter().filter_map(|it| Some((it.name, it.announcement?.log?)));
     logs.filter(|(_, it)| !it.end.is_empty()).collect()
 }
@@ -120,12 +139,19 @@ impl Watch {
                 let cursor = self.logs.entry((by.clone(), log.id.clone())).or_default();
                 let (text, execution_id) = (cursor.advance(&log), run.id.to_string());
                 if !text.is_empty() {
-                    self.push(|it| it.log = Some(RunLog { by, execution_id, text }));
+                    self.push(|it| it.log = Some(RunLog { by, execution_id, steps: logs::steps(&text), text }));
                 }
             }
         }
-        if let Some(command) = decision(client, &summary, &state).await? {
-            self.push(|it| it.command = Some(command_for_person(client.genesis.kind, command)));
+        if self.wait.as_ref().is_some_and(|(_, at, known)| *known == summary && at.elapsed() < WAIT_INTERVAL) {
+            return Ok(());
+        }
+        let wait = waiting::fetch(client, &summary, &state, &client.in_force().await?).await;
+        if self.wait.replace((wait.clone(), Monotonic::now(), summary)).is_none_or(|(last, ..)| last != wait) {
+            self.push(|it| it.waiting = Some(wait.clone()));
+        }
+        if wait.command.is_some() {
+            self.push(|it| it.command = wait.command);
         }
         Ok(())
     }
@@ -138,25 +164,8 @@ impl Watch {
     }
 }
 
-/// The command of a person, if the mission cannot go on without one.
-async fn decision(client: &Client, summary: &v1::LiveMission, state: &Mission) -> Result<Option<String>, Failure> {
-    let id = MissionNumber(summary.mission).id();
-    let landing = state.path.last().and_then(|it| it.landing);
-    Ok(match (summary.next.as_str(), summary.stopped_by.as_str(), landing) {
-        ("confirm", ..) => Some(format!("redlatch mission confirm {id}")),
-        ("judge", ..) => Some(format!("redlatch mission answer {id}")),
-        (_, "red_latched" | "frozen", _) => Some("redlatch red show".to_owned()),
-        (.., Some(intent)) => {
-            let live = client.intents().await?.answer.intents;
-            let waits = live.iter().any(|it| it.intent == intent.to_string() && it.waits_for_persons());
-            waits.then(|| format!("redlatch approve {intent}"))
-        }
-        _ => None,
-    })
-}
-
 impl LogCursor {
-    /// What is new in a log. An unfinished line waits until the log stops growing.
+    /// What is new in a log. An unfinished line waits until the log stops growing, a JSON event until it is whole.
     fn advance(&mut self, log: &v1::LiveLog) -> String {
         let total = log.offset.saturating_add(log.end.len() as u64);
         // A reviewer can start again for the same run.
@@ -165,14 +174,11 @@ impl LogCursor {
         }
         let start = self.shown.max(log.offset);
         let fresh = usize::try_from(start - log.offset).ok().and_then(|it| log.end.get(it..)).unwrap_or_default();
-        let length = match total == self.received {
+        let length = match total == self.received && !logs::is_unfinished(fresh) {
             true => fresh.len(),
             false => fresh.iter().rposition(|it| *it == b'\n').map_or(0, |it| it + 1),
         };
-        let gap = match start - self.shown {
-            0 => String::new(),
-            bytes => format!("[{bytes} bytes are not shown]\n"),
-        };
+        let gap = logs::gap(start - self.shown);
         (self.shown, self.received) = (start.saturating_add(length as u64), total);
         gap + &String::from_utf8_lossy(&fresh[..length])
     }
@@ -192,6 +198,8 @@ mod tests {
             (1, "\nbc\nd", ""),
             (9, "e\n", "[3 bytes are not shown]\ne\n"),
             (0, "again\n", "again\n"),
+            (6, "{\"a", ""),
+            (6, "{\"a", ""),
         ] {
             let log = v1::LiveLog { id: Vec::new(), offset, end: end.into() };
             assert_eq!(cursor.advance(&log), expected);

@@ -138,7 +138,8 @@ async fn run(line: &str, tree: &Path, work: &Path, version: &Text, reporter: &Re
     let status = loop {
         let (ended, mut line) = (world::timeout(OUTPUT_INTERVAL, child.wait()).await, Vec::new());
         while (&mut output).take(LINE_BYTES_MAX).read_until(b'\n', &mut line).map_err(failed)? > 0 {
-            reporter.notice(format!("  | {}", escape::line(String::from_utf8_lossy(&line).trim_end())));
+            let plain = crate::logs::without_colours(&String::from_utf8_lossy(&line));
+            reporter.notice(format!("  | {}", escape::line(plain.trim_end())));
             line.clear();
         }
         if let Ok(status) = ended {

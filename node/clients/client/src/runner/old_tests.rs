@@ -113,12 +113,7 @@ fn restore(git: &Git, new: &ObjectId, changes: &[u8]) -> Result<ObjectId, GitErr
 
 /// The first lines of a log that name failed tests.
 fn failed_tests(log: &[u8]) -> Option<String> {
-    let log = String::from_utf8_lossy(log);
-    // A colour is `ESC [`, numbers, and a letter.
-    let mut parts = log.split("\x1b[");
-    let first = parts.next().unwrap_or_default();
-    let plain = parts.map(|it| it.split_once(char::is_alphabetic).map_or(it, |(_, rest)| rest));
-    let log = String::from_iter([first].into_iter().chain(plain));
+    let log = crate::logs::without_colours(&String::from_utf8_lossy(log));
     let names_a_test = |line: &&str| {
         let is_total = ["FAILED (", "✖ failing", "BUILD ", "● Console"].iter().any(|it| line.starts_with(it));
         !is_total

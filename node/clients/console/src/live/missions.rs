@@ -1,9 +1,11 @@
 //! Reads the live missions for the lists.
 
+use redlatch_client::answer::MissionWait;
 use redlatch_client::in_force::InForce;
 use redlatch_client::mission::facts::{fetch_goal, fetch_state};
 use redlatch_client::mission::runs::stall;
 use redlatch_client::mission::show::persons;
+use redlatch_client::mission::waiting;
 use redlatch_client::{Client, Failure};
 use redlatch_proto::v1;
 use redlatch_types::MissionNumber;
@@ -23,11 +25,13 @@ pub(crate) struct ListedMission {
     pub(crate) persons: Vec<String>,
     /// Why the journal calls a founder.
     pub(crate) stall: Option<Stall>,
+    /// `None` until it was fetched.
+    pub(crate) waiting: Option<MissionWait>,
 }
 
 impl ListedMission {
     pub(crate) fn waits_for_persons(&self) -> bool {
-        matches!(self.summary.next.as_str(), "confirm" | "judge")
+        matches!(self.summary.next.as_str(), "confirm" | "judge" | "unready")
     }
 
     pub(crate) fn asks(&self, person: Option<&String>) -> bool {
@@ -49,11 +53,10 @@ impl ListedMission {
         if self.goal.is_empty() {
             self.goal = fetch_goal(client, number).await.unwrap_or_default();
         }
-        if self.waits_for_persons()
-            && let Ok(Some((summary, state))) = fetch_state(client, number).await
-        {
+        if let Ok(Some((summary, state))) = fetch_state(client, number).await {
             self.persons = persons(&summary.next, &state, rules);
             self.stall = stall(&state);
+            self.waiting = Some(waiting::fetch(client, &summary, &state, rules).await);
         }
     }
 }
@@ -81,9 +84,13 @@ pub(super) async fn read(
             goal: earlier.map_or_else(String::new, |it| it.goal.clone()),
             persons: same.map_or_else(Vec::new, |it| it.persons.clone()),
             stall: same.and_then(|it| it.stall),
+            waiting: same.filter(|it| it.summary == summary).and_then(|it| it.waiting.clone()),
             summary,
         };
-        if mission.is_incomplete() && fetches < FETCHES_MAX {
+        // Services fail and landings are decided without an event of the mission.
+        let is_at_work = mission.summary.has_slot && !mission.waits_for_persons()
+            || matches!(&*mission.summary.next, "prepare" | "unready");
+        if is_at_work || (mission.is_incomplete() || mission.waiting.is_none()) && fetches < FETCHES_MAX {
             fetches += 1;
             mission.complete(client, rules).await;
         }

@@ -8,9 +8,9 @@ use axum::response::Response;
 use http::Uri;
 use maud::{Markup, html};
 use redlatch_client::answer::{MissionReport, NextStep, ReleaseReport};
-use redlatch_client::mission::facts::MissionFacts;
+use redlatch_client::mission::facts::{MissionFacts, fetch_state};
 use redlatch_client::mission::question::current_branch;
-use redlatch_client::mission::runs::{self, AFTER_CLOSE, AFTER_NO};
+use redlatch_client::mission::runs::{self, AFTER_CLOSE};
 use redlatch_client::mission::show::next_step;
 use redlatch_client::mission::timeline::Timeline;
 use redlatch_client::{ExitCode, Failure};
@@ -18,12 +18,11 @@ use redlatch_types::MissionNumber;
 use redlatch_types::records::{MissionChange, RELEASES, Stall};
 
 use super::actions::{branch, gaps, state};
-use super::missions::awaited;
 use super::{bar, release};
 use crate::ConsoleContext;
 use crate::change::view::Change;
 use crate::html::{counted, fact, free_text, list, plain, quoted, quoted_title, row, sentence, short_id, spaced};
-use crate::mission_decision::{Button, ENDS, number, read};
+use crate::mission_decision::{Button, ENDS, WAIVE_CLEANUP, number, read};
 use crate::page::{STRIP, json_problem, or_failure, page, update};
 use crate::request::{Context, Query, complete};
 
@@ -32,7 +31,7 @@ pub(super) async fn show(State(context): Context, Path(id): Path<String>) -> Res
     or_failure(&context, complete(page_of(&context, &id)))
 }
 
-/// Each event changes the question. So the page shows the new events, and lets the person sign nothing more.
+/// Shows the new events. Once the question has changed, the page lets the person sign nothing more.
 pub(super) async fn live(State(context): Context, Path(id): Path<String>, uri: Uri) -> Response {
     let parts = async {
         let (number, head, view) = (number(&id)?, Query::of(&uri).require::<u64>("head")?, context.live());
@@ -43,15 +42,22 @@ pub(super) async fn live(State(context): Context, Path(id): Path<String>, uri: U
         if !view.missions.iter().flatten().any(|it| it.summary.mission == number.0 && it.summary.head <= head) {
             let it = context.common.client("approver")?.mission_timeline(number).await?;
             if it.entries.len() as u64 > head {
+                let state = fetch_state(&context.common.client("approver")?, number).await?;
+                let is_over =
+                    state.is_none_or(|(_, now)| now.question_head() > head || now.head < it.entries.len() as u64);
                 let parts = html! {
+                    (run::waiting(it.report.waiting.as_ref())) (run::usage(it.report.usage.as_ref()))
                     (byline(&it.report)) (timeline::steps(&it)) (timeline::events(&context, number, &it))
                     (run::summary(it.report.run.as_ref())) (logs)
-                    div #prospect data-over { p { "The mission has moved on. " @if it.report.next.as_deref() == Some("judge") { strong { "A person must decide. " } } a href={ "/missions/" (id) } { "Load the page again" } } }
+                    @if is_over { div #prospect data-over { p { "The mission has moved on. " @if it.report.next.as_deref() == Some("judge") { strong { "A person must decide. " } } a href={ "/missions/" (id) } { "Load the page again" } } } }
                 };
                 return Ok(update(&context, &live_address(&it.report, it.entries.len() as u64), parts));
             }
         }
-        Ok(update(&context, &uri.to_string(), logs))
+        let listed =
+            view.missions.iter().flatten().find(|it| (it.summary.mission, it.summary.head) == (number.0, head));
+        let wait = listed.and_then(|it| it.waiting.as_ref());
+        Ok(update(&context, &uri.to_string(), html! { (logs) @if wait.is_some() { (run::waiting(wait)) } }))
     };
     complete(parts).unwrap_or_else(|it| json_problem(&it))
 }
@@ -109,7 +115,7 @@ async fn page_of(context: &ConsoleContext, id: &str) -> Result<Response, Failure
     let is_scope_asked = next.as_ref().is_some_and(|it| it.next == "confirm");
     let body = html! {
         h1 { (quoted_title(&report.goal)) }
-        (byline(report))
+        (byline(report)) (run::waiting(report.waiting.as_ref()))
         @if is_incomplete { p.warning data-unread { "A node has not sent the latest events. Load the page again." } }
         div.review {
             @if !concerns.is_empty() { div.concerns { h2 { "What speaks against it" } ul { @for it in &concerns { li { (it) } } } } }
@@ -117,9 +123,9 @@ async fn page_of(context: &ConsoleContext, id: &str) -> Result<Response, Failure
         }
         @if let (Some(facts), Some(next), Some(reading)) = (&facts, &next, &reading) {
             @let branch = current_branch(facts).and_then(|it| facts.state.branches.get(&it));
-            (bar::bar(&reading.to_text(), prospect(next, branch.map_or(0, |it| it.amount), runs::stall(&facts.state), candidate.is_some()), buttons(&next.next, branch.is_some_and(|it| it.is_blocking), runs::stall(&facts.state).is_some())))
+            (bar::bar(&reading.binding_text(facts), prospect(next, branch.map_or(0, |it| it.amount), runs::stall(&facts.state), candidate.is_some()), buttons(&next.next, branch.is_some_and(|it| it.is_blocking), runs::stall(&facts.state), facts.state.closing.is_some())))
         }
-        (run::summary(report.run.as_ref())) (logs)
+        (run::summary(report.run.as_ref())) (logs) (run::usage(report.usage.as_ref()))
         (release::results(candidate.as_ref()))
         (timeline::steps(&timeline))
         @if is_scope_asked { (terms) } @else { (delivery) }
@@ -222,18 +228,21 @@ fn prospect(next: &NextStep, amount: u64, stall: Option<Stall>, is_release: bool
                 "judge" => p { strong { "If yes: " } (stall.map_or("the claim counts as proven, and the mission goes on", |it| runs::stall_words(it).1)) "." },
                 _ => {}
             }
-            @if stall.is_some() { p { strong { "If no: " } (AFTER_NO) ". " strong { "If you end it under More: " } (AFTER_CLOSE) "." } }
-            p.quiet { "It waits for " (plain(awaited(&next.next, is_release))) @if !next.who.is_empty() { ": " (list(&next.who)) } "." }
+            @if let Some(stall) = stall { p { strong { "If no: " } (runs::after_no(stall)) ". " strong { "If you end it under More: " } (AFTER_CLOSE) "." } }
         }
     }
 }
 
 /// The buttons for the answers that are possible now.
-fn buttons(next: &str, is_blocked: bool, is_stalled: bool) -> Markup {
+fn buttons(next: &str, is_blocked: bool, stall: Option<Stall>, is_closing: bool) -> Markup {
+    let is_stalled = stall.is_some();
+    let ends = if is_closing { vec![WAIVE_CLEANUP] } else { ENDS.to_vec() };
     let (yes, no): (Option<Button>, _) = match next {
         "confirm" => (Some(("confirm", "Confirm the scope")), Some("No")),
+        "judge" if stall == Some(Stall::GiveUp) => (Some(("approve", "Yes, end it as failed")), Some("No")),
         "judge" if is_stalled => (Some(("approve", "Yes, go on")), Some("No")),
         "judge" => (Some(("approve", "Yes, it is true")), Some("No")),
+        "prepare" | "unready" => (Some(("open", "Open without the proof")), Some("Take the confirmation back")),
         "wait" => (None, Some("Take the confirmation back")),
         _ => (None, None),
     };
@@ -242,14 +251,15 @@ fn buttons(next: &str, is_blocked: bool, is_stalled: bool) -> Markup {
         @match (is_stalled, no) {
             // The script sends a field with this id also with a yes.
             (true, _) => (bar::reason("guidance", "Advice, or why not")),
+            _ if matches!(next, "prepare" | "unready") => (bar::reason("guidance", "Why?")),
             (false, Some(_)) => (bar::reason("reason", "If not: why?")),
             (false, None) => (bar::reason("reason", "Reason for an answer under More")),
         }
         details #other-answers {
             summary { "More" }
             div {
-                @for (answer, text) in unblock.into_iter().chain(ENDS) { (bar::no(answer, text)) }
-                p.quiet { "A mission can be superseded only if a newer one names it." }
+                @for (answer, text) in unblock.into_iter().chain(ends) { (bar::no(answer, text)) }
+                @if !is_closing { p.quiet { "A mission can be superseded only if a newer one names it." } }
             }
         }
         @if let Some(text) = no { (bar::no("decline", text)) }
@@ -264,7 +274,7 @@ mod tests {
     #[test]
     fn only_a_stall_asks_for_advice() {
         for is_stalled in [false, true] {
-            let page = buttons("judge", true, is_stalled).0;
+            let page = buttons("judge", true, is_stalled.then_some(Stall::Attempts), false).0;
             assert_eq!(page.contains(r#"id="guidance""#), is_stalled);
         }
     }
@@ -274,11 +284,13 @@ mod tests {
         for (next, is_blocked, expected) in [
             ("confirm", false, "ENDS decline confirm"),
             ("wait", false, "ENDS decline"),
+            ("unready", false, "ENDS decline open"),
             ("judge", true, "unblock ENDS decline approve"),
             ("claim", true, "unblock ENDS"),
             ("advance", true, "ENDS"),
+            ("clean", false, "waive-cleanup"),
         ] {
-            let page = buttons(next, is_blocked, false).0;
+            let page = buttons(next, is_blocked, None, next == "clean").0;
             let answers =
                 Vec::from_iter(page.split(r#"disabled data-answer=""#).skip(1).filter_map(|it| it.split('"').next()));
             assert_eq!(answers.join(" "), expected.replace("ENDS", "failed cancelled superseded"));

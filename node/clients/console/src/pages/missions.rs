@@ -1,7 +1,6 @@
 //! The list of missions: which one has the slot, which ones wait, who must act, and which ones have ended.
 
 use maud::{Markup, html};
-use redlatch_client::mission::runs::stall_words;
 use redlatch_proto::v1;
 use redlatch_types::MissionNumber;
 
@@ -19,40 +18,6 @@ impl ListedMission {
     /// Whether the console's person can act now. On the shared page: whether any person can.
     pub(super) fn is_waiting(&self, context: &ConsoleContext, view: &LiveView) -> bool {
         self.asks(view.person.as_ref()) || context.shows_only && self.waits_for_persons()
-    }
-
-    /// Who must act.
-    fn who(&self) -> String {
-        match self.summary.next.as_str() {
-            "confirm" | "judge" if self.persons.is_empty() => "a person".to_owned(),
-            "confirm" | "judge" => self.persons.join(", "),
-            "verify" => "a runner".to_owned(),
-            "panel" => "its members".to_owned(),
-            "run" | "clean" => "its services".to_owned(),
-            "wait" | "advance" => "the journal".to_owned(),
-            _ => self.summary.agent.clone(),
-        }
-    }
-}
-
-/// What a mission waits for, in words for people.
-pub(super) fn awaited(next: &str, is_release: bool) -> &str {
-    match next {
-        "ready" => "a new readiness record",
-        "confirm" => "the confirmation of its scope",
-        "wait" => "the slot",
-        "land" if is_release => "its gates, its review or a promotion",
-        "land" => "a landing",
-        "claim" => "a claim of the agent",
-        "verify" => "the verification of the claim",
-        "judge" => "the judgement of a person",
-        "advance" => "the next step",
-        "resolve" => "the end of its open branches",
-        "complete" => "its completion",
-        "panel" => "the answers of a panel",
-        "run" => "a run",
-        "clean" => "the removal of its checkouts",
-        other => other,
     }
 }
 
@@ -123,8 +88,11 @@ pub(super) fn listed(context: &ConsoleContext, view: &LiveView, mission: &Listed
         li data-waiting=[question] {
             div {
                 (title(context, summary.mission, &mission.goal))
-                span.about { "Mission " (id) ", " (place(summary)) " · waits for " (plain(awaited(&summary.next, row.is_some_and(|it| it.is_release)))) ": " (plain(mission.who())) }
-                @if let Some(stall) = mission.stall { span.about { (badge(Tone::Doubt, "stalled")) " " (stall_words(stall).0) } }
+                span.about { "Mission " (id) ", " (place(summary)) }
+                span.about {
+                    @if mission.stall.is_some() { (badge(Tone::Doubt, "stalled")) " " }
+                    @if let Some(wait) = &mission.waiting { (plain(&wait.text)) }
+                }
             }
             div {
                 "by " strong { (plain(&summary.agent)) }
@@ -138,6 +106,8 @@ pub(super) fn listed(context: &ConsoleContext, view: &LiveView, mission: &Listed
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use redlatch_client::answer::MissionWait;
+
     use super::*;
     use crate::live::missions::place_in_order;
     use crate::live::tests::running;
@@ -159,6 +129,7 @@ pub(crate) mod tests {
             goal: "a parser <b>risk: low</b>".to_owned(),
             persons: vec!["alice".to_owned(), "bob".to_owned()],
             stall: Some(redlatch_types::records::Stall::Deadline),
+            waiting: Some(MissionWait { text: "m7 waits for alice or bob".to_owned(), ..MissionWait::default() }),
         }
     }
 
@@ -186,8 +157,8 @@ pub(crate) mod tests {
         for part in [
             "Mission m7, in the slot",
             "/missions/m7",
-            "alice, bob",
-            "the deadline has passed",
+            "m7 waits for alice or bob",
+            "stalled",
             "data-waiting=\"m7.12\"",
             "&lt;b&gt;risk: low&lt;/b&gt;</q>",
         ] {

@@ -1,7 +1,7 @@
 //! The operations that only read: the state, a log, a receipt, the journal, the agent's cases.
 
 use std::num::NonZeroU8;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,8 +32,12 @@ pub(crate) struct Nothing {}
 
 pub(crate) async fn status(door: Arc<Door>, _: Nothing) -> Result<Reply<Manifest>, Failure> {
     let client = door.client.with_deadline(STATUS_TIMEOUT);
-    let (manifest, stop, mission, signer) =
-        futures::join!(client.manifest(), client.own_stop(), super::mission::own(&client), client.signer());
+    let (manifest, stop, mission, signer) = futures::join!(
+        client.manifest_for_clone(Path::new(".")),
+        client.own_stop(),
+        super::mission::own(&client),
+        client.signer()
+    );
     let manifest = manifest?;
     let scopes = signer.map(|(it, _)| it.subject.scopes).unwrap_or_default();
     let is_own = |it: &Problem| it.repository.is_empty() || scopes.iter().any(|own| own.as_str() == it.repository);
@@ -98,7 +102,8 @@ pub(crate) async fn check_log(door: Arc<Door>, which: WhichLog) -> Result<Reply<
         Some(typed) => Some(door.client.find_log(&of, &parse("log", &typed.0)?).await?),
         None => None,
     };
-    let read = door.client.check_log(&of, digest).await?;
+    let mut read = door.client.check_log(&of, digest).await?;
+    read.log = redlatch_client::logs::without_colours(&read.log);
     let start = read.log.ceil_char_boundary(read.log.len().saturating_sub(LOG_BYTES_MAX));
     let next = match start {
         0 => Next::say("This is the whole log."),

@@ -30,6 +30,9 @@ pub(crate) struct Position {
     waits_for: String,
     /// Who can do that.
     who: Vec<String>,
+    /// Who must do what, in one sentence.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    waiting: Option<String>,
     /// What must be true after the current step or branch.
     #[serde(skip_serializing_if = "Option::is_none")]
     claim: Option<String>,
@@ -68,7 +71,7 @@ async fn with_log(client: &Client, run: Option<MissionRun>) -> Option<Run> {
     let logs = client.run_logs(LOG_LINES_MAX).await;
     let own = logs.iter().filter(|it| it.execution_id == run.execution_id);
     Some(Run {
-        log: own.flat_map(|log| log.text.lines().map(|it| format!("{}: {it}", log.by))).collect(),
+        log: own.flat_map(|log| log.steps.iter().map(|it| format!("{}: {it}", log.by))).collect(),
         phase: run.phase,
         attempt: run.attempt.to_string(),
         worker: run.worker,
@@ -133,12 +136,15 @@ async fn position(client: &Client, name: &Mission) -> Result<Reply<Position>, Fa
     };
     let (state, next) = advice(&step);
     let (claim, target) = step.contract.map(|it| (it.claim, it.target)).unzip();
-    let findings = Vec::from_iter(step.findings.iter().map(|it| format!("{} by {}: {}", it.change, it.by, it.note)));
+    let mut findings =
+        Vec::from_iter(step.findings.iter().map(|it| format!("{} by {}: {}", it.change, it.by, it.note)));
+    findings.extend(step.waiting.iter().flat_map(|it| it.reasons.clone()));
     let position = Position {
         mission: Some(step.mission),
         goal: step.goal,
         waits_for: step.next,
         who: step.who,
+        waiting: step.waiting.map(|it| it.text),
         claim,
         target,
         objection: step.failed.or(step.declined),
@@ -189,7 +195,8 @@ fn advice(step: &NextStep) -> (State, Next) {
         ),
         "resolve" => update("Work on this open branch, or park it.", "enter", json!({ "branch": words.last() })),
         "complete" => update("Every step is proven. Complete the mission.", "complete", json!({})),
-        "confirm" | "judge" => return wait("A person must answer. Tell your user, and wait."),
+        "run" => return wait("A person must decide the landing. Tell your user, and wait."),
+        "confirm" | "judge" | "unready" => return wait("A person must answer. Tell your user, and wait."),
         _ => return wait("Others work on the mission. Wait."),
     };
     (State::Done, next)
@@ -204,7 +211,12 @@ pub(crate) struct Changed {
 
 fn changed(answer: MissionChanged) -> Reply<Changed> {
     let changed = Changed { mission: answer.mission.id().to_string(), result: answer.result };
-    let next = Next::call("Ask what follows.", "mission_next", json!({ "mission": changed.mission }));
+    let text = match changed.result.as_str() {
+        "closing" => "The mission ends only after its cleanup. Ask what remains.",
+        "asked" => "A founder must agree first. Tell your user.",
+        _ => "Ask what follows.",
+    };
+    let next = Next::call(text, "mission_next", json!({ "mission": changed.mission }));
     Reply::new(State::Done, changed, next)
 }
 

@@ -22,7 +22,8 @@ pub(super) fn text(record: &MissionReport) -> String {
     ];
     let row = |(name, value): (&str, String)| vec![name.to_owned(), value];
     let received = record.received.clone().map(|it| ("received notes", it));
-    let facts = Vec::from_iter(facts.into_iter().chain(received).map(row));
+    let usage = record.usage.iter().flat_map(|it| it.rows());
+    let facts = Vec::from_iter(facts.into_iter().chain(usage).chain(received).map(row));
     let mut terms = String::new();
     for (position, rows) in term_rows(record) {
         let rows = Vec::from_iter(rows.into_iter().map(row));
@@ -81,7 +82,7 @@ fn leading_url(text: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::answer::{Decimal, MissionEvent};
+    use crate::answer::{Decimal, MissionEvent, MissionUsage};
 
     #[test]
     fn prose_keeps_its_spelling_and_a_url_its_address() {
@@ -111,6 +112,8 @@ mod tests {
             steps: Vec::new(),
             branches: Vec::new(),
             run: None,
+            waiting: None,
+            usage: Some(MissionUsage { refused: vec!["a_b:80".to_owned()], ..MissionUsage::default() }),
             received: Some("m6: <b>".to_owned()),
             events: vec![MissionEvent {
                 head: Decimal(1),
@@ -123,6 +126,7 @@ mod tests {
         assert!(text.starts_with("# m7: a parser\\\\u{a}\\# forged\n"), "{text}");
         assert!(text.contains("| spent | 3 of 10 |\n"), "{text}");
         assert!(text.contains(r"| received notes | m6: \<b\> |"), "{text}");
+        assert!(text.contains(r"| refused hosts | a\_b:80 |"), "{text}");
         let note = "| \\[here\\](`https://example.org`) \\| \\<b\\>more\\</b\\> |\n";
         assert!(text.ends_with(note), "{text}");
     }

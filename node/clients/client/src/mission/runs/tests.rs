@@ -37,7 +37,7 @@ pub(in crate::mission) fn running(keys: &str) -> MissionFacts {
     facts
 }
 
-fn event(head: u64, change: MissionChange) -> MissionEventV1 {
+pub(in crate::mission) fn event(head: u64, change: MissionChange) -> MissionEventV1 {
     MissionEventV1 { mission: MissionNumber(7), head, change, basis: MissionBasis::Journal }
 }
 
@@ -83,7 +83,7 @@ fn a_founder_reads_the_findings_and_only_the_cause_that_the_answer_signs() {
             is_blocking: true,
             cause: id(cause),
             contract: contract.clone(),
-            amount: 0,
+            amount: 40,
         };
         facts.state.branches.insert(1, branch);
         let mut reading = Reading::new(&facts);
@@ -95,6 +95,7 @@ fn a_founder_reads_the_findings_and_only_the_cause_that_the_answer_signs() {
         "base_moved",
         "earlier findings: not shown here",
         "if yes: ",
+        "it grows by 40, to 40",
         AFTER_NO,
         "--outcome failed",
     ] {

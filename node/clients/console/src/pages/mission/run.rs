@@ -1,15 +1,31 @@
-//! The last run of a mission, and the live output of its programs.
+//! What a mission waits for, its last run, and the output and usage of its programs.
 
 use maud::{Markup, html};
-use redlatch_client::answer::{MissionRun, RunLog};
+use redlatch_client::answer::{MissionRun, MissionUsage, MissionWait, RunLog};
 use redlatch_types::MissionNumber;
 
 use crate::ConsoleContext;
-use crate::html::{listing, plain, short_id};
+use crate::html::{fact, listing, plain, quoted, short_id};
 use crate::pages::actions::state;
 
 /// How many lines of each live log are shown. The timeline has the stored logs.
 const LOG_LINES_MAX: usize = 30;
+
+pub(super) fn waiting(wait: Option<&MissionWait>) -> Markup {
+    html! {
+        div #awaited {
+            @if let Some(wait) = wait {
+                p { strong { (plain(&wait.text)) "." } }
+                @for reason in &wait.reasons { p { (quoted(reason)) } }
+            }
+        }
+    }
+}
+
+pub(super) fn usage(usage: Option<&MissionUsage>) -> Markup {
+    let rows = usage.map(MissionUsage::rows).unwrap_or_default();
+    html! { section #usage hidden[rows.is_empty()] { h2 { "Usage" } dl { @for (name, it) in &rows { (fact(name, it)) } } } }
+}
 
 /// The element exists without a run too, so that an update can replace it.
 pub(super) fn summary(run: Option<&MissionRun>) -> Markup {
@@ -39,7 +55,7 @@ pub(super) async fn live_logs(context: &ConsoleContext, number: MissionNumber) -
 }
 
 fn logs(logs: &[RunLog]) -> Markup {
-    html! { div #run-log { @for log in logs { (listing(&log.by, &log.text)) } } }
+    html! { div #run-log { @for log in logs { (listing(&log.by, &log.steps.join("\n"))) } } }
 }
 
 #[cfg(test)]
@@ -50,7 +66,11 @@ mod tests {
     fn a_page_without_a_run_has_the_elements_that_updates_fill_with_text() {
         assert!(summary(None).0.contains(r#"id="run""#));
         assert_eq!(logs(&[]).0, r#"<div id="run-log"></div>"#);
-        let log = RunLog { by: "zed".to_owned(), execution_id: String::new(), text: "<script>".to_owned() };
+        let log = RunLog { by: "zed".to_owned(), steps: vec!["<script>".to_owned()], ..RunLog::default() };
+        let wait = MissionWait { reasons: log.steps.clone(), ..MissionWait::default() };
+        assert!(waiting(Some(&wait)).0.contains("&lt;script&gt;</q>"));
+        let used = MissionUsage { refused: log.steps.clone(), ..MissionUsage::default() };
+        assert!(usage(Some(&used)).0.contains("refused hosts</dt><dd>&lt;script&gt;"));
         assert!(logs(&[log]).0.contains("&lt;script&gt;"));
     }
 }

@@ -34,6 +34,7 @@ pub(super) fn events(context: &ConsoleContext, number: MissionNumber, timeline: 
     let history = context.history.read();
     let times = history.index.missions.get(&number.0).map_or(&[][..], |it| &it.times);
     let events = timeline.entries.iter().zip(&timeline.report.events).enumerate();
+    let events = events.filter(|(_, (_, it))| !it.is_reservation());
     html! {
         section #timeline {
             h2 { "Timeline" }

@@ -1,0 +1,91 @@
+//! What the proxies have measured in a mission: tokens, cost and hosts.
+
+use std::collections::BTreeMap;
+
+use redlatch_types::endpoint::as_typed;
+use redlatch_types::records::{MeterV1, MissionChange, MissionEventV1, RunChange, UsageV1};
+
+use crate::answer::{Decimal, MissionEvent, MissionUsage};
+
+/// `None` if no service has reported. The events also have the reservations of programs that have crashed.
+pub(super) fn of_mission(usage: &UsageV1, events: &[MissionEventV1]) -> Option<MissionUsage> {
+    let (mut cost, mut open) = (None::<u64>, BTreeMap::new());
+    for event in events {
+        if let MissionChange::Run(_, RunChange::Reserved(service, meter)) = &event.change {
+            open.insert((service, meter.program), meter.cost);
+        } else if let MissionChange::Run(_, RunChange::Settled(service, meter)) = &event.change {
+            open.remove(&(service, meter.program));
+            cost = Some(cost.unwrap_or(0).saturating_add(meter.cost));
+        }
+    }
+    let is_reported = cost.is_some() || !open.is_empty() || !usage.is_empty();
+    is_reported.then(|| answer(usage, cost.unwrap_or(0), open.into_values().fold(0, u64::saturating_add)))
+}
+
+/// The totals of one program, in one line.
+pub(super) fn of_program(meter: &MeterV1) -> String {
+    let rows = answer(&meter.usage, meter.cost, 0).rows();
+    Vec::from_iter(rows.iter().map(|(name, value)| format!("{name}: {value}"))).join("; ")
+}
+
+fn answer(usage: &UsageV1, cost: u64, reserved: u64) -> MissionUsage {
+    MissionUsage {
+        input_tokens: Decimal(usage.input_tokens),
+        output_tokens: Decimal(usage.output_tokens),
+        cost: Decimal(cost),
+        reserved: Decimal(reserved),
+        contacted: as_typed(&usage.traffic.contacted),
+        refused: as_typed(&usage.traffic.refused),
+        is_cut: usage.traffic.is_cut,
+    }
+}
+
+impl MissionUsage {
+    /// Names and values for people. Calls without a price are not free, so no row says that they cost 0.
+    pub fn rows(&self) -> Vec<(&'static str, String)> {
+        let (input, output) = (self.input_tokens.0, self.output_tokens.0);
+        let rows = [
+            (input.max(output) > 0, "tokens", format!("{input} in, {output} out")),
+            (self.cost.0 > 0, "cost of calls", self.cost.to_string()),
+            (self.reserved.0 > 0, "reserved for calls", self.reserved.to_string()),
+            (!self.contacted.is_empty(), "contacted hosts", self.contacted.join(", ")),
+            (!self.refused.is_empty(), "refused hosts", self.refused.join(", ")),
+            (self.is_cut, "more hosts", "not listed: a list was full, or a name was invalid".to_owned()),
+        ];
+        rows.into_iter().filter_map(|(is_shown, name, value)| is_shown.then_some((name, value))).collect()
+    }
+}
+
+impl MissionEvent {
+    /// Whether it only reserves budget. A program does that many times, so only JSON lists these events.
+    pub fn is_reservation(&self) -> bool {
+        self.change == "usage_reserved"
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_kit::id;
+    use redlatch_types::Digest;
+
+    use super::super::runs::tests::event;
+    use super::super::show;
+    use super::super::terms::tests::{brief, organism};
+    use super::*;
+
+    #[test]
+    fn a_settlement_replaces_only_the_reservations_of_its_program() {
+        let mut usage = UsageV1 { input_tokens: 20, output_tokens: 1, ..UsageV1::default() };
+        usage.traffic.refused.insert(id("a.example/8443"));
+        let meter = |program, cost| MeterV1 { program: Digest([program; 32]), cost, usage: usage.clone() };
+        let reserved = |program, cost| RunChange::Reserved(id("zed"), meter(program, cost));
+        let changes = [reserved(1, 5), reserved(1, 8), reserved(2, 9), RunChange::Settled(id("zed"), meter(2, 3))];
+        let events = changes.map(|it| event(1, MissionChange::Run(Digest::ZERO, it)));
+        assert_eq!(of_mission(&usage, &events), Some(answer(&usage, 3, 8)));
+        assert_eq!(of_mission(&UsageV1::default(), &[]), None);
+
+        let report = show::report(events[0].mission, &brief(""), &events, None, 0, None, &organism().0);
+        let note = "tokens: 20 in, 1 out; cost of calls: 3; refused hosts: a.example:8443";
+        assert_eq!(show::event_rows(&report, 9), [["1", "usage_settled", "journal", note]]);
+    }
+}
