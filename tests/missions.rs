@@ -90,6 +90,7 @@ fn a_mission_advances_only_on_proof() {
     user.follows_the_hint_about_a_stop();
     user.follows_hints_about_branches();
     user.follows_hints_about_commands();
+    user.closes_cleanly();
     user.proves_refs(&commit);
     user.proves_files();
     user.proves_pages();
@@ -260,6 +261,34 @@ impl User<'_> {
         self.ok("agent", "resolve m2 2 --park");
         let cancel = ("approver", "close m2 --outcome cancelled --reason TEXT");
         self.follows(("agent", "close m2 --draft"), "only a person", cancel);
+    }
+
+    fn closes_cleanly(&self) {
+        let brief = format!("{BRIEF}[[steps]]\nphase = 'reset'\nread = 'token'\nexpected = 'absent'\n");
+        let open = |goal: &str| {
+            let file = self.0.file("reset.toml", &brief.replace("a file", goal));
+            let id = self.ok("agent", &format!("new {file}"))["mission"].as_str().expect("an id").to_owned();
+            self.ok("approver", &format!("confirm {id} --yes"));
+            wait_for(self.0, &id, "land");
+            id
+        };
+        let id = open("a cleaned token");
+        self.ok("agent", &format!("branch {id} --cause stuck --land main"));
+        assert_eq!(self.ok("agent", &format!("give-up {id} --reason hopeless"))["result"], "asked");
+        self.ok("agent", &format!("note {id} meanwhile"));
+        self.run_with("approver", &[], &format!("answer {id} --yes"))
+            .assert_exit(0, &["hopeless", "after its cleanup"]);
+        self.ok("agent", &format!("claim {id} --absent"));
+        self.ok("runner", &format!("verify {id} --folder {}", self.0.path("")));
+        assert_eq!(self.ok("agent", &format!("show {id}"))["state"], "failed");
+
+        let id = open("a waived token");
+        let close = format!("close {id} --outcome cancelled --reason TEXT --yes");
+        assert_eq!(self.ok("approver", &close)["result"], "closing");
+        let waive = format!("close {id} --outcome cancelled --waive-cleanup --reason TEXT");
+        self.follows(("approver", &close), "no more work", ("approver", &waive));
+        let shown = self.ok("agent", &format!("show {id}"));
+        assert!(shown["state"] == "cancelled" && shown.to_string().contains("has waived reset step 4"), "{shown:#}");
     }
 
     fn follows_hints_about_commands(&self) {

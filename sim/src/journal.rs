@@ -492,6 +492,7 @@ pub(crate) mod testing {
             end_number: 1,
             ended_at: 0,
             usage: Default::default(),
+            waived_optional: None,
         }))
     }
 

@@ -247,6 +247,8 @@ planted! {
         "runs" => "work_is_reviewed";
     Journal(Journal::LandsUnreviewed) "lands-unreviewed": "a worker proposes its commit before the review",
         "runs" => "work_is_reviewed";
+    Journal(Journal::CallOverBudget) "call-over-budget": "a program reserves more than the budget",
+        "runs" => "budgets_cover_calls";
     Journal(Journal::PromotedUnmeasured) "promoted-unmeasured": "a grant rises without a measurement",
         "evidence" => "promotions_are_measured";
     Journal(Journal::CommitCountsTwice) "commit-counts-twice": "each landing of one commit is a case",

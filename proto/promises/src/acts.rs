@@ -316,12 +316,13 @@ impl Acts {
                 }
             }
             _ if !is_strict => return None,
-            (MissionChange::Spent(_) | MissionChange::Run(_, RunChange::Reserved(..)), _)
+            (MissionChange::Spent(_) | MissionChange::Run(_, RunChange::Reserved(..) | RunChange::Ready(_)), _)
             | (MissionChange::Proven(_), MissionBasis::Reading(_)) => {}
             (
                 MissionChange::Confirmed(..) | MissionChange::Proven(_) | MissionChange::BranchUnblocked(_),
                 MissionBasis::Answer(_),
             ) => return Some((what, only(&signer?), rests_on)),
+            (MissionChange::Run(_, RunChange::ReadinessWaived(_)), _) => return Some((what, only(&signer?), rests_on)),
             _ => return None,
         }
         scopes.extend(signer.map(RedScope::Subject));
@@ -373,6 +374,7 @@ impl Mission {
             MissionChange::Run(_, RunChange::Delivered(_)) => self.run = Vec::from_iter(signed),
             MissionChange::Run(_, RunChange::Approved(_)) => self.run.extend(signed),
             MissionChange::Run(_, RunChange::Ended(..)) => self.run.clear(),
+            MissionChange::Closing(..) => self.proof = None,
             MissionChange::Assigned(agent) => {
                 let previous = std::mem::replace(&mut self.agent, agent.clone());
                 if !self.is_worker(agent) {

@@ -91,6 +91,8 @@ pub const CHECKS_MAX: usize = 256;
 pub const CHECKS_PER_REPOSITORY_MAX: usize = 12;
 /// Refs, runners or defining paths of one check.
 pub const CHECK_LISTED_MAX: usize = 64;
+/// Hosts of a check's command, hosts of its setup, or refused hosts in its result.
+pub const CHECK_HOSTS_MAX: usize = 16;
 /// Time limit of a check, in seconds.
 pub const CHECK_SECONDS_MAX: u64 = 6 * 60 * 60;
 /// How long the journal keeps a request for a check, and its result.
@@ -280,3 +282,8 @@ pub const USAGE_LEVEL: u64 = 10;
 pub const USAGE_HOSTS_MAX: usize = 128;
 /// How often a reviewer, or an agent in a panel, tries to answer one question.
 pub const VERDICT_TRIES_MAX: u64 = 5;
+/// How often a required worker tries to prove that it is ready, after one confirmation.
+pub const READY_TRIES_MAX: u64 = 5;
+
+/// The feature level from which a mission without success also waits for its cleanup, and a note voids no answer.
+pub const CLOSING_LEVEL: u64 = 10;

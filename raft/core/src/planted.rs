@@ -286,8 +286,20 @@ redlatch_types::planted_bugs! {
         RunOverBudget,
         /// A call to a provider is reserved although the budget does not cover it.
         CallOverBudget,
+        /// A mission opens although a required worker is not ready.
+        OpensUnprepared,
         /// A mission completes although a checkout or process of a run may remain.
         ClosesUncleaned,
+        /// A mission without success ends before its cleanup.
+        FailsUncleaned,
+        /// An agent gives up over a blocking branch without a founder.
+        GivesUpOverBlocker,
+        /// A closing mission spends, branches and proposes.
+        ClosingMissionWorks,
+        /// A closing mission ends by itself under a RED.
+        ClosingIgnoresRed,
+        /// An answer counts after any later event.
+        AnswerOutlivesQuestion,
         /// An answer of a panel is shown while others can still be sealed.
         PanelRevealsEarly,
         /// A delegation has more paths, workers or attempts than its whole.

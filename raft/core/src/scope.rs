@@ -222,12 +222,15 @@ fn act_in_queue<'a>(state: &'a Authority, act: &'a QueueActV1, caller: &'a Subje
 
 fn act_of_answer<'a>(state: &'a Authority, answer: &MissionAnswerV1) -> Option<Act<'a>> {
     match answer.decision {
-        MissionDecision::Confirm | MissionDecision::Approve | MissionDecision::Unblock(_) => {
+        MissionDecision::Confirm
+        | MissionDecision::Approve
+        | MissionDecision::Unblock(_)
+        | MissionDecision::WaiveReadiness => {
             let keys = &state.governance.as_ref()?.human_keys;
             let person = &keys.get(&answer.assertion.key_id)?.key.subject_id;
             Some(Act::Consent(person, None))
         }
-        MissionDecision::Decline | MissionDecision::Close(_) => None,
+        MissionDecision::Decline | MissionDecision::Close(_) | MissionDecision::WaiveCleanup(_) => None,
     }
 }
 
@@ -250,7 +253,9 @@ fn act_in_mission<'a>(state: &'a Authority, command: &MissionCommandV1, caller: 
             | RunActV1::Reveal(..)
             | RunActV1::Choose(_) => work(),
             RunActV1::Reserve(_) => work().or(Some(Act::Mission(number, caller))),
+            RunActV1::Ready => Some(Act::Mission(number, caller)),
             RunActV1::Fail(..)
+            | RunActV1::Unready(_)
             | RunActV1::Clean
             | RunActV1::Settle(_)
             | RunActV1::OverBudget(_)

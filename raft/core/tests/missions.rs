@@ -5,7 +5,9 @@
 //! `planted.rs` runs it again with a planted bug, to prove that it fails then.
 
 pub(super) mod branches;
+mod check_hosts;
 pub(super) mod close;
+pub(super) mod closing;
 pub(super) mod delegation;
 pub(super) mod delivery;
 pub(super) mod intake;
@@ -18,6 +20,7 @@ pub(super) mod red;
 mod replay;
 pub(super) mod rules;
 pub(super) mod runs;
+pub(super) mod seats;
 mod sequences;
 pub(super) mod stopped_runs;
 

@@ -179,7 +179,13 @@ fn run_bug_noticed_by(bug: Bug) -> fn() {
         Bug::LandsUnreviewed => runs::only_the_checked_and_reviewed_commit_lands,
         Bug::RunEndsInFlight => stopped_runs::only_the_gate_ends_a_run_whose_landing_is_claimed,
         Bug::RunOverBudget => runs::a_budget_that_ends_during_a_run_prevents_only_the_next_one,
+        Bug::OpensUnprepared => missions::seats::ksp_pb4_a_mission_opens_once_its_required_workers_are_ready,
         Bug::CallOverBudget => programs::a_reservation_needs_budget_and_its_rest_returns,
+        Bug::FailsUncleaned => missions::closing::ksp_g7_an_end_without_success_waits_for_the_reset,
+        Bug::ClosingMissionWorks => missions::closing::a_closing_mission_ends_its_intents_and_starts_nothing,
+        Bug::ClosingIgnoresRed => missions::closing::only_a_founder_ends_a_stopped_closing_mission,
+        Bug::GivesUpOverBlocker => missions::closing::ksp_g6_giving_up_over_a_blocker_asks_a_founder,
+        Bug::AnswerOutlivesQuestion => missions::closing::an_answer_outlives_records_and_no_other_answer,
         Bug::ClosesUncleaned => runs::a_run_lands_and_its_mission_completes_only_after_the_cleanup,
         Bug::PanelRevealsEarly => panels::each_answer_is_sealed_before_any_is_shown,
         Bug::DelegationWidens => delegation::a_delegation_has_fewer_paths_less_budget_and_the_same_judges,
@@ -410,7 +416,13 @@ fn breaks(bug: Bug) -> &'static [&'static str] {
         | Bug::RunEndsInFlight
         | Bug::RunOverBudget
         | Bug::CallOverBudget
+        | Bug::OpensUnprepared
         | Bug::ClosesUncleaned
+        | Bug::FailsUncleaned
+        | Bug::ClosingMissionWorks
+        | Bug::ClosingIgnoresRed
+        | Bug::GivesUpOverBlocker
+        | Bug::AnswerOutlivesQuestion
         | Bug::PanelRevealsEarly
         | Bug::DelegationWidens
         | Bug::BlockUnchecked

@@ -18,7 +18,7 @@ use crate::history::History;
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "missions_need_proof",
     statement: "without proof a mission neither opens nor leaves a step or a blocking branch, and it succeeds only if no branch is open",
-    reason: "KSP-G2, KSP-G6",
+    reason: "KSP-G2, KSP-G6, KSP-G7",
     check,
 };
 
@@ -67,6 +67,8 @@ struct Work<'a> {
     path: Vec<Place<'a>>,
     /// Whether a stop may have voided the proof of its readiness.
     is_distrusted: bool,
+    /// Whether only its reset steps remain.
+    is_closing: bool,
 }
 
 impl<'a> Work<'a> {
@@ -77,6 +79,7 @@ impl<'a> Work<'a> {
             branches: BTreeMap::new(),
             path: Vec::new(),
             is_distrusted: false,
+            is_closing: false,
         }
     }
 
@@ -119,16 +122,24 @@ impl<'a> Work<'a> {
                 self.branches.remove(branch);
             }
             MissionChange::ProofVoided(intent) => self.void(intent.0),
+            MissionChange::Closing(..) => {
+                self.is_closing = true;
+                self.path = vec![self.step()];
+            }
             MissionChange::Closed(packet) => return self.close(packet),
             _ => {}
         }
         Ok(())
     }
 
-    /// The first step without proof.
+    /// Index of the first step that still needs a proof.
+    fn current(&self) -> Option<usize> {
+        let mut steps = self.steps.iter().zip(&self.proofs);
+        steps.position(|(step, proof)| proof.is_none() && (!self.is_closing || step.phase == StepPhase::Reset))
+    }
+
     fn step(&self) -> Place<'a> {
-        let current = self.proofs.iter().position(Option::is_none);
-        Place { branch: None, contract: current.and_then(|it| self.steps.get(it)), proof: None }
+        Place { branch: None, contract: self.current().and_then(|it| self.steps.get(it)), proof: None }
     }
 
     fn lacks_readiness(&self) -> bool {
@@ -188,9 +199,8 @@ impl<'a> Work<'a> {
     fn advance(&mut self) -> Result<(), &'static str> {
         let left = self.path.pop().ok_or("the mission is not open")?;
         let Some(number) = left.branch else {
-            let current = self.proofs.iter_mut().find(|it| it.is_none());
-            if let Some(proof) = current {
-                *proof = left.proof;
+            if let Some(current) = self.current() {
+                self.proofs[current] = left.proof;
             }
             let next = self.step();
             self.path.push(next);
@@ -225,7 +235,8 @@ impl<'a> Work<'a> {
 
     fn close(&self, packet: &ClosePacketV1) -> Result<(), &'static str> {
         if packet.disposition != MissionDisposition::Complete {
-            return Ok(());
+            let is_reset = !self.is_closing || self.current().is_none() || packet.waived_optional.is_some();
+            return ensure(is_reset, "a reset step is neither proven nor waived");
         }
         let is_proven = self.proofs.iter().all(Option::is_some) && packet.proofs == self.proofs;
         ensure(is_proven, "a step is not proven")?;

@@ -49,6 +49,7 @@ fn check(history: &History) -> Result<(), String> {
             MissionChange::ProofVoided(_)
             | MissionChange::Distrusted(_)
             | MissionChange::Run(_, RunChange::Ended(..)) => interruptions.iter_mut().for_each(|it| it.path = None),
+            MissionChange::Closing(..) => interruptions.clear(),
             MissionChange::Advanced(restarts) => {
                 let expected = interruptions.pop().and_then(Interruption::expected);
                 let Some(((expected, expects_restart), found)) = expected.zip(path_at(event.head)) else {

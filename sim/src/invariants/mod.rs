@@ -13,6 +13,7 @@ mod applied_monotone;
 mod approvals_bind_changes;
 mod bases_have_landed;
 mod brains_lose_nothing;
+mod budgets_cover_calls;
 mod callers_have_signed;
 mod committed_immutable;
 mod decisions_rest_on_votes;
@@ -77,7 +78,7 @@ pub struct Invariant {
 }
 
 /// All invariants.
-pub const ALL: [Invariant; 54] = [
+pub const ALL: [Invariant; 55] = [
     election_safety::INVARIANT,
     vote_monotone::INVARIANT,
     committed_immutable::INVARIANT,
@@ -124,6 +125,7 @@ pub const ALL: [Invariant; 54] = [
     landings_are_checked::INVARIANT,
     only_landed_commits_count::INVARIANT,
     work_is_reviewed::INVARIANT,
+    budgets_cover_calls::INVARIANT,
     promotions_are_measured::INVARIANT,
     releases_are_tested::INVARIANT,
     old_nodes_are_refused::INVARIANT,

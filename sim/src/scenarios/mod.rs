@@ -92,7 +92,7 @@ use std::time::Duration;
 use futures::future::LocalBoxFuture;
 use redlatch_types::limits::{
     ADMISSION_LEVEL, APPROVAL_LEVEL, CALL_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, MISSION_LEVEL, PROOF_LEVEL, QUEUE_LEVEL,
-    RUN_LEVEL, SCOPE_LEVEL,
+    SCOPE_LEVEL, USAGE_LEVEL,
 };
 
 use crate::liveness::settle;
@@ -167,7 +167,7 @@ impl Scenario {
             MISSIONS | MISSION_ACROSS_LEADERS => MISSION_LEVEL,
             NODE_IS_REPLACED => ADMISSION_LEVEL,
 
-            RUNS => RUN_LEVEL,
+            RUNS => USAGE_LEVEL,
             EVIDENCE => EVIDENCE_LEVEL,
             LATE_PUSHES => FORGE_LEVEL,
             CALLS => CALL_LEVEL,

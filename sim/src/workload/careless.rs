@@ -379,7 +379,10 @@ impl<'a> Careless<'a> {
         };
         let command = |head, act| MissionCommandV1 { mission: number, head, act };
         let agent = mission.agent.as_str();
-        if self.state.open_candidate().is_some_and(|it| it.is_undone) && self.rng.percent(20) {
+        // A mission with an odd number gives up at its reset step, which it must prove all the same.
+        let is_at_reset = mission.current_contract().is_some_and(|it| it.phase == StepPhase::Reset);
+        let fails = is_at_reset && mission.closing.is_none() && number.0 % 2 == 1;
+        if fails || self.state.open_candidate().is_some_and(|it| it.is_undone) && self.rng.percent(20) {
             let give_up = MissionActV1::GiveUp(Text::lossy("simulated"));
             return self.act("give up", agent, &command(mission.head, give_up));
         }
@@ -425,6 +428,7 @@ impl<'a> Careless<'a> {
                 let mut brief = runs::brief(1);
                 let proven_steps = mission_acts::brief(mission).steps.into_iter().take(3);
                 brief.steps.splice(..0, proven_steps);
+                brief.steps.extend(mission_acts::brief(mission).steps.pop());
                 brief
             }
         };

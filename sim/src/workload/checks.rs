@@ -97,6 +97,7 @@ pub(super) fn check_receipt(
             definition_digest: job.check.digest(),
             base_commit: job.request.base_commit().clone(),
             is_redefined: candidate == Candidate::Redefining,
+            traffic_optional: None,
             old_tests_optional: (candidate == Candidate::Weakening).then(|| {
                 Box::new(OldTestsV1 {
                     paths_digest: Digest::of(b"tests/a"),
@@ -139,7 +140,7 @@ impl Worker for Workload {
 
 impl Workload {
     /// The check, with test paths if the organism's feature level has them.
-    fn required_check(&self) -> CheckV1 {
+    pub(super) fn required_check(&self) -> CheckV1 {
         let mut check = check();
         if self.stage.organism.genesis.feature_level >= SCOPE_LEVEL {
             check.terms.test_paths = vec![Text::lossy("tests")];

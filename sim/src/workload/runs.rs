@@ -1,6 +1,7 @@
 //! Workers and a reviewer: the runner's real loop with simulated programs.
 //!
-//! They also try what the journal must refuse: a second start, a second result, and a landing without a review.
+//! They also try what the journal must refuse: a second start, a second result, a landing without a review, and a
+//! reservation above the budget.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,6 +46,8 @@ const DUTY_TIME: Duration = Duration::from_secs(1);
 const BROKEN_ATTEMPT: u64 = 3;
 /// The attempt to which the reviewer answers CHANGE.
 const REVISED_ATTEMPT: u64 = 4;
+/// The budget of the mission.
+const BUDGET: u64 = 100;
 
 /// One process of a worker or reviewer.
 struct Member {
@@ -80,12 +83,13 @@ impl Member {
     async fn perform(&self, duty: v1::Duty, rng: &mut Rng) -> Option<()> {
         let (load, agent, id) = (&self.load, self.agent, Digest(duty.id.try_into().ok()?));
         let mission = load.read_state(|it| it.mission(MISSION).cloned())?;
+        let is_first_try = mission.current_progress().is_some_and(|it| it.failed_tries.is_empty());
         let run = mission.work.run.filter(|it| it.id == id);
         match duty.kind.parse::<DutyKind>().ok()? {
             DutyKind::Execute => self.execute(&run?, rng).await,
             DutyKind::Check => {
                 let land = run?.landing()?;
-                for check in [check(), block_check()] {
+                for check in [load.required_check(), block_check()] {
                     load.request_check(agent, &land, &check, rng).await.ok()?;
                 }
                 // The loop ends this job when the phase ends.
@@ -95,6 +99,10 @@ impl Member {
                 let (run, worker) = (run?, agent_number(mission.agent.as_str())?);
                 load.propose_run(worker, &run, rng).await;
                 load.report(worker, id, review(&run, ReviewVerdict::Approve)?, rng).await;
+                self.call_provider(id, rng).await;
+                if run.attempt == REVISED_ATTEMPT && is_first_try {
+                    load.report(agent, id, RunActV1::NoVerdict(Text::lossy("simulated")), rng).await;
+                }
                 let verdict = match run.attempt {
                     REVISED_ATTEMPT => ReviewVerdict::Change,
                     _ => ReviewVerdict::Approve,
@@ -105,7 +113,16 @@ impl Member {
             DutyKind::Clean => load.report(agent, id, RunActV1::Clean, rng).await,
             DutyKind::TakeOver => load.report(agent, id, RunActV1::TakeOver(mission.agent), rng).await,
             DutyKind::Complete => load.act(agent, mission.head, MissionActV1::Complete(Vec::new()), rng).await,
-            DutyKind::Seal | DutyKind::Reveal | DutyKind::Choose | DutyKind::Claim => None,
+            DutyKind::Seal | DutyKind::Reveal | DutyKind::Choose | DutyKind::Claim | DutyKind::Prepare => None,
+        }
+    }
+
+    /// A program asks for too much, then reserves one call, and uses half of that reservation.
+    async fn call_provider(&self, run: Digest, rng: &mut Rng) {
+        let program = rng.digest();
+        let meter = |cost: u64| MeterV1 { program, cost, usage: UsageV1::default() };
+        for act in [RunActV1::Reserve(meter(BUDGET)), RunActV1::Reserve(meter(2)), RunActV1::Settle(meter(1))] {
+            self.load.report(self.agent, run, act, rng).await;
         }
     }
 
@@ -120,6 +137,7 @@ impl Member {
         load.report(agent, run.id, start.clone(), rng).await?;
         load.report(agent, run.id, start, rng).await;
         sleep(2 * DUTY_TIME).await;
+        self.call_provider(run.id, rng).await;
         load.deliver(run, rng).await?;
         load.deliver(run, rng).await;
         Some(())
@@ -301,7 +319,7 @@ pub(super) fn brief(steps: usize) -> BriefV1 {
         steps,
         agent: subject(PRINCIPAL),
         contacts: Vec::new(),
-        budget: 100,
+        budget: BUDGET,
         places: vec![check().repository],
         supersedes_optional: None,
     }

@@ -147,6 +147,7 @@ planted! {
     run_ignores_red;
     anybody_reviews;
     lands_unreviewed;
+    call_over_budget;
     promoted_unmeasured;
     commit_counts_twice;
     one_runner_suffices;

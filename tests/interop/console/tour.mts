@@ -90,6 +90,9 @@ async function mission() {
   await tool("mission new ../brief.toml");
   await openWaiting("Calls survive");
   await inspect("scope");
+  await tool("mission note m1 meanwhile");
+  await sees("#timeline", "meanwhile");
+  assert(await page.isVisible("#confirm"));
   await tool("--as deputy mission confirm m1 --yes");
   await sees("#decision", "has moved on");
   assert(await page.isHidden("#confirm"));

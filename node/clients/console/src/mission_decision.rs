@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The signed value names the mission's last event, so it needs no challenge from the journal. The page sends back the
-//! digest of the text that it shows. If anything has happened since, nothing is signed.
+//! digest of the text that it shows. If the question has changed since, nothing is signed.
 
 use std::sync::Arc;
 
@@ -38,6 +38,9 @@ pub(super) type Button = (&'static str, &'static str);
 pub(super) const ENDS: [Button; 3] =
     [("failed", "End as failed"), ("cancelled", "End as cancelled"), ("superseded", "End as superseded")];
 
+/// Ends a closing mission at once.
+pub(super) const WAIVE_CLEANUP: Button = ("waive-cleanup", "End without the cleanup");
+
 pub(super) fn routes() -> Routes {
     Router::new().route("/missions/{id}/question", post(ask)).route("/missions/{id}/answer", post(send))
 }
@@ -67,6 +70,7 @@ pub(super) fn read(mission: &MissionFacts) -> Result<Reading, Failure> {
         reading.push_current(mission)?;
     }
     reading.push_scope(mission)?;
+    reading.push_cleanup(mission);
     Ok(reading)
 }
 
@@ -76,6 +80,7 @@ fn decision(answer: &str, branch: Option<u64>) -> Result<MissionDecision, Failur
         ("confirm", _) => Ok(MissionDecision::Confirm),
         ("approve", _) => Ok(MissionDecision::Approve),
         ("decline", _) => Ok(MissionDecision::Decline),
+        ("open", _) => Ok(MissionDecision::WaiveReadiness),
         ("unblock", Some(branch)) => Ok(MissionDecision::Unblock(branch)),
         _ if ENDS.iter().any(|(end, _)| *end == answer) => {
             let end = answer.parse::<MissionDisposition>();
@@ -90,10 +95,17 @@ fn decision(answer: &str, branch: Option<u64>) -> Result<MissionDecision, Failur
 }
 
 /// The answer that a click means, and the value that the passkey signs. Fails if the page shows another text.
-async fn unsigned_answer(client: &Client, id: &str, click: &Click) -> Result<(MissionAnswerV1, Digest), Failure> {
+async fn unsigned_answer(
+    client: &Client,
+    id: &str,
+    click: &Click,
+) -> Result<(MissionAnswerV1, Digest, MissionFacts), Failure> {
     let mission = MissionFacts::fetch(client, number(id)?).await?;
-    click.check_text(read(&mission)?.to_text().as_bytes())?;
-    let decision = decision(&click.answer, current_branch(&mission))?;
+    click.check_text(read(&mission)?.binding_text(&mission).as_bytes())?;
+    let decision = match &mission.state.closing {
+        Some(it) if click.answer == WAIVE_CLEANUP.0 => MissionDecision::WaiveCleanup(it.disposition),
+        _ => decision(&click.answer, current_branch(&mission))?,
+    };
     let reason = Text::new(click.reason.trim()).map_err(|error| {
         let text = format!("the reason cannot be recorded: {error}");
         Failure::new(ExitCode::Usage, text)
@@ -101,7 +113,7 @@ async fn unsigned_answer(client: &Client, id: &str, click: &Click) -> Result<(Mi
     let answer = question::unsigned_answer(&mission, decision, reason)?;
     let scope = *client.signed_status().await?.scope();
     let value = answer.to_sign(&scope);
-    Ok((answer, value))
+    Ok((answer, value, mission))
 }
 
 /// The options with which the browser asks for a signature. Writes nothing.
@@ -109,7 +121,7 @@ async fn signing_options(context: &ConsoleContext, id: &str, body: &[u8]) -> Res
     let click: Click = read_json(body)?;
     let client = context.common.current_client("approver").await?;
     let person = Person::new(&client).await?;
-    let (_, value) = unsigned_answer(&client, id, &click).await?;
+    let (_, value, _) = unsigned_answer(&client, id, &click).await?;
     let keys = person.usable_keys();
     let (rp_id, keys) = passkey::usable(&person, &keys, &context.origin)?;
     let ids = keys.iter().map(|key| &*key.credential_id.0);
@@ -125,14 +137,15 @@ async fn submit_answer(context: &ConsoleContext, id: &str, body: &[u8]) -> Resul
     })?;
     let client = context.common.current_client("approver").await?;
     let person = Person::new(&client).await?;
-    let (mut answer, value) = unsigned_answer(&client, id, &click).await?;
+    let (mut answer, value, mission) = unsigned_answer(&client, id, &click).await?;
     let assertion = SoftAssertion::from(signed);
     let key = passkey::signer(&person, &person.usable_keys(), &assertion)?;
     answer.assertion = record(ChallengeId(value), key, assertion);
-    let (_, result) = question::words(&answer.decision);
+    let decision = answer.decision.clone();
     // The person has signed, so slow answers before must not stop this.
     client.restart_deadline();
     let head = question::submit(&client, answer).await?;
+    let result = question::result(&client, &mission, &decision, head).await?;
     let outcome = format!("{result}: recorded as event {head} of mission {id}");
     // Each answer changes the question, so the page has to be read again.
     Ok(json!({ "outcome": outcome, "ended": true }))
@@ -156,6 +169,7 @@ mod tests {
         assert_eq!(read("confirm"), Some(MissionDecision::Confirm));
         assert_eq!(read("approve"), Some(MissionDecision::Approve));
         assert_eq!(read("decline"), Some(MissionDecision::Decline));
+        assert_eq!(read("open"), Some(MissionDecision::WaiveReadiness));
         assert_eq!(read("unblock"), Some(MissionDecision::Unblock(3)));
         for (end, _) in ENDS {
             assert!(matches!(read(end), Some(MissionDecision::Close(_))), "{end}");

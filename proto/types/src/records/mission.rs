@@ -572,6 +572,12 @@ pub enum MissionDecision {
     /// Afterwards it is the question to approve the current contract.
     #[n(5)]
     Decline,
+    /// Close the mission without success at once, although reset steps or the cleanup of workers are open.
+    #[n(6)]
+    WaiveCleanup(#[n(0)] MissionDisposition),
+    /// The mission may open although required workers have not proven that they are ready.
+    #[n(7)]
+    WaiveReadiness,
 }
 
 /// A person's answer. The person's authenticator signs [`MissionAnswerV1::to_sign`]. An answer
@@ -582,7 +588,7 @@ pub struct MissionAnswerV1 {
     /// The mission.
     #[n(0)]
     pub mission: MissionNumber,
-    /// Number of the mission's last event.
+    /// Number of the mission's last event. From feature level 10 on, events that keep the question can follow it.
     #[n(1)]
     pub head: u64,
     /// Digest of what the person was asked.

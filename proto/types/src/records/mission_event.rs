@@ -126,6 +126,21 @@ pub struct ClosePacketV1 {
     #[n(11)]
     #[cbor(skip_if = "UsageV1::is_empty")]
     pub usage: UsageV1,
+    /// What a founder has waived. The event has that founder's answer.
+    #[n(12)]
+    pub waived_optional: Option<CleanupV1>,
+}
+
+/// What a mission must still prove to be gone before it ends.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct CleanupV1 {
+    /// Indexes of the reset steps without proof, ascending.
+    #[n(0)]
+    pub steps: Vec<u64>,
+    /// The workers that have not reported that their checkouts and processes are gone, ascending.
+    #[n(1)]
+    pub workers: Vec<SubjectId>,
 }
 
 /// An event of a mission.
@@ -240,12 +255,21 @@ pub enum MissionChange {
     /// A stop names this party, so its proofs, confirmations and sealed answers that the mission has not used are void.
     #[n(23)]
     Distrusted(#[n(0)] SubjectId),
+    /// The work and these intents end now. The mission ends in this way after its cleanup.
+    #[n(24)]
+    Closing(#[n(0)] MissionDisposition, #[n(1)] Vec<IntentDigest>),
 }
 
 impl MissionChange {
     /// A short, stable name for lists and logs.
     pub fn word(&self) -> &'static str {
         if let MissionChange::Run(_, change) = self { change.word() } else { self.into() }
+    }
+
+    /// Whether it only keeps a record, so that a person's open answer still holds.
+    pub fn keeps_question(&self) -> bool {
+        use RunChange::{Cleaned, NoVerdict, Reserved, Settled, Unready};
+        matches!(self, Self::Noted | Self::Run(_, Reserved(..) | Settled(..) | NoVerdict(_) | Unready(_) | Cleaned))
     }
 
     /// Whether the mission made a step that a RED stops: it opened, began work, advanced or succeeded.
@@ -271,6 +295,7 @@ impl MissionChange {
             | MissionChange::Failed(..)
             | MissionChange::Repeated(..)
             | MissionChange::Noted
+            | MissionChange::Closing(..)
             | MissionChange::Distrusted(..)
             | MissionChange::Declined(..) => false,
         }
@@ -309,6 +334,7 @@ mod tests {
             "run",
             "noted",
             "distrusted",
+            "closing",
         ];
         assert_eq!(MissionChange::VARIANTS, words);
     }

@@ -76,7 +76,7 @@ words! {
         14 StaleScope "stale_scope",
         /// A RED or a freeze covers the run.
         15 Stopped "stopped",
-        /// A branch, a rollback, a recovery or another agent has taken the run's position.
+        /// A branch, a rollback, a recovery, a close or another agent has taken the run's position.
         16 Interrupted "interrupted",
         /// The budget does not cover the next call to a provider.
         17 OverBudget "over_budget",
@@ -108,6 +108,8 @@ words! {
         9 OverBudget "over-budget",
         /// The reviewers, or too many agents of a panel, have failed in all their tries.
         10 NoVerdict "no-verdict",
+        /// The agent wants to give up while a blocking branch is open.
+        11 GiveUp "give-up",
     }
 }
 
@@ -148,6 +150,8 @@ words! {
         10 Complete "complete",
         /// Replace a worker that has missed its heartbeats.
         11 TakeOver "take_over",
+        /// Prove that this worker is ready, before the mission opens.
+        12 Prepare "prepare",
     }
 }
 
@@ -263,6 +267,12 @@ pub enum RunActV1 {
     /// A reviewer, or an agent in a panel, has failed to answer, for this reason.
     #[n(13)]
     NoVerdict(#[n(0)] Text),
+    /// A required worker has run the setup, and is ready for all its steps.
+    #[n(14)]
+    Ready,
+    /// A required worker is not ready, for this reason.
+    #[n(15)]
+    Unready(#[n(0)] Text),
 }
 
 /// The order for one run.
@@ -362,6 +372,15 @@ pub enum RunChange {
     /// This service has used one try without a verdict.
     #[n(17)]
     NoVerdict(#[n(0)] SubjectId),
+    /// This required worker is ready.
+    #[n(18)]
+    Ready(#[n(0)] SubjectId),
+    /// This required worker has used one try, and is not ready.
+    #[n(19)]
+    Unready(#[n(0)] SubjectId),
+    /// This founder lets the mission open without the missing proofs of its workers.
+    #[n(20)]
+    ReadinessWaived(#[n(0)] SubjectId),
 }
 
 impl RunChange {
@@ -385,6 +404,9 @@ impl RunChange {
             RunChange::Settled(..) => "usage_settled",
             RunChange::OverBudget(..) => "over_budget",
             RunChange::NoVerdict(_) => "no_verdict",
+            RunChange::Ready(_) => "worker_ready",
+            RunChange::Unready(_) => "worker_unready",
+            RunChange::ReadinessWaived(_) => "readiness_waived",
         }
     }
 

@@ -75,7 +75,7 @@ impl Mission {
 
     /// The first proven step whose command has passed on another commit than the landed one, and that landed candidate.
     pub(crate) fn stale_step(&self) -> Option<(u64, Digest)> {
-        if self.has_open_landing_step() || Bug::DeliversUnchecked.planted() {
+        if self.closing.is_some() || self.has_open_landing_step() || Bug::DeliversUnchecked.planted() {
             return None;
         }
         self.delivery.passed.iter().find_map(|(step, it)| {

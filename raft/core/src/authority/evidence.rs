@@ -125,6 +125,7 @@ impl Authority {
 
     /// The candidate of the mission that has the slot.
     pub fn open_candidate(&self) -> Option<&Candidate> {
-        self.candidate(self.mission_in_slot()?)
+        let is_working = |number: &MissionNumber| self.mission(*number).is_some_and(|it| it.closing.is_none());
+        self.candidate(self.mission_in_slot().filter(is_working)?)
     }
 }

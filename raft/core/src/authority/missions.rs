@@ -3,7 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use minicbor::{Decode, Encode};
-use redlatch_types::records::{FrozenContractV1, ManifestV1, MissionDecision, MissionScopeV1, OpenBranchV1, StepPhase};
+use redlatch_types::records::{
+    CleanupV1, FrozenContractV1, ManifestV1, MissionDecision, MissionDisposition, MissionScopeV1, OpenBranchV1,
+    StepPhase,
+};
 use redlatch_types::{Canonical, Digest, IntentDigest, MissionNumber, Name, SubjectId};
 
 use super::Authority;
@@ -115,6 +118,24 @@ pub struct Mission {
     #[n(16)]
     #[cbor(skip_if = "BTreeSet::is_empty")]
     pub provers: BTreeSet<SubjectId>,
+    /// Its end, if only the cleanup remains.
+    #[n(17)]
+    pub closing: Option<Closing>,
+    /// The last event that has changed a person's question, if that is not the head. Absent below feature level 10.
+    #[n(18)]
+    pub asked_at: Option<u64>,
+}
+
+/// An end without success that waits for the cleanup (KSP-G7).
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct Closing {
+    /// How the mission will end.
+    #[n(0)]
+    pub disposition: MissionDisposition,
+    /// The branches that were open when the work ended, ascending.
+    #[n(1)]
+    pub open_branches: Vec<u64>,
 }
 
 /// A readiness record that the journal has stored.
@@ -180,9 +201,31 @@ impl Position {
 }
 
 impl Mission {
-    /// Index of the current step: the first one without proof. `None` if all are proven.
+    /// Index of the current step: the first one without proof. `None` if all are proven. A closing mission has only its
+    /// reset steps.
     pub fn current_step(&self) -> Option<usize> {
-        self.proofs.iter().position(Option::is_none)
+        match self.closing {
+            Some(_) => self.open_reset_steps().next(),
+            None => self.proofs.iter().position(Option::is_none),
+        }
+    }
+
+    fn open_reset_steps(&self) -> impl Iterator<Item = usize> {
+        let steps = self.scope.steps.iter().zip(&self.proofs).enumerate();
+        steps.filter(|(_, (step, proof))| step.phase == StepPhase::Reset && proof.is_none()).map(|(index, _)| index)
+    }
+
+    /// What an end without success would wait for. `None` if nothing remains, or if the mission has never opened.
+    pub fn open_cleanup(&self) -> Option<CleanupV1> {
+        let has_opened = !self.path.is_empty() && !self.lacks_readiness();
+        let steps = Vec::from_iter(self.open_reset_steps().map(|it| it as u64));
+        let workers = Vec::from_iter(BTreeSet::from_iter(self.work.uncleaned.values().cloned()));
+        (has_opened && steps.len() + workers.len() > 0).then_some(CleanupV1 { steps, workers })
+    }
+
+    /// The oldest head that a person's answer may name. Each answer moves it, so no answer counts twice.
+    pub fn question_head(&self) -> u64 {
+        self.asked_at.unwrap_or(self.head)
     }
 
     /// The candidate, if the mission is a release.
@@ -213,9 +256,10 @@ impl Mission {
                 let detail = (readiness, self.agent.clone(), self.proofs.clone()).to_canonical();
                 (scope, Digest::of(&detail))
             }
+            MissionDecision::WaiveReadiness => (scope, Digest::of(&self.awaited_workers().to_canonical())),
             // A person can unblock only the branch that they would judge.
             MissionDecision::Approve | MissionDecision::Unblock(_) => self.judged()?,
-            MissionDecision::Close(_) => (scope, Digest::ZERO),
+            MissionDecision::Close(_) | MissionDecision::WaiveCleanup(_) => (scope, Digest::ZERO),
         };
         Some(Digest::of_parts(&[b"redlatch/v1/mission-question\0", subject.as_bytes(), detail.as_bytes()]))
     }

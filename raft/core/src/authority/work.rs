@@ -41,6 +41,24 @@ pub struct Work {
     #[n(7)]
     #[cbor(skip_if = "UsageV1::is_empty")]
     pub usage: UsageV1,
+    /// What the required workers have reported since the confirmation. `None` outside the queue.
+    #[n(8)]
+    pub preparation: Option<Preparation>,
+}
+
+/// The readiness of the required workers of a confirmed mission.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct Preparation {
+    /// The id of the workers' duty: the digest of the event that has completed the confirmation.
+    #[n(0)]
+    pub id: Digest,
+    /// The workers for which the mission waits, each with the number of its failed tries.
+    #[n(1)]
+    pub awaited: BTreeMap<SubjectId, u64>,
+    /// The ready workers, and the founder who has waived the other proofs.
+    #[n(2)]
+    pub signers: BTreeSet<SubjectId>,
 }
 
 /// Names a step or a branch.
@@ -121,7 +139,7 @@ pub struct Progress {
     /// Number of the event in which the chair of the panel has decided.
     #[n(7)]
     pub plan: Option<u64>,
-    /// What the program needed that the budget has ended.
+    /// The amount that a program needed when the budget ran out.
     #[n(8)]
     pub needed: Option<u64>,
     /// Tries of each service without a verdict, about the open run, panel or release. Not encoded if empty.
@@ -210,7 +228,7 @@ impl Mission {
     /// The terms of the panel that must decide before anything else happens at the current position.
     pub fn awaited_panel(&self) -> Option<&PanelTermsV1> {
         let terms = self.current_contract()?.terms.panel_optional.as_deref();
-        terms.filter(|_| self.current_progress().is_none_or(|it| it.plan.is_none()))
+        terms.filter(|_| self.closing.is_none() && self.current_progress().is_none_or(|it| it.plan.is_none()))
     }
 
     /// The repository of the awaited panel, or else of the last run.
@@ -223,6 +241,11 @@ impl Mission {
     pub fn has_tries(&self, service: &SubjectId) -> bool {
         let failed = self.current_progress().and_then(|it| it.failed_tries.get(service));
         failed.is_none_or(|it| *it < VERDICT_TRIES_MAX)
+    }
+
+    /// The workers that must still prove their readiness before the mission opens.
+    pub fn awaited_workers(&self) -> Vec<SubjectId> {
+        self.work.preparation.iter().flat_map(|it| it.awaited.keys().cloned()).collect()
     }
 
     /// All confirmed workers.
@@ -275,6 +298,11 @@ impl Mission {
     /// Where the attempt of a run is on the path. `None` if another attempt has replaced it.
     pub(crate) fn depth_of(&self, run: &Run) -> Option<usize> {
         self.path.iter().position(|it| self.id_of(it) == Some(run.position) && it.attempt == run.attempt)
+    }
+
+    /// Whether this position asks a founder to let the agent give up.
+    pub(crate) fn asks_to_give_up(&self, position: &Position) -> bool {
+        self.contract_at(position).is_some_and(|it| it.digest == Stall::GiveUp.digest())
     }
 
     pub(crate) fn waits_for_founder(&self) -> bool {

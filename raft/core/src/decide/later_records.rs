@@ -6,12 +6,13 @@
 
 use redlatch_types::Refusal;
 use redlatch_types::limits::{
-    BRAIN_LEVEL, CALL_LEVEL, CHECK_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, QUEUE_LEVEL, RUN_LEVEL, SCOPE_LEVEL, USAGE_LEVEL,
+    BRAIN_LEVEL, CALL_LEVEL, CHECK_LEVEL, CLOSING_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, QUEUE_LEVEL, RUN_LEVEL,
+    SCOPE_LEVEL, USAGE_LEVEL,
 };
 use redlatch_types::records::{
     ActionPayload, ActorKind, AutonomyGrantV1, BlockPayload, CheckV1, ClientIdentityV1, ConstitutionV1, ContractV1,
-    EvidenceActV1, GateReceiptV1, GenesisV1, GrantPayload, HumanKeyV1, KeyPayload, MissionActV1, ProposalV1,
-    RollbackPlan, RootActV1, RosterV1, RunActV1, RunEnd, RunnerEvidence, SubjectPayload,
+    EvidenceActV1, GateReceiptV1, GenesisV1, GrantPayload, HumanKeyV1, KeyPayload, MissionActV1, MissionDecision,
+    ProposalV1, RollbackPlan, RootActV1, RosterV1, RunActV1, RunEnd, RunnerEvidence, SubjectPayload,
 };
 
 use crate::admit::Command;
@@ -50,6 +51,10 @@ fn first_level(command: &Command) -> Option<u64> {
     match command {
         Command::Mission(it) if is_of_usage_level(&it.payload.act) => Some(USAGE_LEVEL),
         Command::VerifyMission(it) if has_later_terms(&it.record.contract) => Some(USAGE_LEVEL),
+        Command::AnswerMission(it) if it.record.decision == MissionDecision::WaiveReadiness => Some(USAGE_LEVEL),
+        Command::AnswerMission(it) if matches!(it.record.decision, MissionDecision::WaiveCleanup(_)) => {
+            Some(CLOSING_LEVEL)
+        }
         Command::Mission(it) if is_of_run_level(&it.payload.act) => Some(RUN_LEVEL),
         Command::VerifyMission(it) if has_terms(&it.record.contract) => Some(RUN_LEVEL),
         Command::Mission(_) | Command::VerifyMission(_) | Command::AnswerMission(_) => Some(MISSION_LEVEL),
@@ -119,10 +124,10 @@ fn is_of_check_level(command: &Command) -> bool {
 }
 
 /// Whether a command of an earlier kind has the terms of a check, the contents of a landing, approvals of changes, or a
-/// result about old tests.
+/// result about old tests or hosts.
 fn is_of_scope_level(command: &Command) -> bool {
     let Command::FreezeIntent(freeze) = command else {
-        return has_old_tests(command);
+        return has_later_result(command);
     };
     let payload = &freeze.payload.payload;
     freeze.payload.contents_optional.is_some()
@@ -137,9 +142,11 @@ fn has_queue_rules(constitution: &ConstitutionV1) -> bool {
     !constitution.change_approvals.is_empty() || !constitution.forges.is_empty()
 }
 
-/// Whether a receipt in the command says what has become of the old tests.
-fn has_old_tests(command: &Command) -> bool {
-    let has = |it: &GateReceiptV1| it.check_optional.iter().any(|it| it.old_tests_optional.is_some());
+/// Whether a receipt in the command says what has become of the old tests, or names hosts.
+fn has_later_result(command: &Command) -> bool {
+    let has = |it: &GateReceiptV1| {
+        it.check_optional.iter().any(|it| it.old_tests_optional.is_some() || it.traffic_optional.is_some())
+    };
     matches!(command, Command::ReportCheck(it) if has(it.record()))
         || matches!(command, Command::AuthorizePolicy(it) if it.receipts.iter().any(|it| has(it.record())))
         || matches!(command, Command::Evidence(it) if matches!(&it.payload, EvidenceActV1::Gate(_, it) if has(it)))
@@ -181,6 +188,7 @@ fn is_brain(subject: &ClientIdentityV1) -> bool {
 fn is_of_usage_level(act: &MissionActV1) -> bool {
     let is_later = |it: &RunActV1| {
         matches!(it, RunActV1::Reserve(_) | RunActV1::Settle(_) | RunActV1::OverBudget(_) | RunActV1::NoVerdict(_))
+            || matches!(it, RunActV1::Ready | RunActV1::Unready(_))
             || matches!(it, RunActV1::Fail(RunEnd::OverBudget | RunEnd::NoVerdict, _))
     };
     matches!(act, MissionActV1::Run(_, it) if is_later(it))
@@ -189,7 +197,7 @@ fn is_of_usage_level(act: &MissionActV1) -> bool {
 }
 
 fn has_later_terms(contract: &ContractV1) -> bool {
-    !contract.terms.access.is_empty()
+    !contract.terms.access.is_empty() || contract.terms.has_seats()
 }
 
 fn is_of_run_level(act: &MissionActV1) -> bool {

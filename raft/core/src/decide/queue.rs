@@ -111,6 +111,7 @@ impl<'a> Call<'a> {
         }
         if let Some(id) = &request.mission_id_optional {
             let mission = id.number().and_then(|it| state.mission(it)).ok_or(Refusal::UnknownMission)?;
+            ensure(mission.closing.is_none(), Refusal::UnknownMission)?;
             ensure(mission.agent == agent.subject_id, Refusal::Unauthorized)?;
             // A step has one landing, so two requests would take it from each other.
             ensure(own().all(|it| it.request.mission_id_optional.as_ref() != Some(id)), Refusal::ResourceReserved)?;

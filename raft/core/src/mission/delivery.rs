@@ -19,7 +19,11 @@ pub(super) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()
         let land = landing(intent)?;
         mission.delivery.landed.insert(land.resource.repository.clone(), land.new.clone());
     }
-    if let MissionChange::Repeated(..) | MissionChange::ProofVoided(_) | MissionChange::Distrusted(_) = &event.change {
+    if let MissionChange::Repeated(..)
+    | MissionChange::ProofVoided(_)
+    | MissionChange::Distrusted(_)
+    | MissionChange::Closing(..) = &event.change
+    {
         mission.delivery.voided_at = event.head;
     }
     if let MissionChange::ProofVoided(intent) = &event.change {

@@ -13,7 +13,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{MissionNumber, Name, TransactionId};
 
-use super::decide::check_may_step;
+use super::decide::{check_may_step, end_after_cleanup};
 use super::{Mission, distrust, heads, is_in_flight, mission_of, work};
 use crate::authority::{Authority, EffectStage, TransactionStage};
 use crate::planted::Bug;
@@ -87,13 +87,13 @@ pub(crate) fn due(state: &Authority) -> Option<Event> {
     if let Some((number, mission, party)) = distrust::due(state) {
         return Some(follows(number, mission.head, MissionChange::Distrusted(party.clone())));
     }
-    let now = state.clock.state_time;
     let may_step = |number: MissionNumber, mission: &Mission| check_may_step(state, number, &mission.agent).is_ok();
     if let Some(number) = missions.slot
         && !Bug::SlotTakenTwice.planted()
     {
         let mission = missions.live.get(&number)?;
-        if let Some(change) = work::settlement(state, number).or_else(|| repetition(mission)) {
+        let settled = work::settlement(state, number).or_else(|| repetition(mission));
+        if let Some(change) = settled.or_else(|| end_after_cleanup(state, number)) {
             return Some(follows(number, mission.head, change));
         }
         let Some(change) = next_step(state, mission) else {
@@ -101,17 +101,24 @@ pub(crate) fn due(state: &Authority) -> Option<Event> {
         };
         return may_step(number, mission).then(|| follows(number, mission.head, change));
     }
+    let (number, mission) = next_in_queue(state)?;
+    let is_prepared = mission.awaited_workers().is_empty() || Bug::OpensUnprepared.planted();
+    is_prepared.then(|| follows(number, mission.head, MissionChange::Opened))
+}
+
+/// The mission that gets the slot next.
+pub(super) fn next_in_queue(state: &Authority) -> Option<(MissionNumber, &Mission)> {
+    let (missions, now) = (state.missions.as_ref()?, state.clock.state_time);
     let queued = missions.queue.iter();
     let mut queued = queued.filter_map(|number| Some((*number, missions.live.get(number)?)));
     let governance = state.governance.as_ref()?;
-    let (number, mission) = queued.find(|(number, mission)| {
+    queued.find(|(number, mission)| {
         let readiness = mission.readiness.as_ref();
         let is_ready = readiness.is_some_and(|it| now < it.expires_at);
         // A revoked agent would keep the slot without any work.
         let has_agent = governance.enrolled(&mission.agent).is_some();
-        is_ready && has_agent && may_step(*number, mission)
-    })?;
-    Some(follows(number, mission.head, MissionChange::Opened))
+        is_ready && has_agent && check_may_step(state, *number, &mission.agent).is_ok()
+    })
 }
 
 /// The event after `head`.

@@ -3,13 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::event::{Accepted, Origination};
+use redlatch_types::limits::CLOSING_LEVEL;
 use redlatch_types::records::{
-    ClosePacketV1, MissionBasis, MissionChange, MissionEventV1, MissionScopeV1, OpenBranchV1, ProofMethod, StepPhase,
+    ClosePacketV1, MissionBasis, MissionChange, MissionDisposition, MissionEventV1, MissionScopeV1, OpenBranchV1,
+    ProofMethod, StepPhase,
 };
 use redlatch_types::{Digest, IntentDigest, MissionNumber, Name, SubjectId};
 
 use super::{
-    Claim, Delivery, Mission, Missions, Position, Readiness, Work, delivery, distrust, mission_of, step_key, work,
+    Claim, Closing, Delivery, Mission, Missions, Position, Readiness, Work, delivery, distrust, mission_of, step_key,
+    work,
 };
 use crate::authority::Authority;
 use crate::planted::Bug;
@@ -39,9 +42,15 @@ pub(crate) fn changed(state: &mut Authority, event: &MissionEventV1) {
     if let MissionChange::Closed(packet) = &event.change {
         return closed(state, number, packet);
     }
+    if let MissionChange::Closing(_, intents) = &event.change {
+        intents.iter().for_each(|it| end_intent(state, it));
+    }
+    let keeps_question = state.feature_level() >= CLOSING_LEVEL
+        && (event.change.keeps_question() || Bug::AnswerOutlivesQuestion.planted());
     let missions = state.missions.get_or_insert_default();
     schedule(missions, event);
     if let Some(mission) = missions.live.get_mut(&number) {
+        mission.asked_at = keeps_question.then(|| mission.question_head());
         mission.head = event.head;
         change(mission, &event.change);
         if let MissionBasis::Reading(reading) = &event.basis {
@@ -49,6 +58,7 @@ pub(crate) fn changed(state: &mut Authority, event: &MissionEventV1) {
         }
     }
     distrust::follow(state, event);
+    super::preparation::follow(state, event);
     work::start_clocks(state, number);
 }
 
@@ -89,6 +99,7 @@ fn schedule(missions: &mut Missions, event: &MissionEventV1) {
         | MissionChange::Run(..)
         | MissionChange::Distrusted(..)
         | MissionChange::Noted
+        | MissionChange::Closing(..)
         | MissionChange::Closed(..) => {}
     }
 }
@@ -112,6 +123,8 @@ fn drafted(scope: &MissionScopeV1, proposer: &SubjectId) -> Mission {
         delivery: Delivery::default(),
         work: Work::default(),
         provers: BTreeSet::new(),
+        closing: None,
+        asked_at: None,
     }
 }
 
@@ -150,6 +163,7 @@ fn change(mission: &mut Mission, change: &MissionChange) {
         MissionChange::Spent(amount) => mission.spent = mission.spent.saturating_add(*amount),
         MissionChange::Assigned(agent) => mission.agent = agent.clone(),
         MissionChange::Declined(_) => declined(mission),
+        MissionChange::Closing(disposition, _) => closing(mission, *disposition),
         MissionChange::BranchOpened(branch, heads) => {
             mission.last_branch = branch.number;
             mission.branches.insert(branch.number, (**branch).clone());
@@ -302,6 +316,13 @@ fn repeated(mission: &mut Mission, step: u64, candidate: &Digest) {
     }
     let claim = Claim { by: mission.agent.clone(), value: *candidate };
     mission.path = vec![Position { claim: Some(claim), ..Position::new(None, 1) }];
+}
+
+/// Leaves the work and all its branches, and goes to the first reset step without proof.
+fn closing(mission: &mut Mission, disposition: MissionDisposition) {
+    let open_branches = std::mem::take(&mut mission.branches).into_keys().collect();
+    mission.closing = Some(Closing { disposition, open_branches });
+    mission.path = vec![Position::new(None, 1)];
 }
 
 fn closed(state: &mut Authority, number: MissionNumber, packet: &ClosePacketV1) {

@@ -19,6 +19,7 @@
 //! - `distrust` voids the unused word of a stopped party.
 //! - `evolve` applies the events.
 //! - `next` says what a mission waits for.
+//! - `preparation` keeps a confirmed mission in the queue until its workers are ready.
 //! - `work` has the runs, panels and deadlines of steps that run by themselves.
 //!
 //! A mission that ended leaves the state. Its leaves remain, and operators export them as records
@@ -30,6 +31,7 @@ mod derived;
 mod distrust;
 mod evolve;
 mod next;
+mod preparation;
 mod work;
 
 use redlatch_types::records::SovereignActionIntentV1;
@@ -42,8 +44,8 @@ pub use next::NextAct;
 pub use work::Duty;
 
 pub use crate::authority::delivery::{Delivery, PassedStep};
-pub use crate::authority::missions::{Claim, Mission, Missions, Position, Readiness};
-pub use crate::authority::work::{Panel, PanelStage, PositionId, Progress, Run, Work};
+pub use crate::authority::missions::{Claim, Closing, Mission, Missions, Position, Readiness};
+pub use crate::authority::work::{Panel, PanelStage, PositionId, Preparation, Progress, Run, Work};
 
 use crate::authority::{Authority, IntentStage};
 use crate::fence::check_stop_path;

@@ -3,7 +3,7 @@
 use redlatch_types::MissionNumber;
 use redlatch_types::records::ProofMethod;
 
-use super::{Mission, Missions, Position};
+use super::{Mission, Missions, Position, preparation};
 use crate::authority::Authority;
 
 /// The next act in a mission.
@@ -38,6 +38,10 @@ pub enum NextAct {
     Run,
     /// Workers report that their checkouts and processes are gone.
     Clean,
+    /// Required workers prove that they are ready.
+    Prepare,
+    /// A required worker is not ready. A founder waives its proof, unless a later try succeeds.
+    Unready,
 }
 
 impl NextAct {
@@ -54,7 +58,8 @@ impl Authority {
         let mission = missions.live.get(&number)?;
         Some(match missions.slot == Some(number) {
             true => at_work(mission),
-            false => outside_slot(missions, number, mission, self.clock.state_time),
+            false => preparation::next_act(self, number)
+                .unwrap_or_else(|| outside_slot(missions, number, mission, self.clock.state_time)),
         })
     }
 }
@@ -65,6 +70,7 @@ fn at_work(mission: &Mission) -> NextAct {
     let Some((position, contract)) = position.zip(mission.current_contract()) else {
         return match mission.branches.is_empty() {
             true if !mission.work.uncleaned.is_empty() => NextAct::Clean,
+            true if mission.closing.is_some() => NextAct::Advance,
             true => NextAct::Complete,
             false => NextAct::Resolve,
         };
@@ -118,7 +124,7 @@ mod tests {
     fn the_words_for_tools_are_stable() {
         let words = [
             "ready", "confirm", "wait", "land", "claim", "verify", "judge", "advance", "resolve", "complete", "panel",
-            "run", "clean",
+            "run", "clean", "prepare", "unready",
         ];
         assert_eq!(NextAct::VARIANTS, words);
     }

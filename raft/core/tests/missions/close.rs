@@ -5,10 +5,10 @@ use redlatch_types::event::Event;
 
 use super::*;
 
-const FAILED: MissionDecision = MissionDecision::Close(MissionDisposition::Failed);
+pub(super) const FAILED: MissionDecision = MissionDecision::Close(MissionDisposition::Failed);
 
 /// The close packet of the last mission that ended.
-fn last_packet(world: &World) -> ClosePacketV1 {
+pub(super) fn last_packet(world: &World) -> ClosePacketV1 {
     let packets = world.events.iter().rev().find_map(|event| match event {
         Event::Mission(event) => match &event.change {
             MissionChange::Closed(packet) => Some((**packet).clone()),

@@ -17,7 +17,7 @@ use redlatch_link::world::{self, Monotonic};
 use redlatch_terminal::Common;
 use redlatch_types::event::Event;
 use redlatch_types::records::{ActionPayload, MissionChange, MissionDecision, RosterPayload, Seat};
-use redlatch_types::{IntentDigest, MissionNumber};
+use redlatch_types::{IntentDigest, MissionNumber, Refusal};
 use tokio::process::Command;
 
 use super::agent::Agent;
@@ -120,7 +120,12 @@ impl People {
             let live = self.releaser.missions().await?.missions;
             for release in live.iter().filter(|it| it.agent == effects::AGENT) {
                 let number = mission::parse_number(&release.mission).map_err(failed)?;
-                self.releaser.act_on_mission(number, &give_up, None).await?;
+                match self.releaser.act_on_mission(number, &give_up, None).await {
+                    Ok(it) if it.result == "failed" => {}
+                    Err(failure) if failure.refusal != Some(Refusal::MissionBlocked) => return Err(failure),
+                    // A rollback has opened a blocking branch, so a founder must agree.
+                    _ => answer(&self.approver, number, MissionDecision::Approve).await?,
+                }
             }
             Ok(())
         })

@@ -36,6 +36,9 @@ pub(crate) struct Answer {
     /// Say no. Before the mission opens, this is a no to its scope. Afterwards it is a no to the agent's claim.
     #[arg(long, requires = "reason", conflicts_with = "unblock")]
     no: bool,
+    /// Let the mission open although a worker has not proven that it is ready.
+    #[arg(long, requires = "reason", conflicts_with_all = ["unblock", "no"])]
+    waive_readiness: bool,
     /// Why you decide so.
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
@@ -58,6 +61,9 @@ pub(crate) struct Close {
     /// Why a person ends the mission without success.
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
+    /// As a founder, do not wait for reset steps and for the cleanup of workers. The record names what you waive.
+    #[arg(long, requires = "reason", conflicts_with_all = ["draft", "notes"])]
+    waive_cleanup: bool,
     /// What later missions should know; may be repeated. Only for a complete mission.
     #[arg(long = "note", value_name = "TEXT")]
     notes: Vec<String>,
@@ -70,6 +76,7 @@ impl Answer {
     fn decision(&self) -> MissionDecision {
         match self.unblock {
             Some(branch) => MissionDecision::Unblock(branch),
+            None if self.waive_readiness => MissionDecision::WaiveReadiness,
             None if self.no => MissionDecision::Decline,
             None => MissionDecision::Approve,
         }
@@ -80,6 +87,7 @@ impl Close {
     /// What the agent does. `None` if a person ends the mission.
     pub(super) fn ending(&self) -> Option<Act> {
         match (self.outcome, self.draft) {
+            _ if self.waive_cleanup => None,
             (MissionDisposition::Complete, true) => Some(Act::CancelDraft),
             (MissionDisposition::Complete, false) => Some(Act::Complete(self.notes.clone())),
             _ => None,
@@ -106,7 +114,16 @@ pub(super) async fn close(arguments: &Close, common: &Common) -> Done {
         let text = "--reason is missing: say why the mission ends without success";
         return Err(Failure::new(ExitCode::Usage, text));
     }
-    let decision = MissionDecision::Close(arguments.outcome);
+    let decision = match arguments.outcome {
+        MissionDisposition::Complete => {
+            return Err(Failure::new(
+                ExitCode::Usage,
+                "--waive-cleanup needs --outcome failed, cancelled or superseded",
+            ));
+        }
+        outcome if arguments.waive_cleanup => MissionDecision::WaiveCleanup(outcome),
+        outcome => MissionDecision::Close(outcome),
+    };
     let (mission, yes) = (arguments.act.mission, arguments.yes);
     decide(mission, decision, &arguments.reason, yes, common).await
 }

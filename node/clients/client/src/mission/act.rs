@@ -28,7 +28,7 @@ pub enum Act {
     Complete(Vec<String>),
     /// Cancel a mission that persons have not confirmed yet.
     CancelDraft,
-    /// End the mission as failed, for this reason.
+    /// End the mission as failed after its cleanup, for this reason. Over a blocking branch, this asks a founder.
     GiveUp(String),
     /// Keep a work note. It changes nothing else.
     Note(String),

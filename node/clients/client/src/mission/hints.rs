@@ -90,6 +90,9 @@ fn with_hint(refusal: Refusal, hint: Option<String>) -> Failure {
 
 /// Where a live mission is, and what it waits for.
 pub(crate) fn position(summary: &v1::LiveMission, state: &Mission) -> String {
+    if let Some(text) = super::closing::position(MissionNumber(summary.mission), state) {
+        return text;
+    }
     let id = MissionNumber(summary.mission).id();
     let branch = state.path.last().map(|it| it.branch);
     let place = match (branch, state.current_step()) {
@@ -102,7 +105,7 @@ pub(crate) fn position(summary: &v1::LiveMission, state: &Mission) -> String {
     let stop = summary.stopped_by.parse().ok().and_then(of_stop);
     match (next, stop) {
         ("advance" | "wait" | "run" | "panel", Some(stop)) => format!("{id} {place}, and {stop}"),
-        ("run" | "panel" | "clean", None) => {
+        ("run" | "panel" | "clean" | "prepare", None) => {
             format!("{id} {place}, and goes on by itself: see redlatch mission watch {id}")
         }
         ("wait", None) => {
@@ -265,6 +268,7 @@ fn of_wrong_state(act: &MissionActV1, summary: &v1::LiveMission, state: &Mission
     match act {
         MissionActV1::Spend(0, _) => "the amount must be greater than 0".to_owned(),
         MissionActV1::Assign(agent) => format!("{agent} is the agent of {id} already"),
+        _ if state.closing.is_some() => position(summary, state),
         MissionActV1::Ready(_) => {
             format!("{id} is open, and needs no new readiness: see redlatch mission next {id}")
         }
@@ -339,14 +343,15 @@ pub(super) fn of_record(command: &RawCommand, refusal: Refusal) -> Option<String
     match command {
         RawCommand::AnswerMission(answer) => {
             let id = answer.mission.id();
-            let superseded = MissionDecision::Close(MissionDisposition::Superseded);
+            let end = match answer.decision {
+                MissionDecision::Close(it) | MissionDecision::WaiveCleanup(it) => Some(it),
+                _ => None,
+            };
             match refusal {
-                Refusal::WrongState if answer.decision == superseded => {
+                Refusal::WrongState if end == Some(MissionDisposition::Superseded) => {
                     Some(format!("a newer mission must replace {id}: its brief needs supersedes = \"{id}\""))
                 }
-                Refusal::WrongState if matches!(answer.decision, MissionDecision::Close(_)) => {
-                    Some(open_effect(answer.mission))
-                }
+                Refusal::WrongState if end.is_some() => Some(open_effect(answer.mission)),
                 Refusal::WrongState if answer.decision == MissionDecision::Confirm => {
                     Some(format!("{id} has this confirmation already: redlatch mission next {id} says who must act"))
                 }

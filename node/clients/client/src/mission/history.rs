@@ -69,6 +69,7 @@ impl History {
                     self.enter(branch);
                 }
             }
+            MissionChange::Closing(..) => self.path.clear(),
             MissionChange::Advanced(_) => self.leave(),
             _ => {}
         }
@@ -105,6 +106,7 @@ pub(crate) fn last_no(events: &[MissionEventV1]) -> Option<String> {
     let is_answered = |event: &&MissionEventV1| match &event.change {
         MissionChange::Readied(..)
         | MissionChange::Opened
+        | MissionChange::Closing(..)
         | MissionChange::Claimed(..)
         | MissionChange::Advanced(_)
         | MissionChange::BranchEntered(..) => true,

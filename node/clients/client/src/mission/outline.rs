@@ -83,6 +83,7 @@ pub fn approved_carry_forward(events: &[MissionEventV1]) -> Option<(Name, String
         | MissionChange::BranchUnblocked(_)
         | MissionChange::ProofVoided(_)
         | MissionChange::Distrusted(_)
+        | MissionChange::Closing(..)
         | MissionChange::Repeated(..) => false,
         _ => true,
     };

@@ -60,7 +60,7 @@ impl Client {
         let scope = *client.signed_status().await?.scope();
         answer.assertion = decider.sign_value(&answer.to_sign(&scope))?;
         let head = question::submit(client, answer).await?;
-        let (_, result) = question::words(&request.decision);
+        let result = question::result(client, &facts, &request.decision, head).await?;
         Ok(changed(request.mission, head, result, None))
     }
 }
@@ -69,13 +69,16 @@ impl Client {
 fn reading(mission: &MissionFacts, decision: &MissionDecision) -> Result<Reading, Failure> {
     let mut reading = Reading::new(mission);
     match decision {
-        MissionDecision::Confirm => reading.push_scope(mission)?,
+        MissionDecision::Confirm | MissionDecision::WaiveReadiness => reading.push_scope(mission)?,
         // Before the mission opens, the question is whether to confirm it.
         MissionDecision::Decline if mission.state.path.is_empty() => reading.push_scope(mission)?,
         MissionDecision::Approve | MissionDecision::Decline | MissionDecision::Unblock(_) => {
             reading.push_current(mission)?;
         }
-        MissionDecision::Close(outcome) => reading.facts.push(("ends as", outcome.to_string())),
+        MissionDecision::Close(outcome) | MissionDecision::WaiveCleanup(outcome) => {
+            reading.facts.push(("ends as", outcome.to_string()));
+            reading.push_cleanup(mission);
+        }
     }
     Ok(reading)
 }

@@ -82,8 +82,14 @@ fn silent(client: &Client) -> Client {
 /// Ends the mission of a failed candidate, which frees the slot. Returns a sentence about that.
 pub(super) async fn give_up(client: &Client, mission: MissionNumber, reason: &str) -> Result<String, Failure> {
     let act = Act::GiveUp(Text::lossy(reason).to_string());
-    silent(client).act_on_mission(mission, &act, None).await?;
-    Ok(format!("{} has ended: {reason}", mission.id()))
+    let id = mission.id();
+    match silent(client).act_on_mission(mission, &act, None).await {
+        Ok(it) if it.result == "failed" => Ok(format!("{id} has ended: {reason}")),
+        Err(failure) if failure.refusal != Some(Refusal::MissionBlocked) => Err(failure),
+        _ => Ok(format!(
+            "{id} has failed, and keeps the slot until a founder agrees (redlatch mission next {id}): {reason}"
+        )),
+    }
 }
 
 impl Driver<'_> {

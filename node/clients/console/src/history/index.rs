@@ -600,17 +600,17 @@ impl Index {
         {
             row.run_verdict = Some(Box::new(RunVerdict { reviewer: by.subject_id.clone(), commit, answer }));
         }
+        let mut ended = &[][..];
         match &event.change {
             MissionChange::Assigned(agent) => row.agent = agent.clone(),
-            MissionChange::Closed(packet) => {
-                row.end = Some(packet.disposition);
-                for intent in &packet.ended_intents {
-                    if self.deadlines.contains_key(intent) {
-                        self.end(*intent, Outcome::Voided, "");
-                    }
-                }
-            }
+            MissionChange::Closing(_, intents) => ended = intents,
+            MissionChange::Closed(packet) => (row.end, ended) = (Some(packet.disposition), &packet.ended_intents[..]),
             _ => {}
+        }
+        for intent in ended {
+            if self.deadlines.contains_key(intent) {
+                self.end(*intent, Outcome::Voided, "");
+            }
         }
     }
 }

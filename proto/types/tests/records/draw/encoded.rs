@@ -71,7 +71,9 @@ structs! {
     JoiningV1 { replaces_optional }
     RepositoryV1 { name, url }
     CheckV1 { repository, name, ref_prefixes, command, time_limit_seconds, runners, defining_paths, terms }
-    CheckTermsV1 { setup_optional, dependency_paths, test_paths, old_tests_may_change, needs_lfs, ci_optional }
+    CheckTermsV1 {
+        setup_optional, dependency_paths, test_paths, old_tests_may_change, needs_lfs, ci_optional, hosts, setup_hosts
+    }
     BaseV1 { reference, head }
     ContentsV1 { tree, ancestors_optional, rebased_from_optional }
     DeclinerV1 { person, intent_digest }
@@ -94,7 +96,7 @@ structs! {
     ChangeConfirmationV1 { intent_digest }
     RequestEndV1 { cause, refusal_optional, remarks, receipt_optional, intent_optional }
     QueueEventV1 { request_id, change, ended_intents }
-    CheckedV1 { definition_digest, base_commit, is_redefined, request_id, blocks, old_tests_optional }
+    CheckedV1 { definition_digest, base_commit, is_redefined, request_id, blocks, old_tests_optional, traffic_optional }
     OldTestsV1 { paths_digest, log_digest_optional, failure_optional, change_optional }
     AdmitPayload { subject, human_keys, grant_optional }
     RepositoryPayload { repository, gate, subjects, constitution_optional }
@@ -399,10 +401,15 @@ structs! {
     OpenBranchV1 { number, kind, is_blocking, cause, contract, amount }
     ClosePacketV1 {
         disposition, scope_digest, proofs, ended_branches, open_branches, ended_intents, spent,
-        used, carry_forward, end_number, ended_at, usage
+        used, carry_forward, end_number, ended_at, usage, waived_optional
     }
+    CleanupV1 { steps, workers }
     MissionEventV1 { mission, head, change, basis }
-    StepTermsV1 { work_optional, panel_optional, deadline_seconds_optional, release_optional, access }
+    StepTermsV1 {
+        work_optional, panel_optional, deadline_seconds_optional, release_optional, access, seats, required_workers,
+        setup_optional
+    }
+    SeatTermsV1 { role, member_optional, capabilities, instruction }
     AccessV1 { hosts, has_fetch_tools, confined, priced }
     TrafficV1 { contacted, refused, is_cut }
     UsageV1 { input_tokens, output_tokens, traffic }
@@ -500,21 +507,22 @@ enums! {
     }
     RunActV1 {
         Start(_), Deliver(_, _), Fail(_, _), Review(_, _, _), TakeOver(_), Clean, Seal(_),
-        Reveal(_, _), Choose(_), Reserve(_), Settle(_), OverBudget(_), NoVerdict(_),
+        Reveal(_, _), Choose(_), Reserve(_), Settle(_), OverBudget(_), NoVerdict(_), Ready, Unready(_),
     }
     RunChange {
         Dispatched(_), Started(_), Delivered(_), Checked(_), Approved(_), Ended(_, _), Cleaned,
         PanelOpened(_), Sealed(_, _), SealsClosed, Revealed(_), AnswersClosed(_), Chosen(_),
-        Reserved(_, _), Settled(_, _), OverBudget(_, _), NoVerdict(_),
+        Reserved(_, _), Settled(_, _), OverBudget(_, _), NoVerdict(_), Ready(_), Unready(_), ReadinessWaived(_),
     }
     RunnerEvidence { Receipt(_), Readback(_), Failure(_), }
-    MissionDecision { Confirm, Approve, Unblock(_), Close(_), Decline, }
+    MissionDecision { Confirm, Approve, Unblock(_), Close(_), Decline, WaiveCleanup(_), WaiveReadiness, }
     MissionBasis { Journal, Command(_), Reading(_), Answer(_), }
     MissionChange {
         Drafted(_), Readied(_, _), Confirmed(_, _), Opened, Claimed(_, _), Proven(_), Landed(_),
         Advanced(_), BranchOpened(_, _), BranchJoined(_), BranchEntered(_, _), BranchParked(_),
         BranchUnblocked(_), ProofVoided(_), Spent(_), Assigned(_), Closed(_), Declined(_),
         Failed(_), Repeated(_, _), Run(_, _), Noted, Distrusted(_),
+        Closing(_, _),
     }
     Accepted {
         Bootstrapped, Ticked(_, _), QuorumKeyActivated(_), Frozen(_), Authorized(_), Prepared(_),
@@ -543,5 +551,5 @@ words! {
     RatificationLabel SentinelLine OutcomeKind GateVerdict OrganismKind SafetyState
     AttestationClass Seat ScopeState EffectState TransactionVariant Verdict StepPhase ProofMethod
     BranchKind MissionDisposition RunPhase RunEnd Stall ReviewVerdict DutyKind CaseRole ReleaseChannel
-    DeclineRelation LandingMethod RequestEnd
+    DeclineRelation LandingMethod RequestEnd SeatRole
 }

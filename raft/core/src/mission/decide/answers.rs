@@ -5,7 +5,7 @@
 
 use redlatch_types::records::{
     ActionClass, BranchKind, MissionAnswerV1, MissionBasis, MissionChange, MissionDecision, MissionDisposition,
-    ProofMethod, StepPhase, Text,
+    ProofMethod, RunChange, StepPhase, Text,
 };
 use redlatch_types::{Refusal, SubjectId};
 
@@ -19,7 +19,9 @@ use crate::planted::Bug;
 /// Records a person's answer, if the question is still the same.
 pub(crate) fn answer(state: &Authority, answer: &SignedMissionAnswer) -> Decision {
     let record = &answer.record;
-    let live = LiveMission::at(state, record.mission, record.head)?;
+    let unchanged = state.mission(record.mission).filter(|it| (it.question_head()..it.head).contains(&record.head));
+    let head = unchanged.map_or(record.head, |it| it.head);
+    let live = LiveMission::at(state, record.mission, head)?;
     let expected = record.to_sign(&live.governance.scope());
     let person = check_person_signed(state, live.governance, &expected, &answer.assertion)?;
     let question = live.mission.question(&record.decision);
@@ -28,12 +30,16 @@ pub(crate) fn answer(state: &Authority, answer: &SignedMissionAnswer) -> Decisio
     require(is_same, Refusal::CandidateMismatch, Bug::AnyQuestionAnswered)?;
     let change = decide(&live, person, record)?;
     let basis = MissionBasis::Answer(Box::new(record.clone()));
-    Ok(recorded(record.mission, record.head, change, basis))
+    Ok(recorded(record.mission, head, change, basis))
 }
 
 fn decide(live: &LiveMission<'_>, person: &SubjectId, answer: &MissionAnswerV1) -> Result<MissionChange, Refusal> {
     match &answer.decision {
         MissionDecision::Confirm => confirm(live, person),
+        MissionDecision::Approve if live.mission.path.last().is_some_and(|it| live.mission.asks_to_give_up(it)) => {
+            check_founder(live, person)?;
+            close::without_success(live, MissionDisposition::Failed)
+        }
         MissionDecision::Approve => {
             check_judge(live, person)?;
             Ok(MissionChange::Proven(answer.assertion.digest()))
@@ -42,15 +48,24 @@ fn decide(live: &LiveMission<'_>, person: &SubjectId, answer: &MissionAnswerV1) 
             check_reason(&answer.reason)?;
             decline(live, person)
         }
+        MissionDecision::WaiveReadiness => {
+            check_founder(live, person)?;
+            check_reason(&answer.reason)?;
+            let open = live.mission.work.preparation.as_ref().filter(|it| !it.awaited.is_empty());
+            Ok(MissionChange::Run(open.ok_or(Refusal::WrongState)?.id, RunChange::ReadinessWaived(person.clone())))
+        }
         MissionDecision::Unblock(branch) => {
             check_founder(live, person)?;
             check_reason(&answer.reason)?;
             unblock(live, *branch)
         }
         MissionDecision::Close(disposition) => {
-            check_founder(live, person)?;
-            check_reason(&answer.reason)?;
-            close_without_success(live, *disposition)
+            check_end(live, person, &answer.reason, *disposition)?;
+            close::without_success(live, *disposition)
+        }
+        MissionDecision::WaiveCleanup(disposition) => {
+            check_end(live, person, &answer.reason, *disposition)?;
+            close::closed(live, *disposition, &[])
         }
     }
 }
@@ -131,8 +146,15 @@ fn unblock(live: &LiveMission<'_>, branch: u64) -> Result<MissionChange, Refusal
     Ok(MissionChange::BranchUnblocked(branch))
 }
 
-/// Closes a mission as failed, cancelled or superseded, also over an open branch (KSP-G6).
-fn close_without_success(live: &LiveMission<'_>, disposition: MissionDisposition) -> Result<MissionChange, Refusal> {
+/// A founder can end a mission as failed, cancelled or superseded, also over an open branch (KSP-G6).
+fn check_end(
+    live: &LiveMission<'_>,
+    person: &SubjectId,
+    reason: &Text,
+    disposition: MissionDisposition,
+) -> Result<(), Refusal> {
+    check_founder(live, person)?;
+    check_reason(reason)?;
     let missions = live.state.missions.iter();
     let mut others = missions.flat_map(|it| it.live.values());
     let is_possible = match disposition {
@@ -140,6 +162,6 @@ fn close_without_success(live: &LiveMission<'_>, disposition: MissionDisposition
         MissionDisposition::Failed | MissionDisposition::Cancelled => true,
         MissionDisposition::Superseded => others.any(|it| it.scope.supersedes_optional == Some(live.number)),
     };
-    ensure(is_possible, Refusal::WrongState)?;
-    close::closed(live, disposition, &[])
+    let is_decided = live.mission.closing.as_ref().is_some_and(|it| it.disposition == disposition);
+    ensure(is_possible || is_decided, Refusal::WrongState)
 }

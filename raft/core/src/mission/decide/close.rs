@@ -1,15 +1,19 @@
 //! The end of a mission. Nothing that it used in the journal remains (KSP-G7).
+//!
+//! An end without success has two events if reset steps or checkouts remain. `Closing` ends the work at once, and
+//! `Closed` follows after the cleanup, or with a founder's waiver.
 
+use redlatch_types::limits::CLOSING_LEVEL;
 use redlatch_types::records::{
-    ClosePacketV1, LongText, MissionChange, MissionDisposition, SovereignActionIntentV1, Text,
+    CleanupV1, ClosePacketV1, LongText, MissionChange, MissionDisposition, SovereignActionIntentV1, Text,
 };
-use redlatch_types::{IntentDigest, Refusal};
+use redlatch_types::{IntentDigest, MissionNumber, Refusal};
 
 use super::{LiveMission, check_may_step, check_no_red};
-use crate::authority::IntentStage;
 use crate::authority::intent_index::is_open;
+use crate::authority::{Authority, IntentStage};
 use crate::guard::{ensure, require};
-use crate::mission::Missions;
+use crate::mission::{Missions, work};
 use crate::planted::Bug;
 
 /// Completes a mission if all its steps are proven, the reset included, and no branch is open.
@@ -33,10 +37,43 @@ pub(super) fn cancel(live: &LiveMission<'_>) -> Result<MissionChange, Refusal> {
 }
 
 /// Ends a mission as failed. The agent of a stopped mission cannot, because the RED would then no longer stop it.
+/// Over a blocking branch the agent only asks a founder (KSP-G6).
 pub(super) fn give_up(live: &LiveMission<'_>, reason: &Text) -> Result<MissionChange, Refusal> {
     ensure(!reason.as_str().trim().is_empty(), Refusal::Incomplete)?;
     check_no_red(live)?;
-    closed(live, MissionDisposition::Failed, &[])
+    let mission = live.mission;
+    let is_blocked = mission.path.iter().any(|it| it.branch.is_some() && !mission.may_leave(it));
+    if is_blocked && live.governance.feature_level >= CLOSING_LEVEL && !Bug::GivesUpOverBlocker.planted() {
+        ensure(!mission.path.iter().any(|it| mission.asks_to_give_up(it)), Refusal::MissionBlocked)?;
+        return work::give_up_question(live.state, live.number).ok_or(Refusal::WrongState);
+    }
+    without_success(live, MissionDisposition::Failed)
+}
+
+/// Ends the work, and also the mission if it has nothing to clean.
+pub(super) fn without_success(
+    live: &LiveMission<'_>,
+    disposition: MissionDisposition,
+) -> Result<MissionChange, Refusal> {
+    if open_cleanup(live).is_none() || Bug::FailsUncleaned.planted() {
+        return closed(live, disposition, &[]);
+    }
+    ensure(live.mission.closing.is_none(), Refusal::NotProven)?;
+    Ok(MissionChange::Closing(disposition, intents_to_end(live, disposition)?))
+}
+
+/// The end of a closing mission that is clean. A RED delays it, because the RED would then no longer stop the agent.
+pub(in crate::mission) fn end_after_cleanup(state: &Authority, number: MissionNumber) -> Option<MissionChange> {
+    let mission = state.mission(number)?;
+    let disposition = mission.closing.as_ref()?.disposition;
+    let live = LiveMission::at(state, number, mission.head).ok()?;
+    let is_free = check_no_red(&live).is_ok() || Bug::ClosingIgnoresRed.planted();
+    let is_clean = mission.branches.is_empty() && mission.open_cleanup().is_none();
+    (is_free && is_clean).then(|| closed(&live, disposition, &[]).ok())?
+}
+
+fn open_cleanup(live: &LiveMission<'_>) -> Option<CleanupV1> {
+    live.mission.open_cleanup().filter(|_| live.governance.feature_level >= CLOSING_LEVEL)
 }
 
 /// Builds the close packet, which also ends the mission's intents.
@@ -47,12 +84,13 @@ pub(super) fn closed(
 ) -> Result<MissionChange, Refusal> {
     let mission = live.mission;
     let ended = live.state.missions.as_ref().map_or(0, Missions::ended);
+    let left = mission.closing.iter().flat_map(|it| &it.open_branches);
     Ok(MissionChange::Closed(Box::new(ClosePacketV1 {
         disposition,
         scope_digest: mission.scope.scope_digest,
         proofs: mission.proofs.clone(),
         ended_branches: mission.ended_branches,
-        open_branches: mission.branches.keys().copied().collect(),
+        open_branches: left.chain(mission.branches.keys()).copied().collect(),
         ended_intents: intents_to_end(live, disposition)?,
         spent: mission.spent,
         used: mission.used.iter().cloned().collect(),
@@ -60,6 +98,7 @@ pub(super) fn closed(
         end_number: ended + 1,
         ended_at: live.state.clock.state_time,
         usage: mission.work.usage.clone(),
+        waived_optional: open_cleanup(live),
     })))
 }
 

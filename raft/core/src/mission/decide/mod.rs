@@ -15,6 +15,7 @@ mod records;
 mod runs;
 
 pub(crate) use answers::answer;
+pub(super) use close::end_after_cleanup;
 pub(crate) use proof::verify;
 
 use redlatch_types::event::{Accepted, Event};
@@ -171,6 +172,9 @@ fn live_for<'a>(
             | MissionActV1::Record(..) => false,
         };
     require(may_act, Refusal::Unauthorized, Bug::MissionOfAnybody)?;
+    let is_for_cleanup =
+        matches!(request.act, MissionActV1::Claim(_) | MissionActV1::Note(_) | MissionActV1::Assign(_));
+    require(is_for_cleanup || live.mission.closing.is_none(), Refusal::WrongState, Bug::ClosingMissionWorks)?;
     let ends = matches!(request.act, MissionActV1::Complete(_) | MissionActV1::Cancel | MissionActV1::GiveUp(_));
     let has_room = ends || live.mission.head < MISSION_EVENTS_MAX;
     ensure(has_room, Refusal::LimitExceeded)?;
@@ -299,6 +303,7 @@ pub(crate) fn check_proposal(
     let number = id.number().ok_or(Refusal::UnknownMission)?;
     let mission = state.mission(number).ok_or(Refusal::UnknownMission)?;
     let live = LiveMission::at(state, number, mission.head)?;
+    require(mission.closing.is_none(), Refusal::UnknownMission, Bug::ClosingMissionWorks)?;
     ensure(mission.agent == caller.subject_id, Refusal::Unauthorized)?;
     // A mission that only proves its readiness changes nothing yet.
     ensure(live.has_slot(), Refusal::WrongState)?;

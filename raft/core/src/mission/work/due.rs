@@ -1,6 +1,6 @@
 //! What happens to runs, panels and deadlines without a command.
 
-use redlatch_types::limits::{RUN_GRACE_SECONDS, RUN_MERGE_WAIT_SECONDS};
+use redlatch_types::limits::{CLOSING_LEVEL, RUN_GRACE_SECONDS, RUN_MERGE_WAIT_SECONDS};
 use redlatch_types::records::{
     BranchKind, DispatchV1, FrozenContractV1, MissionChange, OpenBranchV1, PanelTermsV1, ProofMethod, RunChange,
     RunEnd, RunPhase, Stall, StepPhase, StepTermsV1, WorkTermsV1,
@@ -48,14 +48,23 @@ pub(in crate::mission) fn next_start(state: &Authority, number: MissionNumber) -
     }
 }
 
+/// Asks a founder whether the agent may give up.
+pub(in crate::mission) fn give_up_question(state: &Authority, number: MissionNumber) -> Option<MissionChange> {
+    let (governance, mission) = (state.governance.as_ref()?, state.mission(number)?);
+    Context { state, governance, number, mission }.call_founder(Stall::GiveUp)
+}
+
 impl<'a> Context<'a> {
-    /// `None` for a mission without terms, such as every mission below feature level 9.
+    /// `None` for a mission without terms and without a question of the journal, as always below feature level 9.
     fn of(state: &'a Authority, number: MissionNumber) -> Option<Context<'a>> {
+        let is_stalled = |it: &Mission| {
+            state.feature_level() >= CLOSING_LEVEL && it.branches.values().any(|it| it.kind == BranchKind::Stalled)
+        };
         Some(Context {
             state,
             governance: state.governance.as_ref()?,
             number,
-            mission: state.mission(number).filter(|it| !it.work.is_empty())?,
+            mission: state.mission(number).filter(|it| !it.work.is_empty() || is_stalled(it))?,
         })
     }
 
@@ -137,12 +146,14 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Drops a declined carry-forward, and a question to a founder that no longer blocks the work.
+    /// Drops a declined carry-forward or request to give up, and a question that no longer blocks the work.
     fn answered_branch(&self) -> Option<MissionChange> {
         let mission = self.mission;
         let position = mission.path.last()?;
         let is_declined = position.attempt > 1 && !mission.may_leave(position);
-        if is_declined && mission.kind_at(position) == Some(BranchKind::CarryForward) {
+        if is_declined
+            && (mission.kind_at(position) == Some(BranchKind::CarryForward) || mission.asks_to_give_up(position))
+        {
             return position.branch.map(MissionChange::BranchUnblocked);
         }
         let left = mission.branches.values().find(|it| it.kind.is_of_runs() && !mission.is_on_path(it.number));
@@ -163,7 +174,8 @@ impl<'a> Context<'a> {
             Some(Stall::FailedStep)
         } else if self.state.mission_next_act(self.number) == Some(NextAct::Clean) {
             self.has_passed(work.run.as_ref()?.since, RUN_GRACE_SECONDS).then_some(Stall::Cleanup)
-        } else if mission.manifest().is_some_and(|it| self.have_all_failed(&it.terms.reviewers)) {
+        } else if mission.manifest().is_some_and(|it| it.terms.reviewers.iter().any(|it| !mission.has_tries(it))) {
+            // The review of a release has no timeout, so the journal does not wait for another reviewer.
             Some(Stall::NoVerdict)
         } else {
             mission.current_progress()?.stall

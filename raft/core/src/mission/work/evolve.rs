@@ -49,8 +49,10 @@ pub(in crate::mission) fn follow(state: &mut Authority, event: &MissionEventV1) 
         MissionChange::Proven(_) => update.answered(true)?,
         MissionChange::Declined(_) | MissionChange::BranchUnblocked(_) => update.answered(false)?,
         MissionChange::Advanced(_) => update.advanced()?,
-        // The work goes back to an earlier step, so no later deadline may run meanwhile.
-        MissionChange::ProofVoided(_) | MissionChange::Repeated(..) => work.progress.clear(),
+        // The work goes back to an earlier step or ends, so no panel or deadline may run meanwhile.
+        MissionChange::ProofVoided(_) | MissionChange::Repeated(..) | MissionChange::Closing(..) => {
+            work.progress.clear()
+        }
         MissionChange::Drafted(_)
         | MissionChange::Readied(..)
         | MissionChange::Confirmed(..)
@@ -151,6 +153,7 @@ impl Update<'_> {
             RunChange::Settled(service, meter) => self.count(service, meter),
             RunChange::OverBudget(_, needed) => self.over_budget(*needed)?,
             RunChange::NoVerdict(service) => self.failed_try(service)?,
+            RunChange::Ready(_) | RunChange::Unready(_) | RunChange::ReadinessWaived(_) => {}
         }
         Some(())
     }

@@ -17,7 +17,7 @@ mod gate;
 
 use redlatch_types::{MissionNumber, Name, SubjectId};
 
-pub(super) use due::{next_start, settlement};
+pub(super) use due::{give_up_question, next_start, settlement};
 pub use duties::Duty;
 pub(super) use evolve::{follow, start_clocks};
 pub(super) use gate::has_checks;

@@ -1,0 +1,60 @@
+//! An end without success, in words: what it waits for, and what a founder has waived.
+
+use redlatch_journal::IndexKey;
+use redlatch_journal::mission::Mission;
+use redlatch_types::event::Event;
+use redlatch_types::records::{CleanupV1, MissionChange};
+use redlatch_types::{Canonical, MissionNumber};
+
+use super::hints::join;
+use crate::client::Client;
+use crate::failure::Failure;
+
+/// Names the reset steps and the workers.
+pub(super) fn cleanup_words(cleanup: &CleanupV1) -> String {
+    let steps = cleanup.steps.iter().map(|it| format!("reset step {}", it.saturating_add(1)));
+    join(&Vec::from_iter(steps.chain(cleanup.workers.iter().map(|it| format!("the checkouts and processes of {it}")))))
+}
+
+/// What a closing mission waits for, and how a founder ends it at once. `None` for any other mission.
+pub(super) fn position(number: MissionNumber, state: &Mission) -> Option<String> {
+    let (id, outcome) = (number.id(), state.closing.as_ref()?.disposition);
+    let open = state.open_cleanup().map_or_else(String::new, |it| format!(" ({})", cleanup_words(&it)));
+    Some(format!(
+        "{id} does no more work, and ends as {outcome} after its cleanup{open}: see redlatch mission next {id}. \
+         A founder can end it now: redlatch mission close {id} --outcome {outcome} --waive-cleanup --reason TEXT"
+    ))
+}
+
+/// Adds to the note of an event that the cleanup is pending or waived.
+pub(super) fn note(change: &MissionChange, reason: String) -> String {
+    match change {
+        MissionChange::Closing(outcome, _) => {
+            format!("ends as {outcome} after its cleanup. {reason}").trim_end().to_owned()
+        }
+        MissionChange::Closed(packet) if let Some(it) = &packet.waived_optional => {
+            format!("a founder has waived {}: {reason}", cleanup_words(it))
+        }
+        _ => reason,
+    }
+}
+
+/// The result of the command with this event, which was to end a mission: the outcome, `closing` or `asked`.
+pub(super) async fn result(client: &Client, number: MissionNumber, head: u64) -> Result<&'static str, Failure> {
+    let (_, leaf) = client.leaf(&IndexKey::Mission(number, head)).await?;
+    let (result, awaited) = match change_in(&leaf) {
+        Some(MissionChange::Closed(packet)) => return Ok(packet.disposition.word()),
+        Some(MissionChange::BranchOpened(..)) => ("asked", "if a founder agrees, because a blocking branch is open"),
+        _ => ("closing", "after its cleanup, unless a founder uses mission close --waive-cleanup"),
+    };
+    client.reporter().notice(format!("{id} ends only {awaited}: see redlatch mission next {id}", id = number.id()));
+    Ok(result)
+}
+
+/// The change in the leaf of a mission's event.
+pub(super) fn change_in(leaf: &[u8]) -> Option<MissionChange> {
+    match Event::from_canonical(leaf) {
+        Ok(Event::Mission(event)) => Some(event.change),
+        _ => None,
+    }
+}

@@ -1,0 +1,47 @@
+//! `budgets_cover_calls`: a program reserves only what is left of its mission's budget.
+
+use std::collections::BTreeMap;
+
+use redlatch_types::records::{MissionChange, RunChange};
+use redlatch_types::{Digest, MissionNumber, SubjectId};
+
+use super::Invariant;
+use crate::history::History;
+
+pub(super) const INVARIANT: Invariant = Invariant {
+    id: "budgets_cover_calls",
+    statement: "no reservation of a program takes its mission above the budget",
+    reason: "KSP-G13",
+    check,
+};
+
+#[derive(Default)]
+struct Account {
+    /// The first budget, and each amount for which a person was asked.
+    budget: u64,
+    spent: u64,
+    /// The last reported cost of each program.
+    programs: BTreeMap<(SubjectId, Digest), u64>,
+}
+
+fn check(history: &History) -> Result<(), String> {
+    let mut accounts: BTreeMap<MissionNumber, Account> = BTreeMap::new();
+    for (position, event) in &history.journal.missions {
+        let account = accounts.entry(event.mission).or_default();
+        match &event.change {
+            MissionChange::Drafted(scope) => account.budget = scope.budget,
+            MissionChange::BranchOpened(branch, _) => account.budget += branch.amount,
+            MissionChange::Spent(amount) => account.spent += *amount,
+            MissionChange::Run(_, RunChange::Dispatched(it)) => account.spent += it.cost,
+            MissionChange::Run(_, change @ (RunChange::Reserved(by, meter) | RunChange::Settled(by, meter))) => {
+                let earlier = account.programs.insert((by.clone(), meter.program), meter.cost).unwrap_or(0);
+                account.spent = account.spent - earlier + meter.cost;
+                if matches!(change, RunChange::Reserved(..)) && meter.cost > earlier && account.spent > account.budget {
+                    return Err(format!("{by} reserves up to {} of {} at {position}", account.spent, account.budget));
+                }
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
