@@ -35,6 +35,7 @@ held*) until [ -e "$OUT/$1" ] || [ ! -d "$OUT" ]; do sleep 0.1; done ;;
 endless) exec yes "$TOKEN" ;;
 long) yes "$TOKEN" | head -c 3000000; exit 1 ;;
 broken) exit 7 ;;
+after) exec printf %s "$IDEMPOTENCY_KEY" ;;
 esac
 echo "token $TOKEN, input $(cat "${2:-/dev/null}"), leaked ${REDLATCH_LEAK:-nothing}"
 "#;
@@ -285,7 +286,14 @@ fn failures_are_told_apart(ops: &Ops) {
     let unknown = ops.wait(&ops.approved("plain --arg word=broken"));
     unknown.assert_exit(UNKNOWN, &["exit code 7", "may have changed something"]);
     ops.resolve(&unknown);
-    ops.wait(&ops.approved("plain --arg word=after")).assert_exit(0, &[]);
+    let intent = ops.approved("plain --arg word=after");
+    let done = ops.wait(&intent);
+    done.assert_exit(0, &[]);
+    assert_eq!(done.json()["output"], *intent, "the idempotency key");
+    eventually("the repeat names the finished call", STEP_TIMEOUT, || {
+        (ops.agent("effect call plain --arg word=after --wait 0").json()["repeats"] == *intent).then_some(())
+    });
+    assert_eq!(ops.agent("effect call plain --arg word=other --wait 0").json().get("repeats"), None);
 }
 
 #[test]

@@ -164,11 +164,19 @@ fn bad_calls_are_refused(mcp: &mut Mcp, clone: &Checkout) {
     mcp.until("land", &json!({ "key": "one" }), "has landed");
     assert_eq!(mcp.call("land", &json!({ "key": "one", "ref": "topic" }))["code"], "idempotency_conflict");
     for arguments in [json!({ "commit": "--all" }), json!({ "ref": "a; b" }), json!({ "approve": true })] {
-        assert_eq!(mcp.call("land", &arguments)["code"], "usage", "{arguments}");
+        let refused = mcp.call("land", &arguments);
+        assert_eq!(refused["code"], "usage", "{arguments}");
+        let name = arguments.as_object().and_then(|it| it.keys().next()).expect("an argument");
+        assert!(refused.to_string().contains(&format!("argument `{name}`")), "{refused}");
+    }
+    mcp.until("land", &json!({ "key": "one", "rebase": null }), "has landed");
+    for fact in [r#""refs/heads/main""#, "all branches and tags", "*: sh check.sh"] {
+        mcp.until("status", &json!({}), fact);
     }
     let repeated = mcp.ask("tools/call", r#"{"name":"land","arguments":{"ref":"topic","ref":"main"}}"#);
     let long = mcp.ask("tools/call", &json!({ "name": "x".repeat(2 << 20) }).to_string());
     assert_eq!([&repeated["error"]["code"], &long["error"]["code"]], [-32600; 2]);
+    assert_eq!(long["id"], 1);
 
     let brief = |goal: &str| json!({ "key": "two", "brief": format!("goal = '{goal}'\n[[steps]]\nland = 'main'") });
     for _ in 0..2 {
@@ -242,6 +250,9 @@ fn the_brain_leads_from_a_task_to_a_candidate(mcp: &mut Mcp, clone: &Checkout) {
     let context = mcp.until("context", &north["next"]["arguments"], DONE);
     assert!(context["untrusted_data"].to_string().contains("year % 4"));
     mcp.until("impact", &json!({ "target": "is_leap" }), "days.py");
+    let short = context["untrusted_data"]["hits"][0]["anchor"]["commit"].as_str().expect("a commit");
+    assert_eq!(short, &clone.git("rev-parse HEAD")[..12]);
+    mcp.until("impact", &json!({ "target": format!("{head}..{short}") }), DONE);
     let unknown = mcp.until("seek", &json!({ "words": "no_such_name" }), DONE);
     assert_eq!(unknown["untrusted_data"]["verdict"], "abstain");
 
@@ -364,6 +375,8 @@ fn rest_lands_once_for_a_key_and_streams_from_a_cursor_beside_slow_callers() {
 
     let page = rest.post("journal", "", r#"{"cursor":"1","limit":2}"#).1;
     assert_eq!(page["next"]["arguments"]["cursor"], "3");
+    let status = rest.post("status", "", "{}").1;
+    assert_eq!(status["untrusted_data"]["manifest_sha256"].as_str().map(str::len), Some(64), "{status}");
     let stream = BufReader::new(rest.send("GET /v1/events?cursor=0", "Last-Event-ID: 1\r\n", ""));
     let first = stream
         .lines()

@@ -14,11 +14,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use futures::future::join_all;
+use redlatch_journal::IndexKey;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::CALL_INPUT_BYTES_MAX;
 use redlatch_types::records::{ActionPayload, AuthorityVariant, CallPayload, CallV1, ExternalResource, Text};
 use redlatch_types::{Bytes, Canonical, Digest, EventId, IntentDigest, Name, Refusal};
@@ -38,6 +39,8 @@ pub use redlatch_gate::rules::binding::call_of;
 
 /// The pause between two looks at a call grows from the first to the second.
 const POLL_INTERVALS: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(1)];
+/// How long the search for an earlier call may take.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 /// The states of an intent in which a call goes on.
 const OPEN_STATES: [&str; 5] = ["undecided", "authorized", "prepared", "committed", "claimed"];
 
@@ -88,11 +91,38 @@ impl Client {
         propose(client, call).await.map_err(|it| client.with_event_id(it))
     }
 
+    /// The proposer's last earlier call with the same resource, action, arguments and inputs. This is only advice: it
+    /// searches the recent leaves of one node, and is `None` if that fails.
+    pub async fn repeated_call(&self, intent: IntentDigest) -> Option<IntentDigest> {
+        let content = |event: &Event| {
+            let Event::Frozen(digest, _, frozen, _) = event else { return None };
+            let CallPayload { swap, call } = frozen.payload.call()?.clone();
+            Some((
+                *digest,
+                (frozen.proposer_subject_id.clone(), swap.resource, call.action, call.arguments, call.inputs),
+            ))
+        };
+        let search = async {
+            let client = self.for_call().await.ok()?.with_reporter(Default::default());
+            let (position, leaf) = client.leaf(&IndexKey::Frozen(intent)).await.ok()?;
+            let (_, own) = content(&Event::from_canonical(&leaf).ok()?)?;
+            client.search_back(position, |it| content(it).and_then(|(id, other)| (other == own).then_some(id))).await
+        };
+        world::timeout(SEARCH_TIMEOUT, search).await.ok()?
+    }
+
     /// Proposes a call, and waits for its end.
     pub async fn call(&self, call: &Call, wait: Duration) -> Result<Called, Unsuccessful<Called>> {
         let (intent, event_id) = self.propose_call(call).await?;
         self.reporter().notice(format!("intent {intent}"));
-        self.await_call(intent, wait).await.map_err(|mut it| {
+        let repeats = self.repeated_call(intent).await.map(|it| it.to_string());
+        if let Some(earlier) = &repeats {
+            self.reporter()
+                .notice(format!("this is a second call: the same call has ended before, as intent {earlier}"));
+        }
+        let marked = |called| Called { repeats: repeats.clone(), ..called };
+        self.await_call(intent, wait).await.map(marked).map_err(|mut it| {
+            it.answer = it.answer.map(|called| Box::new(marked(*called)));
             // A repeat without this id may be a second call.
             (it.failure.event_id, it.failure.is_repeat) = (Some(event_id), call.event_id == Some(event_id));
             it
@@ -284,6 +314,7 @@ pub(crate) fn called(report: &IntentReport) -> Called {
         exit_code: None,
         output_digest: None,
         output: None,
+        repeats: None,
     };
     let reported = report
         .leaves

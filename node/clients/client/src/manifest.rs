@@ -1,23 +1,28 @@
 //! The manifest: what is known about the organism, each fact with its source and age, and which agents are present.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::time::Duration;
 
 use redlatch_link::world;
 use redlatch_proto::v1;
-use redlatch_types::records::Ingress;
+use redlatch_types::records::{CheckV1, Ingress, Text};
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest};
 
 use crate::answer::{Decimal, Fact, Manifest, Node, Present, Status, json};
 use crate::client::Client;
+use crate::clone::{self, Remote};
 use crate::failure::Failure;
+use crate::git::Git;
 use crate::health::Observed;
 use crate::in_force::InForce;
 use crate::observe;
 
 /// How long each node may take.
 const NODE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a repository may take to name its default branch.
+const GIT_TIMEOUT: Duration = Duration::from_secs(3);
 /// How many characters of an activity are sent. Each has at most four of the 200 bytes that a node accepts.
 const ACTIVITY_CHARS_MAX: usize = 50;
 
@@ -36,6 +41,17 @@ impl Client {
         Ok(assemble(&status, rules.as_ref(), &observed, now_ms))
     }
 
+    /// The manifest, with the branch that this clone lands on, and its repository's protected refs and checks.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node accepts the caller.
+    pub async fn manifest_for_clone(&self, clone: &Path) -> Result<Manifest, Failure> {
+        let (manifest, facts) = futures::join!(self.manifest(), of_clone(self, clone));
+        let mut manifest = manifest?;
+        manifest.facts.extend(facts);
+        Ok(manifest.with_digest())
+    }
+
     /// Tells the nodes what a connection of this subject does. Without an activity, the connection has ended. A node
     /// that misses this learns it from the next call.
     pub async fn announce(&self, instance: Digest, ingress: Ingress, activity: Option<&str>) {
@@ -52,6 +68,11 @@ impl Client {
 }
 
 impl Manifest {
+    fn with_digest(mut self) -> Manifest {
+        self.manifest_sha256.clear();
+        Manifest { manifest_sha256: Digest::of(json(&self).as_bytes()).to_string(), ..self }
+    }
+
     /// The value of a fact, if it is fresh.
     pub fn fresh(&self, name: &str) -> Option<&str> {
         let fact = self.facts.iter().find(|it| it.name == name && it.freshness == "fresh");
@@ -96,7 +117,7 @@ pub fn assemble(status: &Status, rules: Option<&InForce>, observed: &Observed, n
         true => presence,
         false => Fact { revision: None, ..presence.with(present.len().to_string(), 0, None) },
     });
-    let mut manifest = Manifest {
+    let manifest = Manifest {
         schema: "OrganismManifestV1".to_owned(),
         organism_id: status.organism.clone(),
         generated_at: rfc3339(now_ms),
@@ -105,8 +126,7 @@ pub fn assemble(status: &Status, rules: Option<&InForce>, observed: &Observed, n
         problems: status.problems.clone(),
         manifest_sha256: String::new(),
     };
-    manifest.manifest_sha256 = Digest::of(json(&manifest).as_bytes()).to_string();
-    manifest
+    manifest.with_digest()
 }
 
 /// The facts that a node reports on its own. Without a majority they are as old as that node's last entry.
@@ -171,6 +191,36 @@ fn of_rules(rules: Option<&InForce>) -> [Fact; 6] {
             (value, it.roster.roster_epoch.0, digest(&it.roster))
         }),
         fact("feature_level", |it| (it.feature_level.to_string(), it.feature_level, None)),
+    ]
+}
+
+/// The facts about the repository of a clone.
+async fn of_clone(client: &Client, folder: &Path) -> [Fact; 3] {
+    let sources = [("landing_ref", "repository"), ("protected_refs", "journal"), ("checks", "journal")];
+    let unknown = sources.map(|(name, source)| Fact::unknown(name, source));
+    let git = Git::in_folder(folder);
+    let Ok((signer, rules)) = client.signer().await else { return unknown };
+    let Ok(Remote { name, address }) = Remote::find(client, (&signer, &rules), &git, None, "") else { return unknown };
+    let git = git.within(GIT_TIMEOUT);
+    let [mut branch, protected, checks] = unknown;
+    let protection = rules.constitution.protection_of(&name);
+    if let Ok((default, _)) = world::blocking(move || clone::branch(&git, &address, |it| protection.covers(it))).await {
+        branch = Fact { revision: None, ..branch.with(default, 0, None) };
+    }
+    let refs = |prefixes: &[Text]| match prefixes {
+        [] => "all branches and tags".to_owned(),
+        _ => Vec::from_iter(prefixes.iter().map(|it| format!("{it}*"))).join(", "),
+    };
+    let describe = |it: &CheckV1| {
+        let command = if it.terms.ci_optional.is_some() { "the forge's CI" } else { it.command.as_str() };
+        format!("{} on {}: {command}", it.name, refs(&it.ref_prefixes))
+    };
+    let lines = Vec::from_iter(rules.constitution.checks.iter().filter(|it| it.repository == name).map(describe));
+    let epoch = rules.epoch.constitution_epoch.0;
+    [
+        branch,
+        protected.with(refs(&rules.constitution.protection_of(&name).ref_prefixes), epoch, None),
+        checks.with(if lines.is_empty() { "none".to_owned() } else { lines.join("\n") }, epoch, None),
     ]
 }
 

@@ -15,7 +15,7 @@ use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, Schema};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::context::Door;
 use crate::operations::{self, brain, call, inspect, landing, mission};
@@ -86,7 +86,7 @@ pub(crate) static CATALOG: LazyLock<[Operation; 22]> = LazyLock::new(|| {
             "status",
             Reads,
             inspect::status,
-            "Says whether you may work, and what to do next. Has the organism's manifest.",
+            "Says whether you may work, and what to do next. Has the organism's manifest, with the protected branches and the checks.",
         ),
         Operation::new(
             "land",
@@ -216,6 +216,19 @@ fn schema_of<T: JsonSchema>() -> Arguments {
     schema.as_object().cloned().unwrap_or_default()
 }
 
+/// Lets each optional argument be `null`. Some models write that for every argument that they do not use.
+fn allow_null(input: &mut Arguments) {
+    let required = input.get("required").and_then(Value::as_array).cloned().unwrap_or_default();
+    for (name, schema) in input["properties"].as_object_mut().into_iter().flatten() {
+        if schema["type"].is_string() && !required.contains(&json!(name)) {
+            schema["type"] = json!([schema["type"], "null"]);
+            if let Some(Value::Array(values)) = schema.get_mut("enum") {
+                values.push(Value::Null);
+            }
+        }
+    }
+}
+
 /// JSON Schema counts `2.0` as an integer, and some hosts write numbers so.
 fn as_integer_if_whole(value: &mut Value) {
     if let Some(whole) = value.as_f64().and_then(|it| it.to_string().parse::<u32>().ok()) {
@@ -231,8 +244,12 @@ impl Operation {
         F: Future<Output = Result<Reply<D>, Failure>> + Send + 'static,
     {
         let start = move |door, arguments| -> Result<Running, Failure> {
-            let input = serde_json::from_value(Value::Object(arguments)).map_err(|error| {
-                usage(format!("invalid arguments: {error}")).hint(format!("Correct them by the schema of {name}."))
+            let input = serde_path_to_error::deserialize(Value::Object(arguments)).map_err(|error| {
+                let text = match error.path().iter().next() {
+                    Some(_) => format!("invalid argument `{}`: {}", error.path(), error.inner()),
+                    None => format!("invalid arguments: {}", error.inner()),
+                };
+                usage(text).hint(format!("Correct the call by the schema of {name}."))
             })?;
             let running = run(door, input);
             Ok(Box::pin(async move {
@@ -245,6 +262,7 @@ impl Operation {
         input.remove("description");
         // Some hosts refuse an object without this member.
         input.entry("properties").or_insert(Value::Object(Arguments::new()));
+        allow_null(&mut input);
         Operation { name, about, effect, input, output: schema_of::<Reply<D>>(), start: Box::new(start) }
     }
 
@@ -257,7 +275,8 @@ impl Operation {
         door: &Arc<Door>,
         mut arguments: Arguments,
     ) -> Result<Reply<Value>, Failure> {
-        if matches!(self.effect, Effect::Records | Effect::Calls) && arguments.get("key").is_none_or(Value::is_null) {
+        arguments.retain(|name, it| !it.is_null() || self.input["properties"].get(name).is_none());
+        if matches!(self.effect, Effect::Records | Effect::Calls) && !arguments.contains_key("key") {
             arguments.insert("key".to_owned(), Key::generate().0.into());
         }
         arguments.values_mut().for_each(as_integer_if_whole);

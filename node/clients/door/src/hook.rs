@@ -1,5 +1,7 @@
 //! `redlatch hook`: a host asks it before each tool call of its agent. It guides the agent, and is no security boundary.
 
+mod shell;
+
 use std::path::Path;
 use std::time::Duration;
 
@@ -15,6 +17,7 @@ use crate::host::Host;
 use crate::input;
 use crate::reply::Next;
 use crate::words::usage;
+use shell::TooDeep;
 
 /// The only exit code that blocks a call in every host.
 const BLOCK: u8 = 2;
@@ -75,7 +78,9 @@ async fn objection(common: &Common, limit: Duration) -> Result<Option<String>, F
         Some(OwnStop::Pending) => return Ok(Some(Next::pending().text)),
         None => {}
     }
-    let pushed = pushed_branches(&command_of(&call));
+    let Ok(pushed) = pushed_branches(&command_of(&call)) else {
+        return Ok(Some("The command is nested too deeply to rule out a push. Split it.".to_owned()));
+    };
     if pushed.is_empty() {
         return Ok(None);
     }
@@ -96,29 +101,24 @@ async fn objection(common: &Common, limit: Duration) -> Result<Option<String>, F
 /// The shell command of a call. Empty if the call has none.
 fn command_of(call: &Value) -> String {
     match call["tool_input"].get("command").filter(|it| !it.is_null()).unwrap_or(&call["command"]) {
-        Value::Array(words) => {
-            // The words are a command, or a shell with its script.
-            let words = Vec::from_iter(words.iter().filter_map(Value::as_str));
-            format!("{};{}", words.join(" "), words.join(";"))
-        }
+        Value::Array(words) => match Vec::from_iter(words.iter().filter_map(Value::as_str)).as_slice() {
+            [script] => (*script).to_owned(),
+            words => Vec::from_iter(words.iter().map(|it| format!("'{}'", it.replace('\'', r"'\''")))).join(" "),
+        },
         other => other.as_str().unwrap_or_default().to_owned(),
     }
 }
 
 /// The branches that the plain pushes in a shell command would move in `origin`. `HEAD` stands for the current one.
-fn pushed_branches(command: &str) -> Vec<String> {
-    let mut branches = Vec::new();
-    for simple in command.split([';', '&', '|', '(', ')', '\n']) {
-        let mut words = simple.split_whitespace().skip_while(|it| it.contains('='));
-        if !words.next().is_some_and(|it| it == "git" || it.ends_with("/git")) {
-            continue;
-        }
-        let mut operands = Vec::new();
+fn pushed_branches(command: &str) -> Result<Vec<String>, TooDeep> {
+    let (commands, mut branches) = (shell::git_commands(command, 0)?, Vec::new());
+    for arguments in &commands {
+        let (mut words, mut operands) = (arguments.iter(), Vec::new());
         while let Some(word) = words.next() {
-            match word {
-                "-C" | "-c" | "-o" | "--push-option" | ">" | "2>" => drop(words.next()),
-                _ if word.starts_with('-') || word.contains('>') => {}
-                _ => operands.push(word.trim_matches(['"', '\'', '+'])),
+            match word.as_str() {
+                "-C" | "-c" | "-o" | "--push-option" | "--git-dir" | "--work-tree" => drop(words.next()),
+                _ if word.starts_with('-') => {}
+                _ => operands.push(word.trim_start_matches('+')),
             }
         }
         match operands.as_slice() {
@@ -129,7 +129,7 @@ fn pushed_branches(command: &str) -> Vec<String> {
             _ => {}
         }
     }
-    branches.into_iter().map(str::to_owned).collect()
+    Ok(branches.into_iter().map(str::to_owned).collect())
 }
 
 #[cfg(test)]
@@ -149,8 +149,52 @@ mod tests {
             ("git push fork topic", &[]),
         ];
         for (command, branches) in cases {
-            assert_eq!(pushed_branches(command), branches, "{command}");
+            assert_eq!(pushed_branches(command).unwrap(), branches, "{command}");
         }
+    }
+
+    #[test]
+    fn finds_a_push_in_text_that_a_shell_runs() {
+        for command in [
+            "sudo -u me sh -c 'cd x; bash -lc \"git push\"'",
+            "uv run bash -c $'cd x\\ngit push'",
+            "echo \"it's $(git push)\"",
+            "git commit -m \"never `git push`\"",
+            "eval git push",
+            "eval \"$(echo 'git push')\"",
+            "bash <<'END'\ngit push\nEND",
+            "sh <<< 'git push'",
+            "cat <<END | tee log | sh\ngit push\nEND",
+            "cat <<END\n'$(git push)'\nEND",
+            "cat >a.sh <<END\ngit push\nEND\nsh ./a.sh",
+            "cat <<-END\n\tit's\n\tEND\ngit push",
+            "cat <<END && git push\ntext\nEND",
+            "# it's time\nif true; then timeout 9 git \\\n push &>log; fi",
+            "echo $((1 << 2)) $'it\\'s' a#b\n(A='b c' \"git\" -C 'my work' push)",
+            "f() { git push; }; f",
+            "echo \"$(case a in a) git push;; esac)\"",
+            "cat <(git push)",
+            "git rebase -x 'make && git push'",
+        ] {
+            assert_eq!(pushed_branches(command).unwrap(), ["HEAD"], "{command}");
+        }
+        assert!(pushed_branches(&"$(".repeat(100_000)).is_err());
+    }
+
+    #[test]
+    fn finds_no_push_in_prose() {
+        for command in [
+            "cat >HOWTO.md <<END\ngit push\nEND\nsh check.sh",
+            "git add . && git commit -m \"Größe (git push); \\`git push\\` \\\"; git push\"",
+            "git commit -m \"$(cat <<'END'\nIt's so :)\ngit push\n`git push`\nEND\n)\"",
+            "bash -c \"echo 'a; git push'\"",
+            "echo '$(git push)' # ; git push",
+            "sh check.sh 2>&1 | rg -t sh 'git push'",
+        ] {
+            assert!(pushed_branches(command).unwrap().is_empty(), "{command}");
+        }
+        let call = json!({ "command": ["git", "commit", "-m", "it's; git push"] });
+        assert!(pushed_branches(&command_of(&call)).unwrap().is_empty());
     }
 
     #[test]
@@ -161,7 +205,7 @@ mod tests {
             json!({ "command": "git push" }),
             json!({ "tool_input": { "command": ["git", "push"] } }),
         ] {
-            assert_eq!(pushed_branches(&command_of(&call)), ["HEAD"], "{call}");
+            assert_eq!(pushed_branches(&command_of(&call)).unwrap(), ["HEAD"], "{call}");
         }
     }
 }

@@ -1,5 +1,7 @@
 //! `redlatch mcp`: the catalog as tools of the Model Context Protocol, on standard input and output.
 
+mod digests;
+
 use std::sync::Arc;
 
 use clap::Args;
@@ -14,6 +16,7 @@ use rmcp::model::{
 };
 use rmcp::service::{RequestContext, ServerInitializeError};
 use rmcp::{ErrorData, RoleServer, ServerHandler, ServiceExt};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream};
 
@@ -25,6 +28,8 @@ use crate::operations::landing;
 use crate::reply::Reply;
 
 const MESSAGE_BYTES_MAX: usize = 1 << 20;
+/// The server reads a refused message up to this size, to find its id. Some hosts write the id last.
+const REFUSED_BYTES_MAX: usize = 64 << 20;
 /// JSON-RPC's code for an invalid request.
 const INVALID_REQUEST: i32 = -32600;
 
@@ -62,7 +67,7 @@ impl Mcp {
 
 /// Passes each line to the server, unless it is too long, or two readers could understand it differently.
 async fn pass_requests(mut server: DuplexStream) {
-    let mut lines = input::parts(b'\n', MESSAGE_BYTES_MAX);
+    let mut lines = input::parts(b'\n', REFUSED_BYTES_MAX);
     while let Some(line) = lines.recv().await {
         match checked(line) {
             Ok(line) if server.write_all(&line).await.is_ok() => {}
@@ -72,12 +77,21 @@ async fn pass_requests(mut server: DuplexStream) {
     }
 }
 
+/// The only member that the server reads of a message that is too long.
+#[derive(Default, Deserialize)]
+struct Envelope {
+    id: Value,
+}
+
 /// The line, or the error that answers it.
 fn checked(line: Result<Vec<u8>, TooLong>) -> Result<Vec<u8>, Value> {
     let error = |id: &Value, why: String| json!({ "jsonrpc": "2.0", "id": id, "error": { "code": INVALID_REQUEST, "message": why } });
-    let line =
-        line.map_err(|TooLong| error(&Value::Null, format!("a message has at most {MESSAGE_BYTES_MAX} bytes")))?;
+    let too_long = |id: &Value| error(id, format!("a message has at most {MESSAGE_BYTES_MAX} bytes: send less"));
+    let line = line.map_err(|TooLong| too_long(&Value::Null))?;
     let text = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line);
+    if line.strip_suffix(b"\n").unwrap_or(&line).len() > MESSAGE_BYTES_MAX {
+        return Err(too_long(&serde_json::from_slice::<Envelope>(text).unwrap_or_default().id));
+    }
     match (json::read::<Value>(text), serde_json::from_slice::<Value>(text)) {
         (Err(why), Ok(lenient)) => Err(error(&lenient["id"], why)),
         _ => Ok(line),
@@ -132,7 +146,8 @@ impl ServerHandler for Tools {
         let operation =
             operation.ok_or_else(|| ErrorData::invalid_params("no tool has this name: list the tools", None))?;
         let reply = operation.call(&self.0, request.arguments.unwrap_or_default()).await;
-        let reply = reply.unwrap_or_else(Reply::from);
+        let mut reply = reply.unwrap_or_else(Reply::from);
+        reply.untrusted_data.iter_mut().for_each(digests::shorten);
         let result = match reply.code {
             Some(_) => CallToolResult::structured_error(json!(reply)),
             None => CallToolResult::structured(json!(reply)),
@@ -144,6 +159,12 @@ impl ServerHandler for Tools {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn answers_a_long_message_under_the_id_at_its_end() {
+        let line = json!({ "params": { "id": 1, "patch": "x".repeat(MESSAGE_BYTES_MAX) }, "id": "last" });
+        assert_eq!(checked(Ok(line.to_string().into_bytes())).unwrap_err()["id"], "last");
+    }
 
     #[test]
     fn answers_a_repeated_member_with_an_error_for_its_request() {

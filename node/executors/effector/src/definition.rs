@@ -6,7 +6,7 @@ use redlatch_link::json;
 use redlatch_types::IntentDigest;
 use redlatch_types::limits::{CALL_INPUT_BYTES_MAX, CALL_PARAMETERS_MAX};
 use redlatch_types::records::{CALLS, CallV1, RELEASES, Text, is_parameter_name};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de};
 use serde_json::{Map, Value};
 
 /// Longest time limit of a program.
@@ -75,7 +75,18 @@ pub(crate) struct Argument {
     kind: Kind,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     one_of: Vec<String>,
+    #[serde(default, deserialize_with = "as_text")]
     default: Option<String>,
+}
+
+/// Reads `3` like `"3"`, so both give the same digest. A fraction needs quotes: `1.10` would lose a digit.
+fn as_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    match toml::Value::deserialize(deserializer)? {
+        toml::Value::String(text) => Ok(Some(text)),
+        toml::Value::Integer(number) => Ok(Some(number.to_string())),
+        toml::Value::Boolean(truth) => Ok(Some(truth.to_string())),
+        _ => Err(de::Error::custom("`default` must be a whole number, true, false, or a text in quotes")),
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -364,6 +375,15 @@ mod tests {
             change(&mut changed);
             assert!(publish.check_call("calls/npm/app", &changed).is_err(), "{changed:?}");
         }
+    }
+
+    #[test]
+    fn reads_a_number_or_a_boolean_as_a_default() {
+        let read = |default: &str| toml::from_str::<Argument>(&format!("default = {default}"));
+        for default in ["3", "false"] {
+            assert_eq!(read(default).unwrap().default.as_deref(), Some(default));
+        }
+        assert!(read("1.10").is_err());
     }
 
     #[test]

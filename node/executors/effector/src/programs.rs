@@ -29,6 +29,9 @@ use crate::tool::Server;
 /// The exit code by which a `check` proves that the call has changed nothing, and cannot do so any more.
 const EXIT_UNCHANGED: i32 = 3;
 
+/// The variable with the call's intent. A `redlatch` in the program would read the prefix `REDLATCH_` as a setting.
+const IDEMPOTENCY_KEY: &str = "IDEMPOTENCY_KEY";
+
 /// The programs of the operator's definitions.
 #[derive(Clone)]
 pub(crate) struct Host {
@@ -206,6 +209,7 @@ impl Host {
         action.definition.check_call(job.payload.swap.resource.path.as_str(), call)?;
         let mut workplace =
             self.folder.work().and_then(|it| Workplace::new(&self.config, action, it)).map_err(hidden)?;
+        workplace.definition.environment.entry(IDEMPOTENCY_KEY.to_owned()).or_insert(job.intent.to_string());
         for argument in &call.arguments {
             workplace.words.insert(format!("{{{}}}", argument.name), argument.value.as_str().into());
         }

@@ -42,6 +42,9 @@ pub struct Called {
     pub output_digest: Option<String>,
     /// What the program has written, with the credentials masked.
     pub output: Option<String>,
+    /// If this is a second call: the intent of the same call that has ended before.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repeats: Option<String>,
 }
 
 /// `effect serve --check`.

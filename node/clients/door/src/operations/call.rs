@@ -31,10 +31,10 @@ pub(crate) struct Call {
     action: String,
     /// Values by name. The journal keeps them for ever, so they must contain no secret.
     #[serde(default)]
-    arguments: BTreeMap<String, String>,
+    arguments: BTreeMap<String, Option<String>>,
     /// Input files by name, as paths in your clone.
     #[serde(default)]
-    inputs: BTreeMap<String, String>,
+    inputs: BTreeMap<String, Option<String>>,
     /// Only if several realms have the action.
     realm: Option<String>,
     /// Your name for this request. A repeat with it finds the first call, also after its end.
@@ -53,17 +53,23 @@ pub(crate) async fn actions(door: Arc<Door>, _: NoArguments) -> Result<Reply<Act
 
 pub(crate) async fn call(door: Arc<Door>, request: Call) -> Result<Reply<Called>, Failure> {
     let begun = Monotonic::now();
-    let inputs = request.inputs.into_iter().map(|(name, path)| Ok((name, file_in(Path::new("."), &path)?)));
+    let given = |all: BTreeMap<String, Option<String>>| all.into_iter().filter_map(|(name, it)| Some((name, it?)));
+    let inputs = given(request.inputs).map(|(name, path)| Ok((name, file_in(Path::new("."), &path)?)));
     let request = call::Call {
         action: request.action,
         realm: request.realm.map(|it| parse("realm", &it)).transpose()?,
-        arguments: request.arguments.into_iter().collect(),
+        arguments: given(request.arguments).collect(),
         inputs: inputs.collect::<Result<_, Failure>>()?,
         event_id: request.key.as_ref().map(Key::event_id),
         is_event_id_generated: request.key.as_ref().is_some_and(Key::is_generated),
     };
     let (intent, _) = door.client.propose_call(&request).await?;
-    Ok(wait(&door, intent, begun).await)
+    let (mut reply, earlier) = futures::join!(wait(&door, intent, begun), door.client.repeated_call(intent));
+    if let Some(earlier) = earlier {
+        reply.next.text = format!("This is a second call: the same call has ended before. {}", reply.next.text);
+        reply = reply.map(|it| Called { repeats: Some(earlier.to_string()), ..it });
+    }
+    Ok(reply)
 }
 
 /// Refuses a file outside the clone. A caller over REST must not send the server's other files, such as its key.

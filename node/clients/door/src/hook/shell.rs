@@ -1,0 +1,240 @@
+//! Finds the git commands in a shell script. Quoted text and here-documents are data, unless a shell gets them.
+//!
+//! This is no complete shell: it expands no variable, and reads no file.
+
+/// How deeply scripts and substitutions may contain each other.
+const DEPTH_MAX: usize = 32;
+/// Programs that run their arguments or their input as a script.
+const SHELLS: &str = "$SHELL . ash bash csh dash eval fish flock ksh nix-shell parallel powershell pwsh script sh \
+    source ssh su tcsh tmux trap watch zsh";
+/// Keywords and programs that run the command in their later words.
+const WRAPPERS: &str = "! builtin case command do doas docker elif else env exec find if kubectl nice nohup podman \
+    setsid stdbuf sudo then time timeout until while xargs";
+
+/// The script is nested too deeply to read.
+#[derive(Debug)]
+pub(super) struct TooDeep;
+
+/// One simple command, without its quotes. A substitution leaves `$` in its word.
+#[derive(Default)]
+struct Command {
+    words: Vec<String>,
+    /// Its here-documents and here-strings.
+    inputs: Vec<String>,
+    /// The files of its redirections.
+    files: Vec<String>,
+    /// The command that gets its output, through a pipe or a substitution.
+    consumer: Option<usize>,
+}
+
+/// A here-document that begins on the next line.
+struct HereDocument {
+    command: usize,
+    delimiter: String,
+    is_literal: bool,
+}
+
+#[derive(Default)]
+struct Parser<'a> {
+    rest: &'a str,
+    commands: Vec<Command>,
+    pending: Vec<HereDocument>,
+    depth: usize,
+}
+
+/// The arguments of each git command that the script runs. `depth` counts the scripts around it.
+pub(super) fn git_commands(script: &str, depth: usize) -> Result<Vec<Vec<String>>, TooDeep> {
+    let mut parser = Parser { rest: script, depth, ..Parser::default() };
+    parser.list(None)?;
+    let (commands, mut found) = (parser.commands, Vec::new());
+    let run = commands.iter().flat_map(|it| it.scripts().unwrap_or_default().iter().chain(it.words.first()));
+    let run = Vec::from_iter(run.map(|it| file_name(it)));
+    for command in &commands {
+        // A shell gets the command's text, directly or in a file that this script runs.
+        let mut consumers = std::iter::successors(Some(command), |it| commands.get(it.consumer?));
+        let is_code =
+            consumers.any(|it| it.scripts().is_some() || it.files.iter().any(|it| run.contains(&file_name(it))));
+        let git = command.words.iter().position(|it| file_name(it) == "git");
+        if let Some(at) = git.filter(|at| is_code || command.starts(*at)) {
+            found.push(command.words[at + 1..].to_vec());
+        }
+        if is_code {
+            let words = command.scripts().or(command.words.get(1..)).unwrap_or_default();
+            for script in words.iter().chain(&command.inputs) {
+                found.extend(git_commands(&script.replace("\\n", "\n"), depth + 1)?);
+            }
+        }
+    }
+    Ok(found)
+}
+
+fn file_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}
+
+fn is_among(names: &str, word: &str) -> bool {
+    names.split(' ').any(|it| it == file_name(word))
+}
+
+impl Command {
+    /// Whether the command may start the word at this position as a program.
+    fn starts(&self, at: usize) -> bool {
+        at == 0 || is_among(WRAPPERS, &self.words[0])
+    }
+
+    /// The words that a shell gets. `None` if the command starts no shell.
+    fn scripts(&self) -> Option<&[String]> {
+        let starts_shell = |(at, word): (usize, &String)| {
+            let has_script = self.words.get(at + 1).is_some_and(|it| it.starts_with('-') && it.ends_with('c'));
+            match word.as_str() {
+                "." | "source" => at == 0,
+                "foreach" | "--exec" | "-x" => file_name(&self.words[0]) == "git",
+                _ => is_among(SHELLS, word) && (has_script || self.starts(at)),
+            }
+        };
+        self.words.iter().enumerate().position(starts_shell).map(|at| &self.words[at + 1..])
+    }
+}
+
+impl<'a> Parser<'a> {
+    fn skip(&mut self, text: &str) -> bool {
+        self.rest.strip_prefix(text).map(|rest| self.rest = rest).is_some()
+    }
+
+    fn take(&mut self) -> Option<char> {
+        let first = self.rest.chars().next()?;
+        self.rest = &self.rest[first.len_utf8()..];
+        Some(first)
+    }
+
+    /// Takes the text before `end`, and skips `end`.
+    fn until(&mut self, end: char) -> &'a str {
+        let (text, rest) = self.rest.split_once(end).unwrap_or((self.rest, ""));
+        self.rest = rest;
+        text
+    }
+
+    fn begin(&mut self, consumer: Option<usize>) -> usize {
+        self.commands.push(Command { consumer, ..Command::default() });
+        self.commands.len() - 1
+    }
+
+    /// Reads commands up to the end, or up to the parenthesis that closes a part of the command `outer`.
+    fn list(&mut self, outer: Option<usize>) -> Result<(), TooDeep> {
+        self.depth += 1;
+        if self.depth > DEPTH_MAX {
+            return Err(TooDeep);
+        }
+        let (mut current, mut open_cases) = (self.begin(outer), 0);
+        loop {
+            while self.skip(" ") || self.skip("\t") || self.skip("\r") || self.skip("\\\n") {}
+            let operator = self.rest.trim_start_matches(|it: char| it.is_ascii_digit());
+            if self.rest.is_empty() || outer.is_some() && open_cases <= 0 && self.skip(")") {
+                self.depth -= 1;
+                return Ok(());
+            } else if self.rest.starts_with(['#', '\n']) {
+                self.until('\n');
+                self.here_documents()?;
+                if !self.commands[current].words.is_empty() {
+                    current = self.begin(outer);
+                }
+            } else if operator.starts_with(['<', '>']) || operator.starts_with("&>") {
+                self.rest = operator;
+                self.redirection(current)?;
+            } else if ["||", ";", "&", ")", "{ "].iter().any(|it| self.skip(it)) {
+                current = self.begin(outer);
+            } else if self.skip("|") {
+                let next = self.begin(outer);
+                self.commands[current].consumer = Some(next);
+                current = next;
+            } else if self.skip("(") {
+                self.list(Some(current))?;
+            } else {
+                let word = self.word(current)?;
+                let words = &mut self.commands[current].words;
+                if words.is_empty() {
+                    // Within `case`, a parenthesis ends a pattern.
+                    open_cases += i32::from(word == "case") - i32::from(word == "esac");
+                }
+                // Assignments come before the program.
+                if !words.is_empty() || !word.contains('=') {
+                    words.push(word);
+                }
+            }
+        }
+    }
+
+    fn redirection(&mut self, command: usize) -> Result<(), TooDeep> {
+        let operator = ["<<<", "<<-", "<<"].into_iter().find(|it| self.skip(it));
+        self.rest = self.rest.trim_start_matches(['<', '>', '&', '|']).trim_start_matches([' ', '\t']);
+        let length = self.rest.len();
+        let word = self.word(command)?;
+        let is_literal = length - self.rest.len() != word.len();
+        match operator {
+            Some("<<<") => self.commands[command].inputs.push(word),
+            Some(_) => self.pending.push(HereDocument { command, delimiter: word, is_literal }),
+            None => self.commands[command].files.push(word),
+        }
+        Ok(())
+    }
+
+    fn here_documents(&mut self) -> Result<(), TooDeep> {
+        for HereDocument { command, delimiter, is_literal } in std::mem::take(&mut self.pending) {
+            let lines = self.rest.split_inclusive('\n').take_while(|it| it.trim() != delimiter);
+            let (body, rest) = self.rest.split_at(lines.map(str::len).sum());
+            // Without its last line, `<<` may be a shift of a number. The lines then count as commands.
+            if !rest.is_empty() {
+                self.rest = body;
+                let text = if is_literal { body.to_owned() } else { self.quoted(command, None)? };
+                self.commands[command].inputs.push(text);
+                self.rest = rest;
+                self.until('\n');
+            }
+        }
+        Ok(())
+    }
+
+    fn word(&mut self, command: usize) -> Result<String, TooDeep> {
+        let mut word = String::new();
+        while !self.rest.starts_with([' ', '\t', '\r', '\n', ';', '&', '|', '(', ')', '<', '>'])
+            && let Some(first) = self.take()
+        {
+            match first {
+                '\'' => word += self.until('\''),
+                '$' if self.skip("'") => word += &self.quoted(command, Some('\''))?,
+                '"' => word += &self.quoted(command, Some('"'))?,
+                '\\' => word.extend(self.take().filter(|it| *it != '\n')),
+                _ => word.push(self.substitute(command, first)?),
+            }
+        }
+        Ok(word)
+    }
+
+    /// Reads text in which only escapes and substitutions have a meaning.
+    fn quoted(&mut self, command: usize, end: Option<char>) -> Result<String, TooDeep> {
+        let mut text = String::new();
+        while let Some(first) = self.take().filter(|it| Some(*it) != end) {
+            match first {
+                '\\' if self.rest.starts_with(|it| "$`\\".contains(it) || Some(it) == end) => text.extend(self.take()),
+                _ if end == Some('\'') => text.push(first),
+                _ => text.push(self.substitute(command, first)?),
+            }
+        }
+        Ok(text)
+    }
+
+    /// Reads the substitution that `first` begins, if there is one. Returns the character that stays in the word.
+    fn substitute(&mut self, command: usize, first: char) -> Result<char, TooDeep> {
+        if first == '`' {
+            let inner = self.until('`');
+            let rest = std::mem::replace(&mut self.rest, inner);
+            self.list(Some(command))?;
+            self.rest = rest;
+            return Ok('$');
+        }
+        if first == '$' && self.skip("(") {
+            self.list(Some(command))?;
+        }
+        Ok(first)
+    }
+}
