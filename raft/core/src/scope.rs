@@ -225,12 +225,13 @@ fn act_of_answer<'a>(state: &'a Authority, answer: &MissionAnswerV1) -> Option<A
         MissionDecision::Confirm
         | MissionDecision::Approve
         | MissionDecision::Unblock(_)
+        | MissionDecision::WaiveCleanup(_)
         | MissionDecision::WaiveReadiness => {
             let keys = &state.governance.as_ref()?.human_keys;
             let person = &keys.get(&answer.assertion.key_id)?.key.subject_id;
             Some(Act::Consent(person, None))
         }
-        MissionDecision::Decline | MissionDecision::Close(_) | MissionDecision::WaiveCleanup(_) => None,
+        MissionDecision::Decline | MissionDecision::Close(_) => None,
     }
 }
 

@@ -103,7 +103,7 @@ pub use run::*;
 pub use safety::*;
 pub use served_paths::*;
 pub use status::*;
-pub use step_terms::{AccessV1, BadTerms, PanelTermsV1, StepTermsV1, WorkTermsV1};
+pub use step_terms::{AccessV1, BadTerms, PanelTermsV1, SeatRole, SeatTermsV1, StepTermsV1, WorkTermsV1};
 pub use time::*;
 pub use transaction::*;
 pub use usage::*;

@@ -23,7 +23,9 @@ fn current(state: &Authority) -> Option<(MissionNumber, &Preparation)> {
 pub(super) fn duty(state: &Authority, worker: &SubjectId) -> Option<Duty> {
     let (mission, preparation) = current(state)?;
     let has_tries = *preparation.awaited.get(worker)? < READY_TRIES_MAX;
-    let is_free = state.stop_of(Act::Mission(mission, worker)).is_none();
+    // A setup runs the repository's code, so each stop of a run covers it.
+    let mut works = state.mission(mission)?.confirmed_work();
+    let is_free = works.all(|it| state.stop_of(Act::Run(mission, &it.branch.repository, worker)).is_none());
     (has_tries && is_free).then_some(Duty { mission, kind: DutyKind::Prepare, id: preparation.id })
 }
 

@@ -140,6 +140,10 @@ fn cause_of_end(state: &Authority, entry: &Entry) -> Option<(RequestEnd, Option<
     if !are_enrolled || governance.subject_by_key(&entry.key).is_none() || !has_decided_asker(governance, request) {
         return Some((RequestEnd::Revoked, Some(Refusal::Unauthorized)));
     }
+    let mission = request.mission_id_optional.as_ref().map(|it| state.mission(it.number()?));
+    if claimable_until.is_none() && mission.is_some_and(|it| it.is_none_or(|it| it.closing.is_some())) {
+        return Some((RequestEnd::Refused, Some(Refusal::UnknownMission)));
+    }
     match claimable_until {
         Some(deadline) => (now >= deadline).then_some((RequestEnd::NotMoved, Some(Refusal::EffectLapsed))),
         None => (now >= request.expires_at).then_some((RequestEnd::Expired, Some(Refusal::Expired))),

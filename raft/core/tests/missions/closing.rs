@@ -4,6 +4,7 @@ use redlatch_types::limits::{CLOSING_LEVEL, RUN_GRACE_SECONDS};
 
 use super::close::{FAILED, last_packet};
 use super::panels::with_panel_terms;
+use super::red::{order_rollback, report_failure};
 use super::runs::{OPEN_PHASES, duties, ends, run_in, stall};
 use super::*;
 
@@ -74,9 +75,11 @@ fn ksp_g7_a_close_ends_the_run_at_once_and_waits_for_its_checkout() {
         alice_says(&mut world, WORK, FAILED);
         assert_eq!(ends(&world), [RunEnd::Interrupted]);
         assert_eq!((duties(&world, "worker"), duties(&world, "reviewer")), (vec![DutyKind::Clean], vec![]));
-        if *phase == RunPhase::Review {
+        if *phase >= RunPhase::Review {
             world.pass_seconds(RUN_GRACE_SECONDS);
             assert_eq!(stall(&world), Some(Stall::Cleanup));
+        }
+        if *phase == RunPhase::Review {
             alice_says(&mut world, WORK, MissionDecision::Approve);
         } else {
             world.report_as("worker", RunActV1::Clean).unwrap();
@@ -161,4 +164,39 @@ pub(crate) fn an_answer_outlives_records_and_no_other_answer() {
     world.ok(first.clone());
     world.act(WORK, note());
     assert_eq!([first, second].map(|it| world.refused(it)), [Refusal::StaleHead; 2]);
+}
+
+#[test]
+fn a_stopped_founder_waives_nothing() {
+    let mut world = opened(brief());
+    world.latch(Outbox::new().red(&world, &RedScope::Subject(id("alice"))));
+    refused_answer(&mut world, WAIVED);
+    assert_eq!(slot(&world), Some(WORK));
+}
+
+#[test]
+fn a_declined_give_up_renews_no_deadline() {
+    let mut brief = short_brief();
+    brief.steps[0].terms.deadline_seconds_optional = Some(100);
+    let mut world = opened(brief);
+    open(&mut world, WORK, &blocker("any"));
+    world.pass_seconds(60);
+    world.act(WORK, give_up());
+    alice_says(&mut world, WORK, MissionDecision::Decline);
+    world.pass_seconds(60);
+    assert_eq!(stall(&world), Some(Stall::Deadline));
+}
+
+#[test]
+fn an_unblocked_rollback_does_not_keep_a_closing_mission() {
+    let mut world = at_closing_level(run_in(RunPhase::MergeWait));
+    let landing = world.freeze_run().unwrap();
+    let landed = world.finish_landing(landing);
+    world.act(WORK, give_up());
+    let order = order_rollback(&mut world, landed);
+    report_failure(&mut world, &order);
+    world.make_change(reset(&[1]));
+    alice_says(&mut world, WORK, MissionDecision::Unblock(1));
+    world.report_as("worker", RunActV1::Clean).unwrap();
+    assert_eq!(slot(&world), None);
 }

@@ -21,7 +21,7 @@ pub(super) fn order_rollback(world: &mut World, landed: TransactionId) -> Rollba
 }
 
 /// The gate cannot undo the landing, because the branch has moved on.
-fn report_failure(world: &mut World, order: &RollbackOrderV1) {
+pub(super) fn report_failure(world: &mut World, order: &RollbackOrderV1) {
     let newer_head = Bytes(vec![9; 20]);
     let failed = world.rollback_report(order, OutcomeKind::Failed, &newer_head, GATE);
     world.ok(failed);

@@ -103,3 +103,10 @@ fn seats_and_their_commands_need_feature_level_10() {
     assert_eq!(world.report_as("worker", RunActV1::Ready), Err(Refusal::FeatureLevel));
     assert_eq!(world.act_as("agent", MissionActV1::New(Box::new(brief_with_step(step())))), Err(Refusal::FeatureLevel));
 }
+
+#[test]
+fn a_red_on_all_landings_stops_a_setup() {
+    let (mut world, _) = confirmed();
+    world.latch(Outbox::new().red(&world, &RedScope::ActionClass(ActionClass::Land)));
+    assert_eq!(duties(&world, "worker"), []);
+}

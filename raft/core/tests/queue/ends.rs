@@ -240,3 +240,12 @@ fn an_agent_withdraws_a_request_after_its_push_has_died() {
     assert_eq!(world.phase(request), "withdrawn");
     assert_replays(&world);
 }
+
+#[test]
+fn the_close_of_its_mission_ends_a_request() {
+    let mut world = World::with_queue();
+    world.start_mission(brief());
+    let request = world.ask_with("agent", 2, |it| it.mission_id_optional = Some(WORK.id())).unwrap();
+    world.act(WORK, MissionActV1::GiveUp(Text::lossy("it cannot work")));
+    assert_eq!(world.phase(request), "refused");
+}

@@ -113,7 +113,7 @@ impl MissionFacts {
         if brief.digest() != state.scope.scope_digest {
             return Err(other_text("brief"));
         }
-        if summary.next == "judge" {
+        if matches!(summary.next.as_str(), "judge" | "unready") {
             // A person decides by these texts, and the state has no digest of them.
             let heads = runs::finding_heads(&state, &events);
             for event in events.iter_mut().filter(|it| heads.contains(&it.head)) {

@@ -10,10 +10,10 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use redlatch_client::Failure;
 use redlatch_client::attest::{Sandbox, TaskEnd};
 use redlatch_client::duty::Assignment;
 use redlatch_client::secret::Masker;
+use redlatch_client::{Failure, logs};
 use redlatch_link::file::{self, Access, FileError};
 use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
@@ -388,7 +388,10 @@ impl Provider {
         if status.success() {
             return Ok(());
         }
-        let last = String::from_utf8_lossy(&end.log[end.log.len().saturating_sub(REASON_BYTES)..]);
+        // The steps join texts that the log has in parts, so a key can be whole again.
+        let steps = logs::steps(&String::from_utf8_lossy(&end.log)).join("\n");
+        let steps = Masker::new(self.setup.keys()?.values().map(String::as_str)).masked(steps.as_bytes());
+        let last = String::from_utf8_lossy(&steps[steps.len().saturating_sub(REASON_BYTES)..]);
         let reason = format!("the program has ended with {status}. {last}").trim_end().to_owned();
         // In a line of JSON, figures can follow the provider's error.
         let line = end.log.trim_ascii_end().rsplit(|it| *it == b'\n').next().unwrap_or_default();

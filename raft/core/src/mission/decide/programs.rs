@@ -9,10 +9,20 @@ use redlatch_types::{Digest, Refusal, SubjectId};
 use super::LiveMission;
 use crate::evidence::EvidenceJob;
 use crate::guard::{ensure, require};
+use crate::mission::preparation;
 use crate::planted::Bug;
+
+/// Refuses a worker that is not asked to prove its readiness now.
+pub(super) fn check_prepares(live: &LiveMission<'_>, worker: &SubjectId, id: &Digest) -> Result<(), Refusal> {
+    let duty = preparation::duty(live.state, worker);
+    ensure(duty.is_some_and(|it| (it.mission, it.id) == (live.number, *id)), Refusal::WrongState)
+}
 
 /// The duty for which a service may run its program now. The id of a release's review is its manifest's digest.
 fn duty(live: &LiveMission<'_>, service: &SubjectId, id: &Digest) -> Result<DutyKind, Refusal> {
+    if check_prepares(live, service, id).is_ok() {
+        return ensure(live.mission.head < MISSION_EVENTS_MAX, Refusal::LimitExceeded).map(|()| DutyKind::Prepare);
+    }
     ensure(live.has_slot() && !live.mission.waits_for_founder(), Refusal::WrongState)?;
     ensure(live.mission.head < MISSION_EVENTS_MAX, Refusal::LimitExceeded)?;
     if live.mission.manifest().is_some_and(|it| it.digest() == *id) {

@@ -50,6 +50,10 @@ pub(super) fn act(
         RunActV1::Settle(meter) => programs::settle(live, caller, meter)?,
         RunActV1::OverBudget(needed) => programs::over_budget(live, caller, id, *needed)?,
         RunActV1::NoVerdict(_) => programs::no_verdict(live, caller, id)?,
+        RunActV1::Ready => programs::check_prepares(live, caller, id).and(Ok(RunChange::Ready(caller.clone())))?,
+        RunActV1::Unready(_) => {
+            programs::check_prepares(live, caller, id).and(Ok(RunChange::Unready(caller.clone())))?
+        }
     };
     Ok(MissionChange::Run(*id, change))
 }
@@ -184,6 +188,8 @@ pub(super) fn check_branch(live: &LiveMission<'_>, branch: &BranchV1) -> Result<
         let is_part = whole.includes(part)
             && !part.workers.contains(&mission.agent)
             && contract.terms.panel_optional.is_none()
+            && contract.terms.seats == current.terms.work_seats()
+            && contract.terms.setup_optional == current.terms.setup_optional
             && contract.terms.access == current.terms.access;
         return require(is_part, Refusal::Unauthorized, Bug::DelegationWidens);
     }

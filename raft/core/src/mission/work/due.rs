@@ -64,7 +64,9 @@ impl<'a> Context<'a> {
             state,
             governance: state.governance.as_ref()?,
             number,
-            mission: state.mission(number).filter(|it| !it.work.is_empty() || is_stalled(it))?,
+            mission: state
+                .mission(number)
+                .filter(|it| !it.work.is_empty() || it.closing.is_some() || is_stalled(it))?,
         })
     }
 
@@ -156,7 +158,14 @@ impl<'a> Context<'a> {
         {
             return position.branch.map(MissionChange::BranchUnblocked);
         }
-        let left = mission.branches.values().find(|it| it.kind.is_of_runs() && !mission.is_on_path(it.number));
+        let asks_for_cleanup = mission.current_contract().is_some_and(|it| it.digest == Stall::Cleanup.digest());
+        let is_closing = mission.closing.is_some();
+        if is_closing && asks_for_cleanup && mission.work.uncleaned.is_empty() && !mission.may_leave(position) {
+            return position.branch.map(MissionChange::BranchUnblocked);
+        }
+        // The agent of a closing mission can park nothing.
+        let left =
+            mission.branches.values().find(|it| (is_closing || it.kind.is_of_runs()) && !mission.is_on_path(it.number));
         left.map(|it| MissionChange::BranchParked(it.number))
     }
 

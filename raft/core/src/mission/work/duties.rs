@@ -5,7 +5,7 @@ use redlatch_types::{Digest, MissionNumber, SubjectId};
 
 use super::{PanelStage, is_stopped};
 use crate::authority::Authority;
-use crate::mission::{Mission, NextAct};
+use crate::mission::{Mission, NextAct, preparation};
 
 /// One job of a worker or reviewer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,7 +22,7 @@ impl Authority {
     /// The duties of a subject. A stop leaves only the cleaning.
     pub fn duties(&self, subject: &SubjectId) -> Vec<Duty> {
         let Some((number, mission)) = self.mission_in_slot().and_then(|it| Some((it, self.mission(it)?))) else {
-            return Vec::new();
+            return Vec::from_iter(preparation::duty(self, subject));
         };
         let executing = mission.open_run().filter(|it| it.phase == RunPhase::Executing).map(|it| it.id);
         let uncleaned = mission.work.uncleaned.iter();

@@ -268,11 +268,11 @@ impl Update<'_> {
         self.progress(0).map(|it| it.worker = Some(agent.clone()))
     }
 
-    /// After a founder's answer the position has all its attempts and its whole time again.
+    /// After a founder's answer the position has all its attempts and its whole time again, unless the agent has asked.
     fn branch_opened(&mut self, branch: &OpenBranchV1) -> Option<()> {
         if branch.kind == BranchKind::CarryForward {
             self.mission.work.carry_forward = Some((self.event.head, false));
-        } else if branch.kind == BranchKind::Stalled {
+        } else if branch.kind == BranchKind::Stalled && branch.contract.digest != Stall::GiveUp.digest() {
             self.mission.work.progress.values_mut().for_each(|it| it.since = None);
             if let Some(failed) = self.mission.path.last_mut().filter(|it| it.failure.is_some()) {
                 failed.restart();

@@ -40,7 +40,7 @@ impl Provider {
         };
         let time_limit = Duration::from_secs(work.time_limit_seconds);
         let end = self.sandbox.run_program(self.program(checkout.tree(), setup.as_str(), time_limit, &permit)?).await?;
-        permit.settle(assignment).await?;
+        permit.meter.settle().await;
         self.check_end(&end).map_err(|Fault(_, reason)| failure(format!("`setup`: {reason}")))
     }
 }
