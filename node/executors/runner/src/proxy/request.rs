@@ -28,8 +28,17 @@ const FETCHING: [&str; 9] = [
 /// Members with a URL that the provider would read.
 const URLS: [&str; 4] = ["url", "imageurl", "fileurl", "fileuri"];
 /// Members for media and stored input, which can have more tokens than bytes.
-const OPAQUE: [&str; 8] =
-    ["source", "imageurl", "inlinedata", "filedata", "fileid", "inputaudio", "previousresponseid", "conversation"];
+const OPAQUE: [&str; 9] = [
+    "source",
+    "imageurl",
+    "inlinedata",
+    "filedata",
+    "fileid",
+    "inputaudio",
+    "previousresponseid",
+    "conversation",
+    "thread",
+];
 /// Members with the program's own data, in which a name means nothing to the provider.
 const DATA: [&str; 12] = [
     "inputschema",
@@ -127,7 +136,9 @@ impl RequestScan {
             if URLS.contains(&&*name) && member.as_str().is_some_and(|it| !it.starts_with("data:")) {
                 self.fetching = Some("download of a URL".to_owned());
             }
-            for tool in list(member).iter().filter(|_| name == "tools") {
+            // Anthropic also takes the definition of one tool in a message.
+            let has_tools = name == "tools" || (kind == ApiKind::Anthropic && name == "definition");
+            for tool in list(member).iter().filter(|_| has_tools) {
                 self.fetching = remote_tool(kind, tool)?.map(|it| format!("tool {it}")).or(self.fetching.take());
             }
             if !is_data {
@@ -164,6 +175,9 @@ fn output_tokens(api: &ApiConfig, path: &str, json: &Value) -> Result<u64, Denia
     let mut counts = top.get("n").into_iter().chain(nested.get("candidatecount"));
     if counts.any(|it| **it != 1) || top.get("background").is_some_and(|it| **it != false) {
         return Err(Denial::Invalid("it asks for several answers, or for one in the background".to_owned()));
+    }
+    if top.contains_key("fallbacks") {
+        return Err(Denial::Invalid("its fallbacks can run other models, at other prices".to_owned()));
     }
     let own = match (api.kind, path) {
         (ApiKind::Anthropic, _) => &json["max_tokens"],
@@ -246,6 +260,7 @@ mod tests {
         for (route, members) in [
             (ANTHROPIC, r#""tools": [{"type": "web_fetch_20250910"}, {"type": "custom"}]"#),
             (ANTHROPIC, r#""tools": [{"type": "of_next_year"}]"#),
+            (ANTHROPIC, r#""messages": [{"content": [{"tool": {"definition": {"type": "web_fetch_20250910"}}}]}]"#),
             (ANTHROPIC, r#""mcp_servers": [{}]"#),
             (ANTHROPIC, r#""messages": [{"content": [{"source": {"type": "url", "url": "https://a.example"}}]}]"#),
             (OPENAI, r#""tools": [{"type": "namespace", "tools": [{"type": "web_search"}]}]"#),
@@ -282,6 +297,9 @@ mod tests {
         assert_eq!(output(OPENAI, r#""max_tokens": 1"#), default);
         assert_eq!(output(GEMINI, r#""generationConfig": {"maxOutputTokens": 1, "max_output_tokens": 9}"#), None);
         assert_eq!(output(OPENAI, r#""n": 2"#), None);
+        assert_eq!(output(ANTHROPIC, r#""fallbacks": "default""#), None);
+        let stored = read(ANTHROPIC, r#""thread": {"type": "continue"}"#, false).unwrap();
+        assert_eq!(stored.maximum.unwrap().input, ApiConfig::default().input_tokens_max);
         assert_eq!(read(OPENAI, r#""service_tier": "priority""#, false).unwrap().model, "priority/m");
     }
 }
