@@ -37,6 +37,16 @@ if [ "$(cat "$AGENT_CLIENTS/installed" 2>/dev/null)" != "${of_pypi[*]} ${of_npm[
     echo "${of_pypi[*]} ${of_npm[*]}" >"$AGENT_CLIENTS/installed"
 fi
 
+agents=(@anthropic-ai/claude-code@2.1.358 @openai/codex@0.177.3 @google/gemini-cli@0.72.0)
+providers="$CARGO_TARGET_DIR/interop/providers"
+if [ "$(cat "$providers/installed" 2>/dev/null)" != "${agents[*]}" ]; then
+    rm -rf "$providers"
+    npm install --silent --no-audit --no-fund --ignore-scripts --prefix "$providers" "${agents[@]}"
+    # This package's script links the program for this platform.
+    npm rebuild --silent --prefix "$providers" @anthropic-ai/claude-code >/dev/null
+    echo "${agents[*]}" >"$providers/installed"
+fi
+
 # The package has the descriptions of all versions of GitHub, so only one file is unpacked.
 octokit=24.0.0
 described="$CARGO_TARGET_DIR/interop/octokit-$octokit"
@@ -68,11 +78,12 @@ run() {
     cat "$log"
 }
 
-# The tests often wait, so three run at a time. In reverse order the longest ones start first.
+# The tests often wait, so three run at a time. The longest ones start first, so that none runs alone at the end.
 export -f run
 export logs
 tests=(tests/interop/*.sh)
-printf '%s\n' "${tests[@]}" | sort -r | xargs -P 3 -n 1 bash -c 'run "$0"'
+printf '%s\n' tests/interop/{gitea,projects,console}.sh "${tests[@]}" | awk '!seen[$0]++' |
+    xargs -P 3 -n 1 bash -c 'run "$0"'
 passed="$(grep -c ' passed after ' "$logs/results" || true)"
 failed=$((${#tests[@]} - passed))
 echo "interop: $passed passed, $failed failed"

@@ -27,7 +27,8 @@ const BRIEF_FILE: &str = "mission.toml";
 #[derive(Args)]
 pub(super) struct CrewOptions {
     /// Start a worker: claude, codex, gemini, a file NAME.toml, or a command. Repeat it for fallbacks. The key comes
-    /// from ANTHROPIC_API_KEY, OPENAI_API_KEY or GEMINI_API_KEY.
+    /// from ANTHROPIC_API_KEY, OPENAI_API_KEY or GEMINI_API_KEY, and a gateway from ANTHROPIC_BASE_URL,
+    /// OPENAI_BASE_URL or GOOGLE_GEMINI_BASE_URL.
     #[arg(long, value_name = "PROVIDER")]
     worker: Vec<String>,
     /// Start a reviewer, with the same choices; may be repeated.
@@ -72,7 +73,7 @@ impl CrewOptions {
                     .hint(format!("a step can have at most {RUN_PARTIES_MAX}")));
             }
             for (name, choice) in names(role).zip(choices) {
-                let provider = Provider::read(role, choice)?;
+                let provider = Provider::read(role, choice, variables)?;
                 let is_name = choice.chars().all(|it| it.is_alphanumeric() || it == '-');
                 if is_name && find_program(choice, variables).is_none() {
                     return Err(usage(format!("--{role} {choice}: this program is not in your PATH"))
@@ -104,10 +105,12 @@ fn find_program(line: &str, variables: Variables<'_>) -> Option<PathBuf> {
 }
 
 /// A program, and the target of its link. An update points that link to another file of the folder `versions`.
+/// A program from npm also needs the packages beside it.
 fn installed_files(program: PathBuf) -> [PathBuf; 2] {
     let real = program.canonicalize().unwrap_or_else(|_| program.clone());
     let versions = real.parent().filter(|it| it.ends_with("versions"));
-    [program, versions.unwrap_or(&real).to_owned()]
+    let packages = real.ancestors().filter(|it| it.ends_with("node_modules")).last();
+    [program, versions.or(packages).unwrap_or(&real).to_owned()]
 }
 
 /// Takes keys from their variables. Only files directly in the service's folder are ever written.
@@ -277,7 +280,8 @@ mod tests {
             };
             options.members(&organism, &|name| match name {
                 "PATH" => Some(home.display().to_string()),
-                _ => Some(key.to_owned()),
+                "ANTHROPIC_API_KEY" => Some(key.to_owned()),
+                _ => None,
             })
         };
         for (workers, reason) in [

@@ -23,7 +23,7 @@ use base64::prelude::BASE64_STANDARD;
 use clap::Args;
 use rcgen::{KeyPair, PublicKeyData};
 use redlatch_client::answer::InstalledParty;
-use redlatch_client::{Failure, Reporter};
+use redlatch_client::{Failure, Reporter, environment};
 use redlatch_link::config::ENV_PREFIX;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
@@ -124,8 +124,8 @@ impl Install {
     fn provider(&self, role: PartyRole) -> Result<Option<Provider>, Failure> {
         match (role, &self.worker, &self.reviewer) {
             (_, None, None) => Ok(None),
-            (PartyRole::Agent, Some(choice), None) => Provider::read(WORKER, choice).map(Some),
-            (PartyRole::Agent, None, Some(choice)) => Provider::read(REVIEWER, choice).map(Some),
+            (PartyRole::Agent, Some(choice), None) => Provider::read(WORKER, choice, &environment::text).map(Some),
+            (PartyRole::Agent, None, Some(choice)) => Provider::read(REVIEWER, choice, &environment::text).map(Some),
             _ => Err(Failure::new(ExitCode::Usage, "--worker and --reviewer each need an agent of their own")
                 .hint("enrol each service with redlatch enrol agent NAME")),
         }

@@ -5,7 +5,9 @@ use std::path::Path;
 use redlatch_client::Failure;
 use redlatch_link::config::{self, Sources};
 use redlatch_link::exit::ExitCode;
+use redlatch_link::transport::HttpService;
 use toml::{Table, Value};
+use tonic::transport::Uri;
 
 /// The role of a worker, and the name of its section.
 pub(crate) const WORKER: &str = "worker";
@@ -21,6 +23,18 @@ const SAMPLES: [(&str, &str); 3] = [
     ("gemini", include_str!("../../../providers/gemini.toml")),
 ];
 
+/// Each kind of API, with the variables in which its clients expect a gateway and the key.
+const APIS: [(&str, &str, &str); 3] = [
+    ("anthropic", "ANTHROPIC_BASE_URL", "ANTHROPIC_API_KEY"),
+    ("openai", "OPENAI_BASE_URL", "OPENAI_API_KEY"),
+    ("gemini", "GOOGLE_GEMINI_BASE_URL", "GEMINI_API_KEY"),
+];
+/// The variable with a bearer token for Anthropic's API. It takes the place of the key.
+const TOKEN_VARIABLE: &str = "ANTHROPIC_AUTH_TOKEN";
+
+/// Reads a variable of the user.
+type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
+
 /// The program or model behind a worker or reviewer.
 #[derive(Clone)]
 pub(crate) struct Provider {
@@ -30,14 +44,15 @@ pub(crate) struct Provider {
 }
 
 impl Provider {
-    /// Reads the name of a sample, the path of a file like the samples, or a command.
+    /// Reads the name of a sample, the path of a file like the samples, or a command. A sample gets the user's gateway.
     ///
     /// # Errors
-    /// [`Failure`] if the choice is empty, or if its file has no section for this role.
-    pub(crate) fn read(role: &'static str, choice: &str) -> Result<Provider, Failure> {
+    /// [`Failure`] if the choice is empty, if its file has no section for this role, or if the gateway is invalid.
+    pub(crate) fn read(role: &'static str, choice: &str, variables: Variables<'_>) -> Result<Provider, Failure> {
         let invalid = |what: &str| Failure::new(ExitCode::Usage, format!("--{role} {choice:?} {what}")).hint(CHOICES);
         let is_file = choice.ends_with(".toml") && (!choice.contains(' ') || Path::new(choice).is_file());
-        let mut file: Table = match SAMPLES.iter().find(|(name, _)| *name == choice) {
+        let sample = SAMPLES.iter().find(|(name, _)| *name == choice);
+        let mut file: Table = match sample {
             Some((_, text)) => text.parse().map_err(|_| invalid("is not TOML"))?,
             None if is_file && !Path::new(choice).exists() => {
                 return Err(invalid("does not exist"));
@@ -50,19 +65,62 @@ impl Provider {
                 return Ok(Provider { role, section });
             }
         };
-        match file.remove(role) {
-            Some(Value::Table(section)) => Ok(Provider { role, section }),
-            _ => Err(invalid(&format!("has no section [{role}]"))),
+        let Some(Value::Table(mut section)) = file.remove(role) else {
+            return Err(invalid(&format!("has no section [{role}]")));
+        };
+        if let (Some(_), Some(Value::Table(api))) = (sample, section.get_mut("api")) {
+            set_gateway(api, choice, variables)?;
         }
+        Ok(Provider { role, section })
     }
 
-    /// Variable and file of each key of the program. A relative path counts from the folder of `runner.toml`.
+    /// Variable and file of each key, also the proxy's. A relative path counts from the folder of `runner.toml`.
     pub(crate) fn key_files(&self) -> impl Iterator<Item = (&str, &Path)> {
         let files = self.section.get("key_files").and_then(Value::as_table);
-        files.into_iter().flatten().filter_map(|(variable, file)| {
-            Some((variable.as_str(), Path::new(file.as_str()?.trim_start_matches("./"))))
+        let of_program = files.into_iter().flatten().map(|(variable, file)| (variable.as_str(), file));
+        let api = self.section.get("api").and_then(Value::as_table);
+        let of_proxy = api.and_then(|it| Some((variable_names(it)?.1, it.get("key_file")?)));
+        of_program.chain(of_proxy).filter_map(|(variable, file)| {
+            let file = file.as_str().filter(|it| !it.is_empty())?;
+            Some((variable, Path::new(file.trim_start_matches("./"))))
         })
     }
+}
+
+fn is_anthropic(api: &Table) -> bool {
+    api.get("kind").and_then(Value::as_str) == Some("anthropic")
+}
+
+/// The variables with the gateway and with the key for a section `api`.
+fn variable_names(api: &Table) -> Option<(&'static str, &'static str)> {
+    let kind = api.get("kind")?.as_str()?;
+    let (_, gateway, key) = APIS.into_iter().find(|(it, ..)| *it == kind)?;
+    let has_token = is_anthropic(api) && api.get("bearer") == Some(&Value::Boolean(true));
+    Some((gateway, if has_token { TOKEN_VARIABLE } else { key }))
+}
+
+/// A gateway's key gets a file of its own. So a repeat with other variables sends no stored key to another host.
+fn set_gateway(api: &mut Table, sample: &str, variables: Variables<'_>) -> Result<(), Failure> {
+    let value = |name: &str| variables(name).map(|it| it.trim().to_owned()).filter(|it| !it.is_empty());
+    let mut file = sample.to_owned();
+    if let Some((name, _)) = variable_names(api)
+        && let Some(url) = value(name)
+    {
+        // The message leaves out the value, which can have a password.
+        let is_valid = HttpService::parse_url(&url).is_ok() || HttpService::local(&url).is_ok();
+        let parsed = url.parse::<Uri>().ok().filter(|it| is_valid && it.query().is_none()).ok_or_else(|| {
+            Failure::new(ExitCode::Usage, format!("{name} is not the URL of a gateway"))
+                .hint("write https://HOST/PATH, without a login or a query; http:// works only on this machine")
+        })?;
+        file = format!("{file}-{}", parsed.host().unwrap_or_default());
+        api.insert("url".to_owned(), url.trim_end_matches('/').into());
+    }
+    if is_anthropic(api) && value(TOKEN_VARIABLE).is_some() {
+        file += "-token";
+        api.insert("bearer".to_owned(), true.into());
+    }
+    api.insert("key_file".to_owned(), format!("./{file}.key").into());
+    Ok(())
 }
 
 #[cfg(test)]
@@ -70,15 +128,37 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_a_sample_takes_a_gateway_and_keeps_its_key_in_another_file() {
+        let keys = |choice: &str, url: &str| -> Result<String, Failure> {
+            let provider = Provider::read(WORKER, choice, &|_| Some(url.to_owned()))?;
+            Ok(provider.key_files().map(|(variable, file)| format!("{variable} {}", file.display())).collect())
+        };
+        let copy = concat!(env!("CARGO_MANIFEST_DIR"), "/../providers/codex.toml");
+        let released = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/released/18f018a7/runner.toml");
+        for (choice, url, expected) in [
+            ("claude", "", "ANTHROPIC_API_KEY claude.key"),
+            ("claude", "https://a.example/", "ANTHROPIC_AUTH_TOKEN claude-a.example-token.key"),
+            ("gemini", "http://localhost:4000", "GEMINI_API_KEY gemini-localhost.key"),
+            (copy, "https://a.example", "OPENAI_API_KEY codex.key"),
+            (released, "https://a.example", "MY_API_KEY own.key"),
+        ] {
+            assert_eq!(keys(choice, url).expect(choice), expected);
+        }
+        for url in ["a.example", "http://a.example", "https://me:secret@a.example", "https://a.example?key=secret"] {
+            assert_eq!(keys("codex", url).expect_err(url).text, "OPENAI_BASE_URL is not the URL of a gateway");
+        }
+    }
+
+    #[test]
     fn reads_samples_files_and_commands() {
         let model = concat!(env!("CARGO_MANIFEST_DIR"), "/../providers/model.toml");
         let samples = SAMPLES.map(|(name, _)| (name, name));
         for (choice, name) in samples.into_iter().chain([(model, "model"), ("claude --settings a.toml", "command")]) {
-            let provider = Provider::read(REVIEWER, choice).expect(choice);
+            let provider = Provider::read(REVIEWER, choice, &|_| None).expect(choice);
             assert_eq!(provider.section["provider"].as_str(), Some(name));
         }
         for (choice, reason) in [(model, "no section [worker]"), (" ", "is empty"), ("lost.toml", "does not exist")] {
-            let failure = Provider::read(WORKER, choice).err().expect(choice);
+            let failure = Provider::read(WORKER, choice, &|_| None).err().expect(choice);
             assert!(failure.text.contains(reason), "{failure}");
         }
     }

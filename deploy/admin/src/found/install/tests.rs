@@ -182,11 +182,12 @@ fn only_an_agent_becomes_a_worker_and_never_its_own_reviewer() {
     let installation = Installation::new(&arguments, &public).expect("its bundle");
     installation.write().expect("written");
     let next = installation.next_step();
-    assert!(next.contains("/claude.key; systemctl enable"), "{next}");
     // A repeat without the option keeps the service.
     agent.install();
     let service: serde_json::Value = agent.config("runner.toml");
     assert_eq!(service["worker"]["provider"], "claude");
+    let key = service["worker"]["api"]["key_file"].as_str().and_then(|it| it.rsplit('/').next()).expect("a file");
+    assert!(next.contains(&format!("/{key}; systemctl enable")), "{next}");
     assert_eq!(service["repositories"]["shop"], "/srv/shop.git");
     assert!(service["reviewer"].is_null());
 }
