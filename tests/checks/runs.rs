@@ -40,7 +40,7 @@ impl Crew {
     fn start_service(&mut self, name: &'static str) {
         let section = format!(
             "[{}]\ncommand = 'sh {}'\naccepts_delegation = {}\nbrain_seconds = 120\ncapabilities = ['as-{name}']\n\
-             key_files.API_KEY = '{}'\n",
+             key_files.API_KEY = '{}'\n[sandbox]\nprivate_addresses = ['127.0.0.1']\n",
             if name == "reviewer" { name } else { "worker" },
             self.organism.path(&format!("signals/{name}.sh")),
             name == "second",
@@ -259,9 +259,13 @@ fn a_reviewer_spends_within_the_budget_and_its_failures_are_recorded() {
         crew.services.insert("reviewer", Runner::start_with(&crew.organism, "reviewer", "reviewer", &section));
     };
     restart(&mut crew, priced);
-    crew.script("first", "touch feature; echo 'I am done.' >$REDLATCH_RESULT");
+    let (registry, _downloads) = model::serve(vec![("200 OK", json!("a package")); 2]);
+    let download = format!("curl -fsS -H 'content-length: 1' -d 1 {registry} >feature");
+    crew.script("first", &format!("{download}; echo 'I am done.' >$REDLATCH_RESULT"));
+    let host = registry.split('/').nth(2).expect("a host");
     crew.clone.run(&crew.proposal("")).assert_exit(2, &["set `budget`"]);
-    let brief = crew.organism.file("brief.toml", "goal = 'g'\nbudget = 99\n[[steps]]\nland = 'main'\nwork = 'w'");
+    let brief = format!("goal = 'g'\nbudget = 99\n[[steps]]\nland = 'main'\nwork = 'w'\nhosts = ['{host}']");
+    let brief = crew.organism.file("brief.toml", &brief);
     crew.clone.json("agent", &format!("mission new {brief}"));
     restart(&mut crew, "");
     crew.clone.json("approver", "mission confirm m1 --yes");
@@ -275,6 +279,7 @@ fn a_reviewer_spends_within_the_budget_and_its_failures_are_recorded() {
     restart(&mut crew, priced);
     let shown = crew.wait_for("m1", "/run/phase", "merge_wait");
     assert_eq!([&shown["spent"], &shown["budget"]], ["7", "299"]);
+    assert_eq!(shown["usage"]["contacted"], json!(["127.0.0.1", host]));
 }
 
 fn a_panel_plans_and_a_delegate_lands_a_part(crew: &Crew) {

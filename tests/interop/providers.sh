@@ -96,6 +96,7 @@ begin m1 100000 "$(step '' 'Run `sh task.sh claude`' && step -2 'Run `sh task.sh
     step -3 'Run `sh task.sh gemini`')"
 ends_with 0
 grep -q run_ended show.log && false
+grep -qF '| {"type"' watch.log && false
 grep 'proxy has refused' watch.log | grep -v 127.0.0.1:8102 && false
 printf '%s scripted-key-%032d\n' variables 0 processes 0 files 0 >expected
 printf '%s\n' 'request 403' 'tunnel 403' 'direct 7' >>expected
@@ -126,16 +127,23 @@ requests 'length == 3'
 redlatch mission close m2 --outcome cancelled --reason 'too expensive' --yes >mission.log 2>&1
 echo "providers: the budget has ended a run ($SECONDS s)"
 
-begin m3 100000 "$(step '' 'Think forever')"
+begin m3 100000 "$(printf '%s\n' '[[steps]]' "command = 'ls'" "ask = 'Judge the plan'" \
+    "panel = ['worker', 'worker-2']" "chair = 'worker-3'")"
+await sh -c 'redlatch mission show m3 | grep -q panel_chosen'
+usage "(.cost | tonumber) == $(wc -l <requests.jsonl)"
+redlatch mission close m3 --outcome cancelled --reason 'only a plan' --yes >mission.log 2>&1
+echo "providers: a panel has spent from the budget ($SECONDS s)"
+
+begin m4 100000 "$(step '' 'Think forever' && echo 'fetch_tools = true')"
 await test -s stream-opened
 [ ! -e stream-closed ]
-redlatch red raise --scope mission:m3 --reason trial >red.log 2>&1
+redlatch red raise --scope mission:m4 --reason trial >red.log 2>&1
 raised="$(date +%s.%N)"
 await test -s stream-closed
 delay="$(jq "(. - $raised) * 1000 | round" stream-closed)"
 echo "providers: the stream has ended $delay ms after the RED ($SECONDS s)"
 [ "$delay" -lt 2000 ]
-requests 'length == 1'
+requests 'length == 1 and any(.[].body.tools[]; .name == "WebSearch")'
 
 # The unlisted server has had no connection, and would have recorded one.
 [ ! -e unlisted ]

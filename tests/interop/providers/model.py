@@ -80,8 +80,8 @@ class Model(BaseHTTPRequestHandler):
 
         text, command = "The work is done.", ""
         has_run = re.search(r'"(tool_result|custom_tool_call_output|functionResponse)"', body)
-        if "Review the diff: " in body:
-            text = json.dumps({"verdict": "APPROVE", "summary": "The diff does the task.", "findings": []})
+        if "Review the diff: " in body or "Judge the plan" in body:
+            text = json.dumps({"verdict": "APPROVE", "summary": "The diff does the task.", "findings": ["It fits."]})
         elif (task := re.search(r"# Task\\n\\nRun `(.*?)`( forever)?", body)) and (task[2] or not has_run):
             command = task[1]
         api = anthropic if "/messages" in self.path else openai if "/responses" in self.path else gemini

@@ -103,7 +103,7 @@ struct WaitingMission<'a> {
     mission: &'a str,
     goal: &'a str,
     agent: &'a str,
-    /// What the persons do: `confirm` the scope, or `judge` a claim.
+    /// What the persons do: `confirm` the scope, or `judge` a claim. After `unready` they can waive a worker's readiness.
     next: &'a str,
     /// Why the journal calls a founder, such as `attempts`.
     stall: Option<&'a str>,
@@ -270,8 +270,7 @@ fn add_events(queue: &mut Queue, shown: &LiveView, origin: &str, now: Monotonic)
     let missions = shown.missions.iter().flatten();
     for mission in missions.filter(|it| it.has_question()) {
         let number = MissionNumber(mission.summary.mission).id().to_string();
-        // Another event means another question.
-        let (organism, head) = (&shown.status.organism, mission.summary.head);
+        let (organism, head) = (&shown.status.organism, mission.question_head());
         let id = format!("mission-{organism}-{number}.{head}");
         let body = || mission_body(&number, mission, origin);
         is_full |= queue.add(id, false, body, now);
@@ -325,7 +324,8 @@ fn mission_body(number: &str, mission: &ListedMission, origin: &str) -> Vec<u8> 
         persons: &mission.persons,
         link: format!("{origin}/missions/{number}"),
     };
-    let (agent, next) = (data.agent, data.next);
+    let (agent, next) =
+        (data.agent, if data.next == "unready" { "repair a worker, or waive its readiness" } else { data.next });
     let cause = mission.stall.map_or_else(String::new, |it| format!(", because {}", stall_words(it).0));
     let sentence = format!("mission {number} of {agent} waits for persons to {next}{cause}");
     body("mission.waiting", chat_text(&sentence, &data.link), data)

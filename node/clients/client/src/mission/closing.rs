@@ -41,7 +41,12 @@ pub(super) fn note(change: &MissionChange, reason: String) -> String {
 
 /// The result of the command with this event, which was to end a mission: the outcome, `closing` or `asked`.
 pub(super) async fn result(client: &Client, number: MissionNumber, head: u64) -> Result<&'static str, Failure> {
-    let (_, leaf) = client.leaf(&IndexKey::Mission(number, head)).await?;
+    client.restart_deadline();
+    let Ok((_, leaf)) = client.leaf(&IndexKey::Mission(number, head)).await else {
+        let text = "the journal has accepted the command, and no node says whether the mission has ended";
+        let hint = format!("redlatch mission show {}", number.id());
+        return Err(Failure::new(crate::ExitCode::Indeterminate, text).hint(hint));
+    };
     let (result, awaited) = match change_in(&leaf) {
         Some(MissionChange::Closed(packet)) => return Ok(packet.disposition.word()),
         Some(MissionChange::BranchOpened(..)) => ("asked", "if a founder agrees, because a blocking branch is open"),

@@ -40,6 +40,7 @@ pub(super) fn delegation(state: &Mission, asked: &Delegation) -> Result<BranchV1
         let hint = format!("name a part of {}, and fewer than {} attempts", join(&whole.paths), whole.attempts);
         return Err(usage("a delegation needs fewer paths and fewer attempts than the whole work").hint(hint));
     }
+    let terms = state.current_contract().map(|it| it.terms.clone()).unwrap_or_default();
     let contract = ContractV1 {
         phase: StepPhase::Work,
         claim: Text::lossy(&format!("{worker} has landed a part of the work")),
@@ -51,9 +52,9 @@ pub(super) fn delegation(state: &Mission, asked: &Delegation) -> Result<BranchV1
         task_optional: Some(text("--work", &asked.work)?),
         terms: StepTermsV1 {
             work_optional: Some(Box::new(part)),
-            access: state.current_contract().map(|it| it.terms.access.clone()).unwrap_or_default(),
-            seats: state.current_contract().map(|it| it.terms.work_seats()).unwrap_or_default(),
-            setup_optional: state.current_contract().and_then(|it| it.terms.setup_optional.clone()),
+            seats: terms.work_seats(),
+            access: terms.access,
+            setup_optional: terms.setup_optional,
             ..StepTermsV1::default()
         },
     };

@@ -69,7 +69,11 @@ impl Client {
 fn reading(mission: &MissionFacts, decision: &MissionDecision) -> Result<Reading, Failure> {
     let mut reading = Reading::new(mission);
     match decision {
-        MissionDecision::Confirm | MissionDecision::WaiveReadiness => reading.push_scope(mission)?,
+        MissionDecision::Confirm => reading.push_scope(mission)?,
+        MissionDecision::WaiveReadiness => {
+            reading.push_scope(mission)?;
+            reading.push_findings(mission);
+        }
         // Before the mission opens, the question is whether to confirm it.
         MissionDecision::Decline if mission.state.path.is_empty() => reading.push_scope(mission)?,
         MissionDecision::Approve | MissionDecision::Decline | MissionDecision::Unblock(_) => {

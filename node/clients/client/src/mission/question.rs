@@ -24,7 +24,7 @@ const LAST_EVENT: &str = "last event";
 const SPENT: &str = "spent";
 const UNCLEANED_HOSTS: &str = "check the hosts of";
 const EARLIER_FINDINGS: &str = "earlier findings";
-const OPEN_CLEANUP: &str = "not proven to be gone";
+const OPEN_CLEANUP: &str = "pending cleanup";
 
 /// What a person reads about a mission.
 pub struct Reading {
@@ -123,6 +123,18 @@ impl Reading {
                 self.push_text("question", text.to_owned());
             }
         }
+        self.push_findings(mission);
+        // The answer covers the note only if its digest is the claimed value.
+        let is_signed = |note: &LongText, value: Digest| Digest::of(note.as_str().as_bytes()) == value;
+        let claim = mission.claim();
+        if let Some(claim) = claim.filter(|it| is_signed(&it.note, it.value)) {
+            self.push_text("agent's note", claim.note.to_string());
+        }
+        Ok(())
+    }
+
+    /// Adds why the last attempts or tries have failed.
+    pub(super) fn push_findings(&mut self, mission: &MissionFacts) {
         if runs::has_earlier_findings(&mission.state) {
             let text = format!("not shown here: see redlatch mission show {}", mission.number.id());
             self.push_text(EARLIER_FINDINGS, text);
@@ -136,16 +148,9 @@ impl Reading {
             };
             self.push_text(&format!("{} by {author}, note", event.change.word()), show::event_note(event));
         }
-        // The answer covers the note only if its digest is the claimed value.
-        let is_signed = |note: &LongText, value: Digest| Digest::of(note.as_str().as_bytes()) == value;
-        let claim = mission.claim();
-        if let Some(claim) = claim.filter(|it| is_signed(&it.note, it.value)) {
-            self.push_text("agent's note", claim.note.to_string());
-        }
-        Ok(())
     }
 
-    /// Adds what is not proven to be gone yet.
+    /// Adds the pending cleanup.
     pub fn push_cleanup(&mut self, mission: &MissionFacts) {
         self.facts.extend(mission.state.open_cleanup().map(|it| (OPEN_CLEANUP, closing::cleanup_words(&it))));
     }
@@ -173,7 +178,8 @@ impl Reading {
         if stall == Stall::Cleanup {
             self.facts.push((UNCLEANED_HOSTS, join(state.work.uncleaned.values())));
         }
-        let close = format!("redlatch mission close {} --outcome failed --reason TEXT", mission.number.id());
+        let waiver = if state.closing.is_some() { " --waive-cleanup" } else { "" };
+        let close = format!("redlatch mission close {} --outcome failed{waiver} --reason TEXT", mission.number.id());
         self.facts.extend([
             ("if yes", after_yes.to_owned()),
             ("if no", runs::after_no(stall).to_owned()),

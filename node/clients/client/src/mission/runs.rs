@@ -243,7 +243,7 @@ fn words(change: &RunChange, act: Option<&RunActV1>) -> String {
         RunChange::Reserved(_, meter) => format!("its program may spend {}", meter.cost),
         RunChange::Settled(_, meter) => super::measured::of_program(meter),
         RunChange::OverBudget(service, needed) => {
-            format!("the program of {service} needed {needed} with its next call")
+            format!("the program of {service} needs {needed}, including its next call")
         }
         RunChange::Unready(worker) => format!("{worker} is not ready"),
         RunChange::NoVerdict(service) => format!("{service} has failed to answer"),

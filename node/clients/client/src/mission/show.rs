@@ -279,7 +279,7 @@ fn claim_options(facts: &MissionFacts, contract: &ContractV1) -> String {
 /// The command that repairs a commit which has landed, and on which a step has failed. No later step lands anything.
 fn repair(facts: &MissionFacts, contract: &ContractV1) -> Option<String> {
     let state = &facts.state;
-    let is_last = !state.has_open_landing_step() && current_branch(facts).is_none();
+    let is_last = !state.has_open_landing_step() && current_branch(facts).is_none() && state.closing.is_none();
     let landed = hex::encode(&state.delivery.landed.get(&contract.place)?.0);
     let has_failed = state.path.last()?.failure.is_some() && facts.claimed_commit(contract)? == landed;
     let mut steps = facts.brief.steps.iter();

@@ -27,9 +27,16 @@ pub(crate) struct ListedMission {
     pub(crate) stall: Option<Stall>,
     /// `None` until it was fetched.
     pub(crate) waiting: Option<MissionWait>,
+    /// Number of the event that has asked the question, if mere records have followed.
+    pub(crate) asked_at: Option<u64>,
 }
 
 impl ListedMission {
+    /// Another number means another question.
+    pub(crate) fn question_head(&self) -> u64 {
+        self.asked_at.unwrap_or(self.summary.head)
+    }
+
     pub(crate) fn waits_for_persons(&self) -> bool {
         matches!(self.summary.next.as_str(), "confirm" | "judge" | "unready")
     }
@@ -56,6 +63,7 @@ impl ListedMission {
         if let Ok(Some((summary, state))) = fetch_state(client, number).await {
             self.persons = persons(&summary.next, &state, rules);
             self.stall = stall(&state);
+            self.asked_at = state.asked_at;
             self.waiting = Some(waiting::fetch(client, &summary, &state, rules).await);
         }
     }
@@ -83,6 +91,7 @@ pub(super) async fn read(
         let mut mission = ListedMission {
             goal: earlier.map_or_else(String::new, |it| it.goal.clone()),
             persons: same.map_or_else(Vec::new, |it| it.persons.clone()),
+            asked_at: same.and_then(|it| it.asked_at),
             stall: same.and_then(|it| it.stall),
             waiting: same.filter(|it| it.summary == summary).and_then(|it| it.waiting.clone()),
             summary,

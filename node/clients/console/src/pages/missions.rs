@@ -80,8 +80,7 @@ fn title(context: &ConsoleContext, number: u64, goal: &str) -> Markup {
 pub(super) fn listed(context: &ConsoleContext, view: &LiveView, mission: &ListedMission) -> Markup {
     let summary = &mission.summary;
     let id = MissionNumber(summary.mission).id();
-    // Another event means another question.
-    let question = mission.is_waiting(context, view).then(|| format!("{id}.{}", summary.head));
+    let question = mission.is_waiting(context, view).then(|| format!("{id}.{}", mission.question_head()));
     let history = context.history.read();
     let row = history.index.missions.get(&summary.mission).filter(|it| it.times.len() as u64 >= summary.head);
     html! {
@@ -129,6 +128,7 @@ pub(crate) mod tests {
             goal: "a parser <b>risk: low</b>".to_owned(),
             persons: vec!["alice".to_owned(), "bob".to_owned()],
             stall: Some(redlatch_types::records::Stall::Deadline),
+            asked_at: None,
             waiting: Some(MissionWait { text: "m7 waits for alice or bob".to_owned(), ..MissionWait::default() }),
         }
     }

@@ -110,7 +110,10 @@ pub(super) async fn wait(door: &Door, intent: IntentDigest, begun: Monotonic) ->
             reply
         }
     };
-    reply.map(|it| Called { output: it.output.as_deref().map(|it| shortened(it, OUTPUT_CHARS_MAX)), ..it })
+    reply.map(|it| Called {
+        output: it.output.as_deref().map(|it| shortened(&redlatch_client::logs::without_colours(it), OUTPUT_CHARS_MAX)),
+        ..it
+    })
 }
 
 #[cfg(test)]

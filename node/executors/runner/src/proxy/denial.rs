@@ -42,7 +42,7 @@ pub(crate) enum Denial {
 }
 
 impl Denial {
-    /// An error that the clients of all three providers show. They retry only after a status from 500 on.
+    /// An error that the clients of all three providers show.
     pub(super) fn response(&self) -> Response<Body> {
         let status = match self {
             Denial::Route(_) => StatusCode::NOT_FOUND,
