@@ -272,7 +272,9 @@ fn a_reviewer_spends_within_the_budget_and_its_failures_are_recorded() {
     crew.watch("m1", "has failed to answer: persons have confirmed calls within the budget");
 
     restart(&mut crew, priced);
-    assert_eq!(events(&crew.wait_for("m1", "/next", "judge"), "run_ended", "note"), ["over_budget"]);
+    let shown = crew.wait_for("m1", "/next", "judge");
+    assert_eq!(events(&shown, "run_ended", "note"), ["over_budget"]);
+    assert_eq!(shown["usage"]["contacted"], json!([host]));
     assert_eq!(requests.try_iter().count(), 0);
     crew.clone.json("approver", "mission answer m1 --yes");
     crew.watch("m1", "has failed to answer: the model's provider answered with status 401 (the key has expired)");

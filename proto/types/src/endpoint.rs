@@ -1,5 +1,6 @@
 //! A host and a port that a command in a sandbox may reach.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
@@ -19,7 +20,7 @@ pub struct Endpoint {
 /// The text is no endpoint.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{0:?} is no host: write a name such as example.org or example.org:8443, of up to {NAME_LEN_MAX} characters, \
+    "{0:?} is not a host: write a name such as example.org or example.org:8443, of up to {NAME_LEN_MAX} characters, \
      without a scheme, path or wildcard"
 )]
 pub struct BadEndpoint(String);
@@ -39,6 +40,12 @@ impl Endpoint {
     pub fn into_name(self) -> Name {
         self.name
     }
+}
+
+/// The hosts that a person has typed, as a record has them: ascending, and without repeats.
+pub fn parse_all(typed: &[String]) -> Result<Vec<Name>, BadEndpoint> {
+    let names: Result<BTreeSet<_>, _> = typed.iter().map(|it| it.parse().map(Endpoint::into_name)).collect();
+    names.map(Vec::from_iter)
 }
 
 /// The hosts of a record, as a person types them.

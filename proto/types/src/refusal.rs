@@ -148,8 +148,8 @@ refusals! {
         "The safety attempt differs from the mandate that the latch fixed."
         "Derive it again from the latch with the current build.";
     35 BudgetExceeded "budget_exceeded"
-        "The grant's budget is used up."
-        "Have the grant renewed by its authority.";
+        "The budget of the grant or of the mission is used up."
+        "Have the grant renewed by its authority, or ask a founder for a larger budget.";
     36 NotSupported "not_supported"
         "This release does not carry out the act; it is refused, not ignored."
         "See docs/limitations.md for what this release lacks.";
@@ -184,7 +184,7 @@ refusals! {
         "The authenticator's signature counter has not grown since its last approval."
         "Approve again. If that fails too, the key may have been copied: have persons replace it.";
     47 UnknownMission "unknown_mission"
-        "No live mission has this number; it was never proposed, or it has ended."
+        "No live mission has this number; it was never proposed, is closing, or has ended."
         "Ask for the list of live missions.";
     48 Incomplete "incomplete"
         "A field that the mission needs is missing or contradicts another one."

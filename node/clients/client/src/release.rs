@@ -19,19 +19,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures::future::join_all;
-use redlatch_journal::evidence::Candidate;
 use redlatch_journal::mission::Mission;
 use redlatch_link::exit::ExitCode;
-use redlatch_proto::v1;
 use redlatch_types::records::{ManifestV1, ReleaseChannel, Text};
-use redlatch_types::{Canonical, MissionNumber, Name};
+use redlatch_types::{MissionNumber, Name};
 
 use crate::answer::ReleaseReport;
 use crate::call::transfer::Store;
 use crate::client::Client;
 use crate::failure::{Failure, Unsuccessful, usage};
 use crate::git::{Git, ObjectId};
-use crate::mission::facts::{fetch_brief, fetch_live, fetch_state, fetch_unproven_brief};
+use crate::mission::facts::{candidates, fetch_brief, fetch_live, fetch_state, fetch_unproven_brief};
 use brief::Brief;
 use stage::Stage;
 
@@ -210,13 +208,6 @@ async fn restore_files(client: &Client, mission: MissionNumber, saved: Option<&P
 async fn live_manifest(client: &Client, mission: MissionNumber) -> Result<Option<ManifestV1>, Failure> {
     let manifest = |(_, state): (_, Mission)| state.scope.steps.into_iter().find_map(|it| it.terms.release_optional);
     Ok(fetch_state(client, mission).await?.and_then(manifest).map(|it| *it))
-}
-
-/// The latest candidate of each release, unproven.
-pub(crate) async fn candidates(client: &Client) -> Result<Vec<Candidate>, Failure> {
-    let request = v1::EvidenceRequest { with_candidates: true, ..Default::default() };
-    let answer = client.ask(async |left| client.nodes.evidence(request, left).await).await?;
-    answer.candidates.iter().map(|it| Candidate::from_canonical(it).map_err(unreadable)).collect()
 }
 
 async fn latest(client: &Client) -> Result<MissionNumber, Failure> {

@@ -7,12 +7,11 @@ use std::path::PathBuf;
 use redlatch_client::ClientConfig;
 use redlatch_client::config::{MissionSources, RepositoryAddress};
 use redlatch_client::propose::CHECK_SECONDS;
+use redlatch_link::model::ModelConfig;
 use redlatch_link::transport::Tls;
 use redlatch_relay::CiConfig;
 use redlatch_service::logs::Logs;
 use serde::{Deserialize, Serialize};
-
-use crate::model::ModelConfig;
 
 /// A runner's configuration file.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]

@@ -89,9 +89,8 @@ impl Model {
 
     async fn send(&self, body: Vec<u8>, meter: &Arc<Meter>, price: Price) -> Result<Exchange, String> {
         let host = Name::new(&self.host()).map_err(|it| it.to_string())?;
-        meter.contact(host).await.map_err(|it| it.to_string())?;
         let maximum = Tokens::at_most(body.len(), self.config.output_tokens_max);
-        let mut charge = meter.reserve(maximum, price).await.map_err(|it| it.to_string())?;
+        let mut charge = meter.admit(host, maximum, price).await.map_err(|it| it.to_string())?;
         let exchange = self.provider.send(body).await?;
         let kind = if self.config.api == Api::Anthropic { ApiKind::Anthropic } else { ApiKind::OpenAi };
         if exchange.as_ref().map_or_else(HttpError::is_unsent, |it| is_free(it.status().as_u16())) {

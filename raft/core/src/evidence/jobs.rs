@@ -55,8 +55,13 @@ impl Authority {
         jobs
     }
 
+    /// Whether the release in the slot waits for the review of this subject.
+    pub(crate) fn reviews_release(&self, subject: &ClientIdentityV1) -> bool {
+        matches!(self.release_job(subject), Some(EvidenceJob::Review(_)))
+    }
+
     /// The gates run in their order, and the review follows. Nothing runs after a failure, or under a stop.
-    pub(crate) fn release_job(&self, subject: &ClientIdentityV1) -> Option<EvidenceJob> {
+    fn release_job(&self, subject: &ClientIdentityV1) -> Option<EvidenceJob> {
         let candidate = self.open_candidate()?;
         let (mission, terms) = (candidate.mission, &candidate.manifest.terms);
         let missing = candidate.check_passed().err()?;

@@ -128,3 +128,19 @@ fn a_panel_goes_on_without_a_failed_member_while_two_are_left() {
         }
     }
 }
+
+#[test]
+fn the_review_of_a_release_has_a_budget_and_a_last_try() {
+    let mut world = at_usage_level(World::with_rule(|_| {}));
+    world.open_release(&release_manifest());
+    let review = release_manifest().digest();
+    let reserve = |world: &mut World| world.report_about(review, "reviewer", RunActV1::Reserve(meter("first", 50)));
+    assert_eq!(reserve(&mut world), Err(Refusal::WrongState), "the gates come first");
+    world.pass_release_gates();
+    assert_eq!(reserve(&mut world), Err(Refusal::BudgetExceeded));
+    world.report_about(review, "reviewer", RunActV1::OverBudget(50)).unwrap();
+    alice_says(&mut world, WORK, MissionDecision::Approve);
+    reserve(&mut world).unwrap();
+    fail_all_tries(&mut world, review, "reviewer");
+    assert_eq!(stall(&world), Some(Stall::NoVerdict));
+}

@@ -46,7 +46,11 @@ impl Hosts {
         let lines = [
             line("has contacted", &contacted, ""),
             line("may not reach", &unlisted, &format!("; to permit a host, propose the check with {option} HOST")),
-            line("may not reach the address of", &listed, "; the runner's `sandbox.private_addresses` must list it"),
+            line(
+                "may not reach the address of",
+                &listed,
+                "; list it in the runner's `sandbox.private_addresses` (see `getent hosts NAME`)",
+            ),
             is_cut.then(|| format!("redlatch: the {part} has asked for more hosts, which the proxy has refused\n")),
         ];
         lines.into_iter().flatten().collect()

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_proto::v1;
-use redlatch_types::endpoint::{Endpoint, as_typed};
+use redlatch_types::endpoint::{self, as_typed};
 use redlatch_types::limits::USAGE_LEVEL;
 use redlatch_types::records::{AccessV1, BriefV1, ContractV1, StepTermsV1};
 use redlatch_types::{Refusal, SubjectId};
@@ -22,10 +22,8 @@ impl StepFile {
         defaults: Defaults<'_>,
         proposed: Option<&ContractV1>,
     ) -> Result<(), Failure> {
-        let hosts = self.hosts.iter().map(|it| it.parse().map(Endpoint::into_name));
-        let hosts: BTreeSet<_> = hosts.collect::<Result<_, _>>().map_err(|it| usage(&format!("hosts: {it}")))?;
         terms.access = AccessV1 {
-            hosts: Vec::from_iter(hosts),
+            hosts: endpoint::parse_all(&self.hosts).map_err(|it| usage(&format!("hosts: {it}")))?,
             has_fetch_tools: self.fetch_tools,
             ..proposed.map(|it| it.terms.access.clone()).unwrap_or_default()
         };

@@ -12,6 +12,7 @@ use std::slice;
 
 use futures::future::join_all;
 use redlatch_journal::IndexKey;
+use redlatch_journal::evidence::Candidate;
 use redlatch_journal::mission::Mission;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::CallError;
@@ -47,6 +48,13 @@ pub struct MissionFacts {
     pub events: Vec<MissionEventV1>,
     /// The proven carry-forward of an earlier mission, after the name of that mission.
     pub received: Option<String>,
+}
+
+/// The latest candidate of each release, unproven.
+pub(crate) async fn candidates(client: &Client) -> Result<Vec<Candidate>, Failure> {
+    let request = v1::EvidenceRequest { with_candidates: true, ..Default::default() };
+    let answer = client.ask(async |left| client.nodes.evidence(request, left).await).await?;
+    answer.candidates.iter().map(|it| Candidate::from_canonical(it).map_err(|it| unreadable(&it))).collect()
 }
 
 /// The live missions, or only this one, and how many missions have ended.

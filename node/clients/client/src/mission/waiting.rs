@@ -9,6 +9,7 @@ use redlatch_types::limits::VERDICT_TRIES_MAX;
 use redlatch_types::records::{MissionChange, RedScope, RunChange, RunPhase};
 use redlatch_types::{Canonical, MissionNumber, SubjectId};
 
+use super::facts::candidates;
 use super::facts::fetch_live;
 use super::show::{persons, services};
 use super::{runs, watch};
@@ -16,7 +17,6 @@ use crate::answer::{LiveIntent, MissionWait};
 use crate::authenticator::command_for_person;
 use crate::client::Client;
 use crate::in_force::InForce;
-use crate::release::candidates;
 
 /// How many of the last events are searched for the reason of a failed try.
 const SEARCHED_EVENTS_MAX: usize = 64;

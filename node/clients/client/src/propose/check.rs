@@ -1,9 +1,7 @@
 //! A named check, as people write it: in the file of the constitution, and for `redlatch propose check`.
 
-use std::collections::BTreeSet;
-
 use redlatch_types::Digest;
-use redlatch_types::endpoint::{Endpoint, as_typed};
+use redlatch_types::endpoint::{self, as_typed};
 use redlatch_types::limits::{CHECKS_PER_REPOSITORY_MAX, SCOPE_LEVEL};
 
 use redlatch_types::records::{ActorKind, CheckTermsV1, CheckV1, ConstitutionV1, Text};
@@ -105,10 +103,7 @@ impl Check {
         let all = ["refs/heads/".to_owned()];
         let refs = if self.refs.is_empty() { &all } else { &self.refs[..] };
         let paths = |list: &[String]| parse::patterns(list).map_err(|flaw| about(&flaw));
-        let hosts = |list: &[String]| {
-            let names: Result<BTreeSet<_>, _> = list.iter().map(|it| it.parse().map(Endpoint::into_name)).collect();
-            names.map(Vec::from_iter).map_err(|fault| about(&fault))
-        };
+        let hosts = |list: &[String]| endpoint::parse_all(list).map_err(|fault| about(&fault));
         let runners = self.runners.iter().map(|it| it.parse().map_err(|fault| about(&fault)));
         let check = CheckV1 {
             repository: self.repository.parse().map_err(|fault| about(&fault))?,

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use redlatch_link::config::{self, ConfigError, Sources};
 use redlatch_link::spelling::{file_pattern_flaw, ref_name_flaw};
+use redlatch_types::endpoint;
 use redlatch_types::records::{GitRef, ReleaseGateV1, ReleaseTermsV1};
 use redlatch_types::{Name, Refusal, SubjectId};
 use serde::Deserialize;
@@ -164,8 +165,8 @@ impl Brief {
             terms.branch.reference = one_line("branch", &full_ref(branch.trim()))?;
         }
         if let Some(hosts) = &self.hosts {
-            terms.hosts =
-                names("hosts", &Vec::from_iter(hosts.iter().map(|it| it.trim_end_matches(":443").replace(':', "/"))))?;
+            // An earlier brief can have any name here.
+            terms.hosts = endpoint::parse_all(hosts).or_else(|_| names("hosts", hosts))?;
         }
         terms.time_limit_seconds = self.time_limit.unwrap_or(terms.time_limit_seconds);
         terms.validate().map_err(|it| usage(&it.to_string()).hint(GUIDE))?;

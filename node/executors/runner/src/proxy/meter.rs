@@ -122,7 +122,7 @@ impl Meter {
     }
 
     /// Records a host before the first connection to it.
-    pub(crate) async fn contact(&self, host: Name) -> Result<(), Denial> {
+    pub(super) async fn contact(&self, host: Name) -> Result<(), Denial> {
         let is_recorded = || self.totals.borrow().usage.traffic.contacted.contains(&host);
         if is_recorded() {
             return Ok(());
@@ -151,8 +151,15 @@ impl Meter {
         }
     }
 
+    /// Permits one call to a provider. A call that the budget refuses does not contact its host.
+    pub(crate) async fn admit(self: &Arc<Self>, host: Name, maximum: Tokens, price: Price) -> Result<Charge, Denial> {
+        let mut charge = self.reserve(maximum, price).await?;
+        self.contact(host).await.inspect_err(|_| charge.correct(Tokens::default()))?;
+        Ok(charge)
+    }
+
     /// Reserves the maximum of a call. If the budget is short, the open calls end first, because they return a part.
-    pub(crate) async fn reserve(self: &Arc<Self>, maximum: Tokens, price: Price) -> Result<Charge, Denial> {
+    pub(super) async fn reserve(self: &Arc<Self>, maximum: Tokens, price: Price) -> Result<Charge, Denial> {
         let cost = maximum.cost_max(price);
         while self.needed().is_none() {
             let mut reservation = self.reservation.lock().await;

@@ -134,8 +134,8 @@ impl Upstream {
         let price = call.maximum.map(|_| price_of(&self.prices, &call.model)).transpose()?;
         let (headers, masker) = self.headers(&head.headers).map_err(unreached)?;
 
-        meter.contact(self.endpoint.clone().into_name()).await?;
-        let mut charge = meter.reserve(call.maximum.unwrap_or_default(), price.unwrap_or_default()).await?;
+        let host = self.endpoint.clone().into_name();
+        let mut charge = meter.admit(host, call.maximum.unwrap_or_default(), price.unwrap_or_default()).await?;
         let answer = self.service.stream(&call.path, headers, call.body).await;
         if answer.as_ref().map_or_else(HttpError::is_unsent, |it| is_free(it.status().as_u16())) {
             charge.correct(Tokens::default());

@@ -7,7 +7,6 @@ use redlatch_types::records::{DutyKind, MeterV1, RunChange};
 use redlatch_types::{Digest, Refusal, SubjectId};
 
 use super::LiveMission;
-use crate::evidence::EvidenceJob;
 use crate::guard::{ensure, require};
 use crate::mission::preparation;
 use crate::planted::Bug;
@@ -26,8 +25,8 @@ fn duty(live: &LiveMission<'_>, service: &SubjectId, id: &Digest) -> Result<Duty
     ensure(live.has_slot() && !live.mission.waits_for_founder(), Refusal::WrongState)?;
     ensure(live.mission.head < MISSION_EVENTS_MAX, Refusal::LimitExceeded)?;
     if live.mission.manifest().is_some_and(|it| it.digest() == *id) {
-        let job = live.governance.enrolled(service).and_then(|it| live.state.release_job(it));
-        return ensure(job == Some(EvidenceJob::Review(live.number)), Refusal::WrongState).map(|()| DutyKind::Review);
+        let is_awaited = live.governance.enrolled(service).is_some_and(|it| live.state.reviews_release(it));
+        return ensure(is_awaited, Refusal::WrongState).map(|()| DutyKind::Review);
     }
     let mut kinds = live.state.duties(service).into_iter().filter(|it| it.id == *id).map(|it| it.kind);
     kinds.find(|it| *it == DutyKind::Execute || it.gives_verdict()).ok_or(Refusal::WrongState)
