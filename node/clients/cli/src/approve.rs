@@ -119,10 +119,7 @@ async fn show_call(client: &Client, intent: IntentDigest) -> Result<(), Failure>
                     // The summary lists the other files.
                     InputPreview::Unreadable(_) if is_promotion && Some(input) != payload.call.inputs.last() => {}
                     InputPreview::Text(text) => show(format!("The input {name}"), text),
-                    InputPreview::Output(text) => show(
-                        format!("The output of the call that made {name}"),
-                        &redlatch_client::logs::without_colours(text),
-                    ),
+                    InputPreview::Output(text) => show(format!("The output of the call that made {name}"), text),
                     InputPreview::Unreadable(why) => {
                         note(&format!("The input {name} is not shown: {}", escape::value(why)))
                     }

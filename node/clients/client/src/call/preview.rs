@@ -69,7 +69,7 @@ impl Client {
                     let unknown = || Failure::new(ExitCode::Refused, format!("{} names no finished call", input.name));
                     let earlier = earlier.parse().map_err(|_| unknown())?;
                     let digest = called(&client.intent(earlier).await?).output_digest.ok_or_else(unknown)?;
-                    InputPreview::Output(effector.output(earlier, &digest).await?)
+                    InputPreview::Output(crate::logs::without_colours(&effector.output(earlier, &digest).await?))
                 }
             });
         }

@@ -20,6 +20,7 @@ use crate::client::request::Content;
 /// A change to the organism, or an external effect. Files count with their content.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
+#[expect(clippy::large_enum_variant, reason = "a box would change a released variant")]
 pub enum Change {
     /// Activate a mode.
     Mode {

@@ -52,10 +52,7 @@ fn input(input: &CallInputV1, preview: Option<&InputPreview>, proposer: &Subject
         code { (plain(&input.name)) } ", " (input.bytes) " bytes, SHA-256 " (short_id(input.digest))
         @match preview {
             Some(InputPreview::Text(text)) => (listing(proposer.as_str(), text)),
-            Some(InputPreview::Output(text)) => {
-                ". An earlier call has made it, and printed:"
-                (listing("that call", &redlatch_client::logs::without_colours(text)))
-            }
+            Some(InputPreview::Output(text)) => { ". An earlier call has made it, and printed:" (listing("that call", text)) }
             Some(InputPreview::Unreadable(why)) => { ". Not shown: " (plain(why)) }
             None => {}
         }
