@@ -211,7 +211,9 @@ fn a_rollback_ends_the_next_release(product: &Product) {
     });
     organism.wait_until_stops_end("after the rollback");
     organism.propose_and_approve(&["reset", "--cause", "rollback"]);
-    clone.run("release new 1.1").assert_exit(REFUSED, &["m4 has ended", "rollback plan"]);
+    clone.run("release new 1.1").assert_exit(REFUSED, &["until a founder agrees", "rollback plan"]);
+    clone.json("approver", "mission answer m4 --yes");
+    assert_eq!(clone.json("approver", "mission show m4")["state"], "failed");
 }
 
 fn the_offline_check_finds_each_change(product: &Product) {

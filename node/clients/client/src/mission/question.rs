@@ -212,7 +212,9 @@ impl Reading {
             };
             self.push_text(&format!("{name}, {label}"), task.to_string());
         }
-        for (term, value) in runs::terms(terms) {
+        // Terms without access limit no service, and the person must read that too.
+        let unlimited = super::access::rows(terms).filter(|_| terms.access.is_empty());
+        for (term, value) in runs::terms(terms).into_iter().chain(unlimited) {
             self.push_text(&format!("{name}, {term}"), value);
         }
     }

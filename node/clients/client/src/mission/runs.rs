@@ -48,7 +48,8 @@ pub(super) fn terms(terms: &StepTermsV1) -> Vec<(&'static str, String)> {
         ]);
     }
     rows.extend(super::seats::rows(terms));
-    rows.extend(super::access::rows(terms));
+    // The records of missions from before feature level 10 keep their rows.
+    rows.extend(super::access::rows(terms).filter(|_| !terms.access.is_empty()));
     rows.extend(terms.deadline_seconds_optional.map(|it| ("deadline", seconds(it))));
     for (_, value) in rows.iter_mut().filter(|(_, it)| it.is_empty()) {
         value.push_str("(none)");
