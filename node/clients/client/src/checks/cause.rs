@@ -6,7 +6,7 @@ pub(crate) const BASE_FAILS: &str = "its base fails too";
 /// Texts in a log, in lower case, and what they usually mean. The first match counts.
 const CAUSES: [(&[&str], &str); 11] = [
     (
-        &["`sandbox.private_addresses` must"],
+        &["may not reach the address of"],
         "a listed host has a private address: the runner's operator can list it in `sandbox.private_addresses`",
     ),
     (
