@@ -107,6 +107,9 @@ for name in claude codex gemini; do
 done
 requests 'all(.[].body | .. | strings; contains("the text of a mentioned file") | not)'
 requests 'all(.[].body | .. | .name? | strings; test("web_?(search|fetch)"; "i") | not)'
+# Claude Code names this tool in a list, and declares it only when the model asks for it.
+offers_search='any(.[].body | .. | strings; contains("\nWebSearch\n"))'
+requests "$offers_search | not"
 requests --arg key "$key" 'map(.path[:7] + " " + (.headers | to_entries[] | select(.value | endswith($key)).key))
     | unique == ["/v1/mes authorization", "/v1/mes x-api-key", "/v1/res authorization", "/v1beta x-goog-api-key"]'
 requests 'map(select(.path == "/v1/responses").headers) | all(has("x-openai-internal-codex-responses-lite"))'
@@ -143,7 +146,7 @@ await test -s stream-closed
 delay="$(jq "(. - $raised) * 1000 | round" stream-closed)"
 echo "providers: the stream has ended $delay ms after the RED ($SECONDS s)"
 [ "$delay" -lt 2000 ]
-requests 'length == 1 and any(.[].body.tools[]; .name == "WebSearch")'
+requests "length == 1 and $offers_search"
 
 # The unlisted server has had no connection, and would have recorded one.
 [ ! -e unlisted ]
