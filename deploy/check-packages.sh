@@ -32,6 +32,7 @@ for package in redlatch redlatch-{node,verifier,sentinel,actuator,runner,brain};
     fi
     [ -x "$root/usr/bin/$package" ] || fail "$package lacks its binary"
     [ -s "$root/usr/share/doc/$package/copyright" ] || fail "$package lacks its licence"
+    cat "$work/control/postinst" >> "$work/postinst" || fail "$package creates no account"
     rm -r "$work/control"
     "$prefix/bin/$package" --version >/dev/null || fail "make install lacks $package"
 done
@@ -51,7 +52,9 @@ for unit in "$units"/redlatch-*.service; do
     [ -x "$root$program" ] || fail "$(basename "$unit") starts $program, which no package contains"
     account="$(sed -n 's/^User=//p' "$unit")"
     # The service manager creates some accounts only while the unit runs.
-    [ "$account" = git ] || grep -q '^DynamicUser=yes$' "$unit" || grep -rqs "^u $account " "$root/usr/lib/sysusers.d" || fail "no package creates $account"
+    [ "$account" = git ] || grep -q '^DynamicUser=yes$' "$unit" ||
+        { grep -rqs "^u $account " "$root/usr/lib/sysusers.d" && grep -q "sysusers .* $account.conf" "$work/postinst"; } ||
+        fail "no package creates $account"
 done
 
 # Each page that a unit or an alert names is in the packages.

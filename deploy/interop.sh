@@ -47,6 +47,15 @@ if [ "$(cat "$providers/installed" 2>/dev/null)" != "${agents[*]}" ]; then
     echo "${agents[*]}" >"$providers/installed"
 fi
 
+# This package contains the schemas of Kubernetes, so the validation needs no network.
+validator=1.37.0
+export KUBERNETES_VALIDATE="$CARGO_TARGET_DIR/interop/kubernetes-validate-$validator"
+if [ ! -x "$KUBERNETES_VALIDATE/bin/kubernetes-validate" ]; then
+    rm -rf "$KUBERNETES_VALIDATE"
+    conda "$KUBERNETES_VALIDATE" python=3.12 pip
+    "$KUBERNETES_VALIDATE/bin/python" -m pip install --quiet --root-user-action ignore "kubernetes-validate==$validator"
+fi
+
 # The package has the descriptions of all versions of GitHub, so only one file is unpacked.
 octokit=24.0.0
 described="$CARGO_TARGET_DIR/interop/octokit-$octokit"

@@ -61,21 +61,22 @@ put() {
     install -m "$1" -t "$root/$2" "${@:3}"
 }
 
-# The maintainer scripts create the account and stop a removed service. They never start one.
+# The maintainer scripts create the accounts and stop removed services: scripts NAME... They never start one.
 # Under `dpkg --root` they change only that folder.
 scripts() {
     cat > "$root/DEBIAN/postinst" <<END
 #!/bin/sh
 set -e
-if [ "\$1" = configure ]; then
-    systemd-sysusers \${DPKG_ROOT:+--root="\$DPKG_ROOT"} $1.conf
+# The tool alone also serves on machines without systemd.
+if [ "\$1" = configure ] && command -v systemd-sysusers >/dev/null; then
+    systemd-sysusers \${DPKG_ROOT:+--root="\$DPKG_ROOT"} ${*/%/.conf}
     if [ -z "\$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
 fi
 END
     cat > "$root/DEBIAN/prerm" <<END
 #!/bin/sh
 set -e
-if [ "\$1" = remove ] && [ -z "\$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then systemctl disable --now $1.service; fi
+if [ "\$1" = remove ] && [ -z "\$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then systemctl disable --now ${*/%/.service}; fi
 END
     chmod 755 "$root/DEBIAN/postinst" "$root/DEBIAN/prerm"
 }
@@ -117,6 +118,7 @@ begin() {
 }
 
 begin redlatch
+scripts redlatch-relay redlatch-effector
 put 644 usr/lib/systemd/system deploy/systemd/redlatch-{gate@.service,relay.service,effector.service,backup.service,backup.timer}
 grep "^u redlatch-relay " deploy/systemd/redlatch.sysusers | install -D -m 644 /dev/stdin "$root/usr/lib/sysusers.d/redlatch-relay.conf"
 grep "^u redlatch-effector " deploy/systemd/redlatch.sysusers | install -D -m 644 /dev/stdin "$root/usr/lib/sysusers.d/redlatch-effector.conf"

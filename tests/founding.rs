@@ -234,7 +234,7 @@ impl Story {
         self.types("anna", agree);
         self.types("ben", agree);
         self.types("olga", "redlatch found start acme.bundle");
-        let install = format!("redlatch --config {GATE}/gate.toml gate install --repo {BARE}");
+        let install = format!("redlatch install acme.bundle --folder {GATE} --repo {BARE}");
         self.types(GIT, &install);
         self.network.serve_git(&self.machines[GIT]);
     }

@@ -14,6 +14,7 @@ mod clients;
 mod cluster;
 mod console;
 mod disk;
+mod doctor;
 mod durability;
 mod explain;
 mod forges;

@@ -1,7 +1,7 @@
 # What all seats of a namespace share: who may call them, and how many may be away during maintenance. Apply it before
 # the first seat.
 #
-# Callers without a seat are pods with the label `role`: agent, gate, operator, person or runner.
+# Callers without a seat are pods with the label `role`: agent, effector, gate, operator, person, relay or runner.
 #
 # These rules match pods of this namespace only. For a party outside the cluster, add an `ipBlock` to the ingress and
 # egress rules that name its role: docs/operate/deployment.md#seats-outside-the-cluster
@@ -33,7 +33,7 @@ spec:
             matchExpressions:
               - key: role
                 operator: In
-                values: [verifier, sentinel, actuator, agent, gate, operator, person, runner]
+                values: [verifier, sentinel, actuator, agent, effector, gate, operator, person, relay, runner]
 ---
 # Verifiers: nodes, verifiers and operators.
 apiVersion: networking.k8s.io/v1
@@ -75,7 +75,7 @@ spec:
             matchExpressions:
               - key: role
                 operator: In
-                values: [node, verifier, gate, operator, person, runner]
+                values: [node, verifier, gate, operator, person, relay, runner]
   egress:
     - ports:
         - port: 7700
@@ -126,7 +126,7 @@ spec:
             matchExpressions:
               - key: role
                 operator: In
-                values: [gate, operator]
+                values: [effector, gate, operator, relay]
   egress:
     - ports:
         - port: 7401
@@ -141,6 +141,42 @@ spec:
         - port: 53
           protocol: UDP
         - port: 53
+---
+# Effectors: the parties that call or read actions, and runners that fetch the files of a release.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: redlatch-effector
+spec:
+  podSelector:
+    matchLabels:
+      app: redlatch
+      role: effector
+  policyTypes: [Ingress]
+  ingress:
+    - ports:
+        - port: 7810
+      from:
+        - podSelector:
+            matchExpressions:
+              - key: role
+                operator: In
+                values: [agent, operator, person, runner]
+---
+# Relays and runners accept no calls.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: redlatch-no-listener
+spec:
+  podSelector:
+    matchLabels:
+      app: redlatch
+    matchExpressions:
+      - key: role
+        operator: In
+        values: [relay, runner]
+  policyTypes: [Ingress]
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -139,9 +139,7 @@ impl Story {
         let seen = self.enrol_newcomer(GIT, &format!("redlatch enrol gate web-gate --folder {WEB_GATE}"), &file);
         let fingerprint =
             self.admit(page, ("web-gate", GIT), &format!("--repository web={WEB} --for robin --for ci"), &seen);
-        let install = format!(
-            "redlatch install web-gate.admission --folder {WEB_GATE} --data /var/lib/redlatch-gate/web --repo {WEB}"
-        );
+        let install = format!("redlatch install web-gate.admission --repo {WEB}");
         self.answers(GIT, &install, &fingerprint);
         let who = "-c user.name=robin -c user.email=robin@example.com";
         let head = robin.done(&format!("git init -q -b main web && cd web && printf 'test:\\n' > Makefile && git add . && git {who} commit -q -m first && git rev-parse HEAD"));
@@ -257,11 +255,14 @@ impl Story {
         let seen = self.enrol_newcomer("build", &enrol, &host.settings().join("effector/deployer.enrol"));
         let fingerprint =
             self.admit(page, ("deployer", "build"), "--realm ops=build.example.com:7810 --for robin", &seen);
-        let install =
-            format!("redlatch install deployer.admission --folder {EFFECTOR} --data /var/lib/redlatch-effector");
-        self.answers("build", &install, &fingerprint);
         let definition = r#"[actions.greet]\nresource = "calls/greet"\ncommand = ["echo", "<hello>"]\n"#;
-        host.done(&format!("mkdir {EFFECTOR}/actions && printf '{definition}' >{EFFECTOR}/actions/greet.toml"));
+        host.done(&format!("printf '{definition}' >actions.toml && echo secret >token"));
+        self.answers(
+            "build",
+            "redlatch install deployer.admission --action actions.toml --credential token",
+            &fingerprint,
+        );
+        host.done(&format!("cmp token {EFFECTOR}/credentials/token"));
         let _effector = host.start(&format!("redlatch --config {EFFECTOR}/gate.toml effect serve"), "effector.log");
         eventually("the effector answers", STEP_TIMEOUT, || {
             robin.run("redlatch effect actions").out.contains("ops:calls/greet").then_some(())

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A relay protects a private repository on a real Gitea, from `redlatch dev` to a rollback.
-# Needs `redlatch`, `gitea`, `curl`, `jq` and `openssl` in PATH.
+# Needs `redlatch`, `gitea`, `bwrap`, `curl`, `jq` and `openssl` in PATH.
 # Arguments choose the parts that run after the start.
 set -euo pipefail
 for file in "${BASH_SOURCE[0]%.sh}"/*.sh; do . "$file"; done
@@ -340,6 +340,7 @@ parts=(
     an_audit_proves_main
     a_second_repository_joins
     the_repository_is_given_back
+    services_run_as_in_pods
 )
 touch relay.log
 for part in hooks_refuse_the_forge only_the_relay_moves_main "${@:-${parts[@]}}"; do

@@ -94,7 +94,7 @@ fn callers(policies: &str) -> BTreeMap<(String, String), Vec<String>> {
 fn network_policies_open_every_listener_to_its_callers_only() {
     let callers = callers(&text("deploy/kubernetes/shared.yaml"));
     let open: BTreeSet<(String, String)> = callers.keys().cloned().collect();
-    let mut listeners = BTreeSet::new();
+    let mut listeners = BTreeSet::from([("effector".to_owned(), "7810".to_owned())]);
     for role in ROLES {
         let mut ports = ports(role);
         ports.remove("diagnostics");
@@ -104,6 +104,9 @@ fn network_policies_open_every_listener_to_its_callers_only() {
     let of = |role: &str, port: &str| callers[&(role.to_owned(), port.to_owned())].join(" ");
     assert_eq!(of("actuator", "7700"), "sentinel");
     assert!(!of("sentinel", "7600").contains("agent"));
+    assert_eq!(of("actuator", "7701"), "effector gate operator relay");
+    assert!(["relay", "runner", "effector"].iter().all(|it| of("node", "7401").contains(it)));
+    assert!(["relay", "runner"].iter().all(|it| of("sentinel", "7600").contains(it)));
     assert!(callers.values().all(|it| !it.is_empty()));
 }
 
@@ -146,6 +149,31 @@ fn the_trial_has_nine_seats_with_folders_of_their_own() {
         assert_eq!(service["volumes"], serde_json::json!(folders), "{name}");
         let is_on_stop_path = ["sentinel", "actuator"].contains(&name.as_str());
         assert_eq!(!service["cpu_shares"].is_null(), is_on_stop_path, "{name}");
+    }
+}
+
+#[test]
+fn the_image_has_the_runner_and_its_sandbox() {
+    let image = text("deploy/container/Containerfile");
+    for words in ["-p redlatch-runner ", "/target/release/redlatch-runner ", " bubblewrap ", " git-lfs "] {
+        assert!(image.contains(words), "{words}");
+    }
+}
+
+#[test]
+fn only_the_pod_of_a_runner_is_opened_for_bubblewrap() {
+    for role in ["relay", "runner", "effector"] {
+        let all = documents(&text("deploy/kubernetes/service.yaml").replace(&format!("#{role}: "), "")).expect("YAML");
+        let pod = &all[1]["spec"]["template"]["spec"];
+        assert_eq!(pod["hostUsers"] == false, role == "runner");
+        for container in pod["containers"].as_array().expect("a list") {
+            let rights = &container["securityContext"];
+            assert_eq!(rights["procMount"] == "Unmasked", role == "runner");
+            assert_eq!(rights["seccompProfile"]["type"] == "Unconfined", role == "runner");
+            assert_eq!(rights["appArmorProfile"]["type"] == "Unconfined", role == "runner");
+            assert_eq!(rights["capabilities"], serde_json::json!({"drop": ["ALL"]}));
+            assert_eq!(rights["allowPrivilegeEscalation"], false);
+        }
     }
 }
 

@@ -7,6 +7,8 @@
 //!
 //! It changes nothing. It also works before the journal has begun, and while all other hosts are down.
 
+mod access;
+mod account;
 pub(crate) mod configuration;
 mod host;
 mod judge;
@@ -42,7 +44,8 @@ pub async fn diagnose(request: &Doctor) -> Diagnosis {
     let folder = &request.folder;
     let mut troubles = Vec::new();
     let mut configurations = Vec::new();
-    for (name, found) in configuration::find(folder) {
+    // A verifier beside a node has a folder of its own.
+    for (name, found) in [folder, &folder.join("verifier")].into_iter().flat_map(|it| configuration::find(it)) {
         match found {
             Ok(configuration) => configurations.push(configuration),
             Err(failure) => troubles.push(unreadable(name, &failure)),
@@ -104,12 +107,8 @@ async fn examine(configurations: &[Configuration]) -> (Vec<HostFacts>, Vec<PeerF
         }
     }
     let peers = called.into_iter().map(|(it, own)| peers::ask(it, own));
-    let own = configurations.iter().map(host::ask);
-    let (peers, own) = futures::join!(join_all(peers), join_all(own));
-    for (facts, (readiness, start)) in hosts.iter_mut().zip(own) {
-        facts.readiness = readiness;
-        facts.start = start;
-    }
+    let own = configurations.iter().zip(&mut hosts).map(|(it, facts)| host::ask(it, facts));
+    let (peers, _) = futures::join!(join_all(peers), join_all(own));
     (hosts, peers)
 }
 

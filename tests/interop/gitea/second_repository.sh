@@ -51,5 +51,5 @@ serve_all_gates() {
 
 approve_the_intent_in() {
     await 'approve ' cat "$work/$1"
-    expect 0 web redlatch --as approver approve --yes "$(grep -oP -m1 'approve \K[0-9a-f]{8,}' "$work/$1")"
+    expect 0 "${2:-web}" redlatch --as approver approve --yes "$(grep -oP -m1 'approve \K[0-9a-f]{8,}' "$work/$1")"
 }

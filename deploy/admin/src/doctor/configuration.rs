@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures::future::join_all;
-use redlatch_client::Failure;
-use redlatch_link::config::{self, Sources};
+use redlatch_client::{Client, ClientConfig, Failure};
+use redlatch_link::config::{self, ENV_PREFIX, Sources};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::rosters;
 use redlatch_link::transport::{Credentials, Dialer, Service, Tls};
@@ -19,6 +19,10 @@ use redlatch_types::receipt::Receipt;
 use redlatch_types::roster_chain::RosterChain;
 use serde_json::Value;
 
+/// The file beside `gate.toml` that makes a gate an effector.
+pub(super) const EFFECTOR_FILE: &str = "effector.toml";
+/// The file beside `gate.toml` that makes a gate a relay.
+pub(super) const FORGE_FILE: &str = "forge.toml";
 /// Timeout for following the changes of the roster.
 const ROSTER_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -118,7 +122,7 @@ pub(crate) struct Configuration {
     pub path: PathBuf,
     /// The `[tls]` section, with absolute paths.
     pub tls: Tls,
-    content: Value,
+    pub(super) content: Value,
 }
 
 /// A process that a configuration names.
@@ -162,8 +166,63 @@ impl Configuration {
 
     /// The path under a key. Relative paths count from the folder of the configuration file.
     pub(super) fn file(&self, key: &str) -> Option<PathBuf> {
-        let text = self.content.get(key)?.as_str()?;
-        (!text.is_empty()).then(|| beside(&self.path, Path::new(text)))
+        self.path_in(&self.content[key])
+    }
+
+    /// The path in a value of this file, or of a file beside it.
+    pub(super) fn path_in(&self, value: &Value) -> Option<PathBuf> {
+        value.as_str().filter(|it| !it.is_empty()).map(|it| beside(&self.path, Path::new(it)))
+    }
+
+    /// The URL or the absolute path in a value. Empty if the value is not set.
+    pub(super) fn address_in(&self, value: &Value) -> String {
+        let url = value.as_str().filter(|it| it.contains(':') && !it.starts_with('.'));
+        url.map_or_else(|| self.path_in(value).unwrap_or_default().display().to_string(), str::to_owned)
+    }
+
+    /// The content of a file beside this one. `Null` if it cannot be read.
+    pub(super) fn sibling(&self, name: &str) -> Value {
+        config::load(&Sources::none().file(self.path.with_file_name(name))).unwrap_or_default()
+    }
+
+    /// The unit that runs this configuration, and the account in the shipped unit.
+    pub(super) fn unit(&self) -> Option<(String, &'static str)> {
+        let has = |name| self.path.with_file_name(name).exists();
+        let folder = self.path.parent()?.file_name()?.to_str()?;
+        let service = match self.kind.file {
+            "gate.toml" if has(EFFECTOR_FILE) => "redlatch-effector",
+            "gate.toml" if has(FORGE_FILE) => "redlatch-relay",
+            "gate.toml" => return Some((format!("redlatch-gate@{}", folder.strip_prefix("gate-")?), "git")),
+            _ => self.kind.service?,
+        };
+        Some((service.to_owned(), service))
+    }
+
+    /// Variable and file of each private key that the unit passes to the process.
+    pub(super) fn key_variables(&self) -> Vec<(String, PathBuf)> {
+        let setting = |key: String| if key == "signing_key" { key } else { format!("keys__{key}") };
+        let secrets = self.secrets().into_iter().map(|(key, file)| (setting(key), file));
+        let all = secrets.chain([("tls__key".to_owned(), self.tls.key.clone())]);
+        all.map(|(setting, file)| (format!("{ENV_PREFIX}{}", setting.to_uppercase()), file)).collect()
+    }
+
+    /// The URL of each repository that persons have added for this party. `None` if the nodes do not answer.
+    pub(super) async fn added_repositories(&self) -> Option<BTreeMap<String, String>> {
+        let client = Client::open(ClientConfig {
+            genesis: self.file("genesis")?,
+            policy: self.file("policy")?,
+            state: self.file("data")?,
+            nodes: serde_json::from_value(self.content["nodes"].clone()).unwrap_or_default(),
+            tls: self.tls.clone(),
+            ..ClientConfig::default()
+        });
+        let client = client.ok()?.without_storing().with_deadline(ROSTER_TIMEOUT);
+        let rules = client.in_force().await.ok()?;
+        let own =
+            rules.subjects.iter().find(|it| it.subject_id.as_str() == client.credentials().identity().name.as_str());
+        let added = rules.repositories.iter().filter(|it| it.effector_address().is_none());
+        let usable = added.filter(|it| own.is_none_or(|own| own.scopes.contains(&it.name)));
+        Some(usable.map(|it| (it.name.to_string(), it.url.to_string())).collect())
     }
 
     /// Name and path of each signing key and passphrase.

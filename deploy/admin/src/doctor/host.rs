@@ -4,24 +4,19 @@ use std::error::Error;
 use std::net::{SocketAddr, TcpListener};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
-use std::time::Duration;
 use std::{fs, io};
 
 use redlatch_client::Failure;
-use redlatch_link::config::ENV_PREFIX;
 use redlatch_link::exit::{ExitCode, ProcessError};
 use redlatch_link::transport::Credentials;
-use redlatch_link::{file, keys, platform, setup, world};
+use redlatch_link::{file, keys, platform, setup};
 use redlatch_types::OrganismId;
-use tokio::process::Command;
 
+use super::access;
+use super::account::{self, Account, LOCAL_TIMEOUT};
 use super::configuration::Configuration;
 use super::judge::{DataFacts, FailedCheck, HostFacts, Listener, ListenerState, Readiness, StartCheck};
 use crate::services;
-
-/// Timeout of `config check`.
-const START_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Checks the files of a configuration, and its addresses. Returns the credentials if they can be used.
 pub(super) fn inspect(configuration: &Configuration) -> (HostFacts, Option<Credentials>) {
@@ -47,6 +42,7 @@ pub(super) fn inspect(configuration: &Configuration) -> (HostFacts, Option<Crede
         listeners: listeners(configuration),
         readiness: None,
         start: None,
+        access: Vec::new(),
     };
     (facts, credentials)
 }
@@ -191,9 +187,14 @@ fn listeners(configuration: &Configuration) -> Vec<Listener> {
     listeners.map(|(name, address)| Listener { state: state(&address), name, address }).collect()
 }
 
-/// Asks the process whether it is ready, and whether it could start.
-pub(super) async fn ask(configuration: &Configuration) -> (Option<Readiness>, Option<StartCheck>) {
-    futures::join!(readiness(configuration), start_check(configuration))
+/// Adds whether the process is ready, whether it could start, and what its account cannot reach.
+pub(super) async fn ask(configuration: &Configuration, facts: &mut HostFacts) {
+    let account = Account::of(configuration).await;
+    // A caller that cannot read the keys is not the service, so its own login proves nothing.
+    let is_denied = facts.failed.iter().any(|it| it.denied);
+    let access = async { if is_denied { Vec::new() } else { access::troubles(configuration, &account).await } };
+    (facts.readiness, facts.start, facts.access) =
+        futures::join!(readiness(configuration), start_check(configuration, &account), access);
 }
 
 /// Asks the process of a configuration whether it is ready. `None` if no address is configured.
@@ -211,7 +212,7 @@ async fn readiness(configuration: &Configuration) -> Option<Readiness> {
 }
 
 /// Runs `config check` of the service, which reports the error that would stop the start.
-async fn start_check(configuration: &Configuration) -> Option<StartCheck> {
+async fn start_check(configuration: &Configuration, account: &Account) -> Option<StartCheck> {
     let service = configuration.kind.service?;
     let not_run = |text: String| {
         let failure = Failure::new(ExitCode::Error, text);
@@ -223,18 +224,17 @@ async fn start_check(configuration: &Configuration) -> Option<StartCheck> {
         Ok(binary) => binary,
         Err(failure) => return Some(StartCheck::NotRun(failure)),
     };
-    let mut command = Command::new(binary);
-    // These variables are meant for this command.
-    let own_variables = std::env::vars_os().map(|(name, _)| name);
-    for name in own_variables.filter(|name| name.to_string_lossy().starts_with(ENV_PREFIX)) {
-        command.env_remove(name);
-    }
-    command.arg("--config").arg(&configuration.path).args(["config", "check"]).stdin(Stdio::null()).kill_on_drop(true);
-    Some(match world::timeout(START_CHECK_TIMEOUT, command.output()).await {
-        Ok(Ok(output)) if output.status.success() => passed(&String::from_utf8_lossy(&output.stdout)),
-        Ok(Ok(output)) => StartCheck::Refused(reported(&String::from_utf8_lossy(&output.stderr))),
-        Ok(Err(error)) => not_run(format!("cannot run {service}: {error}")),
-        Err(late) => not_run(format!("{service} config check: {late}")),
+    let mut command = account.command(binary, &configuration.key_variables());
+    command.args((service == "redlatch-brain").then_some("serve"));
+    command.arg("--config").arg(&configuration.path).args(["config", "check"]);
+    Some(match account::run(&mut command, LOCAL_TIMEOUT).await {
+        Ok(output) if output.status.success() => passed(&String::from_utf8_lossy(&output.stdout)),
+        Ok(output) => {
+            let mut failure = reported(&String::from_utf8_lossy(&output.stderr));
+            failure.text = format!("{} cannot start {service}: {}", account.shown(), failure.text);
+            StartCheck::Refused(failure)
+        }
+        Err(error) => not_run(format!("cannot run {service} config check: {error}")),
     })
 }
 

@@ -30,6 +30,8 @@ pub(super) struct HostFacts {
     pub(super) readiness: Option<Readiness>,
     /// What `config check` of the service says. `None` if it does not exist for this file.
     pub(super) start: Option<StartCheck>,
+    /// What the service's account cannot read, fetch or push.
+    pub(super) access: Vec<Trouble>,
 }
 
 /// A check that failed.
@@ -125,12 +127,14 @@ pub(super) fn host(facts: &HostFacts, now_ms: u64) -> Vec<Trouble> {
     let mut troubles = Vec::new();
     troubles.extend(facts.failed.iter().map(|it| failed(facts, it)));
     troubles.extend(certificate(facts, now_ms));
-    troubles.extend(facts.data.iter().flat_map(|it| data(facts, it)));
     troubles.extend(facts.listeners.iter().filter_map(|it| listener(facts, it)));
-    // The start would fail for the same reason that is already listed.
-    let is_explained = troubles.iter().any(|it| it.severity != Severity::Soon);
+    // The start would fail for the same reason that is already listed. An unsafe file system prevents no start.
+    let is_explained = troubles.iter().any(|it| it.severity != Severity::Soon)
+        || facts.data.as_ref().is_some_and(|it| it.is_blocked || it.refused_account.is_some());
+    troubles.extend(facts.data.iter().flat_map(|it| data(facts, it)));
     troubles.extend(start(facts).filter(|_| !is_explained));
     troubles.extend(readiness(facts));
+    troubles.extend(facts.access.iter().cloned());
     troubles
 }
 

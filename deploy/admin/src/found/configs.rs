@@ -427,7 +427,10 @@ fn candidates(around: &Surroundings<'_>, host: &HostSettings) -> Result<Candidat
     let (known, mut chosen) = (around.repositories, host.repositories.iter());
     if let Some(unknown) = chosen.clone().find(|it| !known.contains(&it.name)) {
         let text = format!("the organism has no repository named {}", unknown.name);
-        return Err(Failure::new(ExitCode::Usage, text).hint(format!("choose one of these: {}", known.join(", "))));
+        return Err(Failure::new(ExitCode::Usage, text).hint(match known {
+            [] => "name the place of later repositories with --fetch-from".to_owned(),
+            _ => format!("choose one of these: {}", known.join(", ")),
+        }));
     }
     let first = chosen.next();
     Ok(Candidates {

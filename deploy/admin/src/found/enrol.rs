@@ -27,6 +27,7 @@ use zeroize::Zeroizing;
 
 use super::certificates;
 use super::enrolment::{self, Enrolment, PartyRole};
+use super::system::System;
 use crate::Advised;
 use crate::found::init::certificates::request;
 use crate::found::init::keys::create_passphrase;
@@ -38,7 +39,7 @@ pub struct Enrol {
     pub role: PartyRole,
     /// Name of the party: a-z 0-9 . _ -
     pub name: String,
-    /// Folder for the keys and the public file.
+    /// Folder for the keys and the public file. If a node has the default folder, a verifier gets its subfolder `verifier`.
     #[arg(long, value_name = "DIR", default_value = "/etc/redlatch")]
     pub folder: PathBuf,
     /// Host name or IP address at which the other parties reach this host, without a port. Only for nodes, verifiers,
@@ -98,7 +99,8 @@ pub(crate) fn enrol_locally(role: PartyRole, name: &str, folder: &Path, host: Ip
 
 /// Creates what is missing. Returns the enrolment and its file.
 fn create(arguments: &Enrol) -> Result<(Enrolment, PathBuf), Failure> {
-    let (role, folder) = (arguments.role, &arguments.folder);
+    let (role, system) = (arguments.role, System::local());
+    let folder = &system.folder_for(role, &arguments.folder);
     enrolment::check_name(&arguments.name)
         .map_err(|why| Failure::new(ExitCode::Usage, why).hint("choose a short name, for example n1 or anna"))?;
     let mut enrolment = Enrolment {
@@ -112,6 +114,18 @@ fn create(arguments: &Enrol) -> Result<(Enrolment, PathBuf), Failure> {
         tls_key: String::new(),
     };
     add_place(&mut enrolment, arguments)?;
+    let file = folder.join(format!("{}.enrol", enrolment.name));
+    if role == PartyRole::Gate
+        && system.unit_folders(role, folder).is_some_and(|(home, _)| system.owner(folder, &home).is_some())
+    {
+        // Root creates no key in the folder of a service.
+        let found =
+            enrolment::read(&file).ok().filter(|it| it.party() == enrolment.party() && arguments.request.is_none());
+        return found.map(|it| (it, file)).ok_or_else(|| {
+            Failure::new(ExitCode::Usage, format!("{} belongs to the account of a service", folder.display()))
+                .hint("run the command as that account, or choose a new --folder")
+        });
+    }
     let keys = folder.join("keys");
     let tls = folder.join("tls");
     // Only the keys are private. The processes read their configuration and certificates with other accounts.
@@ -130,7 +144,6 @@ fn create(arguments: &Enrol) -> Result<(Enrolment, PathBuf), Failure> {
     }
     let key = tls_key(&tls.join("tls.key"))?;
     enrolment.tls_key = BASE64_STANDARD.encode(key.subject_public_key_info());
-    let file = folder.join(format!("{}.enrol", enrolment.name));
     write(&file, &enrolment)?;
     if let Some(organism) = arguments.request {
         let text = request(&certificates::identity(organism, &enrolment)?, &key)?;

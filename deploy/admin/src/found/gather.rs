@@ -20,6 +20,7 @@ use redlatch_types::{Canonical, Name};
 
 use super::check::{problems, tolerances, warnings};
 use super::enrolment::{self, Enrolment};
+use super::layout;
 use super::plan::{self, Passkey, Plan, SentinelRules};
 use crate::Advised;
 use crate::found::init::stops::{all_refs, own_resources};
@@ -63,7 +64,9 @@ pub fn gather(request: &Gather) -> Result<Advised<FoundingPlan>, Failure> {
         ),
         false => "next: solve the problems, and run the command again with all files, or edit the plan".to_owned(),
     };
-    Ok(Advised::new(answer).and(next))
+    let summary = layout::summary(&plan).into_iter().filter(|_| answer.problems.is_empty());
+    let advice = summary.map(|(label, text)| format!("{label}: {text}")).collect();
+    Ok(Advised { answer, advice }.and(next))
 }
 
 /// Reads all files, and fills in the defaults.
@@ -191,11 +194,15 @@ fn is_unedited(path: &Path) -> Result<bool, Failure> {
 fn answer(file: &Path, plan: &Plan) -> FoundingPlan {
     let tolerances = tolerances(plan);
     let parties = plan.parties.iter().map(|it| EnrolledParty { party: it.party(), fingerprint: it.fingerprint() });
+    let (problems, mut warnings) = (problems(plan), warnings(plan));
+    if problems.is_empty() {
+        warnings.extend(layout::warnings(plan));
+    }
     FoundingPlan {
         file: file.display().to_string(),
         parties: parties.collect(),
-        problems: problems(plan),
-        warnings: warnings(plan),
+        problems,
+        warnings,
         hosts: tolerances.hosts,
         domains: tolerances.domains,
         persons: tolerances.persons,
@@ -253,6 +260,17 @@ mod tests {
         assert_eq!(plan.builds["node"].len(), 1);
         assert!(plan.sentinel.allowed.contains(&"demo:refs/heads/".to_owned()));
         assert!(plan.sentinel.allowed.contains(&"organism:grounds".to_owned()));
+    }
+
+    #[test]
+    fn says_what_the_layout_needs_and_gives_up() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let advice = gather(&arguments(folder.path())).expect("a plan").advice;
+        assert!(advice[0].starts_with("servers: at least 10"), "{advice:?}");
+        let small = layout::tests::placed("abcabcaef");
+        assert_eq!(answer(folder.path(), &small).warnings.len(), 3);
+        let terms = crate::found::terms::of(&small, 0).expect("the terms");
+        assert!(terms.contains("at least 6") && terms.contains("2 of the 3 votes"), "{terms}");
     }
 
     #[test]

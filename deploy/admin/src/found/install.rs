@@ -10,9 +10,10 @@
 //! A command that was cut off leaves no file `bundle`, so a repeat writes everything again. A repeat of an installed
 //! bundle writes only what is missing.
 
+mod options;
 pub(crate) mod public_file;
+mod service;
 
-use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::net::{IpAddr, Ipv4Addr, TcpListener, ToSocketAddrs};
 use std::path::{Path, PathBuf};
@@ -20,10 +21,9 @@ use std::process::{Command, Stdio};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use clap::Args;
 use rcgen::{KeyPair, PublicKeyData};
 use redlatch_client::answer::InstalledParty;
-use redlatch_client::{Failure, Reporter, environment};
+use redlatch_client::{Failure, Reporter};
 use redlatch_link::config::ENV_PREFIX;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
@@ -31,15 +31,18 @@ use redlatch_link::keys::load_key;
 use redlatch_link::setup;
 
 use super::admission::AdmissionFile;
-use super::configs::{self, HostSettings, Repository};
+use super::configs::{self, HostSettings};
 use super::enrolment::{self, Enrolment, PartyRole};
 use super::init::runner::Sandbox;
-use super::provider::{Provider, REVIEWER, WORKER};
+use super::provider::Provider;
+use super::system::{BESIDE, System};
 
 use crate::Advised;
 use crate::found::init;
-use crate::found::init::verifiers::GitHost;
+pub use options::Install;
+use options::absolute;
 use public_file::{CERTIFICATE, PublicFile};
+use service::Service;
 
 /// Default folder of a process's store.
 const DATA: &str = "/var/lib/redlatch/data";
@@ -47,124 +50,11 @@ const DATA: &str = "/var/lib/redlatch/data";
 const STAGING: &str = ".install";
 /// Ending of the new version of a configuration file that a person has changed.
 const NEW_VERSION: &str = ".new";
+/// What the operator of a new gate does next.
+const PROTECT: &str = "repeat this command with --repo PATH, or for a forge with --connect URL";
 /// What the operator of a new brain does next.
 const START_BRAIN: &str = "systemctl enable --now --no-block redlatch-brain; it serves nothing until persons approve \
     redlatch propose brain --path PATTERN";
-
-/// Options of `redlatch install`.
-#[derive(Args, Default)]
-pub struct Install {
-    /// The bundle that the root has signed, or the file that `redlatch admit` has written.
-    #[arg(value_name = "FILE")]
-    pub bundle: PathBuf,
-    /// Folder in which this host was enrolled. All files are written there.
-    #[arg(long, value_name = "DIR", default_value = "/etc/redlatch")]
-    pub folder: PathBuf,
-    /// Folder in which the process stores its data. Default: /var/lib/redlatch/data; for a party that only uses the
-    /// command-line tool, `state` in --folder.
-    #[arg(long, value_name = "DIR")]
-    pub data: Option<PathBuf>,
-    /// The file's fingerprint, as its sender reads it out. Without this option the command asks.
-    #[arg(long, value_name = "TEXT")]
-    pub fingerprint: Option<String>,
-    /// IP address on which the process accepts calls from other hosts, for example 0.0.0.0 in a container. Default: the
-    /// enrolled address.
-    #[arg(long, value_name = "IP")]
-    pub listen: Option<IpAddr>,
-    /// A repository that a verifier judges, or a runner service or a brain uses, and the path or URL from which it fetches candidates; may be
-    /// repeated. For a gate, the repository that it protects.
-    #[arg(long, value_name = "NAME=PATH-OR-URL", value_parser = repository)]
-    pub repository: Vec<Repository>,
-    /// A verifier fetches added repositories only below this URL or folder; may be repeated. Default: beside each
-    /// --repository.
-    #[arg(long, value_name = "PREFIX")]
-    pub fetch_from: Vec<String>,
-    /// File with the token for these places, if they use HTTPS.
-    #[arg(long, value_name = "FILE")]
-    pub token_file: Option<PathBuf>,
-    /// File with the private key for these places, if they use ssh.
-    #[arg(long, value_name = "FILE")]
-    pub ssh_key: Option<PathBuf>,
-    /// PEM file with the authority that issued their certificates. Default: the authorities of the system.
-    #[arg(long, value_name = "PEM")]
-    pub authority: Option<PathBuf>,
-    /// Also install an admitted gate in this bare repository.
-    #[arg(long, value_name = "PATH")]
-    pub repo: Option<PathBuf>,
-    /// Also connect an admitted gate to its repository on a forge, as `redlatch gate connect URL` does.
-    #[arg(long, value_name = "URL", requires = "connect_options",
-        conflicts_with_all = ["repo", "token_file", "ssh_key", "authority"])]
-    pub connect: Option<String>,
-    /// The options of `redlatch gate connect`, such as --token-file FILE --admin-token-file FILE.
-    #[arg(last = true, value_name = "OPTIONS", requires = "connect")]
-    pub connect_options: Vec<String>,
-    /// Certificate of your company's authority for an admitted party. Default: the party signs its own.
-    #[arg(long, value_name = "PEM")]
-    pub certificate: Option<PathBuf>,
-    /// Make this agent a worker service: claude, codex, gemini, a file NAME.toml, or a command.
-    #[arg(long, value_name = "PROVIDER", requires = "repository")]
-    pub worker: Option<String>,
-    /// Make this agent a reviewer service, with the same choices.
-    #[arg(long, value_name = "PROVIDER", requires = "repository")]
-    pub reviewer: Option<String>,
-}
-
-impl Install {
-    /// Whether an option sets something in a configuration file.
-    fn has_settings(&self) -> bool {
-        self.data.is_some()
-            || self.listen.is_some()
-            || !self.repository.is_empty()
-            || !self.fetch_from.is_empty()
-            || self.worker.is_some()
-            || self.reviewer.is_some()
-    }
-
-    /// The provider of an agent that runs as a service.
-    fn provider(&self, role: PartyRole) -> Result<Option<Provider>, Failure> {
-        match (role, &self.worker, &self.reviewer) {
-            (_, None, None) => Ok(None),
-            (PartyRole::Agent, Some(choice), None) => Provider::read(WORKER, choice, &environment::text).map(Some),
-            (PartyRole::Agent, None, Some(choice)) => Provider::read(REVIEWER, choice, &environment::text).map(Some),
-            _ => Err(Failure::new(ExitCode::Usage, "--worker and --reviewer each need an agent of their own")
-                .hint("enrol each service with redlatch enrol agent NAME")),
-        }
-    }
-
-    /// The places from which a verifier fetches, each with the login that fits it.
-    fn git_hosts(&self) -> Result<Vec<GitHost>, Failure> {
-        let mut prefixes: BTreeSet<&str> = self.fetch_from.iter().map(String::as_str).collect();
-        if prefixes.is_empty() {
-            let sources = self.repository.iter().filter_map(|it| it.source.to_str());
-            let beside = |it: &str| it.trim_end_matches('/').rfind(['/', ':']);
-            prefixes.extend(sources.filter_map(|it| it.get(..=beside(it)?)));
-        }
-        let host = |prefix: &str| {
-            let is_http = prefix.starts_with("https://") || prefix.starts_with("http://");
-            let login = |file: &Option<PathBuf>, fits: bool| {
-                file.as_deref().filter(|_| fits).map_or(Ok(PathBuf::new()), absolute)
-            };
-            let end = if prefix.ends_with(['/', ':']) { "" } else { "/" };
-            Ok(GitHost {
-                prefix: format!("{prefix}{end}"),
-                token_file: login(&self.token_file, is_http)?,
-                ssh_key: login(&self.ssh_key, !is_http && prefix.contains(':'))?,
-                authority: login(&self.authority, is_http)?,
-            })
-        };
-        prefixes.into_iter().map(host).collect()
-    }
-}
-
-/// Parses `NAME=PATH-OR-URL`. Makes a path absolute, because the process runs in another folder.
-fn repository(text: &str) -> Result<Repository, String> {
-    let (name, source) = text.split_once('=').unwrap_or((text, ""));
-    let source = match source.is_empty() || source.contains(':') {
-        true => PathBuf::from(source),
-        false => std::path::absolute(source).map_err(|error| error.to_string())?,
-    };
-    Ok(Repository { name: name.to_owned(), source })
-}
 
 /// What `install` has done.
 #[derive(Debug)]
@@ -186,32 +76,63 @@ pub fn install(
     confirm: impl FnOnce(&str) -> Result<bool, Failure>,
 ) -> Result<Installed, Failure> {
     let public = PublicFile::read(&request.bundle)?;
-    let installation = Installation::new(request, &public)?;
+    let system = System::local();
+    let (request, beside) = requests(&system, request, &public);
+    let installation = Installation::new(&system, &request, &public)?;
+    let beside = beside.as_ref().map(|it| Installation::new(&system, it, &public)).transpose()?;
     installation.confirm(reporter, confirm)?;
-    let files = installation.write()?;
-    let check = installation.check_by_process();
-    let kept = |name| format!("{name} was changed by hand and is kept; compare it with {name}{NEW_VERSION}");
-    let advice = files.kept.iter().map(kept).collect();
-    let answer = InstalledParty {
-        party: installation.party.party(),
-        organism: public.genesis().organism_name.to_string(),
-        fingerprint: public.fingerprint(),
-        folder: installation.folder.display().to_string(),
-        written: files.written,
-        kept: files.kept,
-        checked: check.as_ref().map(Result::is_ok),
+    let mut installed = installation.finish()?;
+    if let Some(Installed { party, problem }) = beside.map(|it| it.finish()).transpose()? {
+        let below = |name: &String| Path::new(BESIDE).join(name).display().to_string();
+        let answer = &mut installed.party.answer;
+        answer.written.extend(party.answer.written.iter().map(below));
+        answer.kept.extend(party.answer.kept.iter().map(below));
+        answer.checked = answer.checked.into_iter().chain(party.answer.checked).min();
+        installed.party.advice.extend(party.advice);
+        installed.problem = installed.problem.or(problem);
+    }
+    Ok(installed)
+}
+
+/// Finds the folder of the party that the file names. The second request is for a verifier beside a founding node.
+fn requests(system: &System, request: &Install, public: &PublicFile) -> (Install, Option<Install>) {
+    let (settings, mut request) = (system.settings(), request.clone());
+    if request.folder != settings {
+        return (request, None);
+    }
+    let role =
+        |folder: &Path| own_party(folder, true).ok().filter(|it| public.check_party(it).is_ok()).map(|it| it.role);
+    let has_source = !request.repository.is_empty() || !request.fetch_from.is_empty();
+    match role(&settings) {
+        Some(PartyRole::Node) if has_source && role(&settings.join(BESIDE)) == Some(PartyRole::Verifier) => {
+            let verifier = Install { folder: settings.join(BESIDE), data: None, ..request.clone() };
+            let Install { folder, data, fingerprint, listen, .. } = request;
+            return (Install { folder, data, fingerprint, listen, ..Install::default() }, Some(verifier));
+        }
+        Some(_) => {}
+        None => {
+            let folders = std::fs::read_dir(&settings).into_iter().flatten().flatten().map(|it| it.path());
+            if let [only] = &folders.filter(|it| role(it).is_some()).collect::<Vec<_>>()[..] {
+                request.folder.clone_from(only);
+            }
+        }
+    }
+    (request, None)
+}
+
+/// The data folder of a service without the option `--data`. An installed service keeps its folder.
+fn default_data(system: &System, role: PartyRole, folder: &Path) -> PathBuf {
+    let installed = || {
+        let config: toml::Table = std::fs::read_to_string(folder.join(format!("{role}.toml"))).ok()?.parse().ok()?;
+        Some(folder.join(config.get("data").or(config.get("state"))?.as_str()?))
     };
-    let problem = check.and_then(Result::err).map(|problem| {
-        let text = format!("{} cannot start yet: {problem}", answer.party);
-        Failure::new(ExitCode::Usage, text).hint("correct what the message names, then repeat this command")
-    });
-    let next = format!("next: {}", installation.next_step());
-    let party = Advised { answer, advice }.and_if(problem.is_none(), next);
-    Ok(Installed { party, problem })
+    installed().or_else(|| Some(system.unit_folders(role, folder)?.1)).unwrap_or_else(|| DATA.into())
 }
 
 /// One party on its host, and the file that it installs.
 struct Installation<'a> {
+    system: &'a System,
+    service: Service,
     arguments: &'a Install,
     public: &'a PublicFile,
     party: Enrolment,
@@ -239,7 +160,7 @@ impl<'a> Installation<'a> {
     ///
     /// # Errors
     /// [`Failure`] if the bundle is not for this host, or if the host has data of another organism.
-    fn new(arguments: &'a Install, public: &'a PublicFile) -> Result<Installation<'a>, Failure> {
+    fn new(system: &'a System, arguments: &'a Install, public: &'a PublicFile) -> Result<Installation<'a>, Failure> {
         let folder = absolute(&arguments.folder)?;
         let is_repeat = file::read_if_exists(&folder.join(public.name()))? == Some(public.to_bytes());
         let is_admission = matches!(public, PublicFile::Admission(_));
@@ -250,19 +171,12 @@ impl<'a> Installation<'a> {
         }
         let party = own_party(&folder, is_repeat || is_renewal)?;
         public.check_party(&party)?;
-        if (arguments.repo.is_some() || arguments.connect.is_some()) && !(is_admission && party.role == PartyRole::Gate)
-            || arguments.certificate.is_some() && !is_admission
-        {
-            return Err(Failure::new(
-                ExitCode::Usage,
-                "--connect or --repo is only for an admitted gate, and --certificate for an admitted party",
-            )
-            .hint("repeat the command without this option"));
-        }
+        let provider = arguments.provider(party.role)?;
+        arguments.check(party.role, public)?;
         let is_service = party.role.has_seat() || matches!(party.role, PartyRole::Gate | PartyRole::Brain);
         let data = match &arguments.data {
             Some(data) => absolute(data)?,
-            None if is_service => DATA.into(),
+            None if is_service => default_data(system, party.role, &folder),
             None => folder.join("state"),
         };
         if !is_repeat {
@@ -276,7 +190,9 @@ impl<'a> Installation<'a> {
             ));
         }
         Ok(Installation {
-            provider: arguments.provider(party.role)?,
+            service: Service::new(system, arguments, party.role, provider.as_ref())?,
+            system,
+            provider,
             arguments,
             public,
             party,
@@ -285,6 +201,38 @@ impl<'a> Installation<'a> {
             is_repeat,
             is_renewal,
         })
+    }
+
+    /// Writes all files, and lets the process check them.
+    fn finish(&self) -> Result<Installed, Failure> {
+        let files = self.write()?;
+        let (connect_options, _admin_token) = self.service.connection()?;
+        let check = self.check_by_process(&connect_options);
+        let kept = |name| format!("{name} was changed by hand and is kept; compare it with {name}{NEW_VERSION}");
+        let advice = files.kept.iter().map(kept).collect();
+        let lacks_source = files.written.iter().any(|it| it == "verifier.toml") && self.arguments.repository.is_empty();
+        let warning = match self.arguments.fetch_from.is_empty() {
+            true => {
+                "this verifier rejects every landing until you repeat the command with --repository or --fetch-from"
+            }
+            false => "this verifier judges added repositories only; a repository of the founding needs --repository",
+        };
+        let answer = InstalledParty {
+            party: self.party.party(),
+            organism: self.public.genesis().organism_name.to_string(),
+            fingerprint: self.public.fingerprint(),
+            folder: self.folder.display().to_string(),
+            written: files.written,
+            kept: files.kept,
+            checked: check.as_ref().map(Result::is_ok),
+        };
+        let problem = check.and_then(Result::err).map(|problem| {
+            let text = format!("{} cannot start yet: {problem}", answer.party);
+            Failure::new(ExitCode::Usage, text).hint("correct what the message names, then repeat this command")
+        });
+        let next = format!("next: {}", self.next_step());
+        let party = Advised { answer, advice }.and_if(lacks_source, warning).and_if(problem.is_none(), next);
+        Ok(Installed { party, problem })
     }
 
     /// Compares the file's fingerprint with the one that its sender reads out. Does not ask again for an installed file.
@@ -312,7 +260,7 @@ impl<'a> Installation<'a> {
             data: self.data.clone(),
             listen: self.listen_address()?,
             repositories: self.arguments.repository.clone(),
-            git_hosts: self.arguments.git_hosts()?,
+            git_hosts: self.service.git_hosts.clone(),
             diagnostics: None,
             brain_port: None,
             authenticator: PathBuf::new(),
@@ -327,9 +275,7 @@ impl<'a> Installation<'a> {
         if let Some(address) = known {
             return Ok(address);
         }
-        if self.party.role == PartyRole::Brain
-            || matches!(self.public, PublicFile::Admission(it) if it.record.effector_port.is_some())
-        {
+        if self.party.role == PartyRole::Brain || self.public.is_for_effector() {
             return Ok(Ipv4Addr::UNSPECIFIED.into());
         }
         if !self.party.role.has_seat() || self.is_renewal && !self.arguments.has_settings() {
@@ -349,18 +295,30 @@ impl<'a> Installation<'a> {
     /// Prepares and checks all files, then moves them into the folder.
     ///
     /// # Errors
-    /// [`Failure`]. Before the first file is moved, nothing has changed.
+    /// [`Failure`]. After a wrong setting, nothing has changed.
     fn write(&self) -> Result<InstalledFiles, Failure> {
-        let staging = Staging::create(&self.folder)?;
-        let mut files = InstalledFiles::default();
+        let contents = self.files()?;
+        let mut prepared = self.service.prepare()?;
+        // The drop-in would hide data in the default folder.
+        if self.service.account.is_some() && self.folder.ends_with(BESIDE) && self.data != Path::new(DATA) {
+            prepared.extend(self.system.write_drop_in()?);
+        }
+        let relative = |path: &PathBuf| path.strip_prefix(&self.folder).unwrap_or(path).display().to_string();
+        let mut files = InstalledFiles { written: prepared.iter().map(relative).collect(), kept: Vec::new() };
+        let owner = self.service.folder_owner();
+        let _staging = owner.is_none().then(|| Staging::create(&self.folder)).transpose()?;
         let mut moves = Vec::new();
-        for (name, bytes) in self.files()? {
+        for (name, bytes) in contents {
             let Some(target) = self.target(name, &bytes)? else {
                 continue;
             };
-            let staged = staging.0.join(name);
-            file::replace_file(&staged, &bytes, Access::Public)?;
-            moves.push((staged, self.folder.join(&target)));
+            if let Some(owner) = owner {
+                owner.store(&self.folder.join(&target), &bytes)?;
+            } else {
+                let staged = self.folder.join(STAGING).join(name);
+                file::replace_file(&staged, &bytes, Access::Public)?;
+                moves.push((staged, self.folder.join(&target)));
+            }
             match target == name {
                 true => files.written.push(target),
                 false => files.kept.push(name.to_owned()),
@@ -401,9 +359,10 @@ impl<'a> Installation<'a> {
 
     /// Lets the process check its configuration, or lets the gate install or connect itself. Returns its message if it
     /// rejects the configuration, and `None` if its program is not on this host.
-    fn check_by_process(&self) -> Option<Result<(), String>> {
+    fn check_by_process(&self, connect_options: &[String]) -> Option<Result<(), String>> {
         let role = self.party.role;
-        let (name, words): (String, Vec<&OsStr>) = match &self.arguments.repo {
+        let repo = self.arguments.repo.as_ref().map(|it| absolute(it).unwrap_or_else(|_| it.clone()));
+        let (name, words): (String, Vec<&OsStr>) = match &repo {
             Some(repo) => {
                 ("redlatch".to_owned(), vec!["gate".as_ref(), "install".as_ref(), "--repo".as_ref(), repo.as_ref()])
             }
@@ -417,8 +376,8 @@ impl<'a> Installation<'a> {
         };
         let this_executable = std::env::current_exe().ok();
         let beside = this_executable.map(|it| it.with_file_name(&name));
-        let program = beside.filter(|it| it.is_file());
-        let mut command = Command::new(program.unwrap_or_else(|| name.into()));
+        let program = beside.filter(|it| it.is_file()).unwrap_or_else(|| name.into());
+        let mut command = self.service.folder_owner().map_or_else(|| Command::new(&program), |it| it.command(&program));
         // `REDLATCH_` variables are meant for this command.
         let own_variables = std::env::vars_os().map(|(name, _)| name);
         for name in own_variables.filter(|it| it.to_string_lossy().starts_with(ENV_PREFIX)) {
@@ -431,11 +390,14 @@ impl<'a> Installation<'a> {
             .args(words);
         if let Some(url) = &self.arguments.connect {
             // It keeps the terminal, because it asks before it changes the forge.
-            let status = command.arg(url).args(&self.arguments.connect_options).stdout(Stdio::null()).status();
+            let status = command.arg(url).args(connect_options).stdout(Stdio::null()).status();
             let is_connected = status.is_ok_and(|it| it.success());
             return Some(is_connected.then_some(()).ok_or_else(|| "redlatch gate connect has failed".to_owned()));
         }
-        let output = command.stdin(Stdio::null()).output().ok()?;
+        let output = match command.stdin(Stdio::null()).output() {
+            Ok(output) => output,
+            Err(error) => return repo.map(|_| Err(format!("cannot run {}: {error}", program.display()))),
+        };
         Some(match output.status.success() {
             true => Ok(()),
             false => Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()),
@@ -448,9 +410,8 @@ impl<'a> Installation<'a> {
         match role {
             PartyRole::Gate if file.record.effector_port.is_some() => match self.is_renewal {
                 true => "systemctl reload redlatch-effector".to_owned(),
-                false => format!(
-                    "put definitions in {folder}/actions, and credentials in {folder}/credentials; then: systemctl enable --now redlatch-effector"
-                ),
+                false if self.folder.join("actions").exists() => "systemctl enable --now redlatch-effector".to_owned(),
+                false => "repeat this command with --action FILE, and --credential FILE for each secret".to_owned(),
             },
             PartyRole::Gate if self.is_renewal => "systemctl reload 'redlatch-gate@*' 'redlatch-relay*'".to_owned(),
             PartyRole::Gate if self.arguments.connect.is_some() => {
@@ -463,11 +424,7 @@ impl<'a> Installation<'a> {
                     file.record.repositories.first().map_or("REPOSITORY", String::as_str)
                 )
             }
-            PartyRole::Gate => {
-                format!(
-                    "redlatch --config {folder}/gate.toml gate install --repo PATH, or for a forge: gate connect URL"
-                )
-            }
+            PartyRole::Gate => PROTECT.to_owned(),
             PartyRole::Brain if self.is_renewal => "systemctl reload redlatch-brain".to_owned(),
             PartyRole::Brain => START_BRAIN.to_owned(),
             PartyRole::Runner if !self.is_renewal => "systemctl enable --now redlatch-runner".to_owned(),
@@ -509,9 +466,11 @@ impl<'a> Installation<'a> {
             PartyRole::Operator => format!(
                 "when the processes of all hosts run: redlatch --config {folder}/client.toml found start {folder}/bundle"
             ),
-            PartyRole::Gate => format!(
-                "when the organism has started: redlatch --config {folder}/gate.toml gate install --repo PATH, or for a forge: gate connect URL"
-            ),
+            PartyRole::Gate if self.arguments.connect.is_some() => "systemctl enable --now redlatch-relay".to_owned(),
+            PartyRole::Gate if self.arguments.repo.is_some() => {
+                "systemctl enable --now redlatch-gate@REPOSITORY".to_owned()
+            }
+            PartyRole::Gate => format!("when the organism has started: {PROTECT}"),
             PartyRole::Person => format!(
                 "when the processes of all hosts run: redlatch --config {folder}/client.toml found agree {folder}/bundle"
             ),
@@ -617,13 +576,6 @@ fn check_same_organism(folder: &Path, public: &PublicFile) -> Result<(), Failure
     }
     let text = format!("the file is for organism {other}, but {} belongs to {own}", folder.display());
     Err(Failure::new(ExitCode::Refused, text).hint("for a second organism, enrol a new party in another --folder"))
-}
-
-fn absolute(path: &Path) -> Result<PathBuf, Failure> {
-    std::path::absolute(path).map_err(|error| {
-        let text = format!("cannot use the folder {}: {error}", path.display());
-        Failure::new(ExitCode::Usage, text)
-    })
 }
 
 /// A fingerprint without blanks and capitals.

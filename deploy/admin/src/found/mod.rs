@@ -19,6 +19,7 @@ pub(crate) mod gather;
 pub(crate) mod genesis;
 pub mod init;
 pub(crate) mod install;
+mod layout;
 mod media;
 pub(crate) mod plan;
 pub(crate) mod provider;
@@ -28,6 +29,7 @@ mod requests;
 pub(crate) mod samples;
 mod sign;
 pub(crate) mod start;
+mod system;
 mod terms;
 
 pub use configs::Repository;

@@ -74,6 +74,13 @@ impl Provider {
         Ok(Provider { role, section })
     }
 
+    /// The file of the provider's key. `None` unless it has exactly one.
+    pub(super) fn only_key_file(&self) -> Option<&Path> {
+        let of_model = self.section.get("model").and_then(|it| it.get("key_file")?.as_str()).map(Path::new);
+        let mut files = self.key_files().map(|(_, file)| file).chain(of_model);
+        files.next().filter(|_| files.next().is_none())
+    }
+
     /// Variable and file of each key, also the proxy's. A relative path counts from the folder of `runner.toml`.
     pub(crate) fn key_files(&self) -> impl Iterator<Item = (&str, &Path)> {
         let files = self.section.get("key_files").and_then(Value::as_table);

@@ -5,8 +5,8 @@ use redlatch_terminal::output;
 
 use super::check::tolerances;
 use super::enrolment::{Enrolment, PartyRole};
-use super::genesis;
 use super::plan::Plan;
+use super::{genesis, layout};
 
 /// Every term of the plan. All values are escaped.
 ///
@@ -31,8 +31,11 @@ pub(super) fn of(plan: &Plan, created_at: u64) -> Result<String, Failure> {
         ("persons approve at", list(sites)),
         ("certificates", format!("valid for {} days", plan.certificate_days)),
     ]);
+    let mut layout = layout::summary(plan);
+    layout.extend(layout::warnings(plan).into_iter().map(|it| ("gives up", it)));
+    let layout = output::lines(&layout);
     let (parties, passkeys) = (parties(plan), passkeys(plan)?);
-    Ok(format!("{facts}\n{parties}\n{passkeys}\n{}", builds(plan)))
+    Ok(format!("{facts}\n{layout}\n{parties}\n{passkeys}\n{}", builds(plan)))
 }
 
 fn list<'a>(texts: impl IntoIterator<Item = &'a String>) -> String {

@@ -45,6 +45,10 @@ impl PublicFile {
         }
     }
 
+    pub(super) fn is_for_effector(&self) -> bool {
+        matches!(self, PublicFile::Admission(it) if it.record.effector_port.is_some())
+    }
+
     /// Who reads its fingerprint out.
     pub(super) fn sender(&self) -> &'static str {
         match self {

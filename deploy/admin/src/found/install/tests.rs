@@ -1,7 +1,7 @@
 //! Tests what `redlatch install` writes, refuses and repeats.
 
 use std::fs::Permissions;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 
 use rcgen::PublicKeyData;
 use redlatch_client::config::ClientConfig;
@@ -18,12 +18,14 @@ use tempfile::TempDir;
 use super::super::bundle::Bundle;
 use super::super::plan::Plan;
 use super::super::{certificates, genesis, samples};
+use super::options::repository;
 use super::*;
 use crate::found::init::certificates::{Authority, AuthorityFiles};
 
 /// An enrolled host, and the bundle of its organism.
 struct Host {
     folder: TempDir,
+    system: System,
     party: Enrolment,
     bundle: Bundle,
 }
@@ -56,7 +58,8 @@ impl Host {
             let path = folder.path().join(format!("keys/{name}.key"));
             store_key(&path, &samples::signing_key(number, purpose)).expect("stored");
         }
-        let host = Host { bundle: bundle(&plan, created_at), party, folder };
+        let system = System { root: folder.path().to_owned(), is_privileged: true };
+        let host = Host { bundle: bundle(&plan, created_at), party, folder, system };
         host.write_private("tls/tls.key", &tls.serialize_pem());
         host.write_private("keys/share.passphrase", "correct horse battery staple");
         host.enrol(&host.party);
@@ -87,9 +90,29 @@ impl Host {
         }
     }
 
+    /// Creates a package's account, and moves the enrolment to the unit's folder. Returns arguments and the account's id.
+    fn packaged(&self, account: &str, folder: &Path) -> (Install, u32) {
+        let own = self.folder.path().metadata().expect("a folder");
+        let (uid, gid) = if own.uid() == 0 { (64_321, 64_321) } else { (own.uid(), own.gid()) };
+        let script = format!(
+            "umask 022; chmod 755 .; mkdir -p var/lib etc \"$0\"; mv keys tls host.enrol \"$0\"; echo {account}:x:{uid}:{gid} >etc/passwd"
+        );
+        let moved = Command::new("sh").args(["-ec", &script]).arg(folder).current_dir(self.folder.path()).status();
+        assert!(moved.expect("a shell").success());
+        self.write_private("token", "\u{feff}secret\r\n");
+        (Install { folder: folder.to_owned(), data: None, ..self.arguments() }, uid)
+    }
+
+    fn assert_private(&self, uid: u32, names: &[&str]) {
+        for name in names {
+            let found = self.path(name).metadata().expect(name);
+            assert_eq!((found.uid(), found.mode() & 0o077), (uid, 0), "{name}");
+        }
+    }
+
     fn install_with(&self, arguments: &Install) -> Result<InstalledFiles, Failure> {
         let public = PublicFile::Bundle(Box::new(self.bundle.clone()));
-        let installation = Installation::new(arguments, &public)?;
+        let installation = Installation::new(&self.system, arguments, &public)?;
         installation.confirm(&Reporter::default(), |_| Ok(false))?;
         installation.write()
     }
@@ -179,7 +202,7 @@ fn only_an_agent_becomes_a_worker_and_never_its_own_reviewer() {
     agent.assert_refused(&both, "an agent of their own");
 
     let (arguments, public) = (as_worker(&agent), PublicFile::Bundle(Box::new(agent.bundle.clone())));
-    let installation = Installation::new(&arguments, &public).expect("its bundle");
+    let installation = Installation::new(&agent.system, &arguments, &public).expect("its bundle");
     installation.write().expect("written");
     let next = installation.next_step();
     // A repeat without the option keeps the service.
@@ -211,7 +234,7 @@ fn tells_persons_to_agree_and_operators_to_start() {
         let host = Host::new(role);
         let arguments = host.arguments();
         let public = PublicFile::Bundle(Box::new(host.bundle.clone()));
-        let installation = Installation::new(&arguments, &public).expect("its bundle");
+        let installation = Installation::new(&host.system, &arguments, &public).expect("its bundle");
         let next = installation.next_step();
         assert!(next.contains(command), "{next}");
     }
@@ -370,4 +393,88 @@ fn listens_where_the_operator_says() {
     let text = host.text("actuator.toml");
     assert!(text.contains("red = \"0.0.0.0:7700\""), "{text}");
     assert!(text.contains("diagnostics = \"127.0.0.1:7702\""), "{text}");
+}
+
+#[test]
+fn a_worker_gets_its_key_and_a_login_for_one_server() {
+    let host = Host::new(PartyRole::Agent);
+    let (mut arguments, uid) = host.packaged("redlatch-runner", &host.system.settings());
+    arguments.repository = vec![repository("shop=https://git.example/team/shop.git").expect("a repository")];
+    arguments.worker = Some(concat!(env!("CARGO_MANIFEST_DIR"), "/../providers/codex.toml").to_owned());
+    (arguments.token_file, arguments.key_file) = (Some(host.path("token")), Some(host.path("token")));
+    host.install_with(&arguments).expect("installed");
+    host.assert_private(uid, &["var/lib/redlatch", "etc/redlatch/codex.key"]);
+    assert_eq!(host.install_with(&arguments).expect("repeated"), InstalledFiles::default());
+    host.write_private("token", "renewed\r\n");
+    host.install_with(&arguments).expect("renewed");
+    let account = host.system.account("redlatch-runner", &host.path("var/lib/redlatch")).expect("an account");
+    for (server, is_known) in [("git.example", true), ("other.example", false)] {
+        let script = format!("echo url=https://{server}/a.git | GIT_TERMINAL_PROMPT=0 git credential fill");
+        let login = account.command("sh").args(["-c", &script]).output().expect("a shell");
+        assert_eq!(login.stdout.ends_with(b"password=renewed\n"), is_known, "{login:?}");
+    }
+}
+
+#[test]
+fn one_request_serves_a_node_and_a_verifier_for_later_repositories() {
+    let (node, mut host) = (Host::new(PartyRole::Node), Host::new(PartyRole::Verifier));
+    let (mut plan, settings) = (host.bundle.plan.clone(), host.system.settings());
+    plan.parties.iter_mut().find(|it| it.name == "n1").expect("a node").tls_key.clone_from(&node.party.tls_key);
+    node.enrol(plan.parties.iter().find(|it| it.name == "n1").expect("a node"));
+    host.bundle = bundle(&plan, world::now_unix_ms());
+    node.write_private("keys/party", "node/n1");
+    node.packaged("redlatch-node", &settings);
+    let (arguments, uid) = host.packaged("redlatch-verifier", &host.system.folder_for(PartyRole::Verifier, &settings));
+    let arguments = Install { folder: settings, fetch_from: vec!["https://git.example/team".to_owned()], ..arguments };
+    let (first, second) = requests(&host.system, &arguments, &PublicFile::Bundle(Box::new(host.bundle.clone())));
+    assert!(first.folder == arguments.folder && first.fetch_from.is_empty());
+    host.install_with(&second.expect("a verifier")).expect("installed");
+    host.assert_private(uid, &["var/lib/redlatch-verifier"]);
+    let text = host.text("etc/redlatch/verifier/verifier.toml");
+    assert!(text.contains("/var/lib/redlatch-verifier/data") && !text.contains("evaluators"), "{text}");
+    assert!(host.path("etc/systemd/system/redlatch-verifier.service.d/beside-a-node.conf").is_file());
+}
+
+#[test]
+fn a_relay_owns_its_files_and_keeps_no_token_of_the_administrator() {
+    let host = Host::new(PartyRole::Gate);
+    let (mut arguments, uid) = host.packaged("redlatch-relay", &host.path("etc/redlatch/gate-shop"));
+    arguments.connect = Some("https://git.example/team/shop.git".to_owned());
+    arguments.connect_options = vec!["--admin-token-file".to_owned(), host.path("token").display().to_string()];
+    host.install_with(&arguments).expect("installed");
+    host.assert_private(
+        uid,
+        &["var/lib/redlatch-gate", "etc/redlatch/gate-shop/tls/tls.key", "etc/redlatch/gate-shop/bundle"],
+    );
+    let service = Service::new(&host.system, &arguments, PartyRole::Gate, None).expect("a service");
+    let (options, folder) = service.connection().expect("options");
+    let (_, token) = options[0].split_once('=').expect("a file");
+    host.assert_private(uid, &[token]);
+    drop(folder);
+    assert!(!Path::new(token).exists());
+}
+
+#[test]
+fn refuses_options_without_effect() {
+    let host = Host::new(PartyRole::Runner);
+    let (file, fetch_from) = (|| Some(host.path("host.enrol")), || vec!["https://git.example/".to_owned()]);
+    for (arguments, reason) in [
+        (Install { listen: Some(Ipv4Addr::LOCALHOST.into()), ..host.arguments() }, "--listen is only"),
+        (Install { key_file: file(), ..host.arguments() }, "--key-file is only"),
+        (Install { token_file: file(), ..host.arguments() }, "--token-file is only"),
+        (Install { fetch_from: fetch_from(), ..host.arguments() }, "--fetch-from is only"),
+        (Install { fetch_from: fetch_from(), ssh_key: file(), ..host.arguments() }, "--ssh-key is only"),
+        (Install { fetch_from: fetch_from(), token_file: file(), ..host.arguments() }, "cannot store"),
+    ] {
+        host.assert_refused(&arguments, reason);
+    }
+}
+
+#[test]
+fn a_repeat_with_other_options_keeps_the_data_folder() {
+    let host = Host::new(PartyRole::Node);
+    host.install();
+    let arguments = Install { data: None, listen: Some(Ipv4Addr::UNSPECIFIED.into()), ..host.arguments() };
+    host.install_with(&arguments).expect("installed");
+    assert_eq!(host.config::<NodeConfig>("node.toml").data, host.path("data"));
 }

@@ -1,0 +1,174 @@
+//! Tries what a service's account must be able to do: read a gate's files, fetch and push.
+//!
+//! The trial push deletes a ref that does not exist, so no ref moves. A dry run would not be enough, because Gitea checks
+//! the right to write only when a push arrives.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+use std::{fs, io};
+
+use futures::future::join_all;
+use redlatch_client::answer::{Severity, Trouble};
+use redlatch_client::client::random;
+use redlatch_client::git;
+use redlatch_gate::Refused;
+use serde_json::Value;
+
+use super::account::{self, Account, LOCAL_TIMEOUT};
+use super::configuration::{Configuration, EFFECTOR_FILE, FORGE_FILE};
+use crate::found::init::verifiers::NO_REPOSITORY;
+
+/// Timeout for the fetch and the push of one repository.
+const GIT_TIMEOUT: Duration = Duration::from_secs(30);
+/// The exit code of `access.sh` if only the push has failed.
+const PUSH_FAILED: i32 = 3;
+
+/// Prints the first path if the account cannot write there, and each other path that it cannot read.
+const TRY_FILES: &str = r#"
+folder=$1; while [ ! -e "$folder" ]; do folder=$(dirname "$folder"); done
+[ -w "$folder" ] || echo "write to $1"
+shift; for file; do [ -r "$file" ] || echo "read $file"; done
+"#;
+
+/// A repository, as one service reaches it.
+struct Remote {
+    name: String,
+    url: String,
+    /// The section with the login. `Null` if git finds the login in the account's home folder.
+    login: Value,
+}
+
+/// Runs all trials of one configuration.
+pub(super) async fn troubles(configuration: &Configuration, account: &Account) -> Vec<Trouble> {
+    let remotes = remotes(configuration).await;
+    let trials = join_all(remotes.iter().map(|it| try_remote(configuration, account, it)));
+    let (of_files, of_remotes) = futures::join!(try_gate_files(configuration, account), trials);
+    let trouble = |severity, what, next: &str| Trouble {
+        severity,
+        place: configuration.kind.file.to_owned(),
+        what: without_logins(&format!("{} {what}", account.shown())),
+        next: next.to_owned(),
+    };
+    let files = ("its files", "give these files and their folders to the account with chown");
+    let next =
+        "correct the URL, or give the account a login with this right: `redlatch install --help` has the options";
+    let subjects = [files].into_iter().chain(remotes.iter().map(|it| (it.url.as_str(), next)));
+    let results = [of_files].into_iter().chain(of_remotes).zip(subjects);
+    let judged = results.filter_map(|(result, (subject, next))| match result {
+        Ok(failed) => Some(trouble(Severity::Broken, format!("cannot {}", failed?), next)),
+        Err(error) => {
+            let what = format!("could not try {subject}: {error}");
+            Some(trouble(Severity::Unknown, what, "check this host and its network, then repeat this command"))
+        }
+    });
+    judged.collect()
+}
+
+/// What the account cannot do with the files of a gate. The other services have `config check` for this.
+async fn try_gate_files(configuration: &Configuration, account: &Account) -> io::Result<Option<String>> {
+    let (Account::Service(_), None, Some(state)) = (account, configuration.kind.service, configuration.file("state"))
+    else {
+        return Ok(None);
+    };
+    let tls = &configuration.tls;
+    let mut files =
+        [&configuration.path, &tls.certificate, &tls.key, &tls.authority, &tls.roster].map(PathBuf::clone).to_vec();
+    files.extend(["genesis", "policy", "signing_key"].iter().filter_map(|it| configuration.file(it)));
+    files.extend([FORGE_FILE, EFFECTOR_FILE].map(|it| configuration.path.with_file_name(it)));
+    let effector = configuration.sibling(EFFECTOR_FILE);
+    for folder in ["actions", "credentials"].iter().filter_map(|it| configuration.path_in(&effector[*it])) {
+        files.extend(fs::read_dir(&folder).into_iter().flatten().flatten().map(|it| it.path()));
+        files.push(folder);
+    }
+    let mut command = account.command("sh", &[]);
+    command.args(["-c", TRY_FILES, "sh"]).arg(state).args(files.iter().filter(|it| it.exists()));
+    let output = account::run(&mut command, LOCAL_TIMEOUT).await?;
+    if !output.status.success() {
+        return Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim().to_owned()));
+    }
+    let denied = String::from_utf8_lossy(&output.stdout);
+    Ok((!denied.is_empty()).then(|| Vec::from_iter(denied.lines()).join(", or ")))
+}
+
+/// The repositories that the service uses. A configured address replaces the one in the journal.
+async fn remotes(configuration: &Configuration) -> Vec<Remote> {
+    let content = &configuration.content;
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let table = |value: &Value| value.as_object().cloned().unwrap_or_default().into_iter();
+    let git = &content["evaluate"]["git"];
+    let host_of = |url: &str| {
+        let mut hosts = git["hosts"].as_array().into_iter().flatten();
+        hosts.find(|it| is_below(url, &configuration.address_in(&it["prefix"]))).cloned()
+    };
+    let (mut urls, configured): (BTreeMap<String, String>, Vec<(String, Value)>) = match configuration.kind.file {
+        "gate.toml" => {
+            let login = configuration.sibling(FORGE_FILE);
+            let remote = Remote { name: text(&content["repository"]), url: text(&login["url"]), login };
+            return Vec::from_iter((!remote.url.is_empty()).then_some(remote));
+        }
+        "verifier.toml" => {
+            let mut added = configuration.added_repositories().await.unwrap_or_default();
+            added.retain(|_, url| host_of(url).is_some());
+            let more = table(&content["evaluate"]["repositories"]).map(|(name, it)| (name, it["source"].clone()));
+            (added, [(text(&git["repository"]), git["source"].clone())].into_iter().chain(more).collect())
+        }
+        "runner.toml" | "brain.toml" => {
+            (configuration.added_repositories().await.unwrap_or_default(), table(&content["repositories"]).collect())
+        }
+        _ => return Vec::new(),
+    };
+    let configured = configured.into_iter().map(|(name, it)| (name, configuration.address_in(&it)));
+    urls.extend(configured.filter(|(name, url)| !url.is_empty() && name != NO_REPOSITORY.0));
+    urls.into_iter().map(|(name, url)| Remote { name, login: host_of(&url).unwrap_or_default(), url }).collect()
+}
+
+/// The verifier's rule for the URLs that get the login of a host. No prefix may match another host's name.
+fn is_below(url: &str, prefix: &str) -> bool {
+    let is_plain = |it: char| it.is_ascii_alphanumeric() || "/._-".contains(it);
+    let rest = url.strip_prefix(prefix).filter(|_| prefix.ends_with(['/', ':']) && !prefix.ends_with("//"));
+    rest.is_some_and(|it| it.chars().all(is_plain) && !it.contains("..") && !it.starts_with(['/', '-']))
+}
+
+/// What the account cannot do with a repository.
+async fn try_remote(configuration: &Configuration, account: &Account, remote: &Remote) -> io::Result<Option<String>> {
+    let (Remote { name, url, login }, kind) = (remote, configuration.kind.file);
+    let token_command = login["token_command"].as_str().unwrap_or_default();
+    if !token_command.is_empty() && !account.may_run_commands_of(&configuration.path.with_file_name(FORGE_FILE)) {
+        return Err(io::Error::other(format!("only the owner of {FORGE_FILE} runs its token_command")));
+    }
+    let folder = account.temporary_folder()?;
+    let mut command = account.command("sh", &[]);
+    // Other accounts can read arguments, but no variables.
+    command.args(["-c", include_str!("access.sh")]).env("FOLDER", folder.path()).env("URL", url);
+    for key in ["token_file", "ssh_key", "authority"] {
+        command.env(key.to_uppercase(), configuration.path_in(&login[key]).unwrap_or_default());
+    }
+    let pushes = matches!(kind, "runner.toml" | "gate.toml");
+    let protocols = configuration.content["evaluate"]["git"]["protocols"].as_str();
+    command.env("TOKEN_COMMAND", token_command).env("KIND", kind);
+    command.env("GIT_ALLOW_PROTOCOL", protocols.unwrap_or("file:ssh:https"));
+    command.env("ABSENT_REF", if pushes { format!("refs/redlatch/trial/doctor-{}", random()) } else { String::new() });
+    let output = account::run(&mut command, GIT_TIMEOUT).await?;
+    let messages = String::from_utf8_lossy(&output.stderr);
+    let verb = match output.status.code() {
+        Some(0) => return Ok(None),
+        // The push has reached the hook of a gate, which refuses every deletion.
+        Some(PUSH_FAILED) if messages.contains(Refused::Delete.code()) => return Ok(None),
+        Some(PUSH_FAILED) => "push to",
+        _ => "fetch",
+    };
+    // A server can repeat the login in its own lines.
+    let own_lines = messages.lines().filter(|it| !it.starts_with("remote:") && !it.contains("remote error:"));
+    let reason = git::reason(&without_logins(&Vec::from_iter(own_lines).join("\n")));
+    Ok(Some(format!("{verb} {name} at {url}: {reason}")))
+}
+
+/// Removes user and password from every URL in a text.
+fn without_logins(text: &str) -> String {
+    let cleaned = |word: &str| {
+        let (scheme, rest) = word.split_once("://")?;
+        Some(format!("{scheme}://{}", rest.rsplit_once('@')?.1))
+    };
+    text.split_inclusive(char::is_whitespace).map(|it| cleaned(it).unwrap_or_else(|| it.to_owned())).collect()
+}

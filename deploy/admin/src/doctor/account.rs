@@ -1,0 +1,192 @@
+//! Runs a program as the unit of a service would: with its account, its variables, its home folder and its keys.
+//!
+//! Only root can change the account. Any other caller runs the program as itself.
+
+use std::ffi::{OsStr, OsString};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::{Output, Stdio};
+use std::time::Duration;
+use std::{fs, io};
+
+use redlatch_client::environment;
+use redlatch_link::config::ENV_PREFIX;
+use redlatch_link::{setup, world};
+use redlatch_types::records::OrganismKind;
+use rustix::process::{Pid, Signal, geteuid, kill_process_group};
+use tempfile::TempDir;
+use tokio::process::Command;
+
+use super::configuration::Configuration;
+
+/// Timeout of a program that asks only this host.
+pub(super) const LOCAL_TIMEOUT: Duration = Duration::from_secs(5);
+/// The `PATH` that systemd gives a unit.
+const UNIT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+/// Runs in a mount namespace of its own. So the copies of the keys are on no disk, and end with the program.
+const ENTER_ACCOUNT: &str = r#"
+user=$1 group=$2; shift 2
+mount -n -t tmpfs tmpfs /dev/shm
+while [ "$1" != -- ]; do
+    case $1 in
+        key) install -m 400 -o "$user" -- "$2" "$3" ;;
+        bind) [ ! -e "$2" ] || mount -n --bind -o ro -- "$2" "$3" ;;
+    esac
+    shift 3
+done
+exec setpriv --reuid "$user" --regid "$group" --init-groups --no-new-privs "$@"
+"#;
+
+/// The account that runs the trials of one configuration.
+pub(super) enum Account {
+    /// The account that has started `doctor`.
+    Caller,
+    Service(Unit),
+}
+
+/// What a unit gives its process.
+pub(super) struct Unit {
+    account: String,
+    user: u32,
+    group: u32,
+    /// Whether only root can change which keys the configuration names.
+    passes_keys: bool,
+    variables: Vec<(String, String)>,
+    /// Source and target of each folder that the process sees at another path.
+    binds: Vec<(String, String)>,
+}
+
+impl Account {
+    /// The service's account, if it exists and root calls.
+    pub(super) async fn of(configuration: &Configuration) -> Account {
+        let genesis = configuration.file("genesis").and_then(|it| setup::read_genesis(&it).ok());
+        // `redlatch dev` runs every process as its caller, also on a host with the packages.
+        let is_development = genesis.is_some_and(|it| it.record().kind != OrganismKind::Production);
+        if !geteuid().is_root() || is_development && !configuration.path.starts_with("/etc/redlatch") {
+            return Account::Caller;
+        }
+        Unit::of(configuration).await.map_or(Account::Caller, Account::Service)
+    }
+
+    /// How a finding names the account.
+    pub(super) fn shown(&self) -> String {
+        match self {
+            Account::Caller => "this account".to_owned(),
+            Account::Service(unit) => format!("the account {}", unit.account),
+        }
+    }
+
+    /// A command of this account. `keys` has the variable and the file of each key that the unit passes.
+    pub(super) fn command(&self, program: impl AsRef<OsStr>, keys: &[(String, PathBuf)]) -> Command {
+        let Account::Service(unit) = self else {
+            let mut command = Command::new(program);
+            // These variables are meant for `doctor` itself.
+            let is_passed = |(name, _): &(OsString, OsString)| !name.to_string_lossy().starts_with(ENV_PREFIX);
+            command.env_clear().envs(environment::all().filter(is_passed)).process_group(0);
+            return command;
+        };
+        // The new session keeps the account away from root's terminal.
+        let mut command = Command::new("setsid");
+        command.env_clear().envs(unit.variables.clone()).current_dir("/");
+        command.args(["unshare", "--mount", "sh", "-ec", ENTER_ACCOUNT, "sh"]);
+        command.args([unit.user, unit.group].map(|it| it.to_string()));
+        for (number, (variable, file)) in keys.iter().enumerate() {
+            command.env(variable, file);
+            if unit.passes_keys && belongs_to_root(file) {
+                let copy = format!("/dev/shm/{number}.key");
+                command.arg("key").arg(file).arg(&copy).env(variable, copy);
+            }
+        }
+        for (source, target) in &unit.binds {
+            command.args(["bind", source, target]);
+        }
+        command.arg("--").arg(program);
+        command
+    }
+
+    /// Whether this account may run a command that a file names. A caller runs only its own commands.
+    pub(super) fn may_run_commands_of(&self, file: &Path) -> bool {
+        matches!(self, Account::Service(_)) || fs::metadata(file).is_ok_and(|it| it.uid() == geteuid().as_raw())
+    }
+
+    /// An empty folder that only this account can use.
+    pub(super) fn temporary_folder(&self) -> io::Result<TempDir> {
+        let mut builder = tempfile::Builder::new();
+        builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700));
+        let Account::Service(unit) = self else {
+            return builder.tempdir();
+        };
+        let folder = builder.tempdir_in("/var/tmp")?;
+        std::os::unix::fs::lchown(folder.path(), Some(unit.user), Some(unit.group))?;
+        Ok(folder)
+    }
+}
+
+impl Unit {
+    /// Asks systemd, so that drop-ins count. Without systemd, the shipped unit's account applies.
+    async fn of(configuration: &Configuration) -> Option<Unit> {
+        let (name, shipped_account) = configuration.unit()?;
+        let properties = "--property=User,Environment,BindReadOnlyPaths";
+        let shown = printed("systemctl", &["show", properties, &name]).await;
+        let property = |key| shown.lines().filter_map(move |it| it.strip_prefix::<&str>(key)).flat_map(words);
+        let account = property("User=").next().unwrap_or_else(|| shipped_account.to_owned());
+        let entry = printed("getent", &["passwd", &account]).await;
+        let [_, _, user, group, _, home, _] = entry.trim().split(':').collect::<Vec<_>>()[..] else {
+            return None;
+        };
+        let pair = |(first, second): (&str, &str)| (first.to_owned(), second.to_owned());
+        let defaults = [("PATH", UNIT_PATH), ("HOME", home), ("USER", account.as_str())].map(pair);
+        let configured = property("Environment=").filter_map(|it| it.split_once('=').map(pair));
+        let binds = property("BindReadOnlyPaths=").filter_map(|it| {
+            let mut parts = it.trim_start_matches('-').split(':');
+            parts.next().zip(parts.next()).map(pair)
+        });
+        Some(Unit {
+            user: user.parse().ok()?,
+            group: group.parse().ok()?,
+            variables: defaults.into_iter().chain(configured).collect(),
+            passes_keys: belongs_to_root(&configuration.path),
+            binds: binds.collect(),
+            account,
+        })
+    }
+}
+
+/// Whether root owns a file and every folder above it. Another owner could choose which file root copies.
+fn belongs_to_root(file: &Path) -> bool {
+    file.ancestors().all(|it| fs::metadata(it).is_ok_and(|it| it.uid() == 0))
+}
+
+/// Splits a property of systemd. A word with special characters is in double quotes.
+fn words(text: &str) -> Vec<String> {
+    let (mut words, mut word, mut is_quoted) = (Vec::new(), String::new(), false);
+    let mut characters = text.chars().chain([' ']);
+    while let Some(character) = characters.next() {
+        match character {
+            '"' => is_quoted = !is_quoted,
+            '\\' => word.extend(characters.next()),
+            ' ' if !is_quoted => words.push(std::mem::take(&mut word)),
+            other => word.push(other),
+        }
+    }
+    words.retain(|it| !it.is_empty());
+    words
+}
+
+/// What a program prints for the caller. Empty if the program cannot run.
+async fn printed(program: &str, arguments: &[&str]) -> String {
+    let output = run(Account::Caller.command(program, &[]).args(arguments), LOCAL_TIMEOUT).await;
+    output.map(|it| String::from_utf8_lossy(&it.stdout).into_owned()).unwrap_or_default()
+}
+
+/// Runs a command of [`Account::command`]. After the timeout, kills the program and its helpers.
+pub(super) async fn run(command: &mut Command, timeout: Duration) -> io::Result<Output> {
+    let child =
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true).spawn()?;
+    let group = child.id().and_then(|it| Pid::from_raw(it.cast_signed()));
+    world::timeout(timeout, child.wait_with_output()).await.unwrap_or_else(|late| {
+        let _ = group.map(|it| kill_process_group(it, Signal::KILL));
+        Err(io::Error::new(io::ErrorKind::TimedOut, late.to_string()))
+    })
+}

@@ -1,0 +1,192 @@
+//! The options of `redlatch install`, and the parties for which each one has an effect.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use redlatch_client::{Failure, environment};
+use redlatch_link::exit::ExitCode;
+
+use super::public_file::PublicFile;
+use crate::found::configs::Repository;
+use crate::found::enrolment::PartyRole;
+use crate::found::init::verifiers::GitHost;
+use crate::found::provider::{Provider, REVIEWER, WORKER};
+
+/// Options of `redlatch install`.
+#[derive(Args, Clone, Default)]
+pub struct Install {
+    /// The bundle that the root has signed, or the file that `redlatch admit` has written.
+    #[arg(value_name = "FILE")]
+    pub bundle: PathBuf,
+    /// Folder in which this host was enrolled. The command finds an admitted party, and a verifier beside a node, in
+    /// the folders below the default.
+    #[arg(long, value_name = "DIR", default_value = "/etc/redlatch")]
+    pub folder: PathBuf,
+    /// Folder in which the process stores its data. Default: the one of its unit; for a party that only uses the
+    /// command-line tool, `state` in --folder.
+    #[arg(long, value_name = "DIR")]
+    pub data: Option<PathBuf>,
+    /// The file's fingerprint, as its sender reads it out. Without this option the command asks.
+    #[arg(long, value_name = "TEXT")]
+    pub fingerprint: Option<String>,
+    /// IP address on which the process accepts calls from other hosts, for example 0.0.0.0 in a container. Default: the
+    /// enrolled address.
+    #[arg(long, value_name = "IP")]
+    pub listen: Option<IpAddr>,
+    /// A repository that a verifier judges, or a runner service or a brain uses, and the path or URL from which it fetches candidates; may be
+    /// repeated. For a gate, the repository that it protects.
+    #[arg(long, value_name = "NAME=PATH-OR-URL", value_parser = repository)]
+    pub repository: Vec<Repository>,
+    /// A verifier fetches added repositories only below this URL or folder; may be repeated. Default: beside each
+    /// --repository. Other services use their login there.
+    #[arg(long, value_name = "PREFIX")]
+    pub fetch_from: Vec<String>,
+    /// File with the token for these places, if they use HTTPS.
+    #[arg(long, value_name = "FILE")]
+    pub token_file: Option<PathBuf>,
+    /// File with the private key for these places, if they use ssh.
+    #[arg(long, value_name = "FILE")]
+    pub ssh_key: Option<PathBuf>,
+    /// File with the public keys of these ssh servers. It replaces the list of the service's account.
+    #[arg(long, value_name = "FILE")]
+    pub known_hosts: Option<PathBuf>,
+    /// PEM file with the authority that issued their certificates. Default: the authorities of the system.
+    #[arg(long, value_name = "PEM")]
+    pub authority: Option<PathBuf>,
+    /// Also install a gate in this bare repository.
+    #[arg(long, value_name = "PATH")]
+    pub repo: Option<PathBuf>,
+    /// Also connect a gate to its repository on a forge, as `redlatch gate connect URL` does.
+    #[arg(long, value_name = "URL", requires = "connect_options",
+        conflicts_with_all = ["repo", "token_file", "ssh_key", "authority"])]
+    pub connect: Option<String>,
+    /// The options of `redlatch gate connect`, such as --token-file FILE --admin-token-file FILE.
+    #[arg(last = true, value_name = "OPTIONS", requires = "connect")]
+    pub connect_options: Vec<String>,
+    /// Certificate of your company's authority for an admitted party. Default: the party signs its own.
+    #[arg(long, value_name = "PEM")]
+    pub certificate: Option<PathBuf>,
+    /// Make this agent a worker service: claude, codex, gemini, a file NAME.toml, or a command.
+    #[arg(long, value_name = "PROVIDER", requires = "repository")]
+    pub worker: Option<String>,
+    /// Make this agent a reviewer service, with the same choices.
+    #[arg(long, value_name = "PROVIDER", requires = "repository")]
+    pub reviewer: Option<String>,
+    /// File with the API key of that provider.
+    #[arg(long, value_name = "FILE")]
+    pub key_file: Option<PathBuf>,
+    /// Give an effector this file with definitions, or this script; may be repeated.
+    #[arg(long, value_name = "FILE")]
+    pub action: Vec<PathBuf>,
+    /// Give an effector this credential, under the file's name; may be repeated.
+    #[arg(long, value_name = "FILE")]
+    pub credential: Vec<PathBuf>,
+}
+
+impl Install {
+    /// Refuses an option that would have no effect.
+    pub(super) fn check(&self, role: PartyRole, public: &PublicFile) -> Result<(), Failure> {
+        use PartyRole::{Brain, Gate, Runner, Verifier};
+        const HTTPS: &str = "a service with an HTTPS URL in --repository or --fetch-from";
+        const SSH: &str = "a service with an ssh URL in --repository or --fetch-from";
+        let (is_admitted, is_effector) = (matches!(public, PublicFile::Admission(_)), public.is_for_effector());
+        let (is_gate, has_provider) = (role == Gate && !is_effector, self.worker.is_some() || self.reviewer.is_some());
+        let fetches = has_provider || matches!(role, Verifier | Runner | Brain);
+        let hosts = self.git_hosts()?;
+        let uses = |protocol: fn(&str) -> bool| fetches && hosts.iter().any(|it| protocol(&it.prefix));
+        let has_login = self.token_file.is_some() || self.ssh_key.is_some() || self.authority.is_some();
+        let (listens, count) = (role.has_seat() || role == Brain || is_effector, self.repository.len());
+        let options = [
+            ("--listen", self.listen.is_some(), listens, "a party that accepts calls"),
+            ("--repository", count > 0, fetches || !role.has_seat(), "a party that uses a repository"),
+            ("a second --repository", count > 1, role != Gate, "a party that is not a gate"),
+            ("--fetch-from", !self.fetch_from.is_empty(), role == Verifier || has_login, "a verifier, or a login"),
+            ("--token-file", self.token_file.is_some(), uses(is_http), HTTPS),
+            ("--authority", self.authority.is_some(), uses(is_http), HTTPS),
+            ("--ssh-key", self.ssh_key.is_some(), uses(is_ssh), SSH),
+            ("--known-hosts", self.known_hosts.is_some(), uses(is_ssh) || self.connect.is_some(), SSH),
+            ("--repo", self.repo.is_some(), is_gate, "a gate"),
+            ("--connect", self.connect.is_some(), is_gate, "a gate"),
+            ("--certificate", self.certificate.is_some(), is_admitted, "an admitted party"),
+            ("--key-file", self.key_file.is_some(), has_provider, "--worker and --reviewer"),
+            ("--action", !self.action.is_empty(), is_effector, "an effector"),
+            ("--credential", !self.credential.is_empty(), is_effector, "an effector"),
+        ];
+        let unused = options.into_iter().find(|(_, is_given, has_effect, _)| *is_given && !has_effect);
+        unused.map_or(Ok(()), |(option, .., user)| {
+            let text = format!("{option} is only for {user}, and has no effect on this {role}");
+            Err(Failure::new(ExitCode::Usage, text).hint("repeat the command without this option"))
+        })
+    }
+
+    /// Whether an option sets something in a configuration file.
+    pub(super) fn has_settings(&self) -> bool {
+        self.data.is_some()
+            || self.listen.is_some()
+            || !self.repository.is_empty()
+            || !self.fetch_from.is_empty()
+            || self.worker.is_some()
+            || self.reviewer.is_some()
+    }
+
+    /// The provider of an agent that runs as a service.
+    pub(super) fn provider(&self, role: PartyRole) -> Result<Option<Provider>, Failure> {
+        match (role, &self.worker, &self.reviewer) {
+            (_, None, None) => Ok(None),
+            (PartyRole::Agent, Some(choice), None) => Provider::read(WORKER, choice, &environment::text).map(Some),
+            (PartyRole::Agent, None, Some(choice)) => Provider::read(REVIEWER, choice, &environment::text).map(Some),
+            _ => Err(Failure::new(ExitCode::Usage, "--worker and --reviewer each need an agent of their own")
+                .hint("enrol each service with redlatch enrol agent NAME")),
+        }
+    }
+
+    /// The places from which a service fetches, each with the login that fits it.
+    pub(super) fn git_hosts(&self) -> Result<Vec<GitHost>, Failure> {
+        let mut prefixes: BTreeSet<&str> = self.fetch_from.iter().map(String::as_str).collect();
+        if prefixes.is_empty() {
+            let sources = self.repository.iter().filter_map(|it| it.source.to_str());
+            let beside = |it: &str| it.trim_end_matches('/').rfind(['/', ':']);
+            prefixes.extend(sources.filter_map(|it| it.get(..=beside(it)?)));
+        }
+        let host = |prefix: &str| {
+            let login = |file: &Option<PathBuf>, fits: bool| {
+                file.as_deref().filter(|_| fits).map_or(Ok(PathBuf::new()), absolute)
+            };
+            let end = if prefix.ends_with(['/', ':']) { "" } else { "/" };
+            Ok(GitHost {
+                prefix: format!("{prefix}{end}"),
+                token_file: login(&self.token_file, is_http(prefix))?,
+                ssh_key: login(&self.ssh_key, is_ssh(prefix))?,
+                authority: login(&self.authority, is_http(prefix))?,
+            })
+        };
+        prefixes.into_iter().map(host).collect()
+    }
+}
+
+fn is_http(url: &str) -> bool {
+    url.starts_with("https://") || url.starts_with("http://")
+}
+
+fn is_ssh(url: &str) -> bool {
+    !is_http(url) && url.contains(':')
+}
+
+/// Parses `NAME=PATH-OR-URL`. Makes a path absolute, because the process runs in another folder.
+pub(super) fn repository(text: &str) -> Result<Repository, String> {
+    let (name, source) = text.split_once('=').unwrap_or((text, ""));
+    let source = match source.is_empty() || source.contains(':') {
+        true => PathBuf::from(source),
+        false => std::path::absolute(source).map_err(|error| error.to_string())?,
+    };
+    Ok(Repository { name: name.to_owned(), source })
+}
+
+pub(super) fn absolute(path: &Path) -> Result<PathBuf, Failure> {
+    std::path::absolute(path).map_err(|error| {
+        let text = format!("cannot use the folder {}: {error}", path.display());
+        Failure::new(ExitCode::Usage, text)
+    })
+}

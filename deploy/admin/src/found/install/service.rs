@@ -1,0 +1,227 @@
+//! What a service needs besides its configuration: folders, logins, a provider's key and an effector's actions.
+//!
+//! [`Service::new`] reads every input and changes nothing. [`Service::prepare`] then writes what differs.
+
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use redlatch_client::Failure;
+use redlatch_client::config::is_unset;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, Access};
+use redlatch_link::text;
+use tempfile::TempDir;
+use zeroize::Zeroizing;
+
+use super::options::{Install, absolute};
+use crate::found::enrolment::PartyRole;
+use crate::found::init::verifiers::GitHost;
+use crate::found::provider::Provider;
+use crate::found::system::{Account, System};
+
+/// The settings with which the account's git logs in.
+const GIT_CONFIG: &str = "gitconfig";
+const ADMIN_TOKEN: &str = "--admin-token-file";
+
+/// The service of one party.
+#[derive(Default)]
+pub(super) struct Service {
+    /// `None` unless the party is installed for a shipped unit or container.
+    pub(super) account: Option<Account>,
+    pub(super) git_hosts: Vec<GitHost>,
+    folder: PathBuf,
+    is_gate: bool,
+    /// Private files to write.
+    files: Vec<(PathBuf, Zeroizing<Vec<u8>>)>,
+    /// The options of `gate connect`. They name the stored copies of files.
+    connect_options: Vec<String>,
+    admin_token: Option<Zeroizing<Vec<u8>>>,
+}
+
+impl Service {
+    pub(super) fn new(
+        system: &System,
+        arguments: &Install,
+        role: PartyRole,
+        provider: Option<&Provider>,
+    ) -> Result<Service, Failure> {
+        let (folder, is_gate) = (absolute(&arguments.folder)?, role == PartyRole::Gate);
+        let account = system.unit_folders(role, &folder).and_then(|(home, _)| match role {
+            PartyRole::Gate if folder.ends_with("effector") => system.account("redlatch-effector", &home),
+            PartyRole::Gate if arguments.connect.is_some() => system.account("redlatch-relay", &home),
+            PartyRole::Gate => system.owner(&folder, &home).or_else(|| system.owner(arguments.repo.as_ref()?, &home)),
+            _ if provider.is_some() => system.account("redlatch-runner", &home),
+            _ => system.account(&format!("redlatch-{role}"), &home),
+        });
+        if let Some(account) = &account {
+            account.check_free(&account.home)?;
+            account.check_free(&folder)?;
+        }
+        let is_client = !is_gate && !role.has_seat();
+        let account = account.or_else(|| Account::own(system.unit_folders(role, &folder).filter(|_| is_client)?.0));
+        let mut service = Service { account, folder, is_gate, ..Service::default() };
+        service.add_login(arguments, role)?;
+        service.add_connection(&arguments.connect_options)?;
+        if let (Some(source), Some(provider)) = (&arguments.key_file, provider) {
+            let target = provider.only_key_file().map(|it| service.folder.join(it));
+            let target = target.filter(|it| it.parent() == Some(&service.folder)).ok_or_else(|| {
+                Failure::new(ExitCode::Usage, "--key-file needs a provider with one key file, beside runner.toml")
+                    .hint("name that file in the provider's section, or leave out the option")
+            })?;
+            service.copy(source, target)?;
+        }
+        for (folder, sources) in [("actions", &arguments.action), ("credentials", &arguments.credential)] {
+            for source in sources {
+                service.copy(source, Path::new(folder).join(source.file_name().unwrap_or_default()))?;
+            }
+        }
+        Ok(service)
+    }
+
+    /// The account that owns the party's folder. Root owns the folders of all parties but gates.
+    pub(super) fn folder_owner(&self) -> Option<&Account> {
+        self.account.as_ref().filter(|_| self.is_gate)
+    }
+
+    /// Plans a copy without a byte-order mark, and returns its path.
+    fn copy(&mut self, source: &Path, name: impl AsRef<Path>) -> Result<PathBuf, Failure> {
+        let (bytes, target) = (Zeroizing::new(file::read_file(source)?), self.folder.join(name));
+        let bytes = text::without_byte_order_mark(&bytes);
+        if bytes.trim_ascii().is_empty() || self.files.iter().any(|(it, _)| *it == target) {
+            let text = format!("{} is empty, or has the name of another given file", source.display());
+            return Err(Failure::new(ExitCode::Usage, text).hint("correct the file, and repeat the command"));
+        }
+        self.files.push((target.clone(), Zeroizing::new(bytes.to_vec())));
+        Ok(target)
+    }
+
+    /// The path at which the service reads a login. A file of its account stays, because a program may renew it there.
+    fn login_file(&mut self, source: &Path, name: &str) -> Result<PathBuf, Failure> {
+        match &self.account {
+            Some(account) if !account.owns(source) => self.copy(source, name),
+            _ => absolute(source),
+        }
+    }
+
+    fn add_login(&mut self, arguments: &Install, role: PartyRole) -> Result<(), Failure> {
+        let mut stored = |file: &Option<PathBuf>, name| file.as_ref().map(|it| self.login_file(it, name)).transpose();
+        let login = Install {
+            token_file: stored(&arguments.token_file, "git.token")?,
+            ssh_key: stored(&arguments.ssh_key, "git-ssh.key")?,
+            authority: stored(&arguments.authority, "git-ca.pem")?,
+            ..arguments.clone()
+        };
+        self.git_hosts = login.git_hosts()?;
+        let settings: String = self.git_hosts.iter().map(git_settings).collect();
+        let Some(home) = self.account.as_ref().map(|it| it.home.clone()) else {
+            // A verifier's own configuration names its login.
+            if arguments.known_hosts.is_none() && (settings.is_empty() || role == PartyRole::Verifier) {
+                return Ok(());
+            }
+            let text = "cannot store --token-file, --ssh-key, --authority or --known-hosts for the service's account";
+            return Err(Failure::new(ExitCode::Usage, text)
+                .hint("install the service's package, and run enrol and install as root, without --folder"));
+        };
+        if !settings.is_empty() {
+            self.files.push((self.folder.join(GIT_CONFIG), Zeroizing::new(settings.into_bytes())));
+        }
+        if let Some(source) = &arguments.known_hosts {
+            self.copy(source, home.join(".ssh/known_hosts"))?;
+        }
+        Ok(())
+    }
+
+    fn add_connection(&mut self, options: &[String]) -> Result<(), Failure> {
+        let mut words = options.iter().map(String::as_str);
+        while let Some(word) = words.next() {
+            let (option, value) = word.split_once('=').map_or((word, None), |(option, it)| (option, Some(it)));
+            let name = match self.account.as_ref().map(|_| option) {
+                Some("--token-file") => Some("git.token"),
+                Some("--ssh-key") => Some("git-ssh.key"),
+                Some("--authority") => Some("git-ca.pem"),
+                Some(ADMIN_TOKEN) => Some(""),
+                _ => None,
+            };
+            match name.and_then(|name| Some((name, value.or_else(|| words.next())?))) {
+                None => self.connect_options.push(word.to_owned()),
+                Some((_, source)) if option == ADMIN_TOKEN => {
+                    self.admin_token = Some(Zeroizing::new(file::read_file(Path::new(source))?));
+                }
+                Some((name, source)) => {
+                    if option == "--ssh-key" {
+                        self.copy(Path::new(&format!("{source}.pub")), format!("{name}.pub"))?;
+                    }
+                    let stored = self.login_file(Path::new(source), name)?;
+                    self.connect_options.push(format!("{option}={}", stored.display()));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The options of `gate connect`. The relay's account can read the administrator's token until the folder is dropped.
+    pub(super) fn connection(&self) -> Result<(Vec<String>, Option<TempDir>), Failure> {
+        let mut options = self.connect_options.clone();
+        let (Some(account), Some(token)) = (&self.account, &self.admin_token) else {
+            return Ok((options, None));
+        };
+        // A running relay has another /tmp.
+        let folder = tempfile::tempdir_in("/tmp")
+            .and_then(|it| std::fs::set_permissions(it.path(), Permissions::from_mode(0o711)).map(|()| it))
+            .map_err(|error| Failure::new(ExitCode::Error, format!("cannot create a folder in /tmp: {error}")))?;
+        let path = folder.path().join("admin.token");
+        file::create_file(&path, token, Access::Private)?;
+        account.take(&path)?;
+        options.push(format!("{ADMIN_TOKEN}={}", path.display()));
+        Ok((options, Some(folder)))
+    }
+
+    /// Creates folders and files with their owner. Returns the changed files.
+    pub(super) fn prepare(&self) -> Result<Vec<PathBuf>, Failure> {
+        if let Some(account) = &self.account {
+            file::create_private_folder(&account.home)?;
+            account.take(&account.home)?;
+        }
+        self.folder_owner().map(|it| it.take(&self.folder)).transpose()?;
+        let mut written = Vec::new();
+        for (path, bytes) in &self.files {
+            let account = self.account.as_ref();
+            if file::read_private(path).is_ok_and(|it| it == *bytes) && account.is_none_or(|it| it.owns(path)) {
+                continue;
+            }
+            if let Some(account) = account.filter(|it| it.owns(&self.folder) || path.starts_with(&it.home)) {
+                account.store(path, bytes)?;
+            } else {
+                path.parent().map(file::create_private_folder).transpose()?;
+                file::replace_file(path, bytes, Access::Private)?;
+                account.map(|it| it.take(path)).transpose()?;
+            }
+            written.push(path.clone());
+        }
+        let settings = self.folder.join(GIT_CONFIG);
+        if let Some(account) = &self.account
+            && settings.exists()
+            && account.include_in_git(&settings)?
+        {
+            written.push(account.home.join(".gitconfig"));
+        }
+        Ok(written)
+    }
+}
+
+/// Git's settings for one server. Unlike git's helper `store`, this helper keeps a token that the server rejects once.
+fn git_settings(host: &GitHost) -> String {
+    let quoted = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n"));
+    let word = |path: &Path| format!("'{}'", path.to_string_lossy().replace('\'', r"'\''"));
+    let server = quoted(&host.prefix.split('/').take(3).collect::<Vec<_>>().join("/"));
+    let token = format!("$(tr -d '[:space:]' <{})", word(&host.token_file));
+    let helper = format!(r#"!f() {{ printf 'username=x-access-token\npassword=%s\n' "{token}"; }}; f"#);
+    let ssh = format!("ssh -o BatchMode=yes -o IdentitiesOnly=yes -i {}", word(&host.ssh_key));
+    let sections = [
+        (&host.token_file, format!("[credential {server}]\nhelper =\nhelper = {}\n", quoted(&helper))),
+        (&host.authority, format!("[http {server}]\nsslCAInfo = {}\n", quoted(&host.authority.to_string_lossy()))),
+        (&host.ssh_key, format!("[core]\nsshCommand = {}\n", quoted(&ssh))),
+    ];
+    sections.into_iter().filter(|(file, _)| !is_unset(file)).map(|(_, text)| text).collect()
+}

@@ -1,0 +1,171 @@
+//! The folders and accounts that the shipped units use on a host.
+//!
+//! A service could put a link into a folder that it owns. So root writes there only through a process of that account.
+
+use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use redlatch_client::{Failure, environment};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, Access};
+
+use super::enrolment::PartyRole;
+
+/// The folder of a verifier beside a node, below [`System::settings`].
+pub(super) const BESIDE: &str = "verifier";
+const DROP_IN: &str = "etc/systemd/system/redlatch-verifier.service.d/beside-a-node.conf";
+/// Replaces the private file `$1` by the input, atomically and durably.
+const STORE: &str =
+    r#"umask 077; mkdir -p "${1%/*}"; cat >"$1.part"; sync "$1.part"; mv -f "$1.part" "$1"; sync "${1%/*}""#;
+
+/// The file tree of a host.
+pub(super) struct System {
+    pub(super) root: PathBuf,
+    /// Whether this process may act for other accounts.
+    pub(super) is_privileged: bool,
+}
+
+impl System {
+    pub(super) fn local() -> System {
+        System { root: "/".into(), is_privileged: rustix::process::geteuid().is_root() }
+    }
+
+    /// The default folder of a party.
+    pub(super) fn settings(&self) -> PathBuf {
+        self.root.join("etc/redlatch")
+    }
+
+    /// The folder for a new party. A verifier leaves the default folder to a node.
+    pub(super) fn folder_for(&self, role: PartyRole, folder: &Path) -> PathBuf {
+        let has_node = || file::read_file(&folder.join("keys/party")).is_ok_and(|it| it.starts_with(b"node/"));
+        let is_beside = role == PartyRole::Verifier && folder == self.settings() && has_node();
+        if is_beside { folder.join(BESIDE) } else { folder.to_owned() }
+    }
+
+    /// The state folder and the data folder of the unit that reads `folder`. `None` if no unit reads it.
+    pub(super) fn unit_folders(&self, role: PartyRole, folder: &Path) -> Option<(PathBuf, PathBuf)> {
+        let (state, data) = match (role, folder.strip_prefix(self.settings()).ok()?.to_str()?) {
+            (PartyRole::Gate, "effector") => ("redlatch-effector", None),
+            (PartyRole::Gate, name) if !name.contains('/') => ("redlatch-gate", Some(name.strip_prefix("gate-")?)),
+            (PartyRole::Verifier, BESIDE) => ("redlatch-verifier", Some("data")),
+            (_, "") => ("redlatch", Some("data")),
+            _ => return None,
+        };
+        let state = self.root.join("var/lib").join(state);
+        Some((state.clone(), data.map(|it| state.join(it)).unwrap_or(state)))
+    }
+
+    /// The account that a package has created, if this process may act for it.
+    pub(super) fn account(&self, name: &str, home: &Path) -> Option<Account> {
+        let accounts = std::fs::read_to_string(self.root.join("etc/passwd")).ok().filter(|_| self.is_privileged)?;
+        let line = accounts.lines().find(|it| it.split(':').next() == Some(name))?;
+        let mut ids = line.split(':').skip(2).map(|it| it.parse().ok());
+        Some(Account { uid: ids.next()??, gid: ids.next()??, home: home.to_owned() })
+    }
+
+    /// The owner of a file, if that is another account, and this process may act for it.
+    pub(super) fn owner(&self, path: &Path, home: &Path) -> Option<Account> {
+        let found = path.metadata().ok().filter(|it| self.is_privileged && it.uid() != own_uid())?;
+        Some(Account { uid: found.uid(), gid: found.gid(), home: home.to_owned() })
+    }
+
+    /// Tells the verifier's unit about its folders beside a node. Returns the drop-in if it is new.
+    pub(super) fn write_drop_in(&self) -> Result<Option<PathBuf>, Failure> {
+        let path = self.root.join(DROP_IN);
+        let is_new = !path.exists();
+        if is_new {
+            run(Command::new("install").arg("-d").args(path.parent()), b"")?;
+            file::create_file(&path, include_bytes!("../../../systemd/beside-a-node.conf"), Access::Public)?;
+        }
+        if self.root.join("run/systemd/system").exists() {
+            run(Command::new("systemctl").arg("daemon-reload"), b"")?;
+        }
+        Ok(is_new.then_some(path))
+    }
+}
+
+/// The account of a service.
+pub(super) struct Account {
+    uid: u32,
+    gid: u32,
+    /// The state folder of its unit.
+    pub(super) home: PathBuf,
+}
+
+impl Account {
+    /// The account of this process, if it has the service's home folder, as in a container.
+    pub(super) fn own(home: PathBuf) -> Option<Account> {
+        let gid = rustix::process::getegid().as_raw();
+        (home == Path::new(&environment::variable("HOME")?)).then(|| Account { uid: own_uid(), gid, home })
+    }
+
+    pub(super) fn owns(&self, path: &Path) -> bool {
+        path.metadata().is_ok_and(|it| it.uid() == self.uid)
+    }
+
+    /// Refuses a folder of another service.
+    pub(super) fn check_free(&self, folder: &Path) -> Result<(), Failure> {
+        if folder.metadata().is_ok_and(|it| ![self.uid, own_uid()].contains(&it.uid())) {
+            let text = format!("{} belongs to the account of another service", folder.display());
+            return Err(Failure::new(ExitCode::Refused, text)
+                .hint("use another host; if that service is gone for good, give the folder to root with chown"));
+        }
+        Ok(())
+    }
+
+    /// Makes this account the only user of a file or tree of root.
+    pub(super) fn take(&self, path: &Path) -> Result<(), Failure> {
+        if self.owns(path) || self.uid == own_uid() {
+            return Ok(());
+        }
+        let path = &path.canonicalize().unwrap_or_else(|_| path.to_owned());
+        run(Command::new("chmod").arg("go=").arg(path), b"")?;
+        run(Command::new("chown").args(["-hR", &format!("{}:{}", self.uid, self.gid)]).arg(path), b"")
+    }
+
+    /// A command of this account. It inherits only the variables with which it finds programs and servers.
+    pub(super) fn command(&self, program: impl AsRef<Path>) -> Command {
+        const INHERITED: [&str; 6] = ["PATH", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "SSL_CERT_FILE", "SSL_CERT_DIR"];
+        let inherited = environment::all().filter(|(name, _)| INHERITED.iter().any(|it| name.eq_ignore_ascii_case(it)));
+        let mut command = Command::new(program.as_ref());
+        command.uid(self.uid).gid(self.gid).current_dir("/").env_clear().envs(inherited).env("HOME", &self.home);
+        command
+    }
+
+    /// Writes a private file below a folder of this account.
+    pub(super) fn store(&self, path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+        run(self.command("sh").args(["-ec", STORE, "sh"]).arg(path), bytes)
+    }
+
+    /// Makes the account's git read a configuration file. Returns whether that is a change.
+    pub(super) fn include_in_git(&self, path: &Path) -> Result<bool, Failure> {
+        let git = |verb: &[&str]| {
+            run(self.command("git").args(["config", "--global"]).args(verb).arg("include.path").arg(path), b"")
+        };
+        git(&["--fixed-value", "--get"]).map(|()| false).or_else(|_| git(&["--add"]).map(|()| true))
+    }
+}
+
+fn own_uid() -> u32 {
+    rustix::process::geteuid().as_raw()
+}
+
+fn run(command: &mut Command, input: &[u8]) -> Result<(), Failure> {
+    let started = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
+    let done = started.and_then(|mut child| {
+        let written = child.stdin.take().map_or(Ok(()), |mut it| it.write_all(input));
+        let output = child.wait_with_output()?;
+        if output.status.success() {
+            written
+        } else {
+            Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim()))
+        }
+    });
+    done.map_err(|error| {
+        let text = format!("{} has failed: {error}", command.get_program().to_string_lossy());
+        Failure::new(ExitCode::Error, text).hint("remove the cause, and repeat the command: it continues")
+    })
+}
