@@ -56,7 +56,7 @@ spec:
                 operator: In
                 values: [node, verifier, operator]
 ---
-# The sentinel: no agent may reach it. It calls the actuator and the nodes, as in deploy/nftables/sentinel.nft.
+# The sentinel: no agent may reach it. It calls the actuator and the nodes, as in docs/operate/firewall.md.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -75,7 +75,7 @@ spec:
             matchExpressions:
               - key: role
                 operator: In
-                values: [node, verifier, gate, operator, person, relay, runner]
+                values: [node, verifier, effector, gate, operator, person, relay, runner]
   egress:
     - ports:
         - port: 7700
@@ -99,7 +99,7 @@ spec:
           protocol: UDP
         - port: 53
 ---
-# The actuator: the RED line is for the sentinel alone, as in deploy/nftables/actuator.nft.
+# The actuator: the RED line is for the sentinel alone, as in docs/operate/firewall.md.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

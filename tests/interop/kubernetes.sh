@@ -17,6 +17,7 @@ problems() { "$KUBERNETES_VALIDATE/bin/kubernetes-validate" --strict --quiet -k 
 
 all="$(for file in *.yaml; do render "$file" relay; done && render service.yaml runner && render service.yaml effector)"
 if grep -E '^[^#]*\b(IMAGE|ROLE|NAME|SEAT|ZONE)\b' <<<"$all"; then fail "a placeholder is left"; fi
+if grep -P '^ *#(?!(relay|runner|effector): )\w' <<<"$all"; then fail "a line is for an unknown role"; fi
 for version in 1.33 1.37; do
     found="$(problems "$version" <<<"$all")"
     [ -z "$found" ] || fail "$found"

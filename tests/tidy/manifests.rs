@@ -106,7 +106,8 @@ fn network_policies_open_every_listener_to_its_callers_only() {
     assert!(!of("sentinel", "7600").contains("agent"));
     assert_eq!(of("actuator", "7701"), "effector gate operator relay");
     assert!(["relay", "runner", "effector"].iter().all(|it| of("node", "7401").contains(it)));
-    assert!(["relay", "runner"].iter().all(|it| of("sentinel", "7600").contains(it)));
+    // `redlatch doctor` asks the sentinel from each service.
+    assert!(["relay", "runner", "effector"].iter().all(|it| of("sentinel", "7600").contains(it)));
     assert!(callers.values().all(|it| !it.is_empty()));
 }
 

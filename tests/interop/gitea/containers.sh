@@ -27,6 +27,8 @@ probe() { if seat "$1" alive && seat "$1" ready; then echo 'probes pass'; else t
 
 services_run_as_in_pods() {
     local url="$origin/team/shop.git" installing pod
+    # The services have fixed ports, so each run takes a loopback address of its own.
+    local address="127.$((1 + $$ / 65536)).$(($$ / 256 % 256)).$(($$ % 256))"
     cd "$work"
     [ "$(json '.grounds | length' --as operator governance)" = 0 ] || await in_force decided reset --cause test
     api team POST user/repos '{"name":"shop","auto_init":true,"private":true}' >answer
@@ -41,15 +43,18 @@ services_run_as_in_pods() {
     expect 0 gate.toml "${installing[@]}" --connect "$url" -- --forge gitea --yes --authority /ca.pem \
         --token-file relay.token --admin-token-file /tmp/team.token
 
-    admit_pod effector deployer --realm ops=127.0.0.1:7810 --for agent
-    expect 0 effector.toml "${installing[@]}" --listen 127.0.0.1
-    mkdir -p pods/deployer/etc/{actions,credentials}
-    echo 'actions.account = { about = "Names its account.", resource = "calls/account", command = ["id"] }' >pods/deployer/etc/actions/id.toml
+    admit_pod effector deployer --realm "ops=$address:7810" --for agent
+    echo 'actions.account = { about = "Names its account.", resource = "calls/account", command = ["id"] }' >pods/deployer/tmp/id.toml
+    expect 0 effector.toml "${installing[@]}" --listen "$address" --action /tmp/id.toml
 
+    sed -i "/^diagnostics/s/127.0.0.1/$address/" pods/*/etc/{runner,gate}.toml
+    # A restart of a pod empties /tmp.
+    rm -r pods/*/tmp
     for pod in build shop-gate deployer; do
+        expect 1 refused seat "$pod" alive
         start "$pod.log" seat "$pod" run
-        await 'probes pass' probe "$pod"
     done
+    for pod in build shop-gate deployer; do await 'probes pass' probe "$pod"; done
     git clone --quiet "$url" shop
     cd shop
     commit sound
