@@ -46,13 +46,19 @@ for file in man/man1/redlatch-land.1 bash-completion/completions/redlatch zsh/si
     [ -s "$prefix/share/$file" ] || fail "make install lacks $file"
 done
 
+for package in sentinel actuator; do
+    [ "$(dpkg-deb --field "$work/redlatch-$package"_*.deb Recommends)" = nftables ] || fail "the $package lacks nftables"
+done
+install -D -m 755 /dev/null "$root/usr/sbin/nft"
+[ -s "$units/redlatch-firewall.timer" ] || fail "no package contains the firewall's units"
+
 # Each program and account that a unit names is in the packages.
 for unit in "$units"/redlatch-*.service; do
     program="$(sed -n 's/^ExecStart=\([^ ]*\).*/\1/p' "$unit")"
     [ -x "$root$program" ] || fail "$(basename "$unit") starts $program, which no package contains"
     account="$(sed -n 's/^User=//p' "$unit")"
     # The service manager creates some accounts only while the unit runs.
-    [ "$account" = git ] || grep -q '^DynamicUser=yes$' "$unit" ||
+    [ "$account" = git ] || [[ $unit = */redlatch-firewall* ]] || grep -q '^DynamicUser=yes$' "$unit" ||
         { grep -rqs "^u $account " "$root/usr/lib/sysusers.d" && grep -q "sysusers .* $account.conf" "$work/postinst"; } ||
         fail "no package creates $account"
 done
@@ -65,7 +71,7 @@ done
 # The service manager's own check. It also misses units of the system, which no package of ours contains.
 mistakes() {
     local found
-    found="$(systemd-analyze verify --man=no --root="$root" redlatch-gate@service.service \
+    found="$(systemd-analyze verify --man=no --root="$root" redlatch-gate@service.service redlatch-firewall{.timer,{,-boot}.service} \
         redlatch-backup.{service,timer} redlatch-{node,verifier,sentinel,actuator,runner,brain,relay}.service 2>&1 || true)"
     grep -E ':[0-9]+: |not executable|lacks|more than one' <<< "$found"
 }

@@ -19,7 +19,7 @@
 //!   system_calls    calls to the operating system stay in their listed files
 //!   error_texts     no decision searches the text of an error; listed files classify foreign texts
 //!   measured   the README's numbers are those of the recorded run
-//!   units      sample units and firewall rules fit the binaries and sample configurations
+//!   units      sample units fit the binaries and sample configurations
 //!   manifests  so do the container files and Kubernetes manifests
 //! ```
 //!

@@ -52,6 +52,7 @@ impl Story {
             assert!(load.join().expect("every commit lands") > 0);
         });
         self.replace_verifier(page);
+        self.assert_firewalls_follow_the_roster();
         land_quietly(&robin, &ci, "with-v5");
         self.renew_and_revoke(page);
         self.require_check(page, &robin);
@@ -300,6 +301,7 @@ impl Story {
         self.send(&olga.join("act.toml"), VAULT, "act.toml");
         self.answers(VAULT, "redlatch root sign act.toml --key /media/a/root.key --out act.signed", "--yes");
         self.running.remove("n4");
+        self.assert_firewalls_return_without_nodes_and_names();
         // The sentinel has stored Cleo's admission, so her stop needs no node.
         self.types("cleo", "redlatch red raise --scope repository:web --reason 'no node runs'");
         for name in ["n1", "n3", "n4"] {

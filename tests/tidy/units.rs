@@ -1,10 +1,9 @@
-//! Checks that systemd units, firewall rules, binaries and sample configurations fit together.
+//! Checks that systemd units, binaries and sample configurations fit together.
 //!
 //! ```text
 //!   deploy/systemd/X.service ── ExecStart ─▶ a binary of the workspace, /etc/redlatch/Y.toml
 //!                            ── Environment=REDLATCH_A__B=%d/C, LoadCredential=C:F ─▶ a.b = F in deploy/config/Y.toml
 //!                            ── StateDirectory ─▶ data or state of the process
-//!   deploy/nftables/Y.nft ── port and address ─▶ a listener in Y.toml
 //! ```
 
 use std::collections::BTreeMap;
@@ -14,7 +13,10 @@ use crate::source;
 
 const UNITS: &str = "deploy/systemd/";
 const SAMPLES: &str = "deploy/config/";
-/// Lines that every unit must have.
+/// These units run as root, and have no configuration of their own.
+const FIREWALL: [&str; 2] =
+    ["deploy/systemd/redlatch-firewall.service", "deploy/systemd/redlatch-firewall-boot.service"];
+/// Lines that every other unit must have.
 const HARDENED: [&str; 8] = [
     "Type=notify",
     "LimitCORE=0",
@@ -202,7 +204,7 @@ fn units_fit_binaries_and_sample_configurations() {
     let files = source::files();
     let units = files.iter().filter(|it| it.starts_with(UNITS) && it.ends_with(".service"));
     let (mut findings, mut accounts, mut started) = (Vec::new(), Vec::new(), String::new());
-    for path in units {
+    for path in units.filter(|it| !FIREWALL.contains(&it.as_str())) {
         let unit = source::read(&root, path);
         findings.extend(unit_mismatches(path, &unit, &binaries, &samples));
         accounts.extend(values(&unit, "User").into_iter().map(str::to_owned));
@@ -268,38 +270,14 @@ fn a_verifier_beside_a_node_has_other_files_and_the_same_credentials() {
     assert_eq!(found, moved);
 }
 
-/// Whether the firewall rules open a listener's port to the address of `caller` only.
-fn reaches_alone(rules: &str, caller: (&str, &str), listener: &str) -> bool {
-    let (name, address) = caller;
-    let host = |it: &str| it.rsplit_once(':').map(|(host, _)| host.to_owned());
-    let port = listener.rsplit(':').next().unwrap_or_default();
-    let incoming = rules.split("chain output").next().unwrap_or_default();
-    let allows = incoming.lines().filter(|it| {
-        let numbers = it.split(|c: char| !c.is_ascii_digit());
-        it.contains("dport") && numbers.into_iter().any(|it| it == port)
-    });
-    let allows: Vec<&str> = allows.map(str::trim).collect();
-    let defined = host(address).map(|it| format!("define {name} = {it}"));
-    let alone = format!("ip saddr ${name} tcp dport {port} accept");
-    defined.is_some_and(|it| rules.lines().any(|line| line == it))
-        && matches!(allows[..], [only] if only.starts_with(&alone))
-}
-
 #[test]
-fn the_red_line_is_open_to_the_sentinel_alone() {
-    let samples = samples();
-    let rules = source::read(&redlatch_tests::repository(), "deploy/nftables/actuator.nft");
-    let address = |sample: &str, listener: &str| {
-        let listen = &samples[sample]["listen"][listener];
-        listen.as_str().expect("an address").to_owned()
-    };
-    let sentinel = address("sentinel.toml", "service");
-    let red = address("actuator.toml", "red");
-    assert!(reaches_alone(&rules, ("sentinel", &sentinel), &red));
-    // Gates and operators share the second listener, so it is not open to one party alone.
-    let hold = address("actuator.toml", "hold");
-    assert!(!reaches_alone(&rules, ("gates", "10.0.0.30:1"), &hold));
-    assert!(rules.contains("ip saddr $gates tcp dport 7701 accept"));
+fn the_units_of_the_firewall_have_only_the_capability_for_networks() {
+    for name in FIREWALL {
+        let unit = source::read(&redlatch_tests::repository(), name);
+        assert_eq!(values(&unit, "CapabilityBoundingSet"), ["CAP_NET_ADMIN"], "{name}");
+        assert_eq!(values(&unit, "NoNewPrivileges"), ["yes"], "{name}");
+        assert_eq!(values(&unit, "ProtectSystem"), ["strict"], "{name}");
+    }
 }
 
 mod bad_examples {
@@ -345,16 +323,5 @@ mod bad_examples {
         assert_eq!(lines_for_binary("", "redlatch-verifier"), [START_WITHOUT_TIMEOUT, SANDBOX]);
         let gate = "ReadWritePaths=/srv/git/%i.git\n";
         assert_eq!(lines_for_binary(gate, "redlatch"), [READABLE_FILES]);
-    }
-
-    #[test]
-    fn a_second_way_to_the_red_line_is_found() {
-        let rules = "define sentinel = 10.0.0.8\nip saddr $sentinel tcp dport 7700 accept\n";
-        let alone = |rules: &str| reaches_alone(rules, ("sentinel", "10.0.0.8:7600"), "10.0.0.9:7700");
-        assert!(alone(rules));
-        assert!(!alone(&rules.replace("0.8", "0.7")));
-        assert!(!alone(&rules.replace("saddr $sentinel", "saddr $gates")));
-        assert!(!alone(&format!("{rules}ip saddr $gates tcp dport {{ 7700, 7701 }} accept\n")));
-        assert!(!alone("define sentinel = 10.0.0.8\n"));
     }
 }

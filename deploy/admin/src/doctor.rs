@@ -54,7 +54,9 @@ pub async fn diagnose(request: &Doctor) -> Diagnosis {
     if configurations.is_empty() && troubles.is_empty() {
         troubles.push(not_installed(folder));
     }
-    let ((hosts, peers), problems) = futures::join!(examine(&configurations), organism(&configurations));
+    let ((hosts, peers), problems, firewall) =
+        futures::join!(examine(&configurations), organism(&configurations), crate::firewall::trouble(folder));
+    troubles.extend(firewall);
     troubles.extend(problems.into_iter().flatten().filter_map(of_problem));
     let now_ms = world::now_unix_ms();
     troubles.extend(hosts.iter().flat_map(|it| judge::host(it, now_ms)));

@@ -20,6 +20,7 @@ mod advised;
 mod approvers;
 pub mod dev;
 pub mod doctor;
+pub mod firewall;
 pub mod found;
 
 #[cfg(feature = "host")]

@@ -31,7 +31,7 @@ const GROUPS: [(&str, &[&str]); 11] = [
     ("Inspect", &["status", "doctor", "governance", "constitution", "autonomy", "manifest"]),
     ("Audit", &["audit", "receipt", "journal", "trust-policy"]),
     ("Set up a production organism", &["enrol", "found", "admit", "install", "gate"]),
-    ("Maintain", &["node", "key", "certificate", "upgrade", "raise-level"]),
+    ("Maintain", &["node", "key", "certificate", "firewall", "upgrade", "raise-level"]),
     ("Back up and recover", &["snapshot", "recover", "restore", "root"]),
     ("Test and measure", &["chaos", "bench"]),
     ("Set up your shell", &["completion", "manual"]),

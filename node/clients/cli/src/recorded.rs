@@ -3,7 +3,7 @@
 use clap::ArgMatches;
 
 /// The commands that ignore the record, each with its subcommands.
-const IGNORING: [&str; 17] = [
+const IGNORING: [&str; 18] = [
     // Hooks and services run in a folder that another party may have chosen.
     "console watch",
     "effect serve",
@@ -18,6 +18,7 @@ const IGNORING: [&str; 17] = [
     "demo",
     "dev",
     "doctor",
+    "firewall",
     "found",
     "init",
     "install",

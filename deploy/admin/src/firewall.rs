@@ -1,0 +1,277 @@
+//! The firewall of a sentinel or an actuator. `install --allow` creates it, and a timer runs `redlatch firewall`.
+//!
+//! ```text
+//!   callers.toml, ROLE.toml, proven rosters ─▶ hosts ─▶ DNS, or else names.json ─┐
+//!   resolvers, time servers, ssh ports, the administrator's rules ───────────────┴▶ nft ─▶ rules.nft, for the next boot
+//! ```
+//!
+//! This code runs as root, so it reads no file of the service. It verifies the rosters itself, from the genesis on.
+
+mod host;
+mod rules;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use futures::future::join_all;
+use redlatch_client::answer::{Severity, Trouble};
+use redlatch_client::{ExitCode, Failure, rosters};
+use redlatch_link::config::{self, Sources};
+use redlatch_link::file::{self, Access};
+use redlatch_link::transport::{Credentials, Dialer, Directory, Service, Tls};
+use redlatch_link::{nodes, setup, world};
+use redlatch_types::Digest;
+use redlatch_types::records::GenesisV1;
+use redlatch_types::roster_chain::RosterChain;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use host::nft;
+pub(crate) use host::{enable_units, ssh_ports_in_use};
+pub(crate) use rules::Network;
+use rules::{Line, Opening};
+
+/// The firewall's files, below the party's folder.
+const FOLDER: &str = "firewall";
+const CALLERS: &str = "firewall/callers.toml";
+const NAMES: &str = "firewall/names.json";
+const RULES: &str = "firewall/rules.nft";
+const ROSTER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The last known addresses of each host name.
+type Names = BTreeMap<String, BTreeSet<IpAddr>>;
+
+/// Options of `redlatch firewall`.
+#[derive(Args)]
+pub struct Firewall {
+    /// Folder with the configuration of the sentinel or the actuator.
+    #[arg(long, value_name = "DIR", default_value = "/etc/redlatch")]
+    pub folder: PathBuf,
+}
+
+/// What `install` stores.
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Callers {
+    /// `sentinel` or `actuator`.
+    pub role: String,
+    /// Fingerprint of the bundle that has named `seats`.
+    pub bundle: String,
+    pub allow: BTreeSet<String>,
+    /// The ports on which `install` has seen an ssh server.
+    pub ssh_ports: BTreeSet<u16>,
+    /// The hosts of calling seats, by name. The roster has no addresses of the founding parties.
+    pub seats: BTreeMap<String, Vec<String>>,
+}
+
+impl Callers {
+    /// `None` if the party has no firewall.
+    pub(crate) fn read(folder: &Path) -> Result<Option<Callers>, Failure> {
+        let path = folder.join(CALLERS);
+        (!matches!(path.try_exists(), Ok(false))).then(|| read_toml(&path)).transpose()
+    }
+}
+
+/// The settings of the process that matter here.
+#[derive(Deserialize)]
+struct ProcessConfig {
+    genesis: PathBuf,
+    nodes: BTreeMap<String, String>,
+    actuator: Option<String>,
+    listen: BTreeMap<String, SocketAddr>,
+    tls: Tls,
+}
+
+/// The rules that this host should have now.
+pub(crate) struct Wanted {
+    folder: PathBuf,
+    callers: Callers,
+    genesis: GenesisV1,
+    chain: RosterChain,
+    /// The number of new rosters. `None` if the nodes have shown no chain, so the stored one applies.
+    pub new_rosters: Option<usize>,
+    names: Names,
+    rules: String,
+}
+
+impl Wanted {
+    /// Asks the nodes and the resolver. Changes nothing.
+    pub(crate) async fn find(folder: &Path, callers: Callers) -> Result<Wanted, Failure> {
+        let config: ProcessConfig = read_toml(&folder.join(format!("{}.toml", callers.role)))?;
+        let genesis = setup::read_genesis(&folder.join(&config.genesis))?.record().clone();
+        let mut chain = rosters::read(&folder.join(FOLDER), &genesis)?;
+        let new_rosters = follow(folder, &config, &mut chain).await;
+        let openings = openings(&config, &callers, &chain);
+        let known = file::read_if_exists(&folder.join(NAMES))?.map(|it| serde_json::from_slice(&it)).transpose();
+        let names =
+            resolve(&openings, &known.map_err(|it| unusable(&folder.join(NAMES), it))?.unwrap_or_default()).await;
+        let needs = host::needs(Path::new("/"), &folder.join(FOLDER), &callers.ssh_ports)?;
+        let rules = rules::render(&openings, &names, &needs);
+        Ok(Wanted { folder: folder.to_owned(), callers, genesis, chain, new_rosters, names, rules })
+    }
+
+    /// The host names that have never had an address.
+    pub(crate) fn unresolved(&self) -> impl Iterator<Item = &String> {
+        self.names.iter().filter(|(_, addresses)| addresses.is_empty()).map(|(name, _)| name)
+    }
+
+    fn table(&self) -> String {
+        format!("table inet redlatch_{}", self.callers.role)
+    }
+
+    /// A script that replaces the table in one transaction.
+    fn script(&self, definition: &str) -> String {
+        let (table, digest) = (self.table(), Digest::of(self.rules.as_bytes()));
+        format!(
+            "# Do not edit: redlatch firewall writes this file. Source {digest}\n{table}\ndelete {table}\n{definition}"
+        )
+    }
+
+    /// A script with the kernel's rules. It has only numbers, so a boot needs no resolver.
+    fn loaded(&self) -> Result<String, Failure> {
+        Ok(self.script(&nft(&["--stateless", "list", &self.table()], "")?))
+    }
+
+    /// Whether neither the wanted rules nor the kernel's have changed since the last load.
+    fn is_loaded(&self) -> bool {
+        self.loaded().is_ok_and(|it| file::read_file(&self.folder.join(RULES)).is_ok_and(|old| old == it.as_bytes()))
+    }
+
+    /// Loads and stores the rules. Returns the files that it has written. The caller holds the [`lock`].
+    pub(crate) fn apply(&self) -> Result<Vec<String>, Failure> {
+        let mut files = Vec::new();
+        let names = serde_json::json!(self.names).to_string();
+        if file::read_if_exists(&self.folder.join(NAMES))?.as_deref() != Some(names.as_bytes()) {
+            files.push((NAMES, names));
+        }
+        if !self.is_loaded() {
+            nft(&["--file", "-"], &self.script(&format!("{} {{\n{}}}\n", self.table(), self.rules)))?;
+            files.push((RULES, self.loaded()?));
+        }
+        if Callers::read(&self.folder)?.as_ref() != Some(&self.callers) {
+            files.push((CALLERS, toml::to_string(&self.callers).map_err(|it| unusable(Path::new(CALLERS), it))?));
+        }
+        let mut written = Vec::new();
+        if self.new_rosters > Some(0) {
+            rosters::keep(&self.folder.join(FOLDER), &self.genesis, &self.chain)?;
+            written.push(format!("{FOLDER}/rosters"));
+        }
+        for (name, text) in files {
+            file::replace_file(&self.folder.join(name), text.as_bytes(), Access::Public)?;
+            written.push(name.to_owned());
+        }
+        Ok(written)
+    }
+}
+
+/// Brings the rules up to date. Returns the files that it has written.
+///
+/// # Errors
+/// [`Failure`] if the party has no firewall, or if a file or `nft` fails. The loaded rules stay.
+pub async fn refresh(Firewall { folder }: &Firewall) -> Result<Vec<String>, Failure> {
+    let _lock = folder.join(FOLDER).exists().then(|| lock(folder)).transpose()?;
+    let callers = Callers::read(folder)?.ok_or_else(|| {
+        Failure::new(ExitCode::Usage, format!("{} has no firewall", folder.display()))
+            .hint("create it with redlatch install FILE --allow ADDRESS")
+    })?;
+    Wanted::find(folder, callers).await?.apply()
+}
+
+/// Keeps `install` and the timer apart.
+pub(crate) fn lock(folder: &Path) -> Result<std::fs::File, Failure> {
+    host::check_owner(folder)?;
+    file::create_private_folder(&folder.join(FOLDER))?;
+    host::check_owner(&folder.join(FOLDER))?;
+    Ok(rosters::lock(&folder.join(FOLDER).join("lock"))?)
+}
+
+/// What `doctor` reports.
+pub(crate) async fn trouble(folder: &Path) -> Option<Trouble> {
+    const REFRESH: &str = "run `redlatch firewall` as root";
+    let wanted = match Callers::read(folder) {
+        Ok(callers) => Wanted::find(folder, callers?).await,
+        Err(failure) => Err(failure),
+    };
+    let (severity, what, next) = match wanted {
+        Err(failure) => (Severity::Unknown, failure.text, REFRESH),
+        Ok(it) if it.loaded().is_err() => (Severity::Broken, "the rules are not loaded".to_owned(), REFRESH),
+        Ok(it) if !it.is_loaded() => (Severity::Broken, "the rules are stale".to_owned(), REFRESH),
+        Ok(it) => match it.unresolved().next() {
+            Some(name) => (Severity::Broken, format!("{name:?} has no address"), "add the name to DNS or /etc/hosts"),
+            None => {
+                let unit = host::idle_units(folder)?.pop()?;
+                (Severity::Soon, format!("{unit} is stopped or disabled"), "repeat `redlatch install` with --allow")
+            }
+        },
+    };
+    Some(Trouble { severity, place: FOLDER.to_owned(), what, next: next.to_owned() })
+}
+
+/// Extends the chain as far as the nodes prove it. Returns the number of new rosters. A failure changes nothing.
+async fn follow(folder: &Path, config: &ProcessConfig, chain: &mut RosterChain) -> Option<usize> {
+    let (mut tls, mut longer) = (config.tls.clone(), chain.clone());
+    for path in [&mut tls.certificate, &mut tls.key, &mut tls.authority] {
+        *path = folder.join(&path);
+    }
+    tls.roster.clear();
+    let dialer = Dialer::new(Credentials::load(&tls).ok()?);
+    let summary = nodes::rosters::follow(&dialer, &config.nodes, &mut longer, ROSTER_TIMEOUT).await.ok()?;
+    *chain = longer;
+    Some(summary.taken)
+}
+
+/// Who calls the process, and what it calls. A configured node counts before a roster names it, as a recovery needs.
+fn openings(config: &ProcessConfig, callers: &Callers, chain: &RosterChain) -> Vec<Opening> {
+    let directory = Directory::default();
+    directory.learn_roster(chain.roster());
+    let current = |service, configured: &BTreeMap<String, String>| {
+        let seats = directory.addresses(service, configured).into_iter().filter(|(name, _)| !chain.has_removed(name));
+        Vec::from_iter(seats.filter_map(|(_, address)| host_and_port(&address)))
+    };
+    let (nodes, verifiers) = (current(Service::Node, &config.nodes), current(Service::Verifier, &BTreeMap::new()));
+    let seats = callers.seats.iter().filter(|(name, _)| !chain.has_removed(name)).flat_map(|(_, hosts)| hosts);
+    let all = nodes.iter().chain(&verifiers).map(|(host, _)| host).chain(seats.clone()).chain(&callers.allow);
+    let listeners = [
+        ("red", Line::Red, seats.cloned().collect()),
+        ("hold", Line::Incoming, callers.allow.clone()),
+        ("service", Line::Incoming, all.cloned().collect()),
+    ];
+    let incoming =
+        listeners.map(|(key, line, hosts)| Some(Opening { line, hosts, port: config.listen.get(key)?.port() }));
+    let called = nodes.into_iter().chain(config.actuator.as_deref().and_then(host_and_port));
+    let outgoing = called.map(|(host, port)| Opening { line: Line::Outgoing, hosts: [host].into(), port });
+    incoming.into_iter().flatten().chain(outgoing).collect()
+}
+
+fn host_and_port(address: &str) -> Option<(String, u16)> {
+    let (host, port) = address.rsplit_once(':')?;
+    Some((host.to_owned(), port.parse().ok()?))
+}
+
+/// Resolves all host names at the same time. A name without an answer keeps its known addresses.
+async fn resolve(openings: &[Opening], known: &Names) -> Names {
+    let names = BTreeSet::from_iter(openings.iter().flat_map(|it| &it.hosts).filter(|it| Network::parse(it).is_none()));
+    let lookups = names.into_iter().map(|name| {
+        let (last, name) = (known.get(name).cloned().unwrap_or_default(), name.clone());
+        world::blocking(move || {
+            let found = (name.as_str(), 0).to_socket_addrs().map_or(last, |all| all.map(|it| it.ip()).collect());
+            (name, found)
+        })
+    });
+    join_all(Vec::from_iter(lookups)).await.into_iter().collect()
+}
+
+fn read_toml<T: DeserializeOwned>(path: &Path) -> Result<T, Failure> {
+    host::check_owner(path)?;
+    serde_json::from_value(config::load(&Sources::none().file(path))?).map_err(|it| unusable(path, it))
+}
+
+fn unusable(path: &Path, why: impl std::fmt::Display) -> Failure {
+    Failure::new(ExitCode::Usage, format!("the firewall cannot use {}: {why}", path.display()))
+        .hint("correct that, and repeat the command as root")
+}

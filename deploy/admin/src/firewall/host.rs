@@ -1,0 +1,140 @@
+//! What the firewall reads from the host's configuration, and the programs that it runs.
+
+use std::collections::BTreeSet;
+use std::io::{self, Seek, Write};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::process::Command;
+
+use redlatch_client::{ExitCode, Failure, environment};
+use redlatch_link::file;
+
+use super::rules::{Needs, Network, Servers};
+use super::unusable;
+
+const UNITS: [&str; 2] = ["redlatch-firewall-boot.service", "redlatch-firewall.timer"];
+const RESOLVER_FILES: &str = "etc/resolv.conf run/systemd/resolve/resolv.conf";
+const RESOLVER_ACCOUNTS: [&str; 4] = ["systemd-resolve", "unbound", "dnsmasq", "bind"];
+const TIME_FILES: &str = "etc/systemd/timesyncd.conf etc/chrony.conf etc/chrony/chrony.conf etc/chrony/conf \
+    etc/chrony/sources etc/ntp.conf etc/ntpsec/ntp.conf";
+const TIME_ACCOUNTS: [&str; 5] = ["systemd-timesync", "_chrony", "chrony", "ntp", "ntpsec"];
+const SSH_FILES: &str = "etc/ssh/sshd_config etc/systemd/system/ssh.socket etc/systemd/system/sshd.socket";
+
+/// Reads the configuration below `root`, and the administrator's rules in `folder`.
+pub(super) fn needs(root: &Path, folder: &Path, seen_ssh_ports: &BTreeSet<u16>) -> Result<Needs, Failure> {
+    let passwd = std::fs::read_to_string(root.join("etc/passwd")).unwrap_or_default();
+    let uid = |name: &&str| {
+        passwd.lines().find(|it| it.split(':').next() == Some(name))?.split(':').nth(2)?.parse::<u32>().ok()
+    };
+    let servers = |hosts: &[String], accounts: &[&str]| Servers {
+        addresses: hosts.iter().filter_map(|it| Network::parse(it.split('%').next()?)).collect(),
+        accounts: accounts.iter().filter_map(uid).collect(),
+    };
+    let clocks = settings(root, TIME_FILES, &["ntp", "fallbackntp", "server", "pool", "peer"]);
+    let mut time_servers = servers(&clocks, &TIME_ACCOUNTS);
+    // Any name may be a pool, which gives each caller other addresses. Some daemons open their sockets as root.
+    time_servers.accounts.extend(clocks.iter().any(|it| Network::parse(it).is_none()).then_some(0));
+    let ssh = settings(root, SSH_FILES, &["port", "listenaddress", "listenstream"]);
+    let own = |name: &str| -> Result<String, Failure> {
+        check_owner(&folder.join(name))?;
+        Ok(String::from_utf8_lossy(&file::read_if_exists(&folder.join(name))?.unwrap_or_default()).into_owned())
+    };
+    Ok(Needs {
+        ssh_ports: ssh.iter().filter_map(|it| port(it)).chain([22]).chain(seen_ssh_ports.clone()).collect(),
+        resolvers: servers(&settings(root, RESOLVER_FILES, &["nameserver"]), &RESOLVER_ACCOUNTS),
+        time_servers,
+        own_input: own("input.nft")?,
+        own_output: own("output.nft")?,
+    })
+}
+
+/// The values of lines like `KEY VALUE OPTION…` and `KEY=VALUE…`, in each file and in its folder `FILE.d`.
+fn settings(root: &Path, files: &str, keys: &[&str]) -> Vec<String> {
+    let paths = files.split(' ').flat_map(|name| {
+        let parts = std::fs::read_dir(root.join(format!("{name}.d"))).into_iter().flatten().flatten();
+        parts.map(|it| it.path()).chain([root.join(name)])
+    });
+    let texts = Vec::from_iter(paths.filter_map(|it| std::fs::read(it).ok())).join(&b'\n');
+    let mut values = Vec::new();
+    for line in String::from_utf8_lossy(&texts).to_lowercase().lines().filter_map(|it| it.split('#').next()) {
+        let mut words = line.split([' ', '\t', '=', '"']).filter(|it| !it.is_empty());
+        if words.next().is_some_and(|it| keys.contains(&it)) {
+            values.extend(words.take(if line.contains('=') { usize::MAX } else { 1 }).map(str::to_owned));
+        }
+    }
+    values
+}
+
+/// The port in `PORT` or `HOST:PORT`.
+fn port(text: &str) -> Option<u16> {
+    text.rsplit(':').next().filter(|_| Network::parse(text).is_none())?.parse().ok()
+}
+
+/// The ports of this ssh session and of the running ssh servers. A server's command line can set its port.
+pub(crate) fn ssh_ports_in_use() -> Vec<u16> {
+    let sockets = run("ss", &["-Hltnpe", "not src 127.0.0.0/8 and not src [::1]"], "").unwrap_or_default();
+    let session = environment::variable("SSH_CONNECTION").unwrap_or_default();
+    let session = session.to_string_lossy();
+    let servers = sockets.lines().filter(|it| it.contains("\"sshd\"") || it.contains("\"dropbear\""));
+    // Any account can give a process such a name, but `ss` then shows its uid.
+    let of_root = servers.filter(|it| !it.contains(" uid:"));
+    of_root.chain([&*session]).filter_map(|it| port(it.split_whitespace().nth(3)?)).collect()
+}
+
+/// Refuses a file or folder through which another account could change the rules.
+pub(super) fn check_owner(path: &Path) -> Result<(), Failure> {
+    let trusted = [0, rustix::process::geteuid().as_raw()];
+    let others = |gid| if gid == 0 { 0o002 } else { 0o022 };
+    match path.metadata().is_ok_and(|it| !trusted.contains(&it.uid()) || it.mode() & others(it.gid()) != 0) {
+        true => Err(unusable(path, "an account other than root can write it")),
+        false => Ok(()),
+    }
+}
+
+/// The units that are stopped or disabled. `None` if no unit reads this folder.
+pub(super) fn idle_units(folder: &Path) -> Option<Vec<&'static str>> {
+    let has_systemd = ["/run/systemd/system", "/etc/systemd/system"].iter().all(|it| Path::new(it).exists());
+    let is_idle = |unit: &&str| ["is-enabled", "is-active"].iter().any(|it| run("systemctl", &[it, unit], "").is_err());
+    (has_systemd && folder == Path::new("/etc/redlatch")).then(|| UNITS.into_iter().filter(is_idle).collect())
+}
+
+/// Enables and starts the idle units, and returns them. `None` if no unit reads this folder.
+pub(crate) fn enable_units(folder: &Path) -> Result<Option<Vec<&'static str>>, Failure> {
+    let idle = idle_units(folder);
+    for unit in idle.iter().flatten() {
+        run("systemctl", &["enable", "--now", unit], "").map_err(|error| {
+            Failure::new(ExitCode::Error, format!("cannot start {unit}: {error}"))
+                .hint("install this release's package of the sentinel or the actuator, and repeat the command")
+        })?;
+    }
+    Ok(idle)
+}
+
+pub(super) fn nft(arguments: &[&str], script: &str) -> Result<String, Failure> {
+    run("nft", arguments, script).map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound => {
+            Failure::new(ExitCode::Usage, "the firewall needs the program nft, which is missing")
+                .hint("install the package nftables, and repeat the command")
+        }
+        _ => Failure::new(ExitCode::Error, format!("nft has failed: {error}"))
+            .hint("run the command as root; if the message shows a rule of yours, correct it"),
+    })
+}
+
+fn run(program: &str, arguments: &[&str], input: &str) -> io::Result<String> {
+    let mut path = environment::variable("PATH").unwrap_or_else(|| "/usr/bin".into());
+    path.push(":/usr/sbin");
+    let mut command = Command::new(program);
+    if !input.is_empty() {
+        // A pipe could end early, and a part of the script would only delete the table.
+        let mut file = tempfile::tempfile()?;
+        file.write_all(input.as_bytes())?;
+        file.rewind()?;
+        command.stdin(file);
+    }
+    let output = command.args(arguments).env("PATH", path).output()?;
+    match output.status.success() {
+        true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
+        false => Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim())),
+    }
+}

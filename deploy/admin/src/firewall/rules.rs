@@ -1,0 +1,91 @@
+//! Renders the chains of the firewall. Only numbers and the administrator's own rules reach the text.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use super::Names;
+
+/// IPv6 finds no neighbour and no router without these messages.
+const NEIGHBOURS: &str = "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert, nd-router-solicit, nd-router-advert, \
+    mld-listener-query, mld-listener-report, mld2-listener-report } accept";
+/// DNS, also over TLS.
+const DNS: &str = "meta l4proto { tcp, udp } th dport { 53, 853 }";
+/// NTP, and the key exchange of NTS.
+const TIME: &str = "meta l4proto { tcp, udp } th dport { 123, 4460 }";
+
+/// An IP address, with the length of its prefix if it names a range.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Network(IpAddr, Option<u8>);
+
+impl Network {
+    pub(crate) fn parse(text: &str) -> Option<Network> {
+        let (address, length) = text.split_once('/').map_or((text, None), |(address, it)| (address, Some(it)));
+        let address = address.trim_matches(['[', ']']).parse::<IpAddr>().ok()?.to_canonical();
+        let length = length.map(str::parse::<u8>).transpose().ok()?;
+        (length <= Some(if address.is_ipv4() { 32 } else { 128 })).then_some(Network(address, length))
+    }
+
+    /// A rule that accepts `traffic` if this network is its `saddr` or `daddr`.
+    fn accept(self, side: &str, traffic: &str) -> String {
+        let family = if self.0.is_ipv4() { "ip" } else { "ip6" };
+        let length = self.1.map(|it| format!("/{it}")).unwrap_or_default();
+        format!("{family} {side} {}{length} {traffic} accept\n", self.0)
+    }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Line {
+    /// Incoming, and no later rule can add a caller.
+    Red,
+    Incoming,
+    Outgoing,
+}
+
+/// A TCP port, and the names, addresses or ranges at the other end.
+pub(super) struct Opening {
+    pub line: Line,
+    pub hosts: BTreeSet<String>,
+    pub port: u16,
+}
+
+/// The servers of one protocol that all processes may ask, and the accounts that may ask any server.
+pub(super) struct Servers {
+    pub addresses: BTreeSet<Network>,
+    pub accounts: BTreeSet<u32>,
+}
+
+/// What the host itself needs.
+pub(super) struct Needs {
+    pub ssh_ports: BTreeSet<u16>,
+    pub resolvers: Servers,
+    pub time_servers: Servers,
+    pub own_input: String,
+    pub own_output: String,
+}
+
+pub(super) fn render(openings: &[Opening], names: &Names, needs: &Needs) -> String {
+    let (mut input, mut output) = (String::new(), String::new());
+    for Opening { line, hosts, port } in openings {
+        let resolved = hosts.iter().filter_map(|it| names.get(it)).flatten().map(|it| Network(*it, None));
+        let networks = BTreeSet::from_iter(hosts.iter().filter_map(|it| Network::parse(it)).chain(resolved));
+        let (chain, side) = if *line == Line::Outgoing { (&mut output, "daddr") } else { (&mut input, "saddr") };
+        chain.extend(networks.iter().map(|it| it.accept(side, &format!("tcp dport {port}"))));
+        chain.extend((*line == Line::Red).then(|| format!("tcp dport {port} drop\n")));
+    }
+    for (servers, traffic) in [(&needs.resolvers, DNS), (&needs.time_servers, TIME)] {
+        output.extend(servers.addresses.iter().map(|it| it.accept("daddr", traffic)));
+        output.extend(servers.accounts.iter().map(|it| format!("meta skuid {it} {traffic} accept\n")));
+    }
+    for port in &needs.ssh_ports {
+        input += &format!("tcp dport {port} accept\n");
+        // The kernel has not tracked the session that loads the first rules.
+        output += &format!("tcp sport {port} tcp flags & ack == ack accept\n");
+    }
+    let Needs { own_input, own_output, .. } = needs;
+    format!(
+        include_str!("chains.nft"),
+        neighbours = NEIGHBOURS,
+        input = input + own_input,
+        output = output + own_output
+    )
+}

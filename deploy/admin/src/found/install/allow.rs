@@ -1,0 +1,74 @@
+//! `install --allow`: creates the firewall of a sentinel or an actuator.
+
+use redlatch_client::{ExitCode, Failure};
+
+use super::Installation;
+use super::public_file::PublicFile;
+use crate::Advised;
+use crate::firewall::{self, Callers, Network, Wanted};
+use crate::found::enrolment::{self, PartyRole};
+use crate::found::init;
+
+const NO_FIREWALL: &str = "to create a firewall, repeat this command with --allow ADDRESS for each machine of people, \
+    gates, runners and effectors";
+const NO_UNITS: &str = "no unit serves this firewall: run redlatch firewall at each boot, and then every few seconds";
+
+/// Parses a value of `--allow`.
+pub(super) fn address(text: &str) -> Result<String, &'static str> {
+    let text = text.trim().to_lowercase();
+    let is_valid = Network::parse(&text).is_some() || enrolment::check_address(&text).is_ok();
+    is_valid.then_some(text).ok_or("write an IP address, a range like 192.0.2.0/24, or a host name, without a port")
+}
+
+impl Installation<'_> {
+    /// Loads the rules, and starts their units. Returns the files and units that have changed.
+    pub(super) fn install_firewall(&self) -> Result<Advised<Vec<String>>, Failure> {
+        if self.arguments.allow.is_empty() {
+            let is_guarded = matches!(self.party.role, PartyRole::Sentinel | PartyRole::Actuator);
+            let is_missing = is_guarded && matches!(Callers::read(&self.folder), Ok(None));
+            return Ok(Advised::new(Vec::new()).and_if(is_missing, NO_FIREWALL));
+        }
+        let _lock = firewall::lock(&self.folder)?;
+        let stored = Callers::read(&self.folder)?;
+        let is_first = stored.is_none();
+        let wanted = block_on(Wanted::find(&self.folder, self.callers(stored.unwrap_or_default())))?;
+        let refuse = |why: &str, hint: &str| {
+            Err(Failure::new(ExitCode::Refused, format!("the firewall is unchanged, because {why}")).hint(hint))
+        };
+        if let Some(name) = wanted.unresolved().find(|it| is_first || self.arguments.allow.contains(it)) {
+            return refuse(&format!("{name:?} has no address"), "correct the name, or add it to DNS or /etc/hosts");
+        }
+        // The process may call nodes that the genesis lacks.
+        if is_first && wanted.new_rosters.is_none() && !init::is_empty(&self.data)? {
+            let hint = "repeat the command while the nodes run; [nodes] of the configuration needs a current node";
+            return refuse("no node shows the roster", hint);
+        }
+        let mut written = wanted.apply()?;
+        let units = firewall::enable_units(&self.folder)?;
+        written.extend(units.iter().flatten().map(|it| (*it).to_owned()));
+        Ok(Advised::new(written).and_if(units.is_none(), NO_UNITS))
+    }
+
+    /// Keeps the stored seats of the same bundle, because the administrator may have corrected their addresses.
+    fn callers(&self, mut stored: Callers) -> Callers {
+        let (role, bundle) = (self.party.role, self.public.fingerprint());
+        if let PublicFile::Bundle(file) = self.public
+            && stored.bundle != bundle
+        {
+            let caller = if role == PartyRole::Sentinel { PartyRole::Verifier } else { PartyRole::Sentinel };
+            let seats = file.plan.parties.iter().filter(|it| it.role == caller);
+            stored.seats = seats.map(|it| (it.name.clone(), vec![it.address.clone()])).collect();
+        }
+        stored.ssh_ports.extend(firewall::ssh_ports_in_use().into_iter().filter(|it| *it != 22));
+        Callers { role: role.to_string(), bundle, allow: self.arguments.allow.iter().cloned().collect(), ..stored }
+    }
+}
+
+/// Uses a thread of its own, because the caller's thread may already have a runtime.
+fn block_on(work: impl Future<Output = Result<Wanted, Failure>> + Send) -> Result<Wanted, Failure> {
+    let run = || match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+        Ok(runtime) => runtime.block_on(work),
+        Err(error) => Err(Failure::new(ExitCode::Error, format!("cannot start the async runtime: {error}"))),
+    };
+    std::thread::scope(|scope| scope.spawn(run).join()).unwrap_or_else(|it| std::panic::resume_unwind(it))
+}
