@@ -56,6 +56,24 @@ if [ ! -x "$KUBERNETES_VALIDATE/bin/kubernetes-validate" ]; then
     "$KUBERNETES_VALIDATE/bin/python" -m pip install --quiet --root-user-action ignore "kubernetes-validate==$validator"
 fi
 
+lint=26.11.0
+export ANSIBLE_LINT="$CARGO_TARGET_DIR/interop/ansible-lint-$lint"
+if [ ! -x "$ANSIBLE_LINT/bin/ansible-lint" ]; then
+    rm -rf "$ANSIBLE_LINT"
+    conda "$ANSIBLE_LINT" python=3.12 pip
+    "$ANSIBLE_LINT/bin/python" -m pip install --quiet --root-user-action ignore "ansible-lint==$lint"
+fi
+
+# The files of an empty server. The test's servers reach no mirror, so they have the packages' dependencies.
+of_debian=systemd-sysv,dbus,openssh-server,python3,git,bubblewrap,ca-certificates,nftables,procps,make,faketime
+export DEBIAN_TREE="$CARGO_TARGET_DIR/interop/debian"
+if [ "$(id -u)" -eq 0 ] && [ "$(cat "$DEBIAN_TREE/installed" 2>/dev/null)" != "$of_debian" ]; then
+    rm -rf --one-file-system "$DEBIAN_TREE"
+    unshare --mount mmdebstrap --quiet --variant=apt --include="$of_debian" --dpkgopt=force-unsafe-io \
+        "$(. /etc/os-release && echo "$VERSION_CODENAME")" "$DEBIAN_TREE"
+    echo "$of_debian" >"$DEBIAN_TREE/installed"
+fi
+
 # The package has the descriptions of all versions of GitHub, so only one file is unpacked.
 octokit=24.0.0
 described="$CARGO_TARGET_DIR/interop/octokit-$octokit"
@@ -91,7 +109,7 @@ run() {
 export -f run
 export logs
 tests=(tests/interop/*.sh)
-printf '%s\n' tests/interop/{gitea,projects,console}.sh "${tests[@]}" | awk '!seen[$0]++' |
+printf '%s\n' tests/interop/{servers,gitea,projects,console}.sh "${tests[@]}" | awk '!seen[$0]++' |
     xargs -P 3 -n 1 bash -c 'run "$0"'
 passed="$(grep -c ' passed after ' "$logs/results" || true)"
 failed=$((${#tests[@]} - passed))

@@ -120,6 +120,8 @@ begin() {
 begin redlatch
 scripts redlatch-relay redlatch-effector
 put 644 usr/lib/systemd/system deploy/systemd/redlatch-{gate@.service,relay.service,effector.service,backup.service,backup.timer}
+# Sentinel and actuator share these units, and only one package can own a file.
+put 644 usr/lib/systemd/system deploy/systemd/redlatch-firewall*
 grep "^u redlatch-relay " deploy/systemd/redlatch.sysusers | install -D -m 644 /dev/stdin "$root/usr/lib/sysusers.d/redlatch-relay.conf"
 grep "^u redlatch-effector " deploy/systemd/redlatch.sysusers | install -D -m 644 /dev/stdin "$root/usr/lib/sysusers.d/redlatch-effector.conf"
 put 644 usr/share/doc/redlatch/examples/actions deploy/actions/*
@@ -132,14 +134,18 @@ done
 # Units and alerts name these pages.
 put 644 usr/share/doc/redlatch README.md SECURITY.md
 cp -r --no-preserve=mode docs "$root/usr/share/doc/redlatch"
-package redlatch ", git (>= 1:2.36)" "authority between agents and what cannot be undone: command-line tool and gate"
+# Ansible finds the collection here by itself.
+install -d "$root/usr/share/ansible/collections/ansible_collections/redlatch"
+cp -r --no-preserve=mode deploy/ansible "$root/usr/share/ansible/collections/ansible_collections/redlatch/organism"
+put 644 usr/share/doc/redlatch/examples deploy/ansible/inventory.yml
+package redlatch ", git (>= 1:2.36)"$'\nSuggests: ansible-core' "authority between agents and what cannot be undone: command-line tool and gate"
 
 for process in "${processes[@]}"; do
     name="redlatch-$process" needs=", redlatch (= $version), systemd (>= 250)"
     begin "$name"
     scripts "$name"
     put 644 usr/lib/systemd/system "deploy/systemd/$name.service"
-    put 644 "usr/share/doc/$name/examples" $(ls deploy/{config,nftables}/"$process".* 2>/dev/null)
+    put 644 "usr/share/doc/$name/examples" deploy/config/"$process".*
     install -d "$root/usr/lib/sysusers.d"
     grep "^u $name " deploy/systemd/redlatch.sysusers > "$root/usr/lib/sysusers.d/$name.conf"
     if [ "$process" = verifier ]; then
@@ -149,6 +155,9 @@ for process in "${processes[@]}"; do
     if [ "$process" = runner ]; then
         put 644 "usr/share/doc/$name/examples/providers" deploy/providers/*
         needs="$needs, git, bubblewrap (>= 0.8), util-linux"$'\nRecommends: git-lfs'
+    fi
+    if [ "$process" = sentinel ] || [ "$process" = actuator ]; then
+        needs="$needs"$'\nRecommends: nftables'
     fi
     if [ "$process" = brain ]; then
         needs="$needs, git"$'\nSuggests: poppler-utils'

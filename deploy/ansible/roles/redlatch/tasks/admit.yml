@@ -1,0 +1,29 @@
+- name: Say what the persons do
+  when: not ansible_check_mode
+  ansible.builtin.debug:
+    msg: >-
+      Persons approve {{ redlatch_enrolled.answer.party }} in their console.
+      Read its fingerprint to them: {{ redlatch_enrolled.answer.fingerprint }}
+
+- name: Wait for the admission
+  delegate_to: "{{ redlatch_operator }}"
+  register: redlatch_admitted
+  redlatch.organism.tool:
+    words:
+      - "{{ redlatch_client }}"
+      - [admit, "{{ redlatch_public }}/{{ inventory_hostname }}.enrol"]
+      - out: "{{ redlatch_public }}/{{ inventory_hostname }}.admission"
+        wait: "{{ redlatch_wait }}"
+        repository: "{{ [redlatch_repository ~ '=' ~ redlatch_url] if redlatch_role == 'gate' else [] }}"
+      - "{{ redlatch_admit }}"
+
+- name: Install the admission
+  vars:
+    redlatch_file: {FILE: "public/{{ inventory_hostname }}.admission", fingerprint: "{{ redlatch_admitted.answer.fingerprint }}"}
+  when: not ansible_check_mode
+  ansible.builtin.include_tasks: install.yml
+
+- name: Wait for the process
+  when: not ansible_check_mode and redlatch_unit != ''
+  changed_when: false
+  ansible.builtin.command: timeout {{ redlatch_health_wait }} systemctl start {{ redlatch_unit }}

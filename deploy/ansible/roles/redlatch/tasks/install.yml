@@ -1,0 +1,27 @@
+# Installs `redlatch_file` with the inventory's options, and starts the party's process.
+- name: Install the configuration
+  vars:
+    redlatch_callers: "{{ groups.gates | d([]) + groups.effectors | d([]) + (groups.runners | d([]) if redlatch_role == 'sentinel' else []) }}"
+    redlatch_has_firewall: "{{ redlatch_role in ['sentinel', 'actuator'] and redlatch_people is defined }}"
+  # A connected gate does not need the administrator's token again. Check mode cannot compare installed options.
+  when: not redlatch_has.is_connected and not (ansible_check_mode and redlatch_has.installed != '')
+  register: redlatch_installed
+  redlatch.organism.tool:
+    words:
+      - install
+      - "{{ redlatch_file }}"
+      - folder: "{{ redlatch_enrolled.answer.file | d(redlatch_has.folder ~ '/') | dirname }}"
+        allow: "{{ [redlatch_people, redlatch_callers | map('extract', redlatch_addresses) | list] if redlatch_has_firewall else [] }}"
+      - "{{ redlatch_install }}"
+      - "{{ ['--connect', redlatch_url, '--', '--yes'] if redlatch_connect is defined else [] }}"
+      - "{{ redlatch_connect | d({}) }}"
+
+- name: Start the process
+  when:
+    - redlatch_unit != '' and not (redlatch_has.is_enabled and redlatch_has.is_started)
+    - not ansible_check_mode or redlatch_package in redlatch_has.packages
+  ansible.builtin.systemd:
+    name: "{{ redlatch_unit }}"
+    enabled: true
+    state: started
+    no_block: true

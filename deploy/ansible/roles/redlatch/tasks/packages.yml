@@ -1,0 +1,23 @@
+# Installs the packages in `redlatch_wanted`. That starts and restarts nothing.
+- name: Check the folder of packages
+  ansible.builtin.import_tasks: one_version.yml
+
+- name: Send the packages
+  loop: "{{ redlatch_wanted }}"
+  ansible.builtin.copy:
+    src: "{{ redlatch_package_folder }}/{{ item }}{{ redlatch_ending }}"
+    dest: /var/cache/{{ item }}.deb
+    mode: "0644"
+
+# The module apt takes one file at a time, but these packages must change together.
+- name: Install the packages
+  environment: {DEBIAN_FRONTEND: noninteractive}
+  changed_when: true
+  ansible.builtin.shell:
+    chdir: /var/cache
+    cmd: |
+      set -e -- ./{{ redlatch_wanted | join('.deb ./') }}.deb
+      {{ '' if redlatch_has.packages else 'apt-get update' }}
+      [ -z "$(dpkg --audit)" ] || dpkg --install "$@" || dpkg --configure --pending || true
+      apt-get install --yes --allow-downgrades --no-remove -o DPkg::Lock::Timeout=300 "$@"
+      rm "$@"

@@ -1,0 +1,96 @@
+# The life of one organism. Each part continues from the previous one.
+
+refuses_bad_hosts() {
+    on sentinel 'printf "#!/bin/sh\nexec faketime -f -1h python3 \"\$@\"" | install /dev/stdin /opt/late-python'
+    on actuator mount -t tmpfs -o size=1m none /var/cache
+    on build 'mkdir /etc/redlatch && echo other >/etc/redlatch/genesis.cbor'
+    on n3 mount --bind /dev/null /etc/resolv.conf
+    printf '%s\n' 'sentinel ansible_python_interpreter=/opt/late-python' 'v1 redlatch_domain=b' 'v4 ansible_host=n2.example.com' >faults.ini
+    expect 2 'The clock of this host differs' play found -i faults.ini
+    said 'less than 1 GiB free in /var/cache' && said 'belongs to another organism' && said 'cannot resolve n1.example.com'
+    said 'so they fail together' && said 'may share a server' && unchanged
+    on actuator umount /var/cache && on build rm -r /etc/redlatch && on n3 umount /etc/resolv.conf
+
+    expect 0 changed= play found --check --limit olga,n1
+    on n1 test ! -e /usr/bin/redlatch && [ ! -e redlatch-acme ] || fail '--check has changed something'
+}
+
+founds() {
+    local fingerprint person job
+    enrol_person anna && enrol_person ben
+    printf '%s redlatch_domain=a\n' n3 v3 v4 >faults.ini
+    expect 2 'place them in at least 3' play found -i faults.ini
+    expect 0 'servers: at least 7' play found --limit olga,n3,v3,v4
+    fingerprint="$(unshare --net redlatch -o json found sign public/founding.toml --root media/a --root media/b \
+        --out public/acme.bundle --yes 2>answer | jq -r '.fingerprint | gsub(" "; "")')"
+    expect 2 'the fingerprint is not the one' play found --limit olga -e redlatch_fingerprint=1234
+
+    play found -e "redlatch_fingerprint=$fingerprint" >/dev/null &
+    job=$!
+    for person in anna ben; do
+        await "party  " as $person redlatch install public/acme.bundle --folder $person/redlatch --agree --fingerprint "$fingerprint"
+    done
+    start console.log as anna redlatch --config anna/redlatch/client.toml console --repository "demo=$url"
+    approving $job
+    ! grep -rq 'PRIVATE KEY' public || fail 'a private key has travelled'
+    on v4 "! grep -rqsF $(cat admin.token) /etc/redlatch /tmp /var/lib/redlatch-gate /var/log/journal ~ --exclude='system*'" ||
+        fail "the relay's server has the administrator's token"
+    rm admin.token
+}
+
+lands_by_a_comment() {
+    lands first &
+    approving $!
+}
+
+changes_nothing() {
+    expect 0 changed=0 play found && unchanged
+    expect 0 changed=1 play backup
+    expect 0 leaves redlatch snapshot verify backups/acme
+}
+
+replaces_a_node() {
+    power_on h
+    on n2 systemctl disable --quiet --now redlatch-node
+    sed -i 's/n2: .*/n4: {redlatch_domain: b, redlatch_admit: {replaces: n2}}/' inventory.yml
+    play add --limit olga,n4 >/dev/null &
+    approving $!
+    await 'n1 n3 n4.' ask '[.nodes[].name] | sort | join(" ") + "."' status
+    await 10.77.0.18 on sentinel nft list ruleset
+}
+
+upgrades() {
+    local upgrade=(play upgrade -e redlatch_packages=newer) job draft
+    package newer 1800000001
+    expect 2 'No server has changed' "${upgrade[@]}" --limit olga,sentinel,actuator
+    draft="$(echo public/builds-*.toml)"
+    expect 0 act unshare --net redlatch root sign "$draft" --key media/a/root.key --out "${draft%toml}act" --yes
+
+    # The organism is green without one verifier, but a second restart would end that.
+    on v3 systemctl stop redlatch-verifier
+    { ! "${upgrade[@]}" --limit olga,v1 -e redlatch_health_wait=4 >/dev/null; } &
+    approving $!
+    said 'To go back'
+    on v1 cat /usr/bin/redlatch-verifier | cmp --silent - programs/redlatch-verifier && fail 'v1 was upgraded beside an outage'
+
+    # The upgrade begins with v3. A landing waits all the time.
+    "${upgrade[@]}" >/dev/null &
+    job=$!
+    { lands during && await "Ask every party" cat play.log; } &
+    approving $!
+    wait $job || fail 'the upgrade has failed'
+    same "$(ask '[.parties[].build_id] | unique[]' upgrade check)" \
+        "$(sha256sum programs/*-{node,verifier,sentinel,actuator} | cut -c -64 | sort)" 'the builds'
+    expect 0 changed=0 "${upgrade[@]}" --limit olga,n1,sentinel,demo-gate && unchanged
+}
+
+returns_after_a_power_cut() {
+    power_off "${!servers[@]}"
+    expect 4 UNREACHABLE play upgrade --limit olga,n1
+    power_on "${!servers[@]}"
+    await green ask .state status
+    expect 0 'policy drop' on sentinel nft list ruleset
+    expect 124 '' on build timeout 1 bash -c "': </dev/tcp/actuator.example.com/7700'"
+    expect 0 stored olga red raise --scope everything --reason 'a drill'
+    await true ask '.outbox.open == [] and (.latches[0].acknowledged_at | type) == "string"' red show
+}
