@@ -9,6 +9,7 @@ mount --bind "$(dirname "$(command -v redlatch)")" /media/a
 printf '#!/bin/sh\necho "Environment=A=b \\"HOME=/srv/unit home\\""\n' > /media/b/systemctl; chmod +x /media/b/systemctl
 redlatch init --dev /etc/redlatch; cd /etc/redlatch
 find . -type d -exec chmod 755 {} +
+find . -type f ! -name '*.key' ! -name '*.passphrase' -exec chmod 644 {} +
 mkdir '/srv/unit home' verifiers/v1/data -p
 printf '[safe]\ndirectory = *\n[url "/srv/"]\ninsteadOf = unit:\n' > '/srv/unit home/.gitconfig'
 git init -qb main /srv/demo; git -C /srv/demo -c user.name=a -c user.email=a@example.org commit -qm first --allow-empty
@@ -70,4 +71,21 @@ fn tries_files_a_fetch_and_a_push_as_the_account_of_the_service() {
         assert_shows(&doctor(&host, folder), &[], &["the account"]);
     }
     assert_eq!(refs(), before);
+}
+
+#[test]
+fn root_enrols_a_gate_as_the_owner_of_its_folder() {
+    if !rustix::process::geteuid().is_root() {
+        return;
+    }
+    let network = Network::of(&["a"]);
+    let host = network.machine("a", Link::Host);
+    host.done(r#"chmod 755 /etc /etc/redlatch /media && mount --bind "$(dirname "$(command -v redlatch)")" /media/a"#);
+    for (role, folder) in [("gate", "/etc/redlatch/gate-app"), ("effector", "/etc/redlatch/effector")] {
+        host.done(&format!("install -d -o 990 -g 990 {folder}"));
+        let enrol = |name| format!("/media/a/redlatch enrol {role} {name} --folder {folder}");
+        assert_eq!(host.done(&enrol("first")), host.done(&enrol("first")));
+        host.run(&enrol("second")).assert_exit(2, &["has the keys of gate/first"]);
+        assert_eq!(host.done(&format!("find {folder} ! -uid 990")), "");
+    }
 }

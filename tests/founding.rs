@@ -232,7 +232,9 @@ impl Story {
             (self.machines["anna"].run(agree).code == Some(0)).then_some(())
         });
         self.types("anna", agree);
-        self.types("ben", agree);
+        let both = "redlatch install acme.bundle --folder ~/redlatch --agree";
+        assert!(!self.machines["ben"].run(&format!("{both} --fingerprint 0")).out.contains("agreed"));
+        assert!(self.machines["ben"].done(both).contains("agreed"));
         self.types("olga", "redlatch found start acme.bundle");
         let install = format!("redlatch install acme.bundle --folder {GATE} --repo {BARE}");
         self.types(GIT, &install);

@@ -145,6 +145,9 @@ impl<'a> EvaluatorFactory<'a> {
         Ok(match name {
             "git" => {
                 for (name, exceptions) in &config.repositories {
+                    // Only the rules can be checked before persons add the repository's URL.
+                    let name =
+                        if config.git.has_only_hosts() && exceptions.source.is_empty() { "" } else { name.as_str() };
                     let git = exceptions.applied(&config.git, name, &config.git.source);
                     git.evaluator(&self.repositories.first.quarantine)?;
                 }
@@ -222,10 +225,12 @@ impl<'a> EvaluatorFactory<'a> {
 mod tests {
     use redlatch_link::config::{Sources, load};
     use redlatch_types::SigningKey;
+    use redlatch_types::records::Text;
 
     use super::*;
     use crate::VerifierConfig;
     use crate::evaluate::evidence::AttestationConfig;
+    use crate::evaluate::git::HostConfig;
     use crate::evaluate::testing;
 
     fn config() -> EvaluateConfig {
@@ -271,6 +276,19 @@ mod tests {
             let failure = panel(&changed).err().expect("refused").to_string();
             assert!(failure.starts_with(&format!("`{key}`")), "{at}: {failure}");
         }
+    }
+
+    #[test]
+    fn judges_only_added_repositories_if_the_settings_name_only_hosts() {
+        let mut config = EvaluateConfig { git: GitConfig::default(), ..config() };
+        assert!(panel(&config).is_err());
+        config.git.hosts.push(HostConfig { prefix: "/srv/git/".into(), ..HostConfig::default() });
+        config.repositories.insert("shop".into(), Exceptions::default());
+        let added = [("web", "/etc/web.git"), ("shop", "/srv/git/shop.git")];
+        let added = added.map(|(name, url)| (name.parse().expect("a name"), Text::lossy(url)));
+        assert_eq!(panel(&config).expect("a panel").repositories(&added.into()).expect("a list"), ["shop"]);
+        config.git.allowed_paths.push("../x".into());
+        assert!(panel(&config).is_err());
     }
 
     #[test]

@@ -95,14 +95,19 @@ impl Repositories {
         }
     }
 
-    /// The repositories that have a source. `None` if settings without a name give one source to all.
+    /// Whether settings without a name give one source to all repositories.
+    fn has_one_source(&self) -> bool {
+        self.first.git.repository.is_empty() && !self.first.git.has_only_hosts()
+    }
+
+    /// The repositories that have a source. `None` if all have the same one.
     fn with_source(&self, added: &BTreeMap<Name, Text>) -> Option<Vec<String>> {
-        let first = Some(self.first.git.repository.as_str()).filter(|it| !it.is_empty())?;
+        let first = Some(self.first.git.repository.as_str()).filter(|it| !it.is_empty());
         let configured = self.exceptions.iter();
         let configured = configured.filter(|(_, it)| !it.source.is_empty());
         let allowed = added.iter().filter(|(_, url)| self.allows(url.as_str()));
         let others = configured.map(|(name, _)| name.as_str()).chain(allowed.map(|(name, _)| name.as_str()));
-        Some(others.chain([first]).map(str::to_owned).collect())
+        (!self.has_one_source()).then(|| others.chain(first).map(str::to_owned).collect())
     }
 
     fn allows(&self, url: &str) -> bool {
@@ -158,8 +163,7 @@ impl PerRepository {
     fn instance(&self, case: &Case) -> Result<Arc<dyn Evaluator>, String> {
         let first = self.repositories.first.git.repository.as_str();
         let name = case.intent().payload.land().map(|it| &it.resource.repository);
-        // Settings without a name have one source for every landing.
-        let Some(name) = name.filter(|it| it.as_str() != first && !first.is_empty()) else {
+        let Some(name) = name.filter(|it| it.as_str() != first && !self.repositories.has_one_source()) else {
             return Ok(Arc::clone(&self.first));
         };
         let mut created = self.created.lock().unwrap_or_else(PoisonError::into_inner);

@@ -17,7 +17,6 @@ use serde_json::Value;
 
 use super::account::{self, Account, LOCAL_TIMEOUT};
 use super::configuration::{Configuration, EFFECTOR_FILE, FORGE_FILE};
-use crate::found::init::verifiers::NO_REPOSITORY;
 
 /// Timeout for the fetch and the push of one repository.
 const GIT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -119,7 +118,7 @@ async fn remotes(configuration: &Configuration) -> Vec<Remote> {
         _ => return Vec::new(),
     };
     let configured = configured.into_iter().map(|(name, it)| (name, configuration.address_in(&it)));
-    urls.extend(configured.filter(|(name, url)| !url.is_empty() && name != NO_REPOSITORY.0));
+    urls.extend(configured.filter(|(_, url)| !url.is_empty()));
     urls.into_iter().map(|(name, url)| Remote { name, login: host_of(&url).unwrap_or_default(), url }).collect()
 }
 

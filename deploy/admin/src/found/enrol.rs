@@ -27,7 +27,7 @@ use zeroize::Zeroizing;
 
 use super::certificates;
 use super::enrolment::{self, Enrolment, PartyRole};
-use super::system::System;
+use super::system::{System, run, sibling_program};
 use crate::Advised;
 use crate::found::init::certificates::request;
 use crate::found::init::keys::create_passphrase;
@@ -116,15 +116,17 @@ fn create(arguments: &Enrol) -> Result<(Enrolment, PathBuf), Failure> {
     add_place(&mut enrolment, arguments)?;
     let file = folder.join(format!("{}.enrol", enrolment.name));
     if role == PartyRole::Gate
-        && system.unit_folders(role, folder).is_some_and(|(home, _)| system.owner(folder, &home).is_some())
+        && let Ok(folder) = std::path::absolute(folder)
+        && let Some(owner) = system.unit_folders(role, &folder).and_then(|(home, _)| system.owner(&folder, &home))
     {
         // Root creates no key in the folder of a service.
-        let found =
-            enrolment::read(&file).ok().filter(|it| it.party() == enrolment.party() && arguments.request.is_none());
-        return found.map(|it| (it, file)).ok_or_else(|| {
-            Failure::new(ExitCode::Usage, format!("{} belongs to the account of a service", folder.display()))
-                .hint("run the command as that account, or choose a new --folder")
-        });
+        if arguments.request.is_some() || !enrolment::read(&file).is_ok_and(|it| it.party() == enrolment.party()) {
+            let mut command = owner.command(sibling_program("redlatch"));
+            command.arg("enrol").args(arguments.request.map(|it| format!("--request={it}")));
+            command.arg("--folder").arg(folder).args(["--", "gate", &arguments.name]);
+            run(&mut command, b"").map_err(|it| Failure::new(ExitCode::Usage, it.text))?;
+        }
+        return Ok((enrolment::read(&file)?, file));
     }
     let keys = folder.join("keys");
     let tls = folder.join("tls");

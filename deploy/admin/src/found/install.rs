@@ -10,6 +10,7 @@
 //! A command that was cut off leaves no file `bundle`, so a repeat writes everything again. A repeat of an installed
 //! bundle writes only what is missing.
 
+mod allow;
 mod options;
 pub(crate) mod public_file;
 mod service;
@@ -35,7 +36,7 @@ use super::configs::{self, HostSettings};
 use super::enrolment::{self, Enrolment, PartyRole};
 use super::init::runner::Sandbox;
 use super::provider::Provider;
-use super::system::{BESIDE, System};
+use super::system::{BESIDE, System, sibling_program};
 
 use crate::Advised;
 use crate::found::init;
@@ -61,7 +62,7 @@ const START_BRAIN: &str = "systemctl enable --now --no-block redlatch-brain; it 
 pub struct Installed {
     /// The files, and the advice.
     pub party: Advised<InstalledParty>,
-    /// Why the party's process rejects its configuration. The files stay.
+    /// Why the party's process rejects its configuration, or why its firewall has failed. The files stay.
     pub problem: Option<Failure>,
 }
 
@@ -145,6 +146,8 @@ struct Installation<'a> {
     is_repeat: bool,
     /// Whether the file renews the admission of a party that is installed.
     is_renewal: bool,
+    /// The options without effect.
+    warnings: Vec<String>,
 }
 
 /// Names of files, relative to the party's folder.
@@ -172,7 +175,7 @@ impl<'a> Installation<'a> {
         let party = own_party(&folder, is_repeat || is_renewal)?;
         public.check_party(&party)?;
         let provider = arguments.provider(party.role)?;
-        arguments.check(party.role, public)?;
+        let warnings = arguments.check(party.role, public)?;
         let is_service = party.role.has_seat() || matches!(party.role, PartyRole::Gate | PartyRole::Brain);
         let data = match &arguments.data {
             Some(data) => absolute(data)?,
@@ -200,16 +203,24 @@ impl<'a> Installation<'a> {
             data,
             is_repeat,
             is_renewal,
+            warnings,
         })
     }
 
     /// Writes all files, and lets the process check them.
     fn finish(&self) -> Result<Installed, Failure> {
-        let files = self.write()?;
+        let mut files = self.write()?;
         let (connect_options, _admin_token) = self.service.connection()?;
-        let check = self.check_by_process(&connect_options);
+        let gate_files = || self.service.gate_files(self.arguments.repo.as_deref());
+        let (before, check) = (gate_files(), self.check_by_process(&connect_options));
+        files.written.extend(gate_files().iter().filter(|it| !before.contains(it)).map(|(path, _)| self.shown(path)));
         let kept = |name| format!("{name} was changed by hand and is kept; compare it with {name}{NEW_VERSION}");
-        let advice = files.kept.iter().map(kept).collect();
+        let mut advice: Vec<String> =
+            files.kept.iter().map(kept).chain(self.warnings.clone()).chain(self.service.data_warning()).collect();
+        let firewall = self.install_firewall().map(|it| {
+            files.written.extend(it.answer);
+            advice.extend(it.advice);
+        });
         let lacks_source = files.written.iter().any(|it| it == "verifier.toml") && self.arguments.repository.is_empty();
         let warning = match self.arguments.fetch_from.is_empty() {
             true => {
@@ -230,8 +241,11 @@ impl<'a> Installation<'a> {
             let text = format!("{} cannot start yet: {problem}", answer.party);
             Failure::new(ExitCode::Usage, text).hint("correct what the message names, then repeat this command")
         });
+        let problem = problem.or(firewall.err());
         let next = format!("next: {}", self.next_step());
-        let party = Advised { answer, advice }.and_if(lacks_source, warning).and_if(problem.is_none(), next);
+        let party = Advised { answer, advice }
+            .and_if(lacks_source, warning)
+            .and_if(problem.is_none() && !self.arguments.agree, next);
         Ok(Installed { party, problem })
     }
 
@@ -254,8 +268,9 @@ impl<'a> Installation<'a> {
 
     /// All files with their content.
     fn files(&self) -> Result<Vec<(&'static str, Vec<u8>)>, Failure> {
+        let runner_data = default_data(self.system, PartyRole::Runner, &self.folder);
         let host = HostSettings {
-            runner: Some((self.arguments.data.as_deref().map_or(Ok(DATA.into()), absolute)?, Sandbox::default())),
+            runner: Some((self.arguments.data.as_deref().map_or(Ok(runner_data), absolute)?, Sandbox::default())),
             provider: self.provider.clone(),
             data: self.data.clone(),
             listen: self.listen_address()?,
@@ -303,8 +318,8 @@ impl<'a> Installation<'a> {
         if self.service.account.is_some() && self.folder.ends_with(BESIDE) && self.data != Path::new(DATA) {
             prepared.extend(self.system.write_drop_in()?);
         }
-        let relative = |path: &PathBuf| path.strip_prefix(&self.folder).unwrap_or(path).display().to_string();
-        let mut files = InstalledFiles { written: prepared.iter().map(relative).collect(), kept: Vec::new() };
+        let mut files =
+            InstalledFiles { written: prepared.iter().map(|it| self.shown(it)).collect(), kept: Vec::new() };
         let owner = self.service.folder_owner();
         let _staging = owner.is_none().then(|| Staging::create(&self.folder)).transpose()?;
         let mut moves = Vec::new();
@@ -332,6 +347,11 @@ impl<'a> Installation<'a> {
             file::sync_folder(&target)?;
         }
         Ok(files)
+    }
+
+    /// A path for the answer: relative if it is inside the party's folder.
+    fn shown(&self, path: &Path) -> String {
+        path.strip_prefix(&self.folder).ok().filter(|_| path != self.folder).unwrap_or(path).display().to_string()
     }
 
     /// The name under which a file is written. `None` if the existing file stays.
@@ -374,9 +394,7 @@ impl<'a> Installation<'a> {
             }
             None => return None,
         };
-        let this_executable = std::env::current_exe().ok();
-        let beside = this_executable.map(|it| it.with_file_name(&name));
-        let program = beside.filter(|it| it.is_file()).unwrap_or_else(|| name.into());
+        let program = sibling_program(&name);
         let mut command = self.service.folder_owner().map_or_else(|| Command::new(&program), |it| it.command(&program));
         // `REDLATCH_` variables are meant for this command.
         let own_variables = std::env::vars_os().map(|(name, _)| name);
@@ -414,7 +432,7 @@ impl<'a> Installation<'a> {
                 false => "repeat this command with --action FILE, and --credential FILE for each secret".to_owned(),
             },
             PartyRole::Gate if self.is_renewal => "systemctl reload 'redlatch-gate@*' 'redlatch-relay*'".to_owned(),
-            PartyRole::Gate if self.arguments.connect.is_some() => {
+            PartyRole::Gate if self.folder.join(service::FORGE_FILE).exists() => {
                 "a running relay finds this gate by itself; if none runs: systemctl enable --now redlatch-relay"
                     .to_owned()
             }

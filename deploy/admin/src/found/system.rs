@@ -126,6 +126,17 @@ impl Account {
         run(Command::new("chown").args(["-hR", &format!("{}:{}", self.uid, self.gid)]).arg(path), b"")
     }
 
+    /// Gives this account a missing or empty folder, unless another account controls its path. Returns whether it did.
+    pub(super) fn take_empty(&self, folder: &Path) -> Result<bool, Failure> {
+        let mut existing = folder.ancestors().filter_map(|it| it.symlink_metadata().ok());
+        let is_free = existing.all(|it| it.is_dir() && [0, own_uid()].contains(&it.uid()));
+        if !is_free || self.owns(folder) || folder.read_dir().is_ok_and(|mut it| it.next().is_some()) {
+            return Ok(false);
+        }
+        let owner = [format!("-o{}", self.uid), format!("-g{}", self.gid)];
+        run(Command::new("install").args(["-d", "-m700"]).args(owner).arg(folder), b"").map(|()| true)
+    }
+
     /// A command of this account. It inherits only the variables with which it finds programs and servers.
     pub(super) fn command(&self, program: impl AsRef<Path>) -> Command {
         const INHERITED: [&str; 6] = ["PATH", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "SSL_CERT_FILE", "SSL_CERT_DIR"];
@@ -149,11 +160,17 @@ impl Account {
     }
 }
 
+/// A program beside this one, or else in the PATH.
+pub(super) fn sibling_program(name: &str) -> PathBuf {
+    let beside = std::env::current_exe().ok().map(|it| it.with_file_name(name));
+    beside.filter(|it| it.is_file()).unwrap_or_else(|| name.into())
+}
+
 fn own_uid() -> u32 {
     rustix::process::geteuid().as_raw()
 }
 
-fn run(command: &mut Command, input: &[u8]) -> Result<(), Failure> {
+pub(super) fn run(command: &mut Command, input: &[u8]) -> Result<(), Failure> {
     let started = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
     let done = started.and_then(|mut child| {
         let written = child.stdin.take().map_or(Ok(()), |mut it| it.write_all(input));

@@ -83,6 +83,8 @@ enum Command {
     Admit(admit::Admit),
     /// Install the configuration of this host's party from a signed bundle, or from the file of its admission.
     Install(found::Install),
+    /// Update the firewall that `install --allow` has created.
+    Firewall(redlatch_admin::firewall::Firewall),
     /// Create a development organism if needed, and run it until Ctrl-C.
     Dev(Box<dev::DevArguments>),
     /// Check this host's files and connections, and say what to repair.
@@ -328,7 +330,8 @@ async fn run(Arguments { common, command }: Arguments) -> Done {
         Command::Enrol(arguments) => admin::found::enrol(&arguments, &common),
         Command::Found { command } => admin::found::run(&command, &common).await,
         Command::Admit(arguments) => admin::found::admit(&arguments, &common).await,
-        Command::Install(arguments) => admin::host::install(&arguments, &common),
+        Command::Install(arguments) => admin::host::install(&arguments, &common).await,
+        Command::Firewall(arguments) => admin::host::firewall(&arguments).await,
         Command::Block { command } => block::run(command, &common).await,
         Command::Brain(_) => brain::run(),
         Command::Check { command } => check::run(command, &common).await,

@@ -45,21 +45,22 @@ pub use settings::GitConfig;
 /// The evaluator.
 pub struct GitEvaluator {
     quarantine: Arc<Quarantine>,
-    repository: Name,
+    /// `None` rejects every landing.
+    repository: Option<Name>,
     rules: Rules,
 }
 
 impl GitEvaluator {
     /// Checks changes of `repository` by `rules`. `quarantine` must fetch from that repository.
     pub fn new(quarantine: Arc<Quarantine>, repository: Name, rules: Rules) -> GitEvaluator {
-        GitEvaluator { quarantine, repository, rules }
+        GitEvaluator { quarantine, repository: Some(repository), rules }
     }
 
     async fn judge(&self, case: &Case) -> Result<Report, String> {
         let Some(land) = case.intent().payload.land() else {
             return Ok(Report::against("this evaluator judges landings only"));
         };
-        if land.resource.repository != self.repository {
+        if Some(&land.resource.repository) != self.repository.as_ref() {
             return Ok(Report::against(format!(
                 "this verifier does not judge the repository {}",
                 land.resource.repository

@@ -64,6 +64,11 @@ impl Default for GitConfig {
 }
 
 impl GitConfig {
+    /// Whether the section names hosts, but no repository of its own.
+    pub(in crate::evaluate) fn has_only_hosts(&self) -> bool {
+        self.repository.is_empty() && self.source.is_empty() && !self.hosts.is_empty()
+    }
+
     /// The clones below the verifier's data folder. They are created when needed.
     pub(in crate::evaluate) fn quarantine(&self, data: &Path) -> Arc<Quarantine> {
         let host = self.hosts.iter().find(|it| it.allows(&self.source));
@@ -80,7 +85,9 @@ impl GitConfig {
     /// Creates the evaluator.
     pub(in crate::evaluate) fn evaluator(&self, quarantine: &Arc<Quarantine>) -> Result<GitEvaluator, SetupFailure> {
         self.check_source()?;
-        let repository = Name::new(&self.repository)
+        let repository = (!self.has_only_hosts())
+            .then(|| Name::new(&self.repository))
+            .transpose()
             .map_err(|error| SetupFailure::setting("evaluate.git.repository", error.to_string()))?;
         let limits = Limits {
             file_bytes_max: self.file_bytes_max,
@@ -91,13 +98,13 @@ impl GitConfig {
         let (allowed, forbidden) = (&self.allowed_paths, &self.forbidden_paths);
         let rules = Rules::new(allowed, forbidden, self.symlinks, limits)
             .map_err(|error| SetupFailure::setting("evaluate.git", error.to_string()))?;
-        Ok(GitEvaluator::new(Arc::clone(quarantine), repository, rules))
+        Ok(GitEvaluator { quarantine: Arc::clone(quarantine), repository, rules })
     }
 
     /// Refuses a source that git would interpret as an option or a remote helper.
     pub(in crate::evaluate) fn check_source(&self) -> Result<(), SetupFailure> {
         let key = "evaluate.git.source";
-        if self.source.is_empty() {
+        if self.source.is_empty() && !self.has_only_hosts() {
             return Err(SetupFailure::setting(key, "not set"));
         }
         if self.source.starts_with('-') || self.source.contains("::") {

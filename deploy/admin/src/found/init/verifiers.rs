@@ -14,10 +14,6 @@ use serde::Serialize;
 
 use crate::found::configs::{Addresses, ProcessFiles};
 
-/// Name and source of the first repository of a verifier that judges only added ones. The verifier requires both
-/// settings. No fetch from this source succeeds, so the verifier rejects a landing under this name.
-pub(crate) const NO_REPOSITORY: (&str, &str) = ("no-first-repository", "/dev/null");
-
 /// A verifier's configuration file.
 #[derive(Serialize)]
 pub(crate) struct VerifierToml {
@@ -115,10 +111,11 @@ pub(crate) fn config(
     let subjects = genesis.subjects.iter();
     let runners = subjects.filter(|subject| subject.actor_kind == ActorKind::Runner);
     let runner_keys: Vec<String> = runners.map(|it| it.public_key.to_string()).collect();
-    if is_unset(&candidates.source) && !candidates.hosts.is_empty() {
-        (candidates.repository, candidates.source) = (NO_REPOSITORY.0.into(), NO_REPOSITORY.1.into());
+    let can_judge = !is_unset(&candidates.source) || !candidates.hosts.is_empty();
+    if can_judge && is_unset(&candidates.source) {
+        // The verifier refuses a name without a source.
+        candidates.repository.clear();
     }
-    let can_judge = !is_unset(&candidates.source);
     let mut peers = addresses.verifiers.clone();
     peers.remove(name);
     VerifierToml {

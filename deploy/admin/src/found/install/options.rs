@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use redlatch_client::config::is_unset;
 use redlatch_client::{Failure, environment};
 use redlatch_link::exit::ExitCode;
 
@@ -31,6 +32,9 @@ pub struct Install {
     /// The file's fingerprint, as its sender reads it out. Without this option the command asks.
     #[arg(long, value_name = "TEXT")]
     pub fingerprint: Option<String>,
+    /// As a person of a founding, also agree to the beginning of the journal, as `redlatch found agree` does.
+    #[arg(long)]
+    pub agree: bool,
     /// IP address on which the process accepts calls from other hosts, for example 0.0.0.0 in a container. Default: the
     /// enrolled address.
     #[arg(long, value_name = "IP")]
@@ -83,30 +87,43 @@ pub struct Install {
     /// Give an effector this credential, under the file's name; may be repeated.
     #[arg(long, value_name = "FILE")]
     pub credential: Vec<PathBuf>,
+    /// Give a sentinel or an actuator a firewall that follows the roster, and also accepts this IP address, range or host
+    /// name; may be repeated. Name all machines of people, gates, runners and effectors.
+    #[arg(long, value_name = "ADDRESS", value_parser = super::allow::address)]
+    pub allow: Vec<String>,
 }
 
 impl Install {
-    /// Refuses an option that would have no effect.
-    pub(super) fn check(&self, role: PartyRole, public: &PublicFile) -> Result<(), Failure> {
-        use PartyRole::{Brain, Gate, Runner, Verifier};
+    /// Warns of each option without effect that scripts may pass to all hosts. Refuses other options without effect.
+    pub(super) fn check(&self, role: PartyRole, public: &PublicFile) -> Result<Vec<String>, Failure> {
+        use PartyRole::{Actuator, Brain, Gate, Person, Sentinel, Verifier};
         const HTTPS: &str = "a service with an HTTPS URL in --repository or --fetch-from";
         const SSH: &str = "a service with an ssh URL in --repository or --fetch-from";
         let (is_admitted, is_effector) = (matches!(public, PublicFile::Admission(_)), public.is_for_effector());
         let (is_gate, has_provider) = (role == Gate && !is_effector, self.worker.is_some() || self.reviewer.is_some());
-        let fetches = has_provider || matches!(role, Verifier | Runner | Brain);
-        let hosts = self.git_hosts()?;
-        let uses = |protocol: fn(&str) -> bool| fetches && hosts.iter().any(|it| protocol(&it.prefix));
+        let (fetches, (https, ssh)) = (self.fetches(role), self.protocols(role)?);
+        let has_url = self.repository.iter().any(|it| !is_unset(&it.source));
         let has_login = self.token_file.is_some() || self.ssh_key.is_some() || self.authority.is_some();
         let (listens, count) = (role.has_seat() || role == Brain || is_effector, self.repository.len());
-        let options = [
+        let shared = [
             ("--listen", self.listen.is_some(), listens, "a party that accepts calls"),
             ("--repository", count > 0, fetches || !role.has_seat(), "a party that uses a repository"),
             ("a second --repository", count > 1, role != Gate, "a party that is not a gate"),
-            ("--fetch-from", !self.fetch_from.is_empty(), role == Verifier || has_login, "a verifier, or a login"),
-            ("--token-file", self.token_file.is_some(), uses(is_http), HTTPS),
-            ("--authority", self.authority.is_some(), uses(is_http), HTTPS),
-            ("--ssh-key", self.ssh_key.is_some(), uses(is_ssh), SSH),
-            ("--known-hosts", self.known_hosts.is_some(), uses(is_ssh) || self.connect.is_some(), SSH),
+            ("the URL in --repository", has_url, role != Gate, "other parties (a gate takes --repo or --connect)"),
+            (
+                "--fetch-from",
+                !self.fetch_from.is_empty(),
+                role == Verifier || fetches && has_login,
+                "a verifier or a service's login",
+            ),
+            ("--token-file", self.token_file.is_some(), https, HTTPS),
+            ("--authority", self.authority.is_some(), https, HTTPS),
+            ("--ssh-key", self.ssh_key.is_some(), ssh, SSH),
+        ];
+        let strict = [
+            ("--agree", self.agree, role == Person && !is_admitted, "a person of a founding"),
+            ("--known-hosts", self.known_hosts.is_some(), ssh || self.connect.is_some(), SSH),
+            ("--allow", !self.allow.is_empty(), matches!(role, Sentinel | Actuator), "a sentinel or an actuator"),
             ("--repo", self.repo.is_some(), is_gate, "a gate"),
             ("--connect", self.connect.is_some(), is_gate, "a gate"),
             ("--certificate", self.certificate.is_some(), is_admitted, "an admitted party"),
@@ -114,11 +131,24 @@ impl Install {
             ("--action", !self.action.is_empty(), is_effector, "an effector"),
             ("--credential", !self.credential.is_empty(), is_effector, "an effector"),
         ];
-        let unused = options.into_iter().find(|(_, is_given, has_effect, _)| *is_given && !has_effect);
-        unused.map_or(Ok(()), |(option, .., user)| {
-            let text = format!("{option} is only for {user}, and has no effect on this {role}");
-            Err(Failure::new(ExitCode::Usage, text).hint("repeat the command without this option"))
-        })
+        let unused = |(option, is_given, has_effect, user): (&str, bool, bool, &str)| {
+            (is_given && !has_effect).then(|| format!("{option} is only for {user}, and has no effect on this {role}"))
+        };
+        match strict.into_iter().find_map(unused) {
+            Some(text) => Err(Failure::new(ExitCode::Usage, text).hint("repeat the command without this option")),
+            None => Ok(shared.into_iter().filter_map(unused).map(|it| format!("warning: {it}")).collect()),
+        }
+    }
+
+    fn fetches(&self, role: PartyRole) -> bool {
+        use PartyRole::{Brain, Runner, Verifier};
+        self.worker.is_some() || self.reviewer.is_some() || matches!(role, Verifier | Runner | Brain)
+    }
+
+    /// Whether the party's service fetches by HTTPS, and whether it fetches by ssh.
+    pub(super) fn protocols(&self, role: PartyRole) -> Result<(bool, bool), Failure> {
+        let hosts = if self.fetches(role) { self.git_hosts()? } else { Vec::new() };
+        Ok((hosts.iter().any(|it| is_http(&it.prefix)), hosts.iter().any(|it| is_ssh(&it.prefix))))
     }
 
     /// Whether an option sets something in a configuration file.

@@ -22,6 +22,8 @@ use crate::found::system::{Account, System};
 
 /// The settings with which the account's git logs in.
 const GIT_CONFIG: &str = "gitconfig";
+/// The settings that `gate connect` writes.
+pub(super) const FORGE_FILE: &str = "forge.toml";
 const ADMIN_TOKEN: &str = "--admin-token-file";
 
 /// The service of one party.
@@ -31,6 +33,8 @@ pub(super) struct Service {
     pub(super) account: Option<Account>,
     pub(super) git_hosts: Vec<GitHost>,
     folder: PathBuf,
+    /// The folder of `--data`, if it is outside the unit's folder.
+    outside_data: Option<PathBuf>,
     is_gate: bool,
     /// Private files to write.
     files: Vec<(PathBuf, Zeroizing<Vec<u8>>)>,
@@ -58,9 +62,11 @@ impl Service {
             account.check_free(&account.home)?;
             account.check_free(&folder)?;
         }
+        let data = arguments.data.as_deref().map(absolute).transpose()?;
+        let outside_data = data.filter(|data| account.as_ref().is_some_and(|it| !data.starts_with(&it.home)));
         let is_client = !is_gate && !role.has_seat();
         let account = account.or_else(|| Account::own(system.unit_folders(role, &folder).filter(|_| is_client)?.0));
-        let mut service = Service { account, folder, is_gate, ..Service::default() };
+        let mut service = Service { account, folder, outside_data, is_gate, ..Service::default() };
         service.add_login(arguments, role)?;
         service.add_connection(&arguments.connect_options)?;
         if let (Some(source), Some(provider)) = (&arguments.key_file, provider) {
@@ -84,32 +90,43 @@ impl Service {
         self.account.as_ref().filter(|_| self.is_gate)
     }
 
-    /// Plans a copy without a byte-order mark, and returns its path.
+    /// Plans a copy, and returns its path.
     fn copy(&mut self, source: &Path, name: impl AsRef<Path>) -> Result<PathBuf, Failure> {
-        let (bytes, target) = (Zeroizing::new(file::read_file(source)?), self.folder.join(name));
-        let bytes = text::without_byte_order_mark(&bytes);
-        if bytes.trim_ascii().is_empty() || self.files.iter().any(|(it, _)| *it == target) {
-            let text = format!("{} is empty, or has the name of another given file", source.display());
-            return Err(Failure::new(ExitCode::Usage, text).hint("correct the file, and repeat the command"));
+        self.plan(self.folder.join(name), read(source)?)
+    }
+
+    fn plan(&mut self, target: PathBuf, bytes: Zeroizing<Vec<u8>>) -> Result<PathBuf, Failure> {
+        if self.files.iter().any(|(it, _)| *it == target) {
+            let text = format!("two of the given files would become {}", target.display());
+            return Err(Failure::new(ExitCode::Usage, text).hint("rename one file, and repeat the command"));
         }
-        self.files.push((target.clone(), Zeroizing::new(bytes.to_vec())));
+        self.files.push((target.clone(), bytes));
         Ok(target)
     }
 
     /// The path at which the service reads a login. A file of its account stays, because a program may renew it there.
     fn login_file(&mut self, source: &Path, name: &str) -> Result<PathBuf, Failure> {
-        match &self.account {
-            Some(account) if !account.owns(source) => self.copy(source, name),
-            _ => absolute(source),
+        if self.account.as_ref().is_none_or(|it| it.owns(source)) {
+            return absolute(source);
         }
+        // A relay's login alternates between two files. So the working one stays until `gate connect` accepts the new one.
+        let forge = std::fs::read_to_string(self.folder.join(FORGE_FILE)).unwrap_or_default();
+        let is_in_use = |path: &Path| forge.contains(&format!("\"{}\"", path.display()));
+        let (bytes, first, second) = (read(source)?, self.folder.join(name), self.folder.join(format!("{name}.2")));
+        let is_same = |path: &Path| file::read_private(path).is_ok_and(|it| it == bytes);
+        let takes_second = if is_in_use(&first) { !is_same(&first) } else { is_in_use(&second) && is_same(&second) };
+        self.plan(if takes_second { second } else { first }, bytes)
     }
 
     fn add_login(&mut self, arguments: &Install, role: PartyRole) -> Result<(), Failure> {
-        let mut stored = |file: &Option<PathBuf>, name| file.as_ref().map(|it| self.login_file(it, name)).transpose();
+        let (https, ssh) = arguments.protocols(role)?;
+        let mut stored = |file: &Option<PathBuf>, is_used: bool, name| {
+            file.as_ref().filter(|_| is_used).map(|it| self.login_file(it, name)).transpose()
+        };
         let login = Install {
-            token_file: stored(&arguments.token_file, "git.token")?,
-            ssh_key: stored(&arguments.ssh_key, "git-ssh.key")?,
-            authority: stored(&arguments.authority, "git-ca.pem")?,
+            token_file: stored(&arguments.token_file, https, "git.token")?,
+            ssh_key: stored(&arguments.ssh_key, ssh, "git-ssh.key")?,
+            authority: stored(&arguments.authority, https, "git-ca.pem")?,
             ..arguments.clone()
         };
         self.git_hosts = login.git_hosts()?;
@@ -149,10 +166,10 @@ impl Service {
                     self.admin_token = Some(Zeroizing::new(file::read_file(Path::new(source))?));
                 }
                 Some((name, source)) => {
-                    if option == "--ssh-key" {
-                        self.copy(Path::new(&format!("{source}.pub")), format!("{name}.pub"))?;
-                    }
                     let stored = self.login_file(Path::new(source), name)?;
+                    if option == "--ssh-key" && stored != absolute(Path::new(source))? {
+                        self.copy(Path::new(&format!("{source}.pub")), format!("{}.pub", stored.display()))?;
+                    }
                     self.connect_options.push(format!("{option}={}", stored.display()));
                 }
             }
@@ -177,14 +194,42 @@ impl Service {
         Ok((options, Some(folder)))
     }
 
-    /// Creates folders and files with their owner. Returns the changed files.
+    /// What the operator must do for a data folder outside the unit's folder.
+    pub(super) fn data_warning(&self) -> Option<String> {
+        let (data, account) = (self.outside_data.as_ref()?, self.account.as_ref()?);
+        let chown = if account.owns(data) { "" } else { ", and give the folder to the service's account with chown" };
+        let (data, home) = (data.display(), account.home.display());
+        Some(format!(
+            "warning: the unit writes only below {home}: add ReadWritePaths={data} with systemctl edit{chown}"
+        ))
+    }
+
+    /// The files that `gate connect` and `gate install` may change, with their content.
+    pub(super) fn gate_files(&self, repo: Option<&Path>) -> Vec<(PathBuf, Vec<u8>)> {
+        let hooks = repo.and_then(|it| std::fs::read_dir(it.join("hooks")).ok()).into_iter().flatten().flatten();
+        let paths =
+            hooks.map(|it| it.path()).chain(repo.map(|it| it.join("config"))).chain([self.folder.join(FORGE_FILE)]);
+        paths
+            .filter(|it| it.is_file())
+            .filter_map(|it| Some((absolute(&it).ok()?, file::read_file(&it).ok()?)))
+            .collect()
+    }
+
+    /// Creates folders and files with their owner. Returns the changed ones.
     pub(super) fn prepare(&self) -> Result<Vec<PathBuf>, Failure> {
-        if let Some(account) = &self.account {
-            file::create_private_folder(&account.home)?;
-            account.take(&account.home)?;
-        }
-        self.folder_owner().map(|it| it.take(&self.folder)).transpose()?;
         let mut written = Vec::new();
+        if let Some(account) = &self.account {
+            for folder in [&account.home].into_iter().chain(self.is_gate.then_some(&self.folder)) {
+                written.extend((!account.owns(folder)).then(|| folder.clone()));
+                file::create_private_folder(folder)?;
+                account.take(folder)?;
+            }
+            if let Some(data) = &self.outside_data
+                && account.take_empty(data)?
+            {
+                written.push(data.clone());
+            }
+        }
         for (path, bytes) in &self.files {
             let account = self.account.as_ref();
             if file::read_private(path).is_ok_and(|it| it == *bytes) && account.is_none_or(|it| it.owns(path)) {
@@ -208,6 +253,17 @@ impl Service {
         }
         Ok(written)
     }
+}
+
+/// Reads a given file, without its byte-order mark.
+fn read(source: &Path) -> Result<Zeroizing<Vec<u8>>, Failure> {
+    let bytes = Zeroizing::new(file::read_file(source)?);
+    let bytes = text::without_byte_order_mark(&bytes);
+    if bytes.trim_ascii().is_empty() {
+        let text = format!("{} is empty", source.display());
+        return Err(Failure::new(ExitCode::Usage, text).hint("correct the file, and repeat the command"));
+    }
+    Ok(Zeroizing::new(bytes.to_vec()))
 }
 
 /// Git's settings for one server. Unlike git's helper `store`, this helper keeps a token that the server rejects once.

@@ -455,15 +455,68 @@ fn a_relay_owns_its_files_and_keeps_no_token_of_the_administrator() {
 }
 
 #[test]
+fn a_new_token_of_a_relay_does_not_replace_the_one_in_use() {
+    let host = Host::new(PartyRole::Gate);
+    let (mut arguments, _) = host.packaged("redlatch-relay", &host.path("etc/redlatch/gate-shop"));
+    arguments.connect = Some("https://git.example/team/shop.git".to_owned());
+    // Root owns these files, so they are copied for every account.
+    let mut written = |source: &str| {
+        arguments.connect_options = vec![format!("--token-file={source}")];
+        host.install_with(&arguments).expect("installed").written
+    };
+    written("/etc/passwd");
+    for (used, same, other, free) in [
+        ("git.token", "/etc/passwd", "/etc/group", "git.token.2"),
+        ("git.token.2", "/etc/group", "/proc/version", "git.token"),
+    ] {
+        let used = host.path("etc/redlatch/gate-shop").join(used);
+        host.write_private("etc/redlatch/gate-shop/forge.toml", &format!("token_file = \"{}\"", used.display()));
+        assert_eq!(written(same), [""; 0]);
+        assert_eq!(written(other), [free]);
+    }
+}
+
+#[test]
+fn a_runner_gets_its_ssh_login_and_a_data_folder_outside_the_unit() {
+    let host = Host::new(PartyRole::Runner);
+    let (mut arguments, uid) = host.packaged("redlatch-runner", &host.system.settings());
+    (arguments.fetch_from, arguments.data) = (vec!["git@git.example:team".to_owned()], Some(host.path("disk/data")));
+    (arguments.ssh_key, arguments.known_hosts) = (Some(host.path("token")), Some(host.path("token")));
+    host.install_with(&arguments).expect("installed");
+    assert_eq!(host.install_with(&arguments).expect("repeated"), InstalledFiles::default());
+    let service = Service::new(&host.system, &arguments, PartyRole::Runner, None).expect("a service");
+    assert!(service.data_warning().expect("a warning").contains("ReadWritePaths="));
+    let mut git = service.account.expect("an account").command("git");
+    let ssh = String::from_utf8(git.args(["config", "core.sshCommand"]).output().expect("git").stdout).expect("text");
+    let key = ssh.split('\'').nth(1).expect("a key");
+    host.assert_private(uid, &[key, "disk/data", "var/lib/redlatch/.ssh/known_hosts"]);
+}
+
+#[test]
+fn only_warns_of_options_that_scripts_pass_to_all_hosts() {
+    for (role, option) in
+        [(PartyRole::Node, "--repository"), (PartyRole::Gate, "the URL"), (PartyRole::Person, "--listen")]
+    {
+        let host = Host::new(role);
+        let arguments = Install {
+            listen: Some(Ipv4Addr::LOCALHOST.into()),
+            repository: vec![repository("shop=https://git.example/shop.git").expect("a repository")],
+            token_file: Some(host.path("missing")),
+            ..host.arguments()
+        };
+        host.install_with(&arguments).expect("installed");
+        let warnings = arguments.check(role, &PublicFile::Bundle(Box::new(host.bundle))).expect("warnings").concat();
+        assert!(warnings.contains(&format!("warning: {option}")) && warnings.contains("--token-file"), "{warnings}");
+    }
+}
+
+#[test]
 fn refuses_options_without_effect() {
     let host = Host::new(PartyRole::Runner);
     let (file, fetch_from) = (|| Some(host.path("host.enrol")), || vec!["https://git.example/".to_owned()]);
     for (arguments, reason) in [
-        (Install { listen: Some(Ipv4Addr::LOCALHOST.into()), ..host.arguments() }, "--listen is only"),
         (Install { key_file: file(), ..host.arguments() }, "--key-file is only"),
-        (Install { token_file: file(), ..host.arguments() }, "--token-file is only"),
-        (Install { fetch_from: fetch_from(), ..host.arguments() }, "--fetch-from is only"),
-        (Install { fetch_from: fetch_from(), ssh_key: file(), ..host.arguments() }, "--ssh-key is only"),
+        (Install { agree: true, ..host.arguments() }, "--agree is only"),
         (Install { fetch_from: fetch_from(), token_file: file(), ..host.arguments() }, "cannot store"),
     ] {
         host.assert_refused(&arguments, reason);

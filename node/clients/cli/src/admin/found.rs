@@ -138,7 +138,7 @@ fn signed_text(answer: &SignedFounding) -> String {
     ])
 }
 
-fn founding_text(answer: &FoundingAnswer) -> String {
+pub(super) fn founding_text(answer: &FoundingAnswer) -> String {
     let state = match (answer.begun, answer.missing.is_empty()) {
         (true, _) => "the journal has begun".to_owned(),
         (false, true) => "every party has agreed: the operator runs `redlatch found start`".to_owned(),

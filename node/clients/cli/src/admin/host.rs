@@ -1,12 +1,16 @@
-//! `redlatch install`, `certificate` and `doctor`.
+//! `redlatch install`, `firewall`, `certificate` and `doctor`.
+
+use std::path::Path;
 
 use clap::Subcommand;
 use redlatch_admin::doctor::{self, Doctor};
-use redlatch_admin::found::{self, Install, Installed, renew};
-use redlatch_client::answer::{Diagnosis, InstalledCertificate, InstalledParty, IssuedCertificates};
+use redlatch_admin::firewall::{self, Firewall};
+use redlatch_admin::found::{self, Agree, Install, Installed, renew};
+use redlatch_client::answer::{Diagnosis, FoundingAnswer, InstalledCertificate, InstalledParty, IssuedCertificates};
 use redlatch_client::{ExitCode, Failure, Unsuccessful};
 use redlatch_terminal::{Common, Done, output, screen};
 
+use super::found::founding_text;
 use super::print;
 
 /// The exit code of `doctor` if something is wrong.
@@ -20,11 +24,30 @@ pub(crate) enum CertificateCommand {
     Install(renew::Install),
 }
 
-pub(crate) fn install(request: &Install, common: &Common) -> Done {
-    let Installed { party, problem } = found::install(request, &output::reporter(), is_same_fingerprint)?;
-    let done = common.print_result(Unsuccessful::unless(problem, party.answer), installed_text);
+pub(crate) async fn install(request: &Install, common: &Common) -> Done {
+    let Installed { party, mut problem } = found::install(request, &output::reporter(), is_same_fingerprint)?;
+    let mut agreed = String::new();
+    if request.agree && problem.is_none() {
+        match agree(Path::new(&party.answer.folder), common).await {
+            Ok(answer) => agreed = format!("\n{}", founding_text(&answer)),
+            Err(failure) => problem = Some(failure),
+        }
+    }
+    let done = common.print_result(Unsuccessful::unless(problem, party.answer), |it| installed_text(it) + &agreed);
     party.advice.iter().for_each(|it| output::note(it));
     done
+}
+
+/// Agrees to the installed copy of the bundle, because the person has compared the fingerprint of exactly these bytes.
+async fn agree(folder: &Path, common: &Common) -> Result<FoundingAnswer, Failure> {
+    let client = Common { config: Some(folder.join("client.toml")), ..common.clone() }.client("approver")?;
+    found::agree(&client, &Agree { bundle: folder.join("bundle") }).await
+}
+
+/// Prints no text without a change, because a timer runs this command.
+pub(crate) async fn firewall(request: &Firewall) -> Done {
+    firewall::refresh(request).await?.iter().for_each(|it| output::note(&format!("wrote {it}")));
+    Ok(0)
 }
 
 /// Asks whether the fingerprints are the same. Only the full word `same` counts as yes.
