@@ -41,7 +41,7 @@ use redlatch_terminal::{Common, Done, check_not_copied};
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::found::configs::{BRAIN_FILE, EFFECTOR_FILE};
+use crate::found::configs::{BRAIN_FILE, EFFECTOR_FILE, FORGE_FILE};
 use crate::found::init;
 use crate::found::provider::{REVIEWER, WORKER};
 use crate::services::{binary, page};
@@ -101,8 +101,6 @@ const PROCESS_KINDS: [ProcessKind; 5] = [
 const RUNNER: ProcessKind =
     ProcessKind { role: "runner", place: "clients", file: "runner.toml", binary: "redlatch-runner" };
 
-/// The file beside `gate.toml` that names a forge.
-const FORGE_FILE: &str = "forge.toml";
 /// The relay of a gate with a forge. It starts last. Nothing waits for it, because a drift keeps it from being ready.
 const RELAY: ProcessKind = ProcessKind { role: "relay", place: "clients", file: FORGE_FILE, binary: "redlatch" };
 

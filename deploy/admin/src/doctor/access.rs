@@ -16,7 +16,8 @@ use redlatch_gate::Refused;
 use serde_json::Value;
 
 use super::account::{self, Account, LOCAL_TIMEOUT};
-use super::configuration::{Configuration, EFFECTOR_FILE, FORGE_FILE};
+use super::configuration::Configuration;
+use crate::found::configs::{EFFECTOR_FILE, FORGE_FILE};
 
 /// Timeout for the fetch and the push of one repository.
 const GIT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -132,8 +133,14 @@ fn is_below(url: &str, prefix: &str) -> bool {
 /// What the account cannot do with a repository.
 async fn try_remote(configuration: &Configuration, account: &Account, remote: &Remote) -> io::Result<Option<String>> {
     let (Remote { name, url, login }, kind) = (remote, configuration.kind.file);
+    let forge = configuration.path.with_file_name(FORGE_FILE);
+    // The owner of these files chooses the account, the token's file, and the server that gets the token.
+    let mut settings = configuration.path.ancestors().take(2).chain([forge.as_path()]);
+    if let Some(path) = settings.find(|it| account.is_foreign(it)) {
+        return Err(io::Error::other(format!("{} belongs to another account", path.display())));
+    }
     let token_command = login["token_command"].as_str().unwrap_or_default();
-    if !token_command.is_empty() && !account.may_run_commands_of(&configuration.path.with_file_name(FORGE_FILE)) {
+    if !token_command.is_empty() && !account.may_run_commands_of(&forge) {
         return Err(io::Error::other(format!("only the owner of {FORGE_FILE} runs its token_command")));
     }
     let folder = account.temporary_folder()?;

@@ -105,6 +105,15 @@ impl Account {
         command
     }
 
+    /// Whether a file or folder belongs neither to this account nor to root.
+    pub(super) fn is_foreign(&self, path: &Path) -> bool {
+        let user = match self {
+            Account::Caller => geteuid().as_raw(),
+            Account::Service(unit) => unit.user,
+        };
+        fs::metadata(path).is_ok_and(|it| ![0, user].contains(&it.uid()))
+    }
+
     /// Whether this account may run a command that a file names. A caller runs only its own commands.
     pub(super) fn may_run_commands_of(&self, file: &Path) -> bool {
         matches!(self, Account::Service(_)) || fs::metadata(file).is_ok_and(|it| it.uid() == geteuid().as_raw())

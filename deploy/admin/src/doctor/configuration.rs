@@ -19,10 +19,8 @@ use redlatch_types::receipt::Receipt;
 use redlatch_types::roster_chain::RosterChain;
 use serde_json::Value;
 
-/// The file beside `gate.toml` that makes a gate an effector.
-pub(super) const EFFECTOR_FILE: &str = "effector.toml";
-/// The file beside `gate.toml` that makes a gate a relay.
-pub(super) const FORGE_FILE: &str = "forge.toml";
+use crate::found::configs::{EFFECTOR_FILE, FORGE_FILE};
+
 /// Timeout for following the changes of the roster.
 const ROSTER_TIMEOUT: Duration = Duration::from_secs(2);
 

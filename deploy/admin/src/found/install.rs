@@ -432,7 +432,7 @@ impl<'a> Installation<'a> {
                 false => "repeat this command with --action FILE, and --credential FILE for each secret".to_owned(),
             },
             PartyRole::Gate if self.is_renewal => "systemctl reload 'redlatch-gate@*' 'redlatch-relay*'".to_owned(),
-            PartyRole::Gate if self.folder.join(service::FORGE_FILE).exists() => {
+            PartyRole::Gate if self.folder.join(configs::FORGE_FILE).exists() => {
                 "a running relay finds this gate by itself; if none runs: systemctl enable --now redlatch-relay"
                     .to_owned()
             }

@@ -11,6 +11,8 @@ use crate::found::init;
 
 const NO_FIREWALL: &str = "to create a firewall, repeat this command with --allow ADDRESS for each machine of people, \
     gates, runners and effectors";
+const OTHER_BUNDLE: &str = "warning: the firewall has the addresses of an earlier bundle, and may block a RED: repeat \
+    this command with --allow";
 const NO_UNITS: &str = "no unit serves this firewall: run redlatch firewall at each boot, and then every few seconds";
 
 /// Parses a value of `--allow`.
@@ -25,8 +27,10 @@ impl Installation<'_> {
     pub(super) fn install_firewall(&self) -> Result<Advised<Vec<String>>, Failure> {
         if self.arguments.allow.is_empty() {
             let is_guarded = matches!(self.party.role, PartyRole::Sentinel | PartyRole::Actuator);
-            let is_missing = is_guarded && matches!(Callers::read(&self.folder), Ok(None));
-            return Ok(Advised::new(Vec::new()).and_if(is_missing, NO_FIREWALL));
+            let stored = Callers::read(&self.folder);
+            let is_missing = is_guarded && matches!(stored, Ok(None));
+            let is_stale = matches!(&stored, Ok(Some(it)) if it.bundle != self.public.fingerprint());
+            return Ok(Advised::new(Vec::new()).and_if(is_missing, NO_FIREWALL).and_if(is_stale, OTHER_BUNDLE));
         }
         let _lock = firewall::lock(&self.folder)?;
         let stored = Callers::read(&self.folder)?;

@@ -15,6 +15,7 @@ use tempfile::TempDir;
 use zeroize::Zeroizing;
 
 use super::options::{Install, absolute};
+use crate::found::configs::FORGE_FILE;
 use crate::found::enrolment::PartyRole;
 use crate::found::init::verifiers::GitHost;
 use crate::found::provider::Provider;
@@ -22,8 +23,6 @@ use crate::found::system::{Account, System};
 
 /// The settings with which the account's git logs in.
 const GIT_CONFIG: &str = "gitconfig";
-/// The settings that `gate connect` writes.
-pub(super) const FORGE_FILE: &str = "forge.toml";
 const ADMIN_TOKEN: &str = "--admin-token-file";
 
 /// The service of one party.
