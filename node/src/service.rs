@@ -181,7 +181,10 @@ impl<E: Engine> Authority for AuthorityService<E> {
     }
 
     async fn rosters(&self, request: Request<v1::RostersRequest>) -> Result<Response<v1::RostersResponse>, Status> {
-        self.caller(&request, Access::AnyGate)?;
+        // The firewall asks with the key of sentinel or actuator, also while that process is down.
+        if !matches!(transport::caller(&request)?.role, Role::Sentinel | Role::Actuator) {
+            self.caller(&request, Access::AnyGate)?;
+        }
         let answer = read::rosters(&self.0, request.get_ref())?;
         Ok(Response::new(answer))
     }

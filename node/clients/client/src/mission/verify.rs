@@ -231,7 +231,8 @@ impl Verification<'_> {
             return Err(usage(&format!("no person has confirmed the command {command}"))
                 .hint("to run it, add it to `allowed_commands`"));
         }
-        let repo = client.config().address_of(place.as_str()).ok_or_else(|| {
+        let in_force = client.for_call().await?.in_force().await?;
+        let repo = &client.address_for_service(&in_force, place).map_err(|_| {
             usage(&format!("this runner does not know where the repository {place} is"))
                 .hint(format!("set `repositories.{place}` to its path or URL"))
         })?;
@@ -241,7 +242,7 @@ impl Verification<'_> {
         let attest = self.attest(repo, &commit)?;
         let mut workspace = Workspace::fetch(sandbox, &attest)?;
         workspace.terms = client.repository_terms(place, &self.signer.subject.subject_id).await?;
-        let rules = client.for_call().await?.in_force().await?.constitution;
+        let rules = in_force.constitution;
         workspace.protection = Some(rules.protection_of(place));
         workspace.terms.needs_lfs = rules.checks.iter().any(|it| it.repository == *place && it.terms.needs_lfs);
         let obstacle = match self.landed() {

@@ -178,7 +178,7 @@ fn remedy_for(apparmor_setting: &str) -> &'static str {
                 sudo install -m 644 /usr/share/apparmor/extra-profiles/bwrap-userns-restrict /etc/apparmor.d/ && \
                 sudo apparmor_parser -r /etc/apparmor.d/bwrap-userns-restrict"
         }
-        _ => "install bubblewrap 0.8 or later, and allow user namespaces",
+        _ => "install bubblewrap 0.8 or later, and allow user namespaces; in a container, make /proc/sys/user writable",
     }
 }
 
