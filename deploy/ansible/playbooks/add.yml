@@ -11,6 +11,11 @@
       ansible.builtin.fail:
         msg: "{{ redlatch_has.folder }} has no organism. Use the playbook found, or set the operator's redlatch_folder."
 
+    - name: Check that persons can admit each new party
+      when: redlatch_role in ['sentinel', 'actuator'] and not redlatch_has.installed
+      ansible.builtin.fail:
+        msg: Only the root replaces the {{ redlatch_role }}. See docs/runbook/lost-sentinel.md.
+
     - name: Enrol
       ansible.builtin.import_role: {name: redlatch.organism.redlatch, tasks_from: enrol}
 

@@ -11,12 +11,24 @@
       ansible.builtin.fail:
         msg: "{{ redlatch_has.folder }} does not have this party. Run the playbook add first, or correct the inventory."
 
-    - name: List the new builds
+    - name: Pin the new builds of sentinel and actuator
       when: inventory_hostname == redlatch_operator
       ansible.builtin.include_role: {name: redlatch.organism.redlatch, tasks_from: builds}
 
+    # The longer list also allows the old build. The next act begins from it, even if this upgrade is given up.
+    - name: Write the pinned lists of builds
+      when: redlatch_role in hostvars[redlatch_operator].redlatch_lists
+      ansible.builtin.copy:
+        content: "{{ hostvars[redlatch_operator].redlatch_lists[redlatch_role].new }}"
+        dest: "{{ redlatch_has.folder }}/builds.txt"
+        mode: "0644"
+
+    - name: Propose the new builds of nodes and verifiers
+      when: inventory_hostname == redlatch_operator
+      ansible.builtin.include_role: {name: redlatch.organism.redlatch, tasks_from: lists}
+
     - name: Find the parties that are down
-      when: redlatch_unit != '' and not redlatch_has.is_ready
+      when: redlatch_unit != '' and redlatch_has.is_down
       changed_when: false
       ansible.builtin.group_by: {key: redlatch_down}
 
@@ -52,6 +64,14 @@
     - name: Upgrade
       ansible.builtin.import_role: {name: redlatch.organism.redlatch, tasks_from: upgrade}
 
+- name: Check the parties that were down
+  hosts: "{{ groups.redlatch_down | d('!all') }}"
+  gather_facts: false
+  any_errors_fatal: true
+  tasks:
+    - name: Wait for the process
+      ansible.builtin.import_role: {name: redlatch.organism.redlatch, tasks_from: ready}
+
 - name: Say what remains
   hosts: operators
   gather_facts: false
@@ -67,5 +87,7 @@
         reads: true
 
     - name: Say what comes next
+      vars:
+        redlatch_others: "{{ redlatch_upgrade.answer.parties | rejectattr('build_id', 'in', redlatch_builds.values()) | map(attribute='party') | join(', ') }}"
       ansible.builtin.debug:
-        msg: "next: {{ redlatch_upgrade.answer.next }}"
+        msg: "{{ 'These parties still run another build: ' ~ redlatch_others if redlatch_others else 'next: ' ~ redlatch_upgrade.answer.next }}"

@@ -61,7 +61,7 @@ run_server() {
     echo "$BASHPID" >"$disk/pid"
     SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1 exec systemd-nspawn --quiet --boot --directory "$disk/top" --machine "$1" \
         --register=no --keep-unit --network-namespace-path="/run/netns/$network" --resolv-conf=off --timezone=off \
-        --console=pipe --link-journal=no --bind "$disk/lib:/var/lib"
+        --capability=CAP_NET_ADMIN --console=pipe --link-journal=no --bind "$disk/lib:/var/lib"
 }
 
 # on NAME COMMAND

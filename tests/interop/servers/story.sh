@@ -28,7 +28,10 @@ founds() {
     play found -e "redlatch_fingerprint=$fingerprint" >/dev/null &
     job=$!
     for person in anna ben; do
-        await "party  " as $person redlatch install public/acme.bundle --folder $person/redlatch --agree --fingerprint "$fingerprint"
+        until as $person redlatch install public/acme.bundle --folder $person/redlatch --agree --fingerprint "$fingerprint"; do
+            kill -0 $job || break
+            sleep 2
+        done >answer 2>&1
     done
     start console.log as anna redlatch --config anna/redlatch/client.toml console --repository "demo=$url"
     approving $job
@@ -60,7 +63,7 @@ replaces_a_node() {
 }
 
 upgrades() {
-    local upgrade=(play upgrade -e redlatch_packages=newer) job draft
+    local upgrade=(play upgrade -e redlatch_packages=newer) job draft leader
     package newer 1800000001
     expect 2 'No server has changed' "${upgrade[@]}" --limit olga,sentinel,actuator
     draft="$(echo public/builds-*.toml)"
@@ -68,29 +71,37 @@ upgrades() {
 
     # The organism is green without one verifier, but a second restart would end that.
     on v3 systemctl stop redlatch-verifier
-    { ! "${upgrade[@]}" --limit olga,v1 -e redlatch_health_wait=4 >/dev/null; } &
+    { ! "${upgrade[@]}" --limit olga,v1,sentinel,actuator -e redlatch_health_wait=4 >/dev/null; } &
     approving $!
     said 'To go back'
     on v1 cat /usr/bin/redlatch-verifier | cmp --silent - programs/redlatch-verifier && fail 'v1 was upgraded beside an outage'
 
-    # The upgrade begins with v3. A landing waits all the time.
-    "${upgrade[@]}" >/dev/null &
+    # The leader is last. An election during the play would excuse another order.
+    until [ "${leader:-none}" = "$(leader_and_term)" ]; do
+        leader="$(leader_and_term)"
+        expect 0 'would restart' "${upgrade[@]}" --check --limit olga,nodes
+    done
+    same "$(changed_by 'Name the restart' | tail -n 1)" "${leader% *}" 'the last node'
+
+    # The repeated play continues, while a pull request lands.
+    "${upgrade[@]}" --limit '!v1,!v2,!v4,!build' >/dev/null &
     job=$!
-    { lands during && await "Ask every party" cat play.log; } &
+    lands during &
     approving $!
     wait $job || fail 'the upgrade has failed'
-    same "$(ask '[.parties[].build_id] | unique[]' upgrade check)" \
-        "$(sha256sum programs/*-{node,verifier,sentinel,actuator} | cut -c -64 | sort)" 'the builds'
+    same "$(changed_by 'Restart the process' | sed 's/^n.$/node/' | xargs)" 'v3 node node node actuator sentinel demo-gate' 'the order'
+    said 'another build: verifier/v1, verifier/v2, verifier/v4"'
     expect 0 changed=0 "${upgrade[@]}" --limit olga,n1,sentinel,demo-gate && unchanged
 }
 
 returns_after_a_power_cut() {
     power_off "${!servers[@]}"
-    expect 4 UNREACHABLE play upgrade --limit olga,n1
+    ! play upgrade --limit olga,n1 >/dev/null && said UNREACHABLE || fail "the play has missed a dead host"
     power_on "${!servers[@]}"
     await green ask .state status
     expect 0 'policy drop' on sentinel nft list ruleset
     expect 124 '' on build timeout 1 bash -c "': </dev/tcp/actuator.example.com/7700'"
     expect 0 stored olga red raise --scope everything --reason 'a drill'
+    expect 2 'The organism is stopped' play upgrade --limit olga
     await true ask '.outbox.open == [] and (.latches[0].acknowledged_at | type) == "string"' red show
 }

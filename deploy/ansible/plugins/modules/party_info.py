@@ -62,7 +62,7 @@ def process(module: AnsibleModule, unit: str) -> dict[str, object]:
         "versions": {name: version for name, version, status in packages if status == "installed"},
         "is_enabled": state["UnitFileState"] == "enabled",
         "is_started": state["ActiveState"] in {"active", "activating"},
-        "is_ready": state["ActiveState"] == "active",
+        "is_down": state["MainPID"] == "0",
         "is_current": is_current,
         "full_folders": [it for it in ["/usr", "/var/cache", "/var/lib"] if shutil.disk_usage(it).free < 1 << 30],
     }

@@ -24,6 +24,4 @@
   ansible.builtin.include_tasks: install.yml
 
 - name: Wait for the process
-  when: not ansible_check_mode and redlatch_unit != ''
-  changed_when: false
-  ansible.builtin.command: timeout {{ redlatch_health_wait }} systemctl start {{ redlatch_unit }}
+  ansible.builtin.import_tasks: ready.yml

@@ -22,6 +22,11 @@
     words: ["{{ redlatch_client }}", status]
     reads: true
 
+- name: Check that nothing is stopped
+  when: redlatch_pins.answer.state == 'stopped'
+  ansible.builtin.fail:
+    msg: The organism is stopped, and no server has changed. See redlatch red show. Let persons end the stop, or upgrade by hand.
+
 - name: Find the lists that only the root can change
   ansible.builtin.set_fact:
     redlatch_builds: "{{ redlatch_digests.stdout | from_yaml }}"
@@ -47,17 +52,8 @@
   when: redlatch_unpinned | length > 0
   ansible.builtin.include_tasks: act.yml
 
-- name: Read the lists of nodes and verifiers
-  register: redlatch_listed
-  redlatch.organism.tool:
-    words: ["{{ redlatch_client }}", upgrade, check]
-    reads: true
-
-- name: Propose their new builds
-  vars:
-    redlatch_unlisted:
-      node: "{{ redlatch_listed.answer.node_builds and [redlatch_builds.node] | difference(redlatch_listed.answer.node_builds) }}"
-      verifier: "{{ redlatch_listed.answer.verifier_builds and [redlatch_builds.verifier] | difference(redlatch_listed.answer.verifier_builds) }}"
-    redlatch_proposal: [builds, "{{ redlatch_unlisted }}"]
-  when: redlatch_unlisted.node + redlatch_unlisted.verifier != []
-  ansible.builtin.include_tasks: propose.yml
+- name: Name an act that another administrator may need
+  loop: "{{ redlatch_pins.answer.parties | map(attribute='name') | difference(redlatch_parties) }}"
+  when: (redlatch_pins.answer.parties | selectattr('name', '==', item) | first).build_id not in redlatch_builds.values()
+  ansible.builtin.debug:
+    msg: This play leaves out {{ item }}. Its upgrade needs an act of the root, unless the root has allowed the new build already.

@@ -38,7 +38,7 @@
   ansible.builtin.import_tasks: keep.yml
 
 - name: Begin the journal
-  when: inventory_hostname == groups.operators[0] and not ansible_check_mode
+  when: inventory_hostname == redlatch_operator and not ansible_check_mode
   block:
     - name: Say what the persons do
       ansible.builtin.debug:
@@ -53,6 +53,5 @@
         words: ["{{ redlatch_client }}", found, start, {FILE: "{{ redlatch_bundle }}", wait: "{{ redlatch_wait }}"}]
 
 - name: Go on with the parties that join afterwards
-  when: redlatch_operator == groups.operators[0]
   ansible.builtin.set_fact:
     redlatch_has_begun: true

@@ -3,8 +3,10 @@
   vars:
     redlatch_callers: "{{ groups.gates | d([]) + groups.effectors | d([]) + (groups.runners | d([]) if redlatch_role == 'sentinel' else []) }}"
     redlatch_has_firewall: "{{ redlatch_role in ['sentinel', 'actuator'] and redlatch_people is defined }}"
-  # A connected gate does not need the administrator's token again. Check mode cannot compare installed options.
-  when: not redlatch_has.is_connected and not (ansible_check_mode and redlatch_has.installed != '')
+  # A connected gate changes only with the administrator's token. Check mode cannot compare installed options.
+  when:
+    - not redlatch_has.is_connected or [inventory_dir, redlatch_connect['admin-token-file'] | d('')] | path_join is file
+    - not (ansible_check_mode and redlatch_has.installed != '')
   register: redlatch_installed
   redlatch.organism.tool:
     words:
@@ -15,6 +17,18 @@
       - "{{ redlatch_install }}"
       - "{{ ['--connect', redlatch_url, '--', '--yes'] if redlatch_connect is defined else [] }}"
       - "{{ redlatch_connect | d({}) }}"
+
+- name: Show the warnings of the installation
+  vars:
+    redlatch_warnings: >-
+      {{ redlatch_installed.advice | reject('match', 'next:|organism |fingerprint ') | list
+         + (['The new options count after systemctl restart ' ~ redlatch_unit ~ '. Restart one party at a time.'] if redlatch_is_stale else []) }}
+    redlatch_is_stale: >-
+      {{ redlatch_has.installed != '' and redlatch_has.is_started | d(false)
+         and redlatch_installed.answer.written | d([]) | reject('search', 'firewall') | list != [] }}
+  when: redlatch_installed is not skipped and redlatch_warnings | length > 0
+  ansible.builtin.debug:
+    msg: "{{ redlatch_warnings }}"
 
 - name: Start the process
   when:

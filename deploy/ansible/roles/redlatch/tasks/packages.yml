@@ -17,7 +17,8 @@
     chdir: /var/cache
     cmd: |
       set -e -- ./{{ redlatch_wanted | join('.deb ./') }}.deb
-      {{ '' if redlatch_has.packages else 'apt-get update' }}
       [ -z "$(dpkg --audit)" ] || dpkg --install "$@" || dpkg --configure --pending || true
-      apt-get install --yes --allow-downgrades --no-remove -o DPkg::Lock::Timeout=300 "$@"
+      install="apt-get install --yes --allow-downgrades --no-remove -o DPkg::Lock::Timeout=300"
+      install="$install {{ 'nftables' if redlatch_role in ['sentinel', 'actuator'] and not redlatch_has.packages else '' }}"
+      $install "$@" || { apt-get update && $install "$@"; }
       rm "$@"

@@ -3,4 +3,4 @@
     name: "{{ inventory_hostname }}"
     folder: "{{ redlatch_top }}"
     unit: "{{ redlatch_unit }}"
-    peers: "{{ redlatch_seats | map('extract', redlatch_addresses) | list }}"
+    peers: "{{ redlatch_seats | intersect(redlatch_parties) | map('extract', redlatch_addresses) | list }}"

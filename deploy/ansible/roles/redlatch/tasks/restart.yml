@@ -1,26 +1,28 @@
-# The longer list also allows the old build, so a power cut after this task does no harm.
-- name: Write the list of builds
-  when: redlatch_role in hostvars[redlatch_operator].redlatch_lists
-  ansible.builtin.copy:
-    content: "{{ hostvars[redlatch_operator].redlatch_lists[redlatch_role].new }}"
-    dest: "{{ redlatch_has.folder }}/builds.txt"
-    mode: "0644"
-
 - name: Install the server's packages
   vars:
     redlatch_wanted: "{{ redlatch_outdated }}"
   when: redlatch_wanted | length > 0
   ansible.builtin.include_tasks: packages.yml
 
-- name: Let the new program check the configuration
-  when: inventory_hostname in redlatch_seats
+# A power cut would also start the neighbour's new program.
+- name: Let the new programs check their configurations
+  loop: "{{ redlatch_neighbours | intersect(redlatch_seats) }}"
   changed_when: false
-  ansible.builtin.command: "{{ redlatch_unit }} --config {{ redlatch_has.folder }}/{{ redlatch_role }}.toml config check"
+  ansible.builtin.command: >-
+    {{ hostvars[item].redlatch_unit }}
+    --config {{ hostvars[item].ansible_facts.redlatch_found.folder }}/{{ hostvars[item].redlatch_role }}.toml config check
 
-- name: Restart the process, and wait until it is ready
+# A party that was down may wait for another one that is down.
+- name: Restart the process
   changed_when: true
-  ansible.builtin.command: timeout {{ redlatch_health_wait }} systemctl restart {{ redlatch_unit }}
+  ansible.builtin.command: timeout {{ redlatch_health_wait }} systemctl restart {{ '--no-block' if redlatch_has.is_down else '' }} {{ redlatch_unit }}
+
+- name: Name the restart in check mode
+  when: ansible_check_mode
+  changed_when: true
+  ansible.builtin.debug:
+    msg: The play would restart {{ redlatch_unit }}.
 
 - name: Check the result
-  when: redlatch_has.is_ready
+  when: not redlatch_has.is_down
   ansible.builtin.import_tasks: healthy.yml

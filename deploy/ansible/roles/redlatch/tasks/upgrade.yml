@@ -3,11 +3,11 @@
   ansible.builtin.import_tasks: read.yml
 
 - name: Upgrade the party
-  when: redlatch_outdated | length > 0 or not (redlatch_has.is_current and redlatch_has.is_ready)
+  when: redlatch_outdated | length > 0 or not redlatch_has.is_current
   block:
     # The restart of a party that is down costs nothing, and is the way back from a bad build.
     - name: Check the rest
-      when: redlatch_has.is_ready
+      when: not redlatch_has.is_down
       ansible.builtin.import_tasks: healthy.yml
 
     - name: Replace the program
@@ -23,4 +23,4 @@
           - "{{ redlatch_status.answer.problems | d([]) | map(attribute='text') | list }}"
           - To find the cause, run redlatch status, and on the host redlatch doctor and journalctl -u {{ redlatch_unit }}.
           - To go on, repeat this command.
-          - To go back, repeat it with -e redlatch_packages=FOLDER_OF_THE_OLD_PACKAGES. That works until redlatch raise-level.
+          - To go back, stop the unit of a faulty party, and repeat it with -e redlatch_packages=OLD_FOLDER. That works until redlatch raise-level.
