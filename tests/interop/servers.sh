@@ -4,7 +4,11 @@
 # Arguments choose the parts that run after the servers have booted.
 set -euo pipefail
 here="$(realpath "$(dirname "${BASH_SOURCE[0]}")")"
-[ "$(id -u)" -eq 0 ] || { echo 'servers: only root can boot a server' >&2 && exit 2; }
+if [ "$(id -u)" -ne 0 ]; then
+    . "$here/../../deploy/env.sh"
+    redlatch_not_checked 'servers: NOT checked, because only root can boot a server'
+    exit
+fi
 
 # The test has its own processes, mounts and network, which all end with it.
 if [ $$ -ne 1 ]; then

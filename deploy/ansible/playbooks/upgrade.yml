@@ -77,6 +77,9 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
+    - name: Check the last party
+      ansible.builtin.import_role: {name: redlatch.organism.redlatch, tasks_from: unfinished}
+
     - name: Check the state
       ansible.builtin.import_role: {name: redlatch.organism.redlatch, tasks_from: healthy}
 

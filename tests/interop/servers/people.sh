@@ -29,7 +29,7 @@ olga() { redlatch --config "$work/redlatch-acme/olga/client.toml" "$@"; }
 ask() { olga -o json "${@:2}" 2>/dev/null | jq -r "$1" || true; }
 # as PERSON COMMAND...
 as() { mkdir -p "$work/$1" && HOME="$work/$1" GIT_CONFIG_GLOBAL="$work/.gitconfig" "${@:2}"; }
-play() { ansible-playbook -i inventory.yml "redlatch.organism.$1" "${@:2}" -e redlatch_wait=240 2>&1 | tee play.log; }
+play() { ansible-playbook -i inventory.yml "redlatch.organism.$1" "${@:2}" -e redlatch_wait=600 2>&1 | tee play.log; }
 said() { grep -qF -- "$1" play.log || fail "the play does not say '$1'"; }
 # Prints the parties that a task has changed, in order.
 changed_by() { sed -n "/$1/{n;s/^changed: \[\([^]]*\).*/\1/p}" play.log; }

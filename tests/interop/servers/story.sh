@@ -39,6 +39,8 @@ founds() {
     on v4 "! grep -rqsF $(cat admin.token) /etc/redlatch /tmp /var/lib/redlatch-gate /var/log/journal ~ --exclude='system*'" ||
         fail "the relay's server has the administrator's token"
     rm admin.token
+    same "$(redlatch -o json doctor --folder redlatch-acme/guest | jq -r '[.peers[].name] | join(" ")')" \
+        'node/n1 node/n2 node/n3' 'what doctor asks for an agent, which must not reach the sentinel'
 }
 
 lands_by_a_comment() {
@@ -69,12 +71,12 @@ upgrades() {
     draft="$(echo public/builds-*.toml)"
     expect 0 act unshare --net redlatch root sign "$draft" --key media/a/root.key --out "${draft%toml}act" --yes
 
-    # The organism is green without one verifier, but a second restart would end that.
-    on v3 systemctl stop redlatch-verifier
-    { ! "${upgrade[@]}" --limit olga,v1,sentinel,actuator -e redlatch_health_wait=4 >/dev/null; } &
+    # The connection breaks while a package is installed.
+    on actuator 'cat >/etc/apt/apt.conf.d/cut' <<<'DPkg::Pre-Invoke {"rm /etc/apt/apt.conf.d/cut; pkill -f [s]shd.*:.root; false";};'
+    { ! "${upgrade[@]}" --limit olga,sentinel,actuator >/dev/null; } &
     approving $!
-    said 'To go back'
-    on v1 cat /usr/bin/redlatch-verifier | cmp --silent - programs/redlatch-verifier && fail 'v1 was upgraded beside an outage'
+    said UNREACHABLE && said 'The upgrade has stopped at actuator'
+    same "$(changed_by 'Restart the process')" '' 'the restarts after a broken connection'
 
     # The leader is last. An election during the play would excuse another order.
     until [ "${leader:-none}" = "$(leader_and_term)" ]; do
@@ -82,6 +84,11 @@ upgrades() {
         expect 0 'would restart' "${upgrade[@]}" --check --limit olga,nodes
     done
     same "$(changed_by 'Name the restart' | tail -n 1)" "${leader% *}" 'the last node'
+
+    # The organism is green without one verifier, but a second restart would end that.
+    on v3 systemctl stop redlatch-verifier
+    expect 2 'To go back' "${upgrade[@]}" --limit olga,v1 -e redlatch_health_wait=2
+    unchanged
 
     # The repeated play continues, while a pull request lands.
     "${upgrade[@]}" --limit '!v1,!v2,!v4,!build' >/dev/null &
@@ -100,7 +107,7 @@ returns_after_a_power_cut() {
     power_on "${!servers[@]}"
     await green ask .state status
     expect 0 'policy drop' on sentinel nft list ruleset
-    expect 124 '' on build timeout 1 bash -c "': </dev/tcp/actuator.example.com/7700'"
+    expect 124 TERM on build timeout --verbose 1 bash -c "': </dev/tcp/actuator.example.com/7700'"
     expect 0 stored olga red raise --scope everything --reason 'a drill'
     expect 2 'The organism is stopped' play upgrade --limit olga
     await true ask '.outbox.open == [] and (.latches[0].acknowledged_at | type) == "string"' red show

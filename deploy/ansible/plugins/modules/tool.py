@@ -45,7 +45,8 @@ def main() -> None:
     answer = json.loads(output.splitlines()[-1]) if output else {}
     advice = messages.splitlines()
     if code != 0 and not (reads and answer and "error" not in answer):
-        module.fail_json(msg=answer.get("problems") or answer.get("troubles") or advice or answer, rc=code)
+        troubles = [f"{it['place']}: {it['what']}; {it['next']}" for it in answer.get("troubles", [])]
+        module.fail_json(msg="\n".join(answer.get("problems") or troubles or advice) or output, rc=code)
     module.exit_json(changed=not reads and answer.get("written") != [], answer=answer, advice=advice)
 
 

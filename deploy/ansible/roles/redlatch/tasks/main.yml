@@ -45,4 +45,4 @@
     redlatch_faults: "{{ lookup('template', 'faults.j2') | d('', true) | trim }}"
   when: redlatch_faults != ''
   ansible.builtin.fail:
-    msg: "{{ redlatch_faults.splitlines() + ['Nothing has changed.'] }}"
+    msg: "{{ redlatch_faults.splitlines() | join(' ') }} Nothing has changed."

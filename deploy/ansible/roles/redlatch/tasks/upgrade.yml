@@ -1,4 +1,11 @@
 # Upgrades one party. The upgrade of a neighbour may have brought its package already.
+- name: Check the previous party
+  ansible.builtin.import_tasks: unfinished.yml
+
+- name: Note the beginning
+  ansible.builtin.set_fact:
+    redlatch_is_unfinished: true
+
 - name: Read the host again
   ansible.builtin.import_tasks: read.yml
 
@@ -16,11 +23,9 @@
         or inventory_hostname not in redlatch_status.answer.nodes | d([]) | map(attribute='leader')
       ansible.builtin.include_tasks: restart.yml
   rescue:
-    - name: Say how to go on or back
-      ansible.builtin.fail:
-        msg:
-          - The upgrade has stopped at {{ inventory_hostname }}, and restarts nothing else.
-          - "{{ redlatch_status.answer.problems | d([]) | map(attribute='text') | list }}"
-          - To find the cause, run redlatch status, and on the host redlatch doctor and journalctl -u {{ redlatch_unit }}.
-          - To go on, repeat this command.
-          - To go back, stop the unit of a faulty party, and repeat it with -e redlatch_packages=OLD_FOLDER. That works until redlatch raise-level.
+    - name: Stop
+      ansible.builtin.import_tasks: unfinished.yml
+
+- name: Note the end
+  ansible.builtin.set_fact:
+    redlatch_is_unfinished: false
