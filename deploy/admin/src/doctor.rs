@@ -102,7 +102,8 @@ async fn examine(configurations: &[Configuration]) -> (Vec<HostFacts>, Vec<PeerF
             Some(own) => configuration.current_calls(own).await,
             None => configuration.calls(),
         };
-        let calls = calls.into_iter();
+        let is_agent = is_of_agent(&configuration.path);
+        let calls = calls.into_iter().filter(|it| !is_agent || it.role != Role::Sentinel);
         for process in calls.filter(|it| is_admitted(own_role, it.role)) {
             let known = called.entry(process).or_default();
             *known = known.take().or_else(|| credentials.clone());
@@ -112,6 +113,12 @@ async fn examine(configurations: &[Configuration]) -> (Vec<HostFacts>, Vec<PeerF
     let own = configurations.iter().zip(&mut hosts).map(|(it, facts)| host::ask(it, facts));
     let (peers, _) = futures::join!(join_all(peers), join_all(own));
     (hosts, peers)
+}
+
+/// Whether a configuration lies beside the keys of an agent. The sentinel's firewall keeps agents out.
+fn is_of_agent(configuration: &Path) -> bool {
+    let party = redlatch_link::file::read_file(&configuration.with_file_name("keys").join("party"));
+    party.is_ok_and(|it| it.starts_with(b"agent/"))
 }
 
 /// Whether a process admits callers with this role. The actuator's hold line admits only gates and operators, but the

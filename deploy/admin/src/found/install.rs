@@ -222,6 +222,8 @@ impl<'a> Installation<'a> {
             advice.extend(it.advice);
         });
         let lacks_source = files.written.iter().any(|it| it == "verifier.toml") && self.arguments.repository.is_empty();
+        let are_all_added = matches!(self.public, PublicFile::Bundle(it) if it.plan.repositories.is_empty());
+        let judges_all = are_all_added && !self.arguments.fetch_from.is_empty();
         let warning = match self.arguments.fetch_from.is_empty() {
             true => {
                 "this verifier rejects every landing until you repeat the command with --repository or --fetch-from"
@@ -244,7 +246,7 @@ impl<'a> Installation<'a> {
         let problem = problem.or(firewall.err());
         let next = format!("next: {}", self.next_step());
         let party = Advised { answer, advice }
-            .and_if(lacks_source, warning)
+            .and_if(lacks_source && !judges_all, warning)
             .and_if(problem.is_none() && !self.arguments.agree, next);
         Ok(Installed { party, problem })
     }
