@@ -19,6 +19,7 @@
 
 - name: Name the restart in check mode
   when: ansible_check_mode
+  register: redlatch_named
   changed_when: true
   ansible.builtin.debug:
     msg: The play would restart {{ redlatch_unit }}.

@@ -10,7 +10,9 @@
   ansible.builtin.import_tasks: read.yml
 
 - name: Upgrade the party
-  when: redlatch_outdated | length > 0 or not redlatch_has.is_current
+  when:
+    - redlatch_outdated | length > 0 or not redlatch_has.is_current
+    - redlatch_named | d({}) is not changed
   block:
     # The restart of a party that is down costs nothing, and is the way back from a bad build.
     - name: Check the rest
