@@ -33,6 +33,8 @@ for package in redlatch redlatch-{node,verifier,sentinel,actuator,runner,brain};
     [ -x "$root/usr/bin/$package" ] || fail "$package lacks its binary"
     [ -s "$root/usr/share/doc/$package/copyright" ] || fail "$package lacks its licence"
     cat "$work/control/postinst" >> "$work/postinst" || fail "$package creates no account"
+    [ "$package" != redlatch ] || grep -q 'disable .*redlatch-firewall.timer' "$work/control/prerm" ||
+        fail "a removal leaves the firewall's timer enabled"
     rm -r "$work/control"
     "$prefix/bin/$package" --version >/dev/null || fail "make install lacks $package"
 done

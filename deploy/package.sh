@@ -62,7 +62,7 @@ put() {
 }
 
 # The maintainer scripts create the accounts and stop removed services: scripts NAME... They never start one.
-# Under `dpkg --root` they change only that folder.
+# Under `dpkg --root` they change only that folder. $more_units names units without an account.
 scripts() {
     cat > "$root/DEBIAN/postinst" <<END
 #!/bin/sh
@@ -76,7 +76,7 @@ END
     cat > "$root/DEBIAN/prerm" <<END
 #!/bin/sh
 set -e
-if [ "\$1" = remove ] && [ -z "\$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then systemctl disable --now ${*/%/.service}; fi
+if [ "\$1" = remove ] && [ -z "\$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then systemctl disable --now ${*/%/.service} ${more_units:-}; fi
 END
     chmod 755 "$root/DEBIAN/postinst" "$root/DEBIAN/prerm"
 }
@@ -118,7 +118,7 @@ begin() {
 }
 
 begin redlatch
-scripts redlatch-relay redlatch-effector
+more_units="redlatch-firewall.timer redlatch-firewall-boot.service" scripts redlatch-relay redlatch-effector
 put 644 usr/lib/systemd/system deploy/systemd/redlatch-{gate@.service,relay.service,effector.service,backup.service,backup.timer}
 # Sentinel and actuator share these units, and only one package can own a file.
 put 644 usr/lib/systemd/system deploy/systemd/redlatch-firewall*

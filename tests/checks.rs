@@ -471,6 +471,24 @@ fn a_runner_verifies_a_mission_on_what_it_has_landed_last() {
     assert_eq!(clone.json("agent", "mission next m2")["next"], "verify");
 }
 
+#[test]
+fn a_runner_finds_the_repository_of_a_mission_in_the_journal() {
+    let organism = Organism::start("added-mission");
+    let clone = Checkout::new(organism.path("web").into(), organism.organism_folder());
+    let bare = organism.bare().with_file_name("web.git").display().to_string();
+    clone.git(&format!("clone -q --bare -c receive.advertisePushOptions=true . {bare}"));
+    clone.json("operator", &format!("admit web-gate --new gate --repository web={bare} --for agent --for runner"));
+    let _runner = Runner::start(&organism, "runner", "runner");
+    let brief = "goal = 'a test'\n[[steps]]\nplace = 'web'\ncommand = 'ls first.test'\n";
+    clone.json("agent", &format!("mission new {}", organism.file("brief.toml", brief)));
+    clone.json("approver", "mission confirm m1 --yes");
+    clone.json("agent", "mission claim m1 --commit HEAD");
+    let next = eventually("the runner reports", STEP_TIMEOUT, || {
+        Some(clone.json("agent", "mission next m1")).filter(|it| it["next"] != "verify")
+    });
+    assert_eq!(next["next"], "judge", "{next:#}");
+}
+
 /// Longer than a ballot of verifiers without a model.
 const THINKING_TIME: Duration = Duration::from_secs(25);
 

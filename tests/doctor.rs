@@ -47,6 +47,7 @@ fn tries_files_a_fetch_and_a_push_as_the_account_of_the_service() {
     let before = refs();
     let shown = runner("demo = '/srv/demo'\nlost = '/srv/lost'\nweb = 'https://hidden-token@127.0.0.1:1/web'");
     assert_shows(&shown, &["cannot fetch lost at /srv/lost", "cannot fetch web at https://127"], &["/srv/demo"]);
+    assert_shows(&shown, &["could not try the added repositories"], &[]);
     let hook = "/srv/demo/.git/hooks/pre-receive";
     host.done(&format!("printf '#!/bin/sh\necho hidden-token; false\n' | install -D /dev/stdin {hook}"));
     assert_shows(&runner("demo = '/srv/demo'"), &["cannot push to demo", "hook declined"], &[]);
@@ -71,6 +72,8 @@ fn tries_files_a_fetch_and_a_push_as_the_account_of_the_service() {
         assert_shows(&doctor(&host, folder), &[], &["the account"]);
     }
     assert_eq!(refs(), before);
+    host.done("chown 991 /etc/redlatch/runner.toml");
+    assert_shows(&runner("lost = '/srv/lost'"), &["runner.toml belongs to another account"], &["cannot fetch lost"]);
 }
 
 #[test]

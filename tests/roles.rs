@@ -324,3 +324,19 @@ fn bad_handshakes_and_silent_connections_block_no_client() {
     cluster.assert_nodes_work();
     drop(held);
 }
+
+#[test]
+fn the_poll_of_a_firewall_is_no_sign_of_life() {
+    let cluster = Cluster::start("firewall-poll");
+    let operator = Caller::of(&cluster, "clients/operator");
+    for folder in ["sentinel", "actuator", "verifiers/v1"] {
+        let caller = Caller::of(&cluster, folder);
+        let mut client = caller.authority("n1");
+        let answer = caller.run(async move { client.rosters(v1::RostersRequest::default()).await });
+        assert_eq!(access("rosters", answer), Access::Open);
+    }
+    let mut client = operator.authority("n1");
+    let answer = operator.run(async move { client.presence(v1::PresenceRequest::default()).await });
+    let calls = answer.expect("an answer").into_inner().last_calls;
+    assert_eq!(Vec::from_iter(calls.into_iter().map(|it| it.party)), ["verifier/v1"]);
+}

@@ -100,6 +100,14 @@ fn create_firewall(host: &Machine) {
     for repeat in [INSTALL, &install] {
         assert_eq!(host.run(repeat).json()["written"], json!([]));
     }
+    host.run("unshare --net sh -c 'ip link set lo up && redlatch firewall'").assert_exit(3, &["ip netns exec"]);
+    // The rules come from another bundle, and no name of this bundle has ever resolved.
+    let (folder, saved) = ("/etc/redlatch/firewall", "/etc/redlatch/saved");
+    host.done(&format!("cp -a {folder} {saved} && rm {folder}/names.json && echo hosts: files > /etc/nsswitch.conf"));
+    host.done(&format!(r#"sed -i 's/^bundle = .*/bundle = "other"/' {folder}/callers.toml"#));
+    let listen = "--listen $(hostname -I | cut -d' ' -f1)";
+    host.run(&format!("{INSTALL} {listen} --allow {PEOPLES_ADDRESS}")).assert_exit(3, &["has no address"]);
+    host.done(&format!("rm -r {folder} && mv {saved} {folder} && echo hosts: files dns > /etc/nsswitch.conf"));
 }
 
 /// Leaves a rule of the administrator that must not open the RED line.
@@ -113,6 +121,13 @@ fn assert_doctor_notices_wrong_rules(host: &Machine, role: &str) {
         assert!(shown.contains(finding), "{shown}");
     }
     assert!(!host.run("redlatch doctor").out.contains("the rules are"));
+    // This `systemctl` calls every unit enabled, active and failed.
+    let systemd = "mount -t tmpfs tmpfs /run && mkdir -p /run/systemd/system /etc/systemd/system";
+    let line = format!(
+        "unshare --mount sh -c '{systemd} && ln -s /bin/true /run/systemctl && PATH=/run:$PATH redlatch doctor'"
+    );
+    let answer = host.run(&line);
+    assert!(answer.out.contains("update has failed"), "{answer:#?}");
     host.run("chmod o+w /etc/redlatch/firewall && redlatch firewall").assert_exit(2, &["other than root"]);
     host.done("chmod o-w /etc/redlatch/firewall");
 }

@@ -33,6 +33,7 @@ const FAILURE_TEXT: &str = ".text";
 const CLASSIFIERS: &[(&str, &str)] = &[
     // Git, and the gate's lines in git's output.
     ("deploy/admin/src/dev/copy.rs", "stderr"),
+    ("deploy/admin/src/doctor/access.rs", "messages"),
     ("node/clients/client/src/attest/checkout.rs", "messages"),
     ("node/clients/client/src/attest/checkout.rs", "stderr"),
     ("node/clients/client/src/git.rs", "stderr"),

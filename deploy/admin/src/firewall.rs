@@ -103,6 +103,8 @@ impl Wanted {
     /// Asks the nodes and the resolver. Changes nothing.
     pub(crate) async fn find(folder: &Path, callers: Callers) -> Result<Wanted, Failure> {
         let config: ProcessConfig = read_toml(&folder.join(format!("{}.toml", callers.role)))?;
+        // A new namespace has no loopback address yet.
+        config.listen.values().map(SocketAddr::ip).filter(|it| !it.is_loopback()).try_for_each(host::check_local)?;
         let genesis = setup::read_genesis(&folder.join(&config.genesis))?.record().clone();
         let mut chain = rosters::read(&folder.join(FOLDER), &genesis)?;
         let new_rosters = follow(folder, &config, &mut chain).await;
@@ -197,16 +199,23 @@ pub(crate) async fn trouble(folder: &Path) -> Option<Trouble> {
         Ok(callers) => Wanted::find(folder, callers?).await,
         Err(failure) => Err(failure),
     };
-    let (severity, what, next) = match wanted {
-        Err(failure) => (Severity::Unknown, failure.text, REFRESH),
+    let (severity, what, next) = match &wanted {
+        Err(failure) => (Severity::Unknown, failure.text.clone(), failure.hint.as_deref().unwrap_or(REFRESH)),
         Ok(it) if it.loaded().is_err() => (Severity::Broken, "the rules are not loaded".to_owned(), REFRESH),
         Ok(it) if !it.is_loaded() => (Severity::Broken, "the rules are stale".to_owned(), REFRESH),
         Ok(it) => match it.unresolved().next() {
             Some(name) => (Severity::Broken, format!("{name:?} has no address"), "add the name to DNS or /etc/hosts"),
-            None => {
-                let unit = host::idle_units(folder)?.pop()?;
-                (Severity::Soon, format!("{unit} is stopped or disabled"), "repeat `redlatch install` with --allow")
-            }
+            None => match host::idle_units(folder)?.pop() {
+                Some(unit) => {
+                    (Severity::Soon, format!("{unit} is stopped or disabled"), "repeat `redlatch install` with --allow")
+                }
+                None if host::has_update_failed() => (
+                    Severity::Soon,
+                    "the timer's update has failed".to_owned(),
+                    "read `journalctl -u redlatch-firewall`",
+                ),
+                None => return None,
+            },
         },
     };
     Some(Trouble { severity, place: FOLDER.to_owned(), what, next: next.to_owned() })

@@ -1,8 +1,9 @@
-//! Finds the program of a service on this host, and asks a running service for its state.
+//! Finds the program and the account of a service on this host, and asks a running service for its state.
 
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::process::Output;
 use std::time::Duration;
 
 use redlatch_client::Failure;
@@ -11,6 +12,10 @@ use redlatch_link::world;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+/// The file beside `gate.toml` that makes a gate an effector.
+pub(crate) const EFFECTOR_FILE: &str = "effector.toml";
+/// The file beside `gate.toml` that names a forge. `gate connect` writes it.
+pub(crate) const FORGE_FILE: &str = "forge.toml";
 /// Timeout for a diagnostics page.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -51,6 +56,25 @@ pub(crate) fn binary(name: &str) -> Result<PathBuf, Failure> {
         std::env::current_exe().map_err(|error| missing(format!("cannot find this executable: {error}")))?;
     let path = this_executable.with_file_name(name);
     if path.is_file() { Ok(path) } else { Err(missing(format!("no executable {}", path.display()))) }
+}
+
+/// Name, user and group of each account in the text of `/etc/passwd`.
+pub(crate) fn accounts(passwd: &str) -> impl Iterator<Item = (&str, u32, u32)> {
+    let lines = passwd.lines().map(|it| it.split(':'));
+    lines.filter_map(|mut it| Some((it.next()?, it.nth(1)?.parse().ok()?, it.next()?.parse().ok()?)))
+}
+
+/// User and group of one account in that text.
+pub(crate) fn ids_of(passwd: &str, name: &str) -> Option<(u32, u32)> {
+    accounts(passwd).find_map(|(it, user, group)| (it == name).then_some((user, group)))
+}
+
+/// What a program has printed. If the program has failed, the error has its messages.
+pub(crate) fn stdout_of(output: &Output) -> io::Result<String> {
+    match output.status.success() {
+        true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
+        false => Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim())),
+    }
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use super::account::{self, Account, LOCAL_TIMEOUT};
 use super::configuration::Configuration;
-use crate::found::configs::{EFFECTOR_FILE, FORGE_FILE};
+use crate::services::{EFFECTOR_FILE, FORGE_FILE, stdout_of};
 
 /// Timeout for the fetch and the push of one repository.
 const GIT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -41,7 +41,16 @@ struct Remote {
 
 /// Runs all trials of one configuration.
 pub(super) async fn troubles(configuration: &Configuration, account: &Account) -> Vec<Trouble> {
-    let remotes = remotes(configuration).await;
+    let has_hosts = !configuration.content["evaluate"]["git"]["hosts"][0].is_null();
+    let uses_added = has_hosts || matches!(configuration.kind.file, "runner.toml" | "brain.toml");
+    let added = if uses_added { configuration.added_repositories().await } else { Some(BTreeMap::new()) };
+    let unlisted = added.is_none().then(|| Trouble {
+        severity: Severity::Unknown,
+        place: configuration.kind.file.to_owned(),
+        what: "could not try the added repositories, because no node has listed them".to_owned(),
+        next: "repeat this command when the journal has begun and the nodes answer".to_owned(),
+    });
+    let remotes = remotes(configuration, added.unwrap_or_default());
     let trials = join_all(remotes.iter().map(|it| try_remote(configuration, account, it)));
     let (of_files, of_remotes) = futures::join!(try_gate_files(configuration, account), trials);
     let trouble = |severity, what, next: &str| Trouble {
@@ -62,7 +71,7 @@ pub(super) async fn troubles(configuration: &Configuration, account: &Account) -
             Some(trouble(Severity::Unknown, what, "check this host and its network, then repeat this command"))
         }
     });
-    judged.collect()
+    judged.chain(unlisted).collect()
 }
 
 /// What the account cannot do with the files of a gate. The other services have `config check` for this.
@@ -83,16 +92,12 @@ async fn try_gate_files(configuration: &Configuration, account: &Account) -> io:
     }
     let mut command = account.command("sh", &[]);
     command.args(["-c", TRY_FILES, "sh"]).arg(state).args(files.iter().filter(|it| it.exists()));
-    let output = account::run(&mut command, LOCAL_TIMEOUT).await?;
-    if !output.status.success() {
-        return Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim().to_owned()));
-    }
-    let denied = String::from_utf8_lossy(&output.stdout);
+    let denied = stdout_of(&account::run(&mut command, LOCAL_TIMEOUT).await?)?;
     Ok((!denied.is_empty()).then(|| Vec::from_iter(denied.lines()).join(", or ")))
 }
 
 /// The repositories that the service uses. A configured address replaces the one in the journal.
-async fn remotes(configuration: &Configuration) -> Vec<Remote> {
+fn remotes(configuration: &Configuration, mut added: BTreeMap<String, String>) -> Vec<Remote> {
     let content = &configuration.content;
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let table = |value: &Value| value.as_object().cloned().unwrap_or_default().into_iter();
@@ -108,14 +113,11 @@ async fn remotes(configuration: &Configuration) -> Vec<Remote> {
             return Vec::from_iter((!remote.url.is_empty()).then_some(remote));
         }
         "verifier.toml" => {
-            let mut added = configuration.added_repositories().await.unwrap_or_default();
             added.retain(|_, url| host_of(url).is_some());
             let more = table(&content["evaluate"]["repositories"]).map(|(name, it)| (name, it["source"].clone()));
             (added, [(text(&git["repository"]), git["source"].clone())].into_iter().chain(more).collect())
         }
-        "runner.toml" | "brain.toml" => {
-            (configuration.added_repositories().await.unwrap_or_default(), table(&content["repositories"]).collect())
-        }
+        "runner.toml" | "brain.toml" => (added, table(&content["repositories"]).collect()),
         _ => return Vec::new(),
     };
     let configured = configured.into_iter().map(|(name, it)| (name, configuration.address_in(&it)));

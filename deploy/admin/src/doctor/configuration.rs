@@ -19,7 +19,7 @@ use redlatch_types::receipt::Receipt;
 use redlatch_types::roster_chain::RosterChain;
 use serde_json::Value;
 
-use crate::found::configs::{EFFECTOR_FILE, FORGE_FILE};
+use crate::services::{EFFECTOR_FILE, FORGE_FILE};
 
 /// Timeout for following the changes of the roster.
 const ROSTER_TIMEOUT: Duration = Duration::from_secs(2);

@@ -16,7 +16,7 @@ use super::access;
 use super::account::{self, Account, LOCAL_TIMEOUT};
 use super::configuration::Configuration;
 use super::judge::{DataFacts, FailedCheck, HostFacts, Listener, ListenerState, Readiness, StartCheck};
-use crate::services;
+use crate::services::{self, ids_of};
 
 /// Checks the files of a configuration, and its addresses. Returns the credentials if they can be used.
 pub(super) fn inspect(configuration: &Configuration) -> (HostFacts, Option<Credentials>) {
@@ -141,14 +141,6 @@ fn data_facts(path: &Path, service: Option<&'static str>) -> DataFacts {
         facts.file_system = file_system(&platform::mounts(), &existing);
     }
     facts
-}
-
-/// User and group of an account, from the text of `/etc/passwd`.
-fn ids_of(accounts: &str, name: &str) -> Option<(u32, u32)> {
-    let mut lines = accounts.lines().map(|line| line.split(':'));
-    let mut fields = lines.find_map(|mut it| (it.next() == Some(name)).then_some(it))?;
-    let user = fields.nth(1)?.parse().ok()?;
-    Some((user, fields.next()?.parse().ok()?))
 }
 
 /// Whether an account may create files in a folder. Both are given as user and group.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, Seek, Write};
+use std::net::{IpAddr, UdpSocket};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::Command;
@@ -11,6 +12,7 @@ use redlatch_link::file;
 
 use super::rules::{Needs, Network, Servers};
 use super::unusable;
+use crate::services::{ids_of, stdout_of};
 
 const UNITS: [&str; 2] = ["redlatch-firewall-boot.service", "redlatch-firewall.timer"];
 const RESOLVER_FILES: &str = "etc/resolv.conf run/systemd/resolve/resolv.conf";
@@ -23,12 +25,9 @@ const SSH_FILES: &str = "etc/ssh/sshd_config etc/systemd/system/ssh.socket etc/s
 /// Reads the configuration below `root`, and the administrator's rules in `folder`.
 pub(super) fn needs(root: &Path, folder: &Path, seen_ssh_ports: &BTreeSet<u16>) -> Result<Needs, Failure> {
     let passwd = std::fs::read_to_string(root.join("etc/passwd")).unwrap_or_default();
-    let uid = |name: &&str| {
-        passwd.lines().find(|it| it.split(':').next() == Some(name))?.split(':').nth(2)?.parse::<u32>().ok()
-    };
     let servers = |hosts: &[String], accounts: &[&str]| Servers {
         addresses: hosts.iter().filter_map(|it| Network::parse(it.split('%').next()?)).collect(),
-        accounts: accounts.iter().filter_map(uid).collect(),
+        accounts: accounts.iter().filter_map(|it| Some(ids_of(&passwd, it)?.0)).collect(),
     };
     let clocks = settings(root, TIME_FILES, &["ntp", "fallbackntp", "server", "pool", "peer"]);
     let mut time_servers = servers(&clocks, &TIME_ACCOUNTS);
@@ -98,6 +97,21 @@ pub(super) fn idle_units(folder: &Path) -> Option<Vec<&'static str>> {
     (has_systemd && folder == Path::new("/etc/redlatch")).then(|| UNITS.into_iter().filter(is_idle).collect())
 }
 
+/// Whether the timer's last update of the rules has failed.
+pub(super) fn has_update_failed() -> bool {
+    run("systemctl", &["is-failed", "redlatch-firewall.service"], "").is_ok()
+}
+
+/// Refuses a network namespace that lacks an address of the process. The rules would cut off other processes there.
+pub(super) fn check_local(address: IpAddr) -> Result<(), Failure> {
+    if UdpSocket::bind((address, 0)).is_err_and(|it| it.kind() == io::ErrorKind::AddrNotAvailable) {
+        let text = format!("the process listens on {address}, which is no address of this network namespace");
+        return Err(Failure::new(ExitCode::Refused, text)
+            .hint("repeat the command with `ip netns exec NAME`, or correct [listen] in the configuration"));
+    }
+    Ok(())
+}
+
 /// Enables and starts the idle units, and returns them. `None` if no unit reads this folder.
 pub(crate) fn enable_units(folder: &Path) -> Result<Option<Vec<&'static str>>, Failure> {
     let idle = idle_units(folder);
@@ -132,9 +146,5 @@ fn run(program: &str, arguments: &[&str], input: &str) -> io::Result<String> {
         file.rewind()?;
         command.stdin(file);
     }
-    let output = command.args(arguments).env("PATH", path).output()?;
-    match output.status.success() {
-        true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
-        false => Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim())),
-    }
+    stdout_of(&command.args(arguments).env("PATH", path).output()?)
 }

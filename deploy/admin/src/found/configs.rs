@@ -32,11 +32,8 @@ use super::provider::Provider;
 use super::{certificates, genesis};
 use crate::found::init::stops;
 use crate::found::init::verifiers::{self, Candidates, GitHost};
+pub(crate) use crate::services::{EFFECTOR_FILE, FORGE_FILE};
 
-/// The file beside `gate.toml` that makes a gate an effector.
-pub(crate) const EFFECTOR_FILE: &str = "effector.toml";
-/// The file beside `gate.toml` that names a forge. `gate connect` writes it.
-pub(crate) const FORGE_FILE: &str = "forge.toml";
 /// The configuration of the brain's service.
 pub(crate) const BRAIN_FILE: &str = "brain.toml";
 

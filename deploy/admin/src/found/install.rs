@@ -24,7 +24,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use rcgen::{KeyPair, PublicKeyData};
 use redlatch_client::answer::InstalledParty;
-use redlatch_client::{Failure, Reporter};
+use redlatch_client::{Failure, Reporter, escape};
 use redlatch_link::config::ENV_PREFIX;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
@@ -82,8 +82,8 @@ pub fn install(
     let installation = Installation::new(&system, &request, &public)?;
     let beside = beside.as_ref().map(|it| Installation::new(&system, it, &public)).transpose()?;
     installation.confirm(reporter, confirm)?;
-    let mut installed = installation.finish()?;
-    if let Some(Installed { party, problem }) = beside.map(|it| it.finish()).transpose()? {
+    let mut installed = installation.finish(reporter)?;
+    if let Some(Installed { party, problem }) = beside.map(|it| it.finish(reporter)).transpose()? {
         let below = |name: &String| Path::new(BESIDE).join(name).display().to_string();
         let answer = &mut installed.party.answer;
         answer.written.extend(party.answer.written.iter().map(below));
@@ -208,11 +208,11 @@ impl<'a> Installation<'a> {
     }
 
     /// Writes all files, and lets the process check them.
-    fn finish(&self) -> Result<Installed, Failure> {
+    fn finish(&self, reporter: &Reporter) -> Result<Installed, Failure> {
         let mut files = self.write()?;
         let (connect_options, _admin_token) = self.service.connection()?;
         let gate_files = || self.service.gate_files(self.arguments.repo.as_deref());
-        let (before, check) = (gate_files(), self.check_by_process(&connect_options));
+        let (before, check) = (gate_files(), self.check_by_process(reporter, &connect_options));
         files.written.extend(gate_files().iter().filter(|it| !before.contains(it)).map(|(path, _)| self.shown(path)));
         let kept = |name| format!("{name} was changed by hand and is kept; compare it with {name}{NEW_VERSION}");
         let mut advice: Vec<String> =
@@ -381,7 +381,7 @@ impl<'a> Installation<'a> {
 
     /// Lets the process check its configuration, or lets the gate install or connect itself. Returns its message if it
     /// rejects the configuration, and `None` if its program is not on this host.
-    fn check_by_process(&self, connect_options: &[String]) -> Option<Result<(), String>> {
+    fn check_by_process(&self, reporter: &Reporter, connect_options: &[String]) -> Option<Result<(), String>> {
         let role = self.party.role;
         let repo = self.arguments.repo.as_ref().map(|it| absolute(it).unwrap_or_else(|_| it.clone()));
         let (name, words): (String, Vec<&OsStr>) = match &repo {
@@ -409,9 +409,17 @@ impl<'a> Installation<'a> {
             .arg(self.folder.join(format!("{role}.toml")))
             .args(words);
         if let Some(url) = &self.arguments.connect {
-            // It keeps the terminal, because it asks before it changes the forge.
-            let status = command.arg(url).args(connect_options).stdout(Stdio::null()).status();
-            let is_connected = status.is_ok_and(|it| it.success());
+            // It asks before it changes the forge, but another account must not get root's terminal.
+            if self.service.folder_owner().is_none() {
+                command.stdin(Stdio::inherit()).stderr(Stdio::inherit());
+            }
+            let output = command.arg(url).args(connect_options).output();
+            if let Ok(output) = &output
+                && !output.stderr.is_empty()
+            {
+                reporter.notice(escape::lines(String::from_utf8_lossy(&output.stderr).trim_end()));
+            }
+            let is_connected = output.is_ok_and(|it| it.status.success());
             return Some(is_connected.then_some(()).ok_or_else(|| "redlatch gate connect has failed".to_owned()));
         }
         let output = match command.stdin(Stdio::null()).output() {

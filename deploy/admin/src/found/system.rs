@@ -2,7 +2,7 @@
 //!
 //! A service could put a link into a folder that it owns. So root writes there only through a process of that account.
 
-use std::io::{self, Write};
+use std::io::Write;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -13,9 +13,12 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
 
 use super::enrolment::PartyRole;
+use crate::services::{accounts, ids_of, stdout_of};
 
 /// The folder of a verifier beside a node, below [`System::settings`].
 pub(super) const BESIDE: &str = "verifier";
+/// The group `nogroup`, which has no rights.
+const NO_GROUP: u32 = 65_534;
 const DROP_IN: &str = "etc/systemd/system/redlatch-verifier.service.d/beside-a-node.conf";
 /// Replaces the private file `$1` by the input, atomically and durably.
 const STORE: &str =
@@ -60,16 +63,20 @@ impl System {
 
     /// The account that a package has created, if this process may act for it.
     pub(super) fn account(&self, name: &str, home: &Path) -> Option<Account> {
-        let accounts = std::fs::read_to_string(self.root.join("etc/passwd")).ok().filter(|_| self.is_privileged)?;
-        let line = accounts.lines().find(|it| it.split(':').next() == Some(name))?;
-        let mut ids = line.split(':').skip(2).map(|it| it.parse().ok());
-        Some(Account { uid: ids.next()??, gid: ids.next()??, home: home.to_owned() })
+        let (uid, gid) = ids_of(&self.passwd(), name).filter(|_| self.is_privileged)?;
+        Some(Account { uid, gid, home: home.to_owned() })
+    }
+
+    fn passwd(&self) -> String {
+        std::fs::read_to_string(self.root.join("etc/passwd")).unwrap_or_default()
     }
 
     /// The owner of a file, if that is another account, and this process may act for it.
     pub(super) fn owner(&self, path: &Path, home: &Path) -> Option<Account> {
         let found = path.metadata().ok().filter(|it| self.is_privileged && it.uid() != own_uid())?;
-        Some(Account { uid: found.uid(), gid: found.gid(), home: home.to_owned() })
+        // The owner need not be a member of the file's group.
+        let gid = accounts(&self.passwd()).find_map(|(_, uid, gid)| (uid == found.uid()).then_some(gid));
+        Some(Account { uid: found.uid(), gid: gid.unwrap_or(NO_GROUP), home: home.to_owned() })
     }
 
     /// Tells the verifier's unit about its folders beside a node. Returns the drop-in if it is new.
@@ -141,7 +148,9 @@ impl Account {
     pub(super) fn command(&self, program: impl AsRef<Path>) -> Command {
         const INHERITED: [&str; 6] = ["PATH", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "SSL_CERT_FILE", "SSL_CERT_DIR"];
         let inherited = environment::all().filter(|(name, _)| INHERITED.iter().any(|it| name.eq_ignore_ascii_case(it)));
-        let mut command = Command::new(program.as_ref());
+        // The new session keeps the account away from root's terminal.
+        let mut command = Command::new("setsid");
+        command.arg(program.as_ref()).stdin(Stdio::null());
         command.uid(self.uid).gid(self.gid).current_dir("/").env_clear().envs(inherited).env("HOME", &self.home);
         command
     }
@@ -174,15 +183,11 @@ pub(super) fn run(command: &mut Command, input: &[u8]) -> Result<(), Failure> {
     let started = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
     let done = started.and_then(|mut child| {
         let written = child.stdin.take().map_or(Ok(()), |mut it| it.write_all(input));
-        let output = child.wait_with_output()?;
-        if output.status.success() {
-            written
-        } else {
-            Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim()))
-        }
+        stdout_of(&child.wait_with_output()?).and(written)
     });
     done.map_err(|error| {
-        let text = format!("{} has failed: {error}", command.get_program().to_string_lossy());
+        let program = [command.get_program()].into_iter().chain(command.get_args()).find(|it| *it != "setsid");
+        let text = format!("{} has failed: {error}", program.unwrap_or_default().to_string_lossy());
         Failure::new(ExitCode::Error, text).hint("remove the cause, and repeat the command: it continues")
     })
 }

@@ -35,11 +35,12 @@ impl Installation<'_> {
         let _lock = firewall::lock(&self.folder)?;
         let stored = Callers::read(&self.folder)?;
         let is_first = stored.is_none();
+        let has_new_seats = stored.as_ref().is_none_or(|it| it.bundle != self.public.fingerprint());
         let wanted = block_on(Wanted::find(&self.folder, self.callers(stored.unwrap_or_default())))?;
         let refuse = |why: &str, hint: &str| {
             Err(Failure::new(ExitCode::Refused, format!("the firewall is unchanged, because {why}")).hint(hint))
         };
-        if let Some(name) = wanted.unresolved().find(|it| is_first || self.arguments.allow.contains(it)) {
+        if let Some(name) = wanted.unresolved().find(|it| has_new_seats || self.arguments.allow.contains(it)) {
             return refuse(&format!("{name:?} has no address"), "correct the name, or add it to DNS or /etc/hosts");
         }
         // The process may call nodes that the genesis lacks.

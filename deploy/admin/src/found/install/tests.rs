@@ -467,7 +467,7 @@ fn a_new_token_of_a_relay_does_not_replace_the_one_in_use() {
     written("/etc/passwd");
     for (used, same, other, free) in [
         ("git.token", "/etc/passwd", "/etc/group", "git.token.2"),
-        ("git.token.2", "/etc/group", "/proc/version", "git.token"),
+        ("git.token.2", "/etc/group", "/bin/sh", "git.token"),
     ] {
         let used = host.path("etc/redlatch/gate-shop").join(used);
         host.write_private("etc/redlatch/gate-shop/forge.toml", &format!("token_file = \"{}\"", used.display()));
@@ -530,4 +530,19 @@ fn a_repeat_with_other_options_keeps_the_data_folder() {
     let arguments = Install { data: None, listen: Some(Ipv4Addr::UNSPECIFIED.into()), ..host.arguments() };
     host.install_with(&arguments).expect("installed");
     assert_eq!(host.config::<NodeConfig>("node.toml").data, host.path("data"));
+}
+
+#[test]
+fn the_owner_of_a_repository_gets_neither_the_group_nor_the_session_of_root() {
+    if !rustix::process::geteuid().is_root() {
+        return;
+    }
+    let host = Host::new(PartyRole::Gate);
+    let (Install { folder, .. }, git) = host.packaged("git", &host.path("shop.git"));
+    for (uid, gid) in [(git, git), (git + 1, 65_534)] {
+        std::os::unix::fs::chown(&folder, Some(uid), Some(0)).expect("changed");
+        let mut shell = host.system.owner(&folder, &folder).expect("an account").command("sh");
+        let output = shell.args(["-c", "[ $(ps -o sid= -p $$) = $$ ] && id -G"]).output().expect("a shell");
+        assert_eq!(String::from_utf8_lossy(&output.stdout), format!("{gid}\n"));
+    }
 }
