@@ -47,22 +47,19 @@ if [ "$(cat "$providers/installed" 2>/dev/null)" != "${agents[*]}" ]; then
     echo "${agents[*]}" >"$providers/installed"
 fi
 
+# python_tool VARIABLE NAME VERSION: installs a program with a Python of its own, and exports its folder.
+python_tool() {
+    local folder="$CARGO_TARGET_DIR/interop/$2-$3"
+    export "$1=$folder"
+    if [ ! -x "$folder/bin/$2" ]; then
+        rm -rf "$folder"
+        conda "$folder" python=3.12 pip
+        "$folder/bin/python" -m pip install --quiet --root-user-action ignore "$2==$3"
+    fi
+}
 # This package contains the schemas of Kubernetes, so the validation needs no network.
-validator=1.37.0
-export KUBERNETES_VALIDATE="$CARGO_TARGET_DIR/interop/kubernetes-validate-$validator"
-if [ ! -x "$KUBERNETES_VALIDATE/bin/kubernetes-validate" ]; then
-    rm -rf "$KUBERNETES_VALIDATE"
-    conda "$KUBERNETES_VALIDATE" python=3.12 pip
-    "$KUBERNETES_VALIDATE/bin/python" -m pip install --quiet --root-user-action ignore "kubernetes-validate==$validator"
-fi
-
-lint=26.11.0
-export ANSIBLE_LINT="$CARGO_TARGET_DIR/interop/ansible-lint-$lint"
-if [ ! -x "$ANSIBLE_LINT/bin/ansible-lint" ]; then
-    rm -rf "$ANSIBLE_LINT"
-    conda "$ANSIBLE_LINT" python=3.12 pip
-    "$ANSIBLE_LINT/bin/python" -m pip install --quiet --root-user-action ignore "ansible-lint==$lint"
-fi
+python_tool KUBERNETES_VALIDATE kubernetes-validate 1.37.0
+python_tool ANSIBLE_LINT ansible-lint 26.11.0
 
 # The files of an empty server. The test's servers reach no mirror, so they have the packages' dependencies.
 of_debian=systemd-sysv,dbus,openssh-server,python3,git,bubblewrap,ca-certificates,nftables,procps,make,faketime
