@@ -27,7 +27,7 @@ use crate::service::StateDigestCache;
 pub(crate) const CLIENT_CHECKS_MAX: usize = 8;
 
 /// The shared state of one node.
-pub(crate) struct NodeContext<E> {
+pub(crate) struct NodeContext<E: Engine> {
     /// The replicated journal.
     pub(crate) raft: RaftNode<E>,
     /// The node's certificate and private key.
@@ -67,7 +67,7 @@ pub(crate) struct NodeContext<E> {
     pub(crate) feature_level: u64,
 }
 
-impl<E> NodeContext<E> {
+impl<E: Engine> NodeContext<E> {
     /// Which runner runs which job. Never hold this lock across an await.
     pub(crate) fn dispatch(&self) -> MutexGuard<'_, Dispatch> {
         self.dispatch.lock().unwrap_or_else(PoisonError::into_inner)

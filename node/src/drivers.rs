@@ -7,7 +7,7 @@
 //!                             follower     forwards them to every peer
 //!   receive_forwarded         every node   keeps REDs that peers forward
 //!   depose_faulty_leader      follower     deposes a leader that does not latch the pending REDs
-//!   request_ticks             leader       a tick at least every 10 s while something live can expire
+//!   request_ticks             leader       a tick when one is due, at most about every 10 s
 //!   abort_void_transactions   leader       aborts transactions that can no longer commit
 //! ```
 //!
@@ -21,20 +21,23 @@ use std::time::Duration;
 use futures::FutureExt;
 use redlatch_journal::{Authority, Command, State, admit, decide};
 use redlatch_link::world::{self, Monotonic};
+use redlatch_model::deadlines::{is_tick_due, ticks_on_demand};
 use redlatch_raft::cosign::CosignHold;
 use redlatch_raft::depose::STATE_TIME_STALL_MAX;
 use redlatch_raft::engine::Engine;
 use redlatch_raft::proposal_queues::{Class, QueueLengths};
 use redlatch_service::running::Running;
 use redlatch_types::command::RawCommand;
+use redlatch_types::event::Event;
 use redlatch_types::records::AbortReason;
 use redlatch_types::{Canonical, Digest, TransactionId};
+use tokio::sync::Notify;
 
 use crate::admissions;
 use crate::context::NodeContext;
 use crate::view;
 
-/// Longest time without a tick while something live can expire.
+/// Longest time without a tick while one is due.
 pub const TICK_IDLE_MAX: Duration = Duration::from_secs(10);
 /// How often the leader looks for work.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -56,11 +59,12 @@ const VOID_REASONS: [AbortReason; 6] = [
 
 /// Starts the drivers. They run until the service stops.
 pub(crate) fn start<E: Engine>(context: &Arc<NodeContext<E>>, running: &mut Running) {
+    let tick_wanted = Arc::new(Notify::new());
     running.spawn(withhold_cosignatures(Arc::clone(context)));
     running.spawn(latch_or_forward_reds(Arc::clone(context)));
-    running.spawn(receive_forwarded(Arc::clone(context)));
+    running.spawn(receive_forwarded(Arc::clone(context), Arc::clone(&tick_wanted)));
     running.spawn(depose_faulty_leader(Arc::clone(context)));
-    running.spawn(request_ticks(Arc::clone(context)));
+    running.spawn(request_ticks(Arc::clone(context), tick_wanted));
     running.spawn(abort_void_transactions(Arc::clone(context)));
     running.spawn(admissions::follow(Arc::clone(context)));
     running.spawn(admissions::complete_joinings(Arc::clone(context)));
@@ -143,14 +147,18 @@ async fn depose_faulty_leader<E: Engine>(context: Arc<NodeContext<E>>) {
 }
 
 /// Keeps the REDs that peers forward. Peers also forward a tick if the leader proposes none, and
-/// this node then proposes it. Peers need no trust: a RED needs the sentinel's signature, and a
+/// this node then proposes one. Peers need no trust: a RED needs the sentinel's signature, and a
 /// tick needs those of a majority.
-async fn receive_forwarded<E: Engine>(context: Arc<NodeContext<E>>) {
+async fn receive_forwarded<E: Engine>(context: Arc<NodeContext<E>>, tick_wanted: Arc<Notify>) {
     loop {
         let command = context.raft.forwarded_reds().await;
         match admit(&command) {
             Ok(Command::LatchRed(segment)) => {
                 context.raft.read(|state| context.pending_reds.hold(&segment, &state.authority))
+            }
+            // The peer's readings can be as old as the last tick, so the leader collects its own.
+            Ok(Command::Tick(..)) if context.raft.read(|state| ticks_on_demand(&state.authority)) => {
+                tick_wanted.notify_one();
             }
             Ok(Command::Tick(..)) if should_propose_tick(&context) => {
                 // One poll of the future passes the tick to the proposer. Do not wait for the
@@ -177,18 +185,21 @@ fn is_tick_overdue(behind: Duration, queues: QueueLengths) -> bool {
     behind >= TICK_IDLE_MAX && queues.safety == 0
 }
 
-/// Makes sure that ticks continue while something live can expire.
-async fn request_ticks<E: Engine>(context: Arc<NodeContext<E>>) {
+/// Ticks without a client's command, if this node or a peer needs a tick.
+async fn request_ticks<E: Engine>(context: Arc<NodeContext<E>>, tick_wanted: Arc<Notify>) {
     let (mut last_state_time_ms, mut changed_at) = (0, Monotonic::now());
     loop {
-        world::sleep(POLL_INTERVAL).await;
+        let is_wanted = world::timeout(POLL_INTERVAL, tick_wanted.notified()).await.is_ok();
         let state_time_ms = context.raft.applied_position().state_time_ms;
         if state_time_ms != last_state_time_ms {
             (last_state_time_ms, changed_at) = (state_time_ms, Monotonic::now());
         }
-        let due = changed_at.elapsed() + POLL_INTERVAL >= TICK_IDLE_MAX
-            && context.raft.leads()
-            && context.raft.read(|state| view::needs_ticks(&state.authority));
+        let has_paused = changed_at.elapsed() + POLL_INTERVAL >= TICK_IDLE_MAX;
+        let due = context.raft.leads()
+            && match is_wanted {
+                true => has_paused || should_propose_tick(&context),
+                false => has_paused && needs_tick(&context),
+            };
         if due {
             // The leader adds a tick to every batch of client commands. So send a command that
             // changes nothing: the journal refuses to abort a transaction that does not exist.
@@ -196,6 +207,24 @@ async fn request_ticks<E: Engine>(context: Arc<NodeContext<E>>) {
             let _ = context.raft.propose(Class::Client, no_op.to_canonical(), STEP_DEADLINE).await;
         }
     }
+}
+
+/// Whether the leader needs a tick. An unfit clock needs one to become fit again, and cannot judge deadlines.
+fn needs_tick<E: Engine>(context: &NodeContext<E>) -> bool {
+    if !context.raft.read(|state| ticks_on_demand(&state.authority)) {
+        return context.raft.read(|state| view::needs_ticks(&state.authority));
+    }
+    let now_ms = context.clock.now_ms();
+    !context.clock.is_fit() || ends_with_work(context) || context.raft.read(|it| is_tick_due(&it.authority, now_ms))
+}
+
+/// Whether the journal ends with more than a tick or a test pulse. One tick follows all work, because some leaves get
+/// no signed head of their own, and a mission's next step can wait for the next entry.
+fn ends_with_work<E: Engine>(context: &NodeContext<E>) -> bool {
+    let leaf = context.raft.leaf(context.raft.applied_position().size.saturating_sub(1));
+    let event = leaf.ok().flatten().and_then(|it| Event::from_canonical(&it).ok());
+    !matches!(event, Some(Event::Ticked(..) | Event::StopPathProven(..)))
+        || context.raft.read(|state| !state.authority.stepped.is_empty())
 }
 
 /// Aborts prepared transactions that can no longer commit. That frees their resources.

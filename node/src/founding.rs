@@ -30,7 +30,7 @@ use tonic::{Request, Response, Status};
 const PARTIES_SHOWN_MAX: usize = 6;
 
 /// What one node knows of the beginning.
-pub(crate) struct Beginning<E> {
+pub(crate) struct Beginning<E: Engine> {
     /// Whether this is one of the first nodes of a production organism. All others begin nothing.
     needs_words: bool,
     created_at: u64,
@@ -220,7 +220,7 @@ impl<E: Engine> Beginning<E> {
 }
 
 /// The service.
-pub(crate) struct FoundingService<E>(Arc<Beginning<E>>);
+pub(crate) struct FoundingService<E: Engine>(Arc<Beginning<E>>);
 
 impl<E: Engine> FoundingService<E> {
     /// The tonic service.

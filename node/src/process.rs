@@ -91,7 +91,7 @@ pub struct NodeParts<E> {
 }
 
 /// A running node.
-pub struct NodeProcess<E> {
+pub struct NodeProcess<E: Engine> {
     context: Arc<NodeContext<E>>,
     peers_address: SocketAddr,
     clients_address: SocketAddr,

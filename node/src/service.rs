@@ -38,7 +38,7 @@ use access::Access;
 pub(crate) use cluster::StateDigestCache;
 
 /// The service.
-pub(crate) struct AuthorityService<E>(Arc<NodeContext<E>>);
+pub(crate) struct AuthorityService<E: Engine>(Arc<NodeContext<E>>);
 
 impl<E: Engine> AuthorityService<E> {
     /// The tonic service.
@@ -145,7 +145,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
 
     async fn work(&self, request: Request<v1::WorkRequest>) -> Result<Response<v1::WorkResponse>, Status> {
         let caller = self.serving_caller(&request, Access::Enrolled)?;
-        checks::work(&self.0, &caller, request.into_inner()).map(Response::new)
+        checks::work(&self.0, &caller, request.into_inner()).await.map(Response::new)
     }
 
     async fn crew(&self, request: Request<v1::CrewRequest>) -> Result<Response<v1::CrewResponse>, Status> {
@@ -208,7 +208,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
 
     async fn queue(&self, request: Request<v1::QueueRequest>) -> Result<Response<v1::QueueResponse>, Status> {
         let caller = self.caller(&request, Access::Enrolled)?;
-        queue::queue(&self.0, &caller, request.get_ref()).map(Response::new)
+        queue::queue(&self.0, &caller, request.get_ref()).await.map(Response::new)
     }
 
     async fn feature(&self, request: Request<v1::FeatureRequest>) -> Result<Response<v1::FeatureResponse>, Status> {

@@ -12,7 +12,8 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use openraft::ServerState;
+use openraft::async_runtime::WatchReceiver;
+use openraft::{Instant, ServerState};
 use redlatch_journal::State;
 use redlatch_link::server_type;
 use redlatch_link::setup::signed_genesis;
@@ -33,10 +34,9 @@ use crate::archive::folder::{ArchiveSettings, Offload};
 use crate::engine::{Engine, StorageFault, WriteBatch};
 use crate::heads::cosign::{CosignHold, CosignedHead, Cosigner, Fork, HeadKeys, NodeSigningKeys};
 use crate::leader::forwarded::Forwarded;
-use crate::leader::last_contact::LastContact;
 use crate::leader::leader_complaints::{GrievanceCounts, LeaderComplaints};
 use crate::leader::proposal_queues::{Class, Committed, Proposal, ProposeError, ProposerLimits, QueueLengths, Queues};
-use crate::log::config::{Raft, Timing, openraft_config};
+use crate::log::config::{Timing, openraft_config};
 use crate::log::log_store::LogStore;
 use crate::members::membership::Step;
 use crate::members::rejoined::RejoinRecord;
@@ -46,11 +46,11 @@ use crate::peer::memory::PeerMemory;
 use crate::planted::Hostile;
 use crate::rpc::network::Network;
 use crate::rpc::server::PeerService;
-use crate::shared::{RejoinedNodes, Shared, WallClock};
+use crate::shared::{Raft, RejoinedNodes, Shared, WallClock};
 use crate::tasks::depose::{self, Unlatched};
 use crate::tasks::propose::Proposer;
 use crate::tasks::read_point::{self, ReadPoint, ReadPointError};
-use crate::tasks::{campaign, exchange, forward, handover, hello, offload, rejoin};
+use crate::tasks::{exchange, forward, handover, hello, offload, rejoin};
 
 mod begin;
 mod leaves;
@@ -92,7 +92,7 @@ pub struct RaftNodeConfig<E> {
 
 /// A node that has read its disk and answers `Hello`, but does not run Raft yet.
 #[derive(Debug)]
-pub struct OpenedNode<E> {
+pub struct OpenedNode<E: Engine> {
     shared: Arc<Shared<E>>,
     genesis: Envelope,
     limits: ProposerLimits,
@@ -101,19 +101,19 @@ pub struct OpenedNode<E> {
 }
 
 /// A running node. Clones share it.
-pub struct RaftNode<E> {
+pub struct RaftNode<E: Engine> {
     shared: Arc<Shared<E>>,
-    raft: Raft,
+    raft: Raft<E>,
     queues: Arc<Queues>,
 }
 
-impl<E> std::fmt::Debug for RaftNode<E> {
+impl<E: Engine> std::fmt::Debug for RaftNode<E> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "RaftNode({})", self.shared.own_id)
     }
 }
 
-impl<E> Clone for RaftNode<E> {
+impl<E: Engine> Clone for RaftNode<E> {
     fn clone(&self) -> Self {
         Self { shared: Arc::clone(&self.shared), raft: self.raft.clone(), queues: Arc::clone(&self.queues) }
     }
@@ -247,10 +247,11 @@ impl<E: Engine> RaftNode<E> {
             unknown_leader: Notify::new(),
             step: Mutex::new(None),
             is_handing_over: AtomicBool::new(false),
+            successor: Mutex::new(None),
             fitness: OnceLock::new(),
             forwarded: Forwarded::default(),
             complaints: LeaderComplaints::new(own_id, config.timing),
-            last_contact: LastContact::new(),
+            role_changes: watch::Sender::new(()),
             alarm: Alarm::new("node"),
             unconfirmed_by: Mutex::default(),
             raft: OnceLock::new(),
@@ -402,21 +403,19 @@ impl<E: Engine> RaftNode<E> {
 
     /// The leader, if this node knows it.
     pub fn leader(&self) -> Option<NodeId> {
-        self.raft.metrics().borrow().current_leader.map(NodeId)
+        self.raft.metrics().borrow_watched().current_leader.map(NodeId)
     }
 
     /// Whether this node believes that it leads. It may be wrong, so batches carry the term.
     pub fn leads(&self) -> bool {
-        self.raft.metrics().borrow().state == ServerState::Leader
+        self.raft.metrics().borrow_watched().state == ServerState::Leader
     }
 
     /// Waits for the next possible change of role, term or leader.
     pub fn watch_leadership(&self) -> impl Future<Output = ()> + Send + use<E> {
-        let mut metrics = self.raft.server_metrics();
-        // The clone has seen no changes, so mark the current one as seen.
-        metrics.mark_unchanged();
+        let mut role_changes = self.shared.role_changes.subscribe();
         async move {
-            if metrics.changed().await.is_err() {
+            if role_changes.changed().await.is_err() {
                 std::future::pending::<()>().await;
             }
         }
@@ -425,7 +424,7 @@ impl<E: Engine> RaftNode<E> {
     /// Metrics for operators.
     pub fn metrics(&self) -> RaftMetrics {
         // A borrow is a read lock. A second one, as in `standing`, would wait behind openraft's next write for ever.
-        let metrics = self.raft.metrics().borrow().clone();
+        let metrics = self.raft.metrics().borrow_watched().clone();
         RaftMetrics {
             node_id: self.node_id(),
             incarnation: self.shared.memory.incarnation(),
@@ -444,7 +443,7 @@ impl<E: Engine> RaftNode<E> {
             witnessed_size: *self.shared.cosigner.watch_witnessed().borrow(),
             signed_size: *self.shared.cosigner.watch_signed().borrow(),
             queues: self.queues.lengths(),
-            majority_ack_age_ms: metrics.millis_since_quorum_ack,
+            majority_ack_age_ms: metrics.last_quorum_acked.and_then(|at| at.elapsed().as_millis().try_into().ok()),
             leaves_missing: self.shared.machine.gap().map_or(0, |gap| gap.to - gap.from),
             leaves_moved: self.shared.archive.moved().unwrap_or(0),
             archive_problem: self.shared.offload.problem(),
@@ -566,13 +565,12 @@ impl<E: Engine> OpenedNode<E> {
         let queues = Arc::new(Queues::new(limits));
         let _ = shared.queues.set(Arc::clone(&queues));
         let _ = shared.raft.set(raft.clone());
-        world::spawn(campaign::campaign_without_leader(Arc::clone(&shared), raft.clone()));
         spawn_tasks(&shared, &raft, &queues, genesis);
         Ok(RaftNode { shared, raft, queues })
     }
 }
 
-fn spawn_tasks<E: Engine>(shared: &Arc<Shared<E>>, raft: &Raft, queues: &Arc<Queues>, genesis: Envelope) {
+fn spawn_tasks<E: Engine>(shared: &Arc<Shared<E>>, raft: &Raft<E>, queues: &Arc<Queues>, genesis: Envelope) {
     for session in shared.links.sessions() {
         world::spawn(exchange::offer_heads(Arc::clone(shared), session));
     }
@@ -594,18 +592,14 @@ fn spawn_tasks<E: Engine>(shared: &Arc<Shared<E>>, raft: &Raft, queues: &Arc<Que
 
 /// Connects to the nodes of each new roster. Disconnects from removed nodes once openraft no longer
 /// uses them. Stops this node if the roster gives its number to another node.
-async fn follow_roster<E: Engine>(shared: Arc<Shared<E>>, raft: Raft) {
+async fn follow_roster<E: Engine>(shared: Arc<Shared<E>>, raft: Raft<E>) {
     let mut rosters = shared.machine.watch_roster();
     let mut learned = shared.learned.subscribe();
-    let mut metrics = raft.server_metrics();
-    loop {
+    let mut role_changes = shared.role_changes.subscribe();
+    while raft.metrics().borrow_watched().running_state.is_ok() {
         learned.mark_unchanged();
         let roster = Arc::clone(&rosters.borrow_and_update());
-        let still_used: BTreeSet<u64> = {
-            let metrics = metrics.borrow_and_update();
-            let nodes = metrics.membership_config.nodes();
-            nodes.map(|(node, _)| *node).collect()
-        };
+        let still_used: BTreeSet<u64> = shared.membership().nodes().map(|(node, _)| *node).collect();
         if !is_this_node(&roster, NodeId(shared.own_id), &shared.name, &shared.keys) {
             return shared.alarm.raise(FatalCause::NotThisNode);
         }
@@ -619,7 +613,7 @@ async fn follow_roster<E: Engine>(shared: Arc<Shared<E>>, raft: Raft) {
         let changed = tokio::select! {
             changed = rosters.changed() => changed.is_ok(),
             changed = learned.changed() => changed.is_ok(),
-            changed = metrics.changed() => changed.is_ok(),
+            changed = role_changes.changed() => changed.is_ok(),
         };
         if !changed {
             return;
@@ -632,15 +626,24 @@ async fn watch_storage<E: Engine>(shared: Arc<Shared<E>>) {
     shared.alarm.raise(FatalCause::Storage(fault));
 }
 
-/// Raises the alarm when openraft stops by itself, and stops openraft when the alarm is raised.
-async fn watch_consensus<E: Engine>(shared: Arc<Shared<E>>, raft: Raft) {
+/// Publishes changes of the role. Raises the alarm when openraft stops by itself, and stops openraft when the alarm is raised.
+async fn watch_consensus<E: Engine>(shared: Arc<Shared<E>>, raft: Raft<E>) {
     let mut metrics = raft.metrics();
     let stopped = async {
+        let mut published = None;
         loop {
-            match &metrics.borrow_and_update().running_state {
+            let (role, running_state) = {
+                let it = metrics.borrow_and_update();
+                (
+                    (it.state, it.current_term, it.current_leader, *it.membership_config.log_id()),
+                    it.running_state.clone(),
+                )
+            };
+            shared.role_changes.send_if_modified(|()| published.replace(role) != Some(role));
+            match running_state {
                 Ok(()) => {}
                 // This process has asked openraft to stop.
-                Err(openraft::error::Fatal::Stopped) => return None,
+                Err(openraft::errors::Fatal::Stopped) => return None,
                 Err(fatal) => return Some(fatal.to_string()),
             }
             if metrics.changed().await.is_err() {
@@ -659,6 +662,7 @@ async fn watch_consensus<E: Engine>(shared: Arc<Shared<E>>, raft: Raft) {
             let _ = raft.shutdown().await;
         }
     }
+    shared.role_changes.send_replace(());
 }
 
 /// Whether the roster's entry for this number, if there is one, describes this node.

@@ -27,14 +27,8 @@ redlatch_types::planted_bugs! {
         SnapshotOfOne,
         /// A node accepts a membership that no roster asks for.
         AnyMembership,
-        /// A node purges its log before the received snapshot that replaces it is durable.
-        PurgesBeforeSnapshot,
-        /// Writes that wait in the proposer get no answer if a snapshot passes their entries.
-        SnapshotForgetsWrites,
         /// A node answers, counts answers, commits and applies without waiting for its own fsync.
         PromisesUnsynced,
-        /// A leader that restarts leads on in its old term.
-        ResumesLeadership,
         /// A node accepts calls and answers of another history of the journal.
         AnyHistoryJoins,
         /// A restored disk takes part before every other voter has confirmed it.

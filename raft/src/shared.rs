@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use openraft::async_runtime::WatchReceiver;
 use redlatch_link::identity::{PeerIdentity, Role};
 use redlatch_link::transport;
 use redlatch_proto::v1;
@@ -25,10 +26,9 @@ use crate::archive::folder::Offload;
 use crate::engine::Engine;
 use crate::heads::cosign::{Cosigner, NodeSigningKeys};
 use crate::leader::forwarded::Forwarded;
-use crate::leader::last_contact::LastContact;
 use crate::leader::leader_complaints::LeaderComplaints;
 use crate::leader::proposal_queues::Queues;
-use crate::log::config::{Membership, Raft, Timing};
+use crate::log::config::{self, Membership, Timing, Vote};
 use crate::log::log_store::LogStore;
 use crate::members::membership::{Seats, Step, is_in_every_majority};
 use crate::members::rejoined::{DiskCoveredSince, RejoinRecord};
@@ -36,6 +36,9 @@ use crate::members::standing::Standing;
 use crate::peer::links::Links;
 use crate::peer::memory::PeerMemory;
 use crate::peer::wire;
+
+/// openraft with the state machine of the journal.
+pub(crate) type Raft<E> = config::Raft<StateMachine<E>>;
 
 /// A wall clock: milliseconds since 1970. It is used only for this node's own readings.
 #[derive(Clone)]
@@ -70,7 +73,7 @@ impl fmt::Debug for WallClock {
 pub(crate) type FitnessProbe = Box<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>;
 
 /// The parts of one node.
-pub struct Shared<E> {
+pub struct Shared<E: Engine> {
     pub(crate) own_id: u64,
     /// The node's name in the roster and in its certificate.
     pub(crate) name: Name,
@@ -97,23 +100,24 @@ pub struct Shared<E> {
     pub(crate) unknown_leader: Notify,
     /// The membership's next step, while this node leads.
     pub(crate) step: Mutex<Option<Step>>,
-    /// Whether this leader sends nothing, so that the others elect another one.
     pub(crate) is_handing_over: AtomicBool,
+    /// The node to which this one has last handed over, and the vote under which it led then.
+    pub(crate) successor: Mutex<Option<(u64, Vote)>>,
     /// Set by the owner of this node. Without it the node takes over from no leader.
     pub(crate) fitness: OnceLock<FitnessProbe>,
     /// REDs that peers have forwarded.
     pub(crate) forwarded: Forwarded,
     /// The complaints of this node and its peers about leaders.
     pub(crate) complaints: LeaderComplaints,
-    /// When this node last heard from a leader or a candidate.
-    pub(crate) last_contact: LastContact,
+    /// Changes with this node's role, term, leader or membership.
+    pub(crate) role_changes: watch::Sender<()>,
     pub(crate) alarm: Alarm,
     /// Voters that have not confirmed yet that they remember nothing of this disk. Until then the
     /// disk must not vote or accept entries. Only a production organism's empty disk and a restored
     /// disk need this.
     pub(crate) unconfirmed_by: Mutex<BTreeSet<u64>>,
     /// Set once the peers have confirmed that this disk has lost no data.
-    pub(crate) raft: OnceLock<Raft>,
+    pub(crate) raft: OnceLock<Raft<E>>,
     /// The queues of waiting commands. Set together with `raft`.
     pub(crate) queues: OnceLock<Arc<Queues>>,
 }
@@ -145,7 +149,7 @@ impl RejoinedNodes {
     }
 }
 
-impl<E> fmt::Debug for Shared<E> {
+impl<E: Engine> fmt::Debug for Shared<E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Shared({})", self.own_id)
     }
@@ -153,7 +157,7 @@ impl<E> fmt::Debug for Shared<E> {
 
 impl<E: Engine> Shared<E> {
     /// openraft, once it runs.
-    pub(crate) fn raft(&self) -> Result<&Raft, Status> {
+    pub(crate) fn raft(&self) -> Result<&Raft<E>, Status> {
         if self.alarm.cause().is_some() {
             return Err(Status::unavailable("this node is stopping"));
         }
@@ -171,7 +175,7 @@ impl<E: Engine> Shared<E> {
         })
     }
 
-    /// Whether this leader sends and writes nothing, so that another node can lead.
+    /// Whether this leader neither writes nor campaigns, so that another node can lead.
     pub(crate) fn is_handing_over(&self) -> bool {
         self.is_handing_over.load(Ordering::Relaxed)
     }
@@ -193,7 +197,7 @@ impl<E: Engine> Shared<E> {
     pub(crate) fn membership(&self) -> Membership {
         self.raft.get().map_or_else(Membership::default, |raft| {
             let metrics = raft.metrics();
-            let metrics = metrics.borrow();
+            let metrics = metrics.borrow_watched();
             metrics.membership_config.membership().clone()
         })
     }

@@ -19,6 +19,7 @@ use std::time::Duration;
 use cluster::world::{Cluster, run};
 use redlatch_link::world::timeout;
 use redlatch_raft::alarm::FatalCause;
+use redlatch_raft::config::Timing;
 use redlatch_raft::node::{BeginError, StartError};
 use redlatch_raft::proposal_queues::{Class, ProposeError};
 use redlatch_raft::read_point::ReadPointError;
@@ -319,5 +320,25 @@ fn a_returning_node_begins_no_production_journal() {
         let refused = node.begin().await;
         assert!(matches!(refused, Err(BeginError::ReceivesOnly)), "{refused:?}");
         assert!(!node.has_begun());
+    });
+}
+
+#[test]
+fn a_leader_hands_over_in_one_term_without_waiting_for_its_lease() {
+    run(70, async {
+        let cluster = Cluster::start().await;
+        let term = cluster.checkpoint().await.entry.term;
+        cluster.wait_until_equal().await;
+        let leader = cluster.leader().await;
+        // The successor now needs the leader's own vote.
+        cluster.power_loss(1 + leader % 3).await;
+        // The leader does not ask a node that is far behind whether it is fit.
+        for _ in 0..70 {
+            cluster.checkpoint().await;
+        }
+        let lease = Duration::from_millis(Timing::default().election_ms_max);
+        timeout(lease / 2, cluster.hand_over(leader)).await.expect("the handover must end");
+        let entry = cluster.checkpoint().await.entry;
+        assert_eq!((entry.leader, entry.term), (1 + (leader + 1) % 3, term + 1));
     });
 }

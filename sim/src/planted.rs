@@ -376,15 +376,8 @@ mod tests {
 
     /// Defects that need a power loss between two writes of one disk, an incomplete restore or a damaged file. The tests of
     /// `redlatch-raft` plant and find them.
-    const FOUND_BY_CLUSTER_TESTS: [Node; 7] = [
-        Node::PurgesBeforeSnapshot,
-        Node::SnapshotForgetsWrites,
-        Node::PromisesUnsynced,
-        Node::ResumesLeadership,
-        Node::RestoredUnconfirmed,
-        Node::HalfRestoredOpens,
-        Node::MovedUnread,
-    ];
+    const FOUND_BY_CLUSTER_TESTS: [Node; 4] =
+        [Node::PromisesUnsynced, Node::RestoredUnconfirmed, Node::HalfRestoredOpens, Node::MovedUnread];
 
     /// Found by the tests of `redlatch-actuator`.
     const FOUND_BY_UNIT_TESTS: [Actuator; 1] = [Actuator::HoldKept];

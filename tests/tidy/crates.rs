@@ -162,7 +162,7 @@ const REFUSED: [&str; 5] = ["aws-lc-rs", "aws-lc-sys", "openssl", "openssl-sys",
 
 /// The only allowed version of openraft: redlatch relies on the order in which this version syncs
 /// and replicates.
-const OPENRAFT: &str = "0.9.25";
+const OPENRAFT: &str = "0.10.2";
 
 /// Runs a cargo subcommand on this workspace and returns its output.
 fn cargo(arguments: &[&str]) -> Result<String, String> {
@@ -481,7 +481,7 @@ fn refused_packages_are_not_locked() {
     assert!(lock.contains("name = \"openraft\""), "Cargo.lock is not readable");
     assert_no_findings(
         refused(&lock),
-        "See deny.toml: TLS is rustls with ring, openraft is =0.9.25, everything comes from crates.io.",
+        "See deny.toml: TLS is rustls with ring, openraft is =0.10.2, everything comes from crates.io.",
     );
 }
 

@@ -83,7 +83,7 @@ struct BallotSetup {
 }
 
 /// A running ballot.
-struct Ballot<E> {
+struct Ballot<E: Engine> {
     context: Arc<NodeContext<E>>,
     parties: Arc<PartyClients>,
     digest: IntentDigest,

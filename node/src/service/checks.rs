@@ -1,9 +1,11 @@
 //! The leader's answers about named checks: the jobs and results of a commit, and the next job of a runner.
 
+use std::time::Duration;
+
 use prost::Message;
 use redlatch_journal::checks::CheckJob;
 use redlatch_journal::{Authority, IndexKey};
-use redlatch_link::world::Monotonic;
+use redlatch_link::world::{self, Monotonic};
 use redlatch_link::{PeerIdentity, Role};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
@@ -22,6 +24,8 @@ use crate::dispatch::{Dispatch, evidence_jobs, open_jobs, try_id};
 const RESULTS_MAX: usize = 128;
 /// Most jobs that a runner names in one call.
 const NAMED_JOBS_MAX: usize = 1_024;
+/// How long the call of an idle runner waits for a job. After 300 ms a runner would ask another node too.
+const JOB_WAIT: Duration = Duration::from_millis(200);
 /// Most bytes of what a worker or reviewer announces, with its log.
 const ANNOUNCEMENT_BYTES_MAX: usize = 2 * RUN_LIVE_LOG_BYTES_MAX;
 
@@ -121,8 +125,26 @@ pub(super) fn latest<E: Engine>(
     Ok((latest, !positions.is_empty()))
 }
 
-/// The next job of a runner.
-pub(super) fn work<E: Engine>(
+/// The next job of a runner. The call of an idle runner waits for one, so that a check begins with its request.
+pub(super) async fn work<E: Engine>(
+    context: &NodeContext<E>,
+    caller: &PeerIdentity,
+    request: v1::WorkRequest,
+) -> Result<v1::WorkResponse, Status> {
+    let is_idle = caller.role == Role::Runner && request.running.is_empty();
+    let (begun, mut applied) = (Monotonic::now(), context.raft.watch_applied_position());
+    loop {
+        applied.borrow_and_update();
+        let answer = work_now(context, caller, request.clone())?;
+        let left = JOB_WAIT.saturating_sub(begun.elapsed());
+        let may_wait = is_idle && answer.job.is_none() && !left.is_zero();
+        if !may_wait || !matches!(world::timeout(left, applied.changed()).await, Ok(Ok(()))) {
+            return Ok(answer);
+        }
+    }
+}
+
+fn work_now<E: Engine>(
     context: &NodeContext<E>,
     caller: &PeerIdentity,
     request: v1::WorkRequest,

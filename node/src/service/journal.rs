@@ -23,7 +23,7 @@ const LEAVES_PER_READ: u64 = 256;
 /// The stream of one call.
 pub(super) type Leaves = Pin<Box<dyn Stream<Item = Result<JournalLeaf, Status>> + Send>>;
 
-struct LeafStream<E> {
+struct LeafStream<E: Engine> {
     context: Arc<NodeContext<E>>,
     caller: PeerIdentity,
     /// Position of the next leaf to read.

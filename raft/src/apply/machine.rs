@@ -16,11 +16,9 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
-use openraft::storage::RaftStateMachine;
-use openraft::{
-    AnyError, CommittedLeaderId, EntryPayload, ErrorSubject, ErrorVerb, OptionalSend, RaftSnapshotBuilder,
-    StorageIOError,
-};
+use futures::{Stream, TryStreamExt};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use redlatch_journal::{Applied, EntryId, State};
 use redlatch_types::NodeId;
 use redlatch_types::chain::TrustedRoster;
@@ -66,7 +64,7 @@ pub struct AppliedPosition {
 impl AppliedPosition {
     /// The entry's log id, which openraft orders by term and then by index.
     pub(crate) fn log_id(&self) -> Option<LogId> {
-        self.entry.map(|entry| LogId::new(CommittedLeaderId::new(entry.term, 0), entry.index))
+        self.entry.map(|entry| LogId::new_term_index(entry.term, entry.index))
     }
 }
 
@@ -112,8 +110,6 @@ struct Inner<E> {
     roster: watch::Sender<Arc<RosterV1>>,
     cosigner: Arc<Cosigner<E>>,
     rejoined: Arc<RejoinRecord<E>>,
-    /// How many received snapshots this process has installed.
-    installed_snapshots: watch::Sender<u64>,
     /// Number of leaves under the stored snapshot. 0 without one.
     snapshot_size: watch::Sender<u64>,
     bumps: Bumps,
@@ -139,7 +135,6 @@ impl<E: Engine> StateMachine<E> {
         let engine = log_store.engine().clone();
         let mut rebuilt = RebuiltState::start(&engine, &cosigner, &mut beginning)?;
         let first = beginning.trust;
-        log_store.cover(rebuilt.last);
         let snapshot_size = rebuilt.last.map_or(0, |_| rebuilt.state.log.frontier.size());
         if !Bug::StartFromSnapshot.planted() {
             rebuilt.catch_up(&engine, log_store).await?;
@@ -171,7 +166,6 @@ impl<E: Engine> StateMachine<E> {
                 roster: watch::Sender::new(Arc::new(roster)),
                 cosigner,
                 rejoined,
-                installed_snapshots: watch::Sender::new(0),
                 snapshot_size: watch::Sender::new(snapshot_size),
                 bumps: Bumps::default(),
             }),
@@ -210,11 +204,6 @@ impl<E: Engine> StateMachine<E> {
     /// Follows [`StateMachine::applied_position`].
     pub fn watch_applied_position(&self) -> watch::Receiver<AppliedPosition> {
         self.inner.applied_position.subscribe()
-    }
-
-    /// Changes whenever a received snapshot is installed.
-    pub(crate) fn watch_installed_snapshots(&self) -> watch::Receiver<u64> {
-        self.inner.installed_snapshots.subscribe()
     }
 
     /// Follows the number of leaves under the stored snapshot.
@@ -301,7 +290,6 @@ impl<E: Engine> StateMachine<E> {
             self.inner.engine.write(batch, Durability::Synced)
         };
         written.await?;
-        self.inner.log_store.cover(meta.last_log_id);
         self.inner.snapshot_size.send_replace(size);
         Ok(true)
     }
@@ -468,11 +456,7 @@ impl<E: Engine> StateMachine<E> {
         if !Seats::of(roster).equals(membership.membership()) {
             return None;
         }
-        let meta = SnapshotMeta {
-            last_log_id: Some(log_id),
-            last_membership: membership,
-            snapshot_id: snapshot::id_of(Some(&log_id)),
-        };
+        let meta = SnapshotMeta { last_log_id: Some(log_id), last_membership: membership };
         let (size, state) = self.read(|state| {
             let bytes = state.to_bytes_with(&applied.authority);
             (state.log.frontier.size(), bytes)
@@ -485,12 +469,14 @@ impl<E: Engine> StateMachine<E> {
         batch.put(Family::Meta, APPLIED_KEY, AppliedRecord { log_id, membership }.to_bytes());
     }
 
-    async fn install(&self, meta: &SnapshotMeta, bytes: Vec<u8>) -> Result<(), InstallError> {
+    async fn install(&self, meta: &SnapshotMeta, bytes: Vec<u8>) -> Result<(), StorageFault> {
         if meta.last_log_id <= self.applied_position().log_id() {
             // Ignore a delayed, older snapshot, because the applied state never goes back.
             return Ok(());
         }
-        let Proven { state, head, links } = self.verify_snapshot(meta, &bytes)?;
+        let Proven { state, head, links } = self
+            .verify_snapshot(meta, &bytes)
+            .map_err(|bad| corrupt(&self.inner.engine, "received snapshot", &bad.to_string()))?;
         let before = self.applied_position().size;
         let mut batch = WriteBatch::new();
         snapshot::put(&mut batch, meta, &bytes);
@@ -515,7 +501,6 @@ impl<E: Engine> StateMachine<E> {
             self.inner.engine.write(batch, Durability::Synced)
         };
         written.await?;
-        self.inner.log_store.cover(meta.last_log_id);
 
         let applied_position = position_at(&state, meta.last_log_id);
         let roster = applied_roster(&state);
@@ -529,7 +514,6 @@ impl<E: Engine> StateMachine<E> {
         self.inner.cosigner.start_from(head);
         self.inner.cosigner.announce(applied_position.size, None);
         self.inner.snapshot_size.send_replace(applied_position.size);
-        self.inner.installed_snapshots.send_modify(|count| *count += 1);
         Ok(())
     }
 
@@ -591,81 +575,51 @@ fn head_of(applied: &Applied, state: &State) -> Option<UnsignedHead> {
     })
 }
 
-/// Why a snapshot was not installed.
-#[derive(Debug, thiserror::Error)]
-enum InstallError {
-    #[error(transparent)]
-    Bad(#[from] BadSnapshot),
-    #[error(transparent)]
-    Storage(#[from] StorageFault),
-}
-
 fn corrupt<E: Engine>(engine: &E, what: &str, detail: &str) -> StorageFault {
     engine.record_fault(StorageFault::Corrupt { what: what.into(), detail: detail.into() })
 }
 
-fn storage_error(verb: ErrorVerb, error: &(impl std::error::Error + 'static)) -> StorageError {
-    StorageIOError::new(ErrorSubject::StateMachine, verb, AnyError::new(error)).into()
-}
-
 impl<E: Engine> RaftStateMachine<TypeConfig> for StateMachine<E> {
+    type SnapshotData = Vec<u8>;
     type SnapshotBuilder = Self;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), StorageError> {
         Ok((self.applied_position().log_id(), self.bookkeeping().membership.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<EntryOutcome>, StorageError>
+    async fn apply<S>(&mut self, mut entries: S) -> Result<(), StorageError>
     where
-        I: IntoIterator<Item = Entry> + OptionalSend,
-        I::IntoIter: OptionalSend,
+        S: Stream<Item = Result<EntryResponder<TypeConfig>, StorageError>> + Unpin + OptionalSend,
     {
-        let failed = |fault| storage_error(ErrorVerb::Write, &fault);
-        let entries: Vec<Entry> = entries.into_iter().collect();
-        if let Some(last) = entries.last() {
-            // The results must not survive a crash that loses the entry.
-            let synced = self.inner.log_store.synced(last.log_id.index);
-            synced.await.map_err(failed)?;
+        while let Some((entry, responder)) = entries.try_next().await? {
+            // The other nodes can commit an entry before this node has synced it.
+            self.inner.log_store.synced(entry.log_id.index).await?;
+            let outcome = self.apply_entry(entry).await?;
+            if let Some(responder) = responder {
+                responder.send(outcome);
+            }
         }
-        let mut outcomes = Vec::with_capacity(entries.len());
-        for entry in entries {
-            outcomes.push(self.apply_entry(entry).await.map_err(failed)?);
-        }
-        Ok(outcomes)
+        Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> Self {
         self.clone()
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<Vec<u8>>, StorageError> {
-        Ok(Box::default())
-    }
-
-    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Box<Vec<u8>>) -> Result<(), StorageError> {
-        let installed = self.install(meta, *snapshot).await;
-        installed.map_err(|error| {
-            // The purge of the log waits for this snapshot. It ends with the store.
-            let fault = match error {
-                InstallError::Storage(fault) => fault,
-                InstallError::Bad(bad) => corrupt(&self.inner.engine, "received snapshot", &bad.to_string()),
-            };
-            storage_error(ErrorVerb::Write, &fault)
-        })
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Vec<u8>) -> Result<(), StorageError> {
+        Ok(self.install(meta, snapshot).await?)
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, StorageError> {
-        let loaded = snapshot::load(&self.inner.engine);
-        let loaded = loaded.map_err(|fault| storage_error(ErrorVerb::Read, &fault))?;
-        Ok(loaded.map(|(meta, bytes)| Snapshot { meta, snapshot: Box::new(bytes) }))
+        Ok(snapshot::load(&self.inner.engine)?.map(|(meta, snapshot)| Snapshot { meta, snapshot }))
     }
 }
 
 /// openraft asks for a snapshot only after [`StateMachine::store_pending_snapshot`] has stored one.
 impl<E: Engine> RaftSnapshotBuilder<TypeConfig> for StateMachine<E> {
+    type SnapshotData = Vec<u8>;
+
     async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
-        self.get_current_snapshot()
-            .await?
-            .ok_or_else(|| storage_error(ErrorVerb::Read, &std::io::Error::other("no snapshot is stored yet")))
+        self.get_current_snapshot().await?.ok_or_else(|| StorageError::other("no snapshot is stored yet"))
     }
 }

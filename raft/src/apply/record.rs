@@ -1,8 +1,6 @@
 //! Small records of the state machine in `Meta`: the last applied entry, and the leaves that must
 //! still be fetched after a snapshot.
 
-use openraft::CommittedLeaderId;
-
 use crate::engine::{Engine, Family, StorageFault, framed, unframed};
 use crate::log::config::{LogId, StoredMembership};
 use crate::log::entry::{decode_membership, encode_membership};
@@ -28,7 +26,7 @@ impl AppliedRecord {
         push_log_id(&self.log_id, &mut out);
         let at = self.membership.log_id();
         out.push(u8::from(at.is_some()));
-        push_log_id(&at.unwrap_or_default(), &mut out);
+        push_log_id(&at.unwrap_or(LogId::new_term_index(0, 0)), &mut out);
         encode_membership(self.membership.membership(), &mut out);
         framed(&out)
     }
@@ -98,5 +96,5 @@ fn take_log_id(bytes: &[u8]) -> Option<(LogId, &[u8])> {
     let (term, rest) = bytes.split_first_chunk::<8>()?;
     let (index, rest) = rest.split_first_chunk::<8>()?;
     let (term, index) = (u64::from_be_bytes(*term), u64::from_be_bytes(*index));
-    Some((LogId::new(CommittedLeaderId::new(term, 0), index), rest))
+    Some((LogId::new_term_index(term, index), rest))
 }

@@ -10,7 +10,6 @@
 
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
-use openraft::CommittedLeaderId;
 use redlatch_journal::State;
 use redlatch_proto::v1;
 use redlatch_types::chain::TrustedRoster;
@@ -150,7 +149,7 @@ pub fn verify(meta: &SnapshotMeta, bytes: &[u8], trust: &TrustedRoster) -> Resul
     if !same_tree || state.digest() != root.authority_digest {
         return Err(BadSnapshot::OtherState);
     }
-    if meta.last_log_id != Some(LogId::new(CommittedLeaderId::new(root.term, 0), root.index)) {
+    if meta.last_log_id != Some(LogId::new_term_index(root.term, root.index)) {
         return Err(BadSnapshot::OtherEntry);
     }
     let roster = state.authority.governance.as_ref().map(|governance| &governance.roster);
@@ -194,7 +193,7 @@ fn state_root(content: &Content, checkpoint: &Checkpoint) -> Option<StateRootV1>
     Some(root)
 }
 
-/// The id of a snapshot for openraft.
+/// A name for the snapshot that ends with this entry.
 #[must_use]
 pub fn id_of(log_id: Option<&LogId>) -> String {
     log_id.map_or_else(|| String::from("none"), |id| format!("{}-{}", id.leader_id.term, id.index))
@@ -226,7 +225,6 @@ pub(crate) fn meta_in(header: &v1::SnapshotHeader) -> Result<SnapshotMeta, wire:
     Ok(SnapshotMeta {
         last_log_id,
         last_membership: StoredMembership::new(header.membership_log_id.map(wire::log_id_in), membership),
-        snapshot_id: id_of(last_log_id.as_ref()),
     })
 }
 
@@ -265,13 +263,10 @@ pub(crate) fn load<E: Engine>(engine: &E) -> Result<Option<(SnapshotMeta, Vec<u8
         number += 1;
     }
     let membership = decode_membership(&header.membership).map_err(|_| corrupt("membership"))?;
-    let id = |(term, index)| LogId::new(CommittedLeaderId::new(term, 0), index);
+    let id = |(term, index)| LogId::new_term_index(term, index);
     let last_log_id = header.last.map(id);
-    let meta = SnapshotMeta {
-        last_log_id,
-        last_membership: StoredMembership::new(header.membership_at.map(id), membership),
-        snapshot_id: id_of(last_log_id.as_ref()),
-    };
+    let meta =
+        SnapshotMeta { last_log_id, last_membership: StoredMembership::new(header.membership_at.map(id), membership) };
     Ok(Some((meta, bytes)))
 }
 

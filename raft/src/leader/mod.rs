@@ -5,11 +5,9 @@
 //! | `proposal_queues`, `forwarded` | waiting commands, and REDs that peers have forwarded |
 //! | `grievance`, `state_time_monitor` | when a node complains about its leader |
 //! | `leader_complaints` | the complaints of all nodes |
-//! | `last_contact` | when this node last heard from a leader or a candidate |
 
 pub(crate) mod forwarded;
 pub(crate) mod grievance;
-pub(crate) mod last_contact;
 pub(crate) mod leader_complaints;
 pub mod proposal_queues;
 pub(crate) mod state_time_monitor;

@@ -35,7 +35,7 @@ use redlatch_journal::{Command, EntryId, Outcome};
 use crate::log::applied::AppliedEntry;
 
 /// Most entries in openraft at once. REDs may use one more. So a RED follows at most one entry of other
-/// commands. More entries would not be faster, because openraft sends one after the other.
+/// commands.
 const IN_FLIGHT_MAX: usize = 1;
 
 /// Most client commands in one entry. A RED waits for the entry before it, and each command prolongs

@@ -9,16 +9,19 @@
 
 use std::time::Duration;
 
-use redlatch_journal::authority::Clock;
+use redlatch_journal::authority::{Authority, Clock};
 use redlatch_link::world::Monotonic;
+use redlatch_model::deadlines::{has_deadlines, is_tick_due, ticks_on_demand};
 use redlatch_types::TickNumber;
 use redlatch_types::limits::CLOCK_SKEW_MS_MAX;
 
 use crate::planted::Bug;
 
-/// The leader is at fault if state time stands still for this long while something could expire. An
-/// honest leader writes a tick at least every ten seconds.
+/// The leader is at fault if state time stands still for this long while a tick is due. An honest
+/// leader then writes one at least every ten seconds.
 pub const STATE_TIME_STALL_MAX: Duration = Duration::from_secs(15);
+/// How long after a deadline the leader may take for its tick.
+const DEADLINE_GRACE_MS: u64 = 5_000;
 
 /// The last tick that counted.
 #[derive(Clone, Copy, Debug)]
@@ -26,29 +29,46 @@ pub(crate) struct StateTimeMonitor {
     clock: Clock,
     /// When this node first saw it.
     at: Monotonic,
+    /// Since when no tick has agreed with this node's clock. After a restart the ticks may only be old.
+    skewed_since: Option<Monotonic>,
 }
 
 impl StateTimeMonitor {
     /// Starts without a tick.
     pub(crate) fn new(now: Monotonic) -> StateTimeMonitor {
-        let clock = Clock::default();
-        StateTimeMonitor { clock, at: now }
+        StateTimeMonitor { clock: Clock::default(), at: now, skewed_since: None }
     }
 
-    /// Checks state time while this node's wall clock shows `wall_ms`. Returns the last tick that
-    /// counted if no other tick has counted for too long.
-    pub(crate) fn check(&mut self, now: Monotonic, wall_ms: u64, clock: Clock) -> Option<TickNumber> {
-        if clock.tick != self.clock.tick && self.counts(now, wall_ms, clock.state_time) {
-            *self = StateTimeMonitor { clock, at: now };
+    /// The last tick that counted, if the next one is overdue while this node's wall clock shows `wall_ms`.
+    pub(crate) fn missing_tick(&mut self, now: Monotonic, wall_ms: u64, authority: &Authority) -> Option<TickNumber> {
+        let on_demand = ticks_on_demand(authority);
+        let stalled = self.check(now, wall_ms, authority.clock, on_demand);
+        // A clock stays unfit until a new tick agrees with it.
+        let is_skewed = self.skewed_since.is_some_and(|it| now.since(it) >= STATE_TIME_STALL_MAX);
+        stalled.filter(|_| match on_demand {
+            true => is_skewed || is_tick_due(authority, wall_ms.saturating_sub(DEADLINE_GRACE_MS)),
+            false => has_deadlines(authority),
+        })
+    }
+
+    /// The last tick that counted, if no other tick has counted for too long.
+    fn check(&mut self, now: Monotonic, wall_ms: u64, clock: Clock, on_demand: bool) -> Option<TickNumber> {
+        if clock.tick != self.clock.tick {
+            let is_skewed = wall_ms.abs_diff(clock.state_time) > CLOCK_SKEW_MS_MAX;
+            self.skewed_since = is_skewed.then_some(self.skewed_since.unwrap_or(now));
+            if self.counts(now.since(self.at), wall_ms, clock.state_time, on_demand) {
+                (self.clock, self.at) = (clock, now);
+            }
         }
         (now.since(self.at) >= STATE_TIME_STALL_MAX).then_some(self.clock.tick)
     }
 
-    /// Whether a tick that moves state time to `state_time` counts.
-    fn counts(&self, now: Monotonic, wall_ms: u64, state_time: u64) -> bool {
+    /// Whether a tick that moves state time to `state_time` counts. Half of a long idle time is too little progress.
+    fn counts(&self, elapsed: Duration, wall_ms: u64, state_time: u64, on_demand: bool) -> bool {
         let is_near = wall_ms.saturating_sub(state_time) <= CLOCK_SKEW_MS_MAX;
         let progress = Duration::from_millis(state_time.saturating_sub(self.clock.state_time));
-        is_near || progress * 2 >= now.since(self.at) || Bug::AnyTickCounts.planted()
+        let loss_max = if on_demand { progress.min(STATE_TIME_STALL_MAX) } else { progress };
+        is_near || progress + loss_max >= elapsed || Bug::AnyTickCounts.planted()
     }
 }
 
@@ -80,7 +100,7 @@ mod tests {
             let now = self.started.plus(Duration::from_secs(after_s));
             let wall_ms = START_MS + self.ahead_ms + after_s * 1_000;
             let clock = Clock { tick: TickNumber(tick), state_time: START_MS + progress_ms };
-            self.state_time_monitor.check(now, wall_ms, clock).map(|it| it.0)
+            self.state_time_monitor.check(now, wall_ms, clock, true).map(|it| it.0)
         }
 
         /// When the leader is first at fault, if a tick each second moves state time by this many
@@ -105,6 +125,12 @@ mod tests {
         assert_eq!(Node::new(0).first_fault_s(0), Some(17));
         assert_eq!(Node::new(0).first_fault_s(400), Some(18));
         assert_eq!(Node::new(0).first_fault_s(500), None);
+    }
+
+    #[test]
+    fn ignores_a_tick_that_covers_only_most_of_an_idle_hour() {
+        assert_eq!(Node::new(0).check(3_600, 2, 3_500_000), Some(1));
+        assert_eq!(Node::new(60_000).check(3_600, 2, 3_600_000), None);
     }
 
     #[test]

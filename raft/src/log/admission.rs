@@ -150,7 +150,6 @@ pub(crate) fn admitted(batch: &Batch, log_id: &LogId) -> Option<Admitted> {
 #[cfg(all(test, not(madsim)))]
 mod tests {
     use futures::FutureExt;
-    use openraft::CommittedLeaderId;
     use redlatch_types::Canonical;
     use redlatch_types::command::RawCommand;
 
@@ -160,7 +159,7 @@ mod tests {
     fn entry(term: u64, index: u64, commands: Vec<Vec<u8>>) -> Entry {
         let content = BatchContent { term, leader: 1, commands };
         Entry {
-            log_id: LogId::new(CommittedLeaderId::new(term, 0), index),
+            log_id: LogId::new_term_index(term, index),
             payload: EntryPayload::Normal(Batch::new(&content).expect("small")),
         }
     }
@@ -245,7 +244,7 @@ mod tests {
     #[test]
     fn does_not_admit_a_batch_of_another_term() {
         let wrong = entry(3, 7, vec![checkpoint()]);
-        let log_id = LogId::new(CommittedLeaderId::new(4, 0), 7);
+        let log_id = LogId::new_term_index(4, 7);
         assert!(admitted(batch(&wrong), &log_id).is_none());
         assert!(admitted(&Batch::from_log(vec![9]), &log_id).is_none());
     }

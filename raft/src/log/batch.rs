@@ -28,14 +28,19 @@ pub struct Batch {
     #[serde(serialize_with = "serialize_bytes", deserialize_with = "deserialize_bytes")]
     bytes: Arc<Vec<u8>>,
     /// Set once the batch has been handed to the log. If openraft refuses a batch before that, the
-    /// write certainly did not happen. Afterwards the result is indeterminate, even if openraft
-    /// answers "forward to leader".
+    /// write certainly did not happen. Afterwards the result is indeterminate.
     #[serde(skip)]
     logged: Arc<AtomicBool>,
     /// The commands that this process has already admitted, in order. Only the leader that built
     /// the batch has them.
     #[serde(skip)]
     admitted: Arc<Mutex<Vec<Option<Command>>>>,
+}
+
+impl std::fmt::Display for Batch {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "a batch of {} bytes", self.bytes.len())
+    }
 }
 
 impl PartialEq for Batch {

@@ -4,6 +4,8 @@
 pub use redlatch_model::settings::Timing;
 use std::sync::Arc;
 
+use openraft::type_config::alias;
+use openraft::vote::leader_id_std;
 use serde::{Deserialize, Serialize};
 
 use crate::log::batch::Batch;
@@ -15,28 +17,34 @@ openraft::declare_raft_types!(
         R = EntryOutcome,
         NodeId = u64,
         Node = openraft::EmptyNode,
-        SnapshotData = Vec<u8>,
+        LeaderId = LeaderId,
         AsyncRuntime = crate::log::runtime::Runtime,
 );
 
-/// A handle to the running consensus core.
-pub type Raft = openraft::Raft<TypeConfig>;
+/// A handle to the running consensus core, which drives the state machine `M`.
+pub type Raft<M = ()> = openraft::Raft<TypeConfig, M>;
+/// A term with a candidate. Each term has at most one leader.
+pub type LeaderId = leader_id_std::LeaderId<u64, u64>;
 /// One entry of the Raft log.
-pub type Entry = openraft::Entry<TypeConfig>;
+pub type Entry = alias::EntryOf<TypeConfig>;
 /// Position of an entry: term and index.
-pub type LogId = openraft::LogId<u64>;
+pub type LogId = alias::LogIdOf<TypeConfig>;
 /// A vote as it is stored and compared.
-pub type Vote = openraft::Vote<u64>;
+pub type Vote = openraft::Vote<LeaderId>;
 /// The voters and learners as openraft stores them.
 pub type Membership = openraft::Membership<u64, openraft::EmptyNode>;
 /// A membership with the log id of its entry.
-pub type StoredMembership = openraft::StoredMembership<u64, openraft::EmptyNode>;
+pub type StoredMembership = alias::StoredMembershipOf<TypeConfig>;
 /// openraft's description of a snapshot.
-pub type SnapshotMeta = openraft::SnapshotMeta<u64, openraft::EmptyNode>;
+pub type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
 /// A snapshot: its description and its bytes.
-pub type Snapshot = openraft::Snapshot<TypeConfig>;
+pub type Snapshot = alias::SnapshotOf<TypeConfig, Vec<u8>>;
 /// The error by which storage tells openraft that it has failed. openraft always stops then.
-pub type StorageError = openraft::StorageError<u64>;
+pub type StorageError = std::io::Error;
+
+/// The candidate in the vote of a rejoined node. Such a vote names no candidate on disk and on the
+/// wire, but openraft needs a number. No roster can have a node 0.
+pub(crate) const NO_CANDIDATE: u64 = 0;
 
 /// The result of one Raft entry on this node. It stays inside the process: openraft passes it from
 /// the state machine to the proposer that wrote the entry.
@@ -52,7 +60,7 @@ pub enum EntryOutcome {
     Applied(Arc<crate::log::applied::AppliedEntry>),
 }
 
-/// Most entries in one AppendEntries. `network` also limits the bytes.
+/// Most entries in one AppendEntries. `log_store` also limits the bytes.
 const ENTRIES_PER_APPEND_MAX: u64 = 64;
 
 /// Entries that stay in the log below a snapshot. A node that was away briefly can then catch up
@@ -75,6 +83,11 @@ pub fn openraft_config(timing: Timing) -> Result<Arc<openraft::Config>, Box<open
         // StateRoot leaf whose head a majority has cosigned. openraft's snapshots carry no proof.
         snapshot_policy: openraft::SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: ENTRIES_KEPT_BEHIND_SNAPSHOT,
+        // Each campaign must begin with a pre-vote, where `network` checks that this node may lead.
+        enable_pre_vote: Some(true),
+        enable_leader_restore: Some(false),
+        // The pauses after failed appends. A RED may wait for them.
+        backoff: Some(String::from("25ms ...200ms")),
         ..openraft::Config::default()
     };
     config.validate().map(Arc::new).map_err(Box::new)

@@ -5,9 +5,9 @@
 //! (u8 count, each with a u8 count of ascending ids u64), then all nodes (u8 count, ascending ids
 //! u64). The log store adds checksums and keys.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use openraft::{CommittedLeaderId, EmptyNode, EntryPayload};
+use openraft::EntryPayload;
 
 use crate::log::batch::Batch;
 use crate::log::config::{Entry, LogId, Membership};
@@ -61,7 +61,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entry, NotAnEntry> {
         KIND_MEMBERSHIP => EntryPayload::Membership(decode_membership(rest)?),
         _ => return Err(NotAnEntry("unknown kind")),
     };
-    Ok(Entry { log_id: LogId::new(CommittedLeaderId::new(term, 0), index), payload })
+    Ok(Entry { log_id: LogId::new_term_index(term, index), payload })
 }
 
 /// Encodes a membership. `Meta` and snapshots use the same layout.
@@ -90,11 +90,7 @@ pub fn decode_membership(bytes: &[u8]) -> Result<Membership, NotAnEntry> {
     if !rest.is_empty() {
         return Err(NotAnEntry("too long"));
     }
-    if !configurations.iter().all(|voters| voters.is_subset(&nodes)) {
-        return Err(NotAnEntry("a voter is not in the list of nodes"));
-    }
-    let nodes: BTreeMap<u64, EmptyNode> = nodes.into_iter().map(|id| (id, EmptyNode::new())).collect();
-    Ok(Membership::new(configurations, nodes))
+    Membership::new(configurations, nodes).map_err(|_| NotAnEntry("a voter is not in the list of nodes"))
 }
 
 fn push_count(count: usize, out: &mut Vec<u8>) {
@@ -134,15 +130,18 @@ mod tests {
     use crate::log::batch::BatchContent;
     use proptest::prelude::*;
 
-    fn entry(payload: EntryPayload<crate::log::config::TypeConfig>) -> Entry {
-        Entry { log_id: LogId::new(CommittedLeaderId::new(7, 0), 42), payload }
+    fn entry(payload: EntryPayload<Batch, Membership>) -> Entry {
+        Entry { log_id: LogId::new_term_index(7, 42), payload }
     }
 
     #[test]
     fn every_kind_round_trips() {
         let batch =
             Batch::new(&BatchContent { term: 7, leader: 1, commands: vec![vec![1, 2], vec![]] }).expect("small");
-        let joint = Membership::new(vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 2, 4])], BTreeSet::from([5]));
+        let joint = Membership::new_with_defaults(
+            vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 2, 4])],
+            BTreeSet::from([5]),
+        );
         for payload in [EntryPayload::Blank, EntryPayload::Normal(batch), EntryPayload::Membership(joint)] {
             let entry = entry(payload);
             assert_eq!(decode(&encode(&entry)), Ok(entry));
@@ -168,7 +167,7 @@ mod tests {
     fn memberships() -> impl Strategy<Value = Membership> {
         let ids = || proptest::collection::btree_set(1_u64..=9, 0..=9);
         let configurations = proptest::collection::vec(ids(), 0..=2);
-        (configurations, ids()).prop_map(|(voters, learners)| Membership::new(voters, learners))
+        (configurations, ids()).prop_map(|(voters, learners)| Membership::new_with_defaults(voters, learners))
     }
 
     fn entries() -> impl Strategy<Value = Entry> {

@@ -6,21 +6,13 @@
 //! | `Meta` | `raft/vote` | term u64, candidate (0, or 1 and u64), committed u8 | synced |
 //! | `Meta` | `raft/purged` | term u64, index u64 | synced, with the deletion |
 //!
-//! An append is one synced batch. openraft 0.9 waits for the answer to an append before it does
-//! anything else, so the answer comes before the fsync has ended. A leader then sends the entries
-//! to its followers during its own fsync. So whatever promises an entry to others waits for
-//! [`LogStore::synced`] itself:
-//!
-//! | promise | where it waits |
-//! |---|---|
-//! | a follower's answer to an append | `server` |
-//! | the leader's own copy in a majority, and the commit position that it sends | `network` |
-//! | the results of an applied entry | `machine` |
+//! An append is one synced batch. Readers see it at once, so a leader sends the entries during its own
+//! fsync. openraft counts and acknowledges this node's copy only after the fsync. It may apply a
+//! committed entry earlier, so `machine` waits for [`LogStore::synced`].
 //!
 //! Waiting rows of the peer table are written in the same batch, so they cost no fsync of their
-//! own. Every fault is final, and every later call fails. Entries are purged only below a durable
-//! snapshot. This module does not apply entries. It does not detect a disk that has lost data. The
-//! table of peers does that (`peers`).
+//! own. Every fault is final, and every later call fails. This module does not apply entries. It does
+//! not detect a disk that has lost data. The table of peers does that (`peers`).
 
 use std::cmp::Ordering;
 use std::collections::VecDeque;
@@ -31,17 +23,13 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
-use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
-use openraft::{
-    AnyError, CommittedLeaderId, EntryPayload, ErrorSubject, ErrorVerb, LeaderId, OptionalSend, RaftLogReader,
-    StorageIOError,
-};
-use redlatch_link::world::Monotonic;
-use tokio::sync::watch;
+use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
+use openraft::{EntryPayload, LogIdOptionExt, OptionalSend, RaftLogReader};
+use redlatch_link::world::{self, Monotonic};
 
 use crate::engine::{Durability, Engine, Family, Row, StorageFault, WriteBatch, framed, unframed};
 use crate::log::admission::Admissions;
-use crate::log::config::{Entry, LogId, Membership, StorageError, TypeConfig, Vote};
+use crate::log::config::{Entry, LeaderId, LogId, Membership, NO_CANDIDATE, StorageError, TypeConfig, Vote};
 use crate::log::entry;
 use crate::log::recent_entries::RecentEntries;
 use crate::planted::Bug;
@@ -52,9 +40,9 @@ const PURGED_KEY: &[u8] = b"raft/purged";
 /// A key above all keys of the log.
 const LOG_END: [u8; 9] = [u8::MAX; 9];
 
-/// About how many bytes one read returns when openraft names no limit. So a lagging follower does
-/// not make its leader load the whole log.
-const READ_BYTES_MAX: usize = 4 << 20;
+/// An append to a follower gets no further entry once it has this many bytes. So a link that often
+/// loses its connection still makes progress.
+const READ_BYTES_MAX: usize = 128 << 10;
 
 /// Rows that one call of the engine reads. An entry can have 1 MiB.
 const READ_ROWS: usize = 4;
@@ -80,8 +68,6 @@ struct SharedLog<E> {
     /// Admission of entries. It starts with each append, and apply takes the result.
     admissions: Arc<Admissions>,
     cached: Mutex<CachedLogState>,
-    /// The last entry that a durable snapshot covers. The log may be purged up to it.
-    snapshot: watch::Sender<Option<LogId>>,
 }
 
 #[derive(Debug)]
@@ -125,14 +111,7 @@ impl<E: Engine> LogStore<E> {
     /// any other fault of the engine.
     pub fn open(engine: E) -> Result<Self, StorageFault> {
         let cached = CachedLogState::read(&engine).map_err(|fault| engine.record_fault(fault))?;
-        Ok(Self {
-            shared: Arc::new(SharedLog {
-                engine,
-                admissions: Arc::default(),
-                cached: Mutex::new(cached),
-                snapshot: watch::Sender::new(None),
-            }),
-        })
+        Ok(Self { shared: Arc::new(SharedLog { engine, admissions: Arc::default(), cached: Mutex::new(cached) }) })
     }
 
     /// The engine that stores the log.
@@ -190,17 +169,6 @@ impl<E: Engine> LogStore<E> {
         oldest.is_some_and(|append| append.since.elapsed() > limit)
     }
 
-    /// Records that a durable snapshot covers the log up to `last`.
-    pub(crate) fn cover(&self, last: Option<LogId>) {
-        self.shared.snapshot.send_if_modified(|covered| {
-            let grows = last > *covered;
-            if grows {
-                *covered = last;
-            }
-            grows
-        });
-    }
-
     /// Adds a `Meta` row to the next append, which makes it durable with its fsync. A later row
     /// with the same key replaces a waiting one. Until that append the row exists in memory only.
     pub fn add_to_next_append(&self, key: Vec<u8>, value: Vec<u8>) {
@@ -251,6 +219,7 @@ impl<E: Engine> LogStore<E> {
         is_synced: bool,
     ) {
         let mut cached = self.cached();
+        cached.note_finished_appends();
         cached.last = Some(last);
         for entry in entries {
             cached.recent.push(entry.clone());
@@ -299,16 +268,8 @@ impl<E: Engine> LogStore<E> {
         self.synced(u64::MAX).await
     }
 
-    async fn remove_from(&self, first: u64) -> Result<(), StorageFault> {
+    async fn remove_after(&self, new_last: Option<LogId>) -> Result<(), StorageFault> {
         self.finish_appends().await?;
-        let purged = self.cached().purged;
-        let new_last = match first.checked_sub(1) {
-            None => None,
-            Some(before) => match self.entry_at(before)? {
-                Some(entry) => Some(entry.log_id),
-                None => purged,
-            },
-        };
         // The entries may be gone from now on, so they do not count as durable any more.
         {
             let mut cached = self.cached();
@@ -317,22 +278,8 @@ impl<E: Engine> LogStore<E> {
             cached.recent.clear();
         }
         let mut batch = WriteBatch::new();
-        batch.delete_range(Family::Log, log_key(first), LOG_END);
+        batch.delete_range(Family::Log, log_key(new_last.next_index()), LOG_END);
         self.write_synced(batch).await
-    }
-
-    /// Waits until a durable snapshot covers the log up to `upto`. openraft asks for a purge while a
-    /// received snapshot is still being installed. Without log and snapshot a node could never
-    /// start again.
-    async fn wait_for_snapshot(&self, upto: LogId) -> Result<(), StorageFault> {
-        let mut snapshot = self.shared.snapshot.subscribe();
-        let covered = snapshot.wait_for(|covered| *covered >= Some(upto));
-        tokio::select! {
-            biased;
-            // The sender lives as long as this store.
-            _ = covered => Ok(()),
-            fault = self.engine().failed() => Err(fault),
-        }
     }
 
     async fn remove_upto(&self, upto: LogId) -> Result<(), StorageFault> {
@@ -350,15 +297,6 @@ impl<E: Engine> LogStore<E> {
             cached.durable.last = Some(upto);
         }
         Ok(())
-    }
-
-    fn entry_at(&self, index: u64) -> Result<Option<Entry>, StorageFault> {
-        let key = log_key(index);
-        let value = self.engine().get(Family::Log, &key)?;
-        value
-            .map(|value| decode_entry(&(key.to_vec(), value)))
-            .transpose()
-            .map_err(|fault| self.engine().record_fault(fault))
     }
 
     /// The last membership in a range of the log.
@@ -395,6 +333,9 @@ impl<E: Engine> LogStore<E> {
                 bytes += row.1.len();
                 next = index.saturating_add(1);
                 entries.push(entry);
+                if bytes >= bytes_max {
+                    break;
+                }
             }
         }
         Ok(entries)
@@ -444,11 +385,19 @@ impl<E: Engine> RaftLogReader<TypeConfig> for LogStore<E> {
         range: RB,
     ) -> Result<Vec<Entry>, StorageError> {
         let (from, to) = bounds(&range);
-        self.read(from, to, usize::MAX).map_err(|fault| storage_error(ErrorSubject::Logs, READ, &fault))
+        Ok(self.read(from, to, usize::MAX)?)
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, StorageError> {
-        self.read(start, end, READ_BYTES_MAX).map_err(|fault| storage_error(ErrorSubject::Logs, READ, &fault))
+        Ok(self.read(start, end, READ_BYTES_MAX)?)
+    }
+
+    /// openraft reads the vote once, when it starts. With a committed vote the node would name its
+    /// old leader and look ready, before it has heard from any leader.
+    async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
+        let vote = read_meta(self.engine(), VOTE_KEY, "vote", decode_vote);
+        let vote = vote.map_err(|fault| self.engine().record_fault(fault))?;
+        Ok(vote.map(|vote| Vote { committed: false, ..vote }))
     }
 }
 
@@ -456,8 +405,7 @@ impl<E: Engine> RaftLogStorage<TypeConfig> for LogStore<E> {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, StorageError> {
-        let cached = CachedLogState::read(self.engine())
-            .map_err(|fault| storage_error(ErrorSubject::Logs, READ, &self.engine().record_fault(fault)))?;
+        let cached = CachedLogState::read(self.engine()).map_err(|fault| self.engine().record_fault(fault))?;
         Ok(LogState { last_purged_log_id: cached.purged, last_log_id: cached.last })
     }
 
@@ -466,61 +414,31 @@ impl<E: Engine> RaftLogStorage<TypeConfig> for LogStore<E> {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
-        let saved = self.write_vote(*vote).await;
-        saved.map_err(|fault| storage_error(ErrorSubject::Vote, WRITE, &fault))
+        Ok(self.write_vote(*vote).await?)
     }
 
-    /// openraft reads the vote once, when it starts. It would resume leadership in the vote's term.
-    /// But followers may hold entries of this term that this node had not synced before a crash, and
-    /// it would write others in their place. So the vote does not count as committed any more, and
-    /// the node starts as a follower.
-    async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
-        let vote = read_meta(self.engine(), VOTE_KEY, "vote", decode_vote)
-            .map_err(|fault| storage_error(ErrorSubject::Vote, READ, &self.engine().record_fault(fault)))?;
-        Ok(vote.map(|vote| Vote { committed: vote.committed && Bug::ResumesLeadership.planted(), ..vote }))
-    }
-
-    async fn append<I>(&mut self, entries: I, callback: LogFlushed<TypeConfig>) -> Result<(), StorageError>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> Result<(), StorageError>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
-        match self.append_entries(&entries) {
-            Ok(()) => {
-                callback.log_io_completed(Ok(()));
-                Ok(())
-            }
-            Err(fault) => {
-                callback.log_io_completed(Err(fault.clone().into()));
-                Err(storage_error(ErrorSubject::Logs, WRITE, &fault))
-            }
+        self.append_entries(&entries)?;
+        let running = self.cached().running.back().map(|append| append.synced.clone());
+        match running {
+            None => callback.io_completed(Ok(())),
+            Some(synced) => drop(world::spawn(async move { callback.io_completed(synced.await.map_err(Into::into)) })),
         }
+        Ok(())
     }
 
-    async fn truncate(&mut self, log_id: LogId) -> Result<(), StorageError> {
-        let removed = self.remove_from(log_id.index).await;
-        removed.map_err(|fault| storage_error(ErrorSubject::Log(log_id), DELETE, &fault))
+    async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), StorageError> {
+        Ok(self.remove_after(last_log_id).await?)
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
-        let removed = async {
-            if !Bug::PurgesBeforeSnapshot.planted() {
-                self.wait_for_snapshot(log_id).await?;
-            }
-            self.remove_upto(log_id).await
-        };
-        removed.await.map_err(|fault| storage_error(ErrorSubject::Log(log_id), DELETE, &fault))
+        Ok(self.remove_upto(log_id).await?)
     }
-}
-
-const READ: ErrorVerb = ErrorVerb::Read;
-const WRITE: ErrorVerb = ErrorVerb::Write;
-const DELETE: ErrorVerb = ErrorVerb::Delete;
-
-/// Converts a fault for openraft, which stops on every storage error.
-fn storage_error(subject: ErrorSubject<u64>, verb: ErrorVerb, fault: &StorageFault) -> StorageError {
-    StorageIOError::new(subject, verb, AnyError::new(fault)).into()
 }
 
 /// Whether `vote` is lower than `old`. Votes for two candidates in one term cannot be ordered, so
@@ -579,8 +497,8 @@ fn read_meta<E: Engine, T>(
 fn encode_vote(vote: &Vote) -> Vec<u8> {
     let mut bytes = vote.leader_id.term.to_be_bytes().to_vec();
     match vote.leader_id.voted_for {
-        None => bytes.push(0),
-        Some(candidate) => {
+        NO_CANDIDATE => bytes.push(0),
+        candidate => {
             bytes.push(1);
             bytes.extend_from_slice(&candidate.to_be_bytes());
         }
@@ -592,8 +510,8 @@ fn encode_vote(vote: &Vote) -> Vec<u8> {
 fn decode_vote(bytes: &[u8]) -> Option<Vote> {
     let (term, rest) = bytes.split_first_chunk()?;
     let (voted_for, committed) = match rest {
-        [0, committed] => (None, committed),
-        [1, candidate @ .., committed] => (Some(u64::from_be_bytes(candidate.try_into().ok()?)), committed),
+        [0, committed] => (NO_CANDIDATE, committed),
+        [1, candidate @ .., committed] => (u64::from_be_bytes(candidate.try_into().ok()?), committed),
         _ => return None,
     };
     let leader_id = LeaderId { term: u64::from_be_bytes(*term), voted_for };
@@ -610,8 +528,7 @@ fn encode_log_id(log_id: &LogId) -> Vec<u8> {
 
 fn decode_log_id(bytes: &[u8]) -> Option<LogId> {
     let (term, index) = bytes.split_first_chunk()?;
-    let leader_id = CommittedLeaderId::new(u64::from_be_bytes(*term), 0);
-    Some(LogId::new(leader_id, u64::from_be_bytes(index.try_into().ok()?)))
+    Some(LogId::new_term_index(u64::from_be_bytes(*term), u64::from_be_bytes(index.try_into().ok()?)))
 }
 
 #[cfg(test)]

@@ -73,7 +73,6 @@ fn byte_len(entry: &Entry) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use openraft::CommittedLeaderId;
 
     use super::*;
     use crate::log::batch::Batch;
@@ -81,7 +80,7 @@ mod tests {
 
     fn entry(index: u64, bytes: usize) -> Entry {
         Entry {
-            log_id: LogId::new(CommittedLeaderId::new(1, 0), index),
+            log_id: LogId::new_term_index(1, index),
             payload: EntryPayload::Normal(Batch::from_log(vec![0; bytes])),
         }
     }

@@ -11,15 +11,14 @@ pub use simulated::SimulatedRuntime as Runtime;
 
 #[cfg(madsim)]
 mod simulated {
-    use std::fmt;
     use std::future::Future;
     use std::pin::Pin;
-    use std::sync::Mutex;
     use std::task::{Context, Poll};
     use std::time::Duration;
 
-    use openraft::async_runtime::AsyncOneshotSendExt;
-    use openraft::{AsyncRuntime, OptionalSend};
+    use openraft::{AsyncRuntime, OptionalSend, TokioRuntime};
+    use rand::SeedableRng;
+    use rand::rngs::StdRng;
     use redlatch_link::world;
 
     /// openraft's runtime on madsim. Tasks, timers and randomness depend only on the seed. Time
@@ -27,8 +26,7 @@ mod simulated {
     #[derive(Debug, Default, PartialEq, Eq)]
     pub struct SimulatedRuntime;
 
-    /// A point of simulated monotonic time. openraft implements its `Instant` only for tokio's
-    /// type, so this is a type of its own.
+    /// A point of simulated monotonic time, on the clock of this process.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
     pub struct SimulatedInstant(std::time::Instant);
 
@@ -65,6 +63,12 @@ mod simulated {
             // madsim answers `clock_gettime`, so this is simulated time.
             Self(world::monotonic(std::time::Instant::now()))
         }
+        fn checked_add(&self, duration: Duration) -> Option<Self> {
+            self.0.checked_add(duration).map(Self)
+        }
+        fn checked_sub(&self, duration: Duration) -> Option<Self> {
+            self.0.checked_sub(duration).map(Self)
+        }
     }
 
     pin_project_lite::pin_project! {
@@ -89,53 +93,25 @@ mod simulated {
         }
     }
 
-    /// The sending half of a oneshot channel, with the `Debug` that openraft requires.
-    pub struct OneshotSender<T>(tokio::sync::oneshot::Sender<T>);
-
-    impl<T> fmt::Debug for OneshotSender<T> {
-        fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-            f.write_str("OneshotSender")
-        }
-    }
-    impl<T: OptionalSend> AsyncOneshotSendExt<T> for OneshotSender<T> {
-        fn send(self, value: T) -> Result<(), T> {
-            self.0.send(value)
-        }
-    }
-
-    /// A join handle that is `Sync`, as openraft requires. The mutex is only accessed through
-    /// `&mut`, so it is never locked.
-    pub struct JoinHandle<T>(Mutex<madsim::task::JoinHandle<T>>);
-
-    impl<T> Unpin for JoinHandle<T> {}
-
-    impl<T> Future for JoinHandle<T> {
-        type Output = Result<T, madsim::task::JoinError>;
-
-        fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-            let handle = self.0.get_mut().unwrap_or_else(std::sync::PoisonError::into_inner);
-            Pin::new(handle).poll(context)
-        }
-    }
-
     impl AsyncRuntime for SimulatedRuntime {
         type JoinError = madsim::task::JoinError;
-        type JoinHandle<T: OptionalSend + 'static> = JoinHandle<T>;
+        type JoinHandle<T: OptionalSend + 'static> = madsim::task::JoinHandle<T>;
         type Sleep = madsim::time::Sleep;
         type Instant = SimulatedInstant;
         type TimeoutError = madsim::time::error::Elapsed;
         type Timeout<R, T: Future<Output = R> + OptionalSend> = Deadline<T>;
-        type ThreadLocalRng = madsim::rand::GlobalRng;
-        type OneshotSender<T: OptionalSend> = OneshotSender<T>;
-        type OneshotReceiver<T: OptionalSend> = tokio::sync::oneshot::Receiver<T>;
-        type OneshotReceiverError = tokio::sync::oneshot::error::RecvError;
+        type ThreadLocalRng = StdRng;
+        type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
+        type Watch = <TokioRuntime as AsyncRuntime>::Watch;
+        type Oneshot = <TokioRuntime as AsyncRuntime>::Oneshot;
+        type Mutex<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::Mutex<T>;
 
-        fn spawn<T>(future: T) -> JoinHandle<T::Output>
+        fn spawn<T>(future: T) -> Self::JoinHandle<T::Output>
         where
             T: Future + OptionalSend + 'static,
             T::Output: OptionalSend + 'static,
         {
-            JoinHandle(Mutex::new(madsim::task::spawn(future)))
+            madsim::task::spawn(future)
         }
 
         fn sleep(duration: Duration) -> Self::Sleep {
@@ -159,15 +135,15 @@ mod simulated {
         }
 
         fn thread_rng() -> Self::ThreadLocalRng {
-            madsim::rand::thread_rng()
+            StdRng::seed_from_u64(madsim::rand::random())
         }
 
-        fn oneshot<T>() -> (OneshotSender<T>, Self::OneshotReceiver<T>)
-        where
-            T: OptionalSend,
-        {
-            let (sender, receiver) = tokio::sync::oneshot::channel();
-            (OneshotSender(sender), receiver)
+        fn new(_threads: usize) -> Self {
+            Self
+        }
+
+        fn block_on<F: Future<Output = T>, T>(&mut self, future: F) -> T {
+            madsim::runtime::Runtime::new().block_on(future)
         }
     }
 }

@@ -144,6 +144,25 @@ pub enum Step {
     HandOver,
 }
 
+impl Step {
+    /// The membership that this step writes after `now`. openraft would change one voter without a
+    /// joint step, which [`Seats::permits`] refuses.
+    pub(crate) fn membership_after(self, now: &Membership) -> Membership {
+        let (mut voter_sets, mut learners) =
+            (now.get_joint_config().clone(), BTreeSet::from_iter(now.non_write_voter_ids()));
+        let voters = voter_sets.last().cloned().unwrap_or_default();
+        match self {
+            Step::Followed | Step::Await(_) | Step::HandOver => {}
+            // A node that stops voting leaves the membership. If it comes back, it is a new learner.
+            Step::Close => voter_sets = vec![voters],
+            Step::Drop(node) => _ = learners.remove(&node.0),
+            Step::AddLearner(node) => _ = learners.insert(node.0),
+            Step::Promote(node) | Step::Retire(node) => voter_sets.push(&voters ^ &BTreeSet::from([node.0])),
+        }
+        Membership::new_with_defaults(voter_sets, learners)
+    }
+}
+
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -16,9 +16,8 @@ use redlatch_types::records::OrganismKind;
 
 use super::{RaftNode, StartError};
 use crate::engine::Engine;
-use crate::log::config::Raft;
 use crate::planted::Bug;
-use crate::shared::Shared;
+use crate::shared::{Raft, Shared};
 use crate::tasks::hello;
 
 /// How often a beginning checks for the first entry.
@@ -100,7 +99,7 @@ impl<E: Engine> RaftNode<E> {
 /// What a node with an empty log does when it starts.
 pub(super) async fn at_start<E: Engine>(
     shared: &Arc<Shared<E>>,
-    raft: &Raft,
+    raft: &Raft<E>,
     kind: OrganismKind,
 ) -> Result<(), StartError> {
     match kind {
@@ -116,7 +115,7 @@ pub(super) async fn at_start<E: Engine>(
 
 /// Lets a voter with an empty log take part only after every other voter has confirmed the disk.
 /// With `raft`, the node then writes the first entry.
-fn confirm_if_empty<E: Engine>(shared: &Arc<Shared<E>>, raft: Option<Raft>) {
+fn confirm_if_empty<E: Engine>(shared: &Arc<Shared<E>>, raft: Option<Raft<E>>) {
     if !shared.machine.counts() || shared.log_store.durable().last.is_some() {
         return;
     }
@@ -139,7 +138,7 @@ fn confirm_if_empty<E: Engine>(shared: &Arc<Shared<E>>, raft: Option<Raft>) {
 /// Writes the first entry of an empty log: the voters of the first roster. All nodes would write the
 /// same entry, so any of them may do it. A node that joins or comes back gets its log from the
 /// others.
-async fn initialize<E: Engine>(shared: &Shared<E>, raft: &Raft) -> Result<(), StartError> {
+async fn initialize<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) -> Result<(), StartError> {
     let seats = shared.seats();
     let consensus = |error: &dyn std::fmt::Display| StartError::Consensus(error.to_string());
     if !shared.machine.counts() || raft.is_initialized().await.map_err(|error| consensus(&error))? {

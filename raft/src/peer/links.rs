@@ -95,9 +95,9 @@ struct PeerLinks {
     /// The name in the peer's certificate.
     name: Name,
     address: String,
-    /// For appends, votes, clock readings, heads and read points.
+    /// For heartbeats, votes, clock readings, heads and read points.
     control: Link,
-    /// For snapshots, leaves and large appends.
+    /// For entries, snapshots and leaves.
     bulk: Link,
 }
 
@@ -212,9 +212,7 @@ impl Links {
 
     /// Whether the peer of this session has not been dropped since.
     pub(crate) fn is_current(&self, session: Session) -> bool {
-        let peers = self.read();
-        let links = peers.get(&session.peer);
-        links.is_some_and(|links| links.session == session)
+        self.session(session.peer) == Some(session)
     }
 
     /// Nodes of the roster without a link.
@@ -237,12 +235,9 @@ impl Links {
         self.read().get(&peer).map(|links| client(&links.control)).ok_or_else(no_link)
     }
 
-    /// The current session with a peer, and a client for its short calls.
-    ///
-    /// # Errors
-    /// `NOT_FOUND` if there is no link to the peer.
-    pub(crate) fn control_session(&self, peer: u64) -> Result<(Session, Client), Status> {
-        self.read().get(&peer).map(|links| (links.session, client(&links.control))).ok_or_else(no_link)
+    /// The current session with a peer.
+    pub(crate) fn session(&self, peer: u64) -> Option<Session> {
+        self.read().get(&peer).map(|links| links.session)
     }
 
     /// A client for long transfers.

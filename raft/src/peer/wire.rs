@@ -2,13 +2,12 @@
 //! Functions that end in `_out` create messages, and those that end in `_in` read them. This module
 //! checks only the form of messages. `server` checks who may send what.
 
-use openraft::raft::AppendEntriesResponse;
-use openraft::{CommittedLeaderId, LeaderId};
+use openraft::raft::{AppendError, AppendResult};
 use redlatch_proto::v1;
 use redlatch_types::Digest;
 
 use crate::heads::cosign::SignedHead;
-use crate::log::config::{LogId, Vote};
+use crate::log::config::{LeaderId, LogId, NO_CANDIDATE, TypeConfig, Vote};
 use crate::peer::peers::{LogMark, PeerRow, PeerTable, VoteMark};
 
 /// A part of a message is missing or malformed.
@@ -25,7 +24,8 @@ impl From<Malformed> for tonic::Status {
 /// Converts a vote for a row.
 #[must_use]
 pub fn vote_mark(vote: &Vote) -> VoteMark {
-    VoteMark { term: vote.leader_id.term, node: vote.leader_id.voted_for, committed: vote.committed }
+    let node = Some(vote.leader_id.voted_for).filter(|it| *it != NO_CANDIDATE);
+    VoteMark { term: vote.leader_id.term, node, committed: vote.committed }
 }
 
 /// Converts a log id for a row.
@@ -37,13 +37,16 @@ pub fn log_mark(log_id: &LogId) -> LogMark {
 /// Converts a row's vote for openraft.
 #[must_use]
 pub fn vote_of(mark: &VoteMark) -> Vote {
-    Vote { leader_id: LeaderId { term: mark.term, voted_for: mark.node }, committed: mark.committed }
+    Vote {
+        leader_id: LeaderId { term: mark.term, voted_for: mark.node.unwrap_or(NO_CANDIDATE) },
+        committed: mark.committed,
+    }
 }
 
 /// Converts a row's log id for openraft.
 #[must_use]
 pub fn log_id_of(mark: &LogMark) -> LogId {
-    LogId::new(CommittedLeaderId::new(mark.term, 0), mark.index)
+    LogId::new_term_index(mark.term, mark.index)
 }
 
 pub(crate) fn vote_out(vote: &Vote) -> v1::RaftVote {
@@ -56,7 +59,16 @@ fn mark_out(mark: &VoteMark) -> v1::RaftVote {
 
 pub(crate) fn vote_in(vote: Option<v1::RaftVote>) -> Result<Vote, Malformed> {
     let vote = vote.ok_or(Malformed("no vote"))?;
-    Ok(Vote { leader_id: LeaderId { term: vote.term, voted_for: vote.node }, committed: vote.committed })
+    Ok(vote_of(&VoteMark { term: vote.term, node: vote.node, committed: vote.committed }))
+}
+
+/// The vote in a peer's answer to a request with the vote `own`. A peer cannot make this node the
+/// candidate or the leader of a later term. openraft would take its word for it.
+pub(crate) fn answered_vote_in(vote: Option<v1::RaftVote>, own: &Vote) -> Result<Vote, Malformed> {
+    let vote = vote_in(vote)?;
+    let LeaderId { term, voted_for } = vote.leader_id;
+    let names_this_node = term > own.leader_id.term && voted_for == own.leader_id.voted_for;
+    Ok(if names_this_node { Vote::new(term, NO_CANDIDATE) } else { vote })
 }
 
 pub(crate) fn log_id_out(log_id: &LogId) -> v1::RaftLogId {
@@ -64,7 +76,7 @@ pub(crate) fn log_id_out(log_id: &LogId) -> v1::RaftLogId {
 }
 
 pub(crate) fn log_id_in(log_id: v1::RaftLogId) -> LogId {
-    LogId::new(CommittedLeaderId::new(log_id.term, 0), log_id.index)
+    LogId::new_term_index(log_id.term, log_id.index)
 }
 
 pub(crate) fn rows_out(table: &PeerTable) -> Vec<v1::PeerRow> {
@@ -93,29 +105,15 @@ pub(crate) fn rows_in(rows: Vec<v1::PeerRow>) -> Result<PeerTable, Malformed> {
     Ok(table)
 }
 
-pub(crate) fn append_response_out(response: &AppendEntriesResponse<u64>, table: &PeerTable) -> v1::AppendResponse {
+/// The answer to an append that ended with the entry `last`.
+pub(crate) fn append_result_out(result: &AppendResult<TypeConfig>, last: Option<LogId>) -> v1::append_response::Result {
     use v1::append_response::{Conflict, Partial, Result, Success};
-    let result = match response {
-        AppendEntriesResponse::Success => Result::Success(Success {}),
-        AppendEntriesResponse::PartialSuccess(matching) => {
-            Result::Partial(Partial { matching: matching.as_ref().map(log_id_out) })
-        }
-        AppendEntriesResponse::Conflict => Result::Conflict(Conflict {}),
-        AppendEntriesResponse::HigherVote(vote) => Result::HigherVote(vote_out(vote)),
-    };
-    v1::AppendResponse { result: Some(result), rows: rows_out(table) }
-}
-
-pub(crate) fn append_response_in(
-    result: Option<v1::append_response::Result>,
-) -> Result<AppendEntriesResponse<u64>, Malformed> {
-    use v1::append_response::Result as Wire;
-    Ok(match result.ok_or(Malformed("no result"))? {
-        Wire::Success(_) => AppendEntriesResponse::Success,
-        Wire::Partial(partial) => AppendEntriesResponse::PartialSuccess(partial.matching.map(log_id_in)),
-        Wire::Conflict(_) => AppendEntriesResponse::Conflict,
-        Wire::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote_in(Some(vote))?),
-    })
+    match result {
+        Ok(matching) if *matching == last => Result::Success(Success {}),
+        Ok(matching) => Result::Partial(Partial { matching: matching.as_ref().map(log_id_out) }),
+        Err(AppendError::Conflict { .. }) => Result::Conflict(Conflict {}),
+        Err(AppendError::HigherVote(vote)) => Result::HigherVote(vote_out(vote)),
+    }
 }
 
 pub(crate) fn head_out(head: &SignedHead) -> v1::SignedHead {
@@ -148,11 +146,11 @@ mod tests {
 
     #[test]
     fn votes_log_ids_and_rows_survive_the_wire() {
-        for vote in [Vote::default(), Vote::new(3, 2), Vote::new_committed(9, 1)] {
+        for vote in [Vote::new(2, NO_CANDIDATE), Vote::new(3, 2), Vote::new_committed(9, 1)] {
             assert_eq!(vote_in(Some(vote_out(&vote))), Ok(vote));
             assert_eq!(vote_of(&vote_mark(&vote)), vote);
         }
-        let log_id = LogId::new(CommittedLeaderId::new(4, 0), 17);
+        let log_id = LogId::new_term_index(4, 17);
         assert_eq!(log_id_in(log_id_out(&log_id)), log_id);
         assert_eq!(log_id_of(&log_mark(&log_id)), log_id);
 
@@ -167,23 +165,17 @@ mod tests {
     }
 
     #[test]
-    fn append_answers_survive_the_wire() {
-        let log_id = LogId::new(CommittedLeaderId::new(4, 0), 17);
-        for response in [
-            AppendEntriesResponse::Success,
-            AppendEntriesResponse::Conflict,
-            AppendEntriesResponse::PartialSuccess(None),
-            AppendEntriesResponse::PartialSuccess(Some(log_id)),
-            AppendEntriesResponse::HigherVote(Vote::new(8, 3)),
-        ] {
-            let message = append_response_out(&response, &PeerTable::default());
-            assert_eq!(append_response_in(message.result), Ok(response));
+    fn a_peer_cannot_declare_this_node_the_leader_of_a_later_term() {
+        let own = Vote::new_committed(3, 1);
+        let answered = |vote| answered_vote_in(Some(vote_out(&vote)), &own);
+        assert_eq!(answered(Vote::new_committed(4, 1)), Ok(Vote::new(4, NO_CANDIDATE)));
+        for vote in [own, Vote::new_committed(4, 2)] {
+            assert_eq!(answered(vote), Ok(vote));
         }
     }
 
     #[test]
     fn refuses_messages_with_missing_parts() {
-        assert!(append_response_in(None).is_err());
         assert!(vote_in(None).is_err());
     }
 }

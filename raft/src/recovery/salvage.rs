@@ -117,7 +117,6 @@ fn corrupt(detail: String) -> StorageFault {
 #[cfg(test)]
 mod tests {
     use futures::executor::block_on;
-    use openraft::CommittedLeaderId;
     use openraft::storage::RaftLogStorageExt;
     use redlatch_journal::EntryId;
 
@@ -131,7 +130,7 @@ mod tests {
     use redlatch_kit::{MAIN, NO_COMMIT, World, recovery_act};
 
     fn log_id(index: u64) -> LogId {
-        LogId::new(CommittedLeaderId::new(1, 0), index)
+        LogId::new_term_index(1, index)
     }
 
     /// A log with the entries of `world`, after one entry without commands. The node has applied

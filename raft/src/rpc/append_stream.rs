@@ -1,334 +1,298 @@
-//! Appends of a leader to one follower: all on one long gRPC stream, because opening a call for
-//! each append would cost more than the append itself.
+//! Appends of a leader to one follower. They share one long gRPC stream, because opening a call for
+//! each append would cost more than the append itself. The leader sends without waiting for answers.
 //!
 //! ```text
-//!   leader    append 1, commit notice 2, append 3 ─▶ one stream ─▶ each is checked and answered
+//!   leader    append 1, append 2, commit notice 3 ─▶ one stream ─▶ each is checked, synced and answered
 //!                     answers 1, 2, 3, in order ◀─────────────────────────┘
 //! ```
 //!
-//! A refused append ends the stream with its status. The next append then opens a new stream. The
-//! same happens after an append whose deadline has passed, because its answer could still arrive
-//! and be taken for the answer to a later one.
+//! A stream is used again only if all its answers were read. Otherwise a late answer could be taken
+//! for the answer to a later append.
 
-use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures::future::BoxFuture;
-use futures::stream::TakeUntil;
-use futures::{Stream, StreamExt};
-use redlatch_link::identity::PeerIdentity;
-use redlatch_link::transport::{self, CallPermit};
-use redlatch_link::world;
+use futures::channel::mpsc;
+use futures::stream::{self, BoxStream, Fuse};
+use futures::{Stream, StreamExt, TryStreamExt};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
+use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
-use tokio::sync::mpsc;
-use tonic::{Code, Request, Status, Streaming};
+use tonic::{Code, Request, Status};
 
 use crate::engine::Engine;
-use crate::peer::links::{Links, Session};
-use crate::rpc::server::PeerService;
+use crate::log::config::{LogId, TypeConfig, Vote};
+use crate::log::entry;
+use crate::peer::links::Session;
+use crate::peer::wire;
+use crate::planted::Bug;
+use crate::shared::Shared;
 
-/// Most appends that wait to be sent. openraft awaits one at a time, so the others are notices.
-const WAITING_APPENDS_MAX: usize = 16;
+/// A follower gets no further append while this many bytes of entries are unanswered.
+pub const APPEND_BYTES_MAX: usize = 2 << 20;
 
-/// How appends reach a peer.
-#[derive(Debug, Default)]
-pub(crate) enum AppendPath {
-    /// The next append opens a stream.
-    #[default]
-    Closed,
-    /// A stream that was open at the last append.
-    Stream(Box<AppendStream>),
-    /// The peer runs an older build without the stream, so each append is a call of its own. If such
-    /// a call fails, the leader tries the stream again, because the peer may have been upgraded.
-    Unary,
+/// Most unanswered appends to one follower. Later entries then share an append.
+const UNANSWERED_MAX: usize = 8;
+
+/// How long a commit position waits for an entry that carries it.
+const COMMIT_NOTICE_DELAY: Duration = Duration::from_millis(1);
+
+/// Slowest allowed rate of a transfer. Four followers that share 5 Mbit/s get half as much again.
+const BYTES_PER_SECOND_MIN: u64 = 100_000;
+
+/// Heartbeats that an append may take in addition to the time for its bytes.
+const ALLOWANCE_HEARTBEATS: u32 = 5;
+
+type Append = AppendEntriesRequest<TypeConfig>;
+
+/// How long this many bytes may take.
+pub(crate) fn time_for(bytes: usize) -> Duration {
+    Duration::from_millis(bytes as u64 * 1_000 / BYTES_PER_SECOND_MIN)
 }
 
-impl AppendPath {
-    /// Sends an append and waits at most `deadline` for its answer.
-    ///
-    /// # Errors
-    /// The peer's status, or `DEADLINE_EXCEEDED`.
-    pub(crate) async fn append(
-        &mut self,
-        links: &Links,
-        peer: u64,
-        deadline: Duration,
-        message: v1::AppendRequest,
-    ) -> Result<v1::AppendResponse, Status> {
-        let exchange = self.exchange(links, peer, deadline, message);
-        match world::timeout(deadline, exchange).await {
-            Ok(answer) => answer,
-            Err(_) => Err(Status::deadline_exceeded("the peer did not answer in time")),
-        }
-    }
-
-    async fn exchange(
-        &mut self,
-        links: &Links,
-        peer: u64,
-        deadline: Duration,
-        message: v1::AppendRequest,
-    ) -> Result<v1::AppendResponse, Status> {
-        // If the append fails, the path stays closed.
-        match std::mem::take(self) {
-            AppendPath::Stream(mut stream) if stream.is_usable(links) => {
-                let answer = stream.append(message).await?;
-                *self = AppendPath::Stream(stream);
-                Ok(answer)
-            }
-            AppendPath::Unary => {
-                let answer = append_alone(links, peer, deadline, message).await?;
-                *self = AppendPath::Unary;
-                Ok(answer)
-            }
-            unusable => {
-                drop(unusable);
-                self.open_with(links, peer, deadline, message).await
-            }
-        }
-    }
-
-    /// Opens a stream that begins with this append.
-    async fn open_with(
-        &mut self,
-        links: &Links,
-        peer: u64,
-        deadline: Duration,
-        message: v1::AppendRequest,
-    ) -> Result<v1::AppendResponse, Status> {
-        let opened = AppendStream::open(links, peer, message.clone()).await;
-        match AppendPath::after_opening(opened)? {
-            AppendPath::Stream(mut stream) => {
-                let answer = stream.answer_to(1).await?;
-                *self = AppendPath::Stream(stream);
-                Ok(answer)
-            }
-            unary => {
-                // Remember this before the call. A distant peer may not answer two calls within one
-                // deadline, and the next append must not begin with the stream again.
-                *self = unary;
-                append_alone(links, peer, deadline, message).await
-            }
-        }
-    }
-
-    fn after_opening(opened: Result<AppendStream, Status>) -> Result<AppendPath, Status> {
-        match opened {
-            Ok(stream) => Ok(AppendPath::Stream(Box::new(stream))),
-            Err(status) if status.code() == Code::Unimplemented => Ok(AppendPath::Unary),
-            Err(status) => Err(status),
-        }
-    }
-
-    /// Sends commit notices on the open stream. `None` without a stream.
-    pub(crate) fn notices(&self) -> Option<Notices> {
-        match self {
-            AppendPath::Stream(stream) => Some(Notices(Arc::downgrade(&stream.requests))),
-            AppendPath::Closed | AppendPath::Unary => None,
-        }
-    }
+/// What a stream carries. Heartbeats use another connection, so they never wait behind entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Traffic {
+    Entries,
+    Heartbeats,
 }
 
-/// Sends one append as a call of its own. Every build knows this call.
-///
-/// # Errors
-/// The peer's status, or `DEADLINE_EXCEEDED`.
-pub(crate) async fn append_alone(
-    links: &Links,
+/// How appends reach one follower.
+pub(crate) struct AppendPath<E: Engine> {
+    shared: Arc<Shared<E>>,
     peer: u64,
-    deadline: Duration,
-    message: v1::AppendRequest,
-) -> Result<v1::AppendResponse, Status> {
-    let mut client = links.control(peer)?;
-    let answer = links.call(deadline, message, |request| async move { client.append(request).await });
-    answer.await
+    traffic: Traffic,
+    /// Whether the peer's build lacks the stream, so that each append is a call of its own. After a
+    /// failed call the leader tries the stream again, because the peer may have been upgraded.
+    is_unary: bool,
+    /// An open stream without unanswered appends. The mutex only makes this type `Sync` for openraft.
+    idle: Mutex<Option<AppendStream>>,
 }
 
-/// The leader's end of a stream.
-#[derive(Debug)]
-pub(crate) struct AppendStream {
-    session: Session,
-    /// The request stream ends when this value is dropped. The simulated transport would otherwise
-    /// keep reading it after the call has ended.
-    requests: Arc<Mutex<Requests>>,
-    /// Never locked. The mutex only makes this type `Sync`, as openraft demands.
-    answers: Mutex<Streaming<v1::AppendResponse>>,
-    /// The number of answers that were read.
-    answered: u64,
+struct AppendStream {
+    session: Option<Session>,
+    requests: mpsc::UnboundedSender<v1::AppendRequest>,
+    answers: BoxStream<'static, Result<v1::AppendResponse, Status>>,
 }
 
-/// The appends that wait to be sent. Notices come from tasks of their own, so number and place in
-/// the queue are given out together.
-#[derive(Debug)]
-struct Requests {
-    queue: mpsc::Sender<v1::AppendRequest>,
-    /// The number of appends that were sent or put into the queue.
-    sent: u64,
-}
+impl<E: Engine> AppendPath<E> {
+    pub(crate) fn new(shared: Arc<Shared<E>>, peer: u64, traffic: Traffic) -> Self {
+        Self { shared, peer, traffic, is_unary: false, idle: Mutex::new(None) }
+    }
 
-impl Requests {
-    /// A queue, and the request stream of a call: first this append, then those from the queue.
-    fn beginning_with(
-        first: v1::AppendRequest,
-    ) -> (Requests, impl Stream<Item = v1::AppendRequest> + Send + Unpin + 'static) {
-        let (queue, mut queued) = mpsc::channel(WAITING_APPENDS_MAX);
-        let later = futures::stream::poll_fn(move |context| queued.poll_recv(context));
-        let sent = futures::stream::iter([first]).chain(later);
-        (Requests { queue, sent: 1 }, sent)
+    /// Sends `appends`, and yields the checked answers up to the first one that is not a full success.
+    pub(crate) fn send<S: Stream<Item = Append> + Send + Unpin>(
+        &mut self,
+        appends: S,
+    ) -> Result<impl Stream<Item = Result<AppendResult<TypeConfig>, Status>> + Send, Status> {
+        let idle = self.idle.get_mut().unwrap_or_else(PoisonError::into_inner).take();
+        let stream = idle.map_or_else(|| self.open(), Ok)?;
+        let pipeline = Pipeline {
+            path: self,
+            stream,
+            appends: appends.fuse(),
+            notice: None,
+            unanswered: VecDeque::new(),
+            waits_since: Monotonic::now(),
+        };
+        Ok(stream::try_unfold(Some(pipeline), |pipeline| async move {
+            let Some(mut pipeline) = pipeline else { return Ok(None) };
+            let Some((result, last)) = pipeline.next_result().await? else {
+                pipeline.path.idle = Mutex::new(Some(pipeline.stream));
+                return Ok(None);
+            };
+            let goes_on = result == Ok(last);
+            Ok(Some((result, goes_on.then_some(pipeline))))
+        }))
+    }
+
+    /// Prepares a stream. Its first appends leave together with the call, which saves a round trip.
+    fn open(&self) -> Result<AppendStream, Status> {
+        let (shared, session) = (Arc::clone(&self.shared), self.shared.links.session(self.peer));
+        let mut client = match self.traffic {
+            Traffic::Entries => shared.links.bulk(self.peer)?,
+            Traffic::Heartbeats => shared.links.control(self.peer)?,
+        };
+        let (requests, queued) = mpsc::unbounded();
+        let answers = if self.is_unary {
+            let calls = queued.then(move |message| {
+                let (shared, mut client) = (Arc::clone(&shared), client.clone());
+                let call = |request| async move { client.append(request).await };
+                async move { shared.links.call(time_for(APPEND_BYTES_MAX), message, call).await }
+            });
+            calls.boxed()
+        } else {
+            let mut request = Request::new(queued);
+            shared.links.history.mark(request.metadata_mut());
+            let opened = async move { shared.links.history.check_answer(client.appends(request).await) };
+            stream::once(opened).map_ok(tonic::Response::into_inner).try_flatten().boxed()
+        };
+        Ok(AppendStream { session, requests, answers })
     }
 }
 
-impl AppendStream {
-    /// Opens a stream and sends its first append together with the call. Otherwise the append would
-    /// wait for a round trip, and a distant peer could never answer before the deadline.
-    async fn open(links: &Links, peer: u64, first: v1::AppendRequest) -> Result<AppendStream, Status> {
-        let (session, mut client) = links.control_session(peer)?;
-        let (requests, sent) = Requests::beginning_with(first);
-        let mut request = Request::new(sent);
-        links.history.mark(request.metadata_mut());
-        // The call has no deadline of its own, because it lasts as long as the stream.
-        let answers = links.history.check_answer(client.appends(request).await)?;
-        Ok(AppendStream {
-            session,
-            requests: Arc::new(Mutex::new(requests)),
-            answers: Mutex::new(answers.into_inner()),
-            answered: 0,
-        })
-    }
+/// One sequence of openraft's appends on a stream.
+struct Pipeline<'a, E: Engine, S> {
+    path: &'a mut AppendPath<E>,
+    stream: AppendStream,
+    appends: Fuse<S>,
+    /// An append without entries. It waits a moment, because the next append would replace it.
+    notice: Option<Append>,
+    unanswered: VecDeque<Sent>,
+    /// When the wait for the next answer began.
+    waits_since: Monotonic,
+}
 
-    /// Whether the peer still has the same link, and the connection is not known to be lost.
-    fn is_usable(&self, links: &Links) -> bool {
-        let requests = self.requests.lock().unwrap_or_else(PoisonError::into_inner);
-        !requests.queue.is_closed() && links.is_current(self.session)
-    }
-
-    /// Sends an append and waits for its answer. The answers to earlier notices are dropped.
-    async fn append(&mut self, message: v1::AppendRequest) -> Result<v1::AppendResponse, Status> {
-        let number = send(&self.requests, message)?;
-        self.answer_to(number).await
-    }
-
-    /// Waits for the answer to the append with this number.
-    async fn answer_to(&mut self, number: u64) -> Result<v1::AppendResponse, Status> {
-        let answers = self.answers.get_mut().unwrap_or_else(PoisonError::into_inner);
-        loop {
-            let answer = answers.message().await?;
-            let answer = answer.ok_or_else(|| Status::unavailable("the peer ended the stream"))?;
-            self.answered += 1;
-            if self.answered == number {
-                return Ok(answer);
+impl<E: Engine, S: Stream<Item = Append> + Unpin> Pipeline<'_, E, S> {
+    /// Sends appends until an answer arrives. Returns it with the last entry of its append, or `None`
+    /// once all appends are answered.
+    async fn next_result(&mut self) -> Result<Option<(AppendResult<TypeConfig>, Option<LogId>)>, Status> {
+        while !self.appends.is_done() || !self.unanswered.is_empty() {
+            let bytes = self.unanswered.iter().map(|sent| sent.bytes).sum();
+            let has_room = bytes < APPEND_BYTES_MAX && self.unanswered.len() < UNANSWERED_MAX;
+            let time_left = self.answer_timeout(bytes).saturating_sub(self.waits_since.elapsed());
+            // A peer signs only what it has applied. So a notice leaves at once if a receipt waits.
+            let notice_due = world::timeout(COMMIT_NOTICE_DELAY, self.path.shared.cosigner.head_awaited());
+            let due = tokio::select! {
+                biased;
+                answer = self.stream.answers.next() => return self.accept(answer).map(Some),
+                append = self.appends.next(), if has_room && !self.appends.is_done() => match append {
+                    Some(append) if append.entries.is_empty() => {
+                        self.notice = Some(append);
+                        continue;
+                    }
+                    append => append.or(self.notice.take()),
+                },
+                _ = notice_due, if self.notice.is_some() => self.notice.take(),
+                () = world::sleep(time_left), if !self.unanswered.is_empty() => {
+                    return Err(Status::deadline_exceeded("the peer did not answer in time"));
+                }
+            };
+            if let Some(append) = due {
+                self.send(&append)?;
             }
         }
+        Ok(None)
     }
-}
 
-/// Puts an append into the queue. Returns its number in the stream, counted from 1.
-fn send(requests: &Mutex<Requests>, message: v1::AppendRequest) -> Result<u64, Status> {
-    let mut requests = requests.lock().unwrap_or_else(PoisonError::into_inner);
-    requests.queue.try_send(message).map_err(|_| Status::unavailable("the stream to the peer has ended or is full"))?;
-    requests.sent += 1;
-    Ok(requests.sent)
-}
+    fn heartbeat(&self) -> Duration {
+        Duration::from_millis(self.path.shared.timing.heartbeat_ms)
+    }
 
-/// Sends commit notices on a stream, and does not keep the stream open.
-#[derive(Debug)]
-pub(crate) struct Notices(Weak<Mutex<Requests>>);
-
-impl Notices {
-    /// Sends a notice, unless the stream has ended. The next heartbeat repeats a lost notice.
-    pub(crate) fn send(&self, message: v1::AppendRequest) {
-        if let Some(requests) = self.0.upgrade() {
-            let _ = send(&requests, message);
+    fn answer_timeout(&self, bytes: usize) -> Duration {
+        match Bug::SlowAppendsRepeated.planted() {
+            true => self.heartbeat(),
+            false => self.heartbeat() * ALLOWANCE_HEARTBEATS + time_for(bytes),
         }
     }
-}
 
-/// The answers of a follower, in the order of the appends.
-pub(crate) type Answers = Pin<Box<dyn Stream<Item = Result<v1::AppendResponse, Status>> + Send + 'static>>;
-
-/// Resolves when this node begins to stop.
-pub(crate) type Stopped = futures::future::Shared<BoxFuture<'static, ()>>;
-
-/// The follower's end of a stream.
-struct ReceivedAppends<E> {
-    service: PeerService<E>,
-    caller: PeerIdentity,
-    /// Ends when the node begins to stop. Otherwise an open stream would delay the stop.
-    appends: TakeUntil<Streaming<v1::AppendRequest>, Stopped>,
-    _permit: CallPermit,
-}
-
-/// Answers each append of a stream, until one is refused or the node stops.
-///
-/// # Errors
-/// `UNAUTHENTICATED` if the connection proves no identity.
-pub(crate) fn answers<E: Engine>(
-    service: PeerService<E>,
-    stopped: Stopped,
-    request: Request<Streaming<v1::AppendRequest>>,
-) -> Result<Answers, Status> {
-    let received = ReceivedAppends {
-        service,
-        caller: transport::caller(&request)?,
-        _permit: transport::call_permit(&request),
-        appends: request.into_inner().take_until(stopped),
-    };
-    Ok(Box::pin(futures::stream::try_unfold(received, |mut received| async move {
-        let answer = received.next_answer().await?;
-        Ok(answer.map(|answer| (answer, received)))
-    })))
-}
-
-impl<E: Engine> ReceivedAppends<E> {
-    /// Answers the next append. `None` at the end of the stream.
-    async fn next_answer(&mut self) -> Result<Option<v1::AppendResponse>, Status> {
-        let Some(message) = self.appends.next().await else {
-            return Ok(None);
+    fn send(&mut self, append: &Append) -> Result<(), Status> {
+        let AppendPath { shared, peer, traffic, .. } = &*self.path;
+        shared.check_known_disk(*peer)?;
+        if shared.links.session(*peer) != self.stream.session {
+            return Err(Status::unavailable("the peer has another address"));
+        }
+        if *traffic == Traffic::Heartbeats && shared.log_store.is_stalled(self.heartbeat()) {
+            // The others elect a leader whose disk works.
+            return Err(Status::unavailable("the disk of this leader does not answer"));
+        }
+        let entries: Vec<Vec<u8>> = append.entries.iter().map(entry::encode).collect();
+        let sent = Sent::new(append, entries.iter().map(Vec::len).sum());
+        // The peers must remember only what is synced here. Otherwise a power loss would look like a
+        // restored disk.
+        shared.memory.promise(&append.vote, sent.last().min(shared.log_store.durable().last).as_ref());
+        let message = v1::AppendRequest {
+            sender: shared.own_id,
+            vote: Some(wire::vote_out(&append.vote)),
+            previous: append.prev_log_id.as_ref().map(wire::log_id_out),
+            committed: append.leader_commit.as_ref().map(wire::log_id_out),
+            entries,
+            rows: wire::rows_out(&shared.memory.table()),
         };
-        let answer = self.service.answer_append(&self.caller, message?).await?;
-        Ok(Some(answer))
+        if self.unanswered.is_empty() {
+            self.waits_since = Monotonic::now();
+        }
+        self.unanswered.push_back(sent);
+        // If the stream has ended, its answers have the reason.
+        let _ = self.stream.requests.unbounded_send(message);
+        Ok(())
+    }
+
+    fn accept(
+        &mut self,
+        answer: Option<Result<v1::AppendResponse, Status>>,
+    ) -> Result<(AppendResult<TypeConfig>, Option<LogId>), Status> {
+        let answer = answer.ok_or_else(|| Status::unavailable("the peer ended the stream"))?;
+        let answer = answer.inspect_err(|status| self.path.is_unary = status.code() == Code::Unimplemented)?;
+        self.waits_since = Monotonic::now();
+        // The peer may have rejoined with a new disk meanwhile. Its answer is then not for the old log.
+        self.path.shared.check_known_disk(self.path.peer)?;
+        self.path.shared.merge_rows(answer.rows)?;
+        let checked = self.unanswered.pop_front().and_then(|sent| Some((sent.check(answer.result?)?, sent.last())));
+        checked.ok_or_else(|| Status::internal("the answer does not match the append request"))
+    }
+}
+
+/// An append that waits for its answer.
+struct Sent {
+    vote: Vote,
+    previous: Option<LogId>,
+    entries: Vec<LogId>,
+    bytes: usize,
+}
+
+impl Sent {
+    fn new(append: &Append, bytes: usize) -> Sent {
+        let entries = append.entries.iter().map(|entry| entry.log_id).collect();
+        Sent { vote: append.vote, previous: append.prev_log_id, entries, bytes }
+    }
+
+    fn last(&self) -> Option<LogId> {
+        self.entries.last().copied().or(self.previous)
+    }
+
+    /// The answer for openraft. `None` if no correct peer could give it: openraft would panic.
+    fn check(&self, answer: v1::append_response::Result) -> Option<AppendResult<TypeConfig>> {
+        use v1::append_response::Result as Answer;
+        match answer {
+            Answer::Success(_) => Some(Ok(self.last())),
+            Answer::Partial(partial) => {
+                let matching = partial.matching.map(wire::log_id_in);
+                (matching == self.previous || self.entries.contains(&matching?)).then_some(Ok(matching))
+            }
+            Answer::Conflict(_) => Some(Err(AppendError::Conflict { log_id: self.previous?, hint: None })),
+            // A leader's vote is committed, so only a vote of a later term is higher.
+            Answer::HigherVote(vote) if vote.term <= self.vote.leader_id.term => None,
+            Answer::HigherVote(vote) => {
+                Some(Err(AppendError::HigherVote(wire::answered_vote_in(Some(vote), &self.vote).ok()?)))
+            }
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use futures::FutureExt;
-    use tokio::sync::mpsc::error::TryRecvError;
-
     use super::*;
 
     #[test]
-    fn uses_single_calls_only_for_a_peer_that_does_not_know_the_stream() {
-        let after = |status| AppendPath::after_opening(Err(status));
-        let older_build = after(Status::unimplemented("unknown method"));
-        assert!(matches!(older_build, Ok(AppendPath::Unary)));
-        let offline = after(Status::unavailable("no connection"));
-        assert!(offline.is_err_and(|status| status.code() == Code::Unavailable));
-    }
-
-    #[test]
-    fn sends_the_first_append_together_with_the_call() {
-        let append = |sender| v1::AppendRequest { sender, ..Default::default() };
-        let (requests, mut sent) = Requests::beginning_with(append(1));
-        assert_eq!(sent.next().now_or_never(), Some(Some(append(1))));
-        assert_eq!(sent.next().now_or_never(), None);
-        let number = send(&Mutex::new(requests), append(2));
-        assert_eq!(number.ok(), Some(2));
-        assert_eq!(sent.next().now_or_never(), Some(Some(append(2))));
-    }
-
-    #[test]
-    fn counts_notices_and_does_not_keep_the_stream_open_for_them() {
-        let (queue, mut queued) = mpsc::channel(WAITING_APPENDS_MAX);
-        let requests = Arc::new(Mutex::new(Requests { queue, sent: 0 }));
-        let notices = Notices(Arc::downgrade(&requests));
-        notices.send(v1::AppendRequest::default());
-        let number = send(&requests, v1::AppendRequest::default());
-        assert_eq!(number.ok(), Some(2));
-        drop(requests);
-        notices.send(v1::AppendRequest::default());
-        assert!(queued.try_recv().is_ok() && queued.try_recv().is_ok());
-        assert_eq!(queued.try_recv(), Err(TryRecvError::Disconnected));
+    fn accepts_only_answers_that_a_correct_peer_could_give() {
+        let id = LogId::new_term_index;
+        let sent = Sent {
+            vote: Vote::new_committed(3, 1),
+            previous: Some(id(2, 9)),
+            entries: vec![id(3, 10), id(3, 11)],
+            bytes: 0,
+        };
+        let check = |sent: &Sent, result: &_| sent.check(wire::append_result_out(result, sent.last()));
+        let higher = |term| Err(AppendError::HigherVote(Vote::new_committed(term, 2)));
+        let conflict = Err(AppendError::Conflict { log_id: id(2, 9), hint: None });
+        for possible in [Ok(sent.previous), Ok(Some(id(3, 10))), Ok(sent.last()), higher(4), conflict.clone()] {
+            assert_eq!(check(&sent, &possible), Some(possible));
+        }
+        for impossible in [Ok(None), Ok(Some(id(2, 10))), Ok(Some(id(3, 12))), higher(3)] {
+            assert_eq!(check(&sent, &impossible), None);
+        }
+        assert_eq!(check(&Sent { previous: None, ..sent }, &conflict), None);
     }
 }

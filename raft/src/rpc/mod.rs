@@ -5,9 +5,7 @@
 //! | `network` | openraft's outgoing calls |
 //! | `server` | the answers to every call of `peer.proto` |
 //! | `append_stream` | the stream that carries a leader's appends to one follower |
-//! | `transfer` | an append that takes longer than openraft waits |
 
 pub(crate) mod append_stream;
 pub mod network;
 pub mod server;
-pub(crate) mod transfer;

@@ -7,15 +7,17 @@
 //! A vote and an acknowledged entry are promises. They are recorded before they are sent, so that
 //! peers notice if this disk later forgets them.
 
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use futures::FutureExt;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use futures::{FutureExt, StreamExt, TryStreamExt};
+use openraft::async_runtime::WatchReceiver;
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest};
 use openraft::{EntryPayload, LogIdOptionExt, ServerState};
 use redlatch_link::identity::{PeerIdentity, Role};
-use redlatch_link::server_type;
-use redlatch_link::world;
+use redlatch_link::{server_type, transport, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::peer_server::{Peer, PeerServer};
 use redlatch_types::command::RawCommand;
@@ -28,15 +30,14 @@ use crate::apply::snapshot::{self, SNAPSHOT_BYTES_MAX};
 use crate::engine::Engine;
 use crate::heads::chain;
 use crate::leader::proposal_queues::Class;
-use crate::log::config::{Entry, LogId, Raft, Snapshot, TypeConfig, Vote};
+use crate::log::config::{Entry, LogId, Snapshot, TypeConfig, Vote};
 use crate::log::entry;
 use crate::members::rejoined::DiskCoveredSince;
 use crate::peer::links::MESSAGE_BYTES_MAX;
 use crate::peer::wire;
 use crate::planted::{Bug, Hostile};
-use crate::rpc::append_stream::{self, Stopped};
-use crate::shared::Shared;
-use crate::tasks::{exchange, pre_vote};
+use crate::shared::{Raft, Shared};
+use crate::tasks::exchange;
 
 /// Time limit between two parts of a snapshot.
 const PART_DEADLINE: Duration = Duration::from_secs(10);
@@ -56,10 +57,10 @@ const LINKS_MAX: usize = 1_024;
 
 /// Answers peers.
 #[derive(Clone, Debug)]
-pub struct PeerService<E> {
+pub struct PeerService<E: Engine> {
     shared: Arc<Shared<E>>,
     /// Ends the streams that peers keep open.
-    stopped: Stopped,
+    stopped: futures::future::Shared<BoxFuture<'static, ()>>,
 }
 
 impl<E: Engine> PeerService<E> {
@@ -83,7 +84,7 @@ impl<E: Engine> PeerService<E> {
 
     /// Checks one append, passes it to openraft and returns the answer. Each append of a stream is
     /// checked again, because roster, vote and leader may have changed since the last one.
-    pub(crate) async fn answer_append(
+    async fn answer_append(
         &self,
         caller: &PeerIdentity,
         message: v1::AppendRequest,
@@ -99,50 +100,34 @@ impl<E: Engine> PeerService<E> {
         self.shared.merge_rows(message.rows)?;
         let leader_commit = message.committed.map(wire::log_id_in);
         let rpc = AppendEntriesRequest { vote, prev_log_id, entries, leader_commit };
-        let response = self.append_accepted(rpc).await?;
-        let table = self.shared.memory.table();
-        Ok(wire::append_response_out(&response, &table))
+        let last = rpc.last_log_id();
+        let result = wire::append_result_out(&self.append_accepted(rpc).await?, last);
+        Ok(v1::AppendResponse { result: Some(result), rows: wire::rows_out(&self.shared.memory.table()) })
     }
 
     /// Passes the accepted entries to openraft, and records what it acknowledges.
     async fn append_accepted(
         &self,
         mut rpc: AppendEntriesRequest<TypeConfig>,
-    ) -> Result<AppendEntriesResponse<u64>, Status> {
+    ) -> Result<AppendResult<TypeConfig>, Status> {
         let (vote, previous) = (rpc.vote, rpc.prev_log_id);
         let mut accepted_count = self.accepted_count(previous.as_ref(), &rpc.entries)?;
         if Bug::AnyMembership.planted() {
             accepted_count = rpc.entries.len();
         }
-        let is_cut = accepted_count < rpc.entries.len();
+        let accepts_none = accepted_count == 0 && !rpc.entries.is_empty();
         rpc.entries.truncate(accepted_count);
-        let last_accepted = rpc.entries.last().map(|entry| entry.log_id).or(previous);
-        let response = self.shared.raft()?.append_entries(rpc).await.map_err(consensus_stopped)?;
-        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
-            self.shared.last_contact.with_leader();
+        // openraft answers once the vote and the entries are synced.
+        let result = self.shared.raft()?.append_entries(rpc).await.map_err(consensus_stopped)?;
+        match &result {
+            Ok(acknowledged) => self.shared.memory.promise(&vote, acknowledged.as_ref()),
+            Err(AppendError::Conflict { .. }) => self.shared.memory.promise(&vote, None),
+            Err(AppendError::HigherVote(higher)) => self.shared.memory.promise(higher, None),
         }
-        let acknowledged = match &response {
-            AppendEntriesResponse::Success => last_accepted,
-            AppendEntriesResponse::PartialSuccess(matching) => *matching,
-            AppendEntriesResponse::Conflict => None,
-            AppendEntriesResponse::HigherVote(higher) => {
-                self.shared.memory.promise(higher, None);
-                return Ok(response);
-            }
-        };
-        if let Some(acknowledged) = acknowledged {
-            let log_store = &self.shared.log_store;
-            let synced = log_store.synced(acknowledged.index).await;
-            synced.map_err(storage_failed)?;
+        if accepts_none && result.is_ok() {
+            world::sleep(EMPTY_APPEND_PAUSE).await;
         }
-        self.shared.memory.promise(&vote, acknowledged.as_ref());
-        if response.is_success() && is_cut {
-            if accepted_count == 0 {
-                world::sleep(EMPTY_APPEND_PAUSE).await;
-            }
-            return Ok(AppendEntriesResponse::PartialSuccess(last_accepted));
-        }
-        Ok(response)
+        Ok(result)
     }
 
     /// How many of the entries after `previous` may be accepted, before the first membership that
@@ -172,7 +157,7 @@ impl<E: Engine> PeerService<E> {
     /// Checks that the vote is committed and belongs to the sender, and that its term has no other
     /// leader.
     fn check_leader(&self, sender: u64, vote: &Vote) -> Result<(), Status> {
-        if !vote.committed || vote.leader_id.voted_for != Some(sender) {
+        if !vote.committed || vote.leader_id.voted_for != sender {
             return Err(Status::permission_denied("the vote is not the sender's"));
         }
         if !self.shared.complaints.accepts_leader(sender, vote.leader_id.term) {
@@ -202,6 +187,11 @@ impl<E: Engine> PeerService<E> {
         Ok(())
     }
 
+    fn log_end_of_candidate(&self, claimed: Option<v1::RaftLogId>) -> Option<LogId> {
+        let planted = self.shared.machine.applied_position().entry.filter(|_| Bug::ShortLogElected.planted());
+        claimed.map(wire::log_id_in).max(planted.map(|it| LogId::new_term_index(it.term, u64::MAX)))
+    }
+
     /// Receives the parts of a snapshot and checks their total length.
     async fn receive_snapshot(&self, parts: &mut Streaming<v1::SnapshotPart>, length: u64) -> Result<Vec<u8>, Status> {
         if length > SNAPSHOT_BYTES_MAX {
@@ -210,8 +200,6 @@ impl<E: Engine> PeerService<E> {
         let mut bytes = Vec::new();
         loop {
             let part = next_part(parts).await?;
-            // openraft sends no heartbeat to this node during the transfer.
-            self.shared.last_contact.with_leader();
             bytes.extend_from_slice(&part.data);
             if bytes.len() as u64 > length {
                 return Err(Status::invalid_argument("the snapshot is longer than its header says"));
@@ -238,45 +226,46 @@ async fn next_part(parts: &mut Streaming<v1::SnapshotPart>) -> Result<v1::Snapsh
 impl<E: Engine> Peer for PeerService<E> {
     async fn append(&self, request: Request<v1::AppendRequest>) -> Result<Response<v1::AppendResponse>, Status> {
         self.shared.links.history.check(request.metadata())?;
-        let caller = redlatch_link::transport::caller(&request)?;
+        let caller = transport::caller(&request)?;
         let answer = self.answer_append(&caller, request.into_inner()).await?;
         Ok(self.answer(answer))
     }
 
-    type AppendsStream = append_stream::Answers;
+    type AppendsStream = BoxStream<'static, Result<v1::AppendResponse, Status>>;
 
+    /// Answers one append after the other, so each membership is judged by the whole log before it.
     async fn appends(
         &self,
         request: Request<Streaming<v1::AppendRequest>>,
     ) -> Result<Response<Self::AppendsStream>, Status> {
         self.shared.links.history.check(request.metadata())?;
-        let answers = append_stream::answers(self.clone(), self.stopped.clone(), request)?;
-        Ok(self.answer(answers))
+        let (caller, permit) = (transport::caller(&request)?, transport::call_permit(&request));
+        let appends = request.into_inner().take_until(self.stopped.clone());
+        let answers = futures::stream::try_unfold((self.clone(), caller, appends, permit), |mut call| async move {
+            let (service, caller, appends, _permit) = &mut call;
+            let Some(message) = appends.try_next().await? else { return Ok(None) };
+            Ok(Some((service.answer_append(caller, message).await?, call)))
+        });
+        Ok(self.answer(answers.boxed()))
     }
 
     async fn vote(&self, request: Request<v1::VoteRequest>) -> Result<Response<v1::VoteResponse>, Status> {
         let sender = self.shared.sender(&request, request.get_ref().sender)?;
         let message = request.into_inner();
         let vote = wire::vote_in(message.vote)?;
-        if vote.committed || vote.leader_id.voted_for != Some(sender) {
+        if vote.committed || vote.leader_id.voted_for != sender {
             return Err(Status::permission_denied("the vote is not the sender's"));
         }
         self.check_candidate(sender)?;
-        let mut last_log_id = message.last_log_id.map(wire::log_id_in);
-        if Bug::ShortLogElected.planted() {
-            let applied = self.shared.raft()?.metrics().borrow().last_applied;
-            // Before any entry is applied, the candidate's own claim counts. Otherwise no node
-            // would ever lead.
-            last_log_id = last_log_id.max(applied.map(|it| LogId::new(it.leader_id, u64::MAX)));
-        }
-        let rpc = VoteRequest { vote, last_log_id };
+        let last_log_id = self.log_end_of_candidate(message.last_log_id);
+        // Only the successor that this leader has chosen gets its vote during the lease.
+        let successor = *self.shared.successor.lock().unwrap_or_else(PoisonError::into_inner);
+        let leadership_transfer_from = successor.filter(|(node, _)| *node == sender).map(|(_, vote)| vote);
+        let rpc = VoteRequest { vote, last_log_id, leadership_transfer_from };
         let mut response = self.shared.raft()?.vote(rpc).await.map_err(consensus_stopped)?;
         let same_term = response.vote.leader_id.term == vote.leader_id.term;
         if same_term && response.last_log_id <= last_log_id && Bug::VoteGivenTwice.planted() {
             (response.vote, response.vote_granted) = (vote, true);
-        }
-        if response.vote_granted {
-            self.shared.last_contact.with_candidate();
         }
         self.shared.memory.promise(&response.vote, None);
         Ok(self.answer(v1::VoteResponse {
@@ -290,8 +279,10 @@ impl<E: Engine> Peer for PeerService<E> {
     async fn pre_vote(&self, request: Request<v1::PreVoteRequest>) -> Result<Response<v1::PreVoteResponse>, Status> {
         let sender = self.shared.sender(&request, request.get_ref().sender)?;
         self.check_candidate(sender)?;
-        let last_log_id = request.into_inner().last_log_id.map(wire::log_id_in);
-        let granted = pre_vote::would_vote(&self.shared, self.shared.raft()?, last_log_id);
+        // The question names no term: only the lease and the log decide.
+        let rpc =
+            VoteRequest::new(Vote::new(u64::MAX, sender), self.log_end_of_candidate(request.get_ref().last_log_id));
+        let granted = self.shared.raft()?.pre_vote(rpc).await.map_err(consensus_stopped)?.vote_granted;
         Ok(self.answer(v1::PreVoteResponse { granted }))
     }
 
@@ -302,10 +293,24 @@ impl<E: Engine> Peer for PeerService<E> {
         Ok(self.answer(v1::FitnessResponse { is_fit }))
     }
 
+    async fn hand_over(&self, request: Request<v1::HandOverRequest>) -> Result<Response<v1::HandOverResponse>, Status> {
+        let sender = self.shared.sender(&request, request.get_ref().sender)?;
+        let v1::HandOverRequest { vote, successor, last_log_id, .. } = request.into_inner();
+        let vote = wire::vote_in(vote)?;
+        self.check_leader(sender, &vote)?;
+        self.check_candidate(successor)?;
+        let rpc = TransferLeaderRequest::new(vote, successor, last_log_id.map(wire::log_id_in));
+        let handled = self.shared.raft()?.handle_transfer_leader(rpc).await.map_err(consensus_stopped)?;
+        handled.map_err(|error| Status::failed_precondition(error.to_string()))?;
+        Ok(self.answer(v1::HandOverResponse {}))
+    }
+
     async fn take_over(&self, request: Request<v1::TakeOverRequest>) -> Result<Response<v1::TakeOverResponse>, Status> {
         let sender = self.shared.sender(&request, request.get_ref().sender)?;
         self.shared.check_own_leader(sender)?;
-        self.shared.last_contact.take_over(self.shared.lease());
+        let (raft, lease) = (self.shared.raft()?.clone(), self.shared.lease());
+        // openraft ignores this if it hears from a leader meanwhile.
+        world::spawn(world::sleep(lease).then(|()| async move { raft.trigger().elect(true).await }));
         Ok(self.answer(v1::TakeOverResponse {}))
     }
 
@@ -315,7 +320,7 @@ impl<E: Engine> Peer for PeerService<E> {
     ) -> Result<Response<v1::SnapshotResponse>, Status> {
         self.shared.links.history.check(request.metadata())?;
         // The sender's number is in the header, so the full check comes after reading it.
-        let caller = redlatch_link::transport::caller(&request)?;
+        let caller = transport::caller(&request)?;
         let mut parts = request.into_inner();
         let header = next_part(&mut parts).await?.header.ok_or(wire::Malformed("no header"))?;
         self.shared.check_leader_identity(&caller, header.sender)?;
@@ -324,14 +329,13 @@ impl<E: Engine> Peer for PeerService<E> {
         let raft = self.shared.raft_for_leader()?;
         let meta = snapshot::meta_in(&header)?;
         let bytes = self.receive_snapshot(&mut parts, header.length).await?;
-        let _installation = self.shared.last_contact.begin_installation();
         if meta.last_log_id > self.shared.machine.applied_position().log_id() {
             self.shared
                 .machine
                 .verify_snapshot(&meta, &bytes)
                 .map_err(|error| Status::failed_precondition(error.to_string()))?;
         }
-        let snapshot = Snapshot { meta, snapshot: Box::new(bytes) };
+        let snapshot = Snapshot { meta, snapshot: bytes };
         let response = raft.install_full_snapshot(vote, snapshot).await.map_err(consensus_stopped)?;
         self.shared.memory.promise(&response.vote, None);
         let vote = Some(wire::vote_out(&response.vote));
@@ -362,7 +366,7 @@ impl<E: Engine> Peer for PeerService<E> {
     async fn chain(&self, request: Request<v1::ChainRequest>) -> Result<Response<v1::ChainResponse>, Status> {
         // Any node of the organism may ask, of any history. A node that is to join is in no roster
         // yet, and a node of an earlier history learns here that its journal has ended.
-        let caller = redlatch_link::transport::caller(&request)?;
+        let caller = transport::caller(&request)?;
         if caller.role != Role::Node || caller.organism != self.shared.organism {
             return Err(Status::permission_denied("the caller is not a node of this organism"));
         }
@@ -461,7 +465,7 @@ impl<E: Engine> Peer for PeerService<E> {
 impl<E: Engine> Shared<E> {
     /// openraft, for messages of a leader. A node with a new disk accepts none until its `Rejoin`
     /// is journaled, because the leader still remembers the log of the lost disk.
-    fn raft_for_leader(&self) -> Result<&Raft, Status> {
+    fn raft_for_leader(&self) -> Result<&Raft<E>, Status> {
         if self.rejoined.since() == DiskCoveredSince::Unknown {
             return Err(Status::unavailable("the `Rejoin` of this node is not journaled yet"));
         }
@@ -473,7 +477,7 @@ impl<E: Engine> Shared<E> {
 
     /// Checks that this node follows `sender`.
     fn check_own_leader(&self, sender: u64) -> Result<(), Status> {
-        let leader = self.raft()?.metrics().borrow().current_leader;
+        let leader = self.raft()?.metrics().borrow_watched().current_leader;
         match leader == Some(sender) {
             true => Ok(()),
             false => Err(Status::failed_precondition("the sender does not lead")),
@@ -505,7 +509,7 @@ impl<E: Engine> Shared<E> {
         if rejoin.map(|signed| signed.record().node_id) != Some(NodeId(sender)) {
             return Err(Status::invalid_argument("the command is not a `Rejoin` of the sender"));
         }
-        let leads = raft.metrics().borrow().state == ServerState::Leader;
+        let leads = raft.metrics().borrow_watched().state == ServerState::Leader;
         let queues = self.queues.get().filter(|_| leads);
         let queues = queues.ok_or_else(|| Status::unavailable("this node does not lead"))?;
         let mut ticket =
@@ -579,12 +583,12 @@ fn storage_failed(fault: crate::engine::StorageFault) -> Status {
 
 #[cfg(test)]
 mod tests {
-    use openraft::{CommittedLeaderId, EntryPayload};
+    use openraft::EntryPayload;
 
     use super::*;
 
     fn id(term: u64, index: u64) -> LogId {
-        LogId::new(CommittedLeaderId::new(term, 0), index)
+        LogId::new_term_index(term, index)
     }
 
     #[test]

@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::ServerState;
-use redlatch_journal::authority::IntentStage;
-use redlatch_journal::{Authority, State};
+use openraft::async_runtime::WatchReceiver;
+use redlatch_journal::State;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::records::{GrievanceCause, GrievanceV1};
@@ -22,12 +22,12 @@ use tonic::Status;
 use crate::engine::Engine;
 use crate::leader::grievance::{Complaint, Effect, LeaderObservation, LeaderTerm};
 use crate::leader::state_time_monitor::StateTimeMonitor;
-use crate::log::config::Raft;
-use crate::shared::Shared;
+use crate::shared::{Raft, Shared};
 use crate::tasks::propose;
 use crate::tasks::read_point;
 
 pub use crate::leader::state_time_monitor::STATE_TIME_STALL_MAX;
+pub use redlatch_model::deadlines::has_deadlines;
 
 /// How often this node checks the leader.
 const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(200);
@@ -49,7 +49,7 @@ pub struct Unlatched {
 /// the given state has not latched.
 pub(crate) async fn watch_leader<E: Engine>(
     shared: Arc<Shared<E>>,
-    raft: Raft,
+    raft: Raft<E>,
     unlatched: impl Fn(&State) -> Option<Unlatched>,
 ) {
     let mut monitor = LeaderMonitor {
@@ -60,15 +60,15 @@ pub(crate) async fn watch_leader<E: Engine>(
         latch_command: None,
         tick_command: None,
     };
-    while monitor.raft.metrics().borrow().running_state.is_ok() {
+    while monitor.raft.metrics().borrow_watched().running_state.is_ok() {
         monitor.check().await;
         world::sleep(LEADER_CHECK_INTERVAL).await;
     }
 }
 
-struct LeaderMonitor<E, H> {
+struct LeaderMonitor<E: Engine, H> {
     shared: Arc<Shared<E>>,
-    raft: Raft,
+    raft: Raft<E>,
     unlatched: H,
     /// Whether state time moves.
     state_time_monitor: StateTimeMonitor,
@@ -105,7 +105,7 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
     /// The leader that this node follows, with its term.
     fn leader_term(&self) -> Option<LeaderTerm> {
         let metrics = self.raft.metrics();
-        let metrics = metrics.borrow();
+        let metrics = metrics.borrow_watched();
         let leader = metrics.current_leader.filter(|_| metrics.state == ServerState::Follower)?;
         let term = metrics.current_term;
         Some(LeaderTerm { leader, term })
@@ -116,8 +116,7 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
     fn missing_commands(&mut self) -> BTreeSet<GrievanceCause> {
         let (now, wall_ms) = (Monotonic::now(), self.shared.clock.now_ms());
         let (stalled_tick, unlatched) = self.shared.machine.read(|state| {
-            let stalled_tick = self.state_time_monitor.check(now, wall_ms, state.authority.clock);
-            let stalled_tick = stalled_tick.filter(|_| has_deadlines(&state.authority));
+            let stalled_tick = self.state_time_monitor.missing_tick(now, wall_ms, &state.authority);
             (stalled_tick, (self.unlatched)(state))
         });
         let (reds, latch_command) = unlatched.map_or_else(Default::default, |it| (it.reds, Some(it.command)));
@@ -138,11 +137,9 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
             Effect::Campaign(leader_term, cause) => {
                 let LeaderTerm { leader, term } = leader_term;
                 tracing::warn!(leader, term, why = %cause, "a majority complains: deposing the leader");
-                // This is the campaign. `campaign` must not start another one beside it.
-                self.shared.last_contact.with_candidate();
                 self.shared.complaints.allow_campaign();
                 // An error means that openraft has stopped. Another task ends the process then.
-                let _ = self.raft.trigger().elect().await;
+                let _ = self.raft.trigger().elect(false).await;
             }
         }
     }
@@ -206,15 +203,6 @@ async fn send_offer<E: Engine>(shared: &Shared<E>, leader: u64, command: Vec<u8>
     let message = v1::RedsRequest { sender, command };
     let answer = links.call(PEER_CALL_TIMEOUT, message, |request| async move { client.reds(request).await });
     answer.await.map(|_| ())
-}
-
-/// Whether a prepared transaction, an unspent permission or an open challenge can expire. Only then
-/// does it matter that state time moves.
-pub fn has_deadlines(authority: &Authority) -> bool {
-    let mut intents = authority.unfinished_intents();
-    !authority.challenges.is_empty()
-        || authority.prepared_transactions().next().is_some()
-        || intents.any(|(_, it)| matches!(it.stage, IntentStage::Authorized(_)))
 }
 
 impl<E: Engine> Shared<E> {

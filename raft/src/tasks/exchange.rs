@@ -267,11 +267,11 @@ async fn fetch_chain<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<Vec<Rec
 /// Fetches missing leaves below an installed snapshot.
 pub(crate) async fn fetch_missing_leaves<E: Engine>(shared: Arc<Shared<E>>) {
     // Only an installed snapshot leaves a gap.
-    let mut installed_snapshots = shared.machine.watch_installed_snapshots();
+    let mut snapshots = shared.machine.watch_snapshot_size();
     loop {
         match shared.machine.gap() {
             None => {
-                if installed_snapshots.changed().await.is_err() {
+                if snapshots.changed().await.is_err() {
                     return;
                 }
             }

@@ -3,20 +3,17 @@
 //! | module | work |
 //! |---|---|
 //! | `hello`, `rejoin` | check this node's disk, and bring it back after it has lost data |
-//! | `campaign`, `pre_vote` | become the leader |
 //! | `depose`, `handover` | take the lead from a node, and give it away |
 //! | `propose`, `forward` | write commands into the log, and send REDs to the peers |
 //! | `read_point` | confirm that this node's state is current |
 //! | `exchange`, `offload` | exchange heads, store snapshots, fetch leaves and move old ones out |
 
-pub(crate) mod campaign;
 pub mod depose;
 pub(crate) mod exchange;
 pub(crate) mod forward;
 pub(crate) mod handover;
 pub(crate) mod hello;
 pub mod offload;
-pub(crate) mod pre_vote;
 pub(crate) mod propose;
 pub mod read_point;
 pub(crate) mod rejoin;

@@ -13,7 +13,8 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use openraft::ServerState;
-use openraft::error::ClientWriteError;
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::{ClientWriteError, RaftError};
 use redlatch_journal::State;
 use redlatch_link::world;
 use redlatch_proto::v1;
@@ -21,7 +22,6 @@ use redlatch_types::command::RawCommand;
 use redlatch_types::limits::{CLOCK_SKEW_MS_MAX, TICK_AGE_MS_MAX};
 use redlatch_types::records::ClockReadingV1;
 use redlatch_types::{Canonical, Envelope, NodeId, RosterEpoch, Signed, TickNumber};
-use tokio::sync::watch;
 use tonic::Status;
 
 use crate::engine::Engine;
@@ -29,10 +29,10 @@ use crate::leader::proposal_queues::{
     self, Class, ClientCommands, FreeEntry, Proposal, ProposeError, Queues, WaitingCommand,
 };
 use crate::log::batch::{Batch, BatchContent};
-use crate::log::config::{EntryOutcome, Raft};
+use crate::log::config::EntryOutcome;
 use crate::members::membership::Step;
-use crate::planted::{Bug, Hostile};
-use crate::shared::Shared;
+use crate::planted::Hostile;
+use crate::shared::{Raft, Shared};
 
 mod change;
 
@@ -43,6 +43,9 @@ const READING_PAUSE: Duration = Duration::from_millis(100);
 /// How often an idle proposer checks whether this node leads, in addition to openraft's
 /// notifications.
 const LEADERSHIP_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// A leader refuses writes while no majority answers it. This pause keeps their retries from a tight loop.
+const NO_LEADER_PAUSE: Duration = Duration::from_millis(50);
 
 /// Longest time after an entry in which client commands wait for their group.
 const GROUP_TIMEOUT: Duration = Duration::from_millis(8);
@@ -85,9 +88,9 @@ enum LastTick {
 }
 
 /// The proposer's task.
-pub(crate) struct Proposer<E> {
+pub(crate) struct Proposer<E: Engine> {
     shared: Arc<Shared<E>>,
-    raft: Raft,
+    raft: Raft<E>,
     queues: Arc<Queues>,
     genesis: Envelope,
     /// The term that this node leads. Set once the first entry of the term is applied.
@@ -105,7 +108,7 @@ pub(crate) struct Proposer<E> {
 }
 
 impl<E: Engine> Proposer<E> {
-    pub(crate) fn new(shared: Arc<Shared<E>>, raft: Raft, queues: Arc<Queues>, genesis: Envelope) -> Self {
+    pub(crate) fn new(shared: Arc<Shared<E>>, raft: Raft<E>, queues: Arc<Queues>, genesis: Envelope) -> Self {
         Self {
             shared,
             raft,
@@ -123,10 +126,10 @@ impl<E: Engine> Proposer<E> {
 
     /// Runs until openraft stops.
     pub(crate) async fn run(mut self) {
-        let mut metrics = self.raft.metrics();
+        let (mut metrics, mut role_changes) = (self.raft.metrics(), self.shared.role_changes.subscribe());
         let mut applied_positions = self.shared.machine.watch_applied_position();
         loop {
-            if metrics.borrow_and_update().running_state.is_err() {
+            if metrics.borrow_and_update().running_state.is_err() || self.shared.alarm.cause().is_some() {
                 break;
             }
             applied_positions.borrow_and_update();
@@ -135,13 +138,16 @@ impl<E: Engine> Proposer<E> {
                 self.write_batches();
             }
             let queues = Arc::clone(&self.queues);
+            // The metrics change several times for each entry, and only a step of the membership needs that.
+            let has_step = self.shared.step().is_some_and(|step| step != Step::Followed);
             tokio::select! {
                 biased;
                 Some(written) = self.writes.next() => self.finish_write(written),
                 tick = wait_for(&mut self.tick_collection) => self.receive_tick(tick),
                 () = wait_for(&mut self.change) => self.change = None,
                 () = wait_for(&mut self.group_timeout) => self.give_up_group(),
-                changed = metrics.changed() => if changed.is_err() { break },
+                _ = role_changes.changed() => {}
+                changed = metrics.changed(), if has_step => if changed.is_err() { break },
                 () = queues.filled.notified() => {}
                 _ = applied_positions.changed(), if self.term.is_none() => {}
                 () = world::sleep(LEADERSHIP_CHECK_INTERVAL) => {}
@@ -158,7 +164,7 @@ impl<E: Engine> Proposer<E> {
     fn update_leadership(&mut self) {
         let (term, leads, leader) = {
             let metrics = self.raft.metrics();
-            let metrics = metrics.borrow();
+            let metrics = metrics.borrow_watched();
             let leads = metrics.state == ServerState::Leader;
             (metrics.current_term, leads, metrics.current_leader)
         };
@@ -287,10 +293,9 @@ impl<E: Engine> Proposer<E> {
         let (commands, admitted) = commands.into_iter().map(|it| (it.bytes, it.admitted)).unzip();
         let content = BatchContent { term, leader: self.shared.own_id, commands };
         let raft = self.raft.clone();
-        let installed = self.shared.machine.watch_installed_snapshots();
         let write = async move {
             let outcome = match Batch::new(&content) {
-                Ok(batch) => write_batch(&raft, batch.with_admitted(admitted), installed).await,
+                Ok(batch) => write_batch(&raft, batch.with_admitted(admitted)).await,
                 Err(_) => WriteOutcome::NotApplied(ProposeError::LimitExceeded),
             };
             FinishedWrite { callers, has_tick, outcome }
@@ -334,46 +339,22 @@ async fn wait_for<T>(running: &mut Option<BoxFuture<'static, T>>) -> T {
     }
 }
 
-/// Waits until a received snapshot is installed.
-async fn next_snapshot(mut installed: watch::Receiver<u64>) {
-    if Bug::SnapshotForgetsWrites.planted() || installed.changed().await.is_err() {
-        std::future::pending().await
-    }
-}
-
 /// Writes one batch and waits for its outcome. A refusal is certain only if the batch was never
-/// handed to the log. openraft also answers "forward to leader" for an entry that it had written
-/// and another leader has cut off on this node. Other nodes may still commit that entry.
-///
-/// openraft never answers for an entry that a received snapshot has passed. `installed` changes then,
-/// and the outcome is unknown.
-async fn write_batch(raft: &Raft, batch: Batch, installed: watch::Receiver<u64>) -> WriteOutcome {
+/// handed to the log. Otherwise other nodes may still commit it.
+async fn write_batch<E: Engine>(raft: &Raft<E>, batch: Batch) -> WriteOutcome {
     let logged: Arc<AtomicBool> = batch.logged_mark();
-    let uncertain = |error: ProposeError| {
-        if logged.load(Ordering::Acquire) { WriteOutcome::Indeterminate } else { WriteOutcome::NotApplied(error) }
-    };
-    let Ok(answer) = raft.client_write_ff(batch).await else {
-        return uncertain(ProposeError::Unavailable);
-    };
-    let answer = tokio::select! {
-        biased;
-        answer = answer => answer,
-        () = next_snapshot(installed) => return WriteOutcome::Indeterminate,
-    };
-    match answer {
-        Ok(Ok(response)) => match response.data {
-            EntryOutcome::Applied(applied) => WriteOutcome::Applied(applied),
-            // Every node skips this entry.
-            EntryOutcome::Void | EntryOutcome::Empty => WriteOutcome::NotApplied(ProposeError::Unavailable),
-        },
-        Ok(Err(error)) => {
-            let leader = match error {
-                ClientWriteError::ForwardToLeader(forward) => forward.leader_id.map(NodeId),
-                ClientWriteError::ChangeMembershipError(_) => None,
-            };
-            uncertain(ProposeError::NotLeader { leader })
+    match raft.client_write(batch).await.map(|response| response.data) {
+        Ok(EntryOutcome::Applied(applied)) => WriteOutcome::Applied(applied),
+        // Every node skips this entry.
+        Ok(EntryOutcome::Void | EntryOutcome::Empty) => WriteOutcome::NotApplied(ProposeError::Unavailable),
+        Err(_) if logged.load(Ordering::Acquire) => WriteOutcome::Indeterminate,
+        Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))) => {
+            if forward.leader_id.is_none() {
+                world::sleep(NO_LEADER_PAUSE).await;
+            }
+            WriteOutcome::NotApplied(ProposeError::NotLeader { leader: forward.leader_id.map(NodeId) })
         }
-        Err(_) => uncertain(ProposeError::Unavailable),
+        Err(_) => WriteOutcome::NotApplied(ProposeError::Unavailable),
     }
 }
 

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use redlatch_link::world::timeout;
 use redlatch_raft::engine::SimDisk;
-use redlatch_raft::planted::Bug;
 use redlatch_raft::proposal_queues::{Class, ProposeError};
 
 use super::world::{Cluster, StoppedCluster, run, try_run};
@@ -99,12 +98,12 @@ async fn lose_power(away: u64, stopped: StoppedCluster, moment: Moment) -> Optio
 
 /// Tries every moment of an installation, each in its own world with its own seed. Returns the
 /// first moment after which the node did not come back.
-fn first_fatal_moment(fault: Option<Bug>) -> Option<Moment> {
+fn first_fatal_moment() -> Option<Moment> {
     let (away, stopped) = run(40, let_a_node_fall_behind());
     let mut moment = Moment { fsyncs: 0, kept: 0 };
     for seed in 0..MOMENTS_MAX {
         let story = lose_power(away, stopped.clone(), moment);
-        match try_run(seed, fault, story) {
+        match try_run(seed, None, story) {
             Err(_) => return Some(moment),
             Ok(None) => return None,
             Ok(Some(unsynced)) if moment.kept < unsynced => moment.kept += 1,
@@ -116,13 +115,7 @@ fn first_fatal_moment(fault: Option<Bug>) -> Option<Moment> {
 
 #[test]
 fn a_node_comes_back_from_a_power_loss_at_any_moment_of_an_installation() {
-    assert_eq!(first_fatal_moment(None), None);
-}
-
-#[test]
-fn finds_a_node_that_purges_before_the_snapshot_is_durable() {
-    let found = first_fatal_moment(Some(Bug::PurgesBeforeSnapshot));
-    assert!(found.is_some(), "the node came back from every power loss");
+    assert_eq!(first_fatal_moment(), None);
 }
 
 /// Makes this node the leader. The others lose power until it is.
@@ -172,10 +165,4 @@ async fn return_to_lead_again() {
 #[test]
 fn a_deposed_leader_whose_log_a_snapshot_has_passed_leads_and_writes_again() {
     run(41, return_to_lead_again());
-}
-
-#[test]
-fn finds_a_node_that_forgets_its_writes_when_it_installs_a_snapshot() {
-    let found = try_run(41, Some(Bug::SnapshotForgetsWrites), return_to_lead_again());
-    assert!(found.is_err(), "the returned leader wrote again");
 }

@@ -398,8 +398,10 @@ fn a_membership_that_is_not_the_roster_is_cut_off_and_what_stands_before_it_is_t
         cluster.power_loss(leader).await;
         let answer = cluster
             .append_as(leader, follower, |log_id| {
-                let foreign =
-                    Membership::new(vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 2, 3, 9])], BTreeSet::new());
+                let foreign = Membership::new_with_defaults(
+                    vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 2, 3, 9])],
+                    BTreeSet::new(),
+                );
                 let entry = |at, payload| Entry { log_id: log_id(at), payload };
                 let entries = vec![entry(1, EntryPayload::Blank), entry(2, EntryPayload::Membership(foreign))];
                 (term + 1, (last.term, last.index), entries)
@@ -421,7 +423,10 @@ fn accepts_a_repeated_membership() {
         let last = cluster.node(follower).await.applied_position().entry;
         let last = last.expect("applied");
         cluster.power_loss(leader).await;
-        let step = Membership::new(vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 2, 3, 4])], BTreeSet::new());
+        let step = Membership::new_with_defaults(
+            vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 2, 3, 4])],
+            BTreeSet::new(),
+        );
         for time in ["first", "second"] {
             let answer = cluster.append_as(leader, follower, |log_id| {
                 let entry = Entry { log_id: log_id(1), payload: EntryPayload::Membership(step.clone()) };

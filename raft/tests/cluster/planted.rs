@@ -4,26 +4,11 @@
 use redlatch_raft::planted::Bug;
 
 /// A fault, its description, and the test that fails if the fault is planted.
-const FOUND_HERE: [(Bug, &str, &str); 8] = [
-    (
-        Bug::PurgesBeforeSnapshot,
-        "a node purges its log before the received snapshot is durable",
-        "a_node_comes_back_from_a_power_loss_at_any_moment_of_an_installation",
-    ),
-    (
-        Bug::SnapshotForgetsWrites,
-        "a node never answers waiting writes whose entries a snapshot has passed",
-        "a_deposed_leader_whose_log_a_snapshot_has_passed_leads_and_writes_again",
-    ),
+const FOUND_HERE: [(Bug, &str, &str); 5] = [
     (
         Bug::PromisesUnsynced,
         "a node answers, commits and applies without waiting for its own fsync",
         "an_acknowledged_entry_is_synced_if_the_leader_is_slow",
-    ),
-    (
-        Bug::ResumesLeadership,
-        "a restarted leader leads on in its old term",
-        "a_leader_that_loses_unsynced_entries_starts_again_at_once",
     ),
     (
         Bug::AnyHistoryJoins,

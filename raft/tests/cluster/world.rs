@@ -10,7 +10,6 @@ use std::time::Duration;
 use futures::StreamExt;
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle, Runtime};
-use openraft::CommittedLeaderId;
 use redlatch_journal::State;
 use redlatch_journal::development::genesis_at;
 use redlatch_journal::registry::PROOF_LEVEL;
@@ -501,7 +500,7 @@ impl Cluster {
         let node = self.running(target).expect("it runs");
         let (next_term, base) = (node.metrics().term + 1, node.applied_position().entry);
         let base = base.map_or(0, |entry| entry.index);
-        let log_id = |at| LogId::new(CommittedLeaderId::new(next_term, 0), base + at);
+        let log_id = |at| LogId::new_term_index(next_term, base + at);
         let (term, (before, index), entries) = make(&log_id);
         let mut client = client_of(sender, target);
         let message = v1::AppendRequest {
@@ -565,6 +564,12 @@ impl Cluster {
             Some(Unlatched { reds: BTreeSet::from([Digest::of(b"a RED")]), command: b"a LatchRed command".to_vec() })
         };
         self.handles[&id].spawn(async move { node.watch_leader(held).await });
+    }
+
+    /// The node gives up the lead, as before a planned stop.
+    pub(crate) async fn hand_over(&self, id: u64) {
+        let node = self.node(id).await;
+        self.handles[&id].spawn(async move { node.hand_over_before_stop().await }).await.expect("it lives");
     }
 
     /// Node `caller` asks `target` for its vote in the next term. Returns the refusal, if there is

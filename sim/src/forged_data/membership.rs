@@ -20,7 +20,7 @@ pub async fn send(stage: Stage, raft: Raft, to: u64, voters: BTreeSet<u64>) -> O
     let vote = leaders_vote(&raft);
     let mut entry = [vote.term, last.index + 1].map(u64::to_be_bytes).concat();
     entry.push(KIND_MEMBERSHIP);
-    let membership = Membership::new(vec![voters.clone()], voters.clone());
+    let membership = Membership::new_with_defaults(vec![voters.clone()], voters.clone());
     encode_membership(&membership, &mut entry);
     let append = v1::AppendRequest {
         sender: leader,

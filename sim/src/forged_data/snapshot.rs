@@ -84,7 +84,7 @@ fn parts(stage: &Stage, raft: &Raft, wrong: Wrong) -> Option<Vec<v1::SnapshotPar
     let bytes = snapshot::encode(state.to_bytes(), leaves.pop()?, hashes, &[], &head);
     let mut membership = Vec::new();
     let voters = vec![members.clone()];
-    encode_membership(&Membership::new(voters, members), &mut membership);
+    encode_membership(&Membership::new_with_defaults(voters, members), &mut membership);
     let last = log_id(at);
     let header = v1::SnapshotHeader {
         sender: leader,

@@ -134,11 +134,7 @@ impl RebuiltState {
         if !Seats::of(&roster).equals(self.membership.membership()) {
             return None;
         }
-        let meta = SnapshotMeta {
-            last_log_id: Some(log_id),
-            last_membership: self.membership.clone(),
-            snapshot_id: snapshot::id_of(Some(&log_id)),
-        };
+        let meta = SnapshotMeta { last_log_id: Some(log_id), last_membership: self.membership.clone() };
         let size = self.state.log.frontier.size();
         Some(PendingSnapshot { size, meta, state: self.state.to_bytes_with(&applied.authority), leaf })
     }

@@ -2,7 +2,6 @@
 
 use futures::FutureExt;
 use futures::executor::block_on;
-use openraft::storage::RaftLogStorageExt;
 use openraft::{EntryPayload, RaftLogReader};
 
 use super::*;
@@ -13,11 +12,8 @@ mod property;
 
 type Store = LogStore<SimEngine>;
 
-/// A store whose whole log is covered by a snapshot, so it may be purged.
 fn start(disk: &SimDisk) -> Store {
-    let store = LogStore::open(disk.open().expect("the disk must open")).expect("a sound log");
-    store.cover(Some(id(u64::MAX, u64::MAX)));
-    store
+    LogStore::open(disk.open().expect("the disk must open")).expect("a sound log")
 }
 
 /// Appends entries and waits until they are durable.
@@ -31,7 +27,7 @@ async fn append<E: Engine>(
 }
 
 fn id(term: u64, index: u64) -> LogId {
-    LogId::new(CommittedLeaderId::new(term, 0), index)
+    LogId::new_term_index(term, index)
 }
 
 fn entry(term: u64, index: u64) -> Entry {
@@ -72,7 +68,7 @@ fn only_synced_entries_count_as_durable() {
     let mut store = start(&disk);
     block_on(append(&mut store, entries(1, 1..=1))).expect("the write must succeed");
     disk.hold_syncs();
-    block_on(store.blocking_append(entries(1, 2..=2))).expect("openraft must not wait");
+    store.append_entries(&entries(1, 2..=2)).expect("openraft must not wait");
     assert_eq!(log_ids(&mut store), ids(1, 1..=2), "followers get the entry");
     assert_eq!(store.durable().last, Some(id(1, 1)));
     assert_eq!(store.synced(2).now_or_never(), None, "the fsync still runs");
@@ -95,48 +91,25 @@ fn an_fsync_makes_all_earlier_appends_durable() {
     let mut store = start(&disk);
     disk.hold_syncs();
     for index in 1..=3 {
-        block_on(store.blocking_append(entries(1, index..=index))).expect("not waiting");
+        store.append_entries(&entries(1, index..=index)).expect("not waiting");
     }
     disk.release_syncs();
     block_on(store.synced(2)).expect("the fsync must succeed");
     assert!(store.durable().last >= Some(id(1, 2)));
-    block_on(store.truncate(id(1, 2))).expect("the write must succeed");
+    block_on(store.truncate_after(Some(id(1, 1)))).expect("the write must succeed");
     assert_eq!(store.durable().last, Some(id(1, 1)));
     disk.power_loss(0);
     assert_eq!(log_ids(&mut start(&disk)), ids(1, 1..=1));
 }
 
 #[test]
-fn purges_only_what_a_durable_snapshot_covers() {
-    let disk = SimDisk::new();
-    let mut store = LogStore::open(disk.open().expect("the disk must open")).expect("a new log");
-    block_on(append(&mut store, entries(1, 1..=5))).expect("the write must succeed");
-    store.cover(Some(id(1, 3)));
-    block_on(store.purge(id(1, 3))).expect("covered");
-    let covering = store.clone();
-    {
-        let mut purge = Box::pin(store.purge(id(2, 9)));
-        assert!((&mut purge).now_or_never().is_none(), "not covered yet");
-        assert_eq!(log_ids(&mut covering.clone()), ids(1, 4..=5));
-        covering.cover(Some(id(2, 9)));
-        block_on(purge).expect("covered");
-    }
-    assert_eq!(log_ids(&mut store), []);
-    // If the snapshot fails, the purge fails with it.
-    let mut purge = Box::pin(store.purge(id(2, 10)));
-    assert!((&mut purge).now_or_never().is_none());
-    covering.engine().record_fault(missing_entry(10));
-    block_on(purge).expect_err("the store has failed");
-}
-
-#[test]
-fn a_restarted_node_never_resumes_leadership() {
+fn a_restarted_node_knows_no_leader() {
     let disk = SimDisk::new();
     let mut store = start(&disk);
     block_on(store.save_vote(&Vote::new_committed(5, 2))).expect("the write must succeed");
     disk.kill();
     let mut store = start(&disk);
-    assert_eq!(block_on(store.read_vote()), Ok(Some(Vote::new(5, 2))));
+    assert_eq!(block_on(store.read_vote()).expect("readable"), Some(Vote::new(5, 2)));
     assert_eq!(store.durable().vote, Some(Vote::new_committed(5, 2)));
 }
 
@@ -150,7 +123,7 @@ fn refuses_every_call_after_a_failed_fsync() {
     // The disk would report success now.
     block_on(append(&mut store, entries(1, 2..=2))).expect_err("the store must refuse every call after a fault");
     block_on(store.save_vote(&Vote::new(1, 1))).expect_err("the store must refuse every call after a fault");
-    block_on(store.truncate(id(1, 1))).expect_err("the store must refuse every call after a fault");
+    block_on(store.truncate_after(Some(id(1, 1)))).expect_err("the store must refuse every call after a fault");
     block_on(store.purge(id(1, 1))).expect_err("the store must refuse every call after a fault");
     block_on(store.try_get_log_entries(..)).expect_err("the store must refuse every call after a fault");
     block_on(store.read_vote()).expect_err("the store must refuse every call after a fault");
@@ -170,7 +143,7 @@ fn reads_new_entries_like_older_ones() {
     };
     block_on(append(&mut store, entries(1, 1..=5))).expect("the write must succeed");
     assert_eq!(read(&mut store, 3..5), Some(ids(1, 3..=4)));
-    block_on(store.truncate(id(1, 3))).expect("the write must succeed");
+    block_on(store.truncate_after(Some(id(1, 2)))).expect("the write must succeed");
     assert_eq!(read(&mut store, 3..5), Some(vec![]));
     block_on(append(&mut store, entries(2, 3..=4))).expect("the write must succeed");
     assert_eq!(read(&mut store, 3..9), Some(ids(2, 3..=4)));
@@ -199,7 +172,7 @@ fn recovers_from_a_crash_between_truncate_and_append() {
     let disk = SimDisk::new();
     let mut store = start(&disk);
     block_on(append(&mut store, entries(1, 1..=5))).expect("the write must succeed");
-    block_on(store.truncate(id(1, 3))).expect("the write must succeed");
+    block_on(store.truncate_after(Some(id(1, 2)))).expect("the write must succeed");
     disk.power_loss(0);
     let mut store = start(&disk);
     assert_eq!(log_ids(&mut store), ids(1, 1..=2));
@@ -314,14 +287,15 @@ fn limits_the_bytes_of_one_read() {
     block_on(append(&mut store, (1..=12).map(large))).expect("the write must succeed");
     let limited = block_on(store.limited_get_log_entries(1, 13)).expect("readable");
     assert_eq!(limited[0].log_id, id(1, 1));
-    assert!((4..=8).contains(&limited.len()), "{} entries of 1 MiB", limited.len());
+    assert_eq!(limited.len(), 1);
     assert_eq!(block_on(store.try_get_log_entries(1..13)).expect("readable").len(), 12);
     assert_eq!(block_on(store.limited_get_log_entries(3, 3)).expect("readable").len(), 0);
 }
 
 #[test]
 fn every_vote_round_trips_and_no_bytes_panic() {
-    let unnamed = Vote { leader_id: LeaderId { term: 3, voted_for: None }, committed: false };
+    let unnamed = Vote::new(3, NO_CANDIDATE);
+    assert_eq!(encode_vote(&unnamed), [0, 0, 0, 0, 0, 0, 0, 3, 0, 0], "as every release stores it");
     for vote in [unnamed, Vote::new(3, 9), Vote::new_committed(u64::MAX, u64::MAX)] {
         let bytes = encode_vote(&vote);
         assert_eq!(decode_vote(&bytes), Some(vote));

@@ -1,7 +1,6 @@
 //! Tests of the rules for memberships: which entries a node accepts, and which step a leader makes
 //! next.
 
-use openraft::CommittedLeaderId;
 use proptest::prelude::*;
 
 use super::*;
@@ -17,7 +16,7 @@ fn seats(voters: &[u64], learners: &[u64]) -> Seats {
 
 fn membership(configurations: &[&[u64]], learners: &[u64]) -> Membership {
     let sets = configurations.iter().map(|it| set(it)).collect();
-    Membership::new(sets, set(learners))
+    Membership::new_with_defaults(sets, set(learners))
 }
 
 #[test]
@@ -70,8 +69,8 @@ fn accepts_only_membership_steps_towards_the_roster() {
     assert!(roster.equals(&membership(&[&[1, 2, 3]], &[4])));
 }
 
-fn entry(index: u64, payload: EntryPayload<crate::log::config::TypeConfig>) -> Entry {
-    Entry { log_id: LogId::new(CommittedLeaderId::new(3, 0), index), payload }
+fn entry(index: u64, payload: EntryPayload<crate::log::batch::Batch, Membership>) -> Entry {
+    Entry { log_id: LogId::new_term_index(3, index), payload }
 }
 
 #[test]
@@ -159,35 +158,6 @@ fn finds_the_next_step() {
     }
 }
 
-/// The membership after a leader's step, as openraft makes it.
-fn membership_after(now: &Membership, step: Step) -> Membership {
-    let configurations = now.get_joint_config().clone();
-    let mut present = nodes(now);
-    let sets = match step {
-        Step::Followed | Step::Await(_) | Step::HandOver => return now.clone(),
-        Step::Close => {
-            let last = configurations.last().cloned().unwrap_or_default();
-            let left = configurations.first().cloned().unwrap_or_default();
-            present.retain(|node| last.contains(node) || !left.contains(node));
-            vec![last]
-        }
-        Step::Drop(node) => {
-            present.remove(&node.0);
-            configurations
-        }
-        Step::AddLearner(node) => {
-            present.insert(node.0);
-            configurations
-        }
-        Step::Promote(node) | Step::Retire(node) => {
-            let before = configurations.last().cloned().unwrap_or_default();
-            let after = before.symmetric_difference(&set(&[node.0])).copied().collect();
-            vec![before, after]
-        }
-    };
-    Membership::new(sets, present)
-}
-
 proptest! {
     /// From any membership to any roster: every step passes on a node with the same roster and
     /// changes at most one voter. The steps end at the roster.
@@ -203,7 +173,7 @@ proptest! {
         let roster = Seats { learners: learners.difference(&voters).copied().collect(), voters };
         let all_nodes: BTreeSet<u64> = (1..8).collect();
         let mut own_id = leader;
-        let mut now = Membership::new(vec![first.clone()], present);
+        let mut now = Membership::new_with_defaults(vec![first.clone()], present);
         for _ in 0..40 {
             // A node that joins accepts only leaders of its roster.
             let caught_up = if roster.all().contains(&own_id) { &all_nodes } else { &first };
@@ -223,7 +193,7 @@ proptest! {
                 let mut fully_caught_up = roster.voters.intersection(&first);
                 own_id = *fully_caught_up.next().expect("one of them stays");
             }
-            let next = membership_after(&now, step);
+            let next = step.membership_after(&now);
             prop_assert!(roster.permits(&now, &next), "{step}: {now} {next}");
             now = next;
         }

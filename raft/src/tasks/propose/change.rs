@@ -7,22 +7,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::{ChangeMembers, EmptyNode};
+use openraft::async_runtime::WatchReceiver;
+use openraft::{EntryPayload, Precondition};
 use redlatch_link::world;
-use redlatch_types::NodeId;
 
 use crate::engine::Engine;
-use crate::log::config::Raft;
 use crate::members::membership::{CAUGHT_UP_ENTRIES, MembershipView, Step};
-use crate::shared::Shared;
-use crate::tasks::handover::hand_over;
+use crate::shared::{Raft, Shared};
+use crate::tasks::handover;
 
 /// Pause after openraft has refused a step, so that the proposer does not retry in a tight loop.
 const MEMBERSHIP_RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The next step.
-pub(super) fn next_step<E: Engine>(shared: &Shared<E>, raft: &Raft) -> Step {
-    let metrics = raft.metrics().borrow().clone();
+pub(super) fn next_step<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) -> Step {
+    let metrics = raft.metrics().borrow_watched().clone();
     let membership = metrics.membership_config.membership();
     let last = metrics.last_log_index.unwrap_or_default();
     let replication = metrics.replication.iter().flatten();
@@ -50,21 +49,15 @@ pub(super) fn next_step<E: Engine>(shared: &Shared<E>, raft: &Raft) -> Step {
     .next()
 }
 
-/// Makes a step and waits until openraft has committed it. For a joint step these are two entries.
-pub(super) async fn make_step<E: Engine>(shared: Arc<Shared<E>>, raft: Raft, step: Step) {
-    let only = |node: NodeId| BTreeSet::from([node.0]);
-    let change = match step {
-        Step::Followed | Step::Await(_) => return,
-        Step::HandOver => return hand_over(&shared, &raft, None).await,
-        Step::Close => ChangeMembers::AddVoterIds(BTreeSet::new()),
-        Step::Drop(node) => ChangeMembers::RemoveNodes(only(node)),
-        Step::AddLearner(node) => ChangeMembers::AddNodes(BTreeMap::from([(node.0, EmptyNode {})])),
-        Step::Promote(node) => ChangeMembers::AddVoterIds(only(node)),
-        Step::Retire(node) => ChangeMembers::RemoveVoters(only(node)),
-    };
-    // A node that stops voting leaves the membership at once. If it comes back, it starts as a new
-    // learner.
-    if let Err(error) = raft.change_membership(change, false).await {
+/// Makes a step and waits until openraft has applied it.
+pub(super) async fn make_step<E: Engine>(shared: Arc<Shared<E>>, raft: Raft<E>, step: Step) {
+    if step == Step::HandOver {
+        return handover::after_removal(&shared, &raft).await;
+    }
+    let now = Arc::clone(&raft.metrics().borrow_watched().membership_config);
+    let unchanged = Precondition::LastMembershipLogId { last_membership_log_id: *now.log_id() };
+    let next = step.membership_after(now.membership());
+    if let Err(error) = raft.append_membership(next, EntryPayload::Blank, [unchanged]).await {
         tracing::warn!(%step, %error, "openraft refused a membership step; it is retried");
         world::sleep(MEMBERSHIP_RETRY_PAUSE).await;
     }

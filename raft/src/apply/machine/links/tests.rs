@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use futures::executor::block_on;
-use openraft::CommittedLeaderId;
 use redlatch_journal::State;
 use redlatch_types::NodeId;
 
@@ -85,14 +84,10 @@ fn snapshot_of(node: &StateMachine<SimEngine>) -> (SnapshotMeta, Vec<u8>) {
     let (leaf, hashes) = (leaf.expect("stored"), hashes.expect("stored"));
     let bytes = snapshot::encode(node.read(State::to_bytes), leaf, hashes, &[], &head);
     // The state root of the act names no entry.
-    let log_id = Some(LogId::new(CommittedLeaderId::new(0, 0), 0));
+    let log_id = Some(LogId::new_term_index(0, 0));
     let voters = Seats::of(&node.roster()).voters;
-    let membership = Membership::new(vec![voters.clone()], voters);
-    let meta = SnapshotMeta {
-        last_log_id: log_id,
-        last_membership: StoredMembership::new(log_id, membership),
-        snapshot_id: snapshot::id_of(log_id.as_ref()),
-    };
+    let membership = Membership::new_with_defaults(vec![voters.clone()], voters);
+    let meta = SnapshotMeta { last_log_id: log_id, last_membership: StoredMembership::new(log_id, membership) };
     (meta, bytes)
 }
 

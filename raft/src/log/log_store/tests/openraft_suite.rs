@@ -1,9 +1,10 @@
 //! openraft's own tests for storage, on the real engine and on the simulated one. The state machine
 //! is the smallest that they accept.
 
+use futures::{Stream, TryStreamExt};
 use openraft::RaftSnapshotBuilder;
-use openraft::storage::RaftStateMachine;
-use openraft::testing::{StoreBuilder, Suite};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::testing::log::{StoreBuilder, Suite};
 
 use super::*;
 use crate::engine::{RocksEngine, RocksOptions};
@@ -27,64 +28,58 @@ impl StateMachine {
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
+    type SnapshotData = Vec<u8>;
+
     async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
-        let meta = SnapshotMeta {
-            last_log_id: self.applied,
-            last_membership: self.membership.clone(),
-            snapshot_id: String::from("one"),
-        };
+        let meta = SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() };
         self.keep(&meta, Vec::new());
-        Ok(Snapshot { meta, snapshot: Box::default() })
+        Ok(Snapshot { meta, snapshot: Vec::new() })
     }
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
+    type SnapshotData = Vec<u8>;
     type SnapshotBuilder = Self;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), StorageError> {
         Ok((self.applied, self.membership.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<EntryOutcome>, StorageError>
+    async fn apply<S>(&mut self, mut entries: S) -> Result<(), StorageError>
     where
-        I: IntoIterator<Item = Entry> + OptionalSend,
-        I::IntoIter: OptionalSend,
+        S: Stream<Item = Result<EntryResponder<TypeConfig>, StorageError>> + Unpin + OptionalSend,
     {
-        let mut outcomes = Vec::new();
-        for entry in entries {
+        while let Some((entry, responder)) = entries.try_next().await? {
             self.applied = Some(entry.log_id);
             if let EntryPayload::Membership(membership) = entry.payload {
                 self.membership = StoredMembership::new(Some(entry.log_id), membership);
             }
-            outcomes.push(EntryOutcome::Empty);
+            if let Some(responder) = responder {
+                responder.send(EntryOutcome::Empty);
+            }
         }
-        Ok(outcomes)
+        Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> Self {
         self.clone()
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<Vec<u8>>, StorageError> {
-        Ok(Box::default())
-    }
-
-    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Box<Vec<u8>>) -> Result<(), StorageError> {
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Vec<u8>) -> Result<(), StorageError> {
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
-        self.keep(meta, *snapshot);
+        self.keep(meta, snapshot);
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, StorageError> {
         let snapshot = self.snapshot.lock().expect("no panic").clone();
-        Ok(snapshot.map(|(meta, bytes)| Snapshot { meta, snapshot: Box::new(bytes) }))
+        Ok(snapshot.map(|(meta, bytes)| Snapshot { meta, snapshot: bytes }))
     }
 }
 
 /// Runs openraft's checks by name on new stores. One check is left out,
-/// `get_initial_state_membership_from_log_and_sm`. It appends entry 1 after entry 2. This store
-/// refuses that, as openraft's own contract requires.
+/// `leader_bounded_stream`. It needs a committed vote from `read_vote`, and no node calls it.
 macro_rules! run {
     ($guard:ty, $engine:ty, $builder:expr, [$($check:ident),+ $(,)?]) => {{
         type Checks = Suite<TypeConfig, LogStore<$engine>, StateMachine, Builder<$guard, $engine>, $guard>;
@@ -95,7 +90,7 @@ macro_rules! run {
             let verdict = runtime.block_on(Checks::$check(store, machine));
             failed.extend(verdict.err().map(|error| (stringify!($check), error)));
         })+
-        assert_eq!(failed, []);
+        assert!(failed.is_empty(), "{failed:?}");
         let transfer = Checks::transfer_snapshot(&Builder($builder));
         runtime.block_on(transfer).expect("transfer_snapshot");
     }};
@@ -135,8 +130,16 @@ macro_rules! run_all {
                 purge_logs_upto_0,
                 purge_logs_upto_5,
                 purge_logs_upto_20,
-                delete_logs_since_11,
-                delete_logs_since_0,
+                delete_logs_after_11,
+                delete_logs_after_5,
+                delete_logs_after_0,
+                delete_logs_after_none,
+                entries_stream,
+                log_reader_reads_new_entries,
+                get_initial_state_sm_lt_purged,
+                get_initial_state_last_log_lt_sm_past_snapshot,
+                get_initial_state_inverted_log_order,
+                get_initial_state_conflict_at_same_index,
                 append_to_log,
                 snapshot_meta,
                 apply_single,
@@ -151,7 +154,7 @@ type Built<G, E> = (G, LogStore<E>, StateMachine);
 struct Builder<G, E>(fn() -> Built<G, E>);
 
 impl<G: Send + Sync, E: Engine> StoreBuilder<TypeConfig, LogStore<E>, StateMachine, G> for Builder<G, E> {
-    async fn build(&self) -> Result<Built<G, E>, StorageError> {
+    async fn build(&self) -> Result<Built<G, E>, openraft::StorageError<TypeConfig>> {
         Ok((self.0)())
     }
 }
@@ -164,7 +167,6 @@ fn on_rocks() -> Built<tempfile::TempDir, RocksEngine> {
     let dir = tempfile::tempdir().expect("temporary directory");
     let engine = RocksEngine::open(dir.path(), RocksOptions { ballast_bytes: 1 << 16 });
     let store = LogStore::open(engine.expect("open")).expect("a new log");
-    store.cover(Some(id(u64::MAX, u64::MAX)));
     (dir, store, StateMachine::default())
 }
 

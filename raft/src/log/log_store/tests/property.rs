@@ -72,9 +72,9 @@ impl Model {
             }
             Step::Truncate { back } => {
                 let keep = self.log.len().saturating_sub(usize::try_from(*back).ok()?);
-                let first = *self.log.get(keep)?;
+                self.log.get(keep)?;
                 next.log.truncate(keep);
-                Call::Truncate(first)
+                Call::Truncate(next.last())
             }
             Step::Purge { front } => {
                 let at = usize::try_from(*front).ok()?.min(self.log.len()).checked_sub(1)?;
@@ -104,7 +104,7 @@ impl Model {
 
 enum Call {
     Append(Vec<Entry>),
-    Truncate(LogId),
+    Truncate(Option<LogId>),
     Purge(LogId),
     Vote(Vote),
 }
@@ -112,10 +112,8 @@ enum Call {
 impl Call {
     async fn make(self, store: &mut Store) -> Result<(), StorageError> {
         match self {
-            Call::Append(entries) => {
-                append(store, entries).await.map_err(|fault| storage_error(ErrorSubject::Logs, WRITE, &fault))
-            }
-            Call::Truncate(first) => store.truncate(first).await,
+            Call::Append(entries) => Ok(append(store, entries).await?),
+            Call::Truncate(last) => store.truncate_after(last).await,
             Call::Purge(upto) => store.purge(upto).await,
             Call::Vote(vote) => store.save_vote(&vote).await,
         }
