@@ -1,5 +1,7 @@
 //! An agent earns A3 from its cases, lands alone, and loses the tier after reverts. Real runners measure it.
 
+use redlatch_journal::evidence::Ledger;
+
 use super::*;
 
 /// Two cases without an error have a bound of 77.6%. Four actions have 75.1% with one error, and 90.2% with two.
@@ -60,6 +62,7 @@ fn an_agent_earns_a3_from_its_cases_and_loses_it_after_reverts() {
 
     without_a_rule_a_file_is_not_measured(&clone);
     two_cases_earn_a3_and_one_does_not(&clone);
+    only_an_intact_count_of_the_proven_leaves_is_used(&clone);
     a_higher_mode_waits_for_its_delay(&clone);
     the_canary_allows_one_landing(&clone);
     two_errors_cost_the_tier(&clone);
@@ -96,6 +99,36 @@ fn two_cases_earn_a3_and_one_does_not(clone: &Checkout) {
         let read = decide(clone, PROMOTE);
         assert!(read.contains("meets the evidence rule") && read.contains("77.6394%"), "{read}");
     }
+}
+
+/// Plants a false report in the stored count. The answer has it only if the tool continues from the file.
+fn only_an_intact_count_of_the_proven_leaves_is_used(clone: &Checkout) {
+    let path = clone.organism.join("clients/agent/state/count");
+    let stored = std::fs::read(&path).expect("a stored count");
+    let (old_digest, rest) = stored.split_at(32);
+    let (label, ledger) = rest.split_at(rest.iter().position(|it| *it == b'\n').expect("a label") + 1);
+    let mut ledger = Ledger::from_bytes(ledger).expect("a ledger");
+    ledger.cases.false_reports.push((1, "planted".parse().expect("a name")));
+    let is_used = |ledger: &Ledger, digest: Option<&[u8]>| {
+        let rest = [label, &ledger.to_bytes()].concat();
+        let intact = redlatch_types::Digest::of(&rest);
+        std::fs::write(&path, [digest.unwrap_or(&intact.0), &rest].concat()).expect("writable");
+        let answer = clone.json("agent", "autonomy agent");
+        assert_eq!(answer["standings"][0]["cases"], "2");
+        answer["hints"].to_string().contains("planted")
+    };
+    assert!(is_used(&ledger, None));
+    assert!(!is_used(&ledger, Some(old_digest)), "damaged");
+    for other_leaves in [1, 10_000] {
+        for _ in 0..other_leaves {
+            ledger.state.log.frontier.append(redlatch_types::Digest::of(b"another leaf"), &mut Vec::new());
+        }
+        assert!(!is_used(&ledger, None), "no prefix of the journal");
+    }
+    let repaired = std::fs::read(&path).expect("a stored count");
+    assert!(!String::from_utf8_lossy(&repaired).contains("planted"));
+    let of_runner = clone.organism.join("clients/runner/state/count");
+    assert!(of_runner.exists(), "a runner that has measured must have stored its count");
 }
 
 fn a_higher_mode_waits_for_its_delay(clone: &Checkout) {

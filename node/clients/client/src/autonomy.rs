@@ -8,12 +8,13 @@
 
 mod mark;
 mod report;
+mod stored;
 #[cfg(test)]
 mod tests;
 
 pub use redlatch_journal::evidence::Ledger;
 use redlatch_link::exit::ExitCode;
-use redlatch_link::world::Monotonic;
+use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::SubjectId;
 use redlatch_types::event::Event;
@@ -26,6 +27,7 @@ use crate::config::read_policy;
 use crate::failure::{Failure, usage};
 use crate::snapshot::Meter;
 use crate::tail::Tail;
+use stored::StoredCount;
 
 pub use report::report;
 
@@ -55,14 +57,37 @@ impl Client {
     /// Reads the new leaves, and proves the whole ledger by a fresh signed head. After a recovery it begins again. A call
     /// that fails or is cancelled keeps its progress, and the next call proves that too.
     ///
+    /// An empty ledger begins with the count that an earlier call has stored in the client's state folder.
+    ///
     /// # Errors
     /// [`Failure`] if no node answers, or if the leaves are not those of the head.
     pub async fn catch_up(&self, ledger: &mut Ledger) -> Result<(), Failure> {
-        self.read_leaves(ledger, |_, _| {}).await
+        self.count(ledger).await.map(drop)
     }
 
-    /// Like [`Client::catch_up`]. `observe` sees each new event, with the ledger that contains it.
-    async fn read_leaves(&self, ledger: &mut Ledger, mut observe: impl FnMut(&Ledger, &Event)) -> Result<(), Failure> {
+    /// Like [`Client::catch_up`]. Returns how many leaves it has read.
+    pub(crate) async fn count(&self, ledger: &mut Ledger) -> Result<u64, Failure> {
+        let client = self.for_call().await?;
+        let (folder, journal) = (client.config().state.clone(), client.journal());
+        let open = move || StoredCount::open(&folder, &journal);
+        // Read the file before the head: another process may store a longer count meanwhile.
+        if ledger.size() == 0 {
+            let open = open.clone();
+            *ledger = world::blocking(move || open()?.read()).await.unwrap_or_default();
+        }
+        let first = client.read_leaves(ledger, |_, _| {}).await?;
+        if stored::is_due(first, ledger.size()) {
+            let bytes = ledger.to_bytes();
+            if let Some(error) = world::blocking(move || open()?.write(&bytes).err()).await {
+                client.reporter().notice(format!("warning: the next count reads these leaves again: {error}"));
+            }
+        }
+        Ok(ledger.size() - first)
+    }
+
+    /// Reads and proves the leaves that `ledger` lacks, and returns the position of the first. `observe` sees each new
+    /// event, with the ledger that contains it.
+    async fn read_leaves(&self, ledger: &mut Ledger, mut observe: impl FnMut(&Ledger, &Event)) -> Result<u64, Failure> {
         let client = self.for_call().await?;
         let head = client.fresh_head().await?;
         loop {
@@ -83,7 +108,7 @@ impl Client {
                 meter.show(ledger.size());
             }
             if ledger.state.head().root == head.root {
-                return Ok(());
+                return Ok(first);
             }
             *ledger = Ledger::default();
             if first == 0 {

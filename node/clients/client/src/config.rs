@@ -37,7 +37,7 @@ pub struct ClientConfig {
     pub brain: String,
     /// A person's software authenticator. Development organisms only.
     pub authenticator: PathBuf,
-    /// Folder that stores roster changes. If empty, none are stored.
+    /// Folder that stores roster changes and the count of cases. If empty, nothing is stored.
     pub state: PathBuf,
     /// Folder with the backup on this machine, of which `status` shows the age.
     #[serde(skip_serializing_if = "is_unset")]

@@ -1,5 +1,5 @@
-//! Counts the cases of agents and reviewers whenever a page asks. The first count reads the whole journal, so it outlives
-//! its request. Later counts read only new leaves.
+//! Counts the cases of agents and reviewers whenever a page asks. The first count may read the whole journal, so it
+//! outlives its request. Later counts read only new leaves.
 
 use std::sync::Arc;
 use std::time::Duration;

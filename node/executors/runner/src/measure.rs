@@ -1,5 +1,6 @@
 //! Follows the journal under an evidence rule. This needs no slot, so a long check delays no measurement and no demotion.
 
+use std::sync::Once;
 use std::time::Duration;
 
 use redlatch_client::runner::Measurer;
@@ -25,6 +26,7 @@ pub struct Measuring {
     measurer: Mutex<Measurer>,
     condition: Condition,
     failing: Gauge,
+    first_count: Once,
 }
 
 impl Measuring {
@@ -35,6 +37,7 @@ impl Measuring {
         Ok(Measuring {
             measurer: Mutex::new(Measurer::new(client)?),
             condition,
+            first_count: Once::new(),
             failing: diagnostics.metrics.gauge(
                 FAILING,
                 "1 while this runner cannot measure, or cannot report to the sentinel",
@@ -81,6 +84,8 @@ impl Measuring {
         if !measurer.catch_up().await? {
             return Ok(UNLISTED_INTERVAL);
         }
+        // `redlatch bench growth --count` reads the time of this record.
+        self.first_count.call_once(|| tracing::info!(leaves_read = measurer.leaves_read(), "counted the cases"));
         let reported = measurer.report_errors().await;
         measurer.answer_requests().await?;
         for agent in reported? {

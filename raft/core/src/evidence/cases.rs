@@ -5,6 +5,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use minicbor::{Decode, Encode};
 use redlatch_types::event::{Event, Origination};
 use redlatch_types::limits::RECENT_ACTIONS;
 use redlatch_types::records::{
@@ -20,23 +21,36 @@ use crate::planted::Bug;
 use crate::state::State;
 
 /// An action that was decided or declined under an evidence rule.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Encode, Decode)]
+#[cbor(map)]
 struct Action {
     /// Position of the decision, or of the first decline.
+    #[n(0)]
     position: u64,
+    #[n(1)]
     agent: SubjectId,
+    #[n(2)]
     class: ActionClass,
+    #[n(3)]
     risk: RiskClass,
+    #[n(4)]
     resource: ResourceRef,
+    #[n(5)]
     candidate: Digest,
+    #[n(6)]
     is_by_persons: bool,
+    #[n(7)]
     is_high_risk: bool,
+    #[n(8)]
     is_approved: bool,
     /// State time of its effect.
+    #[n(9)]
     done_at: Option<u64>,
     /// Position of its first error.
+    #[n(10)]
     error: Option<u64>,
     /// The verdicts that were hidden from the persons. `None` until the reviewer shows it.
+    #[n(11)]
     verdicts: BTreeMap<SubjectId, Option<ReviewVerdict>>,
 }
 
@@ -62,33 +76,46 @@ pub struct Standing {
 }
 
 /// The cases in the events so far.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Encode, Decode)]
+#[cbor(map)]
 pub struct Cases {
     /// In the order of their decisions.
+    #[n(0)]
     actions: Vec<Action>,
+    #[n(1)]
     by_intent: BTreeMap<IntentDigest, usize>,
     /// Position of the leaf that has ratified each spec. That of a genesis is missing.
+    #[n(2)]
     ratified: BTreeMap<CaseRole, u64>,
+    #[n(3)]
     demoted: BTreeMap<SubjectId, u64>,
     /// The commit of each verdict that is still sealed.
+    #[n(4)]
     sealed: BTreeMap<(SubjectId, IntentDigest), Bytes>,
     /// The commits on which persons could read a reviewer's verdict.
+    #[n(5)]
     shown: BTreeSet<(SubjectId, Bytes)>,
     /// The answer to the last request, by the digest of its cohort.
+    #[n(6)]
     answers: BTreeMap<Digest, MeasurementV1>,
     /// How many measurements of runners were computed again.
+    #[n(7)]
     pub recomputed: u64,
     /// Position and runner of each measurement that does not follow from the leaves.
+    #[n(8)]
     pub false_reports: Vec<(u64, SubjectId)>,
 }
 
 /// The cases together with the state, for a reader that has only leaves. It checks no signature: the caller compares
 /// [`State::head`] with a signed head.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Encode, Decode)]
+#[cbor(map)]
 pub struct Ledger {
     /// The state after the leaves so far.
+    #[n(0)]
     pub state: State,
     /// Their cases.
+    #[n(1)]
     pub cases: Cases,
 }
 
@@ -107,6 +134,19 @@ impl Ledger {
     /// Position of the next leaf.
     pub fn size(&self) -> u64 {
         self.state.log.frontier.size()
+    }
+
+    /// The bytes from which the same build can continue.
+    pub fn to_bytes(&self) -> Vec<u8> {
+        self.to_canonical()
+    }
+
+    /// Decodes the bytes of [`Ledger::to_bytes`].
+    ///
+    /// # Errors
+    /// [`NotCanonical`] if the bytes are no ledger.
+    pub fn from_bytes(bytes: &[u8]) -> Result<Ledger, NotCanonical> {
+        Ledger::from_canonical(bytes)
     }
 }
 

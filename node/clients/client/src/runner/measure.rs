@@ -16,11 +16,12 @@ const SENTINEL_DEADLINE: Duration = Duration::from_secs(3);
 const OUTDATED: [Refusal; 4] =
     [Refusal::AlreadySpent, Refusal::SelfAuthorization, Refusal::StaleScope, Refusal::Expired];
 
-/// One runner's count of all cases. It is kept in memory only.
+/// One runner's count of all cases. After a restart it continues from the stored count.
 pub struct Measurer {
     client: Client,
     runner: SubjectId,
     ledger: Ledger,
+    leaves_read: u64,
 }
 
 impl Measurer {
@@ -34,6 +35,7 @@ impl Measurer {
             runner: runner.map_err(|error| usage(&format!("the name in the certificate: {error}")))?,
             client,
             ledger: Ledger::default(),
+            leaves_read: 0,
         })
     }
 
@@ -54,8 +56,13 @@ impl Measurer {
                 return Ok(false);
             }
         }
-        client.catch_up(&mut self.ledger).await?;
+        self.leaves_read += client.count(&mut self.ledger).await?;
         Ok(self.is_listed_in(self.ledger.state.authority.evidence_rule()))
+    }
+
+    /// How many leaves the successful calls have read from the nodes.
+    pub fn leaves_read(&self) -> u64 {
+        self.leaves_read
     }
 
     /// Whether the leaves so far have this request.
