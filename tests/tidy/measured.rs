@@ -18,7 +18,7 @@ const HEADING: &str = "| measure | measured | compared with | ratio | target | m
 const README_MEASURES: [&str; 3] = [
     "landing with a ready receipt, p50",
     "appends per second, 64 clients",
-    "RED signed to latched at a node, saturated, longest",
+    "RED signed to latched at a node, saturated, p50",
 ];
 
 /// Formats a number as `redlatch bench` does for people.
@@ -42,8 +42,13 @@ fn line(row: &Value) -> Option<String> {
         Some(reference) => format!("{reference} ({})", text("reference_name")?),
         None => String::new(),
     };
-    let ratio = row["ratio"].as_f64().map(|it| format!("{it:.2}"));
+    let range = match row["ratios"].as_array().map(Vec::as_slice) {
+        Some([lowest, _, highest]) => format!(" ({:.2} to {:.2})", lowest.as_f64()?, highest.as_f64()?),
+        _ => String::new(),
+    };
+    let ratio = row["ratio"].as_f64().map(|it| format!("{it:.2}{range}"));
     let met = match row["met"].as_bool() {
+        Some(true) if range.is_empty() => "in one run",
         Some(true) => "yes",
         Some(false) => "no",
         None => "",
@@ -106,6 +111,21 @@ fn record() -> Value {
 #[test]
 fn the_documents_show_the_figures_that_were_measured_last() {
     assert_no_findings(departures(&record()), "Copy this text, or measure again with `make bench ARGS=--record`.");
+}
+
+#[test]
+fn the_record_has_every_measure_of_the_readme() {
+    let all = table(&record(), |_| true).expect("a valid record");
+    assert!(README_MEASURES.iter().all(|it| all.contains(&format!("| {it} |"))), "{all}");
+}
+
+#[test]
+fn only_the_median_of_three_runs_meets_a_target() {
+    let mut row = record()["result"]["rows"][0].take();
+    (row["ratio"], row["ratios"], row["target"], row["met"]) = (2.into(), Value::Null, "≤ 2".into(), true.into());
+    assert!(line(&row).expect("a line").ends_with("| 2.00 | ≤ 2 | in one run |"));
+    row["ratios"] = serde_json::json!([1, 2, 3]);
+    assert!(line(&row).expect("a line").ends_with("| 2.00 (1.00 to 3.00) | ≤ 2 | yes |"));
 }
 
 #[test]

@@ -8,20 +8,21 @@
 //! ```
 //!
 //! The two systems take turns, because the speed of a disk changes within minutes. What takes longer than all of this
-//! has a row with the command that measures it.
+//! has a row with the command that measures it. Each of several runs has new processes and new data.
 
 mod machine;
 pub(super) mod rows;
 mod stop;
 
-use std::path::Path;
+use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::ValueEnum;
+use clap::{Args, ValueEnum};
 use redlatch_client::Failure;
 use redlatch_client::answer::{ComparedRow, ComparedRun, Comparison};
 use redlatch_link::build_id::build_id;
 use redlatch_link::exit::ExitCode;
+use redlatch_link::file::Access;
 use redlatch_link::waiting::waiting_for;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_terminal::{Common, Done, output};
@@ -51,6 +52,10 @@ const REDLATCH: &str = "redlatch";
 const ETCD: &str = "etcd";
 /// The turns with each number of clients. If the disk steadily becomes slower, this order favours neither system.
 const TURNS: [&str; 4] = [REDLATCH, ETCD, ETCD, REDLATCH];
+/// The length of a turn.
+const TURN: Load = Load { clients: 1, rate: None, seconds: 4, warmup: 1 };
+/// Runs with `--median`.
+const MEDIAN_RUNS: usize = 3;
 
 /// A system to compare with.
 #[derive(Clone, Copy, ValueEnum)]
@@ -59,26 +64,72 @@ pub(super) enum System {
     Etcd,
 }
 
-pub(super) async fn run(source: Option<&Path>, common: &Common) -> Done {
-    let comparison = compare(source, common).await?;
+/// The options of `--beside`.
+#[derive(Args)]
+pub(super) struct Options {
+    /// With --beside: measure landings on a copy of this git repository. Default: a generated one with 1000 files.
+    #[arg(long, value_name = "PATH", requires = "beside")]
+    source: Option<PathBuf>,
+    /// With --beside: measure only these parts. Each takes about a minute or less.
+    #[arg(long, value_name = "PART", value_enum, value_delimiter = ',', requires = "beside")]
+    only: Vec<Part>,
+    /// With --beside: measure three times, and show the median of each ratio with its range.
+    #[arg(long, requires = "beside")]
+    median: bool,
+    /// With --beside: file for a chart of throughput against latency.
+    #[arg(long, value_name = "SVG", requires = "beside")]
+    chart: Option<PathBuf>,
+}
+
+/// A part of a run.
+#[derive(Clone, Copy, PartialEq, ValueEnum)]
+enum Part {
+    /// Landings and checks beside git.
+    Landings,
+    /// Appends beside etcd, while only the journal works.
+    Appends,
+    /// Decisions of the verifiers.
+    Decisions,
+    /// REDs on an idle and on a saturated journal.
+    Red,
+}
+
+impl Options {
+    fn has(&self, part: Part) -> bool {
+        self.has_all() || self.only.contains(&part)
+    }
+
+    fn has_all(&self) -> bool {
+        self.only.is_empty()
+    }
+}
+
+pub(super) async fn run(options: &Options, common: &Common) -> Done {
+    if options.chart.is_some() && !options.has(Part::Appends) {
+        return Err(Failure::new(ExitCode::Usage, "--chart needs the appends").hint("add --only appends"));
+    }
+    // Check the file first, because the measurement takes minutes.
+    let chart = options.chart.as_deref().map(output::destination).transpose()?;
+    let comparison = compare(options, common).await?;
     output::print(common.output, &comparison, rows::text)?;
+    if let Some(chart) = chart {
+        chart.write(rows::chart(&comparison).as_bytes(), Access::Public)?;
+    }
     Ok(0)
 }
 
-async fn compare(source: Option<&Path>, common: &Common) -> Result<Comparison, Failure> {
-    let load_before = machine::load();
+async fn compare(options: &Options, common: &Common) -> Result<Comparison, Failure> {
+    let machine = machine::describe(&std::env::current_dir().unwrap_or_default(), machine::load());
     let version = etcd::version().await?;
-    let mut rows = repository::rows(source, common).await?;
-    let mut organism = Organism::start().await?;
-    let machine = machine::describe(organism.folder(), load_before);
-    let runs = measure_both(&mut organism, common).await?;
-    rows.extend(rows::beside_etcd(&runs));
-    let own = organism.common(common);
-    rows.push(decision(&own).await?);
-    rows.push(decisions(&own).await?);
-    rows.extend(stop::rows(&organism, &own).await?);
-    rows.push(next_commit(&mut organism, common).await?);
-    rows.extend(rows::of_other_commands());
+    let (mut tables, mut runs) = (Vec::new(), Vec::new());
+    for number in 1..=if options.median { MEDIAN_RUNS } else { 1 } {
+        let begun = Monotonic::now();
+        let (rows, turns) = run_once(options, common).await?;
+        output::note(&format!("run {number} took {} s", begun.elapsed().as_secs()));
+        tables.push(rows);
+        runs.extend(turns);
+    }
+    let rows = rows::medians(tables);
     let now = output::time(world::now_unix_ms());
     let profile = match env!("BASE_PROFILE") {
         _ if cfg!(debug_assertions) => "dev",
@@ -96,16 +147,39 @@ async fn compare(source: Option<&Path>, common: &Common) -> Result<Comparison, F
     })
 }
 
-/// Measures both systems while only the journal works, and then while all processes work.
-async fn measure_both(organism: &mut Organism, common: &Common) -> Result<Vec<ComparedRun>, Failure> {
+/// The rows of one run, and the turns of both systems.
+async fn run_once(options: &Options, common: &Common) -> Result<(Vec<ComparedRow>, Vec<ComparedRun>), Failure> {
+    let (mut rows, mut turns) = (Vec::new(), Vec::new());
+    if options.has(Part::Landings) {
+        rows = repository::rows(options.source.as_deref(), common).await?;
+    }
+    let mut organism = Organism::start().await?;
     let own = organism.common(common);
-    let etcd = Etcd::start(organism).await?;
-    organism.pause(&PARTIES);
-    let mut runs = take_turns(organism, &etcd, &own, false).await?;
-    organism.resume(&PARTIES);
-    organism.until_ready().await?;
-    runs.extend(take_turns(organism, &etcd, &own, true).await?);
-    Ok(runs)
+    if options.has(Part::Appends) {
+        let etcd = Etcd::start(&organism).await?;
+        organism.pause(&PARTIES);
+        turns = take_turns(&organism, &etcd, &own, false).await?;
+        organism.resume(&PARTIES);
+        if options.only != [Part::Appends] {
+            organism.until_ready().await?;
+            until_witnessed(&own).await?;
+        }
+        if options.has_all() {
+            turns.extend(take_turns(&organism, &etcd, &own, true).await?);
+        }
+        rows.extend(rows::beside_etcd(&turns));
+    }
+    if options.has(Part::Decisions) {
+        rows.extend([decision(&own).await?, decisions(&own).await?]);
+    }
+    if options.has(Part::Red) {
+        rows.extend(stop::rows(&organism, &own).await?);
+    }
+    if options.has_all() {
+        rows.push(next_commit(&mut organism, common).await?);
+        rows.extend(rows::of_other_commands());
+    }
+    Ok((rows, turns))
 }
 
 async fn take_turns(
@@ -119,7 +193,7 @@ async fn take_turns(
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let mut runs = Vec::new();
     for clients in CLIENTS {
-        let load = closed_loop(clients);
+        let load = Load { clients, ..TURN };
         for system in TURNS {
             if all_awake {
                 until_witnessed(own).await?;
@@ -173,7 +247,7 @@ async fn measure<O: Operation>(
 
 /// Waits until the verifiers have cosigned everything in the journal. Otherwise they would continue during the next run
 /// and slow it, also if it measures etcd.
-async fn until_witnessed(own: &Common) -> Result<(), Failure> {
+pub(super) async fn until_witnessed(own: &Common) -> Result<(), Failure> {
     let _waiting = waiting_for("the verifiers to cosign the journal");
     let client = own.client("operator")?;
     let size = client.signed_status().await?.record().tree_size;

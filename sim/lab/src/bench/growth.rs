@@ -7,11 +7,14 @@
 //! Each action is an intent that is frozen and then withdrawn. It is finished: the journal keeps it on disk, and nothing
 //! needs it any more. So only the disk space may grow.
 
+mod count;
+
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use redlatch_client::answer::{Decimal, GrowthPoint, GrowthReport};
+use redlatch_admin::found::init::Shape;
+use redlatch_client::answer::{ComparedRows, Decimal, GrowthPoint, GrowthReport};
 use redlatch_client::{Client, Failure};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::Access;
@@ -21,6 +24,7 @@ use redlatch_terminal::output::{self, note};
 use redlatch_terminal::{Common, Done};
 use redlatch_types::policy::RequiredSigners;
 
+use super::beside::rows::table;
 use super::load::{self, Load, Measured};
 use super::organism::Organism;
 use super::svg::{self, Curve};
@@ -55,6 +59,9 @@ pub(super) struct Growth {
     /// File for the results as curves.
     #[arg(long, value_name = "SVG")]
     out: Option<PathBuf>,
+    /// Measure only a repeated `autonomy` and a runner's restart, at 10000 leaves and at --to leaves.
+    #[arg(long, conflicts_with = "out")]
+    count: bool,
 }
 
 /// The organism that is measured.
@@ -71,10 +78,15 @@ struct Measuring {
 }
 
 pub(super) async fn run(arguments: &Growth, common: &Common) -> Done {
+    if arguments.count {
+        let rows = count::rows(arguments.to, common).await?;
+        output::print(common.output, &ComparedRows { rows }, |it| table(&it.rows))?;
+        return Ok(0);
+    }
     // Check the file first, because the measurement takes many minutes.
     let picture = arguments.out.as_deref().map(output::destination);
     let picture = picture.transpose()?;
-    let mut measuring = Measuring::start(common).await?;
+    let mut measuring = Measuring::start(&Shape::for_benchmarks()?, common).await?;
     let (mut actions, mut points) = (0, Vec::new());
     for target in targets(arguments.to) {
         actions += measuring.write_actions(target.saturating_sub(actions)).await?;
@@ -99,8 +111,8 @@ fn targets(to: u64) -> impl Iterator<Item = u64> {
 }
 
 impl Measuring {
-    async fn start(common: &Common) -> Result<Measuring, Failure> {
-        let organism = Organism::start().await?;
+    async fn start(shape: &Shape, common: &Common) -> Result<Measuring, Failure> {
+        let organism = Organism::start_as(shape).await?;
         let common = organism.common(common);
         let client = common.current_client("agent").await?;
         // Measure followers, so that the restart causes no election.

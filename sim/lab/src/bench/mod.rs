@@ -28,7 +28,6 @@ mod repository;
 mod svg;
 mod verify;
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
@@ -55,9 +54,8 @@ pub struct BenchArguments {
     /// folder of the current folder, so the current folder decides which disk is measured.
     #[arg(long, value_name = "SYSTEM", value_enum)]
     beside: Option<beside::System>,
-    /// With --beside: measure landings on a copy of this git repository. Default: a generated one with 1000 files.
-    #[arg(long, value_name = "PATH", requires = "beside")]
-    source: Option<PathBuf>,
+    #[command(flatten)]
+    comparison: beside::Options,
     #[command(subcommand)]
     command: Option<BenchCommand>,
 }
@@ -93,7 +91,7 @@ pub async fn run(arguments: &BenchArguments, common: &Common) -> Done {
     };
     match (&arguments.command, arguments.beside) {
         (Some(command), None) => until_stopped(measure(command, common)).await,
-        (None, Some(beside::System::Etcd)) => until_stopped(beside::run(arguments.source.as_deref(), common)).await,
+        (None, Some(beside::System::Etcd)) => until_stopped(beside::run(&arguments.comparison, common)).await,
         (None, None) => Err(usage("nothing to measure: name a subcommand or --beside")),
         (Some(_), Some(_)) => Err(usage("--beside cannot be used with a subcommand")),
     }

@@ -272,13 +272,13 @@ fn disk_bytes(path: &Path) -> u64 {
     metadata.blocks() * 512 + below
 }
 
-/// Gives all threads of a process a niceness that is `steps` above this thread's. Linux keeps a niceness for each
-/// thread, and a new thread gets that of its creator.
+/// Adds `steps` to the niceness of each thread of a process, so the threads keep their order. Linux keeps a niceness for
+/// each thread, and a new thread gets that of its creator.
 fn lower_priority(pid: u32, steps: i32) -> std::io::Result<()> {
-    let niceness = getpriority_process(None)? + steps;
     for thread in std::fs::read_dir(format!("/proc/{pid}/task"))? {
         let id = thread?.file_name().to_string_lossy().parse().ok();
-        match id.and_then(Pid::from_raw).map(|it| setpriority_process(Some(it), niceness)) {
+        let lower = |it| setpriority_process(Some(it), getpriority_process(Some(it))? + steps);
+        match id.and_then(Pid::from_raw).map(lower) {
             // The thread has ended meanwhile.
             None | Some(Err(Errno::SRCH)) => {}
             Some(result) => result?,

@@ -14,11 +14,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use clap::Args;
-use redlatch_client::Failure;
 use redlatch_client::client::random;
 use redlatch_client::red::show;
+use redlatch_client::{Client, Failure};
+use redlatch_link::client_type;
 use redlatch_link::exit::ExitCode;
-use redlatch_link::{client_type, world};
+use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::sentinel_client::SentinelClient;
@@ -39,6 +40,9 @@ const REDS_PER_RUN: u16 = 100;
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a client waits if it may not raise another RED.
 const EXHAUSTED_PAUSE: Duration = Duration::from_secs(1);
+/// How long the stops of one run may take, and the pause between two checks.
+const COMPLETE_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 type Sentinel = client_type!(SentinelClient);
 
@@ -81,9 +85,7 @@ pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<RedClient
     let client = common.current_client("operator").await?;
     development_folder(common, &client)?;
     let in_force = client.in_force().await?.grounds.len();
-    let entries = show::outbox(&client).await?.open;
-    let open = entries.iter().filter(|it| it.progress != "closed");
-    let open = open.count();
+    let open = open_stops(&client).await?;
     let reds_max = reds_max(in_force, open);
     if reds_max == 0 {
         let text = format!("refused: {in_force} REDs are in force, and {open} are not complete");
@@ -106,6 +108,23 @@ pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<RedClient
         })
     };
     (0..count).map(new_client).collect()
+}
+
+async fn open_stops(client: &Client) -> Result<usize, Failure> {
+    Ok(show::outbox(client).await?.open.iter().filter(|it| it.progress != "closed").count())
+}
+
+/// Waits until the stops of all REDs are complete. Then the logs have their records, and the next run may raise all its REDs.
+pub(super) async fn until_complete(common: &Common) -> Result<(), Failure> {
+    let (client, begun) = (common.client("operator")?, Monotonic::now());
+    while open_stops(&client.for_call().await?).await? > 0 {
+        if begun.elapsed() > COMPLETE_TIMEOUT {
+            return Err(Failure::new(ExitCode::Unavailable, "the stops of the REDs were not complete in time")
+                .hint("run the benchmark again on a machine with less load"));
+        }
+        world::sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
 }
 
 /// How many REDs a run may raise if `in_force` are in force and the stops of `open` are not complete.

@@ -1,11 +1,12 @@
-//! Draws curves as one small SVG for documents. Each curve has its own panel, and each value is also written as text.
-//! The picture has colours for light and dark pages.
+//! Draws small SVG pictures for documents: curves in panels, and a chart of throughput against latency. The pictures have
+//! colours for light and dark pages.
 
 /// Light colours first, then dark ones.
 const STYLE: &str = r#"svg { font: 12px system-ui, -apple-system, "Segoe UI", "DejaVu Sans", sans-serif; }
 .paper { fill: #fbfbfa; stroke: #dcdcd6; } .axis { stroke: #dcdcd6; }
 .title { fill: #1d1f24; font-weight: 600; } .value { fill: #1d1f24; } .soft { fill: #666b75; }
 .curve { fill: none; stroke: #3a6fc4; stroke-width: 2; } .point { fill: #3a6fc4; }
+.other .curve { stroke: #c2701c; stroke-dasharray: 6 4; } .other .point { fill: #c2701c; }
 @media (prefers-color-scheme: dark) {
   .paper { fill: #14161b; stroke: #2b2f38; } .axis { stroke: #2b2f38; }
   .title, .value { fill: #e8e9ec; } .soft { fill: #9aa0ac; } .curve { stroke: #7fa8ee; } .point { fill: #7fa8ee; }
@@ -25,6 +26,23 @@ const BOTTOM: f64 = 104.0;
 const VALUE_GAP: f64 = 8.0;
 /// From the axis down to its text.
 const AXIS_GAP: f64 = 16.0;
+/// The height of the chart, and the edges of its plot.
+const CHART_HEIGHT: f64 = 340.0;
+const PLOT_LEFT: f64 = 70.0;
+const PLOT_RIGHT: f64 = 680.0;
+const PLOT_TOP: f64 = 48.0;
+const PLOT_BOTTOM: f64 = 290.0;
+/// From the middle of a text down to its baseline.
+const BASELINE: f64 = 4.0;
+
+/// One system in the chart. Each pair has operations per second and milliseconds.
+pub(super) struct Series {
+    pub(super) name: &'static str,
+    /// One point of the line for each mark.
+    pub(super) points: Vec<(f64, f64)>,
+    /// The single measurements.
+    pub(super) samples: Vec<(f64, f64)>,
+}
 
 /// A curve with its title.
 pub(super) struct Curve {
@@ -44,11 +62,86 @@ pub(super) fn draw(axis: &str, marks: &[String], curves: &[Curve]) -> String {
         }
         height += PANEL_HEIGHT;
     }
+    picture(height, &panels)
+}
+
+/// Draws two systems. `marks` names the load at each point.
+pub(super) fn throughput_and_latency(marks: &[String], both: &[Series; 2]) -> String {
+    let scale = Scale::of(both);
+    let mut chart = scale.grid();
+    chart += &text("title", "start", (SIDE / 2.0, TITLE_Y), "Latency (p50) against throughput");
+    let caption = "appends per second; lower right is better; pale dots are single measurements";
+    chart += &text("soft", "middle", (PANEL_WIDTH, CHART_HEIGHT - VALUE_GAP * 1.5), caption);
+    for (series, (class, legend_x)) in both.iter().zip([("own", PLOT_RIGHT - 150.0), ("other", PLOT_RIGHT - 30.0)]) {
+        let line =
+            Vec::from_iter(series.points.iter().map(|it| scale.place(*it)).map(|(x, y)| format!("{x:.1} {y:.1}")));
+        let legend = format!("M{} {}h-26", legend_x - VALUE_GAP, TITLE_Y - BASELINE);
+        chart += &format!("<g class=\"{class}\">\n<path class=\"curve\" d=\"{legend}M{}\"/>\n", line.join("L"));
+        for (points, look) in [(&series.samples, "r=\"3\" opacity=\"0.3\""), (&series.points, "r=\"4\"")] {
+            for (x, y) in points.iter().map(|it| scale.place(*it)) {
+                chart += &format!("<circle class=\"point\" cx=\"{x:.1}\" cy=\"{y:.1}\" {look}/>\n");
+            }
+        }
+        chart += &text("value", "start", (legend_x, TITLE_Y), series.name);
+        chart += "</g>\n";
+    }
+    for ((mark, own), other) in marks.iter().zip(&both[0].points).zip(&both[1].points) {
+        // The lines rise to the right, so there is room above and to the left of both points.
+        let (x, y) = scale.place((own.0.min(other.0), own.1.max(other.1)));
+        chart += &text("value", "end", (x - BASELINE, y - VALUE_GAP), mark);
+    }
+    picture(CHART_HEIGHT, &chart)
+}
+
+/// The axes of the chart. Throughput is linear, and latency is logarithmic.
+struct Scale {
+    rate_step: f64,
+    rate_max: f64,
+    ms_min: f64,
+    ms_max: f64,
+}
+
+impl Scale {
+    fn of(both: &[Series; 2]) -> Scale {
+        let all = || both.iter().flat_map(|it| it.points.iter().chain(&it.samples)).filter(|it| it.1 > 0.0);
+        let rate = all().map(|it| it.0).fold(1.0, f64::max);
+        let rate_step = 10_f64.powf(rate.log10().floor());
+        Scale {
+            rate_step,
+            rate_max: rate * 1.05,
+            ms_min: all().map(|it| it.1).fold(1.0, f64::min) / 1.5,
+            ms_max: all().map(|it| it.1).fold(10.0, f64::max) * 1.5,
+        }
+    }
+
+    fn place(&self, (rate, ms): (f64, f64)) -> (f64, f64) {
+        let height = (ms / self.ms_min).max(1.0).log(self.ms_max / self.ms_min);
+        (PLOT_LEFT + (PLOT_RIGHT - PLOT_LEFT) * rate / self.rate_max, PLOT_BOTTOM - (PLOT_BOTTOM - PLOT_TOP) * height)
+    }
+
+    fn grid(&self) -> String {
+        let mut grid = String::new();
+        for rate in (0..=10).map(|it| f64::from(it) * self.rate_step).filter(|it| *it <= self.rate_max) {
+            let (x, _) = self.place((rate, self.ms_min));
+            grid += &format!("<path class=\"axis\" d=\"M{x:.1} {PLOT_TOP}V{PLOT_BOTTOM}\"/>\n");
+            grid += &text("soft", "middle", (x, PLOT_BOTTOM + AXIS_GAP), &format!("{rate:.0}"));
+        }
+        let lines = [0.1, 0.3, 1.0, 3.0, 10.0, 30.0, 100.0, 300.0, 1_000.0, 3_000.0];
+        for ms in lines.into_iter().filter(|it| (self.ms_min..=self.ms_max).contains(it)) {
+            let (_, y) = self.place((0.0, ms));
+            grid += &format!("<path class=\"axis\" d=\"M{PLOT_LEFT} {y:.1}H{PLOT_RIGHT}\"/>\n");
+            grid += &text("soft", "end", (PLOT_LEFT - VALUE_GAP, y + BASELINE), &format!("{ms} ms"));
+        }
+        grid
+    }
+}
+
+fn picture(height: f64, content: &str) -> String {
     let width = 2.0 * PANEL_WIDTH;
     format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" \
          height=\"{height}\" role=\"img\">\n<style>\n{STYLE}\n</style>\n\
-         <rect class=\"paper\" width=\"{width}\" height=\"{height}\"/>\n{panels}</svg>\n"
+         <rect class=\"paper\" width=\"{width}\" height=\"{height}\"/>\n{content}</svg>\n"
     )
 }
 
@@ -98,6 +191,19 @@ mod tests {
             assert!(picture.contains(text), "{text} is missing: {picture}");
         }
         assert!(picture.contains("prefers-color-scheme: dark"));
+    }
+
+    #[test]
+    fn the_chart_has_every_measurement_inside_its_plot() {
+        let series = |name, point| Series { name, points: vec![point], samples: vec![(0.0, 0.0)] };
+        let both = [series("fast", (12_000.0, 0.2)), series("slow", (30.0, 900.0))];
+        let [fast, slow] = [0, 1].map(|it| Scale::of(&both).place(both[it].points[0]));
+        assert!(
+            [PLOT_LEFT, slow.0, fast.0, PLOT_RIGHT].is_sorted() && [PLOT_TOP, slow.1, fast.1, PLOT_BOTTOM].is_sorted()
+        );
+        let chart = throughput_and_latency(&["1 client".to_owned()], &both);
+        assert_eq!(chart.matches("<circle").count(), 4);
+        assert!(chart.contains(">slow<") && chart.contains(">1 client<") && !chart.contains("inf"), "{chart}");
     }
 
     #[test]

@@ -151,6 +151,9 @@ pub struct ComparedRow {
     pub reference_name: String,
     /// The measured value over the reference.
     pub ratio: Option<f64>,
+    /// The ratios of all runs, ascending. The other members are those of the median run. Empty after a single run.
+    #[serde(default)]
+    pub ratios: Vec<f64>,
     /// For example `≥ 0.9`. Empty if there is none.
     pub target: String,
     /// `None` without a ratio or without a target.

@@ -248,7 +248,7 @@ structures! {
     ChaosLanding { at_ms, took_ms, branch, failure }
     ComparedRows { rows }
     Comparison { date, build, profile, beside, machine, rows, runs }
-    ComparedRow { measure, unit, measured, reference, reference_name, ratio, target, met, command }
+    ComparedRow { measure, unit, measured, reference, reference_name, ratio, ratios, target, met, command }
     ComparedRun {
         system, all_awake, clients, seconds, operations, operations_per_second, operations_per_cpu_second, p50_ms,
         p99_ms, errors

@@ -4,12 +4,17 @@ use redlatch_client::answer::{ComparedRow, ComparedRun, Comparison};
 use redlatch_terminal::output;
 
 use super::{CLIENTS, ETCD, REDLATCH};
-use crate::bench::{load, number};
+use crate::bench::{load, number, svg};
 
 /// By how much redlatch's appends per second must exceed etcd's, for each of [`CLIENTS`].
-const RATE_TARGETS: [f64; 3] = [0.9, 1.2, 1.5];
+const RATE_TARGETS: [f64; 3] = [1.0, 1.3, 1.5];
 /// How much of this must remain while all processes work.
 const AWAKE_TARGET: f64 = 0.8;
+/// How much longer a stored count may take on a long journal than on a short one.
+pub(in crate::bench) const COUNT_TARGET: Target = Target::AtMost(1.5);
+/// The measures that the chart shows.
+const RATE: &str = "appends per second";
+const LATENCY: &str = "latency p50";
 
 /// The bound of a ratio.
 #[derive(Clone, Copy)]
@@ -55,10 +60,42 @@ pub(in crate::bench) fn row(
         reference: Some(reference),
         reference_name: reference_name.to_owned(),
         ratio,
+        ratios: Vec::new(),
         target: target.text(),
         met: ratio.and_then(|it| target.is_met(it)),
         command: String::new(),
     }
+}
+
+/// Combines the tables of an odd number of runs. Each row comes from the run with its median ratio.
+pub(super) fn medians(tables: Vec<Vec<ComparedRow>>) -> Vec<ComparedRow> {
+    let mut tables = Vec::from_iter(tables.into_iter().map(Vec::into_iter));
+    std::iter::from_fn(|| median(tables.iter_mut().filter_map(Iterator::next).collect())).collect()
+}
+
+fn median(mut rows: Vec<ComparedRow>) -> Option<ComparedRow> {
+    // A failed measurement has no ratio. The other runs must not hide it.
+    if rows.iter().any(|it| it.ratio.is_none()) {
+        rows.retain(|it| it.ratio.is_none());
+    }
+    let value = |it: &ComparedRow| it.ratio.or(it.measured).unwrap_or_default();
+    rows.sort_by(|a, b| value(a).total_cmp(&value(b)));
+    let count = rows.len();
+    let ratios = rows.iter().filter_map(|it| it.ratio).filter(|_| count > 1).collect();
+    Some(ComparedRow { ratios, ..rows.into_iter().nth(count / 2)? })
+}
+
+/// Draws throughput against latency: the values of the table as lines, and each turn as a dot.
+pub(super) fn chart(comparison: &Comparison) -> String {
+    let marks = CLIENTS.map(number_of_clients);
+    let series = |name: &'static str, value: fn(&ComparedRow) -> Option<f64>| {
+        let cell = |measure: String| comparison.rows.iter().find(|it| it.measure == measure).and_then(value);
+        let point = |mark| cell(format!("{RATE}, {mark}")).zip(cell(format!("{LATENCY}, {mark}")));
+        let turns = comparison.runs.iter().filter(|it| it.system == name && !it.all_awake);
+        let samples = turns.map(|it| (it.operations_per_second, it.p50_ms)).collect();
+        svg::Series { name, points: marks.iter().map_while(point).collect(), samples }
+    };
+    svg::throughput_and_latency(&marks, &[series(REDLATCH, |it| it.measured), series(ETCD, |it| it.reference)])
 }
 
 /// The rows about appends, from the runs of both systems.
@@ -66,12 +103,12 @@ pub(super) fn beside_etcd(runs: &[ComparedRun]) -> Vec<ComparedRow> {
     let rate = |it: &ComparedRun| it.operations_per_second;
     let mut rows = Vec::new();
     for (clients, target) in CLIENTS.into_iter().zip(RATE_TARGETS) {
-        let measure = format!("appends per second, {}", number_of_clients(clients));
+        let measure = format!("{RATE}, {}", number_of_clients(clients));
         let target = Target::AtLeast(target);
         rows.push(compared(runs, clients, measure, "/s", rate, target));
     }
     for clients in CLIENTS {
-        let measure = format!("latency p50, {}", number_of_clients(clients));
+        let measure = format!("{LATENCY}, {}", number_of_clients(clients));
         let target = match clients {
             1 => Target::AtMost(1.2),
             _ => Target::Open,
@@ -82,6 +119,9 @@ pub(super) fn beside_etcd(runs: &[ComparedRun]) -> Vec<ComparedRow> {
         let measure = format!("appends per CPU second, {}", number_of_clients(clients));
         let rate = |it: &ComparedRun| it.operations_per_cpu_second;
         rows.push(compared(runs, clients, measure, "", rate, Target::Open));
+    }
+    if !runs.iter().any(|it| it.all_awake) {
+        return rows;
     }
     for clients in CLIENTS {
         let ratio = |all_awake| {
@@ -127,7 +167,7 @@ fn mean(runs: &[ComparedRun], system: &str, all_awake: bool, clients: u16, value
 }
 
 /// The rows that take longer than all others together.
-pub(super) fn of_other_commands() -> [ComparedRow; 5] {
+pub(super) fn of_other_commands() -> [ComparedRow; 8] {
     let row = |measure: &str, target: &str, command: &str| ComparedRow {
         measure: measure.to_owned(),
         unit: String::new(),
@@ -135,16 +175,21 @@ pub(super) fn of_other_commands() -> [ComparedRow; 5] {
         reference: None,
         reference_name: String::new(),
         ratio: None,
+        ratios: Vec::new(),
         target: target.to_owned(),
         met: None,
         command: command.to_owned(),
     };
     let (growth, repository) = ("redlatch bench growth", "redlatch bench repository");
+    let count = "redlatch bench growth --count";
     [
         row("landing with 50,000 files, over few", "≤ 1.3", repository),
         row("landing after 10,000 landings, over the first", "≤ 1.3", repository),
         row("memory at 1 M terminal actions over 10 k", "≤ 1.2", growth),
         row("restart at 1 M terminal actions over 10 k", "≤ 3", growth),
+        row("a repeated autonomy at 1 M leaves over 10 k", &COUNT_TARGET.text(), count),
+        row("a runner's restart at 1 M leaves over 10 k", &COUNT_TARGET.text(), count),
+        row("idle leaves in a simulated hour after a landing", "≤ 10", "redlatch-sim --scenario idle --seed 1"),
         row("make demo from nothing, two cores", "≤ 20 minutes", "time make demo"),
     ]
 }
@@ -168,6 +213,9 @@ pub(super) fn text(comparison: &Comparison) -> String {
         ("disk", machine.disk.clone()),
         ("load before", machine.load_before.to_string()),
     ]));
+    if comparison.rows.iter().all(|it| it.ratios.is_empty()) {
+        text.push_str("\nThis is one run. A target counts as met only by the median of three: add --median.\n");
+    }
     for run in comparison.runs.iter().filter(|it| !it.errors.is_empty()) {
         let place = format!("{}, {}", run.system, number_of_clients(run.clients));
         let errors = load::error_text(&run.errors);
@@ -180,11 +228,15 @@ fn cells(row: &ComparedRow) -> Vec<String> {
     let value = |value: Option<f64>| value.map(|it| number(it) + &row.unit);
     let reference = value(row.reference).map(|it| format!("{it} ({})", row.reference_name));
     let met = row.met.map(|met| if met { "yes" } else { "no" });
+    let range = match row.ratios[..] {
+        [lowest, .., highest] => format!(" ({lowest:.2} to {highest:.2})"),
+        _ => String::new(),
+    };
     vec![
         row.measure.clone(),
         value(row.measured).unwrap_or_else(|| format!("see {}", row.command)),
         reference.unwrap_or_default(),
-        row.ratio.map(|it| format!("{it:.2}")).unwrap_or_default(),
+        row.ratio.map(|it| format!("{it:.2}{range}")).unwrap_or_default(),
         row.target.clone(),
         met.unwrap_or_default().to_owned(),
     ]
@@ -220,15 +272,26 @@ mod tests {
             run(ETCD, false, 1, 600.0),
         ];
         let rows = beside_etcd(&runs);
-        assert_eq!(rows.len(), 12);
+        assert_eq!(rows.len(), 9);
         assert_eq!(rows[0].ratio, Some(1.0));
-        assert_eq!((rows[0].target.as_str(), rows[0].met), ("≥ 0.9", Some(true)));
+        assert_eq!((rows[0].target.as_str(), rows[0].met), ("≥ 1", Some(true)));
         // Without a run, there is no ratio, and no target counts as met.
         assert_eq!((rows[1].ratio, rows[1].met), (None, None));
         runs.push(run(REDLATCH, true, 1, 500.0));
         runs.push(run(ETCD, true, 1, 1_000.0));
         assert_eq!(beside_etcd(&runs)[9].ratio, Some(0.5));
         assert_eq!(beside_etcd(&runs)[9].met, Some(false));
+    }
+
+    #[test]
+    fn only_the_median_of_complete_runs_meets_a_target() {
+        let shown = |runs: [(f64, f64); 3]| {
+            let tables = runs.map(|(own, etcd)| vec![row("rate", "", own, (etcd, ETCD), Target::AtLeast(1.3))]);
+            cells(&medians(tables.into())[0])[1..].join("|")
+        };
+        assert_eq!(shown([(6.0, 2.0), (4.0, 4.0), (2.4, 2.0)]), "2.40|2.00 (etcd)|1.20 (1.00 to 3.00)|≥ 1.3|no");
+        assert_eq!(shown([(3.0, 2.0), (4.0, 4.0), (4.0, 2.0)]), "3.00|2.00 (etcd)|1.50 (1.00 to 2.00)|≥ 1.3|yes");
+        assert_eq!(shown([(3.0, 2.0), (0.0, 4.0), (4.0, 2.0)]), "0.00|4.00 (etcd)||≥ 1.3|");
     }
 
     #[test]

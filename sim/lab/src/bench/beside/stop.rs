@@ -1,4 +1,4 @@
-//! Compares REDs on a saturated journal with REDs on an idle one.
+//! Compares REDs on a saturated journal with REDs on an idle one, and with bare syncs of the same disk.
 //!
 //! ```text
 //!   officer signs ─▶ sentinel signs ─┬─▶ a node has latched ─▶ a client has read the latch
@@ -8,11 +8,16 @@
 //! The times between the processes come from their logs. All of them read the clock of one machine.
 
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::Path;
 use std::time::Duration;
 
 use redlatch_client::Failure;
 use redlatch_client::answer::ComparedRow;
 use redlatch_link::exit::ExitCode;
+use redlatch_link::file::FileError;
+use redlatch_link::world::{self, Monotonic};
 use redlatch_terminal::{Common, output};
 
 use super::rows::{Target, row};
@@ -23,7 +28,10 @@ use crate::bench::{append, log, median, ms, red};
 
 /// REDs per second. Two runs raise fewer REDs than an organism allows. Each run measures about 56, which are too few for
 /// a p99, so the longest one counts.
-const REDS_PER_SECOND: f64 = 7.0;
+const REDS_PER_SECOND: u32 = 7;
+
+/// What a bare sync appends to its file: about the size of a RED.
+const SYNC_BYTES: usize = 512;
 
 /// Seconds that the clients of the load get to connect.
 const LOAD_START_S: u32 = 3;
@@ -49,12 +57,19 @@ struct Stops {
     latched: Vec<Duration>,
     /// From the sentinel's signature to the stored HOLD.
     held: Vec<Duration>,
+    /// As many bare syncs, in the same seconds.
+    synced: Vec<Duration>,
 }
 
 pub(super) async fn rows(organism: &Organism, own: &Common) -> Result<Vec<ComparedRow>, Failure> {
     organism.lower_priority(&YIELDING, YIELDING_NICENESS)?;
-    let load = Load { rate: Some(REDS_PER_SECOND), ..closed_loop(8) };
-    let raise = async || load::run(&load, red::clients(own, load.clients).await?, "red").await;
+    let load = Load { rate: Some(REDS_PER_SECOND.into()), ..closed_loop(8) };
+    let raise = async || {
+        let (clients, path) = (red::clients(own, load.clients).await?, organism.folder().join("bare-syncs"));
+        let (read, synced) = tokio::join!(load::run(&load, clients, "red"), bare_syncs(&path, &load));
+        red::until_complete(own).await?;
+        Ok::<_, Failure>((read?, synced.map_err(FileError::io("sync", &path))?))
+    };
     let idle = Stops::last(organism, raise().await?);
 
     let appending = Load { seconds: load.seconds + LOAD_START_S, ..closed_loop(CLIENTS[2]) };
@@ -78,17 +93,50 @@ fn compare(saturated: &Stops, idle: &Stops) -> Vec<ComparedRow> {
     if !errors.is_empty() {
         output::note(&format!("some REDs were not latched: {}", errors.join(", ")));
     }
+    let checked = |row: ComparedRow| match errors.is_empty() {
+        true => row,
+        false => ComparedRow { ratio: None, met: row.met.map(|_| false), ..row },
+    };
     let compared = |measure: &str, time: fn(&Stops) -> f64, target| {
-        let row = row(measure, " ms", time(saturated), (time(idle), "idle"), target);
-        ComparedRow { met: row.met.map(|met| met && errors.is_empty()), ..row }
+        checked(row(measure, " ms", time(saturated), (time(idle), "idle"), target))
+    };
+    let over_disk = |measure: &str, times: &[Duration]| {
+        let disk = (longest(&saturated.synced), "longest bare fdatasync");
+        checked(row(measure, " ms", longest(times), disk, Target::AtMost(2.0)))
     };
     vec![
-        compared("RED signed to latched at a node, saturated, longest", |it| longest(&it.latched), Target::AtMost(2.0)),
-        compared("RED signed to latched at a node, saturated, p50", |it| ms(median(it.latched.clone())), Target::Open),
+        compared("RED signed to latched at a node, saturated, longest", |it| longest(&it.latched), Target::Open),
+        compared("RED signed to latched at a node, saturated, p50", |it| p50(&it.latched), Target::AtMost(2.0)),
         compared("RED signed to latched, journal saturated, longest", |it| it.read.ms(1.0), Target::Open),
-        compared("RED signed to HOLD, saturated, longest", |it| longest(&it.held), Target::AtMost(1.5)),
-        compared("RED signed to HOLD, saturated, p50", |it| ms(median(it.held.clone())), Target::AtMost(1.5)),
+        compared("RED signed to HOLD, saturated, longest", |it| longest(&it.held), Target::Open),
+        compared("RED signed to HOLD, saturated, p50", |it| p50(&it.held), Target::AtMost(1.5)),
+        over_disk("longest RED to latch over the disk, saturated", &saturated.latched),
+        over_disk("longest RED to HOLD over the disk, saturated", &saturated.held),
     ]
+}
+
+/// Times one `fdatasync` for each RED of the load. Each begins midway between two REDs, so that it does not wait for theirs.
+async fn bare_syncs(path: &Path, load: &Load) -> io::Result<Vec<Duration>> {
+    let (file, begun, mut times) = (File::create(path)?, Monotonic::now(), Vec::new());
+    let interval = Duration::from_secs(1) / REDS_PER_SECOND;
+    for number in 0..(load.warmup + load.seconds) * REDS_PER_SECOND {
+        world::sleep_until(begun.plus(interval * number + interval / 2)).await;
+        let mut file = file.try_clone()?;
+        let sync = move || {
+            file.write_all(&[1; SYNC_BYTES])?;
+            let begun = Monotonic::now();
+            file.sync_data().map(|()| begun.elapsed())
+        };
+        let time = world::blocking(sync).await?;
+        if number >= load.warmup * REDS_PER_SECOND {
+            times.push(time);
+        }
+    }
+    Ok(times)
+}
+
+fn p50(times: &[Duration]) -> f64 {
+    ms(median(times.to_vec()))
 }
 
 fn longest(times: &[Duration]) -> f64 {
@@ -97,7 +145,7 @@ fn longest(times: &[Duration]) -> f64 {
 
 impl Stops {
     /// Adds the times in the logs to the last run.
-    fn last(organism: &Organism, read: Measured) -> Stops {
+    fn last(organism: &Organism, (read, synced): (Measured, Vec<Duration>)) -> Stops {
         let signed = first_times(&organism.log("sentinel"), SIGNED);
         let count = usize::try_from(read.latencies.len()).unwrap_or(usize::MAX);
         let since_signed = |log: &str, step| {
@@ -108,7 +156,12 @@ impl Stops {
             signed.iter().rev().take(count).map(time).collect::<Option<_>>().unwrap_or_default()
         };
         let nodes = ["n1", "n2", "n3"].map(|it| organism.log(it)).concat();
-        Stops { latched: since_signed(&nodes, LATCHED), held: since_signed(&organism.log("actuator"), HELD), read }
+        Stops {
+            latched: since_signed(&nodes, LATCHED),
+            held: since_signed(&organism.log("actuator"), HELD),
+            read,
+            synced,
+        }
     }
 }
 
@@ -147,6 +200,20 @@ async fn append_at_low_priority(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn compares_the_median_with_idle_and_the_longest_with_the_loaded_disk() {
+        let stops = |times: [[u64; 3]; 3]| {
+            let [latched, held, synced] = times.map(|it| it.map(Duration::from_secs).to_vec());
+            let latencies = hdrhistogram::Histogram::new(3).expect("a precision");
+            Stops { read: Measured { latencies, errors: BTreeMap::new(), seconds: 1.0 }, latched, held, synced }
+        };
+        let (mut saturated, idle) = (stops([[4, 4, 30], [1, 1, 5], [1, 1, 10]]), stops([[2; 3], [1; 3], [1; 3]]));
+        let judged = Vec::from_iter(compare(&saturated, &idle).iter().filter_map(|it| it.ratio.zip(it.met)));
+        assert_eq!(judged, [(2.0, true), (1.0, true), (3.0, false), (0.5, true)]);
+        saturated.read.errors.insert("not_latched".to_owned(), 1.into());
+        assert!(compare(&saturated, &idle).iter().all(|it| it.ratio.is_none() && it.met != Some(true)));
+    }
 
     #[test]
     fn the_earliest_record_of_a_red_counts() {

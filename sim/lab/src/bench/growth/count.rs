@@ -1,0 +1,104 @@
+//! `redlatch bench growth --count`: times a repeated `autonomy` and a runner's restart, on a short and on a long journal.
+//!
+//! The runner reads every leaf, which would slow the other measures of growth. So this part has its own organism.
+
+use std::time::Duration;
+
+use redlatch_admin::found::init::Shape;
+use redlatch_client::Failure;
+use redlatch_client::answer::ComparedRow;
+use redlatch_client::approve::Approve;
+use redlatch_client::propose::{Change, Terms};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_terminal::Common;
+use redlatch_terminal::output::note;
+
+use super::Measuring;
+use crate::bench::beside::rows::{COUNT_TARGET, row};
+use crate::bench::beside::until_witnessed;
+use crate::bench::decide::candidate::{redlatch, run};
+use crate::bench::load::{self, Load};
+use crate::bench::{append, log, median, ms};
+
+/// Leaves of the short journal.
+const FIRST_LEAVES: u64 = 10_000;
+/// Measured calls and restarts at each size.
+const ROUNDS: usize = 9;
+/// A few appends after the writers. Meanwhile the writers' commands expire, and leave the state.
+const SETTLE: Load = Load { clients: 1, rate: Some(2.0), seconds: 6, warmup: 0 };
+const RUNNER: &str = "runner";
+/// The runner's log record of its first proven count.
+const COUNTED: &str = "counted the cases";
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const STEP_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// The median times at one size of the journal.
+struct Times {
+    leaves: u64,
+    autonomy_ms: f64,
+    restart_ms: f64,
+}
+
+pub(super) async fn rows(leaves: u64, common: &Common) -> Result<Vec<ComparedRow>, Failure> {
+    let mut measuring = Measuring::start(&Shape::for_benchmarks()?.with_checks(Vec::new()), common).await?;
+    measuring.set_evidence_rule().await?;
+    let (short, long) = (measuring.count_times(FIRST_LEAVES).await?, measuring.count_times(leaves).await?);
+    let compared = |measure: &str, time: fn(&Times) -> f64| {
+        let (measure, reference) = (format!("{measure} at {} leaves", long.leaves), format!("{} leaves", short.leaves));
+        row(measure, " ms", time(&long), (time(&short), &reference), COUNT_TARGET)
+    };
+    Ok(vec![compared("a repeated autonomy", |it| it.autonomy_ms), compared("a runner's restart", |it| it.restart_ms)])
+}
+
+impl Measuring {
+    /// Without the rule, neither the tool nor the runner reads a leaf.
+    async fn set_evidence_rule(&self) -> Result<(), Failure> {
+        let (change, terms) =
+            (Change::Evidence(Default::default()), Terms { ttl: STEP_TIMEOUT.as_secs(), event_id: None });
+        let client = |name| self.common.client(name).map(|it| it.with_reporter(Default::default()));
+        let intent = client("operator")?.propose(&change, terms).await?.answer.intent;
+        let request = Approve { intent, wait: STEP_TIMEOUT, event_id: None };
+        client("approver")?.approve(&request, |_: &_, _: &_| Ok(true)).await.map(drop)
+    }
+
+    async fn count_times(&mut self, wanted: u64) -> Result<Times, Failure> {
+        // Each action has two leaves.
+        self.write_actions(wanted.saturating_sub(self.leaves().await?).div_ceil(2)).await?;
+        load::run(&SETTLE, append::clients(&self.common, SETTLE.clients).await?, "settle").await?;
+        let (leaves, first) = (self.leaves().await?, self.time_autonomy().await?);
+        note(&format!("the first autonomy at {leaves} leaves took {:.0} ms", ms(first)));
+        until_witnessed(&self.common).await?;
+        let (mut calls, mut restarts) = (Vec::new(), Vec::new());
+        for _ in 0..ROUNDS {
+            restarts.push(self.time_runner().await?);
+            calls.push(self.time_autonomy().await?);
+        }
+        Ok(Times { leaves, autonomy_ms: ms(median(calls)), restart_ms: ms(median(restarts)) })
+    }
+
+    async fn leaves(&self) -> Result<u64, Failure> {
+        Ok(self.client.for_call().await?.signed_status().await?.record().tree_size)
+    }
+
+    async fn time_autonomy(&self) -> Result<Duration, Failure> {
+        let begun = Monotonic::now();
+        run("redlatch autonomy", redlatch(self.organism.folder(), &["autonomy"])?).await?;
+        Ok(begun.elapsed())
+    }
+
+    /// The time from the start of a killed runner to its proven count. It is ready for checks before that.
+    async fn time_runner(&mut self) -> Result<Duration, Failure> {
+        self.organism.kill(RUNNER).await?;
+        let (begun, started_at) = (Monotonic::now(), Duration::from_millis(world::now_unix_ms()));
+        self.organism.restart(RUNNER).await?;
+        while begun.elapsed() < STEP_TIMEOUT {
+            let log = self.organism.log(RUNNER);
+            if let Some(time) = log::records(&log, COUNTED).find_map(|it| it.time()?.checked_sub(started_at)) {
+                return Ok(time);
+            }
+            world::sleep(POLL_INTERVAL).await;
+        }
+        Err(Failure::new(ExitCode::Unavailable, "the runner has not counted the cases in time"))
+    }
+}
