@@ -388,6 +388,10 @@ fn a_check_survives_its_runner_and_the_leader_and_ends_with_a_red_or_a_change() 
     let (mut organism, clone) = checked_organism("outages", &["second"]);
     let commit = commit_held_test(&organism, &clone, "a");
     clone.run("land --wait 1").assert_exit(UNAVAILABLE, &["no runner takes the check test", "--waive test"]);
+    eventually("a verifier fetches the commit before its check", STEP_TIMEOUT, || {
+        let refs = organism.organism_folder().join("verifiers/v1/data/quarantine/sha1.git/refs/redlatch/candidate");
+        refs.join(&commit).exists().then_some(())
+    });
 
     let mut first = Runner::start(&organism, "runner", "runner");
     let mut landing = clone.landing("", "running on runner");

@@ -22,6 +22,7 @@ mod advice;
 mod approvals;
 mod ballot;
 mod confirmations;
+mod hints;
 mod parties;
 mod progress;
 mod support;
@@ -120,6 +121,7 @@ pub(crate) async fn coordinate<E: Engine>(context: Arc<NodeContext<E>>, parties:
     let mut running: BTreeMap<IntentDigest, Running> = BTreeMap::new();
     let mut paused = PausedSteps::new();
     let mut advice = AdviceRequests::default();
+    let mut hints = hints::Hints::default();
     let wake = Arc::new(Notify::new());
     loop {
         applied_positions.borrow_and_update();
@@ -127,6 +129,7 @@ pub(crate) async fn coordinate<E: Engine>(context: Arc<NodeContext<E>>, parties:
             stop_ended_ballots(&context, &mut running);
             start_due_steps(&context, &parties, (&mut running, &mut paused), &wake);
             advice.start_due(&context, &parties);
+            context.raft.read(|state| hints.take_due(&state.authority)).iter().for_each(|it| parties.prefetch(it));
         } else if !running.is_empty() || !paused.is_empty() || !advice.is_empty() {
             advice.stop();
             running.values().for_each(|it| it.task.abort());

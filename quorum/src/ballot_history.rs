@@ -66,6 +66,8 @@ enum KnownBallots {
     All(Vec<Arc<FrozenIntent>>),
     /// Ballots whose vote was opened.
     Opened,
+    /// No ballots, because no evaluator reads their counts.
+    Unneeded,
 }
 
 /// Collects what evaluators need to vote on the intent.
@@ -77,6 +79,15 @@ pub(crate) fn case<S: Store>(
 ) -> Result<Case, StorageError> {
     let known = KnownBallots::All(active_evaluations.begin(&frozen));
     read_case(store, &known, frozen, nonce)
+}
+
+/// Like [`case`], for evaluators that do not read earlier ballots. Counting them reads up to 4,000 rows.
+pub(crate) fn case_without_history<S: Store>(
+    store: &S,
+    frozen: Arc<FrozenIntent>,
+    nonce: Digest,
+) -> Result<Case, StorageError> {
+    read_case(store, &KnownBallots::Unneeded, frozen, nonce)
 }
 
 /// Collects what evaluators need to advise persons on the intent. Leaves out sealed votes: advice is shown at once, and
@@ -170,6 +181,9 @@ fn count_history(
     frozen: &FrozenIntent,
     known: &KnownBallots,
 ) -> Result<BallotHistory, StorageError> {
+    if matches!(known, KnownBallots::Unneeded) {
+        return Ok(BallotHistory::default());
+    }
     let [proposer, resource] = BallotKey::all(frozen);
     let (proposer_hour, proposer_day) = count_hour_and_day(view, proposer, frozen, known)?;
     let (resource_hour, resource_day) = count_hour_and_day(view, resource, frozen, known)?;

@@ -24,6 +24,7 @@ use tonic::{Request, Response, Status};
 
 use crate::ballot_history;
 use crate::ceremony::CeremonyRunner;
+use crate::evaluate::Upcoming;
 use crate::metrics::{Round, VerifierMetrics};
 use crate::peers::Boots;
 use crate::signer::advice::Advice;
@@ -45,6 +46,8 @@ pub(crate) enum Call {
     Findings,
     /// Advises persons on an intent that they decide.
     Advise,
+    /// Names a landing that may soon be frozen.
+    Prefetch,
     /// Cosigns a head of the journal.
     Witness,
     /// The claim of a peer's boot.
@@ -57,9 +60,14 @@ pub(crate) enum Call {
 /// The role that may make a call. All other roles are denied.
 pub(crate) const fn allowed_role(call: Call) -> Role {
     match call {
-        Call::Key | Call::Ballot | Call::Open | Call::Sign | Call::Findings | Call::Advise | Call::Witness => {
-            Role::Node
-        }
+        Call::Key
+        | Call::Ballot
+        | Call::Open
+        | Call::Sign
+        | Call::Findings
+        | Call::Advise
+        | Call::Prefetch
+        | Call::Witness => Role::Node,
         Call::Boot | Call::Ceremony => Role::Verifier,
         Call::Last => Role::Operator,
     }
@@ -72,6 +80,8 @@ pub(crate) const CONNECTING_ROLES: [Role; 3] = [Role::Node, Role::Verifier, Role
 const CALLS_PER_CALLER_MAX: usize = 128;
 /// Largest request, in bytes. A ballot contains the intent twice: itself, and in its freeze receipt.
 const CALL_BYTES_MAX: usize = 1 << 20;
+/// Most evidence files of one early fetch.
+const HINTED_FILES_MAX: usize = 16;
 /// Time that calls get to finish after the evaluators' deadline, when the process stops.
 const DRAIN_MARGIN: Duration = Duration::from_secs(5);
 
@@ -144,6 +154,17 @@ async fn run_to_completion<T: Send + 'static>(
         call.await
     };
     world::spawn(call).await.map_err(|_| NoAnswer::Unavailable.status("the call failed"))
+}
+
+/// Reads a node's hint, with a bounded number of evidence files.
+fn upcoming(hint: v1::PrefetchRequest) -> Option<Upcoming> {
+    let evidence = hint.evidence.into_iter().take(HINTED_FILES_MAX).map(|it| it.try_into().ok().map(Digest));
+    Some(Upcoming {
+        repository: hint.repository.parse().ok()?,
+        repository_url: None,
+        candidate: hint.candidate,
+        evidence: evidence.collect::<Option<_>>()?,
+    })
 }
 
 /// Converts an answer for the wire.
@@ -269,6 +290,14 @@ impl<S: Store> Verifier for VerifierService<S> {
         let (signer, asked) = (Arc::clone(&self.0.signer), request.into_inner());
         let advise = async move { signer.advise(&asked.intent, &asked.freeze_receipt).await };
         advised(run_to_completion(call_permit, advise).await?).map(Response::new)
+    }
+
+    async fn prefetch(&self, request: Request<v1::PrefetchRequest>) -> Result<Response<v1::PrefetchResponse>, Status> {
+        check_role(&request, Call::Prefetch)?;
+        let landing = upcoming(request.into_inner());
+        let landing = landing.ok_or_else(|| NoAnswer::Invalid.status("the repository or a digest is malformed"))?;
+        self.0.signer.prefetch(landing).await;
+        Ok(Response::new(v1::PrefetchResponse {}))
     }
 
     async fn witness(&self, request: Request<v1::WitnessRequest>) -> Result<Response<v1::WitnessResponse>, Status> {

@@ -35,8 +35,8 @@ use redlatch_service::failpoint;
 use redlatch_service::logs::INTENT_ID;
 use redlatch_service::store::Store;
 use redlatch_service::stored_state::StoredState;
-use redlatch_types::records::{ConstitutionV1, FindingsV1, SealSheetV1};
-use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, VerifierId};
+use redlatch_types::records::{ConstitutionV1, FindingsV1, SealSheetV1, Text};
+use redlatch_types::{Canonical, Digest, IntentDigest, Name, Refusal, VerifierId};
 use tokio::sync::Mutex;
 
 use self::advice::AdviceMemory;
@@ -44,7 +44,7 @@ use crate::alarm::{Alarm, FatalCause, StopOnPanic};
 use crate::ballot_history;
 use crate::current_trust::CurrentTrust;
 use crate::driver::{self, BallotWriter};
-use crate::evaluate::{Case, Panel};
+use crate::evaluate::{Case, Panel, Upcoming};
 use crate::freeze;
 use crate::metrics::{BallotProgress, VerifierMetrics};
 use crate::store::{self, NewFindings, StorageError};
@@ -94,6 +94,8 @@ struct SignerState {
     constitution: Option<Arc<ConstitutionV1>>,
     /// The only repositories that the evaluators can judge. `None` if they can judge all.
     judged: Option<Vec<String>>,
+    /// Path or URL of each repository that persons have added.
+    added: BTreeMap<Name, Text>,
 }
 
 /// Votes and signs for this verifier.
@@ -145,8 +147,14 @@ pub(crate) struct SignerParts<S> {
 impl<S: Store> Signer<S> {
     pub(crate) fn new(parts: SignerParts<S>) -> Signer<S> {
         parts.metrics.set_boot(parts.verifier.generation());
-        let state =
-            SignerState { verifier: parts.verifier, rng: parts.rng, public: None, constitution: None, judged: None };
+        let state = SignerState {
+            verifier: parts.verifier,
+            rng: parts.rng,
+            public: None,
+            constitution: None,
+            judged: None,
+            added: BTreeMap::new(),
+        };
         Signer {
             writer: BallotWriter::new(parts.store.clone(), parts.vault),
             store: parts.store,
@@ -188,6 +196,7 @@ impl<S: Store> Signer<S> {
             self.metrics.set_key_epoch(terms.quorum_key().map(|key| key.epoch));
             state.constitution = Some(Arc::new(trust.in_force().constitution.clone()));
             state.judged = self.panel.repositories(&trust.in_force().repositories);
+            state.added.clone_from(&trust.in_force().repositories);
             state.verifier.adopt(terms, share);
             let epoch = trust.in_force().autonomy_epoch;
             state.verifier.observe_epoch(epoch);
@@ -203,6 +212,13 @@ impl<S: Store> Signer<S> {
     /// The only repositories that this verifier can judge. `None` if it can judge all.
     pub(crate) async fn judged_repositories(&self) -> Option<Vec<String>> {
         self.state.lock().await.ok()?.judged.clone()
+    }
+
+    /// Begins to fetch a landing that may soon be frozen.
+    pub(crate) async fn prefetch(&self, landing: Upcoming) {
+        if let Ok(state) = self.state.lock().await {
+            self.panel.prefetch(Upcoming { repository_url: state.added.get(&landing.repository).cloned(), ..landing });
+        }
     }
 
     /// Whether this verifier can vote now.
@@ -388,8 +404,12 @@ impl<S: Store> Signer<S> {
         let (store, frozen) = (self.store.clone(), Arc::clone(frozen));
         let active_evaluations = Arc::clone(&self.active_evaluations);
         let constitution = self.state.lock().await?.constitution.clone();
+        let reads_history = self.panel.reads_history();
         let case = world::blocking(move || {
-            let case = ballot_history::case(&store, &active_evaluations, frozen, nonce)?;
+            let case = match reads_history {
+                true => ballot_history::case(&store, &active_evaluations, frozen, nonce)?,
+                false => ballot_history::case_without_history(&store, frozen, nonce)?,
+            };
             ballot_history::with_rules(&store, case, constitution.as_deref())
         })
         .await;

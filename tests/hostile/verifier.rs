@@ -254,6 +254,10 @@ impl Verifier for LyingVerifier {
         self.for_nodes.clone().advise(request.into_inner()).await
     }
 
+    async fn prefetch(&self, request: Request<v1::PrefetchRequest>) -> Result<Response<v1::PrefetchResponse>, Status> {
+        self.for_nodes.clone().prefetch(request.into_inner()).await
+    }
+
     async fn witness(&self, request: Request<v1::WitnessRequest>) -> Result<Response<v1::WitnessResponse>, Status> {
         self.for_nodes.clone().witness(request.into_inner()).await
     }

@@ -384,6 +384,15 @@ impl PartyClients {
         response(v1::VoterAnswer { result, opened_sheet: None })
     }
 
+    /// Tells all verifiers of a landing that may soon be frozen. Does not wait for them.
+    pub(super) fn prefetch(&self, hint: &v1::PrefetchRequest) {
+        for mut client in self.voters().filter_map(|it| self.client(&it)) {
+            let hint = hint.clone();
+            // A verifier that is down, or of an earlier build, fetches in its ballot.
+            world::spawn(async move { world::timeout(READ_DEADLINE, client.prefetch(hint)).await.is_ok() });
+        }
+    }
+
     /// Asks a witness to cosign a head. `None` if the witness was not reached or refuses.
     pub(crate) async fn witness(&self, witness: &VerifierId, request: v1::WitnessRequest) -> Option<WitnessAnswer> {
         use v1::witness_response::Result as Wire;

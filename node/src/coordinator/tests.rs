@@ -220,3 +220,20 @@ fn refuses_receipts_for_a_quorum_intent() {
     let outcome = Support::default().add_receipts(&world.state.authority, digest, &[]);
     assert_eq!(outcome, Err(Refusal::WrongVariant));
 }
+
+#[test]
+fn names_a_landing_to_the_verifiers_when_its_check_begins_and_when_it_passes() {
+    let (mut world, mut hints) = (World::with_check(), hints::Hints::default());
+    let mut evidence = |world: &World| {
+        Vec::from_iter(hints.take_due(&world.state.authority).into_iter().map(|it| it.evidence.concat()))
+    };
+    let proposal = world.proposal("agent", MAIN, 0, 1);
+    let request = world.request_check(&proposal);
+    world.ok(request);
+    assert_eq!(evidence(&world), [[0_u8; 0]]);
+    assert!(evidence(&world).is_empty());
+    let receipt = world.check_receipt(&proposal, RUNNER, |_| {});
+    world.ok(RawCommand::ReportCheck(receipt.clone()));
+    assert_eq!(evidence(&world), [receipt.evidence_digest().0]);
+    assert!(evidence(&world).is_empty());
+}

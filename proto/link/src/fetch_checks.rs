@@ -16,6 +16,10 @@ const SETTINGS: [&str; 9] = [
     "fetch.fsck.missingSpaceBeforeEmail=ignore",
 ];
 
+/// Options with which ssh keeps a connection for a minute after its last use, and soon notices a dead one. The caller adds
+/// a `ControlPath`.
+pub const KEEP_SSH_CONNECTION: &str = "-o ControlMaster=auto -o ControlPersist=60 -o ServerAliveInterval=3";
+
 /// Git's arguments for a checked `git fetch` with these options.
 pub fn checked_fetch<'a>(options: &[&'a str]) -> Vec<&'a str> {
     let mut arguments = SETTINGS.map(|setting| ["-c", setting]).concat();

@@ -79,6 +79,8 @@ impl<'a> Rebuild<'a> {
             _ if !self.contains(head, base).await? || !self.contains(onto, base).await? => {
                 return Err(BuildError::Conflict(format!("the change is based on {base}, which is not on the branch")));
             }
+            // The branch has not moved, and the head contains it. Git need not be asked again.
+            LandingMethod::Merge | LandingMethod::Rebase if base == onto && head != onto => head.clone(),
             _ if self.contains(onto, head).await? => return Err(BuildError::Empty),
             LandingMethod::Squash => self.squash().await?,
             _ if self.contains(head, onto).await? => head.clone(),

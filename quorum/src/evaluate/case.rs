@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use redlatch_ballot::FrozenIntent;
 use redlatch_types::records::{AutonomyGrantV1, BlockV1, CheckV1, ProtectionV1, SovereignActionIntentV1, Text};
-use redlatch_types::{Digest, PublicKey};
+use redlatch_types::{Digest, Name, PublicKey};
 
 /// One intent to judge. All of it is proven or this verifier's own data. Nothing relies on a single node.
 #[derive(Clone, Debug)]
@@ -61,6 +61,19 @@ impl Case {
     pub fn intent(&self) -> &SovereignActionIntentV1 {
         self.frozen.intent()
     }
+}
+
+/// A landing that may soon be frozen. This is one node's word, so it may only cause a fetch.
+#[derive(Clone, Debug)]
+pub struct Upcoming {
+    /// The repository.
+    pub repository: Name,
+    /// Its path or URL, if persons have added it. The verifier has proven this itself.
+    pub repository_url: Option<Text>,
+    /// Object id of the commit.
+    pub candidate: Vec<u8>,
+    /// Digests of the evidence files that exist so far.
+    pub evidence: Vec<Digest>,
 }
 
 /// Counts of this verifier's ballots in the hour and the day before the intent was frozen.

@@ -50,7 +50,7 @@ use redlatch_link::json;
 use redlatch_types::Name;
 use redlatch_types::records::{ActionClass, FindingV1, Text, VoteVerdict};
 
-pub use case::{BallotCount, BallotHistory, Case};
+pub use case::{BallotCount, BallotHistory, Case, Upcoming};
 pub use panel::Panel;
 
 /// Most sentences in one finding.
@@ -80,6 +80,16 @@ pub trait Evaluator: Send + Sync + 'static {
 
     /// The time that this evaluator gets, if it differs from that of the others.
     fn deadline(&self) -> Option<Duration> {
+        None
+    }
+
+    /// Whether this evaluator reads [`Case::past`]. If no evaluator does, the verifier does not count its ballots.
+    fn reads_history(&self) -> bool {
+        true
+    }
+
+    /// Fetches a landing before its ballot. `None` if this evaluator fetches nothing.
+    fn prefetch<'a>(&'a self, _landing: &'a Upcoming) -> Option<BoxFuture<'a, Result<(), String>>> {
         None
     }
 

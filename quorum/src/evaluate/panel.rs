@@ -13,11 +13,15 @@ use redlatch_types::records::{ActionClass, FindingV1, FindingsV1, LandingMethod,
 use redlatch_types::{Name, VerifierId};
 use tokio::sync::Semaphore;
 
-use super::{Case, Evaluator, Report};
+use super::{Case, Evaluator, Report, Upcoming};
 use crate::metrics::VerifierMetrics;
 
 /// Intents of one kind that are evaluated at the same time. Each evaluator's memory is limited, so this limits the total.
 const CONCURRENT_INTENTS_MAX: usize = 16;
+/// Most early fetches that run or wait. Further hints are ignored.
+const PREFETCHES_MAX: usize = 8;
+/// How long a failed early fetch keeps its slot. This limits the useless fetches that a dishonest node can cause.
+const PREFETCH_FAILURE_PAUSE: Duration = Duration::from_secs(60);
 
 /// All evaluators of a verifier.
 #[derive(Clone)]
@@ -31,6 +35,7 @@ pub struct Panel {
     slots: Arc<Semaphore>,
     /// For changes of the organism, so that a reset never waits behind slow evaluations of landings.
     governance_slots: Arc<Semaphore>,
+    prefetch_slots: Arc<Semaphore>,
 }
 
 impl Panel {
@@ -43,6 +48,7 @@ impl Panel {
             deadline,
             slots: Arc::new(Semaphore::new(CONCURRENT_INTENTS_MAX)),
             governance_slots: Arc::new(Semaphore::new(CONCURRENT_INTENTS_MAX)),
+            prefetch_slots: Arc::new(Semaphore::new(PREFETCHES_MAX)),
         }
     }
 
@@ -76,6 +82,31 @@ impl Panel {
         let all = self.classes.values().flatten().chain(&self.evaluators);
         let names: BTreeSet<Name> = all.map(|it| it.name()).collect();
         names.into_iter()
+    }
+
+    /// Whether any evaluator reads the counts of earlier ballots.
+    pub(crate) fn reads_history(&self) -> bool {
+        self.classes.values().flatten().chain(&self.evaluators).chain(&self.builder).any(|it| it.reads_history())
+    }
+
+    /// Fetches a landing in the background, if a slot is free. Returns whether one was.
+    pub(crate) fn prefetch(&self, landing: Upcoming) -> bool {
+        let Ok(slot) = Arc::clone(&self.prefetch_slots).try_acquire_owned() else {
+            return false;
+        };
+        let (evaluators, deadline) = (self.evaluators_of(ActionClass::Land).to_vec(), self.deadline);
+        world::spawn(async move {
+            let _slot = slot;
+            // All evaluators that fetch candidates share their clones.
+            let Some(fetch) = evaluators.iter().find_map(|it| it.prefetch(&landing)) else {
+                return;
+            };
+            if let Err(fault) = world::timeout(deadline, fetch).await.unwrap_or_else(|late| Err(late.to_string())) {
+                tracing::debug!(fault, "cannot fetch a landing early; its ballot will fetch it");
+                world::sleep(PREFETCH_FAILURE_PAUSE).await;
+            }
+        });
+        true
     }
 
     /// The evaluators for a class of actions.
@@ -223,6 +254,15 @@ mod tests {
                 }
             })
         }
+    }
+
+    #[tokio::test]
+    async fn ignores_hints_beyond_the_limit() {
+        let panel = Panel::new(Vec::new(), Duration::from_secs(1));
+        let repository = "repo".parse().expect("a name");
+        let landing = Upcoming { repository, repository_url: None, candidate: vec![1; 20], evidence: Vec::new() };
+        // The runtime has one thread, so no fetch ends meanwhile.
+        assert_eq!((0..100).filter(|_| panel.prefetch(landing.clone())).count(), PREFETCHES_MAX);
     }
 
     #[tokio::test]

@@ -18,7 +18,7 @@ use redlatch_types::{Digest, Name};
 use serde::{Deserialize, Serialize};
 
 use super::git::{GitConfig, Quarantine, Symlinks};
-use super::{Case, Evaluator, Report};
+use super::{Case, Evaluator, Report, Upcoming};
 
 /// One section `[evaluate.repositories.NAME]`: what differs from `[evaluate.git]` for this repository.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -100,6 +100,11 @@ impl Repositories {
         self.first.git.repository.is_empty() && !self.first.git.has_only_hosts()
     }
 
+    /// Whether `[evaluate.git]` has the source of this repository.
+    fn is_first(&self, name: &Name) -> bool {
+        name.as_str() == self.first.git.repository || self.has_one_source()
+    }
+
     /// The repositories that have a source. `None` if all have the same one.
     fn with_source(&self, added: &BTreeMap<Name, Text>) -> Option<Vec<String>> {
         let first = Some(self.first.git.repository.as_str()).filter(|it| !it.is_empty());
@@ -161,9 +166,8 @@ impl PerRepository {
     }
 
     fn instance(&self, case: &Case) -> Result<Arc<dyn Evaluator>, String> {
-        let first = self.repositories.first.git.repository.as_str();
         let name = case.intent().payload.land().map(|it| &it.resource.repository);
-        let Some(name) = name.filter(|it| it.as_str() != first && !self.repositories.has_one_source()) else {
+        let Some(name) = name.filter(|it| !self.repositories.is_first(it)) else {
             return Ok(Arc::clone(&self.first));
         };
         let mut created = self.created.lock().unwrap_or_else(PoisonError::into_inner);
@@ -196,6 +200,19 @@ impl Evaluator for PerRepository {
 
     fn deadline(&self) -> Option<Duration> {
         self.first.deadline()
+    }
+
+    fn reads_history(&self) -> bool {
+        self.first.reads_history()
+    }
+
+    fn prefetch<'a>(&'a self, landing: &'a Upcoming) -> Option<BoxFuture<'a, Result<(), String>>> {
+        let (all, name) = (&self.repositories, &landing.repository);
+        let repository = match all.is_first(name) {
+            true => all.first.clone(),
+            false => all.open(name, landing.repository_url.as_ref()).ok()?,
+        };
+        Some(Box::pin(async move { repository.quarantine.prefetch(&landing.candidate, &landing.evidence).await }))
     }
 
     fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {

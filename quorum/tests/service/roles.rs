@@ -7,13 +7,14 @@ use tonic::Status;
 
 use crate::quorum::{Client, Quorum};
 
-const CALLS: [(&str, Role); 10] = [
+const CALLS: [(&str, Role); 11] = [
     ("key", Role::Node),
     ("ballot", Role::Node),
     ("open", Role::Node),
     ("sign", Role::Node),
     ("findings", Role::Node),
     ("advise", Role::Node),
+    ("prefetch", Role::Node),
     ("witness", Role::Node),
     ("boot", Role::Verifier),
     ("ceremony", Role::Verifier),
@@ -28,6 +29,7 @@ async fn call(client: &mut Client, name: &str) -> Result<(), Status> {
         "sign" => client.sign(v1::SignRequest::default()).await.map(drop),
         "findings" => client.findings(v1::FindingsRequest::default()).await.map(drop),
         "advise" => client.advise(v1::AdviseRequest::default()).await.map(drop),
+        "prefetch" => client.prefetch(v1::PrefetchRequest::default()).await.map(drop),
         "witness" => client.witness(v1::WitnessRequest::default()).await.map(drop),
         "boot" => client.boot(v1::BootRequest::default()).await.map(drop),
         "ceremony" => client.ceremony(v1::CeremonyRequest::default()).await.map(drop),
@@ -67,5 +69,5 @@ async fn each_call_accepts_only_its_own_role() {
             cells += 1;
         }
     }
-    assert_eq!(cells, 9 * 10);
+    assert_eq!(cells, 9 * 11);
 }

@@ -114,6 +114,7 @@ impl Pull {
                 announcement: self.worker.announcement(),
             };
             let has_duties = request.announcement.is_some() && !self.running.is_empty();
+            let asked_at = Monotonic::now();
             match self.worker.nodes().await.work(request, CALL_DEADLINE).await {
                 Ok(answer) => {
                     answered_at = Monotonic::now();
@@ -127,7 +128,9 @@ impl Pull {
                 Err(error) => self.leader.unmet(error.to_string()),
             }
             self.running_count.set(self.running.len());
-            world::sleep(POLL_INTERVAL).await;
+            // The leader lets the call of an idle runner wait for a job. That time counts as the pause.
+            let waited = if self.running.is_empty() { asked_at.elapsed() } else { Duration::ZERO };
+            world::sleep(POLL_INTERVAL.saturating_sub(waited)).await;
         }
     }
 

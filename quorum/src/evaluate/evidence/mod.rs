@@ -128,6 +128,10 @@ impl Evaluator for EvidenceEvaluator {
         class == ActionClass::Land
     }
 
+    fn reads_history(&self) -> bool {
+        false
+    }
+
     fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
         Box::pin(self.judge(case))
     }

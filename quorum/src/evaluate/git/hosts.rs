@@ -7,6 +7,7 @@ use std::path::{Component, Path, PathBuf};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use redlatch_link::fetch_checks::KEEP_SSH_CONNECTION;
 use redlatch_link::file::{self, FileError};
 use redlatch_link::setup::SetupFailure;
 use redlatch_link::{config, text};
@@ -73,7 +74,10 @@ impl HostConfig {
     }
 
     /// The variables with which git logs in. Other users could read an argument.
-    pub(super) fn variables(&self) -> Result<Vec<(&'static str, OsString)>, FileError> {
+    ///
+    /// Calls with the same `connection` share one ssh login. Its socket is in the clone. The path is relative, because an
+    /// absolute one could exceed the limit for sockets.
+    pub(super) fn variables(&self, connection: Option<&str>) -> Result<Vec<(&'static str, OsString)>, FileError> {
         let mut variables = Vec::new();
         if !self.token_file.as_os_str().is_empty() {
             let token = file::read_private(&self.token_file)?;
@@ -92,7 +96,9 @@ impl HostConfig {
             variables.push(("GIT_SSL_CAINFO", self.authority.clone().into()));
         }
         if !self.ssh_key.as_os_str().is_empty() {
-            let ssh = "ssh -o BatchMode=yes -o IdentitiesOnly=yes -i \"$SSH_KEY\"";
+            let kept =
+                connection.map(|it| format!(" {KEEP_SSH_CONNECTION} -o ControlPath={it}-%C")).unwrap_or_default();
+            let ssh = format!("ssh -o BatchMode=yes -o IdentitiesOnly=yes -i \"$SSH_KEY\"{kept}");
             variables.extend([("SSH_KEY", self.ssh_key.clone().into()), ("GIT_SSH_COMMAND", ssh.into())]);
         }
         Ok(variables)
@@ -127,9 +133,16 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let token_file = folder.path().join("token");
         file::create_file(&token_file, "\u{feff}secret\r\n".as_bytes(), Access::Private).unwrap();
-        let variables = HostConfig { token_file, ..host("https://git.example/") }.variables().unwrap();
+        let variables = HostConfig { token_file, ..host("https://git.example/") }.variables(None).unwrap();
         let header = format!("Authorization: Basic {}", BASE64_STANDARD.encode("x-access-token:secret"));
         assert!(variables.contains(&("GIT_CONFIG_VALUE_0", header.into())));
+    }
+
+    #[test]
+    fn only_a_named_ssh_connection_is_kept() {
+        let host = HostConfig { ssh_key: "key".into(), ..host("git@git.example:") };
+        let ssh = |connection| host.variables(connection).unwrap().pop().unwrap().1.into_string().unwrap();
+        assert!(ssh(Some("one")).contains("ControlPath=one-%C") && !ssh(None).contains("Control"));
     }
 
     #[test]

@@ -112,6 +112,10 @@ impl Evaluator for GitEvaluator {
         class == ActionClass::Land
     }
 
+    fn reads_history(&self) -> bool {
+        false
+    }
+
     fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
         Box::pin(self.judge(case))
     }

@@ -1,5 +1,6 @@
 //! Reads git objects, and checks the hash of each before its bytes are used.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -103,6 +104,9 @@ impl fmt::Debug for ObjectId {
 /// Requests after which a new process replaces git. Git keeps each pack mapped that it has read, and the kernel limits
 /// the number of mappings.
 const REQUESTS_MAX: u32 = 10_000;
+/// Most checked objects that stay in memory for each process, and the largest one in bytes.
+const CHECKED_MAX: usize = 32;
+const CHECKED_BYTES_MAX: usize = 16 << 10;
 
 /// Identifies a folder while a process works in it: device and inode. A folder that replaces it has another id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,6 +127,9 @@ pub(super) struct Objects {
     stdout: BufReader<ChildStdout>,
     git: Child,
     requests: u32,
+    /// Objects that have matched their ids, with their kinds. Several evaluators read the same commits and trees, and the
+    /// next landing reads them as its base.
+    checked: BTreeMap<(&'static str, ObjectId), Vec<u8>>,
     /// False from the start of a request until it has succeeded. Unread bytes would become the next reply.
     is_ready: bool,
 }
@@ -139,7 +146,16 @@ impl Objects {
             .map_err(GitFault::Start)?;
         let pipes = child.stdin.take().zip(child.stdout.take());
         let (stdin, stdout) = pipes.ok_or(GitFault::Unreadable("cat-file"))?;
-        Ok(Objects { format, clone, stdin, stdout: BufReader::new(stdout), git: child, requests: 0, is_ready: true })
+        Ok(Objects {
+            format,
+            clone,
+            stdin,
+            stdout: BufReader::new(stdout),
+            git: child,
+            requests: 0,
+            checked: BTreeMap::new(),
+            is_ready: true,
+        })
     }
 
     pub(super) fn format(&self) -> ObjectFormat {
@@ -174,6 +190,9 @@ impl Objects {
     /// The size of an object of this `kind`. Git reports it without proof, so it only decides whether to read the
     /// object.
     pub(super) async fn size(&mut self, kind: &'static str, id: &ObjectId) -> Result<u64, GitFault> {
+        if let Some(content) = self.checked.get(&(kind, id.clone())) {
+            return Ok(content.len() as u64);
+        }
         let size = self.ask("info", kind, id).await?;
         self.is_ready = true;
         Ok(size)
@@ -181,6 +200,9 @@ impl Objects {
 
     /// Reads an object and checks that its bytes match its id. Reads no byte of an object that is larger than `max`.
     pub(super) async fn read(&mut self, kind: &'static str, id: &ObjectId, max: u64) -> Result<Vec<u8>, GitFault> {
+        if let Some(content) = self.checked.get(&(kind, id.clone())).filter(|it| it.len() as u64 <= max) {
+            return Ok(content.clone());
+        }
         let size = self.ask("contents", kind, id).await?;
         if size > max {
             return Err(GitFault::TooLarge { kind, id: id.clone(), size, max });
@@ -193,6 +215,12 @@ impl Objects {
         content.pop();
         if self.format.id_of(kind, &content).as_ref() != Some(id) {
             return Err(GitFault::HashMismatch(id.clone()));
+        }
+        if content.len() <= CHECKED_BYTES_MAX {
+            if self.checked.len() == CHECKED_MAX {
+                self.checked.clear();
+            }
+            self.checked.insert((kind, id.clone()), content.clone());
         }
         self.is_ready = true;
         Ok(content)

@@ -7,6 +7,9 @@
 //!
 //! A few processes of git stay ready to read refs and objects. So an evaluation of a known candidate starts no process,
 //! and an evaluation of a new one only fetches.
+//!
+//! An early fetch brings the same refs with the same checks, before the ballot. It runs beside the fetches of ballots, and
+//! a ballot waits for it only if both need the same ref.
 
 use std::path::PathBuf;
 use std::sync::{MutexGuard, PoisonError};
@@ -27,6 +30,10 @@ const CANDIDATES: &str = "refs/redlatch/candidate/";
 const EVIDENCE: &str = "refs/redlatch/evidence/";
 /// The ref of the clone that has the branch which was fetched last.
 const BRANCH: &str = "refs/redlatch/branch";
+/// The kept ssh connection of the fetches for ballots.
+const BALLOT_CONNECTION: &str = "ssh-ballot";
+/// That of early fetches. Their failure then cannot end the fetch of a ballot.
+const EARLY_CONNECTION: &str = "ssh-early";
 /// Largest evidence file, in bytes.
 const EVIDENCE_BYTES_MAX: u64 = 64 * 1024;
 /// Most idle processes of git. Evaluators and ballots run at the same time, and each evaluation needs its own.
@@ -67,6 +74,21 @@ impl LandingRefs<'_> {
         let evidence = self.evidence.iter().map(evidence_ref);
         std::iter::once(candidate_ref(self.candidate)).chain(evidence)
     }
+
+    /// The refs that a clone lacks.
+    async fn missing_in(&self, objects: &mut Objects) -> Result<Vec<String>, GitFault> {
+        let (all, mut missing) = (Vec::from_iter(self.all()), Vec::new());
+        for reference in all {
+            if objects.resolve(&reference).await?.is_none() {
+                missing.push(reference);
+            }
+        }
+        Ok(missing)
+    }
+}
+
+fn refspecs(references: &[String]) -> Vec<String> {
+    references.iter().map(|it| format!("+{it}:{it}")).collect()
 }
 
 fn candidate_ref(id: &ObjectId) -> String {
@@ -82,8 +104,12 @@ pub struct Quarantine {
     config: QuarantineConfig,
     /// How to log in at the source.
     host: HostConfig,
-    /// Held while git changes a clone.
-    fetching: Mutex<()>,
+    /// Held while git changes a clone, except for an early fetch. Contains the refs of the last early fetch.
+    fetching: Mutex<Vec<String>>,
+    /// Lets early fetches run one at a time.
+    early_turn: Mutex<()>,
+    /// Held while git runs for an early fetch.
+    pub(super) early_fetch: Mutex<()>,
     /// Running processes that no evaluation uses.
     idle: std::sync::Mutex<Vec<Objects>>,
     pub(super) upkeep: Upkeep,
@@ -95,7 +121,9 @@ impl Quarantine {
         Quarantine {
             config,
             host: HostConfig::default(),
-            fetching: Mutex::new(()),
+            fetching: Mutex::default(),
+            early_turn: Mutex::default(),
+            early_fetch: Mutex::default(),
             idle: std::sync::Mutex::default(),
             upkeep: Upkeep::default(),
         }
@@ -159,20 +187,19 @@ impl Quarantine {
     /// of the landing. Returns the clone's objects, and the id to which the ref points.
     async fn fetch(&self, landing: LandingRefs<'_>, reference: &str) -> Result<(Objects, ObjectId), GitFault> {
         let format = landing.candidate.format();
-        let _guard = self.fetching.lock().await;
+        let early_refs = self.fetching.lock().await;
+        if landing.all().any(|it| early_refs.contains(&it)) {
+            drop(self.early_fetch.lock().await);
+        }
         let git = self.clone_of(format).await?;
         let mut objects = self.objects(&git, format)?;
         // The name determines the content, so a known ref never changes.
         if let Some(id) = objects.resolve(reference).await? {
             return Ok((objects, id));
         }
-        let others: Vec<String> = landing.all().filter(|it| it != reference).collect();
-        let mut missing = vec![reference.to_owned()];
-        for other in others {
-            if objects.resolve(&other).await?.is_none() {
-                missing.push(other);
-            }
-        }
+        let mut missing = landing.missing_in(&mut objects).await?;
+        missing.retain(|it| it != reference);
+        missing.insert(0, reference.to_owned());
         // Git fetches nothing if the source lacks one of the refs. Then each ref is fetched alone. Once the candidate
         // is there, the others are not tried together again.
         let is_new = missing.contains(&candidate_ref(landing.candidate));
@@ -185,14 +212,41 @@ impl Quarantine {
         Ok((objects, id.ok_or(GitFault::Unreadable("fetch"))?))
     }
 
+    /// Fetches the refs of a landing before its ballot. After a failure the ballot fetches them itself.
+    pub(in crate::evaluate) async fn prefetch(&self, candidate: &[u8], evidence: &[Digest]) -> Result<(), String> {
+        let candidate = &ObjectId::new(candidate).ok_or("the candidate is not a full object id")?;
+        self.fetch_early(LandingRefs { candidate, evidence }).await.map_err(|fault| fault.to_string())
+    }
+
+    async fn fetch_early(&self, landing: LandingRefs<'_>) -> Result<(), GitFault> {
+        let format = landing.candidate.format();
+        let _turn = self.early_turn.lock().await;
+        let mut early_refs = self.fetching.lock().await;
+        let git = self.clone_of(format).await?;
+        let mut objects = self.objects(&git, format)?;
+        let missing = landing.missing_in(&mut objects).await?;
+        self.keep(objects);
+        if missing.is_empty() {
+            return Ok(());
+        }
+        early_refs.clone_from(&missing);
+        let running = self.early_fetch.lock().await;
+        drop(early_refs);
+        self.fetch_specs(&git, refspecs(&missing), EARLY_CONNECTION).await?;
+        drop(running);
+        let _guard = self.fetching.lock().await;
+        self.upkeep.after_fetch(&git, &missing, [CANDIDATES, EVIDENCE]).await;
+        Ok(())
+    }
+
     /// Fetches refs from the source. Fetches nothing if the source lacks one of them.
     async fn fetch_refs(&self, git: &Git, references: &[String]) -> Result<(), GitFault> {
-        self.fetch_specs(git, references.iter().map(|it| format!("+{it}:{it}")).collect()).await?;
+        self.fetch_specs(git, refspecs(references), BALLOT_CONNECTION).await?;
         self.upkeep.after_fetch(git, references, [CANDIDATES, EVIDENCE]).await;
         Ok(())
     }
 
-    async fn fetch_specs(&self, git: &Git, refspecs: Vec<String>) -> Result<(), GitFault> {
+    async fn fetch_specs(&self, git: &Git, refspecs: Vec<String>, connection: &str) -> Result<(), GitFault> {
         let mut arguments = checked_fetch(&[
             "--quiet",
             "--no-tags",
@@ -203,7 +257,7 @@ impl Quarantine {
             &self.config.source,
         ]);
         arguments.extend(refspecs.iter().map(String::as_str));
-        let git = Git { variables: self.host.variables()?, ..git.clone() };
+        let git = Git { variables: self.host.variables(Some(connection))?, ..git.clone() };
         git.run("fetch", &arguments).await.map(drop)
     }
 
@@ -211,14 +265,14 @@ impl Quarantine {
     pub(super) async fn branch(&self, format: ObjectFormat, reference: &str) -> Result<ObjectId, GitFault> {
         let _guard = self.fetching.lock().await;
         let git = self.clone_of(format).await?;
-        self.fetch_specs(&git, vec![format!("+{reference}:{BRANCH}")]).await?;
+        self.fetch_specs(&git, vec![format!("+{reference}:{BRANCH}")], BALLOT_CONNECTION).await?;
         let head = git.run("rev-parse", &["rev-parse", "--verify", BRANCH]).await?;
         ObjectId::of_line(&head.stdout).ok_or(GitFault::Unreadable("rev-parse"))
     }
 
     /// The full name of the default branch. `None` if the source does not say it.
     pub(super) async fn default_branch(&self, format: ObjectFormat) -> Option<String> {
-        let git = Git { variables: self.host.variables().ok()?, ..self.git(format).await.ok()? };
+        let git = Git { variables: self.host.variables(None).ok()?, ..self.git(format).await.ok()? };
         let listed = git.run("ls-remote", &["ls-remote", "--symref", "--", &self.config.source, "HEAD"]).await.ok()?;
         let listed = String::from_utf8_lossy(&listed.stdout);
         let name = listed.lines().find_map(|it| it.strip_prefix("ref: ")?.strip_suffix("\tHEAD"))?;
@@ -237,9 +291,8 @@ impl Quarantine {
         let found = {
             let mut idle = self.idle();
             // Ends the processes of a deleted clone.
-            idle.retain_mut(|it| it.format() != format || it.is_running_in(clone));
-            let found = idle.iter().position(|it| it.format() == format);
-            found.map(|at| idle.swap_remove(at))
+            let mut of_format = idle.extract_if(.., |it| it.format() == format);
+            of_format.find_map(|mut it| it.is_running_in(clone).then_some(it))
         };
         found.map_or_else(|| Objects::open(git, format, clone), Ok)
     }

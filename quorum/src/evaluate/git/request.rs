@@ -72,6 +72,10 @@ impl Evaluator for RequestEvaluator {
         Name::new("request").expect("a name")
     }
 
+    fn reads_history(&self) -> bool {
+        false
+    }
+
     fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
         Box::pin(self.judge(case))
     }

@@ -1,6 +1,7 @@
 //! Tests the evaluators `git` and `evidence` on real repositories in temporary folders.
 
 mod blocks;
+mod early;
 mod flaws;
 mod old_tests;
 

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use redlatch_client::Failure;
 use redlatch_client::config::is_unset;
 use redlatch_link::exit::ExitCode;
+use redlatch_link::fetch_checks::KEEP_SSH_CONNECTION;
 use redlatch_link::file::{self, Access};
 use redlatch_link::text;
 use tempfile::TempDir;
@@ -129,7 +130,7 @@ impl Service {
             ..arguments.clone()
         };
         self.git_hosts = login.git_hosts()?;
-        let settings: String = self.git_hosts.iter().map(git_settings).collect();
+        let settings: String = self.git_hosts.iter().map(|it| git_settings(it, role)).collect();
         let Some(home) = self.account.as_ref().map(|it| it.home.clone()) else {
             // A verifier's own configuration names its login.
             if arguments.known_hosts.is_none() && (settings.is_empty() || role == PartyRole::Verifier) {
@@ -266,13 +267,17 @@ fn read(source: &Path) -> Result<Zeroizing<Vec<u8>>, Failure> {
 }
 
 /// Git's settings for one server. Unlike git's helper `store`, this helper keeps a token that the server rejects once.
-fn git_settings(host: &GitHost) -> String {
+fn git_settings(host: &GitHost, role: PartyRole) -> String {
     let quoted = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n"));
     let word = |path: &Path| format!("'{}'", path.to_string_lossy().replace('\'', r"'\''"));
     let server = quoted(&host.prefix.split('/').take(3).collect::<Vec<_>>().join("/"));
     let token = format!("$(tr -d '[:space:]' <{})", word(&host.token_file));
     let helper = format!(r#"!f() {{ printf 'username=x-access-token\npassword=%s\n' "{token}"; }}; f"#);
-    let ssh = format!("ssh -o BatchMode=yes -o IdentitiesOnly=yes -i {}", word(&host.ssh_key));
+    let mut ssh = format!("ssh -o BatchMode=yes -o IdentitiesOnly=yes -i {}", word(&host.ssh_key));
+    // Each check connects at least three times. A sandbox does not see the home folder.
+    if role == PartyRole::Runner {
+        ssh = format!("{ssh} {KEEP_SSH_CONNECTION} -o ControlPath=~/.ssh-%C");
+    }
     let sections = [
         (&host.token_file, format!("[credential {server}]\nhelper =\nhelper = {}\n", quoted(&helper))),
         (&host.authority, format!("[http {server}]\nsslCAInfo = {}\n", quoted(&host.authority.to_string_lossy()))),

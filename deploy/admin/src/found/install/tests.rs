@@ -488,6 +488,7 @@ fn a_runner_gets_its_ssh_login_and_a_data_folder_outside_the_unit() {
     assert!(service.data_warning().expect("a warning").contains("ReadWritePaths="));
     let mut git = service.account.expect("an account").command("git");
     let ssh = String::from_utf8(git.args(["config", "core.sshCommand"]).output().expect("git").stdout).expect("text");
+    assert!(ssh.contains("ControlPersist"), "{ssh}");
     let key = ssh.split('\'').nth(1).expect("a key");
     host.assert_private(uid, &[key, "disk/data", "var/lib/redlatch/.ssh/known_hosts"]);
 }

@@ -9,6 +9,7 @@
 
 #[cfg(test)]
 mod clone_tests;
+pub(super) mod kept;
 pub(crate) mod lfs;
 pub(crate) mod tags;
 
@@ -86,10 +87,11 @@ pub(crate) fn fetched(
 /// # Errors
 /// [`Failure`] with git's reason, or with the names of the files that differ from the commit.
 pub(crate) fn check_out(git: &Git, id: &ObjectId, format: ObjectFormat) -> Result<(), Failure> {
-    let tree = git.folder();
-    check_out_unchanged(git, tree, id)?;
-    let checked_out = found(tree, format).map_err(|error| failed("read the checkout", &error))?;
-    match difference(&committed(git, id)?, &checked_out) {
+    let name = id.to_string();
+    without_conversion(git, || git.run(&["-c", "checkout.workers=0", "checkout", "-q", "--detach", &name]))?;
+    let listed = git.run(&["ls-tree", "-r", "-z", "--full-tree", &name])?;
+    let checked_out = found(git.folder(), format, Files::new()).map_err(|error| failed("read the checkout", &error))?;
+    match difference(&committed(&listed)?, &checked_out) {
         None => Ok(()),
         Some(difference) => {
             let text = format!("the checkout differs from commit {id}: {difference}");
@@ -208,18 +210,17 @@ pub(crate) fn fetch(tree: &Path, source: &str, id: &impl Display, reporter: &Rep
 }
 
 /// Checks out with conversions turned off. The attributes in the commit apply again when the command runs.
-fn check_out_unchanged(git: &Git, tree: &Path, id: &ObjectId) -> Result<(), Failure> {
-    let folder = tree.join(".git/info");
+fn without_conversion(git: &Git, write: impl FnOnce() -> Result<Vec<u8>, GitError>) -> Result<(), Failure> {
+    let folder = git.folder().join(".git/info");
     let attributes = folder.join("attributes");
     fs::create_dir_all(&folder).map_err(|error| failed("make a folder", &error))?;
     file::replace_file(&attributes, NO_CONVERSION.as_bytes(), Access::Private)?;
-    git.run(&["-c", "checkout.workers=0", "checkout", "-q", "--detach", &id.to_string()])?;
+    write()?;
     fs::remove_file(&attributes).map_err(|error| failed("remove the clone's attributes", &error))
 }
 
-/// The files in a commit.
-fn committed(git: &Git, id: &ObjectId) -> Result<Files, GitError> {
-    let listed = git.run(&["ls-tree", "-r", "-z", "--full-tree", &id.to_string()])?;
+/// The files in the output of `ls-tree -r -z`.
+fn committed(listed: &[u8]) -> Result<Files, GitError> {
     let entries = listed.split(|byte| *byte == 0).filter(|it| !it.is_empty() && !it.starts_with(SUBMODULE_MODE));
     let files: Option<Files> = entries.map(entry).collect();
     files.ok_or(GitError::Unreadable("ls-tree"))
@@ -235,8 +236,8 @@ fn entry(entry: &[u8]) -> Option<(Vec<u8>, Content)> {
     Some((path.to_vec(), content))
 }
 
-/// The files in a folder, without `.git`.
-fn found(tree: &Path, format: ObjectFormat) -> io::Result<Files> {
+/// The files in a folder, without `.git`. Those in `hashed` are not read again.
+fn found(tree: &Path, format: ObjectFormat, mut hashed: Files) -> io::Result<Files> {
     let mut files = Files::new();
     let mut folders = vec![tree.to_owned()];
     while let Some(folder) = folders.pop() {
@@ -250,17 +251,21 @@ fn found(tree: &Path, format: ObjectFormat) -> io::Result<Files> {
                 folders.push(path);
                 continue;
             }
-            let is_link = kind.is_symlink();
-            let bytes = match is_link {
-                true => fs::read_link(&path)?.as_os_str().as_bytes().to_vec(),
-                false => fs::read(&path)?,
-            };
-            let id = format.id_of("blob", &bytes);
-            let name = path.strip_prefix(tree).unwrap_or(&path).as_os_str();
-            files.insert(name.as_bytes().to_vec(), Content { is_link, id });
+            let name = path.strip_prefix(tree).unwrap_or(&path).as_os_str().as_bytes();
+            let content = hashed.remove(name).map_or_else(|| content_of(&path, kind.is_symlink(), format), Ok)?;
+            files.insert(name.to_vec(), content);
         }
     }
     Ok(files)
+}
+
+/// Hashes a file, or the target of a link.
+fn content_of(path: &Path, is_link: bool, format: ObjectFormat) -> io::Result<Content> {
+    let bytes = match is_link {
+        true => fs::read_link(path)?.as_os_str().as_bytes().to_vec(),
+        false => fs::read(path)?,
+    };
+    Ok(Content { is_link, id: format.id_of("blob", &bytes) })
 }
 
 /// Describes how the checked-out files differ from the commit. `None` if they are equal.

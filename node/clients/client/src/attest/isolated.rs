@@ -16,6 +16,7 @@ use redlatch_types::records::{
 use redlatch_types::{Bytes, Canonical, Digest, Envelope};
 use tempfile::TempDir;
 
+use super::checkout::kept::{self, KeptFiles};
 use super::checkout::lfs::LfsFiles;
 use super::checkout::tags;
 use super::ci::{self, CiReader};
@@ -124,6 +125,8 @@ pub(crate) struct Workspace<'a> {
     pub(crate) ci: Option<Arc<dyn CiReader>>,
     /// Has the traffic of all runs in this clone.
     pub(crate) all_hosts: Hosts,
+    /// Comes before `folder`, so that it is dropped first.
+    files: KeptFiles,
     pub(crate) folder: TempDir,
 }
 
@@ -161,6 +164,7 @@ impl<'a> Workspace<'a> {
             setup_cache: None,
             ci: None,
             all_hosts: Hosts::default(),
+            files: KeptFiles::new(sandbox.folder(), &attest.repo, &folder.path().join("tree")),
             folder,
         })
     }
@@ -248,8 +252,11 @@ impl<'a> Workspace<'a> {
         if bytes > limit {
             return Err(usage(&format!("the files of the commit have {bytes} bytes, but the limit is {limit}")));
         }
-        empty(self.git.folder()).map_err(|error| failed("empty the checkout", &error))?;
-        checkout::check_out(&self.git, id, self.commit.1)?;
+        // Kept files only save time, so their failure says nothing about the commit.
+        if !self.files.take().unwrap_or(false) || kept::update(&self.git, id, self.commit.1).is_err() {
+            empty(self.git.folder()).map_err(|error| failed("empty the checkout", &error))?;
+            checkout::check_out(&self.git, id, self.commit.1)?;
+        }
         let (git, source, revision) = (&self.git, &self.attest.repo, id.to_string());
         if self.artifacts.is_some() {
             checkout::convert(git, &revision)?;

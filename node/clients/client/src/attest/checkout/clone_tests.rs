@@ -154,6 +154,33 @@ async fn a_check_gets_lfs_content_on_request_and_within_its_limit() {
     }
 }
 
+#[tokio::test]
+async fn a_kept_checkout_has_exactly_the_files_of_its_next_commit() {
+    let (bench, elsewhere) = (Bench::new(), Bench::new());
+    bench.shell(
+        "mkdir a b c; for it in same edited mode gone a/x b/x c/x; do echo $it >$it; done; git add -A; git commit -qm one
+        git checkout -qb next; git rm -qr gone a; ln -s same a; git add -A
+        git update-index --add --cacheinfo 160000,$(git rev-parse main),module; git commit -qm two",
+    );
+    // The log, and the file `same`. It stays open, so that no other file gets its inode.
+    let run = async |runner: &Bench, commit: &str, command: &str| {
+        let attest = Attest::of(id("test"), &id("demo"), &bench.source(), commit, &Text::lossy(command), 60);
+        let host = Host { bench: runner, disk_bytes_max: 1 << 20 };
+        let workspace = Workspace::fetch(&host, &attest).expect("a clone");
+        let (_, log) = workspace.run(None, None, Cache::None).await.expect("a result");
+        (String::from_utf8(log).expect("text"), fs::File::open(workspace.git().folder().join("same")).expect("a file"))
+    };
+    let litter = "echo EDITED >edited; chmod +x mode; mkdir empty module b/.git; touch left module/x; mkfifo b/pipe; \
+        mv c d; ln -s d c; git tag left; echo littered";
+    let (log, before) = run(&bench, "main", litter).await;
+    assert_eq!(log, "littered\n");
+    let show = "ls -AFR a b c module; ls -AF; cat edited run.bat; git tag; git rev-parse HEAD; git status --short";
+    let (updated, after) = run(&bench, "next", show).await;
+    assert!(updated.contains(&bench.id("next").to_string()), "{updated}");
+    assert_eq!(updated, run(&elsewhere, "next", show).await.0);
+    assert_eq!(before.metadata().expect("a file").ino(), after.metadata().expect("a file").ino());
+}
+
 #[test]
 fn an_editable_checkout_changes_to_another_commit_or_not_at_all() {
     let bench = Bench::new();

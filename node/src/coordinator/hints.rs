@@ -1,0 +1,59 @@
+//! Finds the landings that the verifiers can fetch before their ballots. Pure.
+//!
+//! A landing is named when it is requested, when a check of it begins, and when its checks have ended. A hint only saves
+//! time, so a lost one is not repeated.
+
+use std::collections::BTreeSet;
+
+use redlatch_journal::Authority;
+use redlatch_proto::v1;
+use redlatch_types::Digest;
+use redlatch_types::records::LandPayload;
+
+/// Most hints at once. A new leader finds all open work new.
+const HINTS_MAX: usize = 8;
+
+/// What this leader has seen last.
+#[derive(Default)]
+pub(super) struct Hints {
+    /// Ids of the landing requests.
+    requests: BTreeSet<Digest>,
+    /// Ids of the check jobs without a result.
+    jobs: BTreeSet<Digest>,
+}
+
+impl Hints {
+    /// The hints about what has changed since the last call.
+    pub(super) fn take_due(&mut self, authority: &Authority) -> Vec<v1::PrefetchRequest> {
+        let unanswered = authority.checks.iter().filter(|(_, it)| it.result.is_none());
+        let jobs: BTreeSet<Digest> = unanswered.map(|(id, _)| *id).collect();
+        let requested = authority.queue.iter().filter(|it| !self.requests.contains(&it.id));
+        let requested = requested.map(|it| hint(&it.request.land, &it.request.evidence));
+        let checked = jobs.symmetric_difference(&self.jobs).filter_map(|id| {
+            let job = authority.checks.get(id)?;
+            let land = &job.request.land;
+            match job.result {
+                None => authority.open_check(job).map(|_| hint(land, &[])),
+                Some(_) => passed_receipts(authority, land).map(|it| hint(land, &it)),
+            }
+        });
+        let mut due = Vec::from_iter(requested.chain(checked).take(HINTS_MAX));
+        due.dedup();
+        *self = Hints { requests: authority.queue.iter().map(|it| it.id).collect(), jobs };
+        due
+    }
+}
+
+/// The receipts of a landing, once all its checks have passed. So one fetch brings them all.
+fn passed_receipts(authority: &Authority, land: &LandPayload) -> Option<Vec<Digest>> {
+    let jobs = authority.checks.values().filter(|it| it.request.land == *land);
+    jobs.map(|job| job.result.as_ref().filter(|it| it.has_passed).map(|it| it.receipt.evidence_digest())).collect()
+}
+
+fn hint(land: &LandPayload, evidence: &[Digest]) -> v1::PrefetchRequest {
+    v1::PrefetchRequest {
+        repository: land.resource.repository.to_string(),
+        candidate: land.new.0.clone(),
+        evidence: evidence.iter().map(|it| it.0.to_vec()).collect(),
+    }
+}

@@ -1,0 +1,57 @@
+//! Tests what a verifier has before a ballot: early fetches, and objects that it has checked.
+
+use super::*;
+
+/// A source with a commit and its child, which is not offered yet.
+fn landing() -> (World, String, String) {
+    let world = World::new();
+    world.record_starts();
+    let old = world.commit(&[("a", b"one")], &[]);
+    let new = world.commit(&[("a", b"two")], &[&old]);
+    (world, old, new)
+}
+
+#[tokio::test]
+async fn a_ballot_starts_no_process_after_an_early_fetch() {
+    let (world, old, new) = landing();
+    world.offer(&new);
+    attach(&world, b"one");
+    let (quarantine, evidence) = (world.quarantine(), [Digest::of(b"one")]);
+    for _ in 0..2 {
+        quarantine.prefetch(&hex::decode(&new).expect("hex"), &evidence).await.expect("fetched");
+    }
+    assert_eq!(world.starts(), ["init", "cat-file", "fetch"]);
+    let landing = LandingRefs { candidate: &object_id(&new), evidence: &evidence };
+    assert_eq!(quarantine.evidence(landing, &evidence[0]).await.expect("known"), b"one");
+    expect_approval(&evaluator(quarantine, Symlinks::Reject), &old, &new).await;
+    assert_eq!(world.starts().len(), 3);
+}
+
+#[tokio::test]
+async fn a_failed_or_stalled_early_fetch_decides_nothing() {
+    let (world, old, new) = landing();
+    let quarantine = world.quarantine();
+    let evaluator = evaluator(Arc::clone(&quarantine), Symlinks::Reject);
+    quarantine.prefetch(&hex::decode(&new).expect("hex"), &[]).await.expect_err("not offered");
+    judge_by(&evaluator, &old, &new).await.expect_err("not offered");
+    world.offer(&new);
+    expect_approval(&evaluator, &old, &new).await;
+
+    let _stalled = quarantine.early_fetch.lock().await;
+    let next = world.commit(&[("a", b"three")], &[&new]);
+    world.offer(&next);
+    expect_approval(&evaluator, &new, &next).await;
+}
+
+#[tokio::test]
+async fn a_checked_object_keeps_its_kind_and_its_limit() {
+    let (world, _, new) = landing();
+    world.offer(&new);
+    let (quarantine, id) = (world.quarantine(), object_id(&new));
+    for (kind, max) in [("blob", 1_000), ("commit", 1)] {
+        let mut objects = quarantine.candidate(LandingRefs { candidate: &id, evidence: &[] }).await.expect("fetched");
+        let content = objects.read("commit", &id, 1_000).await.expect("read");
+        assert_eq!(objects.read("commit", &id, 1_000).now_or_never().and_then(Result::ok), Some(content));
+        assert!(objects.read(kind, &id, max).await.is_err());
+    }
+}
