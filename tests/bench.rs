@@ -62,7 +62,7 @@ fn compares_landings_and_checks_with_git() {
     let answer = Answer::of(tool.current_dir(folder.path()));
     assert_eq!(answer.code, Some(0), "{answer:#?}");
     let rows = answer.json()["rows"].as_array().cloned().expect("rows");
-    assert_eq!(rows.iter().filter(|it| it["ratio"].is_f64()).count(), 4, "{rows:#?}");
+    assert_eq!(rows.iter().filter(|it| it["ratio"].is_f64()).count(), 5, "{rows:#?}");
 }
 
 #[test]

@@ -291,3 +291,36 @@ fn two_services_of_one_gate_land_each_request_once() {
     until(&clone, &detach(&clone, "--squash", "d", ""), "landed");
     assert_eq!(landed(&organism, &clone), "a b c d");
 }
+
+#[test]
+fn the_service_moves_the_ref_itself_and_obeys_the_actuator_and_an_operators_hook() {
+    let (organism, clone) = checked_organism("queue-move", &[]);
+    let (bare, folder) = (organism.bare(), organism.organism_folder());
+    git(&bare, &["config", "core.logAllRefUpdates", "true"]);
+    let _parties = (Runner::start(&organism, "runner", "runner"), organism.watch());
+    until(&clone, &detach(&clone, "", "a", ""), "landed");
+
+    let config = folder.join("clients/gate/gate.toml");
+    let original = std::fs::read_to_string(&config).expect("the gate");
+    let configure = |text: &str| {
+        std::fs::write(config.with_extension("new"), text).expect("writable");
+        std::fs::rename(config.with_extension("new"), &config).expect("writable");
+    };
+    let silent_actuator = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let mut settings: toml::Table = original.parse().expect("TOML");
+    settings["hold_line"] = silent_actuator.local_addr().expect("bound").to_string().into();
+    configure(&settings.to_string());
+    let request = detach(&clone, "--rebase", "b", "");
+    eventually("the service misses the actuator", STEP_TIMEOUT, || {
+        let log = std::fs::read_to_string(folder.join("logs/gate.log")).ok()?;
+        log.lines().any(|it| it.contains(&request) && it.contains("unavailable hold_line")).then_some(())
+    });
+    assert_eq!(landed(&organism, &clone), "a");
+    configure(&original);
+    until(&clone, &request, "landed");
+
+    std::os::unix::fs::symlink("/bin/true", bare.join("hooks/update")).expect("writable");
+    until(&clone, &detach(&clone, "--rebase", "c", ""), "landed");
+    let moves = git(&bare, &["reflog", "--format=%gs", "main"]);
+    assert_eq!(moves, "push\nredlatch: landed\nredlatch: landed");
+}

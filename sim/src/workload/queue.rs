@@ -33,7 +33,12 @@ const DECISION_WAIT: Duration = Duration::from_secs(15);
 
 /// The open requests. Empty if no leader answers.
 async fn list(nodes: &Nodes, is_carrying: bool) -> Vec<(Entry, Step)> {
-    let answer = nodes.queue(QueueRequest { repository: REPOSITORY.to_owned(), is_carrying }, STEP_DEADLINE).await;
+    let answer = nodes
+        .queue(
+            QueueRequest { repository: REPOSITORY.to_owned(), is_carrying, known_version: Vec::new() },
+            STEP_DEADLINE,
+        )
+        .await;
     let entries = answer.iter().flat_map(|it| &it.entries);
     entries.map(|it| Canonical::from_canonical(it).expect("a node lists canonical entries")).collect()
 }

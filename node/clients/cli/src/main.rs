@@ -273,7 +273,7 @@ fn arguments() -> Option<Arguments> {
 }
 
 /// Accepts the same as [`command`], or less, and lacks the list of commands in `--help`. One landing starts this program
-/// nine times, and building the whole command line would take most of each start.
+/// several times, and building the whole command line would take most of each start.
 fn quick_command() -> clap::Command {
     #[cfg(feature = "host")]
     if std::env::args_os().nth(1).is_some_and(|it| it == "gate") {

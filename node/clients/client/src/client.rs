@@ -16,7 +16,7 @@ use rand_core::RngCore;
 use redlatch_gate::hold_line::HoldLine;
 use redlatch_link::exit::{ExitCode, ProcessError};
 use redlatch_link::founding::FoundingNode;
-use redlatch_link::nodes::{CallError, Member, Nodes, Retry, Submitted, rosters};
+use redlatch_link::nodes::{CallError, Member, Nodes, Retry, Submitted};
 use redlatch_link::transport::{Credentials, Dialer, Link, Service};
 use redlatch_link::validity::Validity;
 use redlatch_link::world::{self, Monotonic};
@@ -290,7 +290,7 @@ impl Client {
     pub async fn follow(&mut self) -> Result<(), Failure> {
         let deadline = self.left().min(ROSTER_TIMEOUT);
         let roster_chain = Arc::make_mut(&mut self.rosters);
-        let followed = rosters::follow(&self.dialer, &self.config.nodes, roster_chain, deadline).await?;
+        let followed = self.nodes.follow_rosters(&self.dialer, &self.config.nodes, roster_chain, deadline).await?;
         for (node, why) in &followed.refused {
             let text = format!("ignored an unproven roster change from {node}: {why}");
             self.reporter.notice(text);

@@ -319,6 +319,13 @@ impl Git {
         output.map_err(|error| self.not_started(error))
     }
 
+    /// Starts git with pipes for a dialogue.
+    pub fn start_dialogue(&self, arguments: &[&str]) -> Result<tokio::process::Child, GitError> {
+        let mut command = tokio::process::Command::from(self.command(arguments));
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command.spawn().map_err(|error| self.not_started(error))
+    }
+
     fn not_started(&self, error: io::Error) -> GitError {
         match error.kind() {
             io::ErrorKind::NotFound if self.folder.is_dir() => GitError::Missing,

@@ -389,14 +389,20 @@ async fn complete(
     in_force: &InForce,
 ) -> Result<Resolved, Failure> {
     let git = Git::in_folder(&arguments.source).with_lazy_fetch();
-    let (named, format) = git.named_commit(&arguments.commit).map_err(no_source)?;
-    let (mut commit, mut listed_head) = (named.clone(), None);
-    let remote = Remote::find(client, (signer, in_force), &git, arguments.repository.as_ref(), &arguments.repo)?;
-    if arguments.reference.is_empty() {
+    let find_target = || {
+        let remote = Remote::find(client, (signer, in_force), &git, arguments.repository.as_ref(), &arguments.repo)?;
+        if !arguments.reference.is_empty() {
+            return Ok(((arguments.reference.clone(), None), remote));
+        }
         let protection = in_force.constitution.protection_of(&remote.name);
         let is_target = |it: &str| arguments.pull_request.is_none() && protection.covers(it);
-        (arguments.reference, listed_head) = clone::branch(&git, &remote.address, is_target)?;
-    }
+        Ok::<_, Failure>((clone::branch(&git, &remote.address, is_target)?, remote))
+    };
+    let (target, named) = together(find_target, || git.named_commit(&arguments.commit));
+    let (named, format) = named.map_err(no_source)?;
+    let ((reference, listed_head), remote) = target?;
+    let mut commit = named.clone();
+    arguments.reference = reference;
     if arguments.rebase
         && (!arguments.evidence.is_empty() || arguments.intent.is_some() || arguments.event_id.is_some())
     {
@@ -437,7 +443,7 @@ async fn attempt(client: &Client, signer: &Signer, in_force: &InForce, mut plan:
     branch::check_moves(&plan)?;
     announce(client, &plan);
     let is_new = matches!(plan.start, Start::Freeze(..));
-    send_candidate(client, signer, &plan, is_new).await?;
+    send_candidate(client, signer, &plan, is_new)?;
     let mut checked = match is_new {
         true => checks::collect(client, signer, in_force, &plan).await?,
         false => Checked::default(),
@@ -472,7 +478,8 @@ async fn attempt(client: &Client, signer: &Signer, in_force: &InForce, mut plan:
         client.report(Progress::Pushed);
         watch.outcome(REPORT_WAIT).await?
     };
-    Ok(report(plan, (&plan.land.old, &plan.commit), (intent, &commit_leaf), outcome, is_relayed))
+    let addresses = location::addresses(&plan.git, plan.remote);
+    Ok(report(plan, (&plan.land.old, &plan.commit), (intent, &commit_leaf), outcome, (&addresses, is_relayed)))
 }
 
 /// Reports what is about to land, and how the landing starts.
@@ -495,8 +502,8 @@ fn announce(client: &Client, plan: &Plan<'_>) {
 
 /// Sends the commit, its evidence and its Git LFS content to the gated repository. A new landing must move the branch
 /// forward.
-async fn send_candidate(client: &Client, signer: &Signer, plan: &Plan<'_>, is_new: bool) -> Result<(), Failure> {
-    let scope = *client.signed_status().await?.scope();
+fn send_candidate(client: &Client, signer: &Signer, plan: &Plan<'_>, is_new: bool) -> Result<(), Failure> {
+    let scope = client.rosters().scope();
     if is_new {
         branch::complete_history(plan, client.reporter())?;
     }
@@ -603,7 +610,7 @@ fn report(
     (old, commit): (&Bytes, &ObjectId),
     (intent, commit_leaf): (IntentDigest, &CommitLeaf),
     outcome: Option<(u64, OutcomeKind)>,
-    is_relayed: bool,
+    (addresses, is_relayed): (&location::Addresses, bool),
 ) -> Attempt {
     let outcome_word = outcome.map_or("not_reported_yet", |(_, kind)| kind.word());
     let failure = outcome.and_then(|(_, kind)| outcome_failure(&plan.land.resource, intent, kind));
@@ -620,7 +627,7 @@ fn report(
         outcome: outcome_word.to_owned(),
         outcome_position: outcome.map(|(position, _)| Decimal(position)),
         creates_protected_ref: plan.creates_protected_ref,
-        location: location::of(&plan.git, (plan.remote, plan.land.resource.reference.as_str()), commit, is_relayed),
+        location: location::of(&plan.git, (addresses, plan.land.resource.reference.as_str()), commit, is_relayed),
     };
     Attempt::Committed(Box::new(answer), failure)
 }

@@ -1,7 +1,7 @@
 //! Pushes to a gated repository, and reads the gate's answer from git's output.
 
-use redlatch_gate::Refused;
 use redlatch_gate::push::{CANDIDATES, INTENT_OPTION, candidate_option};
+use redlatch_gate::{GateError, Refused};
 use redlatch_link::exit::ExitCode;
 use redlatch_types::records::CandidatePushV1;
 use redlatch_types::{Bytes, Digest, IntentDigest, Scope};
@@ -151,6 +151,21 @@ fn is_cut_off(messages: &str) -> bool {
     !has_reason && (has("hung up unexpectedly") || has("unexpected disconnect"))
 }
 
+/// The failure that a push would have, for a ref that the gate's service moves itself.
+pub(crate) fn gate_failure(error: GateError, reference: &str) -> Failure {
+    let code = if let GateError::Refused(refused) = &error { Some(refused.code()) } else { None };
+    of_gate(redlatch_link::exit::Failure::from(error).into(), code, reference)
+}
+
+fn of_gate(failure: Failure, refusal_code: Option<&str>, reference: &str) -> Failure {
+    Failure {
+        refusal: refusal_code.and_then(|it| it.parse().ok()),
+        cause: (refusal_code == Some(Refused::NotCommitted.code())).then_some(FailureCause::CommitNotSeen),
+        text: format!("the gate of {reference}: {}", failure.text),
+        ..failure
+    }
+}
+
 /// Turns the gate's lines, or else git's, into a failure.
 pub(crate) fn push_failure(messages: &str, reference: &str) -> Failure {
     // Some of git's own lines also begin with `error: ` (`error: failed to push some refs`), so read only `remote:`
@@ -171,11 +186,7 @@ pub(crate) fn push_failure(messages: &str, reference: &str) -> Failure {
         for (kind, code) in kinds {
             if let Some(rest) = line.strip_prefix(kind) {
                 let word = rest.split([':', ' ']).next().filter(|_| code == ExitCode::Refused);
-                let failure = Failure {
-                    refusal: word.and_then(|it| it.parse().ok()),
-                    cause: (word == Some(Refused::NotCommitted.code())).then_some(FailureCause::CommitNotSeen),
-                    ..Failure::new(code, format!("the gate of {reference}: {line}"))
-                };
+                let failure = of_gate(Failure::new(code, line), word, reference);
                 return match after("hint: ").next() {
                     Some(hint) => failure.hint(hint),
                     None => failure,

@@ -6,9 +6,12 @@ mod forge;
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
 use redlatch_journal::IndexKey;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::CallError;
+use redlatch_link::world;
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::{Accepted, Event};
@@ -18,7 +21,7 @@ use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest, Refusal, SubjectId};
 
 pub use crate::intent::request_end::describe_end;
-pub use carry::{Carrier, GatedRepository};
+pub use carry::{Carrier, GatedRepository, RefMover};
 pub use forge::{ForgeLanding, PullRequests};
 pub use redlatch_journal::queue::{Entry, Step};
 
@@ -29,6 +32,8 @@ use crate::failure::{Failure, refused, usage};
 
 /// How long an act on a request is valid, in state time.
 const ACT_TTL_MS: u64 = 60 * 1_000;
+/// Pause after an answer of a node that cannot wait for a change.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Digits of a request's id in a sentence.
 const SHORT_DIGITS: usize = 12;
 
@@ -38,6 +43,7 @@ pub(crate) struct Listing {
     pub(crate) entries: Vec<(Entry, Step)>,
     /// The gates whose service runs.
     carriers: Vec<String>,
+    pub(crate) version: Vec<u8>,
 }
 
 impl Listing {
@@ -183,10 +189,24 @@ impl Client {
 
     /// The requests of one repository, or of all if the name is empty.
     pub(crate) async fn listing(&self, repository: &str, is_carrying: bool) -> Result<Listing, Failure> {
-        let request = v1::QueueRequest { repository: repository.to_owned(), is_carrying };
+        self.listing_after(None, repository, is_carrying).await
+    }
+
+    /// Like [`Client::listing`], but waits a moment for another version than the known one.
+    pub(crate) async fn listing_after(
+        &self,
+        known: Option<Vec<u8>>,
+        repository: &str,
+        is_carrying: bool,
+    ) -> Result<Listing, Failure> {
+        if known.as_ref().is_some_and(Vec::is_empty) {
+            world::sleep(POLL_INTERVAL).await;
+        }
+        let known_version = known.unwrap_or_default();
+        let request = v1::QueueRequest { repository: repository.to_owned(), is_carrying, known_version };
         let answer = self.ask(async |left| self.nodes.queue(request, left).await).await?;
         let entries: Result<_, _> = answer.entries.iter().map(|it| Canonical::from_canonical(it)).collect();
-        Ok(Listing { entries: entries.map_err(|_| unreadable())?, carriers: answer.carriers })
+        Ok(Listing { entries: entries.map_err(|_| unreadable())?, carriers: answer.carriers, version: answer.version })
     }
 
     /// A request and its agent, without a proof.

@@ -22,7 +22,7 @@ use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{Bytes, Canonical, OrganismId};
 
 /// Name of the file in the state folder.
-const FILE: &str = "rosters";
+pub const FILE: &str = "rosters";
 /// Locked while the file is replaced.
 const LOCK: &str = "rosters.lock";
 

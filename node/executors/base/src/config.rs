@@ -13,19 +13,22 @@ use redlatch_link::config::{self, Sources};
 use redlatch_link::exit::Failure;
 use redlatch_link::nodes::{self, Nodes};
 use redlatch_link::transport::{Credentials, Dialer};
-use redlatch_link::{keys, setup};
+use redlatch_link::{file, keys, setup};
 use redlatch_service::store::{DataFolder, RedbStore, StoreError};
 use redlatch_terminal::output::note;
 use redlatch_types::checkpoint::{Origin, Stage};
 use redlatch_types::records::{ActorKind, ClientIdentityV1, GenesisV1, OrganismKind};
 use redlatch_types::roster_chain::RosterChain;
-use redlatch_types::{Name, OrganismId, SigningKey, SubjectId};
+use redlatch_types::{Digest, Name, OrganismId, SigningKey, SubjectId};
 
 use super::sentinel::Sentinel;
 use super::subjects;
 
 /// Timeout for following roster changes, for a gate that does not know its own subject yet.
 const ROSTER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// An empty file in the state folder. It says that the last process that has opened the state has left no open claim.
+const SETTLED: &str = "settled";
 
 /// A gate, with everything else that was read from its configuration.
 pub struct LoadedGate {
@@ -114,6 +117,17 @@ impl LoadedGate {
     /// [`StoreError::Locked`] if another hook keeps the lock; other [`StoreError`]s for a damaged or unreadable store.
     pub async fn state(&self, wait: Duration) -> Result<GateState<RedbStore>, StoreError> {
         open_state(&self.state, wait).await
+    }
+
+    /// Notes that the state, which the caller holds, has no open claim.
+    pub fn note_settled(&self, _held: &GateState<RedbStore>) {
+        // Without the file, the next push opens the state.
+        let _ = std::fs::File::create(self.state.join(SETTLED));
+    }
+
+    /// Whether the state is known to have no open claim. Opening it takes six syncs. No landing relies on this answer.
+    pub fn is_settled(&self) -> bool {
+        self.state.join(SETTLED).exists()
     }
 
     /// Reads the configuration and all its files. Asks the nodes only if the gate does not know its own subject.
@@ -220,7 +234,20 @@ fn own_subject(subjects: &Subjects, key: &SigningKey, repository: &Name) -> Opti
 
 /// Opens the state in this folder. Waits at most `wait` for another process.
 pub async fn open_state(folder: &Path, wait: Duration) -> Result<GateState<RedbStore>, StoreError> {
-    GateState::hold(|| RedbStore::open(DataFolder::open(folder)?), wait).await
+    let open = || {
+        let locked = DataFolder::open(folder)?;
+        let _ = std::fs::remove_file(folder.join(SETTLED));
+        RedbStore::open(locked)
+    };
+    GateState::hold(open, wait).await
+}
+
+/// The digests of the files from which a gate is loaded. While they are the same, a service can keep its gate.
+pub fn file_digests(path: &Path) -> Result<Vec<Option<Digest>>, Failure> {
+    let GateConfig { state, genesis, policy, signing_key, tls, .. } = read(path)?;
+    let stored = [redlatch_client::rosters::FILE, subjects::FILE].map(|it| state.join(it));
+    let configured = [path.to_owned(), genesis, policy, signing_key, tls.certificate, tls.authority];
+    Ok(configured.iter().chain(&stored).map(|it| file::digest_file(it).ok()).collect())
 }
 
 /// Follows the roster before the gate starts, and stores it.
@@ -308,8 +335,6 @@ fn stage_of(genesis: &GenesisV1) -> Stage {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::Digest;
-
     use super::*;
 
     #[test]

@@ -18,7 +18,7 @@ use crate::{config, receipts};
 /// How often the gate's files and the login of a forge are read again.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Carries the requests of a repository until `stopped`, and finishes a running push first. It has a thread of its own,
+/// Carries the requests of a repository until `stopped`, and finishes a running move first. It has a thread of its own,
 /// so that git delays no rollback. Another thread publishes the receipts meanwhile.
 pub async fn carry(
     config: PathBuf,

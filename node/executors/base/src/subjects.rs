@@ -19,7 +19,7 @@ use redlatch_types::records::{ClientIdentityV1, GenesisV1};
 use redlatch_types::{Canonical, OrganismId};
 
 /// Name of the file in the state folder.
-const FILE: &str = "subjects";
+pub(super) const FILE: &str = "subjects";
 /// Locked while the file is replaced.
 const LOCK: &str = "subjects.lock";
 

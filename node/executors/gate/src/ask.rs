@@ -131,14 +131,18 @@ impl Gate {
     /// Fetches a leaf without proof. Returns `None` if no node has the leaf within
     /// [`LEAF_TIMEOUT`].
     pub(crate) async fn leaf(&self, key: IndexKey) -> Result<Option<Event>, GateError> {
-        let begun = Monotonic::now();
+        let (begun, mut misses) = (Monotonic::now(), 0);
         loop {
             let at = At::IndexKey(key.to_bytes());
             match self.roster_view.nodes.leaf(at, self.parts.bounds.deadline).await {
                 Ok((_, bytes)) => return Ok(Event::from_canonical(&bytes).ok()),
                 Err(CallError::Absent(_)) if begun.elapsed() < LEAF_TIMEOUT => {
                     self.roster_view.nodes.prefer_next_node();
-                    world::sleep(LEAF_RETRY_PAUSE).await;
+                    misses += 1;
+                    // The leader has a leaf a moment before its followers.
+                    if misses >= self.roster_view.voters.len() {
+                        world::sleep(LEAF_RETRY_PAUSE).await;
+                    }
                 }
                 Err(CallError::Absent(_)) => return Ok(None),
                 Err(other) => return Err(other.into()),

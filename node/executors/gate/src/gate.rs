@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::nodes::{Nodes, rosters};
+use redlatch_link::nodes::Nodes;
 use redlatch_link::transport::Dialer;
 use redlatch_types::policy::Policy;
 use redlatch_types::records::RosterV1;
@@ -122,7 +122,7 @@ impl Gate {
     pub async fn follow(&mut self) -> Result<bool, Failure> {
         let GateParts { dialer, nodes, host, .. } = &self.parts;
         let mut rosters = self.parts.rosters.clone();
-        let update = rosters::follow(dialer, nodes, &mut rosters, ROSTER_TIMEOUT).await?;
+        let update = self.roster_view.nodes.follow_rosters(dialer, nodes, &mut rosters, ROSTER_TIMEOUT).await?;
         for (node, why) in &update.refused {
             host.notify(&format!("ignored an unproven roster change from {node}: {why}"));
         }
@@ -131,7 +131,10 @@ impl Gate {
             self.roster_view = roster_view(&self.parts, &rosters)?;
             self.parts.rosters = rosters;
         }
-        if let Some(first) = &update.first {
+        // If all nodes answer, a service stays with the leader.
+        if let Some(first) = &update.first
+            && (update.taken > 0 || update.answered != self.roster_view.nodes.members().count())
+        {
             self.roster_view.nodes.prefer_node(first);
         }
         self.check_addresses()?;

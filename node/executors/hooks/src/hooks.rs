@@ -18,15 +18,16 @@ use redlatch_executor::sentinel::drift_text;
 use redlatch_gate::hold_line::PossibleHolds;
 use redlatch_gate::push::{BRANCHES, EVIDENCE_BYTES_MAX, LOG_BYTES_MAX, enrolled};
 use redlatch_gate::state::PusherId;
-use redlatch_gate::{GateError, PendingWork, Refused, check_head, let_through, reconcile, settle, settle_unstored};
+use redlatch_gate::{GateError, PendingWork, Refused, reconcile, settle_unstored};
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::waiting::waiting_for;
 use redlatch_link::world::Monotonic;
 use redlatch_terminal::output::note;
-use redlatch_types::records::{ActorKind, CandidatePushV1, TAGS};
+use redlatch_types::records::{ActorKind, CandidatePushV1, ClientIdentityV1, TAGS};
 use redlatch_types::{Envelope, IntentDigest};
 
 use super::closed::Verdict;
+use super::landing::{check_and_claim, settle};
 use super::repository::{HookEnvironment, Repository};
 use super::update::{self, Landing, Push, STDIN_BYTES_MAX, Update};
 use super::{closed, installed, pass, probe, pusher};
@@ -67,8 +68,9 @@ pub(crate) async fn pre_receive(config: &Path) -> Result<(), GateError> {
         _ => PossibleHolds::default(),
     };
     gate.catch_up().await?;
+    let mut subjects = None;
     for request in requests {
-        judge(&mut configured, &repository, request, &possible_holds).await?;
+        judge(&mut configured, &repository, request, &possible_holds, &mut subjects).await?;
     }
     Ok(())
 }
@@ -78,20 +80,21 @@ async fn judge(
     repository: &Repository,
     request: Push,
     possible_holds: &PossibleHolds,
+    subjects: &mut Option<Vec<ClientIdentityV1>>,
 ) -> Result<(), GateError> {
     match request {
         Push::Candidate(commit, client) => {
-            check_client(configured, &client, &commit, &CANDIDATE_SENDERS).await?;
+            check_client(configured, &client, &commit, &CANDIDATE_SENDERS, subjects).await?;
             repository.check_candidate(&commit, &configured.gate).await?;
             settle_earlier_pushes(configured, repository).await;
             Ok(())
         }
         Push::Evidence(blob, digest, client) => {
-            check_client(configured, &client, &blob, &EVIDENCE_SENDERS).await?;
+            check_client(configured, &client, &blob, &EVIDENCE_SENDERS, subjects).await?;
             repository.check_blob(&blob, &digest, EVIDENCE_BYTES_MAX).await
         }
         Push::Log(blob, digest, client) => {
-            check_client(configured, &client, &blob, &LOG_SENDERS).await?;
+            check_client(configured, &client, &blob, &LOG_SENDERS, subjects).await?;
             repository.check_blob(&blob, &digest, LOG_BYTES_MAX).await
         }
         Push::Landing(landing, intent) => land(configured, repository, &landing, intent, possible_holds).await,
@@ -117,12 +120,13 @@ async fn is_free(config: &Path, updates: &[Update]) -> bool {
 }
 
 /// Checks that the client is one of `senders`, and may push to this repository. A majority of the nodes must confirm its
-/// enrolment.
+/// enrolment. `subjects` keeps their answer for the other refs of this push.
 async fn check_client(
     configured: &mut LoadedGate,
     client: &Envelope,
     object: &ObjectId,
     senders: &[ActorKind],
+    subjects: &mut Option<Vec<ClientIdentityV1>>,
 ) -> Result<(), GateError> {
     let identity = configured.gate.identity().clone();
     let signed = client.open::<CandidatePushV1>().map_err(|_| Refused::ClientNotEnrolled)?;
@@ -136,14 +140,20 @@ async fn check_client(
     if !is_about_this || is_revoked {
         return Err(Refused::ClientNotEnrolled.into());
     }
-    let subjects = configured.subjects().await?;
-    let client_subject = enrolled(&subjects, signed.key(), senders, &identity.repository);
+    let subjects = match subjects {
+        Some(known) => known,
+        None => subjects.insert(configured.subjects().await?),
+    };
+    let client_subject = enrolled(subjects, signed.key(), senders, &identity.repository);
     client_subject.map(drop).ok_or(Refused::ClientNotEnrolled.into())
 }
 
 /// Settles earlier pushes and rollbacks. Their failure does not affect this push, because a candidate moves no branch.
 /// The next push or `gate watch` tries again.
 async fn settle_earlier_pushes(configured: &LoadedGate, repository: &Repository) {
+    if configured.is_settled() && configured.gate.rollbacks().await.is_ok_and(|it| it.is_empty()) {
+        return;
+    }
     let Ok(state) = configured.state(Duration::ZERO).await else {
         return;
     };
@@ -162,20 +172,9 @@ async fn land(
     possible_holds: &PossibleHolds,
 ) -> Result<(), GateError> {
     installed::check_transaction_hook(&repository.folder)?;
-    let requested_move = landing.as_move();
-    repository.check_commit(landing.old.as_ref(), &landing.new, &configured.gate).await?;
-    let (head, fast_forward) =
-        environment::together(|| check_head(repository, &requested_move), || repository.check_fast_forward(landing));
-    head.and(fast_forward)?;
     let pusher = pusher::this_push()?.ok_or(Refused::NotFromReceivePack)?;
-    let permit = configured.gate.permit(&requested_move, intent).await;
-    let permit = permit.map_err(|error| possible_holds.explain(error))?;
-    if let Some(listed) = &permit.listed {
-        repository.check_contents(&landing.new, listed)?;
-    }
-    let state = configured.state(configured.gate.bounds().deadline).await?;
-    let gate = &mut configured.gate;
-    let until = let_through(gate, repository, &state, &permit, pusher.clone()).await?;
+    let (_state, until) =
+        check_and_claim(configured, repository, (landing, intent), possible_holds, pusher.clone()).await?;
     pass::issue(&repository.folder, &pusher, until)
 }
 
@@ -264,11 +263,11 @@ pub(crate) async fn post_receive(config: &Path) -> Result<(), GateError> {
     let state = configured.state(gate.bounds().deadline).await?;
     let mut attempts = 1;
     loop {
-        match settle(gate, &repository, &state).await {
+        match settle(&configured, &repository, &state).await {
             Err(GateError::Unavailable(_) | GateError::Indeterminate(_)) if attempts < REPORT_ATTEMPTS_MAX => {
                 attempts += 1;
             }
-            other => return other.map(drop),
+            other => return other,
         }
     }
 }

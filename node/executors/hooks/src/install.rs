@@ -16,13 +16,10 @@ use redlatch_terminal::output::note;
 
 use super::account::Account;
 use super::closed;
-use super::installed::{self, HOOKS_PATH, MARK, PRE_RECEIVE, TRANSACTION};
+use super::installed::{self, HOOKS, HOOKS_PATH, MARK};
 use super::probe::probe;
 use super::repository::Repository;
 use super::script::{program, quoted, script};
-
-/// The installed hooks. Each calls the subcommand of `redlatch gate` with the same name.
-const HOOKS: [&str; 4] = [PRE_RECEIVE, closed::HOOK, TRANSACTION, "post-receive"];
 
 /// Git settings that the gate needs. They are set in the repository, so no other configuration file is relied on.
 const SETTINGS: [(&str, &str); 9] = [

@@ -18,6 +18,10 @@ pub(super) const HOOKS_PATH: &str = "core.hooksPath";
 pub(super) const PRE_RECEIVE: &str = "pre-receive";
 /// Git calls this hook in every state of a transaction. Only in *prepared* are the refs locked but not moved yet.
 pub(super) const TRANSACTION: &str = "reference-transaction";
+/// The hook that reports moved refs.
+pub(super) const POST_RECEIVE: &str = "post-receive";
+/// The installed hooks. Each calls the subcommand of `redlatch gate` with the same name.
+pub(super) const HOOKS: [&str; 4] = [PRE_RECEIVE, super::closed::HOOK, TRANSACTION, POST_RECEIVE];
 /// A line in each of our hooks, by which they are recognized.
 pub(super) const MARK: &str = "# Written by redlatch gate install.";
 
@@ -78,7 +82,7 @@ pub(super) fn find(repository: &Path, hook: &str) -> Result<String, GateError> {
     Ok(read_own_hook(hooks.join(hook)).map_err(Failure::from)?)
 }
 
-fn read_own_hook(path: PathBuf) -> Result<String, HookSkipped> {
+pub(super) fn read_own_hook(path: PathBuf) -> Result<String, HookSkipped> {
     let text = match fs::read_to_string(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             return Err(HookSkipped::Missing(path));
@@ -94,8 +98,8 @@ fn read_own_hook(path: PathBuf) -> Result<String, HookSkipped> {
     }
 }
 
-/// Whether both paths name the same existing folder.
-fn is_same(one: &Path, other: &Path) -> bool {
+/// Whether both paths name the same existing file or folder.
+pub(super) fn is_same(one: &Path, other: &Path) -> bool {
     let (one, other) = (one.canonicalize(), other.canonicalize());
     one.is_ok_and(|one| other.is_ok_and(|other| one == other))
 }

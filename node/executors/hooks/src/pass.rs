@@ -23,6 +23,27 @@ use redlatch_types::records::Text;
 /// Folder of the passes, in the repository.
 const PASSES: &str = "redlatch-passes";
 
+/// The uptime at which the gate's answers expire. This clock also runs while the machine is suspended.
+#[derive(Clone, Copy)]
+pub(crate) struct Expiry(Duration);
+
+impl Expiry {
+    pub(crate) fn of(until: Monotonic) -> Result<Expiry, GateError> {
+        // Read the clocks in this order, so that a delay between them can only shorten the time.
+        let now = uptime().map_err(|error| failed("read", Path::new(UPTIME), error))?;
+        Ok(Expiry(now + until.since(Monotonic::now())))
+    }
+
+    /// The last check before a ref moves. Git must hold the ref's lock.
+    pub(crate) fn check(self) -> Result<(), GateError> {
+        if uptime().is_ok_and(|now| now < self.0) {
+            return Ok(());
+        }
+        let text = "status_stale: the gate's answers expired before git moved the ref";
+        Err(GateError::Unavailable(text.into()))
+    }
+}
+
 /// Allows a push to move its ref until `until`.
 ///
 /// # Errors
@@ -30,12 +51,10 @@ const PASSES: &str = "redlatch-passes";
 pub(crate) fn issue(repository: &Path, push: &PusherId, until: Monotonic) -> Result<(), GateError> {
     let folder = repository.join(PASSES);
     let path = pass_file(repository, push);
-    // Read the clocks in this order, so that a delay between them can only shorten the pass.
-    let now = uptime().map_err(|error| failed("read", Path::new(UPTIME), error))?;
-    let left = until.since(Monotonic::now());
+    let expiry = Expiry::of(until)?;
     create_private_folder(&folder).map_err(Failure::from)?;
-    remove_old(&folder, now).map_err(|error| failed("clear", &folder, error))?;
-    let until = (now + left).as_millis().to_string();
+    uptime().and_then(|now| remove_old(&folder, now)).map_err(|error| failed("clear", &folder, error))?;
+    let until = expiry.0.as_millis().to_string();
     replace_file(&path, until.as_bytes(), Access::Private).map_err(Failure::from)?;
     Ok(())
 }
@@ -50,18 +69,14 @@ pub(crate) fn for_free_refs(push: &PusherId) -> PusherId {
 /// # Errors
 /// [`GateError::Unavailable`] if the push has no pass, or if the pass has expired.
 pub(crate) fn check(repository: &Path, push: &PusherId) -> Result<(), GateError> {
-    if is_valid(&pass_file(repository, push)) {
-        return Ok(());
-    }
-    let text = "status_stale: the gate's answers expired before git moved the ref";
-    Err(GateError::Unavailable(text.into()))
+    Expiry(until(&pass_file(repository, push)).unwrap_or_default()).check()
 }
 
 /// Whether [`check`] will refuse this push from now on. Call it only while no push is being judged, because such a push
 /// has no pass yet.
 pub(crate) fn is_expired(repository: &Path, push: &PusherId) -> bool {
     let path = pass_file(repository, push);
-    if is_valid(&path) {
+    if check(repository, push).is_ok() {
         return false;
     }
     // Delete the pass, so that the answer stays true even if the other process reads another clock value.
@@ -69,11 +84,6 @@ pub(crate) fn is_expired(repository: &Path, push: &PusherId) -> bool {
         Ok(()) => true,
         Err(error) => error.kind() == io::ErrorKind::NotFound,
     }
-}
-
-fn is_valid(pass: &Path) -> bool {
-    let until = until(pass);
-    uptime().is_ok_and(|now| until.is_some_and(|until| now < until))
 }
 
 fn pass_file(repository: &Path, push: &PusherId) -> PathBuf {

@@ -53,7 +53,8 @@ fn parent(processes: &Path, pid: u64) -> io::Result<(u64, Vec<u8>)> {
     Ok((parent, cmdline))
 }
 
-fn identify(pid: u64) -> Option<PusherId> {
+/// The id of a live process.
+pub(super) fn identify(pid: u64) -> Option<PusherId> {
     let (_, started) = stat(pid)?;
     Some(PusherId { boot: boot()?, namespace: namespace()?, pid, started })
 }

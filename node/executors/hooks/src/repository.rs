@@ -74,7 +74,7 @@ impl HookEnvironment {
 }
 
 /// A repository that passed the safety checks.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Repository {
     /// Absolute path of the git directory.
     pub(crate) folder: PathBuf,
@@ -92,15 +92,14 @@ impl Repository {
         let folder = absolute(folder)?;
         refuse_unsafe_files(&folder)?;
         let git = Git::of_directory(&folder);
-        let (kind, replaced) = together(
-            || git.line(&["rev-parse", "--is-bare-repository", "--show-object-format"]),
-            || git.run(&["for-each-ref", "--count=1", "refs/replace/"]),
-        );
-        let format = match kind?.split_once('\n') {
-            Some(("true", format)) => ObjectFormat::of_name(format)?,
+        let listed =
+            git.line(&["rev-parse", "--is-bare-repository", "--show-object-format", "--glob=refs/replace/"])?;
+        let mut lines = listed.lines();
+        let format = match (lines.next(), lines.next()) {
+            (Some("true"), Some(format)) => ObjectFormat::of_name(format)?,
             _ => return Err(Refused::UnsafeRepository("a work tree").into()),
         };
-        if !replaced?.is_empty() {
+        if lines.next().is_some() {
             return Err(Refused::UnsafeRepository("refs/replace/").into());
         }
         Ok(Repository { format, folder, git })
@@ -127,27 +126,37 @@ impl Repository {
         Repository { folder: self.folder.clone(), format: self.format, git: Git::of_directory(&self.folder) }
     }
 
-    /// Checks that a pushed commit exists and matches its id. It may change submodules of `old` only if persons allow that.
-    pub(crate) async fn check_commit(
-        &self,
-        old: Option<&ObjectId>,
-        new: &ObjectId,
-        gate: &Gate,
-    ) -> Result<(), GateError> {
+    /// Checks that a pushed commit exists and matches its id. Returns whether it changes submodules of `old`.
+    pub(crate) fn inspect_commit(&self, old: Option<&ObjectId>, new: &ObjectId) -> Result<bool, GateError> {
         let (commit, changes_gitlinks) =
             together(|| self.git.commit(new, self.format), || self.git.changes_gitlinks(old, new));
-        commit?;
-        if changes_gitlinks? && !gate.protections().await?.iter().all(|it| it.allows_submodules) {
-            return Err(Refused::Gitlink.into());
-        }
+        Ok(commit.and(changes_gitlinks)?)
+    }
+
+    /// Checks that the repository has every object that a landing adds, as git does for a push.
+    pub(crate) fn check_complete(&self, landing: &Landing) -> Result<(), GateError> {
+        let known = landing.old.as_ref().map_or("--all".to_owned(), ToString::to_string);
+        self.git.run(&["rev-list", "--objects", "--quiet", &landing.new.to_string(), "--not", &known, "--"])?;
         Ok(())
     }
 
-    /// Like [`Repository::check_commit`]. A candidate names no branch, so it passes if it fits the default branch or a
-    /// protected one. Its landing is checked again.
+    /// The id in the file of a ref. `None` if only git can tell, as for a packed or symbolic ref.
+    fn loose_head(&self, reference: &str) -> Option<ObjectId> {
+        let path = Some(self.folder.join(reference)).filter(|it| is_plain_ref(reference) && !it.is_symlink())?;
+        ObjectId::parse(fs::read_to_string(path).ok()?.strip_suffix('\n')?, self.format)
+    }
+
+    /// The head of the default branch.
+    fn default_head(&self) -> Option<ObjectId> {
+        let link = fs::read_to_string(self.folder.join("HEAD")).unwrap_or_default();
+        let loose = link.strip_prefix("ref: ").and_then(|it| self.loose_head(it.trim_end()));
+        loose.or_else(|| self.git.resolve("HEAD", self.format).ok())
+    }
+
+    /// Checks the commit of a candidate. A candidate names no branch, so its submodules pass if they fit the default
+    /// branch or a protected one. Its landing is checked again.
     pub(crate) async fn check_candidate(&self, id: &ObjectId, gate: &Gate) -> Result<(), GateError> {
-        let default = self.git.resolve("HEAD", self.format).ok();
-        let checked = self.check_commit(default.as_ref(), id, gate).await;
+        let checked = check_submodules(self.inspect_commit(self.default_head().as_ref(), id)?, gate).await;
         if matches!(checked, Err(GateError::Refused(Refused::Gitlink))) {
             let (refs, protections) = (self.refs()?, gate.protections().await?);
             let protected = refs
@@ -222,7 +231,7 @@ impl Repository {
         if !self.is_shared()? {
             git = git.with("GIT_CONFIG_PARAMETERS", format!("'core.sharedRepository=0{:o}'", self.file_mode()?));
         }
-        Ok(GatedRepository { git, forge: None, pull_requests: None })
+        Ok(GatedRepository { git, forge: None, pull_requests: None, mover: None })
     }
 
     /// Checks that the pushed evidence or log is small enough, and matches its id and its digest.
@@ -269,7 +278,7 @@ impl Repository {
     /// [`GateError`] if it brings others, or if git cannot tell.
     pub(crate) fn check_contents(&self, new: &ObjectId, listed: &ListedContents) -> Result<(), GateError> {
         let base = ObjectId::of_bytes(&listed.base.0).map(|(id, _)| id);
-        let base = base.or_else(|| self.git.resolve("HEAD", self.format).ok());
+        let base = base.or_else(|| self.default_head());
         match listed.contents.covers(&self.git.contents(new, base.as_ref())?) {
             true => Ok(()),
             false => Err(Refused::OtherContents.into()),
@@ -287,6 +296,9 @@ impl Repository {
 
 impl redlatch_gate::Repository for Repository {
     fn head(&self, reference: &Text) -> Result<Vec<u8>, GateError> {
+        if let Some(id) = self.loose_head(reference.as_str()) {
+            return Ok(id.bytes().to_vec());
+        }
         let format = "--format=%(objectname) %(refname) %(symref)";
         let listed = self.git.line(&["for-each-ref", format, reference.as_str()])?;
         for line in listed.lines() {
@@ -319,11 +331,14 @@ impl redlatch_gate::Repository for Repository {
         if id.is_of_relay() {
             return Pusher::MayStillMove;
         }
+        if pusher::liveness(id) == Pusher::Gone {
+            return Pusher::Gone;
+        }
         // Keep this order: a push that passed the last hook holds the lock until the ref has moved.
         let cannot_move_ref = pass::is_expired(&self.folder, id)
             && !self.is_locked(reference)
             && installed::has_transaction_hook(&self.folder);
-        if cannot_move_ref { Pusher::Gone } else { pusher::liveness(id) }
+        if cannot_move_ref { Pusher::Gone } else { Pusher::MayStillMove }
     }
 
     fn remove_stale_locks(&self, id: &PusherId, reference: &Text, new: &[u8]) {
@@ -340,6 +355,20 @@ impl redlatch_gate::Repository for Repository {
         }
         let _ = fs::remove_file(self.folder.join(lock));
     }
+}
+
+/// Refuses a change of submodules, unless persons allow that.
+pub(crate) async fn check_submodules(changes_gitlinks: bool, gate: &Gate) -> Result<(), GateError> {
+    if changes_gitlinks && !gate.protections().await?.iter().all(|it| it.allows_submodules) {
+        return Err(Refused::Gitlink.into());
+    }
+    Ok(())
+}
+
+/// Whether a name is certainly valid for a ref, and so a path inside the repository.
+pub(crate) fn is_plain_ref(name: &str) -> bool {
+    let is_word = |it: &str| !it.is_empty() && it.chars().all(|it| it.is_ascii_alphanumeric() || "-_".contains(it));
+    name.starts_with("refs/") && !name.contains(".lock") && name.split(['/', '.']).all(is_word)
 }
 
 fn absolute(path: &Path) -> Result<PathBuf, GateError> {
@@ -416,6 +445,14 @@ mod tests {
         };
         assert!(found("tmp_objdir-incoming-a1b2c3") && found("incoming-a1b2c3"));
         assert!(!found("pack"));
+    }
+
+    #[test]
+    fn leaves_unusual_names_of_refs_to_git() {
+        assert!(is_plain_ref("refs/heads/main") && is_plain_ref("refs/tags/v1.2-rc_1"));
+        for name in ["HEAD", "/refs/a", "refs/../a", "refs//a", "refs/a.lock", "refs/a.", "refs/a b", "refs/a\n"] {
+            assert!(!is_plain_ref(name), "{name}");
+        }
     }
 
     #[test]

@@ -6,7 +6,13 @@ use redlatch_client::environment;
 use redlatch_gate::GateError;
 use redlatch_link::exit::{ExitCode, Failure};
 
-use super::installed::{MARK, TRANSACTION};
+use super::installed::{MARK, POST_RECEIVE, TRANSACTION, is_same};
+
+/// Reads a hook's input up to the first branch or tag. Without one, the hook ends before it starts the program.
+const FIND_BRANCH: &str = "while read -r line; do\n    \
+        case $line in *\" refs/heads/\"* | *\" refs/tags/\"*) break ;; esac\n\
+    done\n\
+    [ -n \"$line\" ] || exit 0\n";
 
 /// The script for `hook`, for a gate with the configuration file `config`.
 ///
@@ -19,18 +25,33 @@ pub(super) fn script(hook: &str, program: &Path, config: &Path) -> Result<String
         TRANSACTION => "[ \"$1\" = prepared ] || exit 0\n",
         _ => "",
     };
+    // These two hooks only need to know whether a push has such a ref.
+    let (filter, start) = match hook {
+        TRANSACTION | POST_RECEIVE => (FIND_BRANCH, r#"printf "%s\n" "$line" |"#),
+        _ => ("", "exec"),
+    };
     let missing = format!("error: failed cannot run redlatch: tried {} and the PATH", program.display());
     let (program, config) = (quoted(program)?, quoted(config)?);
     let missing = quoted(Path::new(&missing))?;
     Ok(format!(
-        "#!/bin/sh\n{MARK}\n{condition}unset REDLATCH_DIR REDLATCH_CONFIG\n\
+        "#!/bin/sh\n{MARK}\n{condition}{filter}unset REDLATCH_DIR REDLATCH_CONFIG\n\
          for program in {program} redlatch; do\n    \
              [ -x \"$(command -v \"$program\")\" ] || continue\n    \
-             exec \"$program\" gate {hook} --config {config}\n\
+             {start} \"$program\" gate {hook} --config {config}\n    \
+             exit\n\
          done\n\
          printf '%s\\n' {missing} ' hint: on the host of the repository, run redlatch gate install again' >&2\n\
          exit 1\n"
     ))
+}
+
+/// Whether a hook has exactly the text of [`script`], for this program and the configuration file `config`.
+pub(super) fn is_unchanged(hook: &str, text: &str, config: &Path) -> bool {
+    let mut paths = text.split('\'').skip(1).step_by(2).map(Path::new);
+    paths.next().zip(paths.next()).is_some_and(|(program, named)| {
+        let runs_this = std::env::current_exe().is_ok_and(|it| is_same(&it, program));
+        runs_this && is_same(named, config) && script(hook, program, named).is_ok_and(|it| it == text)
+    })
 }
 
 /// Quotes a path for sh.
@@ -77,6 +98,19 @@ fn called_as() -> Vec<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_last_hooks_start_the_program_only_for_a_branch_or_tag() {
+        for hook in [TRANSACTION, POST_RECEIVE] {
+            let text = script(hook, Path::new("/bin/false"), Path::new("gate.toml")).expect("a script");
+            let passes = |last: &str| {
+                let line = format!(r#"printf '0 1 refs/redlatch/log/1\n0 1 {last}\n' | sh -c "$0" hook prepared"#);
+                std::process::Command::new("sh").args(["-c", &line, &text]).status().expect("sh runs").success()
+            };
+            assert!(passes("refs/redlatch/candidate/1"));
+            assert!(!passes("refs/heads/main") && !passes("refs/tags/v1"));
+        }
+    }
 
     #[test]
     fn quotes_paths_with_spaces_and_quotes() {

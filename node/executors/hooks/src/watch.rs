@@ -10,8 +10,10 @@
 //! The service locks the gate's state only while it has something to do, so pushes can go on.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_client::queue::{GatedRepository, RefMover};
 use redlatch_executor::config::LoadedGate;
 use redlatch_executor::queue::carry;
 use redlatch_executor::service::endpoint;
@@ -26,6 +28,7 @@ use redlatch_terminal::output::note;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::guard::Guard;
+use super::mover::Mover;
 use super::repository::Repository;
 
 /// Pause between two questions to the nodes.
@@ -82,7 +85,8 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
     let (mut reload, mut probe_now) = (hangup()?, hangup()?);
     let configured = LoadedGate::open(config).await?;
     let folder = Repository::open(repository)?.folder;
-    let open = move || Repository::open(&folder)?.gated();
+    let mover: Arc<dyn RefMover> = Arc::new(Mover::new(config.to_owned(), folder.clone()));
+    let open = move || Ok(GatedRepository { mover: Some(Arc::clone(&mover)), ..Repository::open(&folder)?.gated()? });
     let queue = carry(config.to_owned(), configured.gate.identity().repository.clone(), open, stopped);
     let diagnostics = Diagnostics::default();
     let nodes = diagnostics.readiness.condition("nodes", "no majority of the nodes has listed the open rollbacks yet");

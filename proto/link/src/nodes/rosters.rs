@@ -24,7 +24,7 @@ use redlatch_types::receipt::Receipt;
 use redlatch_types::roster_chain::{RefusedLink, RosterChain, Step};
 
 use super::call::call;
-use super::{CallError, Client, Nodes, client};
+use super::{CallError, Client, Nodes, Peer, client};
 
 /// How long to wait for the other nodes once one has answered.
 const STRAGGLER_WAIT: Duration = Duration::from_millis(250);
@@ -107,6 +107,32 @@ pub async fn follow(
     roster_chain: &mut RosterChain,
     deadline: Duration,
 ) -> Result<ChainSummary, RosterChainError> {
+    follow_over(&[], dialer, addresses, roster_chain, deadline).await
+}
+
+impl Nodes {
+    /// Like [`follow`], but opens a second connection to a node only if its usual one fails.
+    ///
+    /// # Errors
+    /// As [`follow`].
+    pub async fn follow_rosters(
+        &self,
+        dialer: &Dialer,
+        addresses: &BTreeMap<String, String>,
+        roster_chain: &mut RosterChain,
+        deadline: Duration,
+    ) -> Result<ChainSummary, RosterChainError> {
+        follow_over(&self.0.peers, dialer, addresses, roster_chain, deadline).await
+    }
+}
+
+async fn follow_over(
+    peers: &[Peer],
+    dialer: &Dialer,
+    addresses: &BTreeMap<String, String>,
+    roster_chain: &mut RosterChain,
+    deadline: Duration,
+) -> Result<ChainSummary, RosterChainError> {
     let after = roster_chain.epoch();
     let addresses = current_addresses(dialer, addresses, roster_chain);
     let mut requests = FuturesUnordered::new();
@@ -115,7 +141,16 @@ pub async fn follow(
         let organism = dialer.identity().organism;
         let identity = PeerIdentity::new(organism, Role::Node, name.as_str()).map_err(refuse)?;
         let client = client(&dialer.roster_line(address, &identity)?);
-        requests.push(async move { (name, fetch_links(client, after, deadline).await) });
+        let usual = peers.iter().find(|it| it.member.name == *name && it.member.address == *address);
+        let usual = usual.map(|it| it.client.clone());
+        requests.push(async move {
+            if let Some(usual) = usual
+                && let Ok(links) = fetch_links(usual, after, deadline).await
+            {
+                return (name, Ok(links));
+            }
+            (name, fetch_links(client, after, deadline).await)
+        });
     }
     let started = Monotonic::now();
     let mut wait = deadline;

@@ -1,22 +1,25 @@
 //! `redlatch bench land`: measures whole landings, as a user types them.
 //!
 //! ```text
-//!   redlatch land ─▶ freeze ─▶ decision ─▶ COMMIT ─▶ git push through the gate ─▶ effect reported
+//!   redlatch land ─▶ request ─▶ freeze ─▶ decision ─▶ COMMIT ─▶ the gate moves the ref ─▶ effect reported
 //! ```
 //!
 //! Each landing creates another branch at the same commit. The gate has the commit and its receipt from the setup, so a
-//! landing does not upload them again. It includes the start of the process `redlatch`, of git and of the gate's hooks.
+//! landing does not upload them again. It includes the start of the process `redlatch`, and of git.
+//!
+//! If the gate has no service, the benchmark starts one, unless it has more clients than the queue takes from one agent.
 
 use std::sync::Arc;
 
 use clap::Args;
-use redlatch_client::Failure;
 use redlatch_link::exit::ExitCode;
 use redlatch_terminal::output::note;
 use redlatch_terminal::{Common, Done};
+use redlatch_types::limits::{QUEUE_LEVEL, REQUESTS_OPEN_PER_SUBJECT_MAX};
 
-use super::decide::candidate::{Candidate, new_branch};
+use super::decide::candidate::{Candidate, development_folder, new_branch};
 use super::load::{self, Load, Operation};
+use super::repository::project;
 
 #[derive(Args)]
 pub(super) struct Land {
@@ -26,26 +29,27 @@ pub(super) struct Land {
 
 pub(super) async fn run(arguments: &Land, common: &Common) -> Done {
     let load = &arguments.load;
-    let clients = clients(common, load.clients).await?;
+    let client = common.current_client("agent").await?;
+    let (signer, rules) = client.signer().await?;
+    note("landing a first commit, which all clients land again");
+    let candidate = Arc::new(Candidate::create(common, &client, &signer).await?);
+    let fits_queue = rules.feature_level >= QUEUE_LEVEL && usize::from(load.clients) <= REQUESTS_OPEN_PER_SUBJECT_MAX;
+    let service = match fits_queue && client.queue().await?.carriers.is_empty() {
+        true => Some(project::watch(&development_folder(common, &client)?, &candidate.gated_repository()).await?),
+        false => None,
+    };
+    let clients = (0..load.clients).map(|_| LandClient { candidate: Arc::clone(&candidate) }).collect();
     let measured = load::run(load, clients, "land").await?;
+    if let Some(service) = service {
+        drop(service);
+        // Otherwise the next landing would wait for it.
+        project::until_carried(&client, false).await?;
+    }
     load::report("land", load, &measured, common)
 }
 
-/// Creates clients that land a commit on new branches.
-///
-/// # Errors
-/// [`Failure`] if this is no development organism, or if it cannot land the commit.
-pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<LandClient>, Failure> {
-    let client = common.current_client("agent").await?;
-    let (signer, _) = client.signer().await?;
-    note("landing a first commit, which all clients land again");
-    let candidate = Arc::new(Candidate::create(common, &client, &signer).await?);
-    let client = |_| LandClient { candidate: Arc::clone(&candidate) };
-    Ok((0..count).map(client).collect())
-}
-
 /// Lands the commit on one new branch after the other.
-pub(super) struct LandClient {
+struct LandClient {
     candidate: Arc<Candidate>,
 }
 

@@ -75,8 +75,8 @@ pub(super) async fn run(arguments: &Queue, common: &Common) -> Done {
         Ok::<_, Failure>(())
     };
     measure("race", [Target::Open; 3]).await?;
-    let _service = project::watch(team.organism.folder())?;
-    project::until_carried(&team.operator, true).await?;
+    let folder = team.organism.folder();
+    let _service = project::watch(folder, &project::gated(folder)).await?;
     measure("queue", [Target::AtMost(2.0), Target::AtMost(1.25), Target::Open]).await?;
     team.let_persons_decide().await?;
     measure("queue with persons", [Target::Open, Target::Open, Target::AtMost(1.0)]).await?;

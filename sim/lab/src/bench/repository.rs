@@ -1,4 +1,4 @@
-//! `redlatch bench repository`: compares a landing with `git push`, and a runner's empty check with `git worktree add`.
+//! `redlatch bench repository`: compares a landing with `git push`, and an empty check with `git worktree add`.
 //!
 //! ```text
 //!   commit ─▶ receipt ─┬─ redlatch land ─▶ gated repository
@@ -6,6 +6,7 @@
 //! ```
 //!
 //! Each commit changes one file. Both commands run as a user types them, one after the other, and the medians count.
+//! The gate's service carries the landings.
 
 pub(super) mod project;
 
@@ -65,7 +66,6 @@ pub(super) async fn run(arguments: &Repository, common: &Common) -> Done {
         ]
     };
     if arguments.landings > 0 {
-        let watch = project::watch(project.organism.folder())?;
         for number in 1..=arguments.landings {
             project.land().await?;
             if number % LANDINGS_PER_DAY == 0 {
@@ -74,7 +74,6 @@ pub(super) async fn run(arguments: &Repository, common: &Common) -> Done {
             }
         }
         project.wait_for_archives().await?;
-        project.stop_watch(watch).await?;
         let times = Times::of(arguments.rounds, async || project.land_and_push().await).await?;
         rows.extend(later(format!("landing after {} landings", arguments.landings), times));
     }
@@ -100,9 +99,17 @@ async fn start(source: Option<&Path>, common: &Common) -> Result<Project, Failur
 /// The times of a landing, and the rows of landing and check.
 async fn first_rows(project: &mut Project, rounds: u16) -> Result<(Times, Vec<ComparedRow>), Failure> {
     let landing = Times::of(rounds, async || project.land_and_push().await).await?;
+    let checked = Times::of(rounds, async || project.land_checked_and_check_out().await).await?;
     let check = Times::of(rounds, async || project.check_and_check_out().await).await?;
     let rows = vec![
-        row("landing with a ready receipt, p50", " ms", landing.own, (landing.git, "git push"), Target::AtMost(6.0)),
+        row("landing with a ready receipt, p50", " ms", landing.own, (landing.git, "git push"), Target::AtMost(5.0)),
+        row(
+            "landing with an empty check, p50",
+            " ms",
+            checked.own,
+            (checked.git, "git push and git worktree add"),
+            Target::AtMost(3.0),
+        ),
         row("a runner's empty check, p50", " ms", check.own, (check.git, "git worktree add"), Target::AtMost(2.0)),
     ];
     Ok((landing, rows))

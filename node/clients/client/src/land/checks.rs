@@ -148,6 +148,7 @@ impl<'a> Collector<'a> {
 
     /// Reports the checks of a queued landing. Returns the failure for one that no runner takes.
     pub(super) async fn observe(&mut self, in_force: &InForce, land: &LandPayload) -> Option<Failure> {
+        in_force.constitution.possible_checks_of(&land.resource).next()?;
         let (listed, mut unserved) = (self.listed(land.candidate_digest()).await.ok()?, None);
         for check in in_force.constitution.possible_checks_of(&land.resource) {
             for job in listed.jobs.iter().filter(|it| it.name == check.name.as_str()) {

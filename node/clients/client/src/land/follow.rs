@@ -13,7 +13,7 @@ use redlatch_types::{Digest, IntentDigest, Refusal};
 
 use super::checks::{Collector, OUTAGE_WAIT};
 use super::request::CARRIER_WAIT;
-use super::{Attempt, Land, Plan, WAIT, gate_claim, rebase, relayed, report};
+use super::{Attempt, Land, Plan, WAIT, gate_claim, location, rebase, relayed, report};
 use crate::client::{Client, Signer};
 use crate::failure::{Failure, FailureCause, refused};
 use crate::git::ObjectId;
@@ -25,7 +25,9 @@ use crate::progress::Progress;
 use crate::push;
 use crate::queue::Listing;
 
-/// Pause between two looks at the queue.
+/// Pause between two looks at the queue, for each other request. All their commands wake at each change.
+const PAUSE_PER_REQUEST_MS: u64 = 5;
+/// Longest pause between two looks at the queue.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long the leaves of an intent are read before the next look.
 const READ_TIME: Duration = Duration::from_secs(1);
@@ -45,6 +47,8 @@ pub(super) struct Follower<'a> {
     plan: &'a Plan<'a>,
     id: Digest,
     checks: Collector<'a>,
+    /// For the answer. Git finds them while the service begins its work.
+    addresses: location::Addresses,
     intent: Option<Followed<'a>>,
     /// The last step, and since when the request has it.
     step: Option<(Step, Monotonic)>,
@@ -65,6 +69,7 @@ impl<'a> Follower<'a> {
             plan,
             id,
             checks: Collector::new(client, who.0, plan),
+            addresses: location::addresses(&plan.git, plan.remote),
             intent: None,
             step: None,
             summary: String::new(),
@@ -80,16 +85,19 @@ impl<'a> Follower<'a> {
     /// [`Failure`] with the cause. The request can then no longer land, unless the failure is indeterminate.
     pub(super) async fn run(mut self, arguments: &Land, is_own: bool) -> Result<Attempt, Failure> {
         let (client, started) = (self.client, Monotonic::now());
-        let mut answered_at = started;
+        let (mut answered_at, mut known) = (started, None);
         loop {
             client.restart_deadline();
-            match client.listing(self.plan.land.resource.repository.as_str(), false).await {
+            let mut pause = POLL_INTERVAL;
+            match client.listing_after(known.take(), self.plan.land.resource.repository.as_str(), false).await {
                 Ok(listing) if listing.find(self.id).is_some() => {
                     answered_at = Monotonic::now();
                     self.observe(&listing).await;
                     if self.is_abandoned() && self.take_over(&listing, arguments).await? {
                         return Ok(Attempt::ServiceStopped);
                     }
+                    pause = pause.min(Duration::from_millis(PAUSE_PER_REQUEST_MS * (listing.entries.len() as u64 - 1)));
+                    known = Some(listing.version);
                 }
                 // The nodes no longer answer a revoked agent, and its requests have ended.
                 Err(denied) if denied.code == ExitCode::Refused => return Err(denied),
@@ -107,7 +115,9 @@ impl<'a> Follower<'a> {
                     return Err(failure);
                 }
             }
-            world::sleep(POLL_INTERVAL).await;
+            if !pause.is_zero() {
+                world::sleep(pause).await;
+            }
         }
     }
 
@@ -319,8 +329,10 @@ impl<'a> Follower<'a> {
         };
         let land = watch.record().payload.land().ok_or_else(|| refused(Refusal::UnknownIntent))?;
         let (commit, format) = ObjectId::of_bytes(&land.new.0).ok_or_else(|| refused(Refusal::UnknownIntent))?;
-        // The landing is done, whether the clone gets the commit or not.
-        let _ = rebase::fetch(&plan.git, plan.remote, land.resource.reference.as_str(), &commit, format);
-        Ok(report(plan, (&land.old, &commit), (watch.intent(), leaf), outcome, self.is_relayed()))
+        if commit != plan.commit {
+            // The landing is done, whether the clone gets the commit or not.
+            let _ = rebase::fetch(&plan.git, plan.remote, land.resource.reference.as_str(), &commit, format);
+        }
+        Ok(report(plan, (&land.old, &commit), (watch.intent(), leaf), outcome, (&self.addresses, self.is_relayed())))
     }
 }

@@ -6,14 +6,30 @@ use crate::clone::{self, without_login};
 use crate::escape::shell_word;
 use crate::git::{Git, ObjectId};
 
-/// The location of a commit that has landed on `reference` of `remote`. `is_relayed` says that `remote` is a forge.
-pub(super) fn of(git: &Git, (remote, reference): (&str, &str), commit: &ObjectId, is_relayed: bool) -> Location {
+/// The addresses of the gated repository, and of the clone's `origin`.
+pub(super) struct Addresses {
+    gated: String,
+    origin: Option<String>,
+}
+
+pub(super) fn addresses(git: &Git, remote: &str) -> Addresses {
     let resolved = |url: String| {
         let near = git.folder().join(url.strip_prefix("file://").unwrap_or(&url));
         near.canonicalize().map_or_else(|_| without_login(&url), |it| it.display().to_string())
     };
-    let address = resolved(clone::url(git, remote));
+    let gated = resolved(clone::url(git, remote));
     let origin = Some(clone::url(git, "origin")).filter(|it| it != "origin").map(resolved);
+    Addresses { gated, origin }
+}
+
+/// The location of a commit that has landed on `reference`. `is_relayed` says that the repository is on a forge.
+pub(super) fn of(
+    git: &Git,
+    (addresses, reference): (&Addresses, &str),
+    commit: &ObjectId,
+    is_relayed: bool,
+) -> Location {
+    let (address, origin) = (addresses.gated.clone(), &addresses.origin);
     let is_origin = origin.as_ref().is_some_and(|it| *it == address || is_relayed && project(it) == project(&address));
     let word = shell_word(reference);
     let lacks_commit = git.run(&["rev-list", "-1", &commit.to_string(), "^HEAD", "--"]).is_ok_and(|it| !it.is_empty());

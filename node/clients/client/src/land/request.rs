@@ -96,7 +96,7 @@ pub(super) async fn submit(
         return Err(already_contained());
     }
     announce(client, plan);
-    send_candidate(client, signer, plan, true).await?;
+    send_candidate(client, signer, plan, true)?;
     let mut request = LandingRequestV1 {
         ingress: signer.ingress,
         asks_persons: plan.ask,

@@ -177,7 +177,9 @@ fn the_printed_commands_bring_the_commit_to_origin_and_to_the_clone() {
     );
     world.run("git -C work fetch -q '../the copy'");
     let (commit, _) = world.git().named_commit("FETCH_HEAD").expect("a commit");
-    let location = |remote, is_relayed| location::of(&world.git(), (remote, MAIN), &commit, is_relayed);
+    let location = |remote, is_relayed| {
+        location::of(&world.git(), (&location::addresses(&world.git(), remote), MAIN), &commit, is_relayed)
+    };
     let copy = location("../the copy", false);
     assert!(copy.address.starts_with('/') && !copy.is_origin, "{copy:?}");
     for command in [copy.push_command, copy.pull_command] {

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_gate::GateError;
 use redlatch_gate::push::{CANDIDATES, EVIDENCE};
 use redlatch_journal::queue::{Entry, Step};
 use redlatch_link::exit::ExitCode;
@@ -16,10 +17,12 @@ use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_proto::v1::support_request::Support;
 use redlatch_types::limits::{QUEUE_LEVEL, REQUEST_REMARKS_MAX};
-use redlatch_types::records::{AuthorityVariant, BuildResult, BuildV1, LandingMethod, QueueActV1, RequestEnd, Text};
+use redlatch_types::records::{
+    AuthorityVariant, BuildResult, BuildV1, LandPayload, LandingMethod, QueueActV1, RequestEnd, Text,
+};
 use redlatch_types::{Bytes, Digest, IntentDigest, Name, Refusal};
 
-use super::PullRequests;
+use super::{Listing, PullRequests};
 use crate::checks::receipt_in;
 use crate::client::{Client, Signer};
 use crate::failure::{Failure, FailureCause, refused, usage};
@@ -29,10 +32,6 @@ use crate::intent::cause::{Cause, Prospect};
 use crate::intent::watch::Watch;
 use crate::push;
 
-/// Pause between two looks at a queue in which something can happen soon.
-const BUSY_PAUSE: Duration = Duration::from_millis(40);
-/// Pause between two looks at any other queue.
-const IDLE_PAUSE: Duration = Duration::from_millis(250);
 /// Pause before a step is repeated, and between two signs of life.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Longest pause between two tries at a step that asks a forge.
@@ -46,6 +45,16 @@ const DECISION_WAIT: Duration = Duration::from_secs(120);
 /// Pause before a request's second intent during an outage. It doubles eight times, because the sentinel counts intents.
 const OUTAGE_PAUSE: Duration = Duration::from_secs(10);
 
+/// Moves the refs of a repository with hooks, with the checks of these hooks.
+pub trait RefMover: Send + Sync {
+    /// Claims a committed landing, moves its ref, and reports the outcome. Returns `false`, and does nothing, if the
+    /// landing needs a push. It blocks, so that a service that stops finishes the move first.
+    ///
+    /// # Errors
+    /// [`GateError`] if the ref has not moved, or if its outcome is not reported yet.
+    fn land(&self, git: &Git, land: &LandPayload, intent: IntentDigest) -> Result<bool, GateError>;
+}
+
 /// The repository whose requests a service carries.
 #[derive(Clone)]
 pub struct GatedRepository {
@@ -55,6 +64,8 @@ pub struct GatedRepository {
     pub forge: Option<(Git, String)>,
     /// For a relay: the pull requests of the forge.
     pub pull_requests: Option<Arc<dyn PullRequests>>,
+    /// For a gate with hooks: lands without a push.
+    pub mover: Option<Arc<dyn RefMover>>,
 }
 
 impl GatedRepository {
@@ -149,25 +160,23 @@ impl Carrier {
         // A task of its own, because git blocks this one.
         let mut tasks = tokio::task::JoinSet::new();
         tasks.spawn(show_life(client.clone(), self.repository.clone()));
-        let started = Monotonic::now();
+        let (started, mut known) = (Monotonic::now(), None);
         while started.elapsed() < time {
-            let pause = self.round(&client.for_call().await?, gated).await?;
-            world::sleep(pause).await;
+            let client = client.for_call().await?;
+            let listing = client.listing_after(known, self.repository.as_str(), true).await?;
+            self.round(&client, gated, &listing).await?;
+            known = Some(listing.version);
         }
         Ok(())
     }
 
-    /// Makes each step that is due. Returns the pause before the next round.
-    async fn round(&mut self, client: &Client, gated: &GatedRepository) -> Result<Duration, Failure> {
-        let listing = client.listing(self.repository.as_str(), true).await?;
+    /// Makes each step that is due.
+    async fn round(&mut self, client: &Client, gated: &GatedRepository, listing: &Listing) -> Result<(), Failure> {
         self.tries.retain(|id, tries| listing.find(*id).is_some_and(|(_, step)| *step == tries.step));
-        let mut pause = IDLE_PAUSE;
         for (entry, step) in &listing.entries {
             let now = Monotonic::now();
-            match step {
-                Step::Persons(..) | Step::Behind(_) | Step::Reserved | Step::Checks(_) => continue,
-                Step::Forge(_) => {}
-                _ => pause = pause.min(BUSY_PAUSE),
+            if matches!(step, Step::Persons(..) | Step::Behind(_) | Step::Reserved | Step::Checks(_)) {
+                continue;
             }
             let first = || Tries { step: step.clone(), since: now, next: now, failures: 0, reported: String::new() };
             let tries = self.tries.entry(entry.id).or_insert_with(first);
@@ -178,7 +187,6 @@ impl Carrier {
             let (signer, rules) = &client.signer().await?;
             if signer.subject.subject_id == entry.request.executor_subject_id {
                 Carried { client, signer, rules, gated, entry }.try_step(tries).await?;
-                pause = Duration::ZERO;
             }
             // A request can wait for its forge for days, and each look costs calls.
             let waits_for_forge =
@@ -186,7 +194,7 @@ impl Carrier {
             let longest = if waits_for_forge { FORGE_PAUSE_MAX } else { RETRY_PAUSE };
             tries.next = Monotonic::now().plus((tries.since.elapsed() / 4).clamp(RETRY_PAUSE, longest));
         }
-        Ok(pause)
+        Ok(())
     }
 }
 
@@ -219,7 +227,7 @@ impl Carried<'_> {
             Step::Forge(_) => Ok(None),
             Step::Build(onto, _) => self.build(onto.clone()).await.map(|it| Some(QueueActV1::Build(self.entry.id, it))),
             Step::Decision(intent) => self.follow_decision(*intent, tries.since.elapsed()).await,
-            Step::Move(intent) => self.push(*intent).map(|()| None),
+            Step::Move(intent) => self.move_ref(*intent).map(|()| None),
             _ => Ok(Some(QueueActV1::Advance(self.entry.id))),
         }
     }
@@ -293,6 +301,10 @@ impl Carried<'_> {
         if watch.record().required_authority_variant == AuthorityVariant::Policy {
             self.send_receipts(&watch).await?;
         }
+        // Most decisions are made by then, and these questions would only delay them.
+        if waited < RETRY_PAUSE {
+            return Ok(None);
+        }
         let Some(cause) = watch.fetch_cause().await else {
             return Ok(None);
         };
@@ -328,12 +340,18 @@ impl Carried<'_> {
         }
     }
 
-    /// Pushes through the hooks, as any client does. A relay moves refs in its own loop.
-    fn push(&self, intent: IntentDigest) -> Result<(), Failure> {
+    /// A relay moves refs in its own loop.
+    fn move_ref(&self, intent: IntentDigest) -> Result<(), Failure> {
         let Some(land) = self.entry.landing().filter(|_| self.gated.forge.is_none()) else {
             return Ok(());
         };
+        let reference = land.resource.reference.as_str();
+        if let Some(mover) = &self.gated.mover
+            && mover.land(&self.gated.git, &land, intent).map_err(|it| push::gate_failure(it, reference))?
+        {
+            return Ok(());
+        }
         let (commit, _) = ObjectId::of_bytes(&land.new.0).ok_or(GitError::Unreadable("an id"))?;
-        push::landing(&self.gated.git, ".", &commit, land.resource.reference.as_str(), intent)
+        push::landing(&self.gated.git, ".", &commit, reference, intent)
     }
 }

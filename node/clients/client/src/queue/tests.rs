@@ -183,6 +183,6 @@ async fn finds_the_end_of_an_archived_log() {
     let (history, digest) = (History::new(ObjectFormat::Sha1), Digest::of(b"failed"));
     history.write(&digest.to_string(), "failed");
     history.run(&["update-ref", &crate::checks::log_archive(&digest), "HEAD"]);
-    let gated = GatedRepository { git: history.git.clone(), forge: None, pull_requests: None };
+    let gated = GatedRepository { git: history.git.clone(), forge: None, pull_requests: None, mover: None };
     assert_eq!(gated.log_end(&digest.to_string()).await.as_deref(), Some("\n  | failed"));
 }

@@ -121,7 +121,7 @@ impl Store {
     /// The same repository for the landing queue.
     pub(crate) fn for_queue(&self) -> Result<GatedRepository, GateError> {
         let forge = Some((self.remote(FETCH_TIMEOUT)?, self.api.config.url.clone()));
-        let gated = GatedRepository { git: self.git.clone(), forge, pull_requests: None };
+        let gated = GatedRepository { git: self.git.clone(), forge, pull_requests: None, mover: None };
         let pulls = QueuedPulls { api: Arc::clone(&self.api), gated: gated.clone() };
         Ok(GatedRepository { pull_requests: Some(Arc::new(pulls)), ..gated })
     }

@@ -76,7 +76,7 @@ impl Candidate {
         self.folder.path().join("receipt")
     }
 
-    fn gated_repository(&self) -> PathBuf {
+    pub(in crate::bench) fn gated_repository(&self) -> PathBuf {
         let name = format!("{}.git", self.repository);
         self.organism.join("repositories").join(name)
     }

@@ -48,7 +48,9 @@ pub(in crate::bench) enum Content<'a> {
 }
 
 pub(super) struct Project {
-    pub(super) organism: Organism,
+    /// `gate watch`, which carries the landings.
+    service: Child,
+    organism: Organism,
     clone: PathBuf,
     runner: Client,
     /// The receipt of a real check. Each commit gets a copy, because a check takes longer than a landing.
@@ -71,6 +73,7 @@ impl Project {
         run("redlatch gate attest", attest).await?;
         let envelope = Envelope::from_canonical(&file::read_file(&folder.join("receipt"))?).map_err(failed)?;
         Ok(Project {
+            service: watch(folder, &gated(folder)).await?,
             receipt: GateReceiptV1::from_canonical(&envelope.body.0).map_err(failed)?,
             runner: organism.common(common).current_client("runner").await?,
             old_evidence: Vec::new(),
@@ -93,35 +96,37 @@ impl Project {
         Ok((self.land().await?, self.time_git(&["push", "-q", "../plain.git", "main"]).await?))
     }
 
+    /// The times of a landing with the empty check, and of a push and a work tree for the same commit together.
+    pub(super) async fn land_checked_and_check_out(&mut self) -> Result<(Duration, Duration), Failure> {
+        let [landing, _, work_tree] = self.land_checked().await?;
+        Ok((landing, work_tree + self.time_git(&["push", "-q", "../plain.git", "main"]).await?))
+    }
+
     /// The times of the runner for a new commit, and of a work tree for the same commit.
-    pub(super) async fn check_and_check_out(&self) -> Result<(Duration, Duration), Failure> {
-        let times = || {
-            let log = self.organism.log("runner");
+    pub(super) async fn check_and_check_out(&mut self) -> Result<(Duration, Duration), Failure> {
+        self.land_checked().await.map(|[_, check, work_tree]| (check, work_tree))
+    }
+
+    /// Lands a new commit with the empty check. Returns the times of `redlatch land`, the runner and a work tree.
+    async fn land_checked(&mut self) -> Result<[Duration; 3], Failure> {
+        let times = |organism: &Organism| {
+            let log = organism.log("runner");
             let times = log::records(&log, CHECK_RECORD).filter_map(|it| it.number("microseconds"));
             times.map(Duration::from_micros).collect::<Vec<_>>()
         };
-        let earlier = times().len();
+        let earlier = times(&self.organism).len();
         commit_file(&self.clone)?;
-        self.time_landing(&["--ref", CHECKED_BRANCH]).await?;
+        let landing = self.time_landing(&["--ref", CHECKED_BRANCH]).await?;
         // The runner may still be removing its checkout.
         for _ in 0..POLLS_MAX {
-            if let Some(check) = times().get(earlier) {
+            if let Some(check) = times(&self.organism).get(earlier) {
                 let work_tree = self.time_git(&["worktree", "add", "-q", "--detach", "../tree"]).await?;
                 self.time_git(&["worktree", "remove", "--force", "../tree"]).await?;
-                return Ok((*check, work_tree));
+                return Ok([landing, *check, work_tree]);
             }
             world::sleep(POLL_INTERVAL).await;
         }
         Err(failed("the runner's log does not show the check"))
-    }
-
-    /// Ends `gate watch`, so that `land` works without the queue, as it does in the first row.
-    pub(super) async fn stop_watch(&self, mut watch: Child) -> Result<(), Failure> {
-        if !matches!(watch.try_wait(), Ok(None)) {
-            return Err(failed("gate watch has ended"));
-        }
-        watch.kill().await.map_err(failed)?;
-        until_carried(&Common::of_folder(self.organism.folder()).client("operator")?, false).await
     }
 
     /// Removes what `gate watch` would have removed by now: the evidence of the day before, and the candidates behind the
@@ -154,7 +159,10 @@ impl Project {
         Err(failed("gate watch has not archived the logs"))
     }
 
-    async fn time_landing(&self, options: &[&str]) -> Result<Duration, Failure> {
+    async fn time_landing(&mut self, options: &[&str]) -> Result<Duration, Failure> {
+        if !matches!(self.service.try_wait(), Ok(None)) {
+            return Err(failed("gate watch has ended"));
+        }
         self.time("redlatch land", redlatch(self.organism.folder(), &[&["land"], options].concat())?).await
     }
 
@@ -172,13 +180,17 @@ impl Project {
     }
 }
 
-fn gated(folder: &Path) -> PathBuf {
+/// The gated repository of an organism.
+pub(in crate::bench) fn gated(folder: &Path) -> PathBuf {
     folder.join(format!("repositories/{REPOSITORY}.git"))
 }
 
-/// Starts `gate watch`, which carries the landing queue and archives the logs of checks. It ends on drop.
-pub(in crate::bench) fn watch(folder: &Path) -> Result<Child, Failure> {
-    redlatch(folder, &["gate", "watch", "--repo"])?.arg(gated(folder)).spawn().map_err(failed)
+/// Starts `gate watch`, and waits until it carries the landing queue. It ends on drop.
+pub(in crate::bench) async fn watch(folder: &Path, gated: &Path) -> Result<Child, Failure> {
+    let log = std::fs::File::options().create(true).append(true).open(folder.join("logs/gate.log")).map_err(failed)?;
+    let service = redlatch(folder, &["gate", "watch", "--repo"])?.arg(gated).stderr(log).spawn().map_err(failed)?;
+    until_carried(&Common::of_folder(folder).client("operator")?, true).await?;
+    Ok(service)
 }
 
 /// Waits until the leader has noticed the start or the end of `gate watch`.

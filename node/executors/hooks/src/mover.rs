@@ -1,0 +1,235 @@
+//! The gate's service moves the ref of a queued landing itself, without a push.
+//!
+//! ```text
+//!   checks and claim, as in pre-receive ─▶ git locks the ref ─▶ answers still fresh? ─▶ git moves the ref ─▶ report
+//! ```
+//!
+//! The claim names one process of `git update-ref`, in place of a push. That process moves the ref only on the service's
+//! order, and gets that order only while it holds the ref's lock and the service holds the gate's state. So it needs no
+//! pass: for the next holder of the state, it is a push whose pass has expired.
+
+use std::path::PathBuf;
+use std::sync::{Mutex, Once, PoisonError};
+use std::time::Duration;
+
+use redlatch_client::checks::LOG_ARCHIVES;
+use redlatch_client::environment::together;
+use redlatch_client::git::{self, Git, GitError, ObjectId};
+use redlatch_client::queue::RefMover;
+use redlatch_executor::config::{LoadedGate, file_digests};
+use redlatch_gate::push::INTENT_OPTION;
+use redlatch_gate::{GateError, Refused, Repository as _};
+use redlatch_link::world;
+use redlatch_terminal::output::note;
+use redlatch_types::records::LandPayload;
+use redlatch_types::{Bytes, Digest, IntentDigest};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::process::Child;
+use tokio::runtime::Handle;
+
+use super::installed::{HOOKS, read_own_hook};
+use super::landing::{check_and_claim, settle};
+use super::pass::Expiry;
+use super::repository::{Repository, is_plain_ref};
+use super::update::{self, Landing, Push, Update};
+use super::{pusher, script};
+
+/// The other hooks that git runs for a push to a bare repository.
+const OTHER_HOOKS: [&str; 2] = ["update", "post-update"];
+/// The settings with which a push does more than the service's move, or is refused.
+const PUSH_SETTINGS: &str = r"^(core\.hookspath|hook\..*|receive\.updateserverinfo|(receive|transfer)\.hiderefs)$";
+/// Git's answer when it holds the lock.
+const LOCKED: &[u8] = b"start: ok\nprepare: ok\n";
+
+/// A gate with its connections, and the digests of its files.
+type KeptGate = (LoadedGate, Vec<Option<Digest>>);
+
+/// Moves the refs of one repository.
+pub(super) struct Mover {
+    config: PathBuf,
+    folder: PathBuf,
+    /// The gate of the last move, if that has succeeded.
+    kept: Mutex<Option<KeptGate>>,
+    push_notice: Once,
+}
+
+impl Mover {
+    pub(super) fn new(config: PathBuf, folder: PathBuf) -> Mover {
+        Mover { config, folder, kept: Mutex::default(), push_notice: Once::new() }
+    }
+
+    /// Whether a push would run only the gate's own checks.
+    fn replaces_push(&self, git: &Git) -> bool {
+        let hooks = self.folder.join("hooks");
+        let is_own_hook =
+            |hook| read_own_hook(hooks.join(hook)).is_ok_and(|text| script::is_unchanged(hook, &text, &self.config));
+        let own = ["local\tcore.hookspath hooks".to_owned(), format!("local\treceive.hiderefs {LOG_ARCHIVES}")];
+        let is_own_setting = |line: &str| line.starts_with("command\t") || own.iter().any(|it| it == line);
+        // Like a push, this call reads the settings of the account and of the system too.
+        let settings = git.for_remote().line(&["config", "--show-scope", "--get-regexp", PUSH_SETTINGS]);
+        HOOKS.into_iter().all(is_own_hook)
+            && !OTHER_HOOKS.iter().any(|it| hooks.join(it).exists())
+            && settings.is_ok_and(|it| it.lines().all(is_own_setting))
+    }
+}
+
+impl RefMover for Mover {
+    fn land(&self, git: &Git, land: &LandPayload, intent: IntentDigest) -> Result<bool, GateError> {
+        if !is_plain_ref(land.resource.reference.as_str()) {
+            return Ok(false);
+        }
+        let (repository, replaces_push) = together(|| Repository::open(&self.folder), || self.replaces_push(git));
+        if !replaces_push {
+            let text = "redlatch: hooks or settings differ from those of redlatch gate install, so the service pushes";
+            self.push_notice.call_once(|| note(text));
+            return Ok(false);
+        }
+        let (repository, digests) = (repository?, file_digests(&self.config)?);
+        let landing = landing_of(&repository, land, intent)?;
+        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        let current = kept.take().filter(|(_, earlier)| *earlier == digests);
+        let moved = async {
+            let mut configured = match current {
+                Some((configured, _)) => configured,
+                None => LoadedGate::load(&self.config).await?,
+            };
+            move_ref(&mut configured, (&repository, git), &landing, intent).await.map(|()| configured)
+        };
+        *kept = Some((tokio::task::block_in_place(|| Handle::current().block_on(moved))?, digests));
+        Ok(true)
+    }
+}
+
+/// Applies the rules for the refs of a push.
+fn landing_of(repository: &Repository, land: &LandPayload, intent: IntentDigest) -> Result<Landing, Refused> {
+    let id = |it: &Bytes| ObjectId::parse(&hex::encode(&it.0), repository.format);
+    let update = Update { old: id(&land.old), new: id(&land.new), reference: land.resource.reference.clone() };
+    match update::requests(vec![update], &[format!("{INTENT_OPTION}{intent}")])?.pop() {
+        Some(Push::Landing(landing, _)) => Ok(landing),
+        _ => Err(Refused::RefNotAllowed),
+    }
+}
+
+async fn move_ref(
+    configured: &mut LoadedGate,
+    (repository, git): (&Repository, &Git),
+    landing: &Landing,
+    intent: IntentDigest,
+) -> Result<(), GateError> {
+    let bounds = configured.gate.bounds();
+    // An earlier try has moved the ref, and its report is missing.
+    if repository.head(&landing.reference)? == landing.new.bytes() {
+        configured.gate.catch_up().await?;
+        return settle(configured, repository, &configured.state(bounds.deadline).await?).await;
+    }
+    let (own, wanted) = (repository.clone(), landing.clone());
+    let questions = async {
+        let possible_holds = configured.gate.check_holds_early(intent).await?;
+        configured.gate.catch_up().await?;
+        Ok(possible_holds)
+    };
+    let ((), possible_holds) = tokio::try_join!(world::blocking(move || own.check_complete(&wanted)), questions)?;
+    let process = start(git)?;
+    let id = process.id().and_then(|it| pusher::identify(it.into())).ok_or(GitError::Unreadable("update-ref"))?;
+    let (state, until) = check_and_claim(configured, repository, (landing, intent), &possible_holds, id).await?;
+    // After a failure the claim stays open for a retry, as that of a push does.
+    swap(process, landing, Expiry::of(until)?, bounds.freshness).await?;
+    settle(configured, repository, &state).await
+}
+
+fn start(git: &Git) -> Result<Child, GitError> {
+    git.start_dialogue(&["update-ref", "--no-deref", "-m", "redlatch: landed", "--stdin"])
+}
+
+/// Lets git move the ref by compare-and-swap, if the answers are fresh under its lock. Waits at most `within`, so that a
+/// stalled git does not keep the gate's state from rollbacks. Git gives up its lock when its input ends without an order.
+async fn swap(mut process: Child, landing: &Landing, expiry: Expiry, within: Duration) -> Result<(), GateError> {
+    let Landing { reference, old, new } = landing;
+    let change = old
+        .as_ref()
+        .map_or_else(|| format!("create {reference} {new}"), |old| format!("update {reference} {new} {old}"));
+    let (mut input, mut output) =
+        process.stdin.take().zip(process.stdout.take()).ok_or(GitError::Unreadable("update-ref"))?;
+    let dialogue = async {
+        let mut answer = [0; LOCKED.len()];
+        let is_locked = input.write_all(format!("start\n{change}\nprepare\n").as_bytes()).await.is_ok()
+            && output.read_exact(&mut answer).await.is_ok()
+            && answer == LOCKED;
+        let fresh = expiry.check();
+        let is_ordered = is_locked && fresh.is_ok() && input.write_all(b"commit\n").await.is_ok();
+        drop(input);
+        let ended = process.wait_with_output().await.map_err(GitError::Start)?;
+        if is_ordered && ended.status.success() {
+            return Ok(());
+        }
+        let stderr = git::reason(&String::from_utf8_lossy(&ended.stderr));
+        fresh.and(Err(GitError::Failed { command: "update-ref".to_owned(), stderr }.into()))
+    };
+    let late = |_| GateError::Indeterminate("git has not moved the ref in time".into());
+    world::timeout(within, dialogue).await.map_err(late)?
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_link::world::Monotonic;
+    use redlatch_types::records::Text;
+
+    use super::*;
+
+    const HOUR: Duration = Duration::from_secs(3_600);
+
+    #[tokio::test]
+    async fn moves_a_ref_only_from_its_old_commit_and_with_fresh_answers() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let git = Git::in_folder(folder.path());
+        git.run(&["init", "-q", "--template=", "."]).expect("git runs");
+        let [a, b] = ["a", "b"].map(|it| {
+            git.run(&["-c", "user.name=a", "-c", "user.email=a@b", "commit", "--allow-empty", "-m", it])
+                .expect("git runs");
+            git.named_commit("HEAD").expect("a commit").0
+        });
+        let tries = [
+            (None, &a, HOUR, &a),
+            (None, &b, HOUR, &a),
+            (Some(&b), &b, HOUR, &a),
+            (Some(&a), &b, Duration::ZERO, &a),
+            (Some(&a), &b, HOUR, &b),
+        ];
+        for (old, new, fresh_for, head) in tries {
+            let landing = Landing { reference: Text::lossy("refs/heads/gated"), old: old.cloned(), new: new.clone() };
+            let expiry = Expiry::of(Monotonic::now().plus(fresh_for)).expect("a clock");
+            let moved = swap(start(&git).expect("git runs"), &landing, expiry, HOUR).await;
+            assert_eq!(moved.is_ok(), head == new, "{moved:?}");
+            assert_eq!(git.named_commit("gated").expect("a commit").0, *head);
+        }
+    }
+
+    #[test]
+    fn leaves_the_move_to_a_push_if_an_operator_has_changed_hooks_or_settings() {
+        let changes = [
+            "true",
+            "touch hooks/update",
+            "touch hooks/post-update",
+            "sed -i '2a notify' hooks/post-receive",
+            "chmod -x hooks/pre-receive",
+            "cp config other; sed -i 's|/HEAD|/other|' hooks/pre-receive",
+            "git config core.hooksPath elsewhere",
+            "git config receive.hideRefs refs/heads/main",
+            "git config receive.updateServerInfo true",
+        ];
+        for change in changes {
+            let folder = tempfile::tempdir().expect("a folder");
+            let (folder, program) = (folder.path(), std::env::current_exe().expect("a path"));
+            let git = Git::of_directory(folder).with("GIT_CONFIG_GLOBAL", "/dev/null").with("GIT_CONFIG_NOSYSTEM", "1");
+            git.run(&["init", "-q", "--bare", "--template="]).expect("git runs");
+            let mover = Mover::new(folder.join("HEAD"), folder.to_owned());
+            std::fs::create_dir(folder.join("hooks")).expect("created");
+            for hook in HOOKS {
+                let text = script::script(hook, &program, &mover.config).expect("a script");
+                std::fs::write(folder.join("hooks").join(hook), text).expect("written");
+            }
+            git.run(&["-c", &format!("alias.change=!chmod +x hooks/*; {change}"), "change"]).expect("sh runs");
+            assert_eq!(mover.replaces_push(&git), change == "true", "{change}");
+        }
+    }
+}
