@@ -19,6 +19,7 @@ use crate::disk::DiskMonitor;
 use crate::dispatch::Dispatch;
 use crate::metrics::NodeMetrics;
 use crate::pending_reds::PendingReds;
+use crate::precedence::Precedence;
 use crate::presence::{LastCalls, Presence};
 use crate::service::StateDigestCache;
 
@@ -40,6 +41,7 @@ pub(crate) struct NodeContext<E: Engine> {
     pub(crate) clock: Arc<ClockFitness>,
     /// Permits to check the signatures of a client command.
     pub(crate) client_checks: Semaphore,
+    pub(crate) precedence: Precedence,
     /// Metrics for operators.
     pub(crate) metrics: NodeMetrics,
     /// The space that the store may take.

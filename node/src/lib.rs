@@ -38,6 +38,7 @@ mod founding;
 pub mod ingress;
 mod metrics;
 pub mod pending_reds;
+mod precedence;
 mod presence;
 pub mod process;
 #[cfg(not(madsim))]

@@ -142,8 +142,7 @@ impl<E: Engine> NodeProcess<E> {
         let disk = DiskMonitor::new(parts.disk);
         let feature_level = parts.feature_level;
         let own = (node.1.as_str(), &*record_key);
-        let beginning = Beginning::new(&genesis, parts.bundle_digest, own, clock.clone());
-        let beginning = Arc::new(beginning);
+        let beginning = Arc::new(Beginning::new(&genesis, parts.bundle_digest, own, clock.clone()));
         let peer_addresses = parts.peers.clone();
         let opened = RaftNode::open(raft_config(parts, node)).await?;
         let mut running = Running::default();
@@ -169,6 +168,7 @@ impl<E: Engine> NodeProcess<E> {
             support: Mutex::default(),
             dispatch: Mutex::default(),
             presence: Mutex::default(),
+            precedence: Default::default(),
             last_calls: Default::default(),
             carriers: Default::default(),
             parties: OnceLock::new(),

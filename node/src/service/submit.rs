@@ -21,6 +21,7 @@ use tonic::Status;
 use super::{NodeContext, read};
 use crate::answer;
 use crate::ingress::{may_send, queue_class};
+use crate::precedence::Precedence;
 
 /// How long a command may wait for its outcome. After that the answer is indeterminate.
 const PROPOSE_DEADLINE: Duration = Duration::from_secs(10);
@@ -38,8 +39,10 @@ pub(super) async fn submit<E: Engine>(
         return Ok(refused_before_proposal(Refusal::NotCanonical));
     };
     check_allowed(context, role, kind)?;
+    let class = queue_class(kind);
+    let precedence = (class == Class::Red).then(|| context.precedence.take());
     // Refuse an invalid command here, without the journal. The other replicas admit it again.
-    let admitted = match admit_in_turn(&context.client_checks, kind, &command).await {
+    let admitted = match admit_in_turn(&context.client_checks, &context.precedence, kind, &command).await {
         Ok(admitted) => admitted,
         Err(refusal) => return Ok(refused_before_proposal(refusal)),
     };
@@ -55,9 +58,13 @@ pub(super) async fn submit<E: Engine>(
     let proposal = Proposal::admitted(command, admitted);
     let committed = context
         .raft
-        .propose(queue_class(kind), proposal, PROPOSE_DEADLINE)
+        .propose(class, proposal, PROPOSE_DEADLINE)
         .await
         .map_err(|error| answer::proposal_status(error, |id| context.name_of(id)))?;
+    drop(precedence);
+    if class == Class::Client {
+        context.precedence.give_way().await;
+    }
     if is_red {
         failpoint::reach("node.latched");
     }
@@ -99,9 +106,15 @@ fn check_allowed<E: Engine>(context: &NodeContext<E>, role: Role, kind: CommandK
 
 /// Checks form and signatures of a command. Client commands wait for a permit first, and commands of
 /// a stop do not.
-async fn admit_in_turn(client_checks: &Semaphore, kind: CommandKind, command: &[u8]) -> Result<Command, Refusal> {
+async fn admit_in_turn(
+    client_checks: &Semaphore,
+    precedence: &Precedence,
+    kind: CommandKind,
+    command: &[u8],
+) -> Result<Command, Refusal> {
     let _permit = match queue_class(kind) {
         Class::Client => {
+            precedence.give_way().await;
             // This fails only for a closed semaphore, and this one is never closed.
             let permit = client_checks.acquire().await.ok();
             // Let other tasks run first. Without this pause a task would take its permit, check, and
@@ -190,7 +203,7 @@ mod tests {
     fn a_red_is_checked_while_client_commands_wait() {
         let none_left = Semaphore::new(0);
         let is_checked = |kind| {
-            let checked = admit_in_turn(&none_left, kind, &[]).now_or_never();
+            let checked = admit_in_turn(&none_left, &Precedence::default(), kind, &[]).now_or_never();
             checked.is_some()
         };
         assert!(is_checked(CommandKind::LatchRed));
@@ -200,9 +213,9 @@ mod tests {
 
     #[test]
     fn client_commands_that_arrive_together_wait_for_permits() {
-        let checks = Semaphore::new(1);
-        let mut first = pin!(admit_in_turn(&checks, CommandKind::FreezeIntent, &[]));
-        let mut second = pin!(admit_in_turn(&checks, CommandKind::FreezeIntent, &[]));
+        let (checks, precedence) = (Semaphore::new(1), Precedence::default());
+        let mut first = pin!(admit_in_turn(&checks, &precedence, CommandKind::FreezeIntent, &[]));
+        let mut second = pin!(admit_in_turn(&checks, &precedence, CommandKind::FreezeIntent, &[]));
         assert!(first.as_mut().now_or_never().is_none(), "others run first");
         assert!(second.as_mut().now_or_never().is_none(), "no permit");
         assert!(first.as_mut().now_or_never().is_some());

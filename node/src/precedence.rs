@@ -1,0 +1,48 @@
+//! Gives a RED the processor before the commands of clients.
+
+use std::time::Duration;
+
+use redlatch_link::world;
+use tokio::sync::watch;
+
+/// Longest pause of a client's command. A RED that takes longer waits for a disk or a peer, and not for the processor.
+const PAUSE_MAX: Duration = Duration::from_millis(50);
+
+/// The REDs that this node is latching. Each holds one receiver.
+#[derive(Debug, Default)]
+pub(crate) struct Precedence(watch::Sender<()>);
+
+impl Precedence {
+    /// Pauses the commands of clients until the result is dropped.
+    #[must_use]
+    pub(crate) fn take(&self) -> watch::Receiver<()> {
+        self.0.subscribe()
+    }
+
+    /// Waits while a RED has precedence.
+    pub(crate) async fn give_way(&self) {
+        if !self.0.is_closed() {
+            let _ = world::timeout(PAUSE_MAX, self.0.closed()).await;
+        }
+    }
+}
+
+#[cfg(all(test, not(madsim)))]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_client_waits_for_every_red_but_not_for_ever() {
+        let precedence = Precedence::default();
+        let waits = || precedence.give_way().now_or_never().is_none();
+        assert!(!waits());
+        let (first, second) = (precedence.take(), precedence.take());
+        drop(first);
+        assert!(waits());
+        precedence.give_way().await;
+        drop(second);
+        assert!(!waits());
+    }
+}
