@@ -6,7 +6,7 @@
 //! holds, the disk has lost data, and Raft does not run. This file judges no command.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -253,6 +253,7 @@ impl<E: Engine> RaftNode<E> {
             complaints: LeaderComplaints::new(own_id, config.timing),
             role_changes: watch::Sender::new(()),
             alarm: Alarm::new("node"),
+            is_stopping: AtomicBool::new(false),
             unconfirmed_by: Mutex::default(),
             raft: OnceLock::new(),
             queues: OnceLock::new(),
@@ -513,6 +514,7 @@ impl<E: Engine> RaftNode<E> {
 
     /// Stops Raft. Waiting commands get an answer. The store closes with its last clone.
     pub async fn shutdown(&self) {
+        self.shared.is_stopping.store(true, Ordering::Release);
         // If this fails, the alarm already has the reason.
         let _ = self.raft.shutdown().await;
     }
@@ -642,8 +644,8 @@ async fn watch_consensus<E: Engine>(shared: Arc<Shared<E>>, raft: Raft<E>) {
             shared.role_changes.send_if_modified(|()| published.replace(role) != Some(role));
             match running_state {
                 Ok(()) => {}
-                // This process has asked openraft to stop.
-                Err(openraft::errors::Fatal::Stopped) => return None,
+                // openraft also reports a plain stop after its state machine has panicked.
+                Err(openraft::errors::Fatal::Stopped) if shared.is_stopping.load(Ordering::Acquire) => return None,
                 Err(fatal) => return Some(fatal.to_string()),
             }
             if metrics.changed().await.is_err() {

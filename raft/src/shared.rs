@@ -112,6 +112,8 @@ pub struct Shared<E: Engine> {
     /// Changes with this node's role, term, leader or membership.
     pub(crate) role_changes: watch::Sender<()>,
     pub(crate) alarm: Alarm,
+    /// Whether this process has asked openraft to stop.
+    pub(crate) is_stopping: AtomicBool,
     /// Voters that have not confirmed yet that they remember nothing of this disk. Until then the
     /// disk must not vote or accept entries. Only a production organism's empty disk and a restored
     /// disk need this.
@@ -123,7 +125,7 @@ pub struct Shared<E: Engine> {
 }
 
 /// Nodes that have rejoined while this node leads. The leader sends them nothing until openraft has
-/// dropped what it remembers of their log. openraft asserts that a log never becomes shorter.
+/// dropped what it remembers of their log. openraft assumes that a log never becomes shorter.
 #[derive(Debug, Default)]
 pub(crate) struct RejoinedNodes(Mutex<BTreeSet<u64>>);
 

@@ -342,3 +342,15 @@ fn a_leader_hands_over_in_one_term_without_waiting_for_its_lease() {
         assert_eq!((entry.leader, entry.term), (1 + (leader + 1) % 3, term + 1));
     });
 }
+
+#[test]
+fn a_leader_is_not_elected_again_during_its_lease() {
+    run(71, async {
+        let cluster = Cluster::start().await;
+        let entry = cluster.checkpoint().await.entry;
+        cluster.wait_until_equal().await;
+        let follower = 1 + entry.leader % 3;
+        assert_eq!(cluster.vote_as(entry.leader, follower).await, None);
+        assert_eq!(cluster.node(follower).await.metrics().term, entry.term);
+    });
+}

@@ -49,9 +49,13 @@ impl ProcessError for LogsError {
     }
 }
 
+/// These modules warn of an offline peer ten times a second. openraft's heartbeat warns once, and names the peer.
+const REPEATED_WARNINGS: &str = "openraft::replication=error,openraft::engine::handler::replication_handler=error,";
+
 /// Parses the filter that selects the records.
 pub fn filter(logs: &Logs) -> Result<EnvFilter, LogsError> {
-    EnvFilter::try_new(with_moved_modules(&logs.filter))
+    let quiet = if logs.filter.split(',').any(|it| it == "openraft=warn") { REPEATED_WARNINGS } else { "" };
+    EnvFilter::try_new(quiet.to_owned() + &with_moved_modules(&logs.filter))
         .map_err(|source| LogsError::Filter { filter: logs.filter.clone(), source })
 }
 
@@ -97,6 +101,14 @@ mod tests {
         directives.sort_unstable();
         let expected = ["redlatch_base=debug", "redlatch_link=debug", "redlatch_service=error", "warn"];
         assert_eq!(directives, expected);
+    }
+
+    #[test]
+    fn hides_repeated_warnings_of_openraft_unless_the_filter_asks_for_more() {
+        let parsed =
+            |text: &str| filter(&Logs { filter: text.into(), ..Logs::default() }).expect("a filter").to_string();
+        assert!(parsed("info,openraft=warn").contains("openraft::replication=error"));
+        assert_eq!(parsed("openraft=debug"), "openraft=debug");
     }
 
     #[test]

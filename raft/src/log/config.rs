@@ -1,5 +1,5 @@
 //! openraft's type configuration with its aliases, and the timing and size settings with their
-//! reasons. No other file of redlatch names a type parameter of openraft.
+//! reasons.
 
 pub use redlatch_model::settings::Timing;
 use std::sync::Arc;
@@ -83,7 +83,7 @@ pub fn openraft_config(timing: Timing) -> Result<Arc<openraft::Config>, Box<open
         // StateRoot leaf whose head a majority has cosigned. openraft's snapshots carry no proof.
         snapshot_policy: openraft::SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: ENTRIES_KEPT_BEHIND_SNAPSHOT,
-        // Each campaign must begin with a pre-vote, where `network` checks that this node may lead.
+        // In the pre-vote, `network` checks that this node may lead. A campaign at the start would skip it.
         enable_pre_vote: Some(true),
         enable_leader_restore: Some(false),
         // The pauses after failed appends. A RED may wait for them.

@@ -1,8 +1,7 @@
 //! The asynchronous runtime for openraft: tokio in a real process, and madsim's scheduler and clock
 //! in a simulated one.
 //!
-//! The build flag `--cfg madsim` selects the runtime. Only this file and `config.rs` use openraft's
-//! runtime types.
+//! The build flag `--cfg madsim` selects the runtime.
 
 #[cfg(not(madsim))]
 pub use openraft::TokioRuntime as Runtime;

@@ -198,10 +198,15 @@ pub struct MembershipView<'a> {
 impl MembershipView<'_> {
     /// The next step. Learners come first, because they decide nothing. Then comes a new voter that
     /// has caught up, and then a voter that leaves. A replaced node stays until its replacement has
-    /// caught up. If the replaced node is the leader, another node must lead first. The replacement
-    /// trusts no roster that names this leader, and so accepts nothing from it.
+    /// caught up. A leader that has left the roster hands over before all that. A node that joins or
+    /// restarts accepts nothing from it, so its steps might never commit.
     #[must_use]
     pub fn next(&self) -> Step {
+        let wanted = self.seats.all();
+        let mut remaining_voters = self.membership.voter_ids().filter(|it| self.seats.voters.contains(it));
+        if !wanted.contains(&self.own_id) && remaining_voters.any(|it| self.fully_caught_up.contains(&it)) {
+            return Step::HandOver;
+        }
         let voters = match self.membership.get_joint_config().as_slice() {
             [voters] => voters,
             // Before the first entry there is nothing to change.
@@ -210,7 +215,6 @@ impl MembershipView<'_> {
         };
         let present = nodes(self.membership);
         let learners = || present.difference(voters);
-        let wanted = self.seats.all();
         if let Some(node) = learners().find(|node| !wanted.contains(node) || self.rejoined_nodes.contains(node)) {
             return Step::Drop(NodeId(*node));
         }
@@ -221,13 +225,6 @@ impl MembershipView<'_> {
         let first_joining = joining.clone().next();
         if let Some(node) = joining.find(|node| self.caught_up.contains(node)) {
             return Step::Promote(NodeId(*node));
-        }
-        let mut remaining_voters = voters.intersection(&self.seats.voters);
-        if first_joining.is_some()
-            && !wanted.contains(&self.own_id)
-            && remaining_voters.any(|it| self.fully_caught_up.contains(it))
-        {
-            return Step::HandOver;
         }
         let leaving = voters.difference(&self.seats.voters).next();
         let is_replaced = first_joining.is_some() && voters.len() <= self.seats.voters.len();

@@ -1,5 +1,5 @@
 //! Connections to the other nodes. Each peer has two, so that large transfers never delay
-//! heartbeats and votes. Every call has a deadline, because a blocked connection reports no error
+//! heartbeats and votes. Every answer has a deadline, because a blocked connection reports no error
 //! by itself.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -19,7 +19,7 @@ use std::fmt;
 pub struct VoteMark {
     /// Term.
     pub term: u64,
-    /// The candidate that got the vote. `None` in the initial vote.
+    /// The candidate that got the vote. `None` in the initial vote, and after a rejoin.
     pub node: Option<u64>,
     /// Whether a majority is known to have granted it.
     pub committed: bool,

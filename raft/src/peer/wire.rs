@@ -63,7 +63,7 @@ pub(crate) fn vote_in(vote: Option<v1::RaftVote>) -> Result<Vote, Malformed> {
 }
 
 /// The vote in a peer's answer to a request with the vote `own`. A peer cannot make this node the
-/// candidate or the leader of a later term. openraft would take its word for it.
+/// candidate or the leader of a later term. openraft does not check that.
 pub(crate) fn answered_vote_in(vote: Option<v1::RaftVote>, own: &Vote) -> Result<Vote, Malformed> {
     let vote = vote_in(vote)?;
     let LeaderId { term, voted_for } = vote.leader_id;

@@ -66,6 +66,8 @@ pub(crate) struct AppendPath<E: Engine> {
     /// Whether the peer's build lacks the stream, so that each append is a call of its own. After a
     /// failed call the leader tries the stream again, because the peer may have been upgraded.
     is_unary: bool,
+    /// The last entry that the peer has acknowledged.
+    acknowledged: Option<LogId>,
     /// An open stream without unanswered appends. The mutex only makes this type `Sync` for openraft.
     idle: Mutex<Option<AppendStream>>,
 }
@@ -78,7 +80,7 @@ struct AppendStream {
 
 impl<E: Engine> AppendPath<E> {
     pub(crate) fn new(shared: Arc<Shared<E>>, peer: u64, traffic: Traffic) -> Self {
-        Self { shared, peer, traffic, is_unary: false, idle: Mutex::new(None) }
+        Self { shared, peer, traffic, is_unary: false, acknowledged: None, idle: Mutex::new(None) }
     }
 
     /// Sends `appends`, and yields the checked answers up to the first one that is not a full success.
@@ -230,7 +232,19 @@ impl<E: Engine, S: Stream<Item = Append> + Unpin> Pipeline<'_, E, S> {
         self.path.shared.check_known_disk(self.path.peer)?;
         self.path.shared.merge_rows(answer.rows)?;
         let checked = self.unanswered.pop_front().and_then(|sent| Some((sent.check(answer.result?)?, sent.last())));
-        checked.ok_or_else(|| Status::internal("the answer does not match the append request"))
+        let (result, last) = checked.ok_or_else(|| Status::internal("the answer does not match the append request"))?;
+        let AppendPath { acknowledged, traffic, .. } = &mut *self.path;
+        match result {
+            Ok(matching) => *acknowledged = matching.max(*acknowledged),
+            // A heartbeat names only an acknowledged entry.
+            Err(AppendError::Conflict { log_id, .. })
+                if Some(log_id) <= *acknowledged || *traffic == Traffic::Heartbeats =>
+            {
+                return Err(Status::data_loss("the peer lacks an entry that it has acknowledged"));
+            }
+            Err(_) => {}
+        }
+        Ok((result, last))
     }
 }
 

@@ -1,7 +1,7 @@
 //! openraft's outgoing calls to the peers.
 //!
-//! A node campaigns only after a majority has granted its pre-vote. So a node that must not lead asks
-//! for none: it has no vote, hands over, or only hears from no leader because it ignores one.
+//! A node without a leader campaigns only after a majority has granted its pre-vote. The node does not
+//! ask while it has no vote, hands over, or ignores its leader because of a complaint.
 
 use std::fmt;
 use std::sync::{Arc, PoisonError};

@@ -14,7 +14,9 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use openraft::async_runtime::WatchReceiver;
-use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest};
+use openraft::raft::{
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest, VoteResponse,
+};
 use openraft::{EntryPayload, LogIdOptionExt, ServerState};
 use redlatch_link::identity::{PeerIdentity, Role};
 use redlatch_link::{server_type, transport, world};
@@ -117,10 +119,13 @@ impl<E: Engine> PeerService<E> {
         }
         let accepts_none = accepted_count == 0 && !rpc.entries.is_empty();
         rpc.entries.truncate(accepted_count);
-        // openraft answers once the vote and the entries are synced.
         let result = self.shared.raft()?.append_entries(rpc).await.map_err(consensus_stopped)?;
         match &result {
-            Ok(acknowledged) => self.shared.memory.promise(&vote, acknowledged.as_ref()),
+            Ok(acknowledged) => {
+                // openraft has waited for the fsync too, unless a faulty leader has named a wrong previous entry.
+                self.shared.log_store.synced(acknowledged.map_or(0, |it| it.index)).await.map_err(storage_failed)?;
+                self.shared.memory.promise(&vote, acknowledged.as_ref());
+            }
             Err(AppendError::Conflict { .. }) => self.shared.memory.promise(&vote, None),
             Err(AppendError::HigherVote(higher)) => self.shared.memory.promise(higher, None),
         }
@@ -185,6 +190,19 @@ impl<E: Engine> PeerService<E> {
             return Err(Status::unavailable("this node has a grievance against the sender"));
         }
         Ok(())
+    }
+
+    /// openraft would elect a leader again during its lease. The leader could then escape each complaint
+    /// with a new term. A pre-vote makes no such exception.
+    async fn decide_vote(&self, sender: u64, rpc: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, Status> {
+        let raft = self.shared.raft()?;
+        if self.shared.check_own_leader(sender).is_ok() {
+            let response = raft.pre_vote(rpc.clone()).await.map_err(consensus_stopped)?;
+            if !response.vote_granted {
+                return Ok(response);
+            }
+        }
+        raft.vote(rpc).await.map_err(consensus_stopped)
     }
 
     fn log_end_of_candidate(&self, claimed: Option<v1::RaftLogId>) -> Option<LogId> {
@@ -258,11 +276,11 @@ impl<E: Engine> Peer for PeerService<E> {
         }
         self.check_candidate(sender)?;
         let last_log_id = self.log_end_of_candidate(message.last_log_id);
-        // Only the successor that this leader has chosen gets its vote during the lease.
+        // During its own lease, a leader votes only for the successor that it has chosen.
         let successor = *self.shared.successor.lock().unwrap_or_else(PoisonError::into_inner);
         let leadership_transfer_from = successor.filter(|(node, _)| *node == sender).map(|(_, vote)| vote);
         let rpc = VoteRequest { vote, last_log_id, leadership_transfer_from };
-        let mut response = self.shared.raft()?.vote(rpc).await.map_err(consensus_stopped)?;
+        let mut response = self.decide_vote(sender, rpc).await?;
         let same_term = response.vote.leader_id.term == vote.leader_id.term;
         if same_term && response.last_log_id <= last_log_id && Bug::VoteGivenTwice.planted() {
             (response.vote, response.vote_granted) = (vote, true);
@@ -289,7 +307,8 @@ impl<E: Engine> Peer for PeerService<E> {
     async fn fitness(&self, request: Request<v1::FitnessRequest>) -> Result<Response<v1::FitnessResponse>, Status> {
         let sender = self.shared.sender(&request, request.get_ref().sender)?;
         self.shared.check_own_leader(sender)?;
-        let is_fit = self.shared.may_vote() && self.shared.is_fit().await;
+        self.check_candidate(self.shared.own_id)?;
+        let is_fit = self.shared.is_fit().await;
         Ok(self.answer(v1::FitnessResponse { is_fit }))
     }
 
@@ -328,6 +347,7 @@ impl<E: Engine> Peer for PeerService<E> {
         self.check_leader(header.sender, &vote)?;
         let raft = self.shared.raft_for_leader()?;
         let meta = snapshot::meta_in(&header)?;
+        check_term(meta.last_log_id, &vote)?;
         let bytes = self.receive_snapshot(&mut parts, header.length).await?;
         if meta.last_log_id > self.shared.machine.applied_position().log_id() {
             self.shared
@@ -564,13 +584,21 @@ fn entries_in(encoded: &[Vec<u8>], previous: Option<LogId>, vote: &Vote) -> Resu
         let entry = entry::decode(bytes).map_err(|error| Status::invalid_argument(error.to_string()))?;
         let id = entry.log_id;
         let follows = id.index == last.next_index() && last.is_none_or(|last| last < id);
-        if !follows || id.leader_id.term > vote.leader_id.term {
+        if !follows {
             return Err(Status::invalid_argument("the entries do not follow each other in one log"));
         }
         last = Some(id);
         entries.push(entry);
     }
+    check_term(last, vote)?;
     Ok(entries)
+}
+
+fn check_term(last: Option<LogId>, vote: &Vote) -> Result<(), Status> {
+    match last.is_some_and(|last| last.leader_id.term > vote.leader_id.term) {
+        true => Err(Status::invalid_argument("an entry has a later term than its leader")),
+        false => Ok(()),
+    }
 }
 
 fn consensus_stopped(error: impl std::fmt::Display) -> Status {
@@ -602,6 +630,7 @@ mod tests {
         assert!(!accepts(&[blank(2, 9)], Some(id(2, 7))), "a hole must be refused");
         assert!(!accepts(&[blank(1, 8)], Some(id(2, 7))), "an older term must be refused");
         assert!(!accepts(&[blank(4, 8)], Some(id(2, 7))), "a term above the leader's must be refused");
+        assert!(!accepts(&[], Some(id(4, 7))), "also in the previous entry");
         assert!(!accepts(&[vec![1, 2, 3]], None), "malformed bytes must be refused");
     }
 }

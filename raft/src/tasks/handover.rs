@@ -27,8 +27,8 @@ use crate::shared::{Raft, Shared};
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// Time limit for a follower to find out whether it is fit.
 const FITNESS_DEADLINE: Duration = Duration::from_secs(3);
-/// Time limit for the other nodes to elect a new leader.
-const HANDOVER_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time limit for the other nodes to elect a new leader, in leases.
+const HANDOVER_LEASES: u32 = 3;
 
 /// Hands over whenever this node leads and only another one is fit. Runs until openraft stops.
 pub(crate) async fn when_unfit<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) {
@@ -58,7 +58,7 @@ pub(crate) async fn before_stop<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) {
         }
     };
     // All nodes may be stopping, and then no successor wins.
-    let _ = world::timeout(3 * shared.lease(), handing_over).await;
+    let _ = world::timeout(HANDOVER_LEASES * shared.lease(), handing_over).await;
 }
 
 /// The other nodes that have nearly the whole log. Empty unless this node leads.
@@ -110,26 +110,26 @@ pub(crate) async fn after_removal<E: Engine>(shared: &Shared<E>, raft: &Raft<E>)
 /// Transfers the lead, and waits until another node has it. After the time limit this node may
 /// campaign again.
 async fn hand_over<E: Engine>(shared: &Shared<E>, raft: &Raft<E>, successor: u64) {
-    let _silence = SilenceGuard::new(&shared.is_handing_over);
+    let _guard = HandoverGuard::new(&shared.is_handing_over);
     if raft.trigger().transfer_leader(successor).await.is_ok() {
         let mut metrics = raft.metrics();
         let replaced = metrics.wait_until(|it| it.current_leader.is_some_and(|leader| leader != shared.own_id));
-        let _ = world::timeout(HANDOVER_TIMEOUT, replaced).await;
+        let _ = world::timeout(HANDOVER_LEASES * shared.lease(), replaced).await;
     }
 }
 
 /// Keeps the node from writing and campaigning until it is dropped. A step of the membership is
 /// dropped when its term ends.
-struct SilenceGuard<'a>(&'a AtomicBool);
+struct HandoverGuard<'a>(&'a AtomicBool);
 
-impl<'a> SilenceGuard<'a> {
-    fn new(flag: &'a AtomicBool) -> SilenceGuard<'a> {
+impl<'a> HandoverGuard<'a> {
+    fn new(flag: &'a AtomicBool) -> HandoverGuard<'a> {
         flag.store(true, Ordering::Relaxed);
-        SilenceGuard(flag)
+        HandoverGuard(flag)
     }
 }
 
-impl Drop for SilenceGuard<'_> {
+impl Drop for HandoverGuard<'_> {
     fn drop(&mut self) {
         self.0.store(false, Ordering::Relaxed);
     }

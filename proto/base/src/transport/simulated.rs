@@ -120,10 +120,10 @@ impl Route {
     }
 }
 
-/// Asks the watcher before each message after the first one, which arrives with the call. After a lost message none
+/// Asks the watcher before each message that has not arrived with the call. After a lost message none
 /// arrives, as on a half-open connection.
-fn watched(route: Route, messages: BoxMessageStream) -> BoxMessageStream {
-    let state = (route, messages, true);
+fn watched(route: Route, messages: BoxMessageStream, has_first: bool) -> BoxMessageStream {
+    let state = (route, messages, has_first);
     Box::pin(futures::stream::unfold(state, |(route, mut messages, is_first)| async move {
         let message = messages.next().await?;
         if !is_first && route.fate(None) == Fate::Lost {
@@ -327,8 +327,8 @@ where
                 // The service expects its first message at once, so the whole call waits for that message.
                 let mut request = request.map(StreamExt::peekable);
                 let first = Pin::new(request.get_mut()).peek().now_or_never().flatten();
-                let travel = route.travel(first);
-                let request = request.map(|messages| watched(route, messages.boxed()));
+                let (travel, has_first) = (route.travel(first), first.is_some());
+                let request = request.map(|messages| watched(route, messages.boxed(), has_first));
                 let call = self.service.call((path, request));
                 Box::pin(travel.then(|()| call))
             }

@@ -112,7 +112,7 @@ fn finds_the_next_step() {
     type Row<'a> = (&'a [&'a [u64]], &'a [u64], (&'a [u64], &'a [u64]), &'a [u64], &'a [u64], Step);
     // Columns: membership and its learners; roster with voters and learners; nodes that caught up;
     // nodes with a new disk.
-    let rows: [Row<'_>; 19] = [
+    let rows: [Row<'_>; 21] = [
         (&[], &[], (&[1, 2, 3], &[]), &[], &[], S::Followed),
         (&[&[1, 2, 3]], &[], (&[1, 2, 3], &[]), &[], &[], S::Followed),
         // Join, then Promote once the node has caught up.
@@ -140,6 +140,9 @@ fn finds_the_next_step() {
         // The leader, node 2, is replaced. Its replacement would accept nothing from it.
         (&[&[1, 2, 3]], &[4], (&[1, 3, 4], &[]), &[3], &[], S::HandOver),
         (&[&[1, 2, 3]], &[4], (&[1, 3, 4], &[]), &[], &[], S::Await(id(4))),
+        // The leader is removed. A voter that restarts would accept nothing from it either.
+        (&[&[1, 2, 3, 4]], &[], (&[1, 3, 4], &[]), &[3], &[], S::HandOver),
+        (&[&[1, 2, 3, 4], &[1, 3, 4]], &[], (&[1, 3, 4], &[]), &[3], &[], S::HandOver),
         // Removed nodes go first, because they may prevent a purge of the log.
         (&[&[1, 2, 3]], &[4, 9], (&[1, 2, 3, 4], &[]), &[4], &[], S::Drop(id(9))),
     ];

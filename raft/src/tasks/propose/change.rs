@@ -33,7 +33,7 @@ pub(super) fn next_step<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) -> Step {
     };
     let seats = shared.seats();
     // A node can be promoted again before it has left the membership. It then stays a voter. Its
-    // vote is above this leader's term (see `rejoin::floor`), so it refuses this leader. The leader
+    // vote is above this leader's term (see `peer::floor`), so it refuses this leader. The leader
     // of the next term remembers no log of it.
     let remains_voter = |node| seats.voters.contains(&node) && membership.voter_ids().any(|it| it == node);
     let rejoined_nodes =
