@@ -9,15 +9,16 @@ use redlatch_journal::admit::RedEntry;
 use redlatch_journal::registry::APPROVAL_LEVEL;
 use redlatch_journal::{Command, admit};
 use redlatch_kit::{self as world, MAIN, Outbox, START, World};
+use redlatch_model::deadlines::is_tick_due;
 use redlatch_model::gates;
 use redlatch_node::drivers::void_transactions;
 use redlatch_node::pending_reds::PendingReds;
 use redlatch_node::view::{self, StatusQuery};
 use redlatch_types::command::RawCommand;
-use redlatch_types::limits::MOVED_REFS_MAX;
+use redlatch_types::limits::{DAY_MS, MOVED_REFS_MAX, PROOF_TEST_AGE_MS_MAX, SCOPE_LEVEL};
 use redlatch_types::records::{
-    AbortReason, EffectState, GateReportV1, OutcomeKind, RedScope, RollbackOrderV1, ScopeState, StatusV1, Text,
-    WithdrawalV1,
+    AbortReason, EffectState, GateReportV1, OutcomeKind, RedScope, RollbackOrderV1, RunPhase, ScopeState, StatusV1,
+    Text, WithdrawalV1,
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, MarkerNumber, NodeId};
 
@@ -182,6 +183,64 @@ fn waits_for_time_only_while_an_intent_is_live() {
     let envelope = redlatch_types::Envelope::seal(world.scope(), &world::key(world::AGENT), &record);
     world.ok(RawCommand::Withdraw(envelope, redlatch_types::Bytes(payload)));
     assert!(!view::needs_ticks(&world.state.authority));
+}
+
+/// Ticks at each deadline of the next two days, and returns them. A tick just before a deadline must change nothing.
+fn pass_deadlines(world: &mut World) -> Vec<u64> {
+    let (end, mut deadlines) = (world.now() + 2 * DAY_MS, Vec::new());
+    loop {
+        let mut expected = world.state.authority.clone();
+        let (mut early, mut due) = (world.now(), end);
+        while early + 1 < due {
+            let middle = early.midpoint(due);
+            if is_tick_due(&expected, middle) { due = middle } else { early = middle }
+        }
+        world.tick(early);
+        let found = &world.state.authority;
+        expected.clock = found.clock;
+        expected.idempotency.clone_from(&found.idempotency);
+        expected.stepped.clear();
+        assert_eq!(found.digest(), expected.digest(), "a deadline before {due} is missing");
+        if due == end {
+            return deadlines;
+        }
+        world.tick(due);
+        deadlines.push(due);
+        assert!(deadlines.len() < 30, "{deadlines:?}");
+    }
+}
+
+#[test]
+fn a_tick_is_due_at_each_deadline_of_an_action() {
+    let mut world = World::with_proven_stop_path(SCOPE_LEVEL);
+    world.land(MAIN, 1, 2);
+    let unclaimed = world.freeze_landing(MAIN, 2, 3);
+    world.commit(unclaimed);
+    world.freeze_landing(OTHER, 1, 2);
+    let lapses_at = world.now() + world.intent(unclaimed).effect_deadline_ms;
+    let unproven_at = world.state.authority.stop_path_proven_at + PROOF_TEST_AGE_MS_MAX + 1;
+    let deadlines = pass_deadlines(&mut world);
+    assert!(deadlines.contains(&lapses_at) && deadlines.contains(&unproven_at), "{deadlines:?}");
+    pass_deadlines(&mut world::world_awaiting_approval().0);
+}
+
+#[test]
+fn a_tick_is_due_at_each_deadline_of_a_run() {
+    for phase in [RunPhase::Dispatching, RunPhase::Gate, RunPhase::Review] {
+        let mut world = World::with_work(world::work_contract(|_| {}));
+        world.run_until(phase);
+        pass_deadlines(&mut world);
+        assert_ne!(world.last_run().phase, phase);
+    }
+}
+
+#[test]
+fn a_tick_is_always_due_between_decision_and_commit() {
+    let mut world = World::with_proven_stop_path(SCOPE_LEVEL);
+    let intent = world.freeze_landing(MAIN, 1, 2);
+    assert!(!is_tick_due(&world.state.authority, world.now()));
+    world.authorize(intent);
+    assert!(is_tick_due(&world.state.authority, world.now()));
 }
 
 /// The list of live intents shows the latest freeze first, and who has approved so far.

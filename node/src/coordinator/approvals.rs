@@ -42,7 +42,7 @@ pub(super) async fn run<E: Engine>(
     let Some(confirmations) = confirmations::collect(&context, &parties, digest, &receipt).await else {
         return;
     };
-    let Some(verdict) = ask_sentinel(&context, &parties, &digest, &receipt).await else {
+    let Some(verdict) = ask_sentinel(&context, &parties, &digest, receipt).await else {
         return;
     };
     let Ok(signed) = verdict.open::<SentinelVerdictV1>() else {
@@ -70,11 +70,11 @@ async fn ask_sentinel<E: Engine>(
     context: &NodeContext<E>,
     parties: &PartyClients,
     digest: &IntentDigest,
-    receipt: &str,
+    mut receipt: String,
 ) -> Option<Envelope> {
     let until = Monotonic::now().plus(SENTINEL_WAIT);
     loop {
-        let response = parties.verdict(receipt).await;
+        let response = parties.verdict(&receipt).await;
         if response.is_some() {
             return response;
         }
@@ -83,6 +83,8 @@ async fn ask_sentinel<E: Engine>(
             return None;
         }
         world::sleep(RETRY_PAUSE).await;
+        // After an idle time, the first receipt's head can be too old for the sentinel.
+        receipt = freeze_receipt(context, digest).await.ok()?.to_string();
     }
 }
 

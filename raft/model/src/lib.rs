@@ -13,6 +13,7 @@
 
 pub mod builds;
 pub mod config;
+pub mod deadlines;
 pub mod gates;
 pub mod settings;
 pub mod view;

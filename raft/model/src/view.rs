@@ -460,7 +460,7 @@ pub fn persons_required(authority: &Authority) -> u64 {
     governance.map_or(u64::MAX, |it| it.constitution.human_approvals_required.max(1))
 }
 
-/// Whether something live can expire. State time must then move on even without client commands.
+/// Whether something live can expire. Below feature level 10, state time must then move on without client commands.
 pub fn needs_ticks(authority: &Authority) -> bool {
     let open_latch = authority.pending_latches().next().is_some();
     let mission = authority.mission_in_slot().and_then(|it| authority.mission(it));

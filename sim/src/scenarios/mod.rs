@@ -34,6 +34,7 @@
 //! | `red_between_leaders` | a RED is signed while no node leads: the next leader latches it first |
 //! | `leader_keeps_no_time` | the leader writes no tick: it is deposed, and time continues |
 //! | `leader_holds_time_back` | the leader's ticks have clocks that stand still: it is deposed, and time continues |
+//! | `idle` | an idle organism ticks only for deadlines, and deposes a leader that misses one |
 //! | `no_election_storm` | for a minute no leader latches any RED, over slow links |
 //! | `leader_forges_snapshots` | the leader sends a follower forged snapshots, each with one defect |
 //! | `leader_forges_memberships` | the leader sends a follower Raft memberships that differ from the roster |
@@ -71,6 +72,7 @@ mod forgers;
 mod gates;
 mod hostile_coordinator;
 mod hostile_stops;
+mod idle;
 mod leaders;
 mod links;
 mod missions;
@@ -143,6 +145,8 @@ const RUNS: &str = "runs";
 const EVIDENCE: &str = "evidence";
 /// The scenario with effectors.
 const CALLS: &str = "calls";
+/// The scenario that counts ticks.
+const IDLE: &str = "idle";
 /// The scenario with a forge.
 const LATE_PUSHES: &str = "late_pushes";
 /// The scenarios with missions.
@@ -171,7 +175,7 @@ impl Scenario {
             EVIDENCE => EVIDENCE_LEVEL,
             LATE_PUSHES => FORGE_LEVEL,
             CALLS => CALL_LEVEL,
-            CHECKS | ALL_WORKLOADS => SCOPE_LEVEL,
+            CHECKS | ALL_WORKLOADS | IDLE => SCOPE_LEVEL,
             QUEUE | QUEUE_FAULTS => QUEUE_LEVEL,
             _ => PROOF_LEVEL - 1,
         }
@@ -179,7 +183,7 @@ impl Scenario {
 }
 
 /// All scenarios.
-pub const ALL: [Scenario; 53] = [
+pub const ALL: [Scenario; 54] = [
     Scenario { name: "calm", nodes: 3, run: |world, _| Box::pin(calm(world)) },
     Scenario { name: "leader_killed", nodes: 3, run: |world, it| Box::pin(leaders::killed(world, it)) },
     Scenario { name: "split_votes", nodes: 3, run: |world, it| Box::pin(leaders::split_votes(world, it)) },
@@ -244,6 +248,7 @@ pub const ALL: [Scenario; 53] = [
         nodes: 3,
         run: |world, _| Box::pin(withholding_leaders::holds_time_back(world)),
     },
+    Scenario { name: IDLE, nodes: 3, run: |world, it| Box::pin(idle::after_a_landing(world, it)) },
     Scenario { name: "no_election_storm", nodes: 5, run: |world, _| Box::pin(withholding_leaders::no_storm(world)) },
     Scenario { name: "leader_forges_snapshots", nodes: 3, run: |world, _| Box::pin(forgers::forge_snapshots(world)) },
     Scenario {

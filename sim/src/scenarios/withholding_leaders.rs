@@ -158,7 +158,7 @@ fn without_reds() -> Plan {
 }
 
 /// Kills leaders until the hostile node leads.
-async fn make_hostile_node_lead(world: &mut World) -> Result<(), Failure> {
+pub(super) async fn make_hostile_node_lead(world: &mut World) -> Result<(), Failure> {
     let mut leader = first_leader(world).await?;
     while leader != HOSTILE {
         world.apply_fault(Fault::Kill(leader));
@@ -179,7 +179,7 @@ fn sign_reds(world: &World, load: &Workload, count: u64) {
     });
 }
 
-fn state_time(world: &World) -> u64 {
+pub(super) fn state_time(world: &World) -> u64 {
     let rafts = world.seats().filter_map(|seat| seat.raft());
     rafts.map(|raft| raft.applied_position().state_time_ms).max().unwrap_or(0)
 }

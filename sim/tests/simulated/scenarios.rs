@@ -56,6 +56,7 @@ scenarios! {
     a_new_leader_latches_pending_reds_first "red_between_leaders" [1, 2, 3];
     a_leader_that_keeps_no_time_is_deposed "leader_keeps_no_time" [1, 2];
     a_leader_that_holds_time_back_is_deposed "leader_holds_time_back" [1, 2, 3];
+    an_idle_organism_ticks_only_for_deadlines "idle" [1];
     leaders_are_not_deposed_in_a_storm "no_election_storm" [1, 2];
     followers_reject_forged_snapshots "leader_forges_snapshots" [1, 2];
     followers_reject_forged_memberships "leader_forges_memberships" [1, 2];

@@ -17,7 +17,9 @@ use std::path::Path;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::Submitted;
 use redlatch_link::spelling::ref_name_flaw;
+use redlatch_link::world;
 use redlatch_types::event::Accepted;
+use redlatch_types::limits::{INTENT_TTL_MS_MAX, PROOF_TEST_EVERY_MS};
 use redlatch_types::records::{
     ActionPayload, AutonomyGrantV1, GitRef, GrantPayload, LandPayload, ProposalV1, RollbackPlan, Text, WithdrawalV1,
 };
@@ -130,11 +132,19 @@ pub(crate) async fn submit(
     proposal.expected_store_version = resource_state.store_version;
     let freeze = |stamp: &Stamp| {
         let lifetime_ms = ttl_s.saturating_mul(1_000);
-        proposal.expires_at = stamp.state_time.saturating_add(lifetime_ms);
+        proposal.expires_at = expiry(stamp.state_time, world::now_unix_ms(), lifetime_ms);
         signer.freeze(stamp, request, &proposal)
     };
     let submitted = client.submit_stamped(signer, request, COMMAND_TTL_MS, freeze);
     submitted.await
+}
+
+/// When a new intent expires. An idle journal's time lags until the next test pulse, which must not shorten the lifetime.
+/// A wrong local clock adds no more than that period.
+fn expiry(state_time: u64, clock_ms: u64, lifetime_ms: u64) -> u64 {
+    let lag_ms = clock_ms.saturating_sub(state_time).min(PROOF_TEST_EVERY_MS);
+    let room_ms = INTENT_TTL_MS_MAX.saturating_sub(lifetime_ms);
+    state_time.saturating_add(lifetime_ms).saturating_add(lag_ms.min(room_ms))
 }
 
 async fn withdraw(
@@ -254,5 +264,17 @@ fn promoted(payload: &ActionPayload) -> Option<SubjectId> {
             }
         },
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn idle_time_does_not_shorten_a_lifetime() {
+        let clocks = [0, 51_000, u64::MAX];
+        assert_eq!(clocks.map(|it| expiry(1_000, it, 60_000)), [61_000, 111_000, 121_000]);
+        assert_eq!(expiry(0, 50_000, INTENT_TTL_MS_MAX), INTENT_TTL_MS_MAX);
     }
 }

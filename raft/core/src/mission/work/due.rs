@@ -7,7 +7,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Bytes, Canonical, Digest, MissionNumber, Name, SubjectId};
 
-use super::{PanelStage, Progress, Run, gate, is_stopped};
+use super::{Panel, PanelStage, Progress, Run, gate, is_stopped};
 use crate::authority::{Authority, Governance};
 use crate::mission::decide::check_not_stopped;
 use crate::mission::{Mission, NextAct, heads, is_in_flight};
@@ -54,6 +54,31 @@ pub(in crate::mission) fn give_up_question(state: &Authority, number: MissionNum
     Context { state, governance, number, mission }.call_founder(Stall::GiveUp)
 }
 
+impl Authority {
+    /// The state times at which a mission can change without a command. Some may have passed.
+    pub fn mission_deadlines(&self) -> Vec<u64> {
+        let live = self.missions.iter().flat_map(|it| it.live.values());
+        let mut deadlines = Vec::from_iter(live.filter_map(|it| Some(it.readiness.as_ref()?.expires_at)));
+        if let Some(context) = self.mission_in_slot().and_then(|it| Context::of(self, it)) {
+            let mission = context.mission;
+            let panel = mission.current_progress().and_then(|it| it.panel.as_ref());
+            deadlines.extend(context.step_deadlines());
+            deadlines.extend(mission.open_run().map(|it| context.phase_deadline(it)));
+            deadlines.extend(context.cleanup_deadline().filter(|_| !mission.work.uncleaned.is_empty()));
+            deadlines.extend(panel.zip(mission.awaited_panel()).map(|(panel, terms)| panel_deadline(panel, terms)));
+        }
+        deadlines
+    }
+}
+
+fn after(since: u64, seconds: u64) -> u64 {
+    since.saturating_add(seconds.saturating_mul(1_000))
+}
+
+fn panel_deadline(panel: &Panel, terms: &PanelTermsV1) -> u64 {
+    after(panel.since, terms.time_limit_seconds + RUN_GRACE_SECONDS)
+}
+
 impl<'a> Context<'a> {
     /// `None` for a mission without terms and without a question of the journal, as always below feature level 9.
     fn of(state: &'a Authority, number: MissionNumber) -> Option<Context<'a>> {
@@ -70,8 +95,25 @@ impl<'a> Context<'a> {
         })
     }
 
-    fn has_passed(&self, since: u64, seconds: u64) -> bool {
-        self.state.clock.state_time >= since.saturating_add(seconds.saturating_mul(1_000))
+    /// Each deadline must be among [`Authority::mission_deadlines`], so that a tick comes for it.
+    fn has_passed(&self, deadline: u64) -> bool {
+        self.state.clock.state_time >= deadline
+    }
+
+    fn step_deadlines(&self) -> impl Iterator<Item = u64> {
+        let mission = self.mission;
+        mission.path.iter().filter(|it| it.proof.is_none()).filter_map(move |it| {
+            let since = mission.work.progress.get(&mission.id_of(it)?)?.since?;
+            Some(after(since, mission.contract_at(it)?.terms.deadline_seconds_optional?))
+        })
+    }
+
+    fn phase_deadline(&self, run: &Run) -> u64 {
+        after(run.since, self.phase_seconds(run) + RUN_GRACE_SECONDS)
+    }
+
+    fn cleanup_deadline(&self) -> Option<u64> {
+        Some(after(self.mission.work.run.as_ref()?.since, RUN_GRACE_SECONDS))
     }
 
     fn is_enrolled(&self, subject: &SubjectId) -> bool {
@@ -124,7 +166,7 @@ impl<'a> Context<'a> {
         } else if run.phase == RunPhase::Review && self.have_all_failed(&run.terms.reviewers) {
             Some(RunEnd::NoVerdict)
         } else {
-            self.has_passed(run.since, self.phase_seconds(run) + RUN_GRACE_SECONDS).then_some(RunEnd::TimedOut)
+            self.has_passed(self.phase_deadline(run)).then_some(RunEnd::TimedOut)
         }
     }
 
@@ -171,18 +213,13 @@ impl<'a> Context<'a> {
 
     /// Why a founder must decide before anything else begins.
     fn stall(&self) -> Option<Stall> {
-        let (mission, work) = (self.mission, &self.mission.work);
-        let unproven = mission.path.iter().filter(|it| it.proof.is_none());
-        let mut deadlines = unproven.filter_map(|it| {
-            let since = work.progress.get(&mission.id_of(it)?)?.since;
-            since.zip(mission.contract_at(it)?.terms.deadline_seconds_optional)
-        });
-        if deadlines.any(|(since, seconds)| self.has_passed(since, seconds)) {
+        let mission = self.mission;
+        if self.step_deadlines().any(|it| self.has_passed(it)) {
             Some(Stall::Deadline)
         } else if mission.is_unattended() && mission.path.last()?.failure.is_some() {
             Some(Stall::FailedStep)
         } else if self.state.mission_next_act(self.number) == Some(NextAct::Clean) {
-            self.has_passed(work.run.as_ref()?.since, RUN_GRACE_SECONDS).then_some(Stall::Cleanup)
+            self.has_passed(self.cleanup_deadline()?).then_some(Stall::Cleanup)
         } else if mission.manifest().is_some_and(|it| it.terms.reviewers.iter().any(|it| !mission.has_tries(it))) {
             // The review of a release has no timeout, so the journal does not wait for another reviewer.
             Some(Stall::NoVerdict)
@@ -235,7 +272,7 @@ impl<'a> Context<'a> {
             let packet = self.mission.packet(self.number, Bytes::default())?;
             return Some(MissionChange::Run(self.next_id(), RunChange::PanelOpened(packet)));
         };
-        let is_late = self.has_passed(panel.since, terms.time_limit_seconds + RUN_GRACE_SECONDS);
+        let is_late = self.has_passed(panel_deadline(panel, terms));
         let are_enough = |count: usize, all: usize| count == all || is_late && count > 1;
         let can_answer = |it: &&SubjectId| self.mission.has_tries(it) || panel.seals.contains_key(*it);
         let members = terms.members.iter().filter(can_answer).count();
