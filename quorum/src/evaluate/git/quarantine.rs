@@ -9,7 +9,7 @@
 //! and an evaluation of a new one only fetches.
 //!
 //! An early fetch brings the same refs with the same checks, before the ballot. It runs beside the fetches of ballots, and
-//! a ballot waits for it only if both need the same ref.
+//! a ballot waits for it only if the ballot needs all of its refs.
 
 use std::path::PathBuf;
 use std::sync::{MutexGuard, PoisonError};
@@ -188,7 +188,8 @@ impl Quarantine {
     async fn fetch(&self, landing: LandingRefs<'_>, reference: &str) -> Result<(Objects, ObjectId), GitFault> {
         let format = landing.candidate.format();
         let early_refs = self.fetching.lock().await;
-        if landing.all().any(|it| early_refs.contains(&it)) {
+        // A hint can add a huge commit to the refs of this landing. The ballot would then miss its deadline, and reject.
+        if early_refs.iter().all(|early| landing.all().any(|it| it == *early)) {
             drop(self.early_fetch.lock().await);
         }
         let git = self.clone_of(format).await?;

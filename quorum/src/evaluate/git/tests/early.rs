@@ -44,6 +44,16 @@ async fn a_failed_or_stalled_early_fetch_decides_nothing() {
 }
 
 #[tokio::test]
+async fn a_ballot_does_not_wait_for_a_hint_with_other_refs() {
+    let (world, old, new) = landing();
+    world.offer(&new);
+    let quarantine = world.quarantine();
+    quarantine.prefetch(&hex::decode(&new).expect("hex"), &[Digest::of(b"other")]).await.expect_err("not attached");
+    let _stalled = quarantine.early_fetch.lock().await;
+    expect_approval(&evaluator(Arc::clone(&quarantine), Symlinks::Reject), &old, &new).await;
+}
+
+#[tokio::test]
 async fn a_checked_object_keeps_its_kind_and_its_limit() {
     let (world, _, new) = landing();
     world.offer(&new);

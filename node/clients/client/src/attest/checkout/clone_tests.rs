@@ -170,8 +170,9 @@ async fn a_kept_checkout_has_exactly_the_files_of_its_next_commit() {
         let (_, log) = workspace.run(None, None, Cache::None).await.expect("a result");
         (String::from_utf8(log).expect("text"), fs::File::open(workspace.git().folder().join("same")).expect("a file"))
     };
+    // `model.bin` becomes a sparse file that is too large to read.
     let litter = "echo EDITED >edited; chmod +x mode; mkdir empty module b/.git; touch left module/x; mkfifo b/pipe; \
-        mv c d; ln -s d c; git tag left; echo littered";
+        mv c d; ln -s d c; git tag left; dd if=/dev/null of=model.bin bs=1048576 seek=1000000 && echo littered";
     let (log, before) = run(&bench, "main", litter).await;
     assert_eq!(log, "littered\n");
     let show = "ls -AFR a b c module; ls -AF; cat edited run.bat; git tag; git rev-parse HEAD; git status --short";

@@ -31,8 +31,16 @@ const BLOB_IDS_MAX: usize = 200_000;
 /// several times as long.
 static BLOB_IDS: Mutex<BTreeMap<Digest, Content>> = Mutex::new(BTreeMap::new());
 
-/// Mode and content of each entry of a commit, by path.
-type Entries = BTreeMap<Vec<u8>, (u32, Content)>;
+/// A file, link or submodule of a commit.
+struct Entry {
+    mode: u32,
+    /// `None` for a submodule.
+    bytes: Option<u64>,
+    content: Content,
+}
+
+/// The entries of a commit, by path.
+type Entries = BTreeMap<Vec<u8>, Entry>;
 
 /// The files of one job. Dropping this keeps them for the next job, if a place is free.
 pub(crate) struct KeptFiles {
@@ -84,8 +92,8 @@ impl Drop for KeptFiles {
 /// [`Failure`] if the files may differ from the commit. The caller then removes them all.
 pub(crate) fn update(git: &Git, id: &ObjectId, format: ObjectFormat) -> Result<(), Failure> {
     let (tree, name) = (git.folder(), id.to_string());
-    let listed = git.run(&["ls-tree", "-r", "-z", "--full-tree", &name])?;
-    let entries: Entries = listed.split(|it| *it == 0).filter_map(entry_with_mode).collect();
+    let listed = git.run(&["ls-tree", "-r", "-z", "-l", "--full-tree", &name])?;
+    let entries: Entries = listed.split(|it| *it == 0).filter_map(long_entry).collect();
     let kept = blocking(|| prune(tree, &entries, format)).map_err(|error| failed("clean the checkout", &error))?;
     let missing = entries.keys().filter(|it| !kept.contains_key(*it));
     let missing = Vec::from_iter(missing.flat_map(|it| it.iter().copied().chain([0])));
@@ -97,10 +105,12 @@ pub(crate) fn update(git: &Git, id: &ObjectId, format: ObjectFormat) -> Result<(
     difference(&committed(&listed)?, &files).map_or(Ok(()), |it| Err(usage(&it)))
 }
 
-fn entry_with_mode(line: &[u8]) -> Option<(Vec<u8>, (u32, Content))> {
+/// Parses an entry of `ls-tree -l`, which has the size before the tab.
+fn long_entry(line: &[u8]) -> Option<(Vec<u8>, Entry)> {
     let (path, content) = entry(line)?;
-    let mode = u32::from_str_radix(str::from_utf8(line.get(..6)?).ok()?, 8).ok()?;
-    Some((path, (mode & MODE_MASK, content)))
+    let mut fields = str::from_utf8(line.split(|it| *it == b'\t').next()?).ok()?.split(' ');
+    let mode = u32::from_str_radix(fields.next()?, 8).ok()? & MODE_MASK;
+    Some((path, Entry { mode, bytes: fields.next_back()?.parse().ok(), content }))
 }
 
 /// Removes all but the regular files that equal their entries, and the folders above entries. Follows no link. Returns the
@@ -116,9 +126,10 @@ fn prune(tree: &Path, entries: &Entries, format: ObjectFormat) -> io::Result<Fil
             let (name, mode) =
                 (path.strip_prefix(tree).unwrap_or(&path).as_os_str().as_bytes(), metadata.mode() & MODE_MASK);
             let is_plain = metadata.is_file() && metadata.nlink() == 1;
-            match entries.get(name).filter(|it| is_plain && it.0 == mode) {
+            // The size comes first, because content of Git LFS may not fit into memory.
+            match entries.get(name).filter(|it| is_plain && it.mode == mode && it.bytes == Some(metadata.len())) {
                 _ if name == b".git" => {}
-                Some((_, content)) if is_blob(&fs::read(&path)?, content, format) => {
+                Some(Entry { content, .. }) if is_blob(&fs::read(&path)?, content, format) => {
                     kept.insert(name.to_vec(), content.clone());
                 }
                 _ if mode == FOLDER_MODE && needed.contains(name) => folders.push(path),
