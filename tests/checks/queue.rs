@@ -2,6 +2,7 @@
 
 use redlatch_client::client::request::Request;
 use redlatch_client::{Client, ClientConfig};
+use redlatch_proto::v1::QueueRequest;
 use redlatch_types::records::{BuildResult, BuildV1, ContentsV1, QueueActV1};
 use redlatch_types::{Bytes, Digest};
 
@@ -292,6 +293,14 @@ fn two_services_of_one_gate_land_each_request_once() {
     assert_eq!(landed(&organism, &clone), "a b c d");
 }
 
+/// Waits until the service gives this reason for a request.
+fn until_logged(organism: &Organism, request: &str, reason: &str) {
+    eventually(reason, STEP_TIMEOUT, || {
+        let log = std::fs::read_to_string(organism.organism_folder().join("logs/gate.log")).ok()?;
+        log.lines().any(|it| it.contains(request) && it.contains(reason)).then_some(())
+    });
+}
+
 #[test]
 fn the_service_moves_the_ref_itself_and_obeys_the_actuator_and_an_operators_hook() {
     let (organism, clone) = checked_organism("queue-move", &[]);
@@ -311,10 +320,7 @@ fn the_service_moves_the_ref_itself_and_obeys_the_actuator_and_an_operators_hook
     settings["hold_line"] = silent_actuator.local_addr().expect("bound").to_string().into();
     configure(&settings.to_string());
     let request = detach(&clone, "--rebase", "b", "");
-    eventually("the service misses the actuator", STEP_TIMEOUT, || {
-        let log = std::fs::read_to_string(folder.join("logs/gate.log")).ok()?;
-        log.lines().any(|it| it.contains(&request) && it.contains("unavailable hold_line")).then_some(())
-    });
+    until_logged(&organism, &request, "unavailable hold_line");
     assert_eq!(landed(&organism, &clone), "a");
     configure(&original);
     until(&clone, &request, "landed");
@@ -323,4 +329,40 @@ fn the_service_moves_the_ref_itself_and_obeys_the_actuator_and_an_operators_hook
     until(&clone, &detach(&clone, "--rebase", "c", ""), "landed");
     let moves = git(&bare, &["reflog", "--format=%gs", "main"]);
     assert_eq!(moves, "push\nredlatch: landed\nredlatch: landed");
+}
+
+#[test]
+fn the_service_obeys_a_hold_that_no_node_knows() {
+    let (mut organism, clone) = checked_organism("queue-hold", &[]);
+    let _parties = (Runner::start(&organism, "runner", "runner"), organism.watch());
+    // An actuator with a new store holds everything until the nodes answer.
+    let silent_node = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let nodes = ["n1", "n2", "n3"].map(|it| format!("nodes.{it}={}", silent_node.local_addr().expect("bound")));
+    organism.stop("actuator");
+    organism.wipe("actuator");
+    organism.spawn_with("actuator", &nodes.each_ref().map(String::as_str));
+    until_logged(&organism, &detach(&clone, "", "a", ""), "refused held");
+    assert_eq!(landed(&organism, &clone), "");
+}
+
+#[test]
+fn an_idle_service_leaves_its_state_settled_and_the_leader_lets_it_wait() {
+    let organism = Organism::start("queue-idle");
+    let (_service, gate) = (organism.watch(), organism.organism_folder().join("clients/gate"));
+    let settings = std::fs::read_to_string(gate.join("gate.toml")).expect("the gate");
+    let settings: toml::Table = settings.parse().expect("TOML");
+    let state = gate.join(settings["state"].as_str().expect("a path"));
+    eventually("the state is settled", STEP_TIMEOUT, || state.join("settled").exists().then_some(()));
+
+    tokio::runtime::Runtime::new().expect("a runtime").block_on(async {
+        let client = Client::open(ClientConfig::read(&gate.join("client.toml")).expect("valid")).expect("valid");
+        let version_after = async |known_version| {
+            let request = QueueRequest { known_version, ..QueueRequest::default() };
+            client.nodes.queue(request, STEP_TIMEOUT).await.expect("an answer").version
+        };
+        let (known, asked) = (version_after(Vec::new()).await, std::time::Instant::now());
+        assert_eq!(version_after(known.clone()).await, known);
+        // A slow machine only makes this time longer.
+        assert!(!known.is_empty() && asked.elapsed() > Duration::from_millis(150));
+    });
 }

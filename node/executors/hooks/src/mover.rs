@@ -204,6 +204,18 @@ mod tests {
         }
     }
 
+    #[tokio::test]
+    async fn stops_waiting_for_a_stalled_git() {
+        let git = Git::in_folder(&std::env::temp_dir());
+        // This command answers nothing before its input ends.
+        let stalled = git.start_dialogue(&["stripspace"]).expect("git runs");
+        let (new, _) = ObjectId::of_bytes(&[1; 20]).expect("an id");
+        let landing = Landing { reference: Text::lossy("refs/heads/gated"), old: None, new };
+        let expiry = Expiry::of(Monotonic::now().plus(HOUR)).expect("a clock");
+        let moved = swap(stalled, &landing, expiry, Duration::from_millis(10)).await;
+        assert!(matches!(moved, Err(GateError::Indeterminate(_))), "{moved:?}");
+    }
+
     #[test]
     fn leaves_the_move_to_a_push_if_an_operator_has_changed_hooks_or_settings() {
         let changes = [

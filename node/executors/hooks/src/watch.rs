@@ -154,6 +154,9 @@ impl Watch<'_> {
         let state = self.configured.state(gate.bounds().deadline).await?;
         let mut pending = reconcile(gate, &repository, &state).await?;
         pending.claims += settle_unstored(gate, &repository, &state).await?;
+        if pending.claims == 0 {
+            self.configured.note_settled(&state);
+        }
         Ok(Some(pending))
     }
 
