@@ -13,14 +13,24 @@ use() {
     restart "${@:2}"
 }
 
-# lead BUILD: two nodes get this build, and the third node gets the other one. One of the two leads.
+# lead BUILD: two nodes get this build, and the third node gets the other one. One of the two leads. Clients append
+# commands meanwhile.
 lead() {
     local other=old
     [ "$1" = new ] || other=new
+    "${builds[old]}/redlatch" --dir "$organism" bench append --clients 8 --seconds 600 >load.log 2>&1 &
+    local load=$!
+    eventually has_grown "$(journal_size)"
     use "$1" "${nodes[@]::2}"
     use "$other" "${nodes[2]}"
     eventually has_leader_among_the_first_two
+    eventually has_grown "$(journal_size)"
+    kill "$load"
 }
+
+journal_size() { has_status true && jq '[.nodes[].tree_size | tonumber?] | max' status.json; }
+
+has_grown() { [ "$(journal_size)" -gt $(($1 + 200)) ]; }
 
 has_leader_among_the_first_two() {
     has_status '[.nodes[] | select(.role == "leader")] | length == 1' || return
