@@ -187,13 +187,16 @@ fn is_tick_overdue(behind: Duration, queues: QueueLengths) -> bool {
 
 /// Ticks without a client's command, if this node or a peer needs a tick.
 async fn request_ticks<E: Engine>(context: Arc<NodeContext<E>>, tick_wanted: Arc<Notify>) {
-    let (mut last_state_time_ms, mut changed_at) = (0, Monotonic::now());
+    let (mut last_tick, mut changed_at, mut is_wanted) = (None, Monotonic::now(), false);
     loop {
-        let is_wanted = world::timeout(POLL_INTERVAL, tick_wanted.notified()).await.is_ok();
-        let state_time_ms = context.raft.applied_position().state_time_ms;
-        if state_time_ms != last_state_time_ms {
-            (last_state_time_ms, changed_at) = (state_time_ms, Monotonic::now());
+        let is_asked = world::timeout(POLL_INTERVAL, tick_wanted.notified()).await.is_ok();
+        // State time can stand still despite ticks, for example after the clocks were set back.
+        let tick = context.raft.read(|state| state.authority.clock.tick);
+        if last_tick.replace(tick) != Some(tick) {
+            (changed_at, is_wanted) = (Monotonic::now(), false);
         }
+        // A peer asks only once, so its request holds until the next tick.
+        is_wanted |= is_asked;
         let has_paused = changed_at.elapsed() + POLL_INTERVAL >= TICK_IDLE_MAX;
         let due = context.raft.leads()
             && match is_wanted {
@@ -215,7 +218,9 @@ fn needs_tick<E: Engine>(context: &NodeContext<E>) -> bool {
         return context.raft.read(|state| view::needs_ticks(&state.authority));
     }
     let now_ms = context.clock.now_ms();
-    !context.clock.is_fit() || ends_with_work(context) || context.raft.read(|it| is_tick_due(&it.authority, now_ms))
+    // The commands of a stop wait for no tick. An attempt with an old time would expire at once.
+    let is_due = |it: &Authority| is_tick_due(it, now_ms) || it.pending_latches().next().is_some();
+    !context.clock.is_fit() || ends_with_work(context) || context.raft.read(|it| is_due(&it.authority))
 }
 
 /// Whether the journal ends with more than a tick or a test pulse. One tick follows all work, because some leaves get

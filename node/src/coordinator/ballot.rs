@@ -410,7 +410,7 @@ impl<E: Engine> Ballot<E> {
     /// Asks the sentinel until it answers or the ballot ends. Its silence is not a verdict.
     fn ask_sentinel(&self) {
         let (parties, input) = (Arc::clone(&self.parties), self.input.clone());
-        let (context, digest, receipt) = (Arc::clone(&self.context), self.digest, self.receipt.clone());
+        let (context, digest, mut receipt) = (Arc::clone(&self.context), self.digest, self.receipt.clone());
         world::spawn(async move {
             while !input.is_closed() {
                 if let Some(verdict) = parties.verdict(&receipt).await {
@@ -419,6 +419,8 @@ impl<E: Engine> Ballot<E> {
                 }
                 context.progress.sentinel_silent(&digest);
                 world::sleep(RETRY_PAUSE).await;
+                // After an idle time, the first receipt's head can be too old for the sentinel.
+                receipt = freeze_receipt(&context, &digest).await.map_or(receipt, |it| it.to_string().into());
             }
         });
     }

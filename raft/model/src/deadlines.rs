@@ -21,7 +21,7 @@ pub fn has_deadlines(authority: &Authority) -> bool {
 }
 
 /// Whether a deadline lies after state time and not after `now_ms`. Between a decision and its COMMIT a tick is always
-/// due, so that no leader can commit by an old time.
+/// due, so that a permission expires on time.
 pub fn is_tick_due(authority: &Authority, now_ms: u64) -> bool {
     let state_time = authority.clock.state_time;
     let Some(governance) = authority.governance.as_ref() else {
@@ -69,7 +69,6 @@ fn of_work(authority: &Authority) -> impl Iterator<Item = u64> {
         .chain(authority.mission_deadlines())
 }
 
-/// The end of the proof also limits how old state time can be while anything positive is possible.
 fn of_stop_path(authority: &Authority) -> impl Iterator<Item = u64> {
     let attempts = authority.pending_latches().filter_map(|it| it.attempt.as_ref());
     let unproven_at = authority.stop_path_proven_at.saturating_add(PROOF_TEST_AGE_MS_MAX + 1);

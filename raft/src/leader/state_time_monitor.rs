@@ -22,6 +22,8 @@ use crate::planted::Bug;
 pub const STATE_TIME_STALL_MAX: Duration = Duration::from_secs(15);
 /// How long after a deadline the leader may take for its tick.
 const DEADLINE_GRACE_MS: u64 = 5_000;
+/// If no majority has deposed the leader this long after a loss of time, this node's clock is the wrong one.
+const LOSS_FORGIVEN_AFTER: Duration = Duration::from_secs(60);
 
 /// The last tick that counted.
 #[derive(Clone, Copy, Debug)]
@@ -56,7 +58,8 @@ impl StateTimeMonitor {
         if clock.tick != self.clock.tick {
             let is_skewed = wall_ms.abs_diff(clock.state_time) > CLOCK_SKEW_MS_MAX;
             self.skewed_since = is_skewed.then_some(self.skewed_since.unwrap_or(now));
-            if self.counts(now.since(self.at), wall_ms, clock.state_time, on_demand) {
+            let is_strict = on_demand && self.skewed_since.is_none_or(|it| now.since(it) < LOSS_FORGIVEN_AFTER);
+            if self.counts(now.since(self.at), wall_ms, clock.state_time, is_strict) {
                 (self.clock, self.at) = (clock, now);
             }
         }
@@ -64,10 +67,10 @@ impl StateTimeMonitor {
     }
 
     /// Whether a tick that moves state time to `state_time` counts. Half of a long idle time is too little progress.
-    fn counts(&self, elapsed: Duration, wall_ms: u64, state_time: u64, on_demand: bool) -> bool {
+    fn counts(&self, elapsed: Duration, wall_ms: u64, state_time: u64, is_strict: bool) -> bool {
         let is_near = wall_ms.saturating_sub(state_time) <= CLOCK_SKEW_MS_MAX;
         let progress = Duration::from_millis(state_time.saturating_sub(self.clock.state_time));
-        let loss_max = if on_demand { progress.min(STATE_TIME_STALL_MAX) } else { progress };
+        let loss_max = if is_strict { progress.min(STATE_TIME_STALL_MAX) } else { progress };
         is_near || progress + loss_max >= elapsed || Bug::AnyTickCounts.planted()
     }
 }
@@ -131,6 +134,13 @@ mod tests {
     fn ignores_a_tick_that_covers_only_most_of_an_idle_hour() {
         assert_eq!(Node::new(0).check(3_600, 2, 3_500_000), Some(1));
         assert_eq!(Node::new(60_000).check(3_600, 2, 3_600_000), None);
+    }
+
+    #[test]
+    fn a_fast_clock_forgives_the_time_lost_when_the_others_were_corrected() {
+        let mut node = Node::new(0);
+        assert_eq!(node.check(40, 2, 10_000), Some(1));
+        assert_eq!(node.check(100, 3, 70_000), None);
     }
 
     #[test]
