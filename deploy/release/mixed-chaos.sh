@@ -9,7 +9,7 @@ programs="$(mktemp -d)"
 trap 'rm -rf "$programs"' EXIT
 
 # The tool starts the programs in its own folder.
-cp "$old"/redlatch{,-verifier,-sentinel,-actuator} "$programs"
+cp "$old"/redlatch{,-verifier,-sentinel,-actuator,-runner} "$programs"
 cat >"$programs/redlatch-node" <<SCRIPT
 #!/usr/bin/env bash
 builds=(${old@Q} ${new@Q})

@@ -206,9 +206,8 @@ impl<E: Engine> RaftNode<E> {
     /// [`StartError`] if the store, the genesis, the keys or the addresses cannot be used.
     pub async fn open(config: RaftNodeConfig<E>) -> Result<OpenedNode<E>, StartError> {
         let genesis = signed_genesis(&config.genesis).ok_or(StartError::Genesis)?;
-        let organism = genesis.record().organism_id();
-        let (own_id, name) = (config.node_id.0, &config.name);
-        let engine = config.engine;
+        let (organism, kind) = (genesis.record().organism_id(), genesis.record().kind);
+        let (own_id, name, engine) = (config.node_id.0, &config.name, config.engine);
         let beginning = Beginning::open(&engine, genesis.record())?;
         let (origin, history) = (*beginning.trust.policy().origin(), beginning.history());
         let cosigner_name = origin.cosigner_name(name.as_str())?;
@@ -258,13 +257,7 @@ impl<E: Engine> RaftNode<E> {
             raft: OnceLock::new(),
             queues: OnceLock::new(),
         });
-        Ok(OpenedNode {
-            shared,
-            genesis: config.genesis,
-            limits: config.limits,
-            may_rejoin: config.may_rejoin,
-            kind: genesis.record().kind,
-        })
+        Ok(OpenedNode { shared, genesis: config.genesis, limits: config.limits, may_rejoin: config.may_rejoin, kind })
     }
 
     /// Its number.

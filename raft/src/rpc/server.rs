@@ -206,8 +206,8 @@ impl<E: Engine> PeerService<E> {
     }
 
     fn log_end_of_candidate(&self, claimed: Option<v1::RaftLogId>) -> Option<LogId> {
-        let planted = self.shared.machine.applied_position().entry.filter(|_| Bug::ShortLogElected.planted());
-        claimed.map(wire::log_id_in).max(planted.map(|it| LogId::new_term_index(it.term, u64::MAX)))
+        let applied = self.shared.machine.applied_position().entry.filter(|_| Bug::ShortLogElected.planted());
+        claimed.map(wire::log_id_in).max(applied.map(|it| LogId::new_term_index(it.term, u64::MAX)))
     }
 
     /// Receives the parts of a snapshot and checks their total length.
