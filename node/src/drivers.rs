@@ -195,15 +195,10 @@ async fn request_ticks<E: Engine>(context: Arc<NodeContext<E>>, tick_wanted: Arc
         if last_tick.replace(tick) != Some(tick) {
             (changed_at, is_wanted) = (Monotonic::now(), false);
         }
-        // A peer asks only once, so its request holds until the next tick.
-        is_wanted |= is_asked;
         let has_paused = changed_at.elapsed() + POLL_INTERVAL >= TICK_IDLE_MAX;
-        let due = context.raft.leads()
-            && match is_wanted {
-                true => has_paused || should_propose_tick(&context),
-                false => has_paused && needs_tick(&context),
-            };
-        if due {
+        // A peer asks only once, so a justified request holds until the next tick.
+        is_wanted |= is_asked && (has_paused || should_propose_tick(&context));
+        if context.raft.leads() && (is_wanted || has_paused && needs_tick(&context)) {
             // The leader adds a tick to every batch of client commands. So send a command that
             // changes nothing: the journal refuses to abort a transaction that does not exist.
             let no_op = RawCommand::Abort(TransactionId(Digest::ZERO), AbortReason::Expired);
