@@ -66,6 +66,10 @@ pub(crate) struct AppendPath<E: Engine> {
     /// Whether the peer's build lacks the stream, so that each append is a call of its own. After a
     /// failed call the leader tries the stream again, because the peer may have been upgraded.
     is_unary: bool,
+    /// The last entry that this leader had applied when it made the path. A restarted leader has no other commit
+    /// position at first. A follower may need one, to apply the roster that permits a membership in the log.
+    /// A later reading could come from the log of the next leader.
+    applied: Option<LogId>,
     /// The last entry that the peer has acknowledged.
     acknowledged: Option<LogId>,
     /// An open stream without unanswered appends. The mutex only makes this type `Sync` for openraft.
@@ -80,7 +84,8 @@ struct AppendStream {
 
 impl<E: Engine> AppendPath<E> {
     pub(crate) fn new(shared: Arc<Shared<E>>, peer: u64, traffic: Traffic) -> Self {
-        Self { shared, peer, traffic, is_unary: false, acknowledged: None, idle: Mutex::new(None) }
+        let applied = shared.machine.applied_position().log_id();
+        Self { shared, peer, traffic, is_unary: false, applied, acknowledged: None, idle: Mutex::new(None) }
     }
 
     /// Sends `appends`, and yields the checked answers up to the first one that is not a full success.
@@ -208,7 +213,7 @@ impl<E: Engine, S: Stream<Item = Append> + Unpin> Pipeline<'_, E, S> {
             sender: shared.own_id,
             vote: Some(wire::vote_out(&append.vote)),
             previous: append.prev_log_id.as_ref().map(wire::log_id_out),
-            committed: append.leader_commit.as_ref().map(wire::log_id_out),
+            committed: append.leader_commit.max(self.path.applied).as_ref().map(wire::log_id_out),
             entries,
             rows: wire::rows_out(&shared.memory.table()),
         };

@@ -51,7 +51,7 @@ scenarios! {
     a_roster_change_in_a_partition_loses_nothing "roster_change_in_partition" [1, 2];
     a_removed_leader_hands_over "leader_is_replaced" [1, 2];
     an_admitted_node_replaces_a_dead_one "node_is_replaced" [1, 2];
-    the_roster_changes_under_random_faults "roster_random" [1, 5024, 5030, 6066];
+    the_roster_changes_under_random_faults "roster_random" [1, 5024, 5030, 6066, 65103];
     a_leader_that_keeps_a_red_is_deposed "leader_keeps_a_red" [1, 2, 3];
     a_new_leader_latches_pending_reds_first "red_between_leaders" [1, 2, 3];
     a_leader_that_keeps_no_time_is_deposed "leader_keeps_no_time" [1, 2];
