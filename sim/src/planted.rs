@@ -302,29 +302,35 @@ planted! {
 }
 
 /// Defects that break no invariant, and stall an organism. The scenario itself must fail with each of them.
-pub const STALLING: [Planted; 3] = [
+pub const STALLING: [Planted; 4] = [
     stalling(
-        Node::SlowAppendsRepeated,
+        Plant::Node(Node::SlowAppendsRepeated),
         "slow-appends-repeated",
         "a leader begins a slow append again after each heartbeat",
         "narrow_link",
     ),
     stalling(
-        Node::CampaignsUnasked,
+        Plant::Node(Node::CampaignsUnasked),
         "campaigns-unasked",
         "a node campaigns without asking a majority first",
         "follower_returns",
     ),
     stalling(
-        Node::UnfitLeaderStays,
+        Plant::Node(Node::UnfitLeaderStays),
         "unfit-leader-stays",
         "a leader that cannot reach the parties keeps the lead",
         "leader_loses_parties",
     ),
+    stalling(
+        Plant::Actuator(Actuator::RereadsEarly),
+        "rereads-early",
+        "the actuator returns to its first open latch before it can reach the journal's end",
+        "actuator_lags",
+    ),
 ];
 
-const fn stalling(bug: Node, name: &'static str, what: &'static str, scenario: &'static str) -> Planted {
-    Planted { name, what, plant: Plant::Node(bug), scenario, invariant: "the scenario" }
+const fn stalling(plant: Plant, name: &'static str, what: &'static str, scenario: &'static str) -> Planted {
+    Planted { name, what, plant, scenario, invariant: "the scenario" }
 }
 
 /// The planted fault with this name.

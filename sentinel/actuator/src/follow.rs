@@ -28,6 +28,7 @@ use redlatch_types::{Canonical, Digest, IntentDigest, Scope};
 
 use crate::alarm::FatalCause;
 use crate::context::ActuatorContext;
+use crate::planted::Bug;
 
 /// Longest pause between two checks for due commands.
 const MAX_REPEAT_PAUSE: Duration = Duration::from_secs(1);
@@ -35,9 +36,9 @@ const MAX_REPEAT_PAUSE: Duration = Duration::from_secs(1);
 const READ_PAUSE_BUSY: Duration = Duration::from_millis(30);
 /// Pause between two reads while no stop is in progress.
 const READ_PAUSE_IDLE: Duration = Duration::from_millis(300);
-/// How often the leaves of open latches are read again. An event may have arrived before its latch,
-/// or a latch may wait for its frozen intent.
-const REREAD_INTERVAL: Duration = Duration::from_secs(2);
+/// Shortest time after which the leaves of open latches are read again. An event may have arrived
+/// before its latch, or a latch may wait for its frozen intent.
+const REREAD_INTERVAL_MIN: Duration = Duration::from_secs(2);
 /// How often a majority is asked for the live grounds while HOLD may be too wide.
 const COMPARE_INTERVAL: Duration = Duration::from_millis(500);
 /// How often a majority is asked while HOLD is not too wide. A node may hide a latch.
@@ -91,6 +92,9 @@ pub(crate) struct Reader<S> {
     /// What the roster pins for the sentinel.
     sentinel: ExpectedParty,
     last_reread: Monotonic,
+    reread_interval: Duration,
+    /// Whether the node had more leaves after the last read.
+    has_more: bool,
     last_comparison: Option<Monotonic>,
     /// Whether a stop has not started, because no node has sent the frozen intent of its latch.
     lacks_intent: bool,
@@ -114,6 +118,8 @@ impl<S: Store> Reader<S> {
             rng,
             condition,
             last_reread: Monotonic::now(),
+            reread_interval: REREAD_INTERVAL_MIN,
+            has_more: false,
             last_comparison: None,
             lacks_intent: false,
         }
@@ -130,18 +136,15 @@ impl<S: Store> Reader<S> {
     /// Reads once. Returns the pause before the next read.
     async fn round(&mut self) -> Result<Duration, Stopping> {
         let (could_narrow, working) = self.context.pending_work().await;
-        if (working || self.lacks_intent) && self.last_reread.elapsed() >= REREAD_INTERVAL {
-            self.last_reread = Monotonic::now();
-            // The latch is read again, and sets this again if its intent is still missing.
-            self.lacks_intent = false;
-            if let Some(first) = self.context.first_open_leaf().await {
-                self.follower.reread(first);
-            }
+        if !working && !self.lacks_intent {
+            self.reread_interval = REREAD_INTERVAL_MIN;
+        } else if self.last_reread.elapsed() >= self.reread_interval {
+            self.reread().await;
         }
-        let mut has_more = false;
+        self.has_more = false;
         match self.follower.read_on(wanted).await {
             Ok(batch) => {
-                has_more = !batch.at_end;
+                self.has_more = !batch.at_end;
                 self.apply_batch(&batch).await?;
                 if batch.at_end {
                     self.compare(could_narrow).await?;
@@ -150,7 +153,24 @@ impl<S: Store> Reader<S> {
             Err(error) => tracing::debug!(%error, "cannot read the next leaves of the journal yet"),
         }
         let (_, working) = self.context.pending_work().await;
-        Ok(if has_more || working { READ_PAUSE_BUSY } else { READ_PAUSE_IDLE })
+        Ok(if self.has_more || working { READ_PAUSE_BUSY } else { READ_PAUSE_IDLE })
+    }
+
+    /// Returns to the first open latch, and asks another node.
+    ///
+    /// The next step of a stop is at the end of the journal. So a pass that has not reached the end gives the next one
+    /// more time. Waiting for the end instead would let one node keep the reader with endless leaves.
+    async fn reread(&mut self) {
+        self.last_reread = Monotonic::now();
+        self.reread_interval = match self.has_more && !Bug::RereadsEarly.planted() {
+            true => self.reread_interval * 2,
+            false => REREAD_INTERVAL_MIN.max(self.reread_interval / 2),
+        };
+        // The latch is read again, and sets this again if its intent is still missing.
+        self.lacks_intent = false;
+        if let Some(first) = self.context.first_open_leaf().await {
+            self.follower.reread(first);
+        }
     }
 
     async fn apply_batch(&mut self, batch: &Batch) -> Result<(), Stopping> {

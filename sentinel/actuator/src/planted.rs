@@ -8,5 +8,7 @@ redlatch_types::planted_bugs! {
         DeadAttemptKept,
         /// HOLD stays as it is when the journal begins a new history.
         HoldKept,
+        /// A pass over the journal never gets more time than the first one.
+        RereadsEarly,
     }
 }

@@ -6,17 +6,24 @@ use std::time::Duration;
 use futures::future::join_all;
 use redlatch_raft::proposal_queues::Class;
 use redlatch_types::limits::COMMAND_BYTES_MAX;
+use redlatch_types::records::RedScope;
 
 use super::disks::many_entries;
-use super::organism::{FREE_AGENT, START_TIMEOUT, final_counts, land, wait_until_ready};
+use super::organism::{
+    FREE_AGENT, START_TIMEOUT, final_counts, has_fact, land, raise, wait_for_complete_stops, wait_until_ready,
+};
 use super::{expect, expect_new_terms_at_most, first_leader, highest_term};
 use crate::faults::Fault;
+use crate::history::Fact;
 use crate::liveness::{SETTLE_TIMEOUT, settle};
-use crate::organism::{SENTINEL, VERIFIERS};
+use crate::organism::{ACTUATOR, SENTINEL, VERIFIERS};
 use crate::parties::Parties;
 use crate::party_faults::{Party, PartyFault, all_parties};
 use crate::workload::{Counts, Workload};
 use crate::world::{Failure, World};
+
+/// More latches than the actuator reads in one batch.
+const WAITING_REDS: usize = 70;
 
 /// A follower returns behind a narrow link. It needs a snapshot and large entries, and then the majority needs it.
 pub(super) async fn narrow(world: &mut World) -> Result<Counts, Failure> {
@@ -79,6 +86,27 @@ pub(super) async fn leader_loses_parties(world: &mut World) -> Result<Counts, Fa
     expect_new_terms_at_most(world, term, 0)?;
     parties.apply_fault(PartyFault::Heal);
     land(world, &parties, &load, FREE_AGENT, "last").await?;
+    settle(world, &load, &[]).await?;
+    final_counts(&parties, &load)
+}
+
+/// The actuator returns to many latches. Over slow links, one pass over their leaves takes several seconds.
+pub(super) async fn actuator_lags(world: &mut World) -> Result<Counts, Failure> {
+    let parties = Parties::start_all(world);
+    let load = Workload::idle(world);
+    first_leader(world).await?;
+    wait_until_ready(world, &parties, &all_parties(), START_TIMEOUT).await?;
+    parties.kill(ACTUATOR);
+    for number in 0..WAITING_REDS {
+        let mission = format!("mission-{number}");
+        raise(world, RedScope::Mission(mission.parse().expect("the name is valid")), &mission).await?;
+    }
+    world.apply_fault(Fault::SlowNetwork(80));
+    parties.start(ACTUATOR);
+    let has_ended = |world: &World| has_fact(&world.stage, |it| matches!(it, Fact::Terminal(_))).then_some(());
+    world.until("the first stop is complete", 4 * SETTLE_TIMEOUT, has_ended).await?;
+    world.apply_fault(Fault::SlowNetwork(2));
+    wait_for_complete_stops(world, WAITING_REDS).await?;
     settle(world, &load, &[]).await?;
     final_counts(&parties, &load)
 }

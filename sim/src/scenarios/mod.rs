@@ -15,6 +15,7 @@
 //! | `partition_heal` | one node is alone for a minute and reconnects |
 //! | `follower_returns` | a follower is cut off for three seconds: the leader stays |
 //! | `narrow_link` | a follower catches up behind 5 Mbit/s, and then the majority needs it |
+//! | `actuator_lags` | the actuator returns to many latches over slow links, and completes their stops |
 //! | `leader_loses_parties` | the leader alone cannot reach the sentinel, or two verifiers: another node takes over |
 //! | `deposed_leader_status` | a client asks a leader that is cut off whether anything is latched |
 //! | `clock_step` | one clock is wrong by an hour, then by two minutes in the other direction |
@@ -183,7 +184,7 @@ impl Scenario {
 }
 
 /// All scenarios.
-pub const ALL: [Scenario; 54] = [
+pub const ALL: [Scenario; 55] = [
     Scenario { name: "calm", nodes: 3, run: |world, _| Box::pin(calm(world)) },
     Scenario { name: "leader_killed", nodes: 3, run: |world, it| Box::pin(leaders::killed(world, it)) },
     Scenario { name: "split_votes", nodes: 3, run: |world, it| Box::pin(leaders::split_votes(world, it)) },
@@ -205,6 +206,7 @@ pub const ALL: [Scenario; 54] = [
     Scenario { name: "partition_heal", nodes: 3, run: |world, _| Box::pin(leaders::partition_heal(world)) },
     Scenario { name: "follower_returns", nodes: 3, run: |world, _| Box::pin(links::follower_returns(world)) },
     Scenario { name: "narrow_link", nodes: 3, run: |world, _| Box::pin(links::narrow(world)) },
+    Scenario { name: "actuator_lags", nodes: 3, run: |world, _| Box::pin(links::actuator_lags(world)) },
     Scenario { name: "leader_loses_parties", nodes: 3, run: |world, _| Box::pin(links::leader_loses_parties(world)) },
     Scenario { name: "deposed_leader_status", nodes: 3, run: |world, it| Box::pin(leaders::deposed_status(world, it)) },
     Scenario { name: "clock_step", nodes: 3, run: |world, _| Box::pin(leaders::clock_step(world)) },

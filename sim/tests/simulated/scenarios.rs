@@ -35,6 +35,7 @@ scenarios! {
     a_wiped_disk_does_not_vote "wiped_disk" [1, 2];
     a_snapshot_is_installed "snapshot_install" [1];
     an_isolated_candidate_rejoins "partition_heal" [1, 2];
+    an_actuator_that_lags_completes_its_stops "actuator_lags" [1];
     a_returning_follower_deposes_no_leader "follower_returns" [1, 2];
     a_follower_catches_up_behind_a_narrow_link "narrow_link" [1];
     a_node_that_reaches_the_parties_takes_over "leader_loses_parties" [1, 2];
