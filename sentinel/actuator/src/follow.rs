@@ -158,14 +158,13 @@ impl<S: Store> Reader<S> {
 
     /// Returns to the first open latch, and asks another node.
     ///
-    /// The next step of a stop is at the end of the journal. So a pass that has not reached the end gives the next one
-    /// more time. Waiting for the end instead would let one node keep the reader with endless leaves.
+    /// The next step of a stop is at the end of the journal. So a pass that has not reached the end doubles the time of all
+    /// later ones, until no stop is open. Without a time limit, one node could stall the reader with endless leaves.
     async fn reread(&mut self) {
         self.last_reread = Monotonic::now();
-        self.reread_interval = match self.has_more && !Bug::RereadsEarly.planted() {
-            true => self.reread_interval * 2,
-            false => REREAD_INTERVAL_MIN.max(self.reread_interval / 2),
-        };
+        if self.has_more && !Bug::RereadsEarly.planted() {
+            self.reread_interval *= 2;
+        }
         // The latch is read again, and sets this again if its intent is still missing.
         self.lacks_intent = false;
         if let Some(first) = self.context.first_open_leaf().await {

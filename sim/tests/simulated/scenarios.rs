@@ -35,9 +35,9 @@ scenarios! {
     a_wiped_disk_does_not_vote "wiped_disk" [1, 2];
     a_snapshot_is_installed "snapshot_install" [1];
     an_isolated_candidate_rejoins "partition_heal" [1, 2];
-    an_actuator_that_lags_completes_its_stops "actuator_lags" [1];
     a_returning_follower_deposes_no_leader "follower_returns" [1, 2];
     a_follower_catches_up_behind_a_narrow_link "narrow_link" [1];
+    an_actuator_that_lags_completes_its_stops "actuator_lags" [1];
     a_node_that_reaches_the_parties_takes_over "leader_loses_parties" [1, 2];
     a_deposed_leader_never_answers_free "deposed_leader_status" [1, 2, 3];
     a_clock_steps "clock_step" [1, 2];
