@@ -257,7 +257,7 @@ impl<S: Store> Activation<S> {
             self.save_position(0, trust).await?;
             return Err(FatalCause::OtherTerms.into());
         }
-        if batch.trust.is_some() || batch.next >= saved_position.saturating_add(SAVE_EVERY_LEAVES) {
+        if batch.trust.is_some() || batch.is_outside(*saved_position, SAVE_EVERY_LEAVES) {
             self.save_position(batch.next, trust).await?;
             *saved_position = batch.next;
         }

@@ -526,7 +526,7 @@ impl<S: Store> SentinelContext<S> {
         let (known, trust) = {
             let mut guard = self.state.lock().await?;
             let state = &mut *guard;
-            state.known.next = state.known.next.max(next);
+            state.known.next = next;
             (state.known, keep.then(|| state.trust.kept().clone()))
         };
         if let Some(trust) = trust {

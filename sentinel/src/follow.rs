@@ -241,7 +241,7 @@ async fn apply_batch<S: Store>(
         None => false,
     };
     let must_save =
-        batch.trust.is_some() || !batch.news.is_empty() || batch.next >= saved_position.saturating_add(LEAVES_PER_SAVE);
+        batch.trust.is_some() || !batch.news.is_empty() || batch.is_outside(*saved_position, LEAVES_PER_SAVE);
     context.advance_read_position(batch.next, must_save).await?;
     if must_save {
         *saved_position = batch.next;

@@ -26,6 +26,7 @@
 //!   reads again from another node. Once it has asked all nodes, it skips the change.
 //! - A leaf that no node can prove may rest on a roster that was left out. The reader then reads again from the last
 //!   known change.
+//! - A node may send invented leaves without end, or send slowly. So each node has a limited *turn* to reach the end.
 //!
 //! After the loss of the journal the root begins a new history of it. The reader notices heads of a later history, and
 //! looks for the act that has begun it.
@@ -68,6 +69,9 @@ const RECEIPT_DEADLINE: Duration = Duration::from_secs(5);
 const BATCH_MAX: usize = 64;
 /// Most leaves that are read for one batch, needed or not. So no stream goes on for ever.
 const LEAVES_PER_READ_MAX: usize = 4_096;
+/// The first turn of a node. Each expired turn doubles the next one, until the reader has caught up. So one honest node
+/// finally shows the whole rest, however long the journal is.
+const TURN_MIN: Duration = Duration::from_secs(5);
 
 /// What the caller needs of a leaf.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,6 +107,13 @@ pub struct Batch {
     pub at_end: bool,
 }
 
+impl Batch {
+    /// Whether the reader has gone back before a stored position, or is at least `leaves` past it.
+    pub fn is_outside(&self, stored: u64, leaves: u64) -> bool {
+        !(stored..stored.saturating_add(leaves)).contains(&self.next)
+    }
+}
+
 /// Follows the journal from a position.
 pub struct Follower {
     dialer: Dialer,
@@ -126,6 +137,11 @@ pub struct Follower {
     unprovable_leaf: FailureCount,
     /// The read point that this reader has not reached yet, and when it was requested.
     pending_point: Option<(ReadPoint, Monotonic)>,
+    /// Since which time and position the present node has sent leaves without reaching the end.
+    turn_began: Option<(Monotonic, u64)>,
+    turn_limit: Duration,
+    /// The position at which the first expired turn began, since the reader has last caught up.
+    doubted_from: Option<u64>,
 }
 
 /// How often a leaf has failed.
@@ -171,6 +187,9 @@ impl Follower {
             rejected_change: FailureCount::default(),
             unprovable_leaf: FailureCount::default(),
             pending_point: None,
+            turn_began: None,
+            turn_limit: TURN_MIN,
+            doubted_from: None,
         })
     }
 
@@ -210,6 +229,7 @@ impl Follower {
 
     /// Asks another node first from now on.
     fn prefer_next_node(&mut self) {
+        self.turn_began = None;
         self.reader.prefer_next_node();
     }
 
@@ -301,6 +321,7 @@ impl Follower {
         let mut leaves = nodes.journal(self.next, false, CALL_DEADLINE).await?;
         let batch_end = news.len() + BATCH_MAX;
         let pause_at = self.pause_position();
+        let (turn_began, turn_from) = *self.turn_began.get_or_insert((Monotonic::now(), self.next));
         for _ in 0..LEAVES_PER_READ_MAX {
             if news.len() >= batch_end {
                 break;
@@ -308,10 +329,17 @@ impl Follower {
             if Some(self.next) == pause_at {
                 return Ok(true);
             }
+            if turn_began.elapsed() >= self.turn_limit {
+                self.turn_limit *= 2;
+                self.doubted_from.get_or_insert(turn_from);
+                self.prefer_next_node();
+                break;
+            }
             let unavailable = |text: String| CallError::Unavailable(text);
             let leaf = world::timeout(CALL_DEADLINE, leaves.message()).await;
             let leaf = leaf.map_err(|late| unavailable(late.to_string()))?;
             let Some(leaf) = leaf.map_err(|status| unavailable(status.message().to_owned()))? else {
+                self.turn_began = None;
                 if pause_at.is_some() {
                     // A majority has more leaves. This node may be cut off from its leader, and never get them.
                     self.prefer_next_node();

@@ -196,7 +196,7 @@ impl<S: Store> Reader<S> {
         }
         let is_proven = |(_, news): &(u64, FollowedEvent)| matches!(news, FollowedEvent::Proven(_));
         let trust = batch.trust.as_deref();
-        let due = batch.next >= self.saved_position.saturating_add(LEAVES_PER_SAVE);
+        let due = batch.is_outside(self.saved_position, LEAVES_PER_SAVE);
         if trust.is_some() || due || batch.news.iter().any(is_proven) {
             self.context.advance_read_position(batch.next, trust).await?;
             self.saved_position = batch.next;

@@ -382,6 +382,21 @@ async fn leaves_a_node_that_stays_behind() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn leaves_a_node_that_invents_leaves_and_reads_the_real_ones() {
+    let mut bench = Bench::new().await;
+    bench.parties.cluster.set_behaviour(1, NodeBehaviour::EndlessLeaves);
+    let latch = bench.red("one");
+    bench.round().await;
+    let invented = bench.follower.read_on(wanted).await.unwrap();
+    assert!(invented.at_end, "another node must answer");
+    assert_eq!(bench.compare().await, SyncState::Incomplete);
+    assert!(bench.reads(latch).await);
+    assert_eq!(bench.compare().await, SyncState::CaughtUp);
+    let real = bench.follower.read_on(wanted).await.unwrap();
+    assert!(real.is_outside(invented.next, u64::MAX), "a service must store the lower position");
+}
+
 #[test]
 fn each_stale_epoch_names_the_leaf_to_reread_from() {
     let genesis = cluster::without_test_pulses().genesis();

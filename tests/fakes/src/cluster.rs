@@ -43,6 +43,8 @@ pub enum NodeBehaviour {
     Behind,
     /// It lets no one follow the journal.
     NoStream,
+    /// It shows the genesis at every position, without end, and slowly past the real end.
+    EndlessLeaves,
     /// It has missed the recovery, and reports the first history.
     EarlierHistory,
     /// It returns the receipt of the genesis for every leaf.

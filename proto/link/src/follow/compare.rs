@@ -3,6 +3,7 @@
 //!
 //! ```text
 //!   fresh statuses of a majority ─▶ ReadPoint ─┬─ more leaves than were read          ─▶ behind: read on
+//!                                              ├─ fewer, after an expired turn        ─▶ invented: read again
 //!                                              ├─ later governance than was read      ─▶ left out: read again
 //!                                              ├─ more latches than are proven        ─▶ left out: read again
 //!                                              └─ none of these                       ─▶ caught up
@@ -24,7 +25,7 @@ use redlatch_types::in_force::InForceV1;
 use redlatch_types::records::{RosterV1, StatusV1};
 use redlatch_types::{AutonomyEpoch, ConstitutionEpoch, Digest, KeyEpoch, LatchNumber, RosterEpoch};
 
-use super::Follower;
+use super::{Follower, TURN_MIN};
 use crate::nodes::{CallError, Nodes};
 
 /// How long the reader tries to reach a read point. A faulty node may have invented it.
@@ -131,6 +132,11 @@ impl Follower {
             return SyncState::Behind;
         }
         self.pending_point = None;
+        let is_past_end = self.position() > point.size;
+        if let Some(from) = self.doubted_from.take_if(|_| is_past_end) {
+            self.rewind(from);
+            return SyncState::Incomplete;
+        }
         let last_latch = latches.filter(|proven| proven.up_to < point.latches);
         let missing_change = point.missing_from(self.trust().in_force());
         if missing_change.is_some() && self.awaits_change() {
@@ -141,7 +147,12 @@ impl Follower {
                 self.reread(from);
                 SyncState::Incomplete
             }
-            None => SyncState::CaughtUp,
+            None => {
+                // Later leaves may be invented. The reader must not skip the real ones at their positions.
+                self.rewind(point.size);
+                (self.turn_began, self.turn_limit, self.doubted_from) = (None, TURN_MIN, None);
+                SyncState::CaughtUp
+            }
         }
     }
 }

@@ -214,6 +214,16 @@ impl Authority for Node {
         if self.behaviour(&shared) == NodeBehaviour::NoStream {
             return Err(NoAnswer::Denied.status("no one may follow the journal"));
         }
+        if self.behaviour(&shared) == NodeBehaviour::EndlessLeaves {
+            let end = shared.size();
+            let leaves = futures::stream::unfold((shared.leaf(0), from), move |(leaf, position)| async move {
+                if position > end {
+                    tokio::time::sleep(POLL_INTERVAL).await;
+                }
+                Some((Ok(v1::JournalLeaf { position, leaf: leaf.clone() }), (leaf, position + 1)))
+            });
+            return Ok(Response::new(Box::pin(leaves)));
+        }
         if from >= shared.size() {
             shared.count_request("read out", self.id);
         }
