@@ -184,7 +184,7 @@ impl Story {
 
     /// Returns the option that compares the bundle's fingerprint.
     fn plan_and_sign(&self) -> String {
-        self.types("olga", "redlatch found plan *.enrol passkeys/*.key --name acme --repository demo");
+        self.types("olga", "redlatch found plan *.enrol passkeys/*.key --name acme --repository demo --evidence-rule --runner r1 --runner r2");
         let plan = self.machines["olga"].home().join("founding.toml");
         self.send(&plan, VAULT, "founding.toml");
         let sign = "redlatch found sign founding.toml --root /media/a --root /media/b --out acme.bundle";
@@ -284,12 +284,12 @@ impl Story {
         self.remember("robin", LAND, &landing.output());
     }
 
-    /// Sets the default rule, and then one that a single landing meets at once.
+    /// Replaces the numbers of the founded rule by some that a single landing meets at once.
     fn set_evidence_rule(&mut self, page: &Page<'_>) {
         for name in RUNNERS {
             self.start_host("runner", name);
         }
-        self.decide(page, "redlatch propose evidence --runner r1 --runner r2");
+        self.machines["olga"].run("redlatch propose evidence --remove").assert_exit(3, &["only the root"]);
         let missing = &self.ask("autonomy robin")["standings"][0]["missing"];
         assert_eq!(*missing, json!(["60 more cases without an error"]));
         let at_once = "--reversal-window 0 --canary-wait 0 --mode-delay 0";

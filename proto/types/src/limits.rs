@@ -230,6 +230,8 @@ pub const MOVED_REFS_MAX: usize = 32;
 /// From this feature level on, a constitution can have an evidence rule, a mission can be a release, and a roster can
 /// list builds.
 pub const EVIDENCE_LEVEL: u64 = 9;
+/// From this feature level on, the kernel can require the evidence rule.
+pub const FOUNDED_RULE_LEVEL: u64 = 10;
 /// Most cases that lower the bound of an error rate.
 pub const CASES_MAX: u64 = 10_000_000;
 /// How many of an agent's latest actions decide about its demotion, or twice the cases of the spec if that is more.

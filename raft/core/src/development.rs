@@ -145,6 +145,7 @@ fn terms(parties: Parties, feature_level: u64) -> Terms {
         checks: Vec::new(),
         feature_level,
         protections: Vec::new(),
+        evidence_rule: None,
     }
 }
 

@@ -12,8 +12,8 @@ use std::collections::BTreeSet;
 use redlatch_types::limits::QUEUE_LEVEL;
 use redlatch_types::records::{
     ActorKind, AttestationClass, AutonomyActivationReceiptV1, AutonomyGrantV1, CANONICALIZATION_VERSION, CheckV1,
-    ClientIdentityV1, ConstitutionV1, GenesisV1, HumanKeyV1, IndependenceSpecV1, Mode, OrganismKind, PolicyClauseV1,
-    ProtectionV1, RelyingPartyV1, RosterV1, SafetyKernelV1, Text, grants_digest,
+    ClientIdentityV1, ConstitutionV1, EvidenceRuleV1, GenesisV1, HumanKeyV1, IndependenceSpecV1, Mode, OrganismKind,
+    PolicyClauseV1, ProtectionV1, RelyingPartyV1, RosterV1, SafetyKernelV1, Text, grants_digest,
 };
 use redlatch_types::{AutonomyEpoch, Canonical, ConstitutionEpoch, Digest, Name, PublicKey};
 
@@ -60,6 +60,8 @@ pub struct Terms {
     pub checks: Vec<CheckV1>,
     /// Which refs are protected, for the repositories in which not all are.
     pub protections: Vec<ProtectionV1>,
+    /// The evidence rule, which the kernel then requires.
+    pub evidence_rule: Option<EvidenceRuleV1>,
 }
 
 /// Builds the genesis.
@@ -108,6 +110,7 @@ fn kernel(terms: &Terms) -> SafetyKernelV1 {
         safety_actuator_identity_binary_policy_digest: roster.actuator.pin_digest(),
         required_sentinel_unavailable_fail_closed: true,
         human_attestation_classes: terms.human_attestation_classes.clone(),
+        evidence_rule_required: terms.evidence_rule.is_some(),
     }
 }
 
@@ -148,7 +151,7 @@ fn constitution(terms: &Terms, kernel: &SafetyKernelV1) -> ConstitutionV1 {
         checks: terms.checks.clone(),
         protections: terms.protections.clone(),
         reserved_resources: Vec::new(),
-        evidence_optional: None,
+        evidence_optional: terms.evidence_rule.clone().map(Box::new),
         blocks: Vec::new(),
         served_paths: Vec::new(),
         change_approvals: gated_repositories(terms),

@@ -4,6 +4,7 @@
 
 mod builds;
 pub(super) mod cases;
+mod founded;
 pub(super) mod grants;
 pub(super) mod measurements;
 pub(super) mod modes;

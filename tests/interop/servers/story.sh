@@ -39,6 +39,7 @@ founds() {
     on v4 "! grep -rqsF $(cat admin.token) /etc/redlatch /tmp /var/lib/redlatch-gate /var/log/journal ~ --exclude='system*'" ||
         fail "the relay's server has the administrator's token"
     rm admin.token
+    same "$(redlatch -o json --config redlatch-acme/olga/client.toml autonomy | jq -r '.rule.runners[]')" build 'who measures'
     same "$(redlatch -o json doctor --folder redlatch-acme/guest | jq -r '[.peers[].name] | join(" ")')" \
         'node/n1 node/n2 node/n3' 'what doctor asks for an agent, which must not reach the sentinel'
 }

@@ -103,6 +103,7 @@ fn check_plan(plan: &Plan, genesis: &GenesisV1) -> Result<(), Failure> {
         ("name", planned.organism_name != genesis.organism_name),
         ("nodes, verifiers, sentinel or actuator", planned.roster != genesis.roster),
         ("subjects", planned.subjects != genesis.subjects),
+        ("evidence rule", planned.kernel.evidence_rule_required != genesis.kernel.evidence_rule_required),
         ("passkeys", planned.human_keys != genesis.human_keys),
         (
             "number of approvals",

@@ -10,7 +10,7 @@ use redlatch_client::deciders::{RECOVERY_ACTIONS, SECOND_KEY};
 use redlatch_journal::decide::origin_is_sound;
 use redlatch_journal::webauthn::{CREDENTIAL_ID_LEN_MAX, CredentialKey};
 use redlatch_link::prefix::Realms;
-use redlatch_types::limits::APPROVALS_PER_INTENT_MAX;
+use redlatch_types::limits::{APPROVALS_PER_INTENT_MAX, RUN_PARTIES_MAX};
 use redlatch_types::records::{AttestationClass, ORGANISM_REALM, Text};
 use redlatch_types::sentinel_rules::EVERY_ADDED;
 use redlatch_types::{Digest, Name};
@@ -37,6 +37,7 @@ pub(crate) fn problems(plan: &Plan) -> Vec<String> {
     problems.extend(build_problems(plan));
     problems.extend(term_problems(plan));
     problems.extend(sentinel_problems(plan));
+    problems.extend(evidence_problems(plan));
     problems.extend(site_problems(plan));
     problems.extend(passkey_problems(plan));
     problems.extend(approval_problems(plan));
@@ -86,6 +87,25 @@ fn number_problems(plan: &Plan) -> Vec<String> {
             "the plan has fewer than two persons: enrol another one, because no person approves their own proposals"
                 .to_owned(),
         );
+    }
+    problems
+}
+
+/// Mistakes in the evidence rule.
+fn evidence_problems(plan: &Plan) -> Vec<String> {
+    let Some(rule) = &plan.evidence_rule else {
+        return Vec::new();
+    };
+    let unknown = rule.runners.iter().filter(|name| plan.of_role(PartyRole::Runner).all(|it| it.name != **name));
+    let mut problems =
+        Vec::from_iter(unknown.map(|it| format!("the evidence rule lists {it}, which is no runner of the plan")));
+    if rule.runners.len() > BTreeSet::from_iter(&rule.runners).len().min(RUN_PARTIES_MAX) {
+        problems.push(format!(
+            "the evidence rule can list {RUN_PARTIES_MAX} runners, each once: choose them with --runner"
+        ));
+    }
+    if !plan.sentinel.demotes {
+        problems.push("the evidence rule needs a sentinel that demotes: set demotes = true".to_owned());
     }
     problems
 }

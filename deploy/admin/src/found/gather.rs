@@ -15,13 +15,14 @@ use redlatch_journal::development::{BROWSER_ORIGIN, WEBAUTHN_RP_ID, approvals_re
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
 use redlatch_link::text;
+use redlatch_types::limits::RUN_PARTIES_MAX;
 use redlatch_types::records::{AttestationClass, HumanKeyV1, Text};
 use redlatch_types::{Canonical, Name};
 
 use super::check::{problems, tolerances, warnings};
-use super::enrolment::{self, Enrolment};
-use super::layout;
-use super::plan::{self, Passkey, Plan, SentinelRules};
+use super::enrolment::{self, Enrolment, PartyRole};
+use super::plan::{self, EvidenceRule, Passkey, Plan, SentinelRules};
+use super::{layout, terms};
 use crate::Advised;
 use crate::found::init::stops::{all_refs, own_resources};
 
@@ -44,6 +45,12 @@ pub struct Gather {
     /// Repository whose branches a gate protects; may be repeated.
     #[arg(long = "repository", value_name = "NAME")]
     pub repositories: Vec<Name>,
+    /// Let agents act alone only after measured cases. Without this rule any file justifies a promotion.
+    #[arg(long)]
+    pub evidence_rule: bool,
+    /// A runner service that measures; may be repeated. Default: the first 8 runners.
+    #[arg(long = "runner", value_name = "NAME", requires = "evidence_rule")]
+    pub runners: Vec<Name>,
     /// Replace a plan that was edited by hand.
     #[arg(long)]
     pub force: bool,
@@ -66,7 +73,7 @@ pub fn gather(request: &Gather) -> Result<Advised<FoundingPlan>, Failure> {
     };
     let summary = layout::summary(&plan).into_iter().filter(|_| answer.problems.is_empty());
     let advice = summary.map(|(label, text)| format!("{label}: {text}")).collect();
-    Ok(Advised { answer, advice }.and(next))
+    Ok(Advised { answer, advice }.and(format!("evidence rule: {}", terms::evidence_rule(&plan))).and(next))
 }
 
 /// Reads all files, and fills in the defaults.
@@ -79,7 +86,12 @@ fn read_all(arguments: &Gather) -> Result<Plan, Failure> {
         }
     }
     let repositories = arguments.repositories.iter().map(Name::to_string);
-    Ok(draft(arguments.name.as_str(), repositories.collect(), parties, &keys))
+    let plan = draft(arguments.name.as_str(), repositories.collect(), parties, &keys);
+    let runners = match arguments.runners.is_empty() {
+        true => plan.of_role(PartyRole::Runner).take(RUN_PARTIES_MAX).map(|it| it.name.clone()).collect(),
+        false => arguments.runners.iter().map(Name::to_string).collect(),
+    };
+    Ok(Plan { evidence_rule: arguments.evidence_rule.then_some(EvidenceRule { runners }), ..plan })
 }
 
 /// A public file.
@@ -136,6 +148,7 @@ pub(super) fn draft(
         relying_parties: relying_parties(keys),
         builds: builds(&parties),
         sentinel: SentinelRules { allowed, forbidden: Vec::new(), demotes: true },
+        evidence_rule: None,
         repositories,
         parties,
         passkeys,
@@ -187,7 +200,7 @@ fn is_unedited(path: &Path) -> Result<bool, Failure> {
     let Some(keys) = keys else {
         return Ok(false);
     };
-    let again = draft(&old.organism, old.repositories, old.parties, &keys);
+    let again = Plan { evidence_rule: old.evidence_rule, ..draft(&old.organism, old.repositories, old.parties, &keys) };
     Ok(plan::print(&again)?.as_bytes() == found)
 }
 
@@ -215,7 +228,6 @@ mod tests {
 
     use super::*;
     use crate::found::check::tests::{complete, passkey};
-    use crate::found::enrolment::PartyRole;
     use crate::found::enrolment::tests::party;
 
     /// Writes the files of a complete organism, and returns the arguments for them.
@@ -239,6 +251,8 @@ mod tests {
             out: folder.join("founding.toml"),
             name: "test".parse().expect("a name"),
             repositories: vec!["demo".parse().expect("a name")],
+            evidence_rule: false,
+            runners: Vec::new(),
             force: false,
         }
     }
@@ -260,6 +274,19 @@ mod tests {
         assert_eq!(plan.builds["node"].len(), 1);
         assert!(plan.sentinel.allowed.contains(&"demo:refs/heads/".to_owned()));
         assert!(plan.sentinel.allowed.contains(&"organism:grounds".to_owned()));
+    }
+
+    #[test]
+    fn plans_an_evidence_rule_with_runners_of_the_plan_and_a_sentinel_that_demotes() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut request = Gather { evidence_rule: true, ..arguments(folder.path()) };
+        assert_eq!(problems_of(&request), Ok(0));
+        let mut plan = plan::read(&request.out).expect("a plan");
+        assert!(terms::of(&plan, 0).expect("the terms").contains("until persons list a second runner"));
+        plan.sentinel.demotes = false;
+        assert_eq!(problems(&plan).len(), 1);
+        request.runners = vec!["stranger".parse().expect("a name")];
+        assert_eq!(problems_of(&request), Ok(1));
     }
 
     #[test]

@@ -15,15 +15,15 @@ use redlatch_link::exit::ExitCode;
 use redlatch_service::pins::{self, SentinelPolicy};
 use redlatch_types::pins::any_build;
 use redlatch_types::records::{
-    ActorKind, AttestationClass, BuildsV1, ClientIdentityV1, GenesisV1, HumanKeyV1, ORGANISM_REALM, OrganismKind,
-    PinnedParty, RelyingPartyV1, RosterNode, RosterV1, RosterVerifier, Seat, Text,
+    ActorKind, AttestationClass, BuildsV1, ClientIdentityV1, EvidenceRuleV1, GenesisV1, HumanKeyV1, ORGANISM_REALM,
+    OrganismKind, PinnedParty, RelyingPartyV1, RosterNode, RosterV1, RosterVerifier, Seat, Text,
 };
 use redlatch_types::{Digest, Name, NodeId, PublicKey, RosterEpoch, SubjectId};
 use serde::Serialize;
 
 use super::enrolment::{Enrolment, PartyRole};
 use super::init::stops::signals;
-use super::plan::{Passkey, Plan, SentinelRules};
+use super::plan::{EvidenceRule, Passkey, Plan, SentinelRules};
 
 /// Builds the genesis. The caller signs it with the key of `root`.
 ///
@@ -53,7 +53,13 @@ pub(crate) fn of(plan: &Plan, root: PublicKey, created_at: u64, nonce: Digest) -
         feature_level: SERVED_LEVEL,
         checks: Vec::new(),
         protections: Vec::new(),
+        evidence_rule: plan.evidence_rule.as_ref().map(evidence_rule).transpose()?,
     }))
+}
+
+fn evidence_rule(rule: &EvidenceRule) -> Result<EvidenceRuleV1, Failure> {
+    let runners = rule.runners.iter().map(|it| parsed::<SubjectId>("evidence_rule.runners", it));
+    Ok(EvidenceRuleV1::new(runners.collect::<Result<_, _>>()?))
 }
 
 /// The content of the file with the builds that a role may run. `None` if the plan allows every build.

@@ -18,7 +18,7 @@ use super::enrolment::{Enrolment, PartyRole, from_toml};
 pub(crate) const VERSION: u32 = 1;
 
 /// Comments for people, each above the line that begins with the text beside it.
-const COMMENTS: [(&str, &str); 11] = [
+const COMMENTS: [(&str, &str); 12] = [
     (
         "version = ",
         "The plan of a new organism. Read it, correct it, and sign it with `redlatch found sign`.\n\
@@ -36,6 +36,10 @@ const COMMENTS: [(&str, &str); 11] = [
         "What the sentinel lets intents change, as REPOSITORY:PREFIX. Resets and changes of the organism\n\
          need the lines that begin with \"organism:\". The repository * means all that persons add later.\n\
          With `demotes`, the sentinel stops and demotes an agent that has too many errors under an evidence rule.",
+    ),
+    (
+        "[evidence_rule]",
+        "Agents must earn their autonomy, as measured by two of these runner services. Only the root can lift this rule.",
     ),
     ("[[parties]]", "The parties, each as in its enrolment. Compare the fingerprints by voice before you sign."),
     ("[[passkeys]]", "The persons' passkeys. Only persons with a passkey can approve."),
@@ -61,6 +65,9 @@ pub(crate) struct Plan {
     /// Allowed builds of each role, as SHA-256 in hexadecimal. A role without any allows every build.
     pub(crate) builds: BTreeMap<String, Vec<String>>,
     pub sentinel: SentinelRules,
+    /// An earlier plan lacks this key, and keeps its bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) evidence_rule: Option<EvidenceRule>,
     /// The parties, in the order of their roles and names.
     pub(crate) parties: Vec<Enrolment>,
     /// The persons' passkeys.
@@ -72,6 +79,14 @@ impl Plan {
     pub(crate) fn of_role(&self, role: PartyRole) -> impl Iterator<Item = &Enrolment> {
         self.parties.iter().filter(move |it| it.role == role)
     }
+}
+
+/// The evidence rule of a founding. It has the default numbers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct EvidenceRule {
+    /// The runners that measure.
+    pub(crate) runners: Vec<String>,
 }
 
 /// The sentinel's rules: the sections `[rules]` and `[[signals]]` of its configuration.
@@ -172,15 +187,15 @@ mod tests {
 
     #[test]
     fn reads_back_a_printed_plan() {
-        let plan = complete();
+        let plan = Plan { evidence_rule: Some(EvidenceRule::default()), ..complete() };
         let text = print(&plan).expect("printed");
-        assert_eq!(parse(text.as_bytes()), Ok(plan));
+        assert_eq!(parse(text.as_bytes()), Ok(plan.clone()));
         for (start, comment) in COMMENTS {
             let first = comment.lines().next().expect("a line");
             assert!(text.contains(&format!("# {first}\n")), "{start}: {text}");
         }
         let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
-        assert_eq!(parse(windows.as_bytes()), Ok(complete()));
+        assert_eq!(parse(windows.as_bytes()), Ok(plan));
     }
 
     #[test]

@@ -100,6 +100,7 @@ pub(crate) fn plan() -> Plan {
             forbidden: Vec::new(),
             demotes: true,
         },
+        evidence_rule: None,
         parties: parties.map(|((role, name), number)| party(number, *role, name)).collect(),
         passkeys: passkeys.map(|(person, number)| passkey(number, person)).collect(),
     }

@@ -20,6 +20,7 @@ pub(super) fn of(plan: &Plan, created_at: u64) -> Result<String, Failure> {
         ("organism", plan.organism.clone()),
         ("created at", format!("{created_at}, by the clock of this machine")),
         ("who decides", decisions(plan)),
+        ("evidence rule", evidence_rule(plan)),
         ("hosts", tolerances.hosts.sentence("host")),
         ("domains", tolerances.domains.sentence("failure domain")),
         ("persons", tolerances.persons.sentence("person")),
@@ -52,6 +53,19 @@ fn decisions(plan: &Plan) -> String {
         plan.approvals,
         plan.of_role(PartyRole::Person).count()
     )
+}
+
+/// What an agent must show before it acts alone.
+pub(super) fn evidence_rule(plan: &Plan) -> String {
+    let Some(rule) = &plan.evidence_rule else {
+        return "NONE, so any file will justify a promotion; found plan --evidence-rule adds the rule".to_owned();
+    };
+    let measured = match &rule.runners[..] {
+        [] => "no agent rises above A1 until persons list two runners".to_owned(),
+        [only] => format!("no agent rises above A1 until persons list a second runner beside {only}"),
+        runners => format!("two of {} measure them", list(runners)),
+    };
+    format!("agents must earn their autonomy, and only the root can lift this rule; {measured}")
 }
 
 fn parties(plan: &Plan) -> String {
@@ -101,6 +115,7 @@ mod tests {
         for text in [
             "2026-12-24",
             "1 of 3 must approve",
+            "any file will justify a promotion",
             "nothing is decided without sentinel/sentinel, actuator/actuator",
             "shop:refs/heads/",
             "https://ops.example",

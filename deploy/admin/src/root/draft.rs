@@ -10,7 +10,7 @@ use redlatch_client::propose::subject::Subject;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::{file, text};
 use redlatch_terminal::{pasted, proposal};
-use redlatch_types::limits::APPROVAL_LEVEL;
+use redlatch_types::limits::{APPROVAL_LEVEL, FOUNDED_RULE_LEVEL};
 use redlatch_types::records::{
     ActorKind, AttestationClass, ClientIdentityV1, HumanKeyV1, PinnedParty, ReplacedPersonsV1, RootActV1, RosterV1,
     SafetyKernelV1, Text,
@@ -41,6 +41,9 @@ pub struct Changes {
     /// Digest of the verified-boot policy.
     #[arg(long, value_name = "HEX")]
     pub verified_boot: Option<Digest>,
+    /// Whether the constitution must have an evidence rule. After `false`, persons can remove the rule.
+    #[arg(long, value_name = "BOOL")]
+    pub require_evidence_rule: Option<bool>,
     /// Public signing key of a new sentinel, which replaces the current one.
     #[arg(long, value_name = "HEX")]
     pub sentinel_key: Option<PublicKey>,
@@ -146,6 +149,17 @@ impl Changes {
         }
         let roster = self.roster(&in_force.roster)?;
         let kernel = self.kernel(&in_force.kernel, &roster);
+        if kernel.evidence_rule_required
+            && (in_force.feature_level < FOUNDED_RULE_LEVEL || in_force.evidence_rule().is_none())
+        {
+            let text = format!(
+                "the kernel can require only an evidence rule that is in force, from feature level {FOUNDED_RULE_LEVEL} on"
+            );
+            return Err(usage(text).hint(
+                "run redlatch raise-level and redlatch propose evidence first; to recover from an earlier backup, add \
+                 --require-evidence-rule false",
+            ));
+        }
         let persons = self.persons(in_force, now)?;
         let same = RosterV1 { roster_epoch: in_force.roster.roster_epoch, ..roster.clone() };
         let is_same = kernel == in_force.kernel && same == in_force.roster && persons.is_none();
@@ -267,6 +281,7 @@ impl Changes {
         };
         next.pinned_external_root_key = self.root_key.unwrap_or(now.pinned_external_root_key);
         next.verified_boot_policy_digest = self.verified_boot.unwrap_or(now.verified_boot_policy_digest);
+        next.evidence_rule_required = self.require_evidence_rule.unwrap_or(now.evidence_rule_required);
         let classes = self.person_keys.iter().filter_map(|it| match it {
             PersonKey::Class(class) => Some(*class),
             PersonKey::Record(_) => None,
@@ -393,6 +408,18 @@ mod tests {
         let file = PersonKey::Record("alice.key".into());
         assert_eq!(person_key("alice.key"), Ok(file));
         assert!(person_key("").is_err());
+    }
+
+    #[test]
+    fn requires_only_an_evidence_rule_that_is_in_force() {
+        let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
+        let requiring = |it| Changes { require_evidence_rule: Some(it), ..changes() };
+        assert!(requiring(true).act(&rules, &[], 5).expect_err("no rule").text.contains("that is in force"));
+        rules.constitution.evidence_optional = Some(Box::new(redlatch_types::records::EvidenceRuleV1::new(Vec::new())));
+        for is_required in [true, false] {
+            rules.kernel = requiring(is_required).act(&rules, &[], 5).expect("an act").kernel;
+            assert_eq!(rules.kernel.evidence_rule_required, is_required);
+        }
     }
 
     #[test]

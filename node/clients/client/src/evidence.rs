@@ -92,6 +92,8 @@ fn verdict(found: &v1::EvidenceResponse, closed: &[Measuring], payload: &ActionP
     let is_restoration = matches!(payload, ActionPayload::GrantChange(it) if matches!(**it, GrantPayload::Restore(_)));
     let hint = if closed.iter().any(|it| it.agreed.is_none()) {
         "the runners disagree: redlatch autonomy names the one whose numbers are false"
+    } else if refusal == Refusal::NotProven && matches!(payload, ActionPayload::ModeActivate(_)) {
+        "docs/guides/autonomy.md says what a mode needs"
     } else if is_restoration {
         "restore only the other grants, or add --tier A2, which needs no cases; redlatch autonomy shows the numbers"
     } else if payload.class().is_external() {

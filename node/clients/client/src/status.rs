@@ -4,6 +4,7 @@ mod backup;
 mod certificates;
 mod development;
 mod ends;
+mod evidence;
 mod hints;
 mod pins;
 mod verifiers;
@@ -106,6 +107,9 @@ async fn add_backup_and_hints(client: &Client, report: &mut Status) -> Option<In
     }
     if let Some(in_force) = &in_force {
         report.hints.extend(ends::hints(in_force, report.state_time()));
+        if !report.development {
+            report.hints.extend(evidence::hints(in_force));
+        }
         report.hints.extend(client.config().trial_warning(in_force));
         let has_checks = |name: &&Name| in_force.constitution.checks.iter().any(|it| it.repository == **name);
         let unchecked = in_force.gated_repositories().into_iter().filter(|it| !has_checks(it));

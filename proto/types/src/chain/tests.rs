@@ -418,5 +418,6 @@ fn kernel() -> crate::records::SafetyKernelV1 {
         safety_actuator_identity_binary_policy_digest: Digest::ZERO,
         required_sentinel_unavailable_fail_closed: true,
         human_attestation_classes: Vec::new(),
+        evidence_rule_required: false,
     }
 }

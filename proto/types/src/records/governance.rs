@@ -80,6 +80,15 @@ pub struct SafetyKernelV1 {
     /// (M1-I8).
     #[n(16)]
     pub human_attestation_classes: Vec<AttestationClass>,
+    /// Whether the constitution must have an evidence rule. FULL_AUTONOMY then also needs a tested release and a drill.
+    /// Not encoded if false.
+    #[n(17)]
+    #[cbor(skip_if = "is_false")]
+    pub evidence_rule_required: bool,
+}
+
+fn is_false(value: &bool) -> bool {
+    !value
 }
 
 impl SafetyKernelV1 {

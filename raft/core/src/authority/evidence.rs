@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{CohortV1, EvidenceRuleV1, ManifestV1, MeasurementV1, ReleaseChannel, ReviewVerdict};
-use redlatch_types::{Digest, EventId, IntentDigest, MissionNumber, Name, SubjectId};
+use redlatch_types::{Digest, EventId, IntentDigest, LatchNumber, MissionNumber, Name, SubjectId};
 
 use super::{Authority, Governance};
 
@@ -21,6 +21,9 @@ pub struct Evidence {
     /// The latest candidate of each release.
     #[n(2)]
     pub candidates: BTreeMap<Name, Candidate>,
+    /// The latest stop whose executors have undone all that it ordered. Kept only while the kernel requires the rule.
+    #[n(3)]
+    pub drill: Option<LatchNumber>,
 }
 
 /// The last request for a cohort, and the answers.

@@ -6,8 +6,8 @@
 
 use redlatch_types::Refusal;
 use redlatch_types::limits::{
-    BRAIN_LEVEL, CALL_LEVEL, CHECK_LEVEL, CLOSING_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, QUEUE_LEVEL, RUN_LEVEL,
-    SCOPE_LEVEL, USAGE_LEVEL,
+    BRAIN_LEVEL, CALL_LEVEL, CHECK_LEVEL, CLOSING_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, FOUNDED_RULE_LEVEL, QUEUE_LEVEL,
+    RUN_LEVEL, SCOPE_LEVEL, USAGE_LEVEL,
 };
 use redlatch_types::records::{
     ActionPayload, ActorKind, AutonomyGrantV1, BlockPayload, CheckV1, ClientIdentityV1, ConstitutionV1, ContractV1,
@@ -63,6 +63,7 @@ fn first_level(command: &Command) -> Option<u64> {
         Command::Queue(_) => Some(QUEUE_LEVEL),
         Command::AuthorizeHuman(it) if !it.confirmations.is_empty() => Some(QUEUE_LEVEL),
         Command::Evidence(_) => Some(EVIDENCE_LEVEL),
+        Command::RootAct(act) if act.record().kernel.evidence_rule_required => Some(FOUNDED_RULE_LEVEL),
         Command::RootAct(act) if !act.record().roster.builds.is_empty() => Some(EVIDENCE_LEVEL),
         Command::ReportOutcome(it) if it.record().result_optional.is_some() => Some(CALL_LEVEL),
         Command::FreezeIntent(freeze) if is_of_call_level(&freeze.payload.payload) => Some(CALL_LEVEL),
@@ -299,6 +300,9 @@ pub(super) fn genesis_is_readable(genesis: &GenesisV1) -> bool {
     }
     let has_evidence = genesis.constitution.evidence_optional.is_some() || !genesis.roster.builds.is_empty();
     if genesis.feature_level < EVIDENCE_LEVEL && has_evidence {
+        return false;
+    }
+    if genesis.feature_level < FOUNDED_RULE_LEVEL && genesis.kernel.evidence_rule_required {
         return false;
     }
     let has_brain = !genesis.constitution.served_paths.is_empty() || genesis.subjects.iter().any(is_brain);

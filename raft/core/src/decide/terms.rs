@@ -73,7 +73,7 @@ pub(super) fn constitution_holds(constitution: &ConstitutionV1, kernel: &SafetyK
         && constitution.forges.is_sorted_by(|a, b| a.repository < b.repository)
         && constitution.forges.iter().all(ForgeRulesV1::is_valid)
         && constitution.check_served_paths().is_ok()
-        && constitution.evidence_optional.iter().all(|it| it.validate().is_ok())
+        && constitution.evidence_optional.as_ref().map_or(!kernel.evidence_rule_required, |it| it.validate().is_ok())
         && roster.builds.is_valid()
 }
 

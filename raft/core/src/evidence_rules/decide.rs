@@ -26,6 +26,7 @@ impl EnvelopeFields for EvidenceActV1 {
 /// The next constitution, with another evidence rule or with none.
 pub(crate) fn with_rule(governance: &Governance, rule: Option<&EvidenceRuleV1>) -> Result<ConstitutionV1, Refusal> {
     ensure(governance.evidence_rule() != rule, Refusal::WrongState)?;
+    ensure(rule.is_some() || !governance.kernel.evidence_rule_required, Refusal::KernelFloor)?;
     if let Some(rule) = rule {
         rule.validate().map_err(|_| Refusal::KernelFloor)?;
         check_parties(governance, &rule.runners, &rule.reviewers)?;

@@ -62,6 +62,14 @@ pub enum Missing {
     /// Anyone can push to the release's branch.
     #[error("the branch of the release is not protected, so no commit counts as landed there")]
     Protection,
+    /// No release of the rule has a candidate.
+    #[error("FULL_AUTONOMY needs a release of the evidence rule that has passed its gates: run redlatch release new")]
+    TestedRelease,
+    /// No stop has undone an effect, or that stop is not reset.
+    #[error(
+        "FULL_AUTONOMY needs a drill: undo a landing with redlatch red raise --verb rollback, and then reset the stop"
+    )]
+    Drill,
 }
 
 impl Missing {
@@ -81,6 +89,8 @@ impl Missing {
             | Missing::GateNotRun(_)
             | Missing::ReviewFailed
             | Missing::ReviewNotRun
+            | Missing::TestedRelease
+            | Missing::Drill
             | Missing::Canary => Refusal::NotProven,
         }
     }
@@ -244,6 +254,21 @@ impl Authority {
         (is_due || Bug::StableBeforeCanary.planted()).then_some(Some(candidate)).ok_or(Missing::Canary)
     }
 
+    /// The candidate on which a higher mode rests. If the kernel requires the rule, FULL_AUTONOMY always needs one, and a
+    /// drill. Unless the rule names a release, that candidate is the latest one.
+    fn candidate_for_mode(&self, governance: &Governance, mode: Mode) -> Result<Option<&Candidate>, Missing> {
+        let is_strict = mode == Mode::FullAutonomy && governance.kernel.evidence_rule_required;
+        if is_strict && self.evidence.drill.is_none_or(|it| self.is_frozen_by(it)) {
+            return Err(Missing::Drill);
+        }
+        let kept = &self.evidence.candidates;
+        match governance.evidence_rule().and_then(|it| it.mode_release_optional.as_ref()) {
+            Some(name) => kept.get(name).map(Some).ok_or_else(|| Missing::Terms(name.clone())),
+            None if is_strict => kept.values().max_by_key(|it| it.mission).map(Some).ok_or(Missing::TestedRelease),
+            None => Ok(None),
+        }
+    }
+
     /// The evidence that the journal has for an action. `None` if the action gives no autonomy and is no release.
     ///
     /// # Errors
@@ -255,9 +280,8 @@ impl Authority {
             return Ok(None);
         };
         let rule = governance.evidence_rule();
-        let for_mode = governance.higher_mode(payload).and_then(|_| rule?.mode_release_optional.as_ref());
-        let candidate = match for_mode {
-            Some(name) => Some(self.evidence.candidates.get(name).ok_or_else(|| Missing::Terms(name.clone()))?),
+        let candidate = match governance.higher_mode(payload) {
+            Some(mode) => self.candidate_for_mode(governance, mode)?,
             None => self.promoted_candidate(payload)?,
         };
         if let Some(candidate) = candidate {

@@ -3,13 +3,14 @@
 use redlatch_types::event::{Accepted, Event, Origination};
 use redlatch_types::limits::{RELEASES_MAX, SEAL_TTL_MS};
 use redlatch_types::records::{
-    AutonomyGrantV1, CaseRole, EvidenceActV1, MissionChange, MissionEventV1, RedScope, ResourceRef, ReviewVerdict, Tier,
+    AutonomyGrantV1, CaseRole, EvidenceActV1, MissionChange, MissionEventV1, OutcomeKind, RedScope, ResourceRef,
+    ReviewVerdict, Tier,
 };
-use redlatch_types::{Digest, IntentDigest, SubjectId};
+use redlatch_types::{Digest, IntentDigest, SubjectId, TransactionId};
 
 use super::Missing;
-use crate::authority::Authority;
 use crate::authority::evidence::{Candidate, Measuring};
+use crate::authority::{Authority, EffectStage, TransactionStage};
 use crate::planted::Bug;
 use crate::updates::store_first_outcome;
 
@@ -115,7 +116,12 @@ pub(crate) fn follow(state: &mut Authority, event: &Event) -> Option<()> {
                 distrust(state, |it| *it == new.subject_id);
             }
         }
-        Event::RootActed(_, Some(_), _) => distrust(state, |_| true),
+        Event::RootActed(_, Some(_), _) => {
+            // The act may have replaced a part of the stop path.
+            state.evidence.drill = None;
+            distrust(state, |_| true);
+        }
+        Event::EffectReported(id, OutcomeKind::Done, ..) => count_drill(state, id)?,
         Event::Mission(event) => follow_mission(state, event)?,
         Event::Authorized(..)
         | Event::EffectReported(..)
@@ -124,6 +130,19 @@ pub(crate) fn follow(state: &mut Authority, event: &Event) -> Option<()> {
         | Event::ConstitutionAmended(..)
         | Event::RootActed(..)
         | super::without_side_effect!() => {}
+    }
+    Some(())
+}
+
+/// Counts a stop as a drill when an executor reports its last rollback, of an effect that had really happened.
+fn count_drill(state: &mut Authority, id: &TransactionId) -> Option<()> {
+    state.governance.as_ref().filter(|it| it.kernel.evidence_rule_required)?;
+    let order = &state.rollbacks.get(id)?.order;
+    let stage = &state.transactions.get(&order.compensates)?.stage;
+    let mut others =
+        state.rollbacks.iter().filter(|(other, it)| *other != id && it.order.latch_epoch == order.latch_epoch);
+    if matches!(stage, TransactionStage::Committed(_, EffectStage::Done(_))) && others.all(|(_, it)| it.is_done()) {
+        state.evidence.drill = Some(order.latch_epoch);
     }
     Some(())
 }

@@ -565,6 +565,7 @@ fn kernel(it: &SafetyKernelV1) -> Vec<Term> {
         safety_actuator_identity_binary_policy_digest,
         required_sentinel_unavailable_fail_closed,
         human_attestation_classes,
+        evidence_rule_required,
     } = it;
     let classes = human_attestation_classes.iter();
     let classes = joined(classes.map(|it| format!("{it} ({})", it.location())));
@@ -574,6 +575,7 @@ fn kernel(it: &SafetyKernelV1) -> Vec<Term> {
         term("persons' keys kept in", classes),
         term("verified boot", verified_boot_policy_digest),
         term("invariants", immutable_invariants_digest),
+        term("evidence rule required", yes_or_no(*evidence_rule_required)),
         term("canonicalization", canonicalization_version),
         term("verifier builds", verifier_binary_digest),
         term("sentinel pin", sentinel_identity_binary_policy_digest),

@@ -12,7 +12,7 @@ use redlatch_types::{Name, SubjectId};
 pub(super) struct EvidenceChange {
     #[command(flatten)]
     rule: Rule,
-    /// Remove the rule. Any file then justifies a promotion again.
+    /// Remove the rule, unless the root requires it. Any file then justifies a promotion again.
     #[arg(long, conflicts_with = "Rule")]
     remove: bool,
 }

@@ -8,7 +8,7 @@ use redlatch_types::limits::RUN_PARTIES_MAX;
 use redlatch_types::records::{
     ActionPayload, ActorKind, BadRule, CaseCountsV1, CaseRole, EvidenceRuleV1, MetricSpecV1, ReleaseTermsV1, Tier,
 };
-use redlatch_types::{Name, SubjectId};
+use redlatch_types::{Name, Refusal, SubjectId};
 
 use crate::client::Client;
 use crate::client::request::Content;
@@ -149,6 +149,11 @@ impl Spec {
 }
 
 pub(super) fn removal(in_force: &InForce) -> Result<ActionPayload, Failure> {
+    if in_force.kernel.evidence_rule_required {
+        let text = format!("refused: {}: the kernel requires the evidence rule", Refusal::KernelFloor.code());
+        return Err(Failure::of_refusal(Refusal::KernelFloor, text)
+            .hint("only the root can lift that: redlatch root draft --require-evidence-rule false"));
+    }
     let rule = in_force.evidence_rule();
     rule.map(|_| ActionPayload::EvidenceChange(None)).ok_or_else(|| usage("the constitution has no evidence rule"))
 }

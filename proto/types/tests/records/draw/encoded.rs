@@ -216,7 +216,7 @@ structs! {
         sentinel_required_and_nonvoting, sentinel_red_absolute_veto,
         sentinel_outbox_antirollback_required, sentinel_identity_binary_policy_digest,
         safety_actuator_identity_binary_policy_digest, required_sentinel_unavailable_fail_closed,
-        human_attestation_classes
+        human_attestation_classes, evidence_rule_required
     }
     ConstitutionV1 {
         constitution_epoch, previous_constitution_digest, effective_at, expires_at_optional,

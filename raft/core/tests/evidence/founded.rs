@@ -1,0 +1,95 @@
+//! An evidence rule that the kernel requires.
+
+use super::*;
+
+fn requirement(world: &World, is_required: bool) -> RawCommand {
+    let mut act = next_root_act(world);
+    act.kernel.evidence_rule_required = is_required;
+    sealed_root_act(world, &act, ROOT)
+}
+
+fn require_rule(world: &mut World, is_required: bool) {
+    world.ok(requirement(world, is_required));
+    reset_all(world);
+}
+
+fn with_required_rule() -> World {
+    let mut world = World::with_measurers(FOUNDED_RULE_LEVEL);
+    assert_eq!(world.refused(requirement(&world, true)), Refusal::KernelFloor, "there is no rule yet");
+    world.make_change(rule_change(|_| {}));
+    require_rule(&mut world, true);
+    world.make_change(world.amendment(|it| it.allowed_autonomy_modes.push(Mode::FullAutonomy)));
+    world
+}
+
+fn to_full(world: &World) -> ActionPayload {
+    mode_at(Mode::FullAutonomy, world.now() + MINUTE)
+}
+
+/// A stop orders the rollback of a new landing, and the gate answers.
+fn drill(world: &mut World, outbox: &mut Outbox, commit: u8, outcome: OutcomeKind) {
+    let intent = world.land_cases([commit])[0];
+    let latch = world.latch(outbox.red_with_rollback(world, &RedScope::Intent(intent), intent));
+    world.stop(latch);
+    let order = world.state.authority.rollbacks.values().next().unwrap().order.clone();
+    let head = if outcome == OutcomeKind::Done { &order.old } else { &order.new };
+    world.ok(world.rollback_report(&order, outcome, head, GATE));
+}
+
+#[test]
+fn persons_remove_a_required_rule_only_after_the_root_has_lifted_it() {
+    let mut world = with_required_rule();
+    for removal in [ActionPayload::EvidenceChange(None), world.amendment(|it| it.evidence_optional = None)] {
+        assert_eq!(world.refused_change(removal), Refusal::KernelFloor);
+    }
+    world.make_change(rule_change(|it| it.canary_actions = 9));
+    require_rule(&mut world, false);
+    world.make_change(ActionPayload::EvidenceChange(None));
+    assert_replays(&world);
+}
+
+#[test]
+fn a_kernel_requires_only_a_present_rule_from_its_level_on() {
+    for (level, has_rule, is_accepted) in
+        [(FOUNDED_RULE_LEVEL, true, true), (FOUNDED_RULE_LEVEL, false, false), (FOUNDED_RULE_LEVEL - 1, true, false)]
+    {
+        let mut genesis = genesis_at(parties(), level);
+        genesis.kernel.evidence_rule_required = true;
+        genesis.constitution.evidence_optional = has_rule.then(|| Box::new(EvidenceRuleV1::new(Vec::new())));
+        assert_eq!(World::before_genesis().apply(seal_genesis(&production(genesis))).reply.is_ok(), is_accepted);
+    }
+    let mut world = World::with_rule(|_| {});
+    let act = requirement(&world, true);
+    assert_leaves_no_leaf(&mut world, act);
+    drill(&mut world, &mut Outbox::new(), 9, OutcomeKind::Done);
+    assert_eq!(world.state.authority.evidence.drill, None, "earlier builds must reach the same state");
+}
+
+#[test]
+fn m1_i11_full_autonomy_needs_a_completed_rollback_and_a_tested_release() {
+    let (mut world, mut outbox) = (with_required_rule(), Outbox::new());
+    drill(&mut world, &mut outbox, 8, OutcomeKind::Failed);
+    reset_all(&mut world);
+    assert_eq!(missing(&mut world, to_full), Missing::Drill);
+    drill(&mut world, &mut outbox, 9, OutcomeKind::Done);
+    assert_eq!(world.state.authority.evidence_for(&to_full(&world), true), Err(Missing::Drill));
+    reset_all(&mut world);
+    assert_eq!(missing(&mut world, to_full), Missing::TestedRelease);
+
+    for commit in 1..=7 {
+        world.land_judged(&world.case_proposal(commit), ReviewVerdict::Approve);
+    }
+    regrant(&mut world, |it| it.mode = Mode::FullAutonomy);
+    world.open_release(&release_manifest());
+    assert_eq!(missing(&mut world, to_full), Missing::GateNotRun(id("install")));
+    world.pass_release();
+    for subject in ["agent", "reviewer"] {
+        world.measure(subject);
+    }
+    let intent = propose(&mut world, to_full).unwrap();
+    assert_says(&world, intent, &release_manifest().digest().to_string());
+    assert_replays(&world);
+
+    recover(&mut world, |_| {}).unwrap();
+    assert_eq!(world.state.authority.evidence_for(&to_full(&world), true), Err(Missing::Drill));
+}
