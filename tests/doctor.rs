@@ -1,5 +1,7 @@
-//! `doctor` tries files, a fetch and a push as the account of each service.
+//! `doctor` tries files, a fetch and a push as the account of each service, and warns of an open shared page.
 
+use redlatch_tests::cluster::STEP_TIMEOUT;
+use redlatch_tests::eventually;
 use redlatch_tests::hosts::{Link, Machine, Network};
 
 /// Creates the files of a verifier, a runner and a relay. The stand-in for `systemctl` gives each unit a home folder.
@@ -91,4 +93,21 @@ fn root_enrols_a_gate_as_the_owner_of_its_folder() {
         host.run(&enrol("second")).assert_exit(2, &["has the keys of gate/first"]);
         assert_eq!(host.done(&format!("find {folder} ! -uid 990")), "");
     }
+}
+
+#[test]
+fn warns_of_an_open_shared_page_while_it_runs_and_counts_no_trouble() {
+    let network = Network::of(&["a"]);
+    let host = network.machine("a", Link::Host);
+    host.done("redlatch init --dev /srv/organism");
+    let line = "redlatch --dir /srv/organism console watch --listen 0.0.0.0:7493 --origin http://a:7493";
+    let mut page = host.start(line, "page.log");
+    eventually("the page starts", STEP_TIMEOUT, || page.output().contains("Ctrl-C").then_some(()));
+    let warning = format!("warning: console watch (process {}) listens on 0.0.0.0:7493 WITHOUT", page.id());
+    assert_shows(&doctor(&host, "."), &[&format!("{warning} TLS"), &format!("{warning} A LOGIN")], &[]);
+    let troubles = || host.run("redlatch -o json doctor").json()["troubles"].clone();
+    let with_page = troubles();
+    page.kill();
+    assert_shows(&doctor(&host, "."), &[], &[&warning]);
+    assert_eq!(with_page, troubles());
 }

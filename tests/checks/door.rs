@@ -317,7 +317,7 @@ fn the_brain_can_be_missing_or_slow(organism: &Organism, clone: &Checkout) {
 
 /// A running `redlatch serve`.
 struct Rest {
-    _server: Landing,
+    server: Landing,
     port: u16,
     token: String,
 }
@@ -355,7 +355,7 @@ fn rest_lands_once_for_a_key_and_streams_from_a_cursor_beside_slow_callers() {
     let mut server = Landing(Process::start(&mut serve("127.0.0.1"), Path::new(&organism.path("serve.log"))));
     server.wait_for("Ctrl-C");
     let token = std::fs::read_to_string(&file).expect("a token").trim().to_owned();
-    let rest = Rest { _server: server, port, token };
+    let mut rest = Rest { server, port, token };
     let _never_read = rest.send("GET /v1/events?cursor=0", "", "");
     let mut never_written = rest.send("POST /v1/land", "Content-Length: 2\r\n", "");
 
@@ -386,6 +386,27 @@ fn rest_lands_once_for_a_key_and_streams_from_a_cursor_beside_slow_callers() {
     let mut late = String::new();
     never_written.read_to_string(&mut late).expect("an answer");
     assert!(late.starts_with("HTTP/1.1 408"), "{late}");
+    logs_refusals_without_secrets_and_within_a_limit(&mut rest);
+}
+
+fn logs_refusals_without_secrets_and_within_a_limit(rest: &mut Rest) {
+    let _malformed = rest.send("GET /", "no header\r\n", "");
+    rest.server.wait_for("refused a connection from 127.0.0.1: invalid HTTP header");
+    let token = std::mem::replace(&mut rest.token, "secret".to_owned());
+    eventually("the log reaches its limit", STEP_TIMEOUT, || {
+        assert_eq!(rest.post("land?secret", "", "").0, 401);
+        rest.server.0.output().contains("are not logged").then_some(())
+    });
+    rest.token.clone_from(&token);
+    assert_eq!(rest.post("absent", "", "").0, 404);
+    rest.server.wait_for("refused POST /v1/absent");
+    let log = rest.server.0.output();
+    for cause in
+        ["401 Unauthorized: Send", "403 Forbidden: A request with Origin", "409 Conflict: ", "400 Bad Request\n"]
+    {
+        assert!(log.contains(&format!("refused POST /v1/land from 127.0.0.1: {cause}")), "no {cause} in {log}");
+    }
+    assert!(![token.as_str(), "secret", "/v1/status"].iter().any(|it| log.contains(it)), "{log}");
 }
 
 #[test]

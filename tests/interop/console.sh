@@ -78,6 +78,8 @@ status() { curl --silent --output /dev/null --write-out '%{http_code}' --cacert 
 [ "$(status "https://$shared/history?secret")" = 401 ]
 [ "$(status --oauth2-bearer "$(cat ../token)" "https://$shared/history")" = 200 ]
 grep -q 'refused GET /history from 127.0.0.1: the token' ../shared.log
+status "http://$shared/" >/dev/null && false
+timeout 60 sh -c 'until grep -q "refused a connection from 127.0.0.1: TLS" ../shared.log; do sleep 0.1; done'
 
 redlatch console --port 0 >../console.log 2>&1 &
 await ../console.log Ctrl-C

@@ -13,6 +13,7 @@ pub(crate) mod configuration;
 mod host;
 mod judge;
 mod peers;
+mod shared_pages;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -67,6 +68,7 @@ pub async fn diagnose(request: &Doctor) -> Diagnosis {
         folder: folder.display().to_string(),
         healthy: troubles.is_empty(),
         troubles,
+        warnings: shared_pages::warnings(),
         peers: peers.into_iter().map(asked_peer).collect(),
     }
 }

@@ -11,10 +11,8 @@
 //!
 //! Only refused requests count against the rate. So no caller can keep a person from the page, or from a stop.
 
-mod refusals;
-
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request, State};
@@ -27,15 +25,11 @@ use http::{Method, StatusCode, Uri};
 use redlatch_client::Failure;
 use redlatch_client::client::random;
 use redlatch_link::exit::ExitCode;
-use redlatch_link::world::{self, Monotonic};
-use redlatch_model::view::shorten;
-use redlatch_terminal::output::{note, time};
+use redlatch_terminal::serving::refusals::{REFUSALS_MAX, RefusalLog, WINDOW, method_and_path};
 use redlatch_types::Digest;
 use tokio::sync::Semaphore;
 
-use super::html::plain;
 use super::page;
-use refusals::{REFUSALS_MAX, Refusals, WINDOW};
 
 /// Path of the start URL.
 const START: &str = "/start";
@@ -47,8 +41,6 @@ const BODY_BYTES_MAX: usize = 64 * 1024;
 const REQUESTS_MAX: usize = 64;
 /// What a person needs for a stop. These requests are answered however many others run.
 const STOP_PATHS: [&str; 4] = ["/", "/assets/style.css", "/assets/live.js", "/red"];
-/// How many characters of a refused request are logged.
-const LOGGED_CHARS_MAX: usize = 100;
 
 /// Headers of every response.
 const RESPONSE_HEADERS: [(&str, &str); 5] = [
@@ -72,7 +64,7 @@ pub(super) struct Guard {
     /// The token of the shared page, if it has one.
     password: Option<String>,
     requests: Semaphore,
-    refusals: Mutex<Refusals>,
+    refusals: RefusalLog,
 }
 
 /// The secrets of one running console. They end with the process.
@@ -106,7 +98,13 @@ impl Guard {
     }
 
     fn new(origin: String, session: Option<Session>) -> Guard {
-        Guard { origin, session, password: None, requests: Semaphore::new(REQUESTS_MAX), refusals: Mutex::default() }
+        Guard {
+            origin,
+            session,
+            password: None,
+            requests: Semaphore::new(REQUESTS_MAX),
+            refusals: RefusalLog::default(),
+        }
     }
 
     /// The URL that opens a session. `None` for the shared page.
@@ -156,17 +154,16 @@ impl Guard {
         Ok((StatusCode::SEE_OTHER, headers).into_response())
     }
 
-    /// Logs and answers a refused request. The log gets no query and no header, because those may have a secret.
+    /// Returns the number of this refusal among those of its address.
+    fn log(&self, request: &Request, failure: &Failure) -> u32 {
+        self.refusals.record(&method_and_path(request), request.extensions().get::<IpAddr>().copied(), &failure.text)
+    }
+
+    /// Logs and answers a refused request.
     fn refuse(&self, refused: Refused, request: &Request) -> Response {
         let (method, path) = (request.method(), request.uri().path());
-        let (failure, peer) = (refused.failure(&self.origin), request.extensions().get::<IpAddr>().copied());
-        let count = self.refusals.lock().unwrap_or_else(PoisonError::into_inner).count(peer, Monotonic::now());
-        if count <= REFUSALS_MAX {
-            let asked = plain(shorten(format!("{method} {path}"), LOGGED_CHARS_MAX));
-            let peer = peer.map_or("this computer".to_owned(), |it| it.to_string());
-            let last = if count == REFUSALS_MAX { "; its further refusals in this minute are not logged" } else { "" };
-            note(&format!("{} refused {asked} from {peer}: {}{last}", time(world::now_unix_ms()), failure.text));
-        }
+        let failure = refused.failure(&self.origin);
+        let count = self.log(request, &failure);
         // A browser asks for the password only after this answer. Behind a proxy, all browsers have one address.
         let is_first_visit = !request.headers().contains_key(header::AUTHORIZATION);
         if refused == Refused::NoPassword && (is_first_visit || count <= REFUSALS_MAX) {
@@ -233,6 +230,7 @@ async fn judge(guard: &Guard, request: Request, next: Next) -> Response {
     if permit.is_err() && !is_for_stop {
         let text = "the console answers too many requests at the same time";
         let busy = Failure::new(ExitCode::Unavailable, text).hint("try again in a moment");
+        guard.log(&request, &busy);
         return page::json_problem(&busy);
     }
     next.run(request).await

@@ -58,8 +58,8 @@ impl SharedPage {
         }
         let token = self.token_file.as_deref().map(serving::token).transpose()?;
         let listener = listen(self.listen, "--listen").await?;
-        for warning in warnings(self.listen, token.is_some(), tls.is_some()) {
-            note(&warning);
+        for warning in serving::missing_protections(self.listen, token.is_some(), tls.is_some()) {
+            note(&format!("WARNING: this page {warning}"));
         }
         let guard = Arc::new(Guard::of_shared_page(self.origin.clone(), token));
         let (context, views) = ConsoleContext::start(common, self.origin.clone(), &guard, Vec::new())?;
@@ -86,32 +86,4 @@ pub(crate) fn routes(context: Arc<ConsoleContext>) -> Router {
     let metrics = async |State(context): State<Arc<ConsoleContext>>| health::metrics(&context.live().problems());
     let routes = pages::lists().route("/metrics", get(metrics));
     routes.merge(page::assets()).with_state(context)
-}
-
-/// What an operator must know about a page that other computers can reach.
-fn warnings(listen: SocketAddr, has_token: bool, has_tls: bool) -> Vec<String> {
-    let lacks = [
-        (has_token, "WITHOUT A LOGIN: everyone who reaches it reads what agents and persons do. Pass --token-file"),
-        (
-            has_tls,
-            "WITHOUT TLS: the network can read and change all that is sent. Pass --tls-certificate and --tls-key",
-        ),
-    ];
-    let lacks = lacks.into_iter().filter(|(has, _)| !has && !listen.ip().to_canonical().is_loopback());
-    lacks.map(|(_, text)| format!("WARNING: this page listens on {listen} {text}")).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn warns_of_each_missing_protection_beyond_loopback() {
-        let warned = |listen: &str, token, tls| warnings(listen.parse().unwrap(), token, tls);
-        assert!(warned("127.0.0.1:1", false, false).is_empty());
-        assert!(warned("0.0.0.0:1", true, true).is_empty());
-        assert_eq!(warned("[::]:1", false, false).len(), 2);
-        assert!(warned("192.0.2.1:1", false, true)[0].contains("--token-file"));
-        assert!(warned("192.0.2.1:1", true, false)[0].contains("--tls-key"));
-    }
 }

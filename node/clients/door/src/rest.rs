@@ -79,9 +79,9 @@ impl Serve {
         })?;
         let guard = Guard::new(&token, address.ip(), &self.hosts, self.rate);
         let routes = Arc::new(Routes::new(Arc::clone(&door), guard));
-        let accepting = serving::accept(listener, tls, STREAM_TIME + 2 * READ_TIMEOUT, move |request, _| {
+        let accepting = serving::accept(listener, tls, STREAM_TIME + 2 * READ_TIMEOUT, move |request, peer| {
             let routes = Arc::clone(&routes);
-            async move { routes.answer(request).await }
+            async move { routes.answer(request, peer.ip()).await }
         });
         let serving = async {
             tokio::select! {

@@ -1,6 +1,9 @@
 //! What the commands share that serve HTTP to other computers: the options for TLS, the token's file, and the connections.
 
+pub mod refusals;
+
 use std::convert::Infallible;
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -23,6 +26,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio_rustls::TlsAcceptor;
+
+use refusals::RefusalLog;
 
 /// How long a caller may take for the handshake, and for each part of its request.
 pub const READ_TIMEOUT: Duration = Duration::from_secs(10);
@@ -85,7 +90,7 @@ fn usage(text: String) -> Failure {
 }
 
 /// Serves for ever. Each connection has one request, and ends after `lifetime`. So a slow caller holds its place only for
-/// a while.
+/// a while. Logs each connection that is refused before it has a request.
 pub async fn accept<F: Future<Output = Response> + Send>(
     listener: TcpListener,
     tls: Option<TlsAcceptor>,
@@ -93,32 +98,40 @@ pub async fn accept<F: Future<Output = Response> + Send>(
     answer: impl Fn(Request, SocketAddr) -> F + Clone + Send + Sync + 'static,
 ) -> Infallible {
     let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let log = Arc::new(RefusalLog::default());
     loop {
         let place = Arc::clone(&places).acquire_owned().await;
         let Ok((stream, peer)) = listener.accept().await else {
             world::sleep(ACCEPT_PAUSE).await;
             continue;
         };
-        let (tls, answer) = (tls.clone(), answer.clone());
+        let (tls, answer, log) = (tls.clone(), answer.clone(), Arc::clone(&log));
         let answer = move |request| answer(request, peer);
         world::spawn(world::timeout(lifetime, async move {
-            match tls {
+            let refusal = match tls {
                 None => serve(stream, answer).await,
-                Some(tls) => {
-                    if let Ok(Ok(stream)) = world::timeout(READ_TIMEOUT, tls.accept(stream)).await {
-                        serve(stream, answer).await;
+                Some(tls) => match world::timeout(READ_TIMEOUT, tls.accept(stream)).await {
+                    Ok(Ok(stream)) => serve(stream, answer).await,
+                    Ok(Err(error)) if error.kind() == ErrorKind::InvalidData => {
+                        Some(format!("TLS has failed: {error}"))
                     }
-                }
+                    // A caller that leaves or stays silent has asked for nothing.
+                    _ => None,
+                },
+            };
+            if let Some(cause) = refusal {
+                log.record("a connection", Some(peer.ip()), &cause);
             }
             drop(place);
         }));
     }
 }
 
+/// Returns the cause if the caller has sent no valid HTTP.
 async fn serve<F: Future<Output = Response>>(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     answer: impl Fn(Request) -> F,
-) {
+) -> Option<String> {
     let service = service_fn(move |request: Request<_>| {
         let response = answer(request.map(Body::new));
         async move { Ok::<_, Infallible>(response.await) }
@@ -127,5 +140,34 @@ async fn serve<F: Future<Output = Response>>(
     server.keep_alive(false).max_buf_size(HEADER_BYTES_MAX);
     server.timer(TokioTimer::new()).header_read_timeout(READ_TIMEOUT);
     // A broken connection concerns only its caller.
-    let _ = server.serve_connection(TokioIo::new(stream), service).await;
+    let error = server.serve_connection(TokioIo::new(stream), service).await.err();
+    error.filter(hyper::Error::is_parse).map(|it| it.to_string())
+}
+
+/// What an operator must know about a page that other computers can reach. Each text lacks its subject.
+pub fn missing_protections(listen: SocketAddr, has_token: bool, has_tls: bool) -> Vec<String> {
+    let lacks = [
+        (has_token, "WITHOUT A LOGIN: everyone who reaches it reads what agents and persons do. Pass --token-file"),
+        (
+            has_tls,
+            "WITHOUT TLS: the network can read and change all that is sent. Pass --tls-certificate and --tls-key",
+        ),
+    ];
+    let lacks = lacks.into_iter().filter(|(has, _)| !has && !listen.ip().to_canonical().is_loopback());
+    lacks.map(|(_, text)| format!("listens on {listen} {text}")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn warns_of_each_missing_protection_beyond_loopback() {
+        let warned = |listen: &str, token, tls| missing_protections(listen.parse().unwrap(), token, tls);
+        assert!(warned("127.0.0.1:1", false, false).is_empty());
+        assert!(warned("0.0.0.0:1", true, true).is_empty());
+        assert_eq!(warned("[::]:1", false, false).len(), 2);
+        assert!(warned("192.0.2.1:1", false, true)[0].contains("--token-file"));
+        assert!(warned("192.0.2.1:1", true, false)[0].contains("--tls-key"));
+    }
 }

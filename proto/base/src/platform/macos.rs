@@ -81,6 +81,11 @@ pub fn ignores_signal(_number: i32) -> bool {
     false
 }
 
+/// Always empty: macOS has no file with the words of a process.
+pub fn command_lines() -> Vec<(u32, Vec<String>)> {
+    Vec::new()
+}
+
 /// Always empty: macOS has no such list in a file.
 pub fn mounts() -> String {
     String::new()

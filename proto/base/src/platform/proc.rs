@@ -29,6 +29,16 @@ fn read(name: &str) -> Option<Process> {
     Some(Process { id, parent, is_zombie })
 }
 
+/// The id and the words of each process that this process can see.
+pub fn command_lines() -> Vec<(u32, Vec<String>)> {
+    let read = |entry: fs::DirEntry| {
+        let id = entry.file_name().to_str()?.parse().ok()?;
+        let line = fs::read(entry.path().join("cmdline")).ok()?;
+        Some((id, String::from_utf8_lossy(&line).split_terminator('\0').map(str::to_owned).collect()))
+    };
+    fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(read).collect()
+}
+
 /// Makes this process the parent of all orphans among its descendants.
 pub fn adopt_orphans() -> io::Result<()> {
     Ok(process::set_child_subreaper(Some(process::getpid()))?)

@@ -123,6 +123,7 @@ fn diagnosis_text(diagnosis: &Diagnosis) -> String {
             output::table(&["STATE", "WHERE", "WHAT"], &rows.collect::<Vec<_>>())
         }
     };
+    text.extend(diagnosis.warnings.iter().map(|it| format!("warning: {it}\n")));
     if diagnosis.peers.is_empty() {
         return text;
     }
@@ -164,6 +165,7 @@ mod tests {
             folder: "/etc/redlatch".to_owned(),
             healthy: false,
             troubles,
+            warnings: Vec::new(),
             peers: Vec::new(),
         });
         let words: Vec<&str> = shown.split_whitespace().collect();

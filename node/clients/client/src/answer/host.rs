@@ -12,6 +12,9 @@ pub struct Diagnosis {
     pub healthy: bool,
     /// The worst first.
     pub troubles: Vec<Trouble>,
+    /// What works, but is unsafe. It does not change `healthy`.
+    #[serde(default)]
+    pub warnings: Vec<String>,
     /// The processes that this host calls.
     pub peers: Vec<AskedPeer>,
 }

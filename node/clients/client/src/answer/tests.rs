@@ -430,7 +430,7 @@ structures! {
     SignedFounding { organism, root, file, fingerprint }
     Valid { valid, proves, origin, position, tree_size, root, seen_at, group, event_view }
     Vote { verifier, failure_domain, state, verdict, refusal, findings }
-    Diagnosis { folder, healthy, troubles, peers }
+    Diagnosis { folder, healthy, troubles, warnings, peers }
     Trouble { severity, place, what, next }
     AskedPeer { name, address, answered, build_id, clock_skew_ms }
     Actions { actions, unanswered }

@@ -1,6 +1,7 @@
 //! Answers one request: an operation of the catalog, the journal's events, or the description.
 
 use std::convert::Infallible;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use redlatch_client::answer::json as to_json;
 use redlatch_link::json;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_terminal::serving::READ_TIMEOUT;
+use redlatch_terminal::serving::refusals::{RefusalLog, method_and_path};
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
@@ -34,20 +36,46 @@ pub(super) struct Routes {
     door: Arc<Door>,
     guard: Guard,
     streams: Arc<Semaphore>,
+    /// Apart from `refusals`, so that an agent's ordinary mistakes hide no caller without the token.
+    denials: RefusalLog,
+    refusals: RefusalLog,
 }
+
+/// What the log says about a response besides its status. It never quotes the request.
+#[derive(Clone)]
+struct LoggedCause(Option<String>);
 
 impl Routes {
     pub(super) fn new(door: Arc<Door>, guard: Guard) -> Routes {
-        Routes { door, guard, streams: Arc::new(Semaphore::new(STREAMS_MAX)) }
+        Routes {
+            door,
+            guard,
+            streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+            denials: RefusalLog::default(),
+            refusals: RefusalLog::default(),
+        }
     }
 
-    pub(super) async fn answer(&self, request: Request<Body>) -> Response<Body> {
-        let routed = self.route(request).await;
-        routed.unwrap_or_else(|Problem(status, detail)| problem(status, &detail, json!({})))
+    pub(super) async fn answer(&self, request: Request<Body>, peer: IpAddr) -> Response<Body> {
+        let asked = method_and_path(&request);
+        let checked = self.guard.check(request.headers(), Monotonic::now());
+        let response = match checked {
+            Ok(()) => self.route(request).await.unwrap_or_else(|it| problem(it.0, &it.1, json!({}))),
+            Err(Problem(status, detail)) => with_cause(problem(status, &detail, json!({})), Some(detail)),
+        };
+        if response.status().is_client_error() {
+            let cause = match response.extensions().get::<LoggedCause>() {
+                Some(LoggedCause(Some(cause))) => format!("{}: {cause}", response.status()),
+                _ => response.status().to_string(),
+            };
+            let is_denial = matches!(response.status(), StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN);
+            let log = if is_denial { &self.denials } else { &self.refusals };
+            log.record(&asked, Some(peer), &cause);
+        }
+        response
     }
 
     async fn route(&self, request: Request<Body>) -> Result<Response<Body>, Problem> {
-        self.guard.check(request.headers(), Monotonic::now())?;
         let name = request.uri().path().strip_prefix("/v1/").unwrap_or_default();
         let (operation, is_events) = (catalog::find(name), name == "events");
         let method = match operation {
@@ -147,8 +175,13 @@ fn of_reply(reply: &Reply<Value>) -> Response<Body> {
     };
     match status.is_success() {
         true => response(status, "application/json", json!(reply).to_string()),
-        false => problem(status, &reply.next.text, json!(reply)),
+        false => with_cause(problem(status, &reply.next.text, json!(reply)), reply.code.clone()),
     }
+}
+
+fn with_cause(mut response: Response<Body>, cause: Option<String>) -> Response<Body> {
+    response.extensions_mut().insert(LoggedCause(cause));
+    response
 }
 
 /// Problem details (RFC 9457), with the members of `more`.

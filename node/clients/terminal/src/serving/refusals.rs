@@ -1,0 +1,80 @@
+//! Logs refused requests on standard error. It counts them, so that a caller cannot fill the log.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use axum::extract::Request;
+use redlatch_client::escape;
+use redlatch_link::world::{self, Monotonic};
+
+use crate::output::{note, time};
+
+/// The counts begin again after this time.
+pub const WINDOW: Duration = Duration::from_secs(60);
+/// How many refusals of one address are logged and explained in a window.
+pub const REFUSALS_MAX: u32 = 20;
+/// How many addresses are told apart. All further ones count as one.
+const ADDRESSES_MAX: usize = 64;
+/// How many characters of a refused request are logged.
+const LOGGED_CHARS_MAX: usize = 100;
+
+/// The log of one server.
+#[derive(Default)]
+pub struct RefusalLog(Mutex<Refusals>);
+
+impl RefusalLog {
+    /// Logs a refusal, unless its address has had too many. Returns its number among those of this address.
+    pub fn record(&self, asked: &str, peer: Option<IpAddr>, cause: &str) -> u32 {
+        let count = self.0.lock().unwrap_or_else(PoisonError::into_inner).count(peer, Monotonic::now());
+        if count <= REFUSALS_MAX {
+            let peer = peer.map_or("this computer".to_owned(), |it| it.to_string());
+            let last = if count == REFUSALS_MAX { "; its further refusals in this minute are not logged" } else { "" };
+            note(&format!("{} refused {asked} from {peer}: {cause}{last}", time(world::now_unix_ms())));
+        }
+        count
+    }
+}
+
+/// Names a request for the log. Query, headers and body stay out, because they may have a secret.
+pub fn method_and_path(request: &Request) -> String {
+    let whole = format!("{} {}", request.method(), request.uri().path());
+    escape::value(&String::from_iter(whole.chars().take(LOGGED_CHARS_MAX)))
+}
+
+/// The refusals in the current window.
+#[derive(Default)]
+struct Refusals {
+    begun: Option<Monotonic>,
+    counts: BTreeMap<Option<IpAddr>, u32>,
+}
+
+impl Refusals {
+    /// Counts a refusal. Returns its number among those of this address.
+    fn count(&mut self, peer: Option<IpAddr>, now: Monotonic) -> u32 {
+        if self.begun.is_none_or(|it| now.since(it) >= WINDOW) {
+            self.begun = Some(now);
+            self.counts.clear();
+        }
+        let has_place = self.counts.len() < ADDRESSES_MAX || self.counts.contains_key(&peer);
+        let count = self.counts.entry(peer.filter(|_| has_place)).or_default();
+        *count = count.saturating_add(1);
+        *count
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counts_each_address_for_one_window_in_bounded_memory() {
+        let (mut refusals, now) = (Refusals::default(), Monotonic::now());
+        let peer = |last: u8| Some(IpAddr::from([192, 0, 2, last]));
+        let counts: Vec<u32> = (0..=u8::MAX).map(|it| refusals.count(peer(it), now)).collect();
+        assert_eq!((counts[ADDRESSES_MAX - 1], counts[255]), (1, 192));
+        assert_eq!(refusals.count(peer(0), now), 2);
+        assert_eq!(refusals.count(peer(0), now.plus(WINDOW)), 1);
+    }
+}
