@@ -11,6 +11,10 @@
       ansible.builtin.fail:
         msg: "{{ redlatch_has.folder }} does not have this party. Run the playbook add first, or correct the inventory."
 
+    - name: Compare the packages with the release
+      when: inventory_hostname == redlatch_operator and redlatch_release != 'none'
+      ansible.builtin.include_role: {name: redlatch.organism.redlatch, tasks_from: release}
+
     - name: Pin the new builds of sentinel and actuator
       when: inventory_hostname == redlatch_operator
       ansible.builtin.include_role: {name: redlatch.organism.redlatch, tasks_from: builds}

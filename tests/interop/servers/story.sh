@@ -66,7 +66,7 @@ replaces_a_node() {
 }
 
 upgrades() {
-    local upgrade=(play upgrade -e redlatch_packages=newer) job draft leader
+    local upgrade=(play upgrade -e redlatch_packages=newer -e redlatch_release=none) job draft leader
     package newer 1800000001
     expect 2 'No server has changed' "${upgrade[@]}" --limit olga,sentinel,actuator
     draft="$(echo public/builds-*.toml)"
@@ -110,6 +110,6 @@ returns_after_a_power_cut() {
     expect 0 'policy drop' on sentinel nft list ruleset
     expect 124 TERM on build timeout --verbose 1 bash -c "': </dev/tcp/actuator.example.com/7700'"
     expect 0 stored olga red raise --scope everything --reason 'a drill'
-    expect 2 'The organism is stopped' play upgrade --limit olga
+    expect 2 'The organism is stopped' play upgrade --limit olga -e redlatch_release=none
     await true ask '.outbox.open == [] and (.latches[0].acknowledged_at | type) == "string"' red show
 }

@@ -1,7 +1,10 @@
 //! `redlatch governance`, `redlatch constitution`, `redlatch upgrade` and `redlatch raise-level`.
 
-use redlatch_client::answer::{Governed, GovernedDecider, GovernedGrant, Upgrade};
+use std::path::{Path, PathBuf};
+
+use redlatch_client::answer::{Governed, GovernedDecider, GovernedGrant, ReleasedBuilds, Upgrade};
 use redlatch_client::deciders::SECOND_KEY;
+use redlatch_client::{Failure, release};
 use redlatch_terminal::{Common, Done, output};
 
 pub(crate) async fn run(common: &Common) -> Done {
@@ -22,13 +25,62 @@ pub(crate) async fn raise_level(common: &Common) -> Done {
 #[derive(clap::Subcommand)]
 pub(crate) enum UpgradeCommand {
     /// Show each party's build, what is in the way, and the next step (exit code 1 if anything is in the way).
-    Check,
+    Check {
+        #[command(flatten)]
+        release: ReleaseOptions,
+        /// Also compare each package in this folder with the release.
+        #[arg(long, value_name = "DIR", requires = "release")]
+        packages: Option<PathBuf>,
+    },
 }
 
-pub(crate) async fn upgrade(UpgradeCommand::Check: UpgradeCommand, common: &Common) -> Done {
-    let upgrade = common.client("operator")?.check_upgrade().await?;
+#[derive(clap::Args)]
+pub(crate) struct ReleaseOptions {
+    /// Verify this folder of a stable release of redlatch, and use the builds in its packages.
+    #[arg(long, value_name = "DIR")]
+    release: Option<PathBuf>,
+    /// The trust policy of the organism that has released it. Default: that of your own organism.
+    #[arg(long, value_name = "FILE", requires = "release")]
+    policy: Option<PathBuf>,
+}
+
+impl ReleaseOptions {
+    /// `None` without the options.
+    pub(crate) fn read(self, packages: Option<&Path>, common: &Common) -> Result<Option<ReleasedBuilds>, Failure> {
+        let Some(folder) = self.release else {
+            return Ok(None);
+        };
+        let policy = match self.policy {
+            Some(policy) => policy,
+            None => common.client("operator")?.policy_file().to_owned(),
+        };
+        release::released_builds(&folder, &policy, packages).map(Some)
+    }
+}
+
+pub(crate) async fn upgrade(UpgradeCommand::Check { release, packages }: UpgradeCommand, common: &Common) -> Done {
+    let (release, client) = (release.read(packages.as_deref(), common)?, common.client("operator")?);
+    let upgrade = match release {
+        Some(release) => client.check_upgrade_to(release).await?,
+        None => client.check_upgrade().await?,
+    };
     common.print(&upgrade, upgrade_text)?;
     Ok(u8::from(!upgrade.obstacles.is_empty()))
+}
+
+pub(crate) fn release_lines(release: &ReleasedBuilds) -> Vec<(&'static str, String)> {
+    let mut lines = vec![("release", format!("{}, verified, from {}", release.version, release.origin))];
+    lines.push(("built by", release.built_by.clone()));
+    if !release.gates_not_run.is_empty() {
+        lines.push(("gates not run", release.gates_not_run.join(", ")));
+    }
+    for (role, builds) in &release.builds {
+        lines.extend(builds.iter().map(|it| ("released", format!("{it} {role}"))));
+    }
+    if release.differing_packages.as_ref().is_some_and(Vec::is_empty) {
+        lines.push(("packages", "each is that of the release".to_owned()));
+    }
+    lines
 }
 
 fn upgrade_text(upgrade: &Upgrade) -> String {
@@ -46,6 +98,9 @@ fn upgrade_text(upgrade: &Upgrade) -> String {
         [("listed for nodes", &upgrade.node_builds), ("listed for verifiers", &upgrade.verifier_builds)]
     {
         lines.extend(builds.iter().map(|it| (name, it.clone())));
+    }
+    if let Some(release) = &upgrade.release {
+        lines.extend(release_lines(release));
     }
     lines.extend(upgrade.obstacles.iter().map(|it| ("in the way", it.clone())));
     lines.push(("next", upgrade.next.clone()));

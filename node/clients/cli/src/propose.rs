@@ -13,11 +13,13 @@ use redlatch_client::propose::parse::scope;
 use redlatch_client::propose::{self, CHECK_SECONDS, Change, Check, Terms};
 use redlatch_link::text::pasted_id;
 use redlatch_terminal::proposal::{Proposal, Subject};
-use redlatch_terminal::{Common, Done, pasted};
+use redlatch_terminal::{Common, Done, output, pasted};
 use redlatch_types::records::{
     ActionClass, ForgeCiV1, Mode, OutcomeKind, ResolvePayload, ResourceScope, RiskClass, Tier,
 };
 use redlatch_types::{Bytes, EventId, HumanKeyId, Name, SubjectId};
+
+use crate::governance::{ReleaseOptions, release_lines};
 
 #[derive(Args)]
 pub(crate) struct Propose {
@@ -356,7 +358,7 @@ impl Propose {
                 repository: repository.map(|it| it.to_string()).unwrap_or_default(),
                 paths,
             }),
-            Kind::Builds(it) => Change::Builds(it.into()),
+            Kind::Builds(it) => Change::Builds(it.request(common)?),
             Kind::Adopt(it) => Change::Adopt(it.into()),
             Kind::Constitution { file } => Change::Constitution(file),
             Kind::Reset { cause, grounds } => Change::Reset { cause, grounds },
@@ -436,20 +438,29 @@ impl From<Swap> for propose::Swap {
 
 #[derive(Args)]
 struct Builds {
+    #[command(flatten)]
+    release: ReleaseOptions,
     /// A build of redlatch-node to add: the executable, or its SHA-256; may be repeated. `any` removes the list.
-    #[arg(long = "node", value_name = "BUILD", required_unless_present = "verifiers")]
+    #[arg(long = "node", value_name = "BUILD", conflicts_with = "ReleaseOptions")]
+    #[arg(required_unless_present_any = ["verifiers", "release"])]
     nodes: Vec<propose::Build>,
     /// The same for redlatch-verifier.
-    #[arg(long = "verifier", value_name = "BUILD")]
+    #[arg(long = "verifier", value_name = "BUILD", conflicts_with = "ReleaseOptions")]
     verifiers: Vec<propose::Build>,
     /// Drop the earlier builds of each role that you name.
     #[arg(long)]
     only: bool,
 }
 
-impl From<Builds> for propose::Builds {
-    fn from(it: Builds) -> propose::Builds {
-        propose::Builds { nodes: it.nodes, verifiers: it.verifiers, only: it.only }
+impl Builds {
+    fn request(self, common: &Common) -> Result<propose::Builds, Failure> {
+        Ok(match self.release.read(None, common)? {
+            Some(release) => {
+                output::note(&output::lines(&release_lines(&release)));
+                propose::Builds::of_release(&release, self.only)
+            }
+            None => propose::Builds { nodes: self.nodes, verifiers: self.verifiers, only: self.only },
+        })
     }
 }
 

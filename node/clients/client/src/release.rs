@@ -10,6 +10,7 @@ mod brief;
 mod build;
 mod drive;
 mod folder;
+mod packages;
 mod record;
 mod stage;
 #[cfg(test)]
@@ -37,6 +38,7 @@ use stage::Stage;
 pub use crate::call::transfer::PIECE_BYTES_MAX;
 pub use brief::gates_of;
 pub use folder::verify;
+pub use packages::released_builds;
 
 /// How many of the latest missions are searched for a released version, and how many are read at a time.
 const SEARCHED_MISSIONS_MAX: usize = 1_024;

@@ -1,5 +1,6 @@
 # docs/operate/ansible.md explains these variables.
 redlatch_packages: packages
+redlatch_release: release
 redlatch_backups: backups
 redlatch_wait: 3600
 redlatch_health_wait: 180

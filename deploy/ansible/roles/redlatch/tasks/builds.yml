@@ -16,6 +16,17 @@
           echo "$role: '${digest::64}'"
       done
 
+- name: Check that these are the released programs
+  loop: "{{ redlatch_digests.stdout | from_yaml | dict2items }}"
+  when: redlatch_release != 'none' and item.value not in redlatch_compared.answer.release.builds[item.key]
+  ansible.builtin.fail:
+    msg: The package of the {{ item.key }} has changed after its comparison with the release. Repeat the play.
+
+- name: Warn of packages without a release
+  when: redlatch_release == 'none'
+  ansible.builtin.debug:
+    msg: "WARNING: no release proves that these packages were tested."
+
 - name: Read the pins
   register: redlatch_pins
   redlatch.organism.tool:

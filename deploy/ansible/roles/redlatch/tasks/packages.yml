@@ -9,6 +9,10 @@
     dest: /var/cache/{{ item }}.deb
     mode: "0644"
 
+- name: Compare the sent packages with the release
+  when: redlatch_is_upgrade and redlatch_release != 'none'
+  ansible.builtin.import_tasks: received.yml
+
 # The module apt takes one file at a time, but these packages must change together.
 - name: Install the packages
   environment: {DEBIAN_FRONTEND: noninteractive}

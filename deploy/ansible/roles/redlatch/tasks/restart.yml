@@ -1,5 +1,6 @@
 - name: Install the server's packages
   vars:
+    redlatch_is_upgrade: true
     redlatch_wanted: "{{ redlatch_outdated }}"
   when: redlatch_wanted | length > 0
   ansible.builtin.include_tasks: packages.yml

@@ -1,6 +1,8 @@
 //! JSON answers about the current rules (`governance`, `key status`) and about acts of the offline root (`root draft`,
 //! `root sign`, `root bring`).
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::Decimal;
@@ -59,6 +61,34 @@ pub struct Upgrade {
     /// What is in the way.
     pub obstacles: Vec<String>,
     pub next: String,
+    /// The release with which parties and packages were compared.
+    pub release: Option<ReleasedBuilds>,
+}
+
+/// A verified release of redlatch itself.
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct ReleasedBuilds {
+    /// Name of the journal that has released it.
+    pub origin: String,
+    pub version: String,
+    /// Digest of its manifest.
+    pub manifest: String,
+    /// Who has built it, for people.
+    pub built_by: String,
+    pub gates_not_run: Vec<String>,
+    /// For `node`, `verifier`, `sentinel` and `actuator`: the SHA-256 of the program, one for each architecture.
+    pub builds: BTreeMap<String, Vec<String>>,
+    /// The SHA-256 of each package, by the name of its file.
+    pub packages: BTreeMap<String, String>,
+    /// The compared packages that are not the release's. `None` if no folder was compared.
+    pub differing_packages: Option<Vec<String>>,
+}
+
+impl ReleasedBuilds {
+    /// The builds for one role.
+    pub fn of_role(&self, role: &str) -> &[String] {
+        self.builds.get(role).map_or(&[], Vec::as_slice)
+    }
 }
 
 /// What a node, verifier, sentinel or actuator runs.

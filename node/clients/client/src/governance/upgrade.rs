@@ -11,7 +11,7 @@ use redlatch_proto::v1;
 use redlatch_proto::v1::verifier_client::VerifierClient;
 use redlatch_types::records::{BuildsV1, PinnedParty, RosterNode};
 
-use crate::answer::{PartyBuild, Upgrade};
+use crate::answer::{PartyBuild, ReleasedBuilds, Upgrade};
 use crate::client::Client;
 use crate::failure::Failure;
 
@@ -28,6 +28,11 @@ impl Client {
         let (in_force, parties) = futures::join!(client.in_force(), builds(client));
         let in_force = in_force?;
         Ok(judge(in_force.feature_level, &in_force.roster.builds, parties))
+    }
+
+    /// Like [`Client::check_upgrade`], but each party and package that differs from the release is in the way too.
+    pub async fn check_upgrade_to(&self, release: ReleasedBuilds) -> Result<Upgrade, Failure> {
+        Ok(compare(self.check_upgrade().await?, release))
     }
 }
 
@@ -94,13 +99,15 @@ fn judge(feature_level: u64, listed: &BuildsV1, parties: Vec<PartyBuild>) -> Upg
     let troubled: Vec<&PartyBuild> = parties.iter().filter(|it| !it.note.is_empty()).collect();
     let old: Vec<&PartyBuild> = behind(&parties, SERVED_LEVEL).collect();
     let next = match (troubled.first(), old.first()) {
-// A restart beside an outage could cost the majority.
-(Some(first), _) => format!("restart nothing else; run redlatch doctor on the host of {}", first.party),
-(None, Some(first)) if first.party.starts_with("node/") || first.party.starts_with("verifier/") => format!("install the new package on the host of {}, and restart its process", first.party),
-(None, Some(first)) => format!("have the root add the new build of {} with redlatch root draft; then install the new package on its host, and restart its process", first.party),
-(None, None) if feature_level < SERVED_LEVEL => "install the new package on every gate and client, which this command cannot ask; save a backup; then run redlatch raise-level, after which no party can go back".to_owned(),
-(None, None) => "nothing: every party supports the level of this tool, and it is in force".to_owned(),
-};
+        // A restart beside an outage could cost the majority.
+        (Some(first), _) => format!("restart nothing else; run redlatch doctor on the host of {}", first.party),
+        (None, Some(first)) => installation_step(first),
+        (None, None) if feature_level < SERVED_LEVEL => String::from(
+            "install the new package on every gate and client, which this command cannot ask; save a backup; then run \
+             redlatch raise-level, after which no party can go back",
+        ),
+        (None, None) => "nothing: every party supports the level of this tool, and it is in force".to_owned(),
+    };
     let troubles = troubled.iter().map(|it| format!("{} {}", it.party, it.note));
     let old = old.iter().map(|it| format!("{} runs a build below level {SERVED_LEVEL}", it.party));
     Upgrade {
@@ -111,7 +118,47 @@ fn judge(feature_level: u64, listed: &BuildsV1, parties: Vec<PartyBuild>) -> Upg
         obstacles: troubles.chain(old).collect(),
         next,
         parties,
+        release: None,
     }
+}
+
+fn role(party: &PartyBuild) -> &str {
+    party.party.split('/').next().unwrap_or_default()
+}
+
+fn installation_step(party: &PartyBuild) -> String {
+    let name = &party.party;
+    match role(party) {
+        "node" | "verifier" => format!("install the new package on the host of {name}, and restart its process"),
+        _ => format!(
+            "have the root add the new build of {name} with redlatch root draft; then install the new package on its \
+             host, and restart its process"
+        ),
+    }
+}
+
+fn compare(mut upgrade: Upgrade, release: ReleasedBuilds) -> Upgrade {
+    let mut found = Vec::new();
+    for name in release.differing_packages.iter().flatten() {
+        let step = "install nothing; take the packages from the release's folder `files`";
+        found.push((format!("the package {name} is not that of the release"), step.to_owned()));
+    }
+    for (role, listed) in [("node", &upgrade.node_builds), ("verifier", &upgrade.verifier_builds)] {
+        if !listed.is_empty() && !release.of_role(role).iter().any(|it| listed.contains(it)) {
+            let step = "run redlatch propose builds with the same --release, and let persons approve";
+            found.push((format!("the roster does not list the released build for {role}s"), step.to_owned()));
+        }
+    }
+    let answering = upgrade.parties.iter().filter(|it| it.supported_level.is_some());
+    for party in answering.filter(|it| !release.of_role(role(it)).contains(&it.build_id)) {
+        found.push((format!("{} runs a build that is not in the release", party.party), installation_step(party)));
+    }
+    // The repair of a faulty party stays the first step.
+    if let Some((_, step)) = found.first().filter(|_| upgrade.parties.iter().all(|it| it.note.is_empty())) {
+        upgrade.next.clone_from(step);
+    }
+    upgrade.obstacles.extend(found.into_iter().map(|(obstacle, _)| obstacle));
+    Upgrade { release: Some(release), ..upgrade }
 }
 
 #[cfg(test)]
@@ -120,6 +167,30 @@ mod tests {
 
     fn running(name: &str, level: u64) -> PartyBuild {
         party(name.to_owned(), Ok(("ab".repeat(32), level, String::new())))
+    }
+
+    #[test]
+    fn compares_the_packages_then_the_lists_then_each_party_with_the_release() {
+        let compared = |differing: &[&str], listed: u8, party| {
+            let release = ReleasedBuilds {
+                builds: [("node".to_owned(), vec!["ab".repeat(32)])].into(),
+                differing_packages: Some(differing.iter().map(ToString::to_string).collect()),
+                ..ReleasedBuilds::default()
+            };
+            let listed = BuildsV1 { nodes: vec![redlatch_types::Digest([listed; 32])], verifiers: Vec::new() };
+            compare(judge(SERVED_LEVEL, &listed, vec![party]), release)
+        };
+        // A released program does not count for another role.
+        let other = || running("verifier/v1", SERVED_LEVEL);
+        for (upgrade, obstacles, next) in [
+            (compared(&["a.deb"], 0, party("node/n1".to_owned(), Err(String::new()))), 3, "restart nothing"),
+            (compared(&["a.deb"], 0, other()), 3, "install nothing"),
+            (compared(&[], 0, other()), 2, "run redlatch propose builds"),
+            (compared(&[], 0xab, other()), 1, "install the new package on the host of verifier/v1"),
+            (compared(&[], 0xab, running("node/n1", SERVED_LEVEL)), 0, "nothing"),
+        ] {
+            assert!(upgrade.obstacles.len() == obstacles && upgrade.next.starts_with(next), "{upgrade:?}");
+        }
     }
 
     #[test]

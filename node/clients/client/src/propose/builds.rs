@@ -11,6 +11,7 @@ use redlatch_types::Digest;
 use redlatch_types::builds::BUILDS_MAX;
 use redlatch_types::records::{ActionPayload, BuildsV1, RosterPayload};
 
+use crate::answer::ReleasedBuilds;
 use crate::client::request::Content;
 use crate::failure::{Failure, usage};
 
@@ -60,6 +61,12 @@ impl Build {
 }
 
 impl Builds {
+    /// The builds for nodes and verifiers in a release: see [`crate::release::released_builds`].
+    pub fn of_release(release: &ReleasedBuilds, only: bool) -> Builds {
+        let of = |role| Vec::from_iter(release.of_role(role).iter().filter_map(|it| it.parse().ok()).map(Build::Known));
+        Builds { nodes: of("node"), verifiers: of("verifier"), only }
+    }
+
     pub(super) fn content(&self) -> Content {
         // The proposal itself reports an unreadable file.
         let word = |it: &Build| it.digest().map_or_else(|_| format!("{it:?}"), |it| it.to_string());

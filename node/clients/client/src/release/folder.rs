@@ -30,12 +30,12 @@ use crate::mission::facts::brief_in;
 use crate::receipt::{Rejection, judge_bytes};
 
 const MANIFEST: &str = "manifest.json";
-const FILES: &str = "files";
+pub(super) const FILES: &str = "files";
 const RECEIPTS: &str = "receipts";
 const RECEIPT_ENDING: &str = "tlog-proof";
 
 /// The entries of a folder, ascending. A missing folder has none.
-fn entries(folder: &Path) -> Vec<PathBuf> {
+pub(super) fn entries(folder: &Path) -> Vec<PathBuf> {
     let listed = fs::read_dir(folder).into_iter().flatten().flatten();
     let mut paths = Vec::from_iter(listed.map(|it| it.path()));
     paths.sort();
