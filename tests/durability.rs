@@ -100,10 +100,10 @@ fn rename(from: &Path, to: &Path) {
     std::fs::rename(from, to).expect("both lie in the folder of this test");
 }
 
-/// Starts n3 with its current disk, and checks that it refuses to run.
+/// Starts n3 with its current disk and without quarantine, as earlier configurations do. Checks that it refuses to run.
 #[track_caller]
 fn assert_n3_refuses_to_start(cluster: &mut Cluster) {
-    cluster.spawn_with("n3", &[]);
+    cluster.spawn_with("n3", &["quarantine=false"]);
     let earlier_output = cluster.process("n3").output().len();
     let (code, text) = cluster.wait_for_exit("n3");
     assert_eq!(code, Some(3), "{text}");
@@ -201,9 +201,7 @@ fn detects_rolled_back_disks_and_gives_no_green() {
     assert_nothing_is_permitted(&organism, &mut ballots, "the actuator");
 
     restore_old_disk(&mut organism, "n3");
-    let (code, said) = organism.wait_for_exit("n3");
-    assert_eq!(code, Some(3), "{said}");
-    assert!(said.contains("rolled_back"), "{said}");
+    organism.wait_for_quarantine("n3", "rolled_back");
     assert_nothing_is_permitted(&organism, &mut ballots, "n3");
 
     restore_old_disk(&mut organism, "sentinel");

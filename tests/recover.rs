@@ -89,10 +89,13 @@ fn a_torn_log_can_be_read_and_its_node_returns_without_a_vote() {
     let data = organism.disk("n3").display().to_string();
     let read = organism.tool(&["recover", "collect", &backup, "--store", &data]);
     read.assert_exit(0, &["its log is damaged", "leaves more than the backup"]);
-    organism.spawn_with("n3", &[]);
+    organism.spawn_with("n3", &["quarantine=false"]);
     let (code, said) = organism.wait_for_exit("n3");
     assert_eq!(code, Some(1), "{said}");
     assert!(said.contains("once with `--set rejoin=true`"), "{said}");
+    organism.spawn_with("n3", &[]);
+    organism.wait_for_quarantine("n3", "damaged_log");
+    organism.stop("n3");
 
     // n3 cuts its log, and ends before a majority has answered. Only its disk knows of the cut.
     organism.kill("n2");

@@ -1,6 +1,8 @@
 //! Tests changes of the nodes on real processes: a node joins, is promoted, leaves, and returns
 //! after it has lost its disk. The roster lists builds.
 
+use std::path::{Path, PathBuf};
+
 use redlatch_tests::cluster::STEP_TIMEOUT;
 use redlatch_tests::organism::Organism;
 use redlatch_tests::{binary, eventually};
@@ -90,7 +92,7 @@ fn a_node_with_a_wiped_disk_is_refused_and_comes_back_by_rejoin_and_promote() {
     freeze_landing(&organism, "refs/heads/before");
     organism.kill("n1");
     organism.wipe("n1");
-    organism.spawn_with("n1", &[]);
+    organism.spawn_with("n1", &["quarantine=false"]);
     let (code, output) = organism.wait_for_exit("n1");
     assert_eq!(code, Some(REFUSED), "{output}");
     assert!(output.contains("rolled_back") && output.contains("rejoin=true"), "{output}");
@@ -113,15 +115,7 @@ fn a_node_with_a_wiped_disk_is_refused_and_comes_back_by_rejoin_and_promote() {
     let unseen = organism.tool(&["node", "promote", "n1"]);
     unseen.assert_exit(UNAVAILABLE, &["n1 does not answer", "--unseen"]);
     organism.spawn_with("n1", &[]);
-    // The node reports its own progress. The tool refuses to promote it until it has caught up.
-    let promotion = eventually("n1 has caught up", STEP_TIMEOUT, || {
-        let asked = organism.tool_as("operator", &[], &["node", "promote", "n1"]);
-        let intent = (asked.code == Some(0)).then(|| asked.json()["intent"].clone())?;
-        intent.as_str().map(str::to_owned)
-    });
-    let approved = organism.approve("approver", &promotion);
-    assert_eq!(approved.json()["stage"], "in_force", "{approved:#?}");
-    organism.wait_ready("n1");
+    promote(&mut organism, "n1");
     assert!(is_voter(&organism, "n1"));
 
     // The witnesses follow the promotion, although they did not know the first voter's log key.
@@ -134,6 +128,68 @@ fn a_node_with_a_wiped_disk_is_refused_and_comes_back_by_rejoin_and_promote() {
     organism.stop("n1");
     organism.start_again("n1");
     assert!(is_voter(&organism, "n1"));
+}
+
+fn files_in(folder: &Path) -> Vec<PathBuf> {
+    std::fs::read_dir(folder).expect("a folder").map(|it| it.expect("readable").path()).collect()
+}
+
+/// Flips a byte in the first block of the store's largest table. Returns the table's path in `data`, and its bytes.
+fn flip_byte(data: &Path) -> (PathBuf, Vec<u8>) {
+    let tables = files_in(&data.join("db")).into_iter().filter(|it| it.extension() == Some("sst".as_ref()));
+    let table = tables.max_by_key(|it| it.metadata().expect("readable").len()).expect("a table");
+    let mut bytes = std::fs::read(&table).expect("readable");
+    bytes[40] ^= 0xff;
+    std::fs::write(&table, &bytes).expect("writable");
+    (table.strip_prefix(data).expect("below it").to_owned(), bytes)
+}
+
+#[test]
+fn a_flipped_byte_leads_to_quarantine_and_a_rejoin_while_landings_go_on() {
+    let mut organism = Organism::start("quarantine");
+    let land = |organism: &Organism, name| organism.land(&organism.commit(name), 60).assert_exit(0, &[]);
+    // A start turns the write-ahead log into tables.
+    organism.stop("n1");
+    organism.start_again("n1");
+    organism.stop("n1");
+    let data = organism.disk("n1");
+    let (table, damaged) = flip_byte(&data);
+    // A forgotten `rejoin` does not prevent a quarantine, and a restart does not end it.
+    organism.spawn_with("n1", &["rejoin=true"]);
+    organism.wait_for_quarantine("n1", "damaged");
+    organism.kill("n1");
+    organism.spawn_with("n1", &["quarantine=false"]);
+    organism.wait_for_quarantine("n1", "damaged");
+
+    land(&organism, "in-quarantine");
+    let signs = ["n1 is quarantined: the store is damaged", "the evidence is in", "redlatch node rejoin n1"];
+    let status = organism.wait_until_green();
+    assert!(signs.iter().all(|it| status.out.contains(it) || status.err.contains(it)), "{status:#?}");
+    assert_eq!(organism.status()["nodes"][0]["role"], "quarantined");
+    assert!(std::net::TcpStream::connect(organism.address("n1", "peers")).is_err(), "no peer can ask for a vote");
+    organism.tool_as("agent", &[], &["node", "rejoin", "n1"]).assert_exit(REFUSED, &["only an operator"]);
+
+    let back = organism.tool(&["-o", "json", "node", "rejoin", "n1"]);
+    assert_eq!(back.json()["seat"], "learner", "{back:#?}");
+    land(&organism, "beside-a-learner");
+    assert!(!is_voter(&organism, "n1"));
+    promote(&mut organism, "n1");
+    organism.stop("n2");
+    land(&organism, "with-its-vote");
+    let kept = files_in(&data.join("quarantine")).into_iter().map(|it| std::fs::read(it.join(&table)).ok());
+    assert!(kept.eq([Some(damaged)]), "there must be one unchanged copy");
+}
+
+/// Gives a learner its vote. The node reports its own progress, and the tool refuses until it has caught up.
+fn promote(organism: &mut Organism, node: &'static str) {
+    let promotion = eventually("the learner has caught up", STEP_TIMEOUT, || {
+        let asked = organism.tool_as("operator", &[], &["node", "promote", node]);
+        let intent = (asked.code == Some(0)).then(|| asked.json()["intent"].clone())?;
+        intent.as_str().map(str::to_owned)
+    });
+    let approved = organism.approve("approver", &promotion);
+    assert_eq!(approved.json()["stage"], "in_force", "{approved:#?}");
+    organism.wait_ready(node);
 }
 
 /// Waits until an agent's `status` names exactly these parties, and the metrics count as many.

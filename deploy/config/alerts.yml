@@ -87,6 +87,12 @@ groups:
           summary: "The journal was not saved for two days"
   - name: redlatch-disks
     rules:
+      - alert: RedlatchNodeQuarantined
+        expr: redlatch_node_is_quarantined == 1
+        annotations:
+          runbook_url: file:///usr/share/doc/redlatch/docs/runbook/lost-node.md
+          summary: "{{ $labels.instance }} is in quarantine: {{ $labels.cause }}"
+          description: "The node does not vote. `redlatch status` shows what it has found, and where the evidence is."
       - alert: RedlatchDiskNearlyFull
         expr: redlatch_store_used_bytes / redlatch_store_limit_bytes > 0.8
         for: 5m

@@ -41,6 +41,7 @@ pub mod pending_reds;
 mod precedence;
 mod presence;
 pub mod process;
+pub mod quarantine;
 #[cfg(not(madsim))]
 pub mod restore;
 #[cfg(not(madsim))]

@@ -2,9 +2,10 @@
 //! signals), and opens RocksDB.
 
 use std::future::Future;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::quarantine::host::{QuarantinedProcess, enter_or_exit};
 use crate::{NodeConfig, NodeFiles, NodeParts, NodeProcess, StartFailure, data_folder, restore};
 use redlatch_journal::registry::SERVED_LEVEL;
 use redlatch_link::exit::Failure;
@@ -19,6 +20,7 @@ use redlatch_raft::shared::WallClock;
 use redlatch_service::diagnostics::{Condition, Diagnostics};
 use redlatch_service::shell::{HostResources, Service, Settings};
 use redlatch_service::store::is_new;
+use redlatch_service::supervisor;
 use redlatch_types::OrganismId;
 
 /// Runs the program `redlatch-node` with the arguments of this process.
@@ -28,6 +30,14 @@ pub fn main() -> std::process::ExitCode {
 
 /// The node as a service of the operating system.
 pub struct Node;
+
+/// What runs after the start.
+pub enum Started {
+    /// A working node, with its data folder if it may go into quarantine.
+    Replica(NodeProcess<RocksEngine>, Option<PathBuf>),
+    /// A node in quarantine.
+    Quarantined(QuarantinedProcess),
+}
 
 impl Service for Node {
     const NAME: &'static str = "redlatch-node";
@@ -39,7 +49,7 @@ impl Service for Node {
 
     type Config = NodeConfig;
     type Files = NodeFiles;
-    type Process = NodeProcess<RocksEngine>;
+    type Process = Started;
 
     fn settings(config: &NodeConfig) -> Settings<'_> {
         Settings { logs: &config.logs, diagnostics: config.listen.diagnostics }
@@ -77,52 +87,73 @@ impl Service for Node {
         diagnostics: Diagnostics,
         starting: &Condition,
     ) -> Result<Self::Process, Failure> {
-        let (data, organism, may_rejoin) = (config.data.clone(), files.organism, config.rejoin);
-        let engine = world::blocking(move || open(&data, organism, may_rejoin)).await?;
-        starting.unmet("waiting for a majority of the nodes");
-        // Only the beginning needs the bundle. Until then `/readyz` says that it is missing.
-        let bundle_digest = founding::bundle_digest(&config.genesis, &files.genesis)
-            .inspect_err(|error| tracing::warn!(%error, "the bundle cannot be used"))
-            .unwrap_or_default();
-        let (parties, credentials) = (config.parties(), files.credentials.clone());
-        let (archive, disk) = (config.archive_settings(), config.disk_limits());
-        let name = credentials.identity().short();
-        let mut process = NodeProcess::start(NodeParts {
-            engine,
-            genesis: files.genesis,
-            keys: files.keys,
-            bundle_digest,
-            number: config.number,
-            rejoin: config.rejoin,
-            credentials: files.credentials,
-            peers_address: config.listen.peers,
-            clients_address: config.listen.clients,
-            peers: config.peers,
-            clock: WallClock::system(),
-            timing: config.timing.into(),
-            feature_level: SERVED_LEVEL,
-            limits: ProposerLimits::default(),
-            archive,
-            disk,
-            metrics: diagnostics.metrics,
-            readiness: diagnostics.readiness,
-        })
-        .await?;
-        process.coordinate(&Dialer::new(credentials), &parties)?;
-        tracing::info!(
-            node = %name,
-            %organism,
-            peers = %process.peers_address(),
-            clients = %process.clients_address(),
-            build_id = build_id::build_id(),
-            "running"
-        );
-        Ok(process)
+        // After a restart in place, the supervisor's watchdog already runs during the start.
+        world::spawn(supervisor::feed_watchdog());
+        if let Some(process) = QuarantinedProcess::start(&config, &files.credentials, &diagnostics).await? {
+            return Ok(Started::Quarantined(process));
+        }
+        let data = config.quarantine.then(|| config.data.clone());
+        match start_replica(config, files, diagnostics, starting).await {
+            Ok(process) => Ok(Started::Replica(process, data)),
+            Err(failure) => Err(enter_or_exit(data.as_deref(), failure)),
+        }
     }
 
     async fn run(process: Self::Process, stop: impl Future<Output = ()> + Send) -> Result<(), Failure> {
-        Ok(process.run(stop).await?)
+        match process {
+            Started::Replica(process, data) => process.run(stop).await.map_err(|it| enter_or_exit(data.as_deref(), it)),
+            Started::Quarantined(process) => process.run(stop).await,
+        }
     }
+}
+
+async fn start_replica(
+    config: NodeConfig,
+    files: NodeFiles,
+    diagnostics: Diagnostics,
+    starting: &Condition,
+) -> Result<NodeProcess<RocksEngine>, StartFailure> {
+    let (data, organism, may_rejoin) = (config.data.clone(), files.organism, config.rejoin);
+    let engine = world::blocking(move || open(&data, organism, may_rejoin)).await?;
+    starting.unmet("waiting for a majority of the nodes");
+    // Only the beginning needs the bundle. Until then `/readyz` says that it is missing.
+    let bundle_digest = founding::bundle_digest(&config.genesis, &files.genesis)
+        .inspect_err(|error| tracing::warn!(%error, "the bundle cannot be used"))
+        .unwrap_or_default();
+    let (parties, credentials) = (config.parties(), files.credentials.clone());
+    let (archive, disk) = (config.archive_settings(), config.disk_limits());
+    let name = credentials.identity().short();
+    let mut process = NodeProcess::start(NodeParts {
+        engine,
+        genesis: files.genesis,
+        keys: files.keys,
+        bundle_digest,
+        number: config.number,
+        rejoin: config.rejoin,
+        credentials: files.credentials,
+        peers_address: config.listen.peers,
+        clients_address: config.listen.clients,
+        peers: config.peers,
+        clock: WallClock::system(),
+        timing: config.timing.into(),
+        feature_level: SERVED_LEVEL,
+        limits: ProposerLimits::default(),
+        archive,
+        disk,
+        metrics: diagnostics.metrics,
+        readiness: diagnostics.readiness,
+    })
+    .await?;
+    process.coordinate(&Dialer::new(credentials), &parties)?;
+    tracing::info!(
+        node = %name,
+        %organism,
+        peers = %process.peers_address(),
+        clients = %process.clients_address(),
+        build_id = build_id::build_id(),
+        "running"
+    );
+    Ok(process)
 }
 
 /// Opens the store of a data directory, if it belongs to this organism. A damaged log is cut only if

@@ -552,9 +552,10 @@ impl<E: Engine> OpenedNode<E> {
         let config = openraft_config(shared.timing).map_err(|error| StartError::Timing(error.to_string()))?;
         let network = Network::new(Arc::clone(&shared));
         let (log_store, machine) = (shared.log_store.clone(), shared.machine.clone());
-        let raft = Raft::new(shared.own_id, config, network, log_store, machine)
-            .await
-            .map_err(|error| StartError::Consensus(error.to_string()))?;
+        let raft = Raft::new(shared.own_id, config, network, log_store, machine).await.map_err(|error| {
+            let fault = shared.log_store.engine().failed().now_or_never();
+            fault.map_or_else(|| StartError::Consensus(error.to_string()), StartError::Storage)
+        })?;
         begin::at_start(&shared, &raft, kind).await?;
         // These cells are empty, because `start` consumes the only `OpenedNode`.
         let queues = Arc::new(Queues::new(limits));

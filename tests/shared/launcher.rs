@@ -255,6 +255,15 @@ impl Launcher {
         }
     }
 
+    /// Waits until a node is in quarantine for this cause.
+    #[track_caller]
+    pub fn wait_for_quarantine(&self, node: &str, cause: &str) {
+        eventually(&format!("{node} is in quarantine"), STEP_TIMEOUT, || {
+            self.unready_reason(node).contains("unmet quarantine").then_some(())
+        });
+        assert!(self.metric(node, &format!("redlatch_node_is_quarantined{{cause=\"{cause}\"}}")) > 0.0);
+    }
+
     /// Returns the metrics page of a running process.
     pub fn metrics(&self, name: &str) -> String {
         metrics(self.address(name, "diagnostics"))

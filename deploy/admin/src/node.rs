@@ -2,11 +2,11 @@
 //!
 //! ```text
 //!   new node's host:  describe ─▶ file ─▶ join ─▶ approve ─▶ it receives the journal ─▶ promote ─▶ approve
-//!   wiped node's host: --set rejoin=true ─▶ rejoin (waits) ─▶ promote ─▶ approve
+//!   node in quarantine: rejoin ─▶ promote ─▶ approve
 //! ```
 //!
 //! This command only proposes that a node joins, is promoted or leaves. Persons decide. A node that lost its disk
-//! rejoins by itself, as a learner without a vote.
+//! needs no decision to rejoin, as a learner without a vote.
 
 mod development;
 pub mod record;
@@ -24,7 +24,7 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_model::config::NodeConfig;
 use redlatch_node::NodeFiles;
-use redlatch_proto::v1::ClusterResponse;
+use redlatch_proto::v1::{ClusterRequest, ClusterResponse};
 use redlatch_terminal::RESERVED;
 use redlatch_types::records::{ActionPayload, RosterNode, RosterPayload, Seat};
 
@@ -33,6 +33,9 @@ pub use development::{New, create};
 
 /// Pause between two checks of the roster while waiting for a node to rejoin.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
+
+/// How long a node may take to say that it is in quarantine.
+const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How many entries a node may lack and still be promoted. A Raft leader uses the same limit.
 const LAG_ENTRIES_MAX: u64 = 64;
@@ -153,19 +156,28 @@ async fn highest_applied(client: &Client) -> u64 {
     applied.max().unwrap_or_default()
 }
 
-/// Waits until the journal records the return of a node that has lost its disk.
+/// Ends the quarantine of a node that has lost data, and waits until the journal records its return.
 ///
 /// # Errors
 /// [`Failure`] if the node is still a voter after `wait`.
 pub async fn await_rejoin(client: &Client, name: &str, wait: Duration) -> Result<Advised<RejoinedNode>, Failure> {
     let client = client.for_call().await?;
     let until = Monotonic::now().plus(wait);
+    let mut has_ended_quarantine = false;
     loop {
         // Here `--wait` is the time limit, not `--deadline`.
         client.restart_deadline();
+        // This fails without a majority. A store in quarantine then stays as it is, for a recovery.
         let in_force = client.in_force().await?;
         let node = find_node(&in_force, name)?;
-        if node.seat == Seat::Learner {
+        let (shown, is_quarantined) =
+            client.nodes.shown_or_quarantined(name, ClusterRequest::default(), NODE_TIMEOUT).await;
+        if is_quarantined && !has_ended_quarantine {
+            client.nodes.end_quarantine(name, NODE_TIMEOUT).await?;
+            has_ended_quarantine = true;
+        }
+        // The node may have been a learner before its quarantine.
+        if node.seat == Seat::Learner && (shown.is_ok() || !has_ended_quarantine) {
             let answer = RejoinedNode {
                 node: node.name.to_string(),
                 number: node.node_id.0.into(),
@@ -175,6 +187,12 @@ pub async fn await_rejoin(client: &Client, name: &str, wait: Duration) -> Result
             return Ok(Advised::new(answer).and(format!("next: redlatch node promote {name}")));
         }
         if until.since(Monotonic::now()).is_zero() {
+            if has_ended_quarantine {
+                let text = format!("{name} was told to leave its quarantine, and has not rejoined yet");
+                return Err(
+                    Failure::new(ExitCode::Unavailable, text).hint("its log says why: docs/runbook/lost-node.md")
+                );
+            }
             let text = format!("{name} has not rejoined yet: the roster still lists it as a voter");
             return Err(Failure::new(ExitCode::Unavailable, text).hint(
                 "start it once with `--set rejoin=true` (a service: docs/runbook/lost-node.md), then run this command again",

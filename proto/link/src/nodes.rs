@@ -26,6 +26,7 @@ mod checks;
 mod intents;
 mod missions;
 mod presence;
+mod quarantine;
 pub mod rosters;
 mod subjects;
 mod submit;
@@ -182,6 +183,7 @@ impl ProcessError for CallError {
 struct Peer {
     member: Member,
     client: Client,
+    quarantine: quarantine::QuarantineClient,
 }
 
 /// A client of all nodes. Clones share the connections and the preferred node.
@@ -206,7 +208,7 @@ impl Nodes {
             let refuse = |_| TransportError::NotAnAddress(member.name.clone());
             let identity = PeerIdentity::new(organism, Role::Node, member.name.as_str());
             let link = dialer.channel(&member.address, &identity.map_err(refuse)?)?;
-            Ok(Peer { member: member.clone(), client: client(&link) })
+            Ok(Peer { member: member.clone(), client: client(&link), quarantine: quarantine::client(&link) })
         };
         let peers: Arc<[Peer]> = members.iter().map(peer).collect::<Result<_, _>>()?;
         if peers.is_empty() {
@@ -457,8 +459,7 @@ impl Nodes {
         request: v1::ClusterRequest,
         deadline: Duration,
     ) -> Result<v1::ClusterResponse, CallError> {
-        let mut client = self.peer(node)?.client.clone();
-        call(deadline, request, async |it| client.cluster(it).await).await.read()
+        self.shown_or_quarantined(node, request, deadline).await.0
     }
 
     /// Streams leaves from a position on, from any node. With `follow` the stream does not end by itself.

@@ -10,6 +10,8 @@ use tonic::{Code, Status};
 pub const OUTCOME: &str = "redlatch-outcome";
 /// Metadata key of the leader's name.
 pub const LEADER: &str = "redlatch-leader";
+/// Metadata key that marks the answers of a node in quarantine.
+const QUARANTINED: &str = "redlatch-quarantined";
 
 /// Why the journal has not answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::VariantNames, strum::VariantArray)]
@@ -75,6 +77,20 @@ impl NoAnswer {
             status.metadata_mut().insert(LEADER, name);
         }
         status
+    }
+
+    /// Creates the status of a node in quarantine. Its kind is [`NoAnswer::Unavailable`].
+    pub fn quarantined(text: &str) -> Status {
+        let mut status = NoAnswer::Unavailable.status(text);
+        if let Ok(value) = "true".parse() {
+            status.metadata_mut().insert(QUARANTINED, value);
+        }
+        status
+    }
+
+    /// Whether a status comes from a node in quarantine.
+    pub fn is_quarantined(status: &Status) -> bool {
+        status.metadata().contains_key(QUARANTINED)
     }
 
     /// Returns the kind of a status. `None` if it does not come from a node's service.

@@ -24,6 +24,8 @@ pub struct NodeConfig {
     pub number: u64,
     /// Whether a node whose disk has lost acknowledged data may come back as a learner.
     pub rejoin: bool,
+    /// Whether a node with damaged or rolled-back data keeps running in quarantine. Otherwise it exits.
+    pub quarantine: bool,
     /// `host:port` of the other nodes' peer listeners, by name.
     pub peers: BTreeMap<String, String>,
     /// `host:port` of the verifiers, by name. Without them the quorum decides nothing.

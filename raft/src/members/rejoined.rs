@@ -12,7 +12,7 @@ const NOT_JOURNALED: u64 = u64::MAX;
 /// value, so they cannot vote with such a store either.
 const LOG_CUT: &[u8] = b"cut";
 
-/// The mark for a store whose damaged log is cut. The lost end may have had a vote or an
+/// The mark for a store whose damaged log is cut, or that leaves quarantine. It may have lost a vote or an
 /// acknowledged entry, even if no peer remembers it. So a node with this mark comes back as a learner.
 pub fn cut_log_mark() -> WriteBatch {
     let mut batch = WriteBatch::new();

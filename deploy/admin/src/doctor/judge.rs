@@ -267,6 +267,7 @@ fn meaning(condition: &str) -> &str {
     match condition {
         "start" => "its start",
         "stop" => "its stop",
+        "quarantine" => "an operator",
         "peers" => "the other processes",
         "leader" => "a leader of the nodes",
         "genesis" => "the beginning of the journal",
@@ -284,6 +285,7 @@ fn meaning(condition: &str) -> &str {
 fn next_for(condition: &str) -> &'static str {
     match condition {
         "start" => "do what the text says; the findings about peers show which processes are missing",
+        "quarantine" => "check the disk, then let the node rejoin: docs/runbook/lost-node.md",
         "stop" => "wait until the process has stopped, then start it again",
         "peers" | "leader" | "nodes" | "actuator" | "stop_path" | "grounds" | "boot" => {
             "start the other processes, or repair the connections in the findings about peers"

@@ -127,6 +127,7 @@ pub(crate) fn node(name: &str, files: ProcessFiles, addresses: &Addresses, liste
         genesis: files.genesis,
         number: 0,
         rejoin: false,
+        quarantine: true,
         peers,
         verifiers: addresses.verifiers.clone(),
         sentinel: addresses.sentinel.clone(),

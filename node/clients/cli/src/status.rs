@@ -183,7 +183,8 @@ fn nodes_table(nodes: &[Node]) -> String {
 
 fn row(node: &Node) -> Vec<String> {
     if let Some(why) = &node.unreachable {
-        let mut row = vec![node.name.clone(), node.address.clone(), "unreachable".to_owned()];
+        let role = if node.is_quarantined() { node.role.as_str() } else { "unreachable" };
+        let mut row = vec![node.name.clone(), node.address.clone(), role.to_owned()];
         row.extend(std::iter::repeat_n("-".to_owned(), 8));
         row.push(why.clone());
         return row;

@@ -65,6 +65,10 @@ impl Status {
             }
             _ => {}
         }
+        problems.extend(self.nodes.iter().filter(|it| it.is_quarantined()).map(|it| {
+            let next = format!("Check its disk, then run redlatch node rejoin {}", it.name);
+            Problem::new(Effect::Degraded, it.degraded.clone(), next).of(format!("node/{}", it.name))
+        }));
         let faulty = parties.iter().filter(|it| it.condition.is_faulty());
         let unnamed = faulty.filter(|party| problems.iter().all(|it| it.party != party.id()));
         let degraded = Vec::from_iter(unnamed.map(|it| {

@@ -33,9 +33,9 @@ pub(crate) type Reported = (Status, Vec<v1::PartyReport>);
 /// Every detail of a status, with the rules in force. Its state is still that of the nodes alone.
 pub(crate) async fn of_all(client: &Client) -> Result<(Reported, Option<InForce>), Failure> {
     let deadline = client.left().min(NODE_TIMEOUT);
-    let (answers, (parties, party_certificates), verifiers) =
+    let ((answers, quarantined), (parties, party_certificates), verifiers) =
         futures::join!(ask_nodes(client, true), pins::ask(client, deadline), verifiers::ask(client, deadline),);
-    let mut report = report(client, &answers)?;
+    let mut report = report(client, &answers, &quarantined)?;
     let own_certificate = [client.certificate()].into_iter();
     let of_nodes = answers.iter().flatten().filter_map(certificates::of_node);
     report.certificates =
@@ -60,6 +60,16 @@ fn reports_of_leader(answers: &[Result<ClusterResponse, CallError>]) -> Vec<v1::
     let leaders = answers.iter().flatten().filter(|it| it.role == "leader");
     let latest = leaders.max_by_key(|it| (it.history, it.term));
     latest.map(|it| it.parties.clone()).unwrap_or_default()
+}
+
+/// The role of a node in quarantine.
+const QUARANTINED: &str = "quarantined";
+
+impl Node {
+    /// Whether the node is in quarantine. It then serves nothing, so it also counts as unreachable.
+    pub fn is_quarantined(&self) -> bool {
+        self.role == QUARANTINED
+    }
 }
 
 impl Status {
@@ -129,20 +139,25 @@ pub async fn of_nodes(client: &Client) -> Result<Status, Failure> {
 
 /// Like [`of_nodes`], with the leader's reports.
 pub(crate) async fn with_reports(client: &Client) -> Result<Reported, Failure> {
-    let answers = ask_nodes(client, false).await;
-    Ok((report(client, &answers)?, reports_of_leader(&answers)))
+    let (answers, quarantined) = ask_nodes(client, false).await;
+    Ok((report(client, &answers, &quarantined)?, reports_of_leader(&answers)))
 }
 
-/// The answer of each member, in the order of the members. A node reads its whole state for `state_digest`.
-async fn ask_nodes(client: &Client, state_digest: bool) -> Vec<Result<ClusterResponse, CallError>> {
+/// The answer of each member, in their order, and whether it is in quarantine. A node reads its whole state for
+/// `state_digest`.
+async fn ask_nodes(client: &Client, state_digest: bool) -> (Vec<Result<ClusterResponse, CallError>>, Vec<bool>) {
     let (nodes, within) = (&client.nodes, client.left().min(NODE_TIMEOUT));
     let request = v1::ClusterRequest { state_digest, ..v1::ClusterRequest::default() };
-    let questions = nodes.members().map(|it| nodes.shown(&it.name, request.clone(), within));
-    join_all(questions).await
+    let questions = nodes.members().map(|it| nodes.shown_or_quarantined(&it.name, request.clone(), within));
+    join_all(questions).await.into_iter().unzip()
 }
 
 /// The report about the nodes.
-fn report(client: &Client, answers: &[Result<ClusterResponse, CallError>]) -> Result<Status, Failure> {
+fn report(
+    client: &Client,
+    answers: &[Result<ClusterResponse, CallError>],
+    quarantined: &[bool],
+) -> Result<Status, Failure> {
     // If no node accepts the caller, say so instead of reporting the cluster as down.
     let denied = answers.iter().find_map(|answer| match answer {
         Err(error @ (CallError::Denied(_) | CallError::NotTrusted(_))) => Some(error.clone()),
@@ -152,12 +167,14 @@ fn report(client: &Client, answers: &[Result<ClusterResponse, CallError>]) -> Re
         return Err(error.into());
     }
     let history = client.history();
-    let nodes = client.nodes.members().zip(answers).map(|(member, answer)| {
-        let shown = answer.as_ref().ok();
-        Node {
-            earlier_history: shown.is_some_and(|it| !is_current(it, history)),
-            ..node_answer(&member.name, &member.address, answer)
+    let nodes = client.nodes.members().zip(answers).zip(quarantined).map(|((member, answer), is_quarantined)| {
+        let mut node = node_answer(&member.name, &member.address, answer);
+        if *is_quarantined {
+            QUARANTINED.clone_into(&mut node.role);
+            node.degraded = node.unreachable.clone().unwrap_or_default();
         }
+        let shown = answer.as_ref().ok();
+        Node { earlier_history: shown.is_some_and(|it| !is_current(it, history)), ..node }
     });
     let mut status = summary(client, nodes.collect(), answers);
     status.judge_nodes();

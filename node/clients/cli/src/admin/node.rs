@@ -55,9 +55,9 @@ pub(crate) enum NodeCommand {
         #[command(flatten)]
         proposal: Proposal,
     },
-    /// Wait until a node that lost its disk has rejoined.
+    /// Let a node in quarantine rejoin as a learner, and wait until it has.
     Rejoin {
-        /// Name of the node. Start it with `--set rejoin=true`.
+        /// Name of the node. If it has exited, start it with `--set rejoin=true`.
         node: String,
         /// How long to wait, in seconds.
         #[arg(long, value_name = "SECONDS", default_value_t = 60)]

@@ -168,6 +168,7 @@ fn node(node: &Node) -> Party {
     use Condition::{Down, Impaired, Running};
     let leaves = format!("{} leaves", node.tree_size);
     let (condition, state, note) = match &node.unreachable {
+        Some(why) if node.is_quarantined() => (Down, "quarantined", why),
         Some(why) => (Down, "no answer", why),
         None if node.earlier_history => (Down, "missed a recovery", &leaves),
         None if !node.degraded.is_empty() => (Down, "signs nothing", &node.degraded),

@@ -1,0 +1,201 @@
+//! The files of a quarantine, in the data folder.
+//!
+//! ```text
+//!   db/quarantined      the mark: cause, time and reason, one on each line
+//!   quarantine/ID/db    the evidence: a copy of the store with its mark, whose digest is the ID
+//! ```
+//!
+//! The store stays in its place, so that no build takes the disk for a new one, and a recovery can read it. The mark is
+//! inside the store, so a restore or the return of the right disk ends the quarantine. Each step can be repeated after
+//! a crash.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use redlatch_link::exit::Failure;
+use redlatch_link::file::{self, Access, FileError};
+use redlatch_link::world;
+use redlatch_raft::engine::{DB_FOLDER, Durability, Engine, RocksEngine, RocksOptions, StorageFault, StoreLock};
+use redlatch_raft::node::cut_log_mark;
+use redlatch_types::Digest;
+
+use super::{Cause, Finding};
+use crate::start::StartFailure;
+
+const MARK_FILE: &str = "quarantined";
+const EVIDENCE_FOLDER: &str = "quarantine";
+const ID_DIGITS: usize = 12;
+
+/// Puts the store of this data folder in quarantine.
+pub(super) fn mark(data: &Path, finding: &Finding) -> Result<(), FileError> {
+    let text = format!("{}\n{}\n{}\n", finding.cause.word(), world::now_unix_ms(), finding.reason);
+    file::replace_file(&data.join(DB_FOLDER).join(MARK_FILE), text.as_bytes(), Access::Private)
+}
+
+/// A store with a mark. No other process can open or restore it meanwhile.
+#[derive(Debug)]
+pub(super) struct MarkedStore {
+    data: PathBuf,
+    lock: StoreLock,
+    pub(super) finding: Finding,
+    /// The folder of the copy. It exists only when the copy is complete.
+    pub(super) evidence: PathBuf,
+}
+
+impl MarkedStore {
+    /// `None` if the store has no mark. A damaged mark counts too.
+    pub(super) fn find(data: &Path) -> Result<Option<MarkedStore>, Failure> {
+        let Some(mark) = file::read_if_exists(&data.join(DB_FOLDER).join(MARK_FILE))? else {
+            return Ok(None);
+        };
+        let text = String::from_utf8_lossy(&mark);
+        let is_named = |it: &Cause| text.lines().next() == Some(it.word());
+        let cause = [Cause::RolledBack, Cause::DamagedLog].into_iter().find(is_named).unwrap_or(Cause::Damaged);
+        let reason = text.lines().nth(2).unwrap_or("the file with the reason is damaged").to_owned();
+        let id: String = Digest::of(&mark).to_string().chars().take(ID_DIGITS).collect();
+        Ok(Some(MarkedStore {
+            data: data.to_owned(),
+            lock: StoreLock::new(data).map_err(unusable)?,
+            finding: Finding { cause, reason },
+            evidence: data.join(EVIDENCE_FOLDER).join(id),
+        }))
+    }
+
+    /// Copies the store, unless the copy exists.
+    pub(super) fn keep_evidence(&self) -> Result<(), FileError> {
+        if !self.evidence.exists() {
+            let staging = file::beside(&self.evidence, ".part");
+            // A write to a table of an interrupted copy would also change the store.
+            if staging.exists() {
+                fs::remove_dir_all(&staging).map_err(FileError::io("remove", &staging))?;
+            }
+            let (store, copy) = (self.data.join(DB_FOLDER), staging.join(DB_FOLDER));
+            file::create_private_folder(&copy)?;
+            copy_store(&store, &copy).map_err(FileError::io("copy", &store))?;
+            file::sync_folder(&copy)?;
+            fs::rename(&staging, &self.evidence).map_err(FileError::io("move", &staging))?;
+        }
+        file::sync_folder(&self.evidence)?;
+        file::sync_folder(&self.data.join(EVIDENCE_FOLDER))
+    }
+
+    /// Ends the quarantine. The store records that it has lost data before the mark goes. So the node can only return as
+    /// a learner, even if no peer remembers more of it.
+    pub(super) fn end(self) -> Result<(), Failure> {
+        self.keep_evidence()?;
+        let store = self.data.join(DB_FOLDER);
+        if !self.finding.cause.keeps_store() {
+            empty_store(&store).map_err(FileError::io("empty", &store))?;
+        }
+        drop(self.lock);
+        let engine = match RocksEngine::open_cutting(&self.data, RocksOptions::default(), &cut_log_mark()) {
+            Ok(engine) => engine,
+            Err(fault) => {
+                // The store may have more damage than the mark says. Then the next attempt must empty it.
+                let failure = unusable(fault);
+                Finding::of(&failure).map_or(Ok(()), |finding| mark(&self.data, &finding))?;
+                return Err(failure.into());
+            }
+        };
+        futures::executor::block_on(engine.write(cut_log_mark(), Durability::Synced)).map_err(unusable)?;
+        let mark = store.join(MARK_FILE);
+        fs::remove_file(&mark).map_err(FileError::io("remove", &mark))?;
+        Ok(file::sync_folder(&mark)?)
+    }
+}
+
+/// RocksDB never changes a table, so a link is as good as a copy, and takes no space.
+fn copy_store(store: &Path, copy: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(store)? {
+        let name = entry?.file_name();
+        let (from, to) = (store.join(&name), copy.join(&name));
+        let is_table = from.extension().is_some_and(|it| it == "sst");
+        if !is_table || fs::hard_link(&from, &to).is_err() {
+            fs::copy(&from, &to)?;
+            File::open(&to)?.sync_all()?;
+        }
+    }
+    File::open(copy)?.sync_all()
+}
+
+/// Removes every file except the mark.
+fn empty_store(store: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(store)? {
+        let entry = entry?;
+        if entry.file_name() != MARK_FILE {
+            fs::remove_file(entry.path())?;
+        }
+    }
+    Ok(())
+}
+
+fn unusable(fault: StorageFault) -> StartFailure {
+    StartFailure::Raft(fault.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_raft::engine::{Family, Op, WriteBatch};
+
+    use super::*;
+
+    /// A data folder whose store has one entry, and a mark.
+    fn marked(name: &str, cause: Cause) -> PathBuf {
+        let data = std::env::temp_dir().join(format!("redlatch-quarantine-{name}-{}", std::process::id()));
+        let engine = RocksEngine::open(&data, RocksOptions { ballast_bytes: 0 }).expect("a new store");
+        let mut batch = WriteBatch::new();
+        batch.put(Family::Log, "entry", "");
+        futures::executor::block_on(engine.write(batch, Durability::Synced)).expect("written");
+        mark(&data, &Finding { cause, reason: "a test".into() }).expect("marked");
+        data
+    }
+
+    fn find(data: &Path) -> MarkedStore {
+        MarkedStore::find(data).expect("readable").expect("a mark")
+    }
+
+    /// Whether the store has the entry, and whether it counts as lost.
+    fn content(data: &Path) -> (bool, bool) {
+        let engine = RocksEngine::open_read_only(data).expect("a store");
+        let has = |family, key: &[u8]| engine.get(family, key).expect("readable").is_some();
+        let is_stored = |op: &Op| matches!(op, Op::Put { family, key, .. } if has(*family, key));
+        (has(Family::Log, b"entry"), cut_log_mark().ops().iter().all(is_stored))
+    }
+
+    #[test]
+    fn a_store_leaves_quarantine_only_as_a_lost_one() {
+        for (cause, is_kept) in [(Cause::RolledBack, true), (Cause::DamagedLog, true), (Cause::Damaged, false)] {
+            let data = marked(cause.word(), cause);
+            let store = find(&data);
+            assert_eq!(store.finding, Finding { cause, reason: "a test".into() });
+            assert!(StoreLock::new(&data).is_err(), "no restore may run meanwhile");
+            let evidence = store.evidence.clone();
+            store.end().expect("ended");
+            assert!(MarkedStore::find(&data).expect("readable").is_none());
+            assert_eq!((content(&data), content(&evidence)), ((is_kept, true), (true, false)), "{cause:?}");
+            fs::remove_dir_all(&data).expect("removed");
+        }
+    }
+
+    #[test]
+    fn a_quarantine_does_not_end_without_evidence_or_by_a_damaged_mark() {
+        let data = marked("no-copy", Cause::RolledBack);
+        fs::write(data.join(DB_FOLDER).join(MARK_FILE), [0xff]).expect("written");
+        fs::write(data.join(EVIDENCE_FOLDER), "").expect("written");
+        assert!(find(&data).end().is_err());
+        assert_eq!(find(&data).finding.cause, Cause::Damaged);
+        assert_eq!(content(&data), (true, false));
+        fs::remove_dir_all(&data).expect("removed");
+    }
+
+    #[test]
+    fn more_damage_than_the_mark_names_needs_a_second_attempt() {
+        let data = marked("more", Cause::RolledBack);
+        fs::write(data.join(DB_FOLDER).join("CURRENT"), "damaged").expect("written");
+        assert!(find(&data).end().is_err());
+        find(&data).end().expect("ended");
+        assert_eq!(content(&data), (false, true));
+        fs::remove_dir_all(&data).expect("removed");
+    }
+}

@@ -1,0 +1,80 @@
+//! Takes a real process into quarantine and out of it. The process replaces itself each time and keeps its id, so it needs
+//! no supervisor.
+
+use std::future::Future;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::Command;
+
+use redlatch_link::exit::{self, ExitCode, Failure};
+use redlatch_link::transport::Credentials;
+use redlatch_link::world;
+use redlatch_service::diagnostics::Diagnostics;
+
+use super::folder::{self, MarkedStore};
+use super::{Finding, Quarantine};
+use crate::config::NodeConfig;
+use crate::start::StartFailure;
+
+/// A process in quarantine, with its store.
+#[derive(Debug)]
+pub struct QuarantinedProcess {
+    quarantine: Quarantine,
+    store: MarkedStore,
+}
+
+impl QuarantinedProcess {
+    /// `None` if the node may open its store.
+    pub(crate) async fn start(
+        config: &NodeConfig,
+        credentials: &Credentials,
+        diagnostics: &Diagnostics,
+    ) -> Result<Option<QuarantinedProcess>, Failure> {
+        let Some(store) = MarkedStore::find(&config.data)? else {
+            return Ok(None);
+        };
+        // A new quarantine has no evidence yet. Its `rejoin` is left from an earlier start, and is no operator's answer.
+        if config.rejoin && store.evidence.exists() {
+            return world::blocking(move || store.end()).await.map(|()| None);
+        }
+        let (kept, store) = world::blocking(move || (store.keep_evidence(), store)).await;
+        let evidence = match kept {
+            Ok(()) => format!("the evidence is in {}", store.evidence.display()),
+            Err(error) => format!("it cannot rejoin before its store is copied: {}", exit::chain(&error)),
+        };
+        let finding = Finding { cause: store.finding.cause, reason: format!("{}; {evidence}", store.finding.reason) };
+        let quarantine = Quarantine::start(&finding, config.listen.clients, credentials, diagnostics).await?;
+        Ok(Some(QuarantinedProcess { quarantine, store }))
+    }
+
+    /// Runs until `stop` resolves. Does not return if an operator ends the quarantine.
+    pub(crate) async fn run(self, stop: impl Future<Output = ()> + Send) -> Result<(), Failure> {
+        let QuarantinedProcess { quarantine, store } = self;
+        if !quarantine.run(stop).await? {
+            return Ok(());
+        }
+        if let Err(failure) = world::blocking(move || store.end()).await {
+            tracing::error!("the quarantine goes on: {}", failure.text);
+        }
+        Err(restart())
+    }
+}
+
+/// Goes into quarantine if `failure` is a finding about the store in `data`, and then does not return. `data` is `None` if
+/// the configuration has no quarantine.
+pub(crate) fn enter_or_exit(data: Option<&Path>, failure: StartFailure) -> Failure {
+    if let Some((data, finding)) = data.zip(Finding::of(&failure)) {
+        let obstacle = folder::mark(data, &finding).map_or_else(Failure::from, |()| restart());
+        tracing::error!("cannot go into quarantine: {}", obstacle.text);
+    }
+    failure.into()
+}
+
+/// Replaces this process by a new one with the same arguments. Returns only if that fails.
+fn restart() -> Failure {
+    let error = match std::env::current_exe() {
+        Ok(program) => Command::new(program).args(std::env::args_os().skip(1)).exec(),
+        Err(error) => error,
+    };
+    Failure::new(ExitCode::Error, format!("the node cannot restart itself: {error}")).hint("start it again")
+}

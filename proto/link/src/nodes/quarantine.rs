@@ -1,0 +1,44 @@
+//! Recognises a node in quarantine, and lets it rejoin.
+
+use std::time::Duration;
+
+use redlatch_base::transport::Link;
+use redlatch_proto::answer::NoAnswer;
+use redlatch_proto::v1;
+
+use super::{CallError, Nodes, call};
+
+pub(super) type QuarantineClient = redlatch_base::client_type!(v1::quarantine_client::QuarantineClient);
+
+pub(super) fn client(link: &Link) -> QuarantineClient {
+    v1::quarantine_client::QuarantineClient::with_interceptor(link.channel(), link.interceptor())
+}
+
+impl Nodes {
+    /// Like [`Nodes::shown`], and whether the node says that it is in quarantine. The error then has its reason.
+    pub async fn shown_or_quarantined(
+        &self,
+        node: &str,
+        request: v1::ClusterRequest,
+        deadline: Duration,
+    ) -> (Result<v1::ClusterResponse, CallError>, bool) {
+        let mut client = match self.peer(node) {
+            Ok(peer) => peer.client.clone(),
+            Err(unknown) => return (Err(unknown), false),
+        };
+        let mut is_quarantined = false;
+        let outcome = call(deadline, request, async |it| {
+            let answer = client.cluster(it).await;
+            is_quarantined = answer.as_ref().is_err_and(NoAnswer::is_quarantined);
+            answer
+        })
+        .await;
+        (outcome.read(), is_quarantined)
+    }
+
+    /// Lets a node in quarantine rejoin as a learner. Only operators may.
+    pub async fn end_quarantine(&self, node: &str, deadline: Duration) -> Result<(), CallError> {
+        let mut client = self.peer(node)?.quarantine.clone();
+        call(deadline, v1::EndQuarantineRequest {}, async |it| client.end(it).await).await.read().map(drop)
+    }
+}
