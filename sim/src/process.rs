@@ -19,10 +19,11 @@ use redlatch_journal::registry::SERVED_LEVEL;
 use redlatch_link::transport::{Credentials, Dialer};
 use redlatch_link::world;
 use redlatch_link::{PeerIdentity, Role, exit};
+use redlatch_node::quarantine::{Finding, Quarantine};
 use redlatch_node::{DiskLimits, NodeParts, NodeProcess, PartyAddresses, StartFailure};
 use redlatch_raft::config::Timing;
-use redlatch_raft::engine::SimDisk;
-use redlatch_raft::node::{RaftNode, RaftRole};
+use redlatch_raft::engine::{Durability, Engine, SimDisk};
+use redlatch_raft::node::{RaftNode, RaftRole, StartError, cut_log_mark};
 use redlatch_raft::proposal_queues::ProposerLimits;
 use redlatch_raft::shared::WallClock;
 use redlatch_service::diagnostics::Diagnostics;
@@ -31,7 +32,7 @@ use redlatch_types::limits::ADMISSION_LEVEL;
 
 use crate::disk::{CrashTrap, DiskBug, RecordedEngine};
 use crate::half_open::HalfOpen;
-use crate::history::History;
+use crate::history::{DiskEvent, History};
 use crate::organism::{Organism, SEATS, node_name};
 use crate::refs::Refs;
 use crate::replayed_messages::SentMessages;
@@ -115,6 +116,8 @@ pub struct Seat {
     stage: Stage,
     /// Whether the node may rejoin as a learner after its disk lost data.
     may_rejoin: AtomicBool,
+    /// The setting `quarantine`.
+    has_quarantine: AtomicBool,
     /// The feature level of the installed build.
     build: AtomicU64,
     crash_trap: CrashTrap,
@@ -126,6 +129,8 @@ struct SeatState {
     disk: SimDisk,
     /// Whether the disk has the store of an earlier history of the journal.
     is_outdated: bool,
+    /// The mark of a quarantine.
+    finding: Option<Finding>,
     raft: Option<Raft>,
     exit: Option<String>,
 }
@@ -147,10 +152,17 @@ impl Seat {
             id,
             stage,
             may_rejoin: AtomicBool::new(false),
+            has_quarantine: AtomicBool::new(false),
             build: AtomicU64::new(SERVED_LEVEL),
             crash_trap: CrashTrap::default(),
             disk_bug,
-            inner: Mutex::new(SeatState { disk: SimDisk::new(), is_outdated: false, raft: None, exit: None }),
+            inner: Mutex::new(SeatState {
+                disk: SimDisk::new(),
+                is_outdated: false,
+                finding: None,
+                raft: None,
+                exit: None,
+            }),
         }
     }
 
@@ -163,7 +175,7 @@ impl Seat {
     /// the journal.
     pub fn replace_disk(&self, disk: SimDisk, is_outdated: bool) {
         let mut inner = self.lock();
-        (inner.disk, inner.is_outdated) = (disk, is_outdated);
+        (inner.disk, inner.is_outdated, inner.finding) = (disk, is_outdated, None);
     }
 
     /// The stage for the next process. The record of the run gets nothing from an outdated store.
@@ -195,6 +207,11 @@ impl Seat {
         self.may_rejoin.store(true, Ordering::Relaxed);
     }
 
+    /// From now on, a process that finds bad data leaves a mark, and the next one runs in quarantine.
+    pub fn enable_quarantine(&self) {
+        self.has_quarantine.store(true, Ordering::Relaxed);
+    }
+
     /// Installs a build with this feature level. The node runs it from its next start on.
     pub fn install(&self, feature_level: u64) {
         self.build.store(feature_level, Ordering::Relaxed);
@@ -215,7 +232,12 @@ impl Seat {
         self.stage.note(Who::Node(self.id), What::Starts);
         let reason = match self.run().await {
             Ok(()) => "stopped".to_owned(),
-            Err(failure) => exit::chain(&failure),
+            Err(failure) => {
+                if let Some(finding) = Finding::of(&failure).filter(|_| self.has_quarantine.load(Ordering::Relaxed)) {
+                    self.lock().finding = Some(finding);
+                }
+                exit::chain(&failure)
+            }
         };
         let exits = What::Exits { reason: reason.clone() };
         self.stage.note(Who::Node(self.id), exits);
@@ -225,6 +247,10 @@ impl Seat {
     }
 
     async fn run(self: &Arc<Self>) -> Result<(), StartFailure> {
+        let finding = self.lock().finding.clone();
+        if let Some(finding) = finding {
+            return self.run_in_quarantine(&finding).await;
+        }
         let stage = self.stage_for_disk();
         let mut process = NodeProcess::start(self.parts(&stage)?).await?;
         if self.lock().is_outdated {
@@ -240,6 +266,21 @@ impl Seat {
         self.stage.note(Who::Node(self.id), What::Runs { detail });
         world::spawn(observe(stage, self.id, process.raft().clone()));
         process.run(std::future::pending()).await
+    }
+
+    /// Waits for an operator, and then prepares the store as a real node does.
+    async fn run_in_quarantine(&self, finding: &Finding) -> Result<(), StartFailure> {
+        let credentials = credentials(&self.stage.organism, Role::Node, &node_name(self.id));
+        let address = socket(&clients_address(self.id));
+        let quarantine = Quarantine::start(finding, address, &credentials, &Diagnostics::default()).await?;
+        self.stage.note(Who::Node(self.id), "is in quarantine");
+        quarantine.run(std::future::pending()).await?;
+        let disk = if finding.cause.keeps_store() { self.disk() } else { SimDisk::new() };
+        let store = disk.open_cutting(&cut_log_mark()).map_err(StartError::from)?;
+        store.write(cut_log_mark(), Durability::Synced).await.map_err(StartError::from)?;
+        self.replace_disk(disk, false);
+        self.stage.history().disks.entry(self.id).or_default().extend([DiskEvent::Replaced, DiskEvent::MayRejoin]);
+        Ok(())
     }
 
     fn parts(&self, stage: &Stage) -> Result<NodeParts<RecordedEngine>, StartFailure> {

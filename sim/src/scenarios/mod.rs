@@ -27,6 +27,7 @@
 //! | `rolled_back_sentinel` | the sentinel restarts with a disk image from before a RED that others know |
 //! | `rolling_upgrade` | nodes get a new build one by one, then the feature level is raised |
 //! | `damaged_log` | a power loss damages a node's log, and the node rejoins as a learner |
+//! | `quarantine` | a flipped byte and an old disk lead to quarantine and a rejoin, while landings go on |
 //! | `roster_change_in_partition` | a leader that is cut off is asked to remove a node, while the others add one |
 //! | `leader_is_replaced` | the leader is removed before a promoted node has caught up: another one leads |
 //! | `node_is_replaced` | people admit an agent, and a node in the place of a dead one; forged changes come between |
@@ -81,6 +82,7 @@ mod organism;
 mod parties;
 mod persons;
 mod play;
+mod quarantine;
 mod queue;
 mod random;
 mod recovery;
@@ -184,7 +186,7 @@ impl Scenario {
 }
 
 /// All scenarios.
-pub const ALL: [Scenario; 55] = [
+pub const ALL: [Scenario; 56] = [
     Scenario { name: "calm", nodes: 3, run: |world, _| Box::pin(calm(world)) },
     Scenario { name: "leader_killed", nodes: 3, run: |world, it| Box::pin(leaders::killed(world, it)) },
     Scenario { name: "split_votes", nodes: 3, run: |world, it| Box::pin(leaders::split_votes(world, it)) },
@@ -222,6 +224,7 @@ pub const ALL: [Scenario; 55] = [
     Scenario { name: "rolled_back_sentinel", nodes: 3, run: |world, _| Box::pin(parties::sentinel_rolled_back(world)) },
     Scenario { name: "rolling_upgrade", nodes: 3, run: |world, _| Box::pin(upgrades::rolling(world)) },
     Scenario { name: "damaged_log", nodes: 3, run: |world, _| Box::pin(rosters::damaged_log(world)) },
+    Scenario { name: "quarantine", nodes: 3, run: |world, _| Box::pin(quarantine::flipped_byte_and_old_disk(world)) },
     Scenario {
         name: "roster_change_in_partition",
         nodes: 5,

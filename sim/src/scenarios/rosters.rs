@@ -192,7 +192,7 @@ async fn join(world: &mut World, load: &Workload) -> Result<u64, Failure> {
     Ok(world.add())
 }
 
-async fn promote(world: &mut World, load: &Workload, node: u64) -> Result<(), Failure> {
+pub(super) async fn promote(world: &mut World, load: &Workload, node: u64) -> Result<(), Failure> {
     let is_done = change(world, load, RosterPayload::Promote(NodeId(node)));
     wait_until_done(world, &is_done, "the newcomer is promoted").await?;
     wait_until_membership_is_roster(world).await

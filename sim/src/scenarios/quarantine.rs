@@ -1,0 +1,116 @@
+//! Nodes with bad data go into quarantine, and an operator lets them rejoin. Landings go on meanwhile.
+
+use std::time::Duration;
+
+use redlatch_link::Role;
+use redlatch_link::nodes::CallError;
+use redlatch_proto::v1;
+use redlatch_raft::engine::{Durability, Engine, Family, SimDisk, WriteBatch};
+use redlatch_types::NodeId;
+use redlatch_types::records::Seat;
+
+use super::organism::{FREE_AGENT, START_TIMEOUT, STEP_TIMEOUT, final_counts, land, run_outside, wait_until_ready};
+use super::rosters::promote;
+use super::{expect, first_leader};
+use crate::faults::Fault;
+use crate::liveness::settle;
+use crate::organism::{OFFICER, node_name};
+use crate::parties::Parties;
+use crate::party_faults::all_parties;
+use crate::workload::{Counts, Workload};
+use crate::world::{Failure, World};
+
+/// How long an election may take, or the verifiers to learn a roster.
+const PAUSE: Duration = Duration::from_secs(5);
+
+/// One node gets a flipped byte, and later another one an old disk. At the end the cluster needs the votes of both.
+pub(super) async fn flipped_byte_and_old_disk(world: &mut World) -> Result<Counts, Failure> {
+    let parties = Parties::start_all(world);
+    let load = Workload::idle(world);
+    first_leader(world).await?;
+    wait_until_ready(world, &parties, &all_parties(), START_TIMEOUT).await?;
+    let old = world.seat(2).disk().copy();
+    land(world, &parties, &load, FREE_AGENT, "first").await?;
+    let flipped = with_flipped_byte(world, 1).await;
+    for (node, disk, reason, landings) in
+        [(1, flipped, "the store is damaged", ["second", "third"]), (2, old, "rolled_back", ["fourth", "fifth"])]
+    {
+        world.seat(node).enable_quarantine();
+        world.replace_disk(node, disk);
+        world.start(node);
+        restart_after_exit(world, node).await?;
+        let evidence = world.seat(node).disk().image();
+        expect_no_vote(world, 3).await?;
+        expect_quarantine(world, &load, node, reason).await?;
+        land(world, &parties, &load, FREE_AGENT, landings[0]).await?;
+        expect(world.seat(node).disk().image() == evidence, || "a store has changed in quarantine".to_owned())?;
+        rejoin(world, &load, node).await?;
+        expect_no_vote(world, 3).await?;
+        land(world, &parties, &load, FREE_AGENT, landings[1]).await?;
+        promote(world, &load, node).await?;
+        world.run(PAUSE).await?;
+    }
+    world.apply_fault(Fault::Kill(3));
+    land(world, &parties, &load, FREE_AGENT, "last").await?;
+    settle(world, &load, &[]).await?;
+    final_counts(&parties, &load)
+}
+
+/// A copy of a node's disk, in which one byte of one leaf is flipped.
+async fn with_flipped_byte(world: &World, node: u64) -> SimDisk {
+    let disk = world.seat(node).disk().copy();
+    let store = disk.open().expect("the copy is intact");
+    let mut rng = world.seed.rng("flipped byte");
+    let mut below = |count: usize| usize::try_from(rng.below(count as u64)).unwrap_or_default();
+    let mut leaves = store.scan(Family::Leaves, &[], &[0xff], usize::MAX).expect("the copy is readable");
+    let (key, mut leaf) = leaves.swap_remove(below(leaves.len()));
+    let at = below(leaf.len());
+    leaf[at] ^= 0xff;
+    let mut batch = WriteBatch::new();
+    batch.put(Family::Leaves, key, leaf);
+    store.write(batch, Durability::Synced).await.expect("the copy is writable");
+    disk
+}
+
+/// A real process replaces itself. A simulated one needs the world for that.
+async fn restart_after_exit(world: &mut World, node: u64) -> Result<(), Failure> {
+    world.until("the process ends", STEP_TIMEOUT, |world| world.seat(node).exit()).await?;
+    world.start(node);
+    world.run(PAUSE).await
+}
+
+/// Without this healthy node, the other two must commit nothing.
+async fn expect_no_vote(world: &mut World, healthy: u64) -> Result<(), Failure> {
+    world.apply_fault(Fault::Kill(healthy));
+    world.run(Duration::from_secs(1)).await?;
+    let applied = |world: &World| world.stage.history().entries.len();
+    let before = applied(world);
+    world.run(PAUSE).await?;
+    expect(applied(world) == before, || "a node that has lost data has counted for a majority".to_owned())?;
+    world.start(healthy);
+    world.run(PAUSE).await
+}
+
+/// The node gives its reason, and refuses a client that wants to end the quarantine.
+async fn expect_quarantine(world: &mut World, load: &Workload, node: u64, reason: &'static str) -> Result<(), Failure> {
+    let (nodes, name) = (load.nodes(Role::Client, OFFICER, None), node_name(node));
+    let answers = run_outside(world, async move {
+        let is_denied = matches!(nodes.end_quarantine(&name, PAUSE).await, Err(CallError::Denied(_)));
+        let (shown, is_quarantined) = nodes.shown_or_quarantined(&name, v1::ClusterRequest::default(), PAUSE).await;
+        is_denied && is_quarantined && format!("{shown:?}").contains(reason)
+    });
+    let stays = world.until("the node answers", STEP_TIMEOUT, |_| answers()).await?;
+    expect(stays, || format!("node {node} is not in quarantine with the reason `{reason}`"))
+}
+
+async fn rejoin(world: &mut World, load: &Workload, node: u64) -> Result<(), Failure> {
+    let nodes = load.nodes(Role::Operator, OFFICER, None);
+    world.spawn(async move {
+        // The end of the process may cut off the answer.
+        let _ = nodes.end_quarantine(&node_name(node), PAUSE).await;
+    });
+    restart_after_exit(world, node).await?;
+    let learns = |_: &World| (load.roster()?.node(NodeId(node))?.seat == Seat::Learner).then_some(());
+    world.until("the node is a learner", STEP_TIMEOUT, learns).await?;
+    world.run(PAUSE).await
+}
