@@ -8,6 +8,7 @@
 
 mod credentials;
 mod destination;
+pub mod sealed;
 
 use std::fs::{self, DirBuilder, File, Metadata, OpenOptions, Permissions};
 use std::io::{self, Read, Write};
@@ -151,6 +152,9 @@ impl ProcessError for FileError {
             FileError::NotRegular { .. } => Some("name a regular file".into()),
             FileError::NotPrivate { .. } => Some("write it to another filesystem".into()),
             FileError::TooLarge { .. } => Some("check that this is the right file".into()),
+            FileError::Io { verb: sealed::UNSEAL, .. } => {
+                Some("it opens only for root, on its own host, after the same boot: see docs/operate/boot.md".into())
+            }
             FileError::Missing { .. } | FileError::Io { .. } => None,
         }
     }
@@ -384,6 +388,9 @@ fn notice_for_slow_input(path: &Path) -> Option<WaitNotice> {
 /// [`FileError::TooOpen`] if group or others have any permission, [`FileError::Missing`], [`FileError::Io`].
 pub fn read_private(path: &Path) -> Result<Zeroizing<Vec<u8>>, FileError> {
     let _notice = notice_for_slow_input(path);
+    if sealed::replaces(path) {
+        return sealed::open(&sealed::path_of(path));
+    }
     let file = File::open(path).map_err(FileError::io("read", path))?;
     // Check the open file, because its name may lead to another file by now.
     let metadata = file.metadata().map_err(FileError::io("read", path))?;

@@ -11,6 +11,7 @@ use std::{fs, io};
 
 use redlatch_client::environment;
 use redlatch_link::config::ENV_PREFIX;
+use redlatch_link::file::sealed;
 use redlatch_link::{setup, world};
 use redlatch_types::records::OrganismKind;
 use rustix::process::{Pid, Signal, geteuid, kill_process_group};
@@ -31,6 +32,7 @@ mount -n -t tmpfs tmpfs /dev/shm
 while [ "$1" != -- ]; do
     case $1 in
         key) install -m 400 -o "$user" -- "$2" "$3" ;;
+        sealed) (umask 277; systemd-creds decrypt --name= -- "$2" - >"$3"); chown "$user" "$3" ;;
         bind) [ ! -e "$2" ] || mount -n --bind -o ro -- "$2" "$3" ;;
     esac
     shift 3
@@ -93,9 +95,11 @@ impl Account {
         command.args([unit.user, unit.group].map(|it| it.to_string()));
         for (number, (variable, file)) in keys.iter().enumerate() {
             command.env(variable, file);
-            if unit.passes_keys && belongs_to_root(file) {
+            let (kind, file) =
+                if sealed::replaces(file) { ("sealed", sealed::path_of(file)) } else { ("key", file.clone()) };
+            if unit.passes_keys && belongs_to_root(&file) {
                 let copy = format!("/dev/shm/{number}.key");
-                command.arg("key").arg(file).arg(&copy).env(variable, copy);
+                command.arg(kind).arg(file).arg(&copy).env(variable, copy);
             }
         }
         for (source, target) in &unit.binds {

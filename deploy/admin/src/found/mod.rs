@@ -27,6 +27,7 @@ pub mod renew;
 mod requests;
 #[cfg(test)]
 pub(crate) mod samples;
+pub mod seal;
 mod sign;
 pub(crate) mod start;
 mod system;

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use redlatch_admin::found::seal;
 use redlatch_client::answer::NewKey;
 use redlatch_client::propose::{Change, verifiers};
 use redlatch_link::{keys, world};
@@ -19,6 +20,10 @@ pub(crate) enum KeyCommand {
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
     },
+    /// Seal the signing keys of this host's party to its TPM, and delete their plain files. A changed boot cannot open them.
+    Seal(seal::Seal),
+    /// Store sealed keys as plain files again.
+    Unseal(seal::Place),
     /// Show the quorum's key and the four verifiers that hold it.
     Status,
     /// Propose that the four verifiers create a new key. The shares of the old key become void.
@@ -56,6 +61,8 @@ pub(crate) struct Replace {
 pub(crate) async fn run(command: KeyCommand, common: &Common) -> Done {
     match command {
         KeyCommand::New { out } => new(&out, common.output),
+        KeyCommand::Seal(request) => Ok(written(&seal::seal(&request)?)),
+        KeyCommand::Unseal(place) => Ok(written(&seal::unseal(&place)?)),
         KeyCommand::Status => status(common).await,
         KeyCommand::Dkg { proposal } => proposal.submit(&Change::NewQuorumKey, common).await,
         KeyCommand::Replace(it) => {
@@ -69,6 +76,15 @@ pub(crate) async fn run(command: KeyCommand, common: &Common) -> Done {
             it.proposal.submit(&change, common).await
         }
     }
+}
+
+/// Names the files, and returns the exit code.
+fn written(files: &[PathBuf]) -> u8 {
+    for file in files {
+        output::note(&format!("wrote {}", file.display()));
+    }
+    output::note("next: restart the service, which then reads these files");
+    0
 }
 
 fn new(out: &Path, format: Format) -> Done {

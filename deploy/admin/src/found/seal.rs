@@ -1,0 +1,125 @@
+//! Seals the keys of a node, verifier, sentinel or actuator to the TPM of its host, and undoes that.
+//!
+//! ```text
+//!   seal and open each key ─▶ KEY.sealed ─▶ the unit's drop-in ─▶ reload systemd ─▶ delete KEY
+//! ```
+//!
+//! The service can start after each step, and a repeated command continues.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::{fs, io};
+
+use clap::{Args, ValueEnum};
+use redlatch_client::Failure;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, Access, FileError, sealed};
+
+use super::enrolment::PartyRole;
+use super::system::run;
+
+const UNITS: &str = "/etc/systemd/system";
+
+/// Where a party has its keys and its unit.
+#[derive(Args)]
+pub struct Place {
+    /// Folder of the party, as given to `redlatch enrol`.
+    #[arg(long, value_name = "DIR", default_value = "/etc/redlatch")]
+    pub folder: PathBuf,
+    /// Folder with the drop-ins of systemd's units.
+    #[arg(long, value_name = "DIR", default_value = UNITS)]
+    pub units: PathBuf,
+}
+
+/// Options of `redlatch key seal`.
+#[derive(Args)]
+pub struct Seal {
+    /// Registers of the TPM whose measurements must stay the same, from 0 to 15, such as 4+7.
+    #[arg(long, required = true, value_delimiter = '+', value_parser = clap::value_parser!(u8).range(..16))]
+    pub pcrs: Vec<u8>,
+    /// Keep the plain files too, to try a reboot.
+    #[arg(long)]
+    pub keep: bool,
+    /// The party.
+    #[command(flatten)]
+    pub place: Place,
+}
+
+/// The secrets of a party, as its unit loads them.
+struct Secrets {
+    /// Name of each credential, and its plain file.
+    files: Vec<(String, PathBuf)>,
+    drop_in: PathBuf,
+}
+
+impl Place {
+    fn secrets(&self) -> Result<Secrets, Failure> {
+        let keys = self.folder.canonicalize().map_err(FileError::io("read", &self.folder))?.join("keys");
+        let party = String::from_utf8_lossy(&file::read_file(&keys.join("party"))?).into_owned();
+        let role = party.split_once('/').and_then(|(role, _)| PartyRole::from_str(role, false).ok());
+        let role = role.filter(|it| it.has_seat()).ok_or_else(|| {
+            Failure::new(ExitCode::Usage, format!("the keys of {party} cannot be sealed"))
+                .hint("name the --folder of a node, verifier, sentinel or actuator")
+        })?;
+        let signing = role.key_names().iter().map(|it| (format!("{it}.key"), keys.join(format!("{it}.key"))));
+        let share = (role == PartyRole::Verifier).then(|| ("share".to_owned(), keys.join("share.passphrase")));
+        // systemd reads this name after beside-a-node.conf, which resets the credentials.
+        let drop_in = self.units.join(format!("redlatch-{role}.service.d/sealed.conf"));
+        Ok(Secrets { files: signing.chain(share).collect(), drop_in })
+    }
+
+    fn reload(&self) -> Result<(), Failure> {
+        match self.units == Path::new(UNITS) && Path::new("/run/systemd/system").exists() {
+            true => run(Command::new("systemctl").arg("daemon-reload"), b""),
+            false => Ok(()),
+        }
+    }
+}
+
+/// Seals the keys to the present measurements, also if they are sealed already. Returns the sealed files.
+///
+/// # Errors
+/// [`Failure`] without a change, if the TPM cannot seal and open every key.
+pub fn seal(request: &Seal) -> Result<Vec<PathBuf>, Failure> {
+    let Secrets { files, drop_in } = request.place.secrets()?;
+    let contents = files.iter().map(|(name, plain)| sealed::seal(plain, name, &request.pcrs));
+    let contents: Vec<Vec<u8>> = contents.collect::<Result<_, _>>()?;
+    let mut text = "# From `redlatch key seal`. Each line replaces a credential of the unit.\n[Service]\n".to_owned();
+    for ((name, plain), content) in files.iter().zip(contents) {
+        let path = sealed::path_of(plain);
+        file::replace_file(&path, &content, Access::Private)?;
+        text.push_str(&format!("LoadCredentialEncrypted={name}:{}\n", path.display()).replace('%', "%%"));
+    }
+    run(Command::new("install").arg("-d").args(drop_in.parent()), b"")?;
+    drop_in.parent().map_or(Ok(()), file::sync_folder)?;
+    file::replace_file(&drop_in, text.as_bytes(), Access::Public)?;
+    request.place.reload()?;
+    if !request.keep {
+        files.iter().try_for_each(|(_, plain)| remove(plain))?;
+    }
+    Ok(files.iter().map(|(_, plain)| sealed::path_of(plain)).collect())
+}
+
+/// Stores the keys as plain files again, and returns these. Needs no TPM for a plain file that exists.
+///
+/// # Errors
+/// [`Failure`] if a key does not open. All sealed files then stay.
+pub fn unseal(place: &Place) -> Result<Vec<PathBuf>, Failure> {
+    let Secrets { files, drop_in } = place.secrets()?;
+    for (_, plain) in &files {
+        file::replace_file(plain, &file::read_private(plain)?, Access::Private)?;
+    }
+    remove(&drop_in)?;
+    place.reload()?;
+    files.iter().try_for_each(|(_, plain)| remove(&sealed::path_of(plain)))?;
+    Ok(files.into_iter().map(|(_, plain)| plain).collect())
+}
+
+/// Deletes a file durably, if it exists.
+fn remove(path: &Path) -> Result<(), FileError> {
+    match fs::remove_file(path) {
+        Ok(()) => file::sync_folder(path),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(FileError::io("delete", path)(error)),
+    }
+}

@@ -1,0 +1,67 @@
+//! Seals private files to this host's TPM and its boot measurements, with `systemd-creds`.
+//!
+//! `FILE.sealed` takes the place of `FILE`. The service manager opens it for a service. [`super::read_private`] opens it
+//! for root's commands, such as `doctor` and `config check`.
+
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
+
+use zeroize::Zeroizing;
+
+use super::FileError;
+
+/// The verb in the error about a sealed file that does not open.
+pub(super) const UNSEAL: &str = "unseal";
+/// The empty name accepts a credential of any name.
+const DECRYPT: [&str; 2] = ["decrypt", "--name="];
+
+/// The name of the sealed form of a file.
+pub fn path_of(plain: &Path) -> PathBuf {
+    super::beside(plain, ".sealed")
+}
+
+/// Whether only the sealed form of a file exists.
+pub fn replaces(plain: &Path) -> bool {
+    !plain.exists() && path_of(plain).exists()
+}
+
+/// Returns the secret in a sealed file. The error is never [`FileError::Missing`], because callers generate a missing key.
+pub(super) fn open(sealed: &Path) -> Result<Zeroizing<Vec<u8>>, FileError> {
+    let opened = std::fs::read(sealed).and_then(|it| filter(&DECRYPT, &it));
+    opened.map(|it| Zeroizing::new(it.stdout)).map_err(FileError::io(UNSEAL, sealed))
+}
+
+/// Returns the sealed form of a private file, as the credential `name`. It opens only while these registers of the TPM
+/// have their present values.
+///
+/// # Errors
+/// [`FileError`] also if systemd only prints a notice, as it does about registers that hold no measurement.
+pub fn seal(plain: &Path, name: &str, registers: &[u8]) -> Result<Vec<u8>, FileError> {
+    let secret = super::read_private(plain)?;
+    let registers = Vec::from_iter(registers.iter().map(u8::to_string)).join("+");
+    let encrypt = ["encrypt", "--with-key=tpm2", &format!("--tpm2-pcrs={registers}"), &format!("--name={name}")];
+    let checked = filter(&encrypt, &secret).and_then(|sealed| {
+        if !sealed.stderr.is_empty() {
+            return Err(reported(&sealed));
+        }
+        let opened = Zeroizing::new(filter(&DECRYPT, &sealed.stdout)?.stdout);
+        (opened == secret).then_some(sealed.stdout).ok_or_else(|| io::Error::other("it opens as another secret"))
+    });
+    checked.map_err(FileError::io("seal", plain))
+}
+
+/// Passes bytes through `systemd-creds`, which reads all input before it writes.
+fn filter(arguments: &[&str], input: &[u8]) -> io::Result<Output> {
+    let mut command = Command::new("systemd-creds");
+    command.args(arguments).args(["-", "-"]).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.envs([("SYSTEMD_LOG_LEVEL", "notice"), ("SYSTEMD_LOG_TARGET", "console"), ("TSS2_LOG", "all+none")]);
+    let mut child = command.spawn().map_err(|it| io::Error::other(format!("cannot run systemd-creds: {it}")))?;
+    let written = child.stdin.take().map_or(Ok(()), |mut it| it.write_all(input));
+    let output = child.wait_with_output()?;
+    if output.status.success() { written.map(|()| output) } else { Err(reported(&output)) }
+}
+
+fn reported(output: &Output) -> io::Error {
+    io::Error::other(format!("systemd-creds says: {}", String::from_utf8_lossy(&output.stderr).trim()))
+}
