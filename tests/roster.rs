@@ -3,6 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
+use std::io::Write;
+
 use redlatch_tests::cluster::STEP_TIMEOUT;
 use redlatch_tests::organism::Organism;
 use redlatch_tests::{binary, eventually};
@@ -190,6 +192,80 @@ fn promote(organism: &mut Organism, node: &'static str) {
     let approved = organism.approve("approver", &promotion);
     assert_eq!(approved.json()["stage"], "in_force", "{approved:#?}");
     organism.wait_ready(node);
+}
+
+/// Waits until `status` names a refused build of this party as a reason why nothing lands.
+#[track_caller]
+fn await_refused(organism: &Organism, party: &str) {
+    eventually(&format!("{party} is refused"), STEP_TIMEOUT, || {
+        let status = organism.status();
+        let mut problems = status["problems"].as_array()?.iter();
+        let problem = problems.find(|it| it["party"] == party && it["effect"] == "unavailable")?;
+        problem["text"].as_str()?.contains("boot policy").then_some(())
+    });
+}
+
+fn one_listed_node_takes_the_lead_and_cannot_land_alone(organism: &mut Organism) {
+    let other = organism.organism_folder().join("other-build");
+    std::fs::copy(binary("redlatch-node"), &other).expect("copied");
+    std::fs::File::options().append(true).open(&other).and_then(|mut it| it.write_all(b"other")).expect("changed");
+    organism.propose_and_approve(&["builds", "--only", "--node", &other.display().to_string()]);
+    organism.stop("n1");
+    let mut command = std::process::Command::new(other);
+    command.args(organism.command_of("n1").get_args());
+    organism.spawn("n1", &mut command);
+    eventually("n1 leads", STEP_TIMEOUT, || (organism.status()["nodes"][0]["role"] == "leader").then_some(()));
+    let head = organism.head();
+    organism.land(&organism.commit("refused"), 60).assert_exit(REFUSED, &["not_outstanding"]);
+    assert_eq!(organism.head(), head);
+}
+
+#[test]
+fn refused_builds_still_stop_roll_back_reset_and_list_a_build() {
+    let mut organism = Organism::start("boot-policy");
+    let [node, verifier] = ["redlatch-node", "redlatch-verifier"].map(|it| binary(it).display().to_string());
+    let listing = ["builds", "--node", &node, "--verifier", &verifier];
+    organism.propose_and_approve(&listing);
+    let [draft, act, root] =
+        ["act.toml", "act", "authority/root.key"].map(|it| organism.organism_folder().join(it).display().to_string());
+    eventually("the roster is proven, and the act is drafted", STEP_TIMEOUT, || {
+        let drafted =
+            organism.tool(&["root", "draft", "--boot-policy", "refuse", "--reason", "strict", "--out", &draft]);
+        (drafted.code == Some(0)).then_some(())
+    });
+    let signed = organism.tool(&["root", "sign", &draft, "--key", &root, "--out", &act, "--yes"]);
+    signed.assert_exit(0, &["(refuses", "unlisted builds)"]);
+    organism.tool(&["root", "bring", &act]).assert_exit(0, &[]);
+    organism.reopen(&["sentinel", "actuator", "v1", "v2", "v3", "v4"], "a new boot policy");
+    organism.promote_step_by_step("agent");
+    let kept = organism.commit("kept");
+    organism.land(&kept, 60).assert_exit(0, &[]);
+    organism.land(&organism.commit("undone"), 60).assert_exit(0, &[]);
+    let frozen = organism.last_leaf("frozen").expect("a landing");
+    let scope = format!("intent:{}", frozen["fields"]["intent"].as_str().expect("a digest"));
+
+    one_listed_node_takes_the_lead_and_cannot_land_alone(&mut organism);
+
+    organism.propose_and_approve(&["builds", "--only", "--node", "any", "--verifier", &"ab".repeat(32)]);
+    for (party, name) in [("node/n1", "n1"), ("verifier/v1", "v1")] {
+        organism.stop(name);
+        organism.start_again(name);
+        await_refused(&organism, party);
+    }
+    let watch = organism.watch();
+    organism
+        .tool(&["red", "raise", "--scope", &scope, "--verb", "rollback", "--reason", "a drill"])
+        .assert_exit(0, &[]);
+    organism.wait_until_stops_end("every build is refused");
+    eventually("the rollback is done", STEP_TIMEOUT, || {
+        (organism.status()["rollbacks"][0]["state"] == "done").then_some(())
+    });
+    assert_eq!(organism.head(), Some(kept));
+
+    organism.propose_and_approve(&["reset", "--cause", "the drill is over"]);
+    organism.propose_and_approve(&listing);
+    organism.wait_until_green();
+    watch.stop();
 }
 
 /// Waits until an agent's `status` names exactly these parties, and the metrics count as many.

@@ -34,7 +34,9 @@ use std::time::Duration;
 
 use redlatch_journal::authority::{EffectStage, IntentStage, TransactionStage};
 use redlatch_journal::{Authority, Command, decide};
+use redlatch_link::build_id::build_id;
 use redlatch_link::world::{self, JoinHandle, Monotonic};
+use redlatch_model::builds;
 use redlatch_raft::engine::Engine;
 use redlatch_raft::proposal_queues::{Class, Committed, ProposeError};
 use redlatch_service::logs::INTENT_ID;
@@ -244,7 +246,9 @@ fn update_pauses(paused: &mut PausedSteps, ended: BTreeMap<IntentDigest, Due>, d
 /// time.
 fn due(authority: &Authority, support: &Support) -> BTreeMap<IntentDigest, Due> {
     let now = authority.clock.state_time;
-    let live = authority.unfinished_intents();
+    // A refused build still changes the organism. Otherwise persons could neither reset a stop nor list a build.
+    let is_refused = builds::refuses_node(authority, build_id());
+    let live = authority.unfinished_intents().filter(|(_, it)| !(is_refused && it.intent.action.is_external()));
     live.filter_map(|(digest, it)| {
         let due = match &it.stage {
             IntentStage::Frozen => {

@@ -1,11 +1,13 @@
-//! Whether this node could do a leader's work: it has space for new work, and it reaches the
-//! sentinel and enough verifiers. A leader that cannot hands over to a node that can.
+//! Whether this node could do a leader's work: the boot policy allows its build, it has space for new work, and it
+//! reaches the sentinel and enough verifiers. A leader that cannot hands over to a node that can.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 
 use futures::FutureExt;
 use futures::future::join_all;
+use redlatch_link::build_id::build_id;
+use redlatch_model::builds;
 use redlatch_raft::engine::Engine;
 use redlatch_types::limits::GROUP_SIGNERS;
 use redlatch_types::records::RosterVerifier;
@@ -33,7 +35,8 @@ async fn is_fit<E: Engine>(node: Weak<NodeContext<E>>) -> Option<bool> {
     let (has_sentinel, reached) = futures::join!(parties.reaches(&Party::Sentinel), join_all(probes));
     let reached = verifiers.iter().zip(reached).filter(|(_, it)| *it);
     let has_quorum = can_decide(reached.map(|(verifier, _)| verifier));
-    Some(has_sentinel && has_quorum && context.disk.full().is_none())
+    let is_refused = context.raft.read(|state| builds::refuses_node(&state.authority, build_id()));
+    Some(!is_refused && has_sentinel && has_quorum && context.disk.full().is_none())
 }
 
 /// A decision needs verifiers of three failure domains.

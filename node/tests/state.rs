@@ -10,10 +10,11 @@ use redlatch_journal::registry::APPROVAL_LEVEL;
 use redlatch_journal::{Command, admit};
 use redlatch_kit::{self as world, MAIN, Outbox, START, World};
 use redlatch_model::deadlines::is_tick_due;
-use redlatch_model::gates;
+use redlatch_model::{builds, gates};
 use redlatch_node::drivers::void_transactions;
 use redlatch_node::pending_reds::PendingReds;
 use redlatch_node::view::{self, StatusQuery};
+use redlatch_types::builds::BootPolicy;
 use redlatch_types::command::RawCommand;
 use redlatch_types::limits::{DAY_MS, MOVED_REFS_MAX, PROOF_TEST_AGE_MS_MAX, SCOPE_LEVEL};
 use redlatch_types::records::{
@@ -40,6 +41,24 @@ fn segment(command: &RawCommand) -> Vec<RedEntry> {
     match admit(&command.to_canonical()) {
         Ok(Command::LatchRed(segment)) => segment,
         other => panic!("not a segment: {other:?}"),
+    }
+}
+
+#[test]
+fn a_build_that_the_boot_policy_refuses_confirms_no_claim() {
+    let mut world = World::new();
+    let claimed = StatusV1 { effect: EffectState::Claimed, ..status(&world, None, &nothing_held()) };
+    let listed = Digest::of(b"listed");
+    for (policy, build, effect) in [
+        (BootPolicy::Alarm, "unknown".to_owned(), EffectState::Claimed),
+        (BootPolicy::Refuse, listed.to_string(), EffectState::Claimed),
+        (BootPolicy::Refuse, "unknown".to_owned(), EffectState::NotAsked),
+    ] {
+        let governance = world.state.authority.governance.as_mut().unwrap();
+        governance.kernel.verified_boot_policy_digest = policy.digest();
+        governance.roster.builds.nodes = vec![listed];
+        let signable = builds::signable(&world.state.authority, &build, claimed.clone());
+        assert_eq!(signable, StatusV1 { effect, ..claimed.clone() });
     }
 }
 

@@ -28,6 +28,7 @@ use redlatch_ballot::messages::{BallotPacketV1, PublicKeyPackageV1, SigningPacka
 use redlatch_ballot::records::BallotRecordV1;
 use redlatch_ballot::verifier::{Answer, CommitmentRequest, Evaluation};
 use redlatch_ballot::{FrozenIntent, KeyShare, Next, Refused, Terms, Verifier, VerifierEffect};
+use redlatch_link::build_id::build_id;
 use redlatch_link::follow::Trust;
 use redlatch_link::world;
 use redlatch_service::alarm::Stopping;
@@ -35,6 +36,8 @@ use redlatch_service::failpoint;
 use redlatch_service::logs::INTENT_ID;
 use redlatch_service::store::Store;
 use redlatch_service::stored_state::StoredState;
+use redlatch_types::builds::{BootPolicy, Listing};
+use redlatch_types::in_force::InForceV1;
 use redlatch_types::records::{ConstitutionV1, FindingsV1, SealSheetV1, Text};
 use redlatch_types::{Canonical, Digest, IntentDigest, Name, Refusal, VerifierId};
 use tokio::sync::Mutex;
@@ -114,6 +117,8 @@ pub(crate) struct Signer<S> {
     counted: AtomicBool,
     /// The sentinel's outbox lacks a RED that this verifier remembers.
     outbox_differs: AtomicBool,
+    /// The proven boot policy refuses this build.
+    is_build_refused: AtomicBool,
     /// The locks of each intent with a running ballot call.
     in_progress: std::sync::Mutex<BTreeMap<IntentDigest, Arc<IntentLocks>>>,
     /// Intents that are being evaluated.
@@ -167,6 +172,7 @@ impl<S: Store> Signer<S> {
             confirmed: AtomicBool::new(false),
             counted: AtomicBool::new(false),
             outbox_differs: AtomicBool::new(false),
+            is_build_refused: AtomicBool::new(false),
             in_progress: std::sync::Mutex::new(BTreeMap::new()),
             active_evaluations: Arc::default(),
             advice: AdviceMemory::new(),
@@ -190,6 +196,7 @@ impl<S: Store> Signer<S> {
 
     /// Applies new terms, with the share of the quorum key if the store has one.
     pub(crate) async fn adopt(&self, trust: &Trust, terms: Terms, share: Option<KeyShare>) {
+        self.compare_build(trust.in_force());
         self.policy.follow(trust.policy());
         if let Ok(mut state) = self.state.lock().await {
             state.public = share.as_ref().map(|it| it.public().clone());
@@ -207,6 +214,26 @@ impl<S: Store> Signer<S> {
     pub(crate) async fn public_key_package(&self) -> Option<PublicKeyPackageV1> {
         let state = self.state.lock().await.ok()?;
         state.public.clone()
+    }
+
+    /// Compares this build with the proven list: before the verifier serves, and after each change.
+    fn compare_build(&self, InForceV1 { roster, kernel, .. }: &InForceV1) {
+        let build = build_id().parse().unwrap_or(Digest::ZERO);
+        let seat = roster.verifiers.iter().find(|it| it.verifier_id == self.verifier_id);
+        let listing = seat.map_or(Listing::Unlisted, |it| roster.builds.of_verifier(it, &build));
+        let is_refused = BootPolicy::of(kernel).refuses(listing);
+        self.is_build_refused.store(is_refused, Ordering::Release);
+        if is_refused || listing == Listing::Unlisted {
+            tracing::warn!(%build, is_refused, "this build is not listed: install a listed one, or run `redlatch propose builds`");
+        }
+    }
+
+    /// A refused build neither votes nor advises. It still witnesses, because the proof of a new list needs witnesses.
+    fn check_build(&self) -> Result<(), VoteError> {
+        match self.is_build_refused.load(Ordering::Acquire) {
+            true => Err(VoteError::Unavailable("the boot policy refuses the build of this verifier")),
+            false => Ok(()),
+        }
     }
 
     /// The only repositories that this verifier can judge. `None` if it can judge all.
@@ -423,6 +450,7 @@ impl<S: Store> Signer<S> {
 
     /// Refuses to sign before peers and journal have confirmed that this is the latest boot.
     fn check_may_sign(&self) -> Result<(), VoteError> {
+        self.check_build()?;
         self.check_boot_confirmed()?;
         if self.counted.load(Ordering::Acquire) {
             Ok(())

@@ -19,6 +19,18 @@ fn freeze_landing(world: &mut World) -> IntentDigest {
 }
 
 #[test]
+fn a_build_that_the_boot_policy_refuses_moves_no_landing_forward() {
+    let mut world = World::new();
+    freeze_landing(&mut world);
+    for (listed, steps) in [(Digest::of(b"other"), 0), (build_id().parse().unwrap(), 1)] {
+        let governance = world.state.authority.governance.as_mut().unwrap();
+        governance.kernel.verified_boot_policy_digest = redlatch_types::builds::BootPolicy::Refuse.digest();
+        governance.roster.builds.nodes = vec![listed];
+        assert_eq!(due_steps(&world).len(), steps);
+    }
+}
+
+#[test]
 fn a_frozen_quorum_intent_needs_a_ballot_until_it_expires() {
     let mut world = World::new();
     let digest = freeze_landing(&mut world);

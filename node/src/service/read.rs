@@ -4,8 +4,9 @@
 
 use std::time::Duration;
 
+use redlatch_link::build_id::build_id;
 use redlatch_link::world;
-use redlatch_model::gates;
+use redlatch_model::{builds, gates};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_raft::engine::Engine;
@@ -69,7 +70,7 @@ pub(super) async fn status<E: Engine>(
         let pending_reds = context.pending_reds.scopes(&state.authority);
         let size = state.log.frontier.size();
         let status = view::status(&state.authority, size, node_id, question, &pending_reds)?;
-        Some((state.authority.scope()?, status))
+        Some((state.authority.scope()?, builds::signable(&state.authority, build_id(), status)))
     });
     let (scope, status) =
         signed.ok_or_else(|| NoAnswer::Unavailable.status("the journal has no genesis yet; try again later"))?;

@@ -4,7 +4,7 @@
 use crate::bytes::Digest;
 use crate::ids::Name;
 use crate::pins::any_build;
-use crate::records::{AddedPinV1, BuildsV1, PinnedParty, RosterV1, RosterVerifier};
+use crate::records::{AddedPinV1, BuildsV1, PinnedParty, RosterV1, RosterVerifier, SafetyKernelV1};
 
 /// Most builds on one list.
 pub const BUILDS_MAX: usize = 1_024;
@@ -57,6 +57,38 @@ impl Listing {
             _ if list.contains(build) => Listing::Listed,
             _ => Listing::Unlisted,
         }
+    }
+}
+
+/// What a node or verifier does if its own build is not listed. The kernel has the digest of this policy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BootPolicy {
+    /// It goes on working.
+    Alarm,
+    /// It permits no effect. It still does its part of a stop.
+    Refuse,
+}
+
+impl BootPolicy {
+    /// The policy of a kernel. Earlier builds accepted any digest, so an unknown one is [`BootPolicy::Alarm`].
+    pub fn of(kernel: &SafetyKernelV1) -> BootPolicy {
+        match kernel.verified_boot_policy_digest == BootPolicy::Refuse.digest() {
+            true => BootPolicy::Refuse,
+            false => BootPolicy::Alarm,
+        }
+    }
+
+    /// The digest in the kernel.
+    pub fn digest(self) -> Digest {
+        match self {
+            BootPolicy::Alarm => Digest::of(b"genesis signature, kernel and constitution"),
+            BootPolicy::Refuse => Digest::of(b"genesis signature, kernel, constitution and listed builds"),
+        }
+    }
+
+    /// Whether it refuses a build. A missing list allows nothing (M1-I8), so only the root can end the policy.
+    pub fn refuses(self, listing: Listing) -> bool {
+        self == BootPolicy::Refuse && listing != Listing::Listed
     }
 }
 
@@ -134,6 +166,13 @@ fn add(pins: &mut Vec<Digest>, latest: Digest, added: &AddedPinV1) -> Option<()>
 mod tests {
     use super::*;
     use crate::bytes::Bytes;
+
+    #[test]
+    fn the_refusing_boot_policy_allows_only_a_listed_build() {
+        let all = [Listing::Listed, Listing::Unlisted, Listing::Unknown, Listing::NoList];
+        assert_eq!(all.map(|it| BootPolicy::Refuse.refuses(it)), [false, true, true, true]);
+        assert_eq!(all.map(|it| BootPolicy::Alarm.refuses(it)), [false; 4]);
+    }
 
     #[test]
     fn a_list_only_adds_if_it_keeps_every_build() {

@@ -69,6 +69,7 @@ impl AdviceMemory {
 impl<S: Store> Signer<S> {
     /// Returns the findings on an intent that persons decide. Refuses every other intent.
     pub(crate) async fn advise(&self, intent: &[u8], receipt: &str) -> Result<Advice, VoteError> {
+        self.check_build()?;
         let policy = self.policy.now();
         let frozen = freeze::frozen(&policy, receipt, intent).map_err(|error| {
             tracing::warn!(%error, "refused advice: the freeze of the intent is not proven");

@@ -7,6 +7,7 @@ use redlatch_types::records::{FindingsV1, SovereignActionIntentV1, VoteVerdict};
 use redlatch_types::{Canonical, IntentDigest};
 use tokio::task::JoinSet;
 
+use crate::node::Journal;
 use crate::quorum::{Client, NAMES, Quorum, packet};
 
 /// Intents that a verifier evaluates for advice at the same time.
@@ -16,6 +17,21 @@ async fn advice(client: &mut Client, intent: &SovereignActionIntentV1, receipt: 
     let request = v1::AdviseRequest { intent: intent.to_canonical(), freeze_receipt: receipt.to_owned() };
     let answer = client.advise(request).await.unwrap();
     answer.into_inner().result.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_build_that_the_boot_policy_refuses_neither_advises_nor_votes() {
+    let mut quorum = Quorum::of(Journal::refusing_builds(redlatch_types::limits::PROOF_LEVEL - 1)).await;
+    quorum.start("v1").await.unwrap();
+    let mut client = quorum.client(Role::Node, "n1", "v1");
+    for refusal in [
+        client.advise(v1::AdviseRequest::default()).await.unwrap_err(),
+        client.ballot(v1::BallotRequest::default()).await.unwrap_err(),
+        client.open(v1::OpenRequest::default()).await.unwrap_err(),
+        client.sign(v1::SignRequest::default()).await.unwrap_err(),
+    ] {
+        assert!(refusal.message().contains("boot policy"), "{refusal}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -28,7 +28,23 @@ impl Journal {
     /// From [`redlatch_journal::registry::PROOF_LEVEL`] on, decisions need a proven stop path, which these tests do not
     /// have.
     pub(crate) fn at_level(feature_level: u64) -> Journal {
-        let cluster = Cluster::new(genesis_at(numbered_parties(), feature_level));
+        Journal::of(genesis_at(numbered_parties(), feature_level))
+    }
+
+    /// A journal whose boot policy refuses every build, because none is listed.
+    pub(crate) fn refusing_builds(feature_level: u64) -> Journal {
+        let mut genesis = genesis_at(numbered_parties(), feature_level);
+        genesis.kernel.verified_boot_policy_digest = builds::BootPolicy::Refuse.digest();
+        genesis.constitution.safety_kernel_digest = genesis.kernel.digest();
+        genesis.grants.clear();
+        genesis.activations.truncate(1);
+        genesis.activations[0].safety_kernel_digest = genesis.kernel.digest();
+        genesis.activations[0].target_constitution_digest = genesis.constitution.digest();
+        Journal::of(genesis)
+    }
+
+    fn of(genesis: GenesisV1) -> Journal {
+        let cluster = Cluster::new(genesis);
         cluster.lock().before_command = |shared, _, _, _| tick(&mut shared.world);
         Journal { cluster }
     }

@@ -156,7 +156,11 @@ impl Quorum {
 
     /// Like [`Quorum::new`], at another feature level.
     pub(crate) async fn at_level(feature_level: u64) -> Quorum {
-        let journal = Journal::at_level(feature_level);
+        Quorum::of(Journal::at_level(feature_level)).await
+    }
+
+    /// Like [`Quorum::new`], with this journal.
+    pub(crate) async fn of(journal: Journal) -> Quorum {
         let organism = journal.genesis().organism_id();
         let authority = Identities::new(organism, 3, &NAMES);
         let nodes = journal.cluster.serve_all(3, &authority, &[Role::Verifier]).await;

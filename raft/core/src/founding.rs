@@ -9,6 +9,7 @@
 
 use std::collections::BTreeSet;
 
+use redlatch_types::builds::BootPolicy;
 use redlatch_types::limits::QUEUE_LEVEL;
 use redlatch_types::records::{
     ActorKind, AttestationClass, AutonomyActivationReceiptV1, AutonomyGrantV1, CANONICALIZATION_VERSION, CheckV1,
@@ -97,7 +98,7 @@ fn kernel(terms: &Terms) -> SafetyKernelV1 {
         verifier_binary_digest: Digest::of(&builds.to_canonical()),
         canonicalization_version: CANONICALIZATION_VERSION,
         pinned_external_root_key: terms.root,
-        verified_boot_policy_digest: Digest::of(b"genesis signature, kernel and constitution"),
+        verified_boot_policy_digest: BootPolicy::Alarm.digest(),
         immutable_invariants_digest: Digest::of(b"M1-I1..36, M1-L1..16"),
         minimum_verifier_seats: 4,
         minimum_quorum_threshold: 3,

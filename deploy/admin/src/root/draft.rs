@@ -10,7 +10,8 @@ use redlatch_client::propose::subject::Subject;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::{file, text};
 use redlatch_terminal::{pasted, proposal};
-use redlatch_types::limits::{APPROVAL_LEVEL, FOUNDED_RULE_LEVEL};
+use redlatch_types::builds::BootPolicy;
+use redlatch_types::limits::{APPROVAL_LEVEL, FOUNDED_RULE_LEVEL, SCOPE_LEVEL};
 use redlatch_types::records::{
     ActorKind, AttestationClass, ClientIdentityV1, HumanKeyV1, PinnedParty, ReplacedPersonsV1, RootActV1, RosterV1,
     SafetyKernelV1, Text,
@@ -38,6 +39,9 @@ pub struct Changes {
     /// `redlatch propose subject enrol`: "NAME --key HEX", and for a new person also --kind human and --scope.
     #[arg(long = "person-subject", value_name = "SUBJECT", value_parser = proposal::Subject::from_words)]
     pub person_subjects: Vec<Subject>,
+    /// Whether a node or verifier with an unlisted build only raises an alarm, or refuses to permit effects.
+    #[arg(long, value_name = "alarm|refuse", value_parser = boot_policy, conflicts_with = "verified_boot")]
+    pub boot_policy: Option<BootPolicy>,
     /// Digest of the verified-boot policy.
     #[arg(long, value_name = "HEX")]
     pub verified_boot: Option<Digest>,
@@ -88,6 +92,31 @@ fn person_key(text: &str) -> Result<PersonKey, String> {
         Err(_) if text.is_empty() => Err("expected a file or a class".to_owned()),
         Err(_) => Ok(PersonKey::Record(text.into())),
     }
+}
+
+fn boot_policy(text: &str) -> Result<BootPolicy, String> {
+    match text {
+        "alarm" => Ok(BootPolicy::Alarm),
+        "refuse" => Ok(BootPolicy::Refuse),
+        _ => Err("expected alarm or refuse".to_owned()),
+    }
+}
+
+/// Refuses a new boot policy that some builds would ignore, or that would refuse every build.
+fn check_boot_policy(in_force: &InForce, next: &SafetyKernelV1) -> Result<(), Failure> {
+    if BootPolicy::of(next) == BootPolicy::Alarm || BootPolicy::of(&in_force.kernel) == BootPolicy::Refuse {
+        return Ok(());
+    }
+    if in_force.feature_level < SCOPE_LEVEL {
+        let text = format!("builds below feature level {SCOPE_LEVEL} ignore the boot policy");
+        return Err(usage(text).hint("upgrade every party, and run redlatch raise-level"));
+    }
+    let listed = &in_force.roster.builds;
+    if listed.nodes.is_empty() || listed.verifiers.is_empty() {
+        let text = "this boot policy needs a list of builds for nodes, and one for verifiers";
+        return Err(usage(text).hint("list them first with redlatch propose builds"));
+    }
+    Ok(())
 }
 
 fn named(text: &str) -> Result<(VerifierId, Digest), String> {
@@ -160,6 +189,7 @@ impl Changes {
                  --require-evidence-rule false",
             ));
         }
+        check_boot_policy(in_force, &kernel)?;
         let persons = self.persons(in_force, now)?;
         let same = RosterV1 { roster_epoch: in_force.roster.roster_epoch, ..roster.clone() };
         let is_same = kernel == in_force.kernel && same == in_force.roster && persons.is_none();
@@ -280,7 +310,8 @@ impl Changes {
             ..now.clone()
         };
         next.pinned_external_root_key = self.root_key.unwrap_or(now.pinned_external_root_key);
-        next.verified_boot_policy_digest = self.verified_boot.unwrap_or(now.verified_boot_policy_digest);
+        let boot = self.boot_policy.map(BootPolicy::digest).or(self.verified_boot);
+        next.verified_boot_policy_digest = boot.unwrap_or(now.verified_boot_policy_digest);
         next.evidence_rule_required = self.require_evidence_rule.unwrap_or(now.evidence_rule_required);
         let classes = self.person_keys.iter().filter_map(|it| match it {
             PersonKey::Class(class) => Some(*class),
@@ -399,6 +430,25 @@ mod tests {
 
     fn changes() -> Changes {
         Changes::with_reason("a laptop is lost")
+    }
+
+    #[test]
+    fn the_refusing_boot_policy_needs_its_level_and_both_lists_and_can_always_end() {
+        let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
+        let with = |word| Changes { boot_policy: boot_policy(word).ok(), ..changes() };
+        let refusal = |rules: &InForce| with("refuse").act(rules, &[], 5).expect_err("refused").to_string();
+        rules.feature_level = SCOPE_LEVEL - 1;
+        assert!(refusal(&rules).contains("raise-level"));
+        (rules.feature_level, rules.roster.builds.nodes) = (SCOPE_LEVEL, vec![Digest::of(b"node")]);
+        assert!(refusal(&rules).contains("propose builds"));
+        rules.roster.builds.verifiers = vec![Digest::of(b"verifier")];
+        let founded = rules.kernel.clone();
+        rules.kernel = with("refuse").act(&rules, &[], 5).expect("an act").kernel;
+        assert_eq!(BootPolicy::of(&rules.kernel), BootPolicy::Refuse);
+
+        rules.roster.builds.nodes.clear();
+        assert_eq!(changes().for_recovery(&rules, 5).expect("an act").kernel, rules.kernel);
+        assert_eq!(with("alarm").for_recovery(&rules, 5).expect("an act").kernel, founded);
     }
 
     #[test]

@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_link::metric_name::GaugeName;
 use redlatch_proto::v1;
+use redlatch_types::builds::BootPolicy;
 use redlatch_types::limits::GROUP_SIGNERS;
 use redlatch_types::records::{OutcomeKind, SentinelLine};
 
@@ -56,6 +57,7 @@ impl Status {
         let is_served = self.has_majority();
         match rules {
             Some(rules) if is_served => {
+                problems.extend(of_boot_policy(self, rules, &parties));
                 problems.extend(of_organism(self, rules, &parties));
                 problems.extend(landings::problems(self, rules, observed, &parties));
             }
@@ -192,6 +194,25 @@ fn of_stop_path(rules: Option<&InForce>, observed: &Observed) -> Vec<Problem> {
         stop(text).of(format!("actuator/{actuator}"))
     });
     open.into_iter().chain(held).collect()
+}
+
+/// The parties whose builds the boot policy refuses.
+fn of_boot_policy(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Problem> {
+    let refused = status.unlisted_builds.iter().filter(|_| BootPolicy::of(&rules.kernel) == BootPolicy::Refuse);
+    let is_out = |role: &str, name: &str| {
+        parties::is_down(parties, role, name) || refused.clone().any(|it| it.role == role && it.name == name)
+    };
+    let voters = rules.roster.voters().filter(|it| !is_out("node", it.name.as_str()));
+    let lacks_nodes = voters.count() < rules.roster.majority();
+    let lacks_verifiers = landings::lacking_verifiers(rules, |it| is_out("verifier", it)).is_some();
+    Vec::from_iter(refused.map(|it| {
+        let (role, name) = (&it.role, &it.name);
+        let is_needed = if role == "node" { lacks_nodes } else { lacks_verifiers };
+        let effect = if is_needed { Effect::Unavailable } else { Effect::Degraded };
+        let text = format!("the boot policy refuses the build of {role} {name}");
+        let next = "Install a listed build, or list this one with redlatch propose builds";
+        Problem::new(effect, text, next).of(format!("{role}/{name}"))
+    }))
 }
 
 /// What keeps every repository from landing.

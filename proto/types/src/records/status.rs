@@ -29,7 +29,7 @@ words! {
 words! {
     /// State of the requested effect.
     EffectState {
-        /// The request named no effect.
+        /// The request named no effect, or the boot policy forbids this node to confirm the claim.
         1 NotAsked "not_asked",
         /// The transaction is committed and the deadline has not passed. The executor may claim the
         /// effect.

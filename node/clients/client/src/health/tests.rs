@@ -7,7 +7,7 @@ use redlatch_types::Digest;
 use redlatch_types::records::{CheckV1, Mode, Text};
 
 use super::*;
-use crate::answer::{OutboxEntry, PendingRollback};
+use crate::answer::{OutboxEntry, PendingRollback, UnlistedBuild};
 
 /// The facts about an organism.
 struct Facts {
@@ -242,6 +242,27 @@ fn a_build_is_a_problem_only_if_it_is_certainly_unlisted() {
         assert_eq!(found.first().map(|it| it.is_certain), expected);
         expect(State::Green, words, |it| {
             it.status.unlisted_builds = found.into_iter().map(Into::into).collect();
+        });
+    }
+}
+
+#[test]
+fn refused_builds_are_an_outage_only_if_too_few_parties_remain() {
+    for (state, role, names) in [
+        (State::Green, "node", "n1"),
+        (State::Unavailable, "node", "n1 n2"),
+        (State::Green, "verifier", "va"),
+        (State::Unavailable, "verifier", "va vb"),
+    ] {
+        expect(state, "the boot policy refuses", |it| {
+            it.rules.kernel.verified_boot_policy_digest = BootPolicy::Refuse.digest();
+            let build = |name: &str| UnlistedBuild {
+                role: role.into(),
+                name: name.into(),
+                build_id: String::new(),
+                is_certain: true,
+            };
+            it.status.unlisted_builds = names.split(' ').map(build).collect();
         });
     }
 }
