@@ -83,6 +83,8 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
             "proto/service/src/diagnostics/endpoint.rs",
             // This thread tells people what the blocked process waits for.
             "proto/base/src/waiting.rs",
+            // A call into a token's library may never return.
+            "proto/base/src/keys/token.rs",
             // The brain's parsers die with the thread that starts them.
             "node/brain/extract/src/pool.rs",
         ],

@@ -55,7 +55,7 @@ pub struct DraftAct {
 pub struct SignAct {
     /// The draft to sign.
     pub file: PathBuf,
-    /// The root's signing key.
+    /// The root's signing key, or the file that refers to it in a token.
     #[arg(long, value_name = "FILE")]
     pub key: PathBuf,
     /// File for the signed act; `-` is standard output.
@@ -119,7 +119,7 @@ pub fn sign(
 ) -> Result<Advised<SignedAct>, Failure> {
     let out = reporter.destination(&arguments.out)?;
     let draft = Draft::read(&arguments.file)?;
-    let key = keys::load_key(&arguments.key)?;
+    let key = keys::open_key(&arguments.key, keys::COMMAND_TIMEOUT)?;
     let summary = format!(
         "organism: {}\norganism epoch: {}\n{}",
         draft.scope.organism_id.0,
@@ -128,7 +128,7 @@ pub fn sign(
     );
     let terms = screen::root_act(&summary, &draft.act, &key.public_key().to_string());
     check_confirmed(confirm(&terms)?, "signed")?;
-    let envelope = Envelope::seal(draft.scope, &key, &draft.act);
+    let envelope = Envelope::try_seal(draft.scope, &key, &draft.act)?;
     out.create(&envelope.to_canonical(), Access::Public)?;
     let answer = SignedAct {
         act: draft.act.number.into(),

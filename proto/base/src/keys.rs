@@ -2,18 +2,33 @@
 //!
 //! `openssl genpkey -algorithm ed25519` writes the same format. Keys leave this module only as [`SigningKey`]. The
 //! caller decides what a key may sign.
+//!
+//! The key of the root or of a service can be in a PKCS #11 token. Its file then holds only a reference to it.
+
+mod token;
+mod uri;
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use ed25519_dalek::pkcs8::spki::der::pem::LineEnding;
 use ed25519_dalek::pkcs8::{DecodePrivateKey, EncodePrivateKey};
 use rand_core::{CryptoRng, RngCore};
-use redlatch_types::SigningKey;
+use redlatch_types::sign::CannotSign;
+use redlatch_types::{Digest, SigningKey};
 use zeroize::Zeroizing;
 
 use crate::exit::{ExitCode, ProcessError};
 use crate::file::{self, Access, Destination, FileError};
 use crate::text;
+pub use token::{probe_tokens, uses_tokens};
+use uri::KeyReference;
+pub use uri::{BadUri, TokenUri};
+
+/// How long a command waits for a token. A person may have to touch it.
+pub const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a service waits for one signature of a token.
+pub const SERVICE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Why a key cannot be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -36,6 +51,28 @@ pub enum KeyError {
     /// The key cannot be written as PEM.
     #[error("the key cannot be written in PKCS#8 PEM form")]
     Unprintable,
+    /// The file begins like a reference to a token, and is none.
+    #[error("{} is not a valid reference to a key in a token", .0.display())]
+    BadReference(PathBuf),
+    /// The caller cannot use a token.
+    #[error("{} refers to a token: only the root, nodes, verifiers, sentinel and actuator can use one", .0.display())]
+    InToken(PathBuf),
+    /// An existing key is somewhere else than the user demands.
+    #[error("{} already has a key that is not in this token", .0.display())]
+    NotInToken(PathBuf),
+    /// The token has failed.
+    #[error(transparent)]
+    Token(#[from] CannotSign),
+}
+
+impl ProcessError for CannotSign {
+    fn code(&self) -> ExitCode {
+        ExitCode::Unavailable
+    }
+
+    fn hint(&self) -> Option<String> {
+        Some("check the token, its library and its PIN, then repeat the command".into())
+    }
 }
 
 impl ProcessError for KeyError {
@@ -43,6 +80,8 @@ impl ProcessError for KeyError {
         match self {
             KeyError::File(error) => error.code(),
             KeyError::NotAKey { .. } | KeyError::Utf16 { .. } => ExitCode::Usage,
+            KeyError::BadReference(_) | KeyError::InToken(_) | KeyError::NotInToken(_) => ExitCode::Usage,
+            KeyError::Token(error) => error.code(),
             KeyError::Unprintable => ExitCode::Error,
         }
     }
@@ -52,16 +91,102 @@ impl ProcessError for KeyError {
             KeyError::File(error) => error.hint(),
             KeyError::NotAKey { .. } => Some("a key begins with -----BEGIN PRIVATE KEY-----".into()),
             KeyError::Utf16 { .. } => Some("save it as UTF-8".into()),
+            KeyError::BadReference(_) => Some("it has three lines: the URI, `id HEX` and `public-key HEX`".into()),
+            KeyError::InToken(_) => Some("create a key in a file: redlatch key new --out FILE".into()),
+            KeyError::NotInToken(_) => Some("no key is moved into a token: use an empty folder for new keys".into()),
+            KeyError::Token(error) => error.hint(),
             KeyError::Unprintable => None,
         }
     }
 }
 
-/// Reads a key.
+/// Reads a key that is in its file, and so never fails to sign.
 ///
 /// # Errors
 /// [`KeyError::File`] if the file is missing or not private, [`KeyError::NotAKey`] if it holds something else.
 pub fn load_key(path: &Path) -> Result<SigningKey, KeyError> {
+    match read(path)? {
+        KeyFile::Secret(key) => Ok(key),
+        KeyFile::Reference(_) => Err(KeyError::InToken(path.to_owned())),
+    }
+}
+
+/// Reads a key that may be in a token. The token gets `timeout` for each signature, and need not be present yet.
+///
+/// # Errors
+/// As [`load_key`].
+pub fn open_key(path: &Path, timeout: Duration) -> Result<SigningKey, KeyError> {
+    Ok(read(path)?.open(timeout))
+}
+
+/// Checks that the key of a file signs now.
+///
+/// # Errors
+/// As [`load_key`], or [`KeyError::Token`].
+pub fn try_key(path: &Path) -> Result<(), KeyError> {
+    open_key(path, COMMAND_TIMEOUT)?.try_sign(token::PROBE)?;
+    Ok(())
+}
+
+/// Reads a key, or generates it. With a token, the key must be in that token. `purpose` labels a new key there.
+///
+/// # Errors
+/// As [`try_key`], or [`KeyError::NotInToken`].
+pub fn open_or_create_key(
+    path: &Path,
+    token: Option<&TokenUri>,
+    purpose: &str,
+    rng: &mut (impl RngCore + CryptoRng),
+) -> Result<SigningKey, KeyError> {
+    match (read(path), token) {
+        (Err(KeyError::File(FileError::Missing { .. })), None) => create_key(path, rng),
+        (Err(KeyError::File(FileError::Missing { .. })), Some(token)) => {
+            create_key_in(token, purpose, &Destination::File(path.to_owned()), rng)
+        }
+        (Ok(found), Some(token)) if !found.is_in(token) => Err(KeyError::NotInToken(path.to_owned())),
+        (found, _) => Ok(found?.open(COMMAND_TIMEOUT)),
+    }
+}
+
+/// Generates a new key in a token, and writes the reference. The file is private, because it names a library to load.
+///
+/// # Errors
+/// [`KeyError::Token`] or [`KeyError::File`]. An existing file is never overwritten.
+pub fn create_key_in(
+    token: &TokenUri,
+    purpose: &str,
+    out: &Destination,
+    rng: &mut (impl RngCore + CryptoRng),
+) -> Result<SigningKey, KeyError> {
+    if let Some(path) = out.file().filter(|it| it.exists()) {
+        return Err(FileError::Exists { path: path.to_owned() }.into());
+    }
+    let mut id = Digest::ZERO;
+    rng.fill_bytes(&mut id.0);
+    let reference = token::generate(token, id, purpose)?;
+    out.create(reference.to_string().as_bytes(), Access::Private)?;
+    Ok(token::open(reference, COMMAND_TIMEOUT))
+}
+
+enum KeyFile {
+    Secret(SigningKey),
+    Reference(Box<KeyReference>),
+}
+
+impl KeyFile {
+    fn is_in(&self, token: &TokenUri) -> bool {
+        matches!(self, KeyFile::Reference(it) if it.token.selector == token.selector)
+    }
+
+    fn open(self, timeout: Duration) -> SigningKey {
+        match self {
+            KeyFile::Secret(key) => key,
+            KeyFile::Reference(reference) => token::open(*reference, timeout),
+        }
+    }
+}
+
+fn read(path: &Path) -> Result<KeyFile, KeyError> {
     let refuse = || KeyError::NotAKey { path: path.to_owned() };
     let bytes = file::read_private(path)?;
     if text::is_utf16(&bytes) {
@@ -69,8 +194,12 @@ pub fn load_key(path: &Path) -> Result<SigningKey, KeyError> {
         return Err(KeyError::Utf16 { path });
     }
     let text = std::str::from_utf8(text::without_byte_order_mark(&bytes)).map_err(|_| refuse())?;
+    if text.starts_with(uri::SCHEME) {
+        let reference = KeyReference::parse(text).ok_or_else(|| KeyError::BadReference(path.to_owned()))?;
+        return Ok(KeyFile::Reference(Box::new(reference)));
+    }
     let key = ed25519_dalek::SigningKey::from_pkcs8_pem(text.trim()).map_err(|_| refuse())?;
-    Ok(SigningKey::from_seed(*Zeroizing::new(key.to_bytes())))
+    Ok(KeyFile::Secret(SigningKey::from_seed(*Zeroizing::new(key.to_bytes()))))
 }
 
 /// Generates a key and writes it, durably, to a new file.
@@ -102,6 +231,9 @@ pub fn store_key(path: &Path, key: &SigningKey) -> Result<(), KeyError> {
 }
 
 fn pem(key: &SigningKey) -> Result<Zeroizing<String>, KeyError> {
+    if key.is_external() {
+        return Err(KeyError::Unprintable);
+    }
     let key = ed25519_dalek::SigningKey::from_bytes(&key.seed());
     key.to_pkcs8_pem(LineEnding::LF).map_err(|_| KeyError::Unprintable)
 }
@@ -125,6 +257,25 @@ mod tests {
         let again = create_key(&path, &mut rng).expect_err("exists");
         assert!(matches!(again, KeyError::File(FileError::Exists { .. })));
         assert_eq!(load_key(&path).expect("the key must load").public_key(), key.public_key());
+    }
+
+    #[test]
+    #[cfg(not(madsim))]
+    fn a_key_in_an_absent_token_opens_and_is_never_replaced_by_a_file() {
+        let (folder, rng) = (tempfile::tempdir().unwrap(), &mut ChaCha20Rng::from_seed([5; 32]));
+        let [plain, path] = ["plain.key", "token.key"].map(|it| folder.path().join(it));
+        let token: TokenUri = "pkcs11:token=a?module-path=/absent.so".parse().unwrap();
+        let public_key = create_key(&plain, rng).unwrap().public_key();
+        assert!(matches!(open_or_create_key(&plain, Some(&token), "", rng), Err(KeyError::NotInToken(_))));
+        assert!(matches!(open_or_create_key(&path, Some(&token), "", rng), Err(KeyError::Token(_))));
+        let reference = KeyReference { token, id: Digest::ZERO, public_key };
+        file::create_file(&path, reference.to_string().as_bytes(), Access::Private).unwrap();
+        assert!(matches!(load_key(&path), Err(KeyError::InToken(_))));
+        assert!(matches!(try_key(&path), Err(KeyError::Token(_))));
+        let key = open_or_create_key(&path, None, "", rng).unwrap();
+        assert_eq!(key.public_key(), public_key);
+        assert!(redlatch_types::sign::verify(&public_key, b"a", &key.sign(b"a")).is_err());
+        assert!(matches!(pem(&key), Err(KeyError::Unprintable)));
     }
 
     #[test]

@@ -15,7 +15,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use thiserror::Error;
 
-use crate::sign::SigningKey;
+use crate::sign::{NO_SIGNATURE, SigningKey};
 
 mod key;
 
@@ -91,6 +91,11 @@ impl SignatureLine {
         let mut signature = time_s.to_be_bytes().to_vec();
         signature.extend_from_slice(&key.sign(message.as_bytes()).0);
         Ok(SignatureLine { name, key_id, signature })
+    }
+
+    /// Whether an external key has failed to sign this line. Such a line never verifies.
+    pub fn lacks_signature(&self) -> bool {
+        self.signature.ends_with(&NO_SIGNATURE.0)
     }
 
     fn parse(line: &str) -> Option<SignatureLine> {

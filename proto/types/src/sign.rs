@@ -11,6 +11,7 @@
 
 use std::cell::RefCell;
 use std::fmt;
+use std::sync::Arc;
 
 use curve25519_dalek::edwards::CompressedEdwardsY;
 use ed25519_dalek::Signer as _;
@@ -78,35 +79,98 @@ fn checked_point(key: &PublicKey) -> Option<ed25519_dalek::VerifyingKey> {
     (*canonical.as_bytes() == key.0 && !point.is_small_order()).then_some(canonical)
 }
 
+/// Why an [`ExternalKey`] gives no signature now, for people.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct CannotSign(pub String);
+
+/// A private key outside this process, such as in a PKCS #11 token.
+pub trait ExternalKey: Send + Sync {
+    /// Returns a valid signature within a bounded time.
+    ///
+    /// # Errors
+    /// [`CannotSign`], at once while there is a known fault.
+    fn sign(&self, message: &[u8]) -> Result<Signature, CannotSign>;
+
+    /// The known fault. Never waits.
+    fn fault(&self) -> Option<CannotSign>;
+}
+
+/// Takes the place of a signature that a key could not make. Its R has a small order, so [`verify`] always refuses it.
+pub(crate) const NO_SIGNATURE: Signature = Signature([0; 64]);
+
 /// A private key. Its memory is erased on drop, and `Debug` prints only the public key.
-pub struct SigningKey(ed25519_dalek::SigningKey);
+#[derive(Clone)]
+pub struct SigningKey(Secret);
+
+#[derive(Clone)]
+enum Secret {
+    Memory(Box<ed25519_dalek::SigningKey>),
+    External(PublicKey, Arc<dyn ExternalKey>),
+}
+
+// A key has no state that a panic could leave half changed.
+impl std::panic::UnwindSafe for SigningKey {}
+impl std::panic::RefUnwindSafe for SigningKey {}
 
 impl SigningKey {
     /// The key for an RFC 8032 seed. The caller takes the seed from a cryptographic random
     /// generator.
     pub fn from_seed(seed: [u8; 32]) -> SigningKey {
-        SigningKey(ed25519_dalek::SigningKey::from_bytes(&seed))
+        SigningKey(Secret::Memory(Box::new(ed25519_dalek::SigningKey::from_bytes(&seed))))
+    }
+
+    /// A key that can fail. Its users call [`SigningKey::try_sign`] and [`Envelope::try_seal`].
+    pub fn external(public_key: PublicKey, key: Arc<dyn ExternalKey>) -> SigningKey {
+        SigningKey(Secret::External(public_key, key))
+    }
+
+    /// Whether signing can wait and fail.
+    pub fn is_external(&self) -> bool {
+        matches!(self.0, Secret::External(..))
+    }
+
+    /// Why the key is known to give no signature now.
+    pub fn fault(&self) -> Option<CannotSign> {
+        match &self.0 {
+            Secret::Memory(_) => None,
+            Secret::External(_, key) => key.fault(),
+        }
     }
 
     /// The RFC 8032 seed. It may be written only to a protected file.
+    ///
+    /// # Panics
+    /// If the key [is external](SigningKey::is_external).
     pub fn seed(&self) -> zeroize::Zeroizing<[u8; 32]> {
-        zeroize::Zeroizing::new(self.0.to_bytes())
+        match &self.0 {
+            Secret::Memory(key) => zeroize::Zeroizing::new(key.to_bytes()),
+            Secret::External(..) => panic!("an external key cannot be exported"),
+        }
     }
 
     /// The public key.
     pub fn public_key(&self) -> PublicKey {
-        PublicKey(self.0.verifying_key().to_bytes())
+        match &self.0 {
+            Secret::Memory(key) => PublicKey(key.verifying_key().to_bytes()),
+            Secret::External(public_key, _) => *public_key,
+        }
     }
 
-    /// Signs `message` without any prefix (RFC 8032 §5.1.6). Use [`Envelope::seal`] for records.
+    /// Signs `message` without any prefix (RFC 8032 §5.1.6). Use [`Envelope::try_seal`] for records.
+    ///
+    /// # Errors
+    /// [`CannotSign`], only for an external key.
+    pub fn try_sign(&self, message: &[u8]) -> Result<Signature, CannotSign> {
+        match &self.0 {
+            Secret::Memory(key) => Ok(Signature(key.sign(message).to_bytes())),
+            Secret::External(_, key) => key.sign(message),
+        }
+    }
+
+    /// Like [`SigningKey::try_sign`], for a key in memory. If an external key fails, the signature is invalid.
     pub fn sign(&self, message: &[u8]) -> Signature {
-        Signature(self.0.sign(message).to_bytes())
-    }
-}
-
-impl Clone for SigningKey {
-    fn clone(&self) -> Self {
-        SigningKey::from_seed(*self.seed())
+        self.try_sign(message).unwrap_or(NO_SIGNATURE)
     }
 }
 
@@ -197,11 +261,27 @@ pub enum OpenError {
 }
 
 impl Envelope {
-    /// Signs `record` with `key` for `scope`.
+    /// Signs `record` with `key` for `scope`. If an external key fails, the envelope [lacks its
+    /// signature](Envelope::lacks_signature).
     pub fn seal<T: Record>(scope: Scope, key: &SigningKey, record: &T) -> Envelope {
         let body = record.to_canonical();
         let signature = key.sign(&preimage(T::TYPE, &scope, &Digest::of(&body)));
         Envelope { scope, key: key.public_key(), body: Bytes(body), signature }
+    }
+
+    /// Like [`Envelope::seal`], for a key that may be external.
+    ///
+    /// # Errors
+    /// [`CannotSign`] if the key fails.
+    pub fn try_seal<T: Record>(scope: Scope, key: &SigningKey, record: &T) -> Result<Envelope, CannotSign> {
+        let body = record.to_canonical();
+        let signature = key.try_sign(&preimage(T::TYPE, &scope, &Digest::of(&body)))?;
+        Ok(Envelope { scope, key: key.public_key(), body: Bytes(body), signature })
+    }
+
+    /// Whether the key failed in [`Envelope::seal`]. Such an envelope never opens.
+    pub fn lacks_signature(&self) -> bool {
+        self.signature == NO_SIGNATURE
     }
 
     /// SHA-256 of the body: the record's digest.

@@ -58,7 +58,7 @@ impl Bundle {
             certificates,
             genesis,
         };
-        Bundle::of(Envelope::seal(record.genesis.scope, root, &record))
+        Bundle::of(Envelope::try_seal(record.genesis.scope, root, &record)?)
     }
 
     /// Opens a bundle. One root must have signed it and its genesis. Genesis and plan must name the same parties and

@@ -64,17 +64,17 @@ impl Media {
         Ok(media)
     }
 
-    /// The root's key. If no medium has one, it is drawn. Afterwards every medium has it.
+    /// The root's key. If no medium has one, it is generated. Afterwards every medium has the key, or the reference to
+    /// it in the token.
     ///
     /// # Errors
     /// [`Failure`] if a medium cannot be written, or reads back other bytes.
-    pub(crate) fn root_key(&self) -> Result<SigningKey, Failure> {
-        let first = self.first(ROOT_KEY)?;
-        if self.read(ROOT_KEY)?.is_none() {
-            keys::create_key(&first, &mut world::rng())?;
-        }
+    pub(crate) fn root_key(&self, token: Option<&keys::TokenUri>) -> Result<SigningKey, Failure> {
+        let existing = self.0.iter().map(|it| it.join(ROOT_KEY)).find(|it| it.exists());
+        let path = existing.map_or_else(|| self.first(ROOT_KEY), Ok)?;
+        let key = keys::open_or_create_key(&path, token, "root", &mut world::rng())?;
         self.copy(ROOT_KEY)?;
-        Ok(keys::load_key(&first)?)
+        Ok(key)
     }
 
     /// The certificate authority, as PEM. If no medium has one, it is made. Afterwards every medium has it.
@@ -173,7 +173,7 @@ mod tests {
     #[test]
     fn both_media_get_the_same_private_key() {
         let (_folder, media) = two();
-        let drawn = Media::open(&media, false).expect("media").root_key();
+        let drawn = Media::open(&media, false).expect("media").root_key(None);
         let drawn = drawn.expect("a key").public_key();
         for medium in &media {
             let path = medium.join(ROOT_KEY);
@@ -182,7 +182,7 @@ mod tests {
             assert_eq!(keys::load_key(&path).expect("a key").public_key(), drawn);
         }
         std::fs::remove_file(media[0].join(ROOT_KEY)).expect("removed");
-        let again = Media::open(&media, false).expect("media").root_key();
+        let again = Media::open(&media, false).expect("media").root_key(None);
         assert_eq!(again.expect("copied").public_key(), drawn);
     }
 
@@ -192,7 +192,7 @@ mod tests {
         for medium in &media {
             let medium = std::slice::from_ref(medium);
             let media = Media::open(medium, true).expect("a medium");
-            media.root_key().expect("a key");
+            media.root_key(None).expect("a key");
         }
         let refused = Media::open(&media, false).err().expect("refused");
         assert!(refused.text.contains("differ"), "{refused}");

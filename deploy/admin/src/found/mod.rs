@@ -38,5 +38,5 @@ pub use enrol::{Enrol, enrol};
 pub use enrolment::PartyRole;
 pub use gather::{Gather, gather};
 pub use install::{Install, Installed, install};
-pub use sign::{Sign, sign};
+pub use sign::{Sign, sign, sign_with_token};
 pub use start::{Agree, Start, agree, start};

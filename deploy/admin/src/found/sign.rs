@@ -15,6 +15,7 @@ use redlatch_client::answer::SignedFounding;
 use redlatch_client::{Failure, client, escape};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access, Destination, FileError};
+use redlatch_link::keys::TokenUri;
 use redlatch_link::world;
 use redlatch_types::records::{GenesisV1, PartyCertificate};
 use redlatch_types::time::rfc3339;
@@ -83,6 +84,22 @@ pub fn sign(
     arguments: &Sign,
     confirm: impl FnOnce(&str) -> Result<bool, Failure>,
 ) -> Result<Advised<SignedFounding>, Failure> {
+    sign_with_token(arguments, None, confirm)
+}
+
+/// Like [`sign`]. With a token, the root's key is generated there.
+///
+/// # Errors
+/// As [`sign`], or if the token fails.
+pub fn sign_with_token(
+    arguments: &Sign,
+    token: Option<&TokenUri>,
+    confirm: impl FnOnce(&str) -> Result<bool, Failure>,
+) -> Result<Advised<SignedFounding>, Failure> {
+    if token.is_some() && !arguments.one_copy {
+        return Err(Failure::new(ExitCode::Usage, "a key in a token has no second copy")
+            .hint("pass --one-copy to accept that: without this key you cannot replace a lost sentinel or actuator"));
+    }
     let target = arguments.target()?;
     let plan = checked_plan(&arguments.plan)?;
     let now = world::now_unix_ms();
@@ -97,7 +114,7 @@ pub fn sign(
     };
     let created_at = requested.as_ref().map_or(now, |it| it.record().created_at);
     check_confirmed(confirm(&terms::of(&plan, created_at)?)?, "signed")?;
-    let root = media.root_key()?;
+    let root = media.root_key(token)?;
     let genesis = match requested {
         Some(genesis) => genesis,
         None => signed_genesis(&plan, &root, now)?,
@@ -171,7 +188,7 @@ fn check_clock(now: u64, plan: &Path) -> Result<(), Failure> {
 /// Makes and signs the genesis. The organism's id is fixed from here on.
 fn signed_genesis(plan: &Plan, root: &SigningKey, now: u64) -> Result<Signed<GenesisV1>, Failure> {
     let made = genesis::of(plan, root.public_key(), now, client::random())?;
-    let sealed = Envelope::seal(made.scope(), root, &made);
+    let sealed = Envelope::try_seal(made.scope(), root, &made)?;
     try_genesis(&sealed)?;
     let signed = sealed.open();
     signed.map_err(|error| Failure::new(ExitCode::Error, error.to_string()))

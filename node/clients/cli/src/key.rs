@@ -19,6 +19,9 @@ pub(crate) enum KeyCommand {
         /// File for the key, readable only by its owner; `-` is standard output.
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
+        /// Generate the key in this PKCS #11 token. The file then only refers to it.
+        #[arg(long, value_name = "URI")]
+        token: Option<keys::TokenUri>,
     },
     /// Seal the signing keys of this host's party to its TPM, and delete their plain files. A changed boot cannot open them.
     Seal(seal::Seal),
@@ -60,7 +63,7 @@ pub(crate) struct Replace {
 
 pub(crate) async fn run(command: KeyCommand, common: &Common) -> Done {
     match command {
-        KeyCommand::New { out } => new(&out, common.output),
+        KeyCommand::New { out, token } => new(&out, token.as_ref(), common.output),
         KeyCommand::Seal(request) => Ok(written(&seal::seal(&request)?)),
         KeyCommand::Unseal(place) => Ok(written(&seal::unseal(&place)?)),
         KeyCommand::Status => status(common).await,
@@ -87,9 +90,12 @@ fn written(files: &[PathBuf]) -> u8 {
     0
 }
 
-fn new(out: &Path, format: Format) -> Done {
+fn new(out: &Path, token: Option<&keys::TokenUri>, format: Format) -> Done {
     let destination = output::destination(out)?;
-    let key = keys::create_key_at(&destination, &mut world::rng())?;
+    let key = match token {
+        Some(token) => keys::create_key_in(token, "key", &destination, &mut world::rng())?,
+        None => keys::create_key_at(&destination, &mut world::rng())?,
+    };
     let answer = NewKey { public_key: key.public_key().to_string(), file: out.display().to_string() };
     output::print(format, &answer, |answer| {
         output::lines(&[("public key", answer.public_key.clone()), ("file", answer.file.clone())])

@@ -8,6 +8,7 @@ use redlatch_admin::found::init::{self, Shape};
 use redlatch_admin::found::{self, Agree, Enrol, Gather, Sign, Start};
 use redlatch_client::answer::{CreatedOrganism, EnrolledParty, FoundingAnswer, FoundingPlan, SignedFounding};
 use redlatch_client::{ExitCode, Failure, Refusal, escape};
+use redlatch_link::keys::TokenUri;
 use redlatch_terminal::{Common, Done, output};
 
 use super::{Confirmation, print};
@@ -28,7 +29,11 @@ pub(crate) enum FoundCommand {
     /// Show every term of a founding plan, and sign the organism with the root's key. Needs no network.
     Sign {
         #[command(flatten)]
-        request: Sign,
+        request: Box<Sign>,
+        /// Generate the root's key in this PKCS #11 token: pkcs11:token=LABEL?module-path=LIBRARY&pin-source=FILE. The key
+        /// cannot be copied, so this needs --one-copy.
+        #[arg(long, value_name = "URI")]
+        token: Option<TokenUri>,
         #[command(flatten)]
         confirmation: Confirmation,
     },
@@ -84,9 +89,11 @@ pub(crate) async fn run(command: &FoundCommand, common: &Common) -> Done {
             print(common, &plan, plan_text)?;
             Ok(if plan.answer.problems.is_empty() { 0 } else { ExitCode::Usage as u8 })
         }
-        FoundCommand::Sign { request, confirmation } => {
-            print(common, &found::sign(request, |terms| confirmation.ask(terms))?, signed_text)
-        }
+        FoundCommand::Sign { request, token, confirmation } => print(
+            common,
+            &found::sign_with_token(request, token.as_ref(), |terms| confirmation.ask(terms))?,
+            signed_text,
+        ),
         FoundCommand::Agree(request) => {
             common.print(&found::agree(&common.client("approver")?, request).await?, founding_text)
         }

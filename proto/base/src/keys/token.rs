@@ -1,0 +1,187 @@
+//! Signs with keys in PKCS #11 tokens, which can fail or hang.
+//!
+//! ```text
+//!   caller ─▶ known fault? ─▶ the key's turn ─▶ the module's thread ─▶ token
+//!                 └─ fails at once                  └─ error or timeout: a fault, until `probe_tokens` succeeds
+//! ```
+//!
+//! Only the module's thread calls the maker's library, so a hanging token blocks no caller beyond its timeout. Keys
+//! take turns, so requests for statuses cannot keep a node from signing heads.
+
+mod module;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{self, SyncSender};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use redlatch_types::sign::{CannotSign, ExternalKey};
+use redlatch_types::{Digest, Signature, SigningKey};
+use tokio::sync::Semaphore;
+
+use super::COMMAND_TIMEOUT;
+use super::uri::{KeyReference, TokenUri};
+use crate::world::Monotonic;
+use module::{Module, TokenFault};
+
+/// No record and no head begins with these bytes.
+pub(super) const PROBE: &[u8] = b"redlatch/v1/token-probe\0";
+/// Most callers that wait for one key. Each occupies a thread.
+const CALLERS_MAX: usize = 64;
+/// Most calls that wait for a module.
+const JOBS_MAX: usize = 8;
+
+type Job = Box<dyn FnOnce(&mut Module) + Send>;
+
+/// A module has one state for the whole process, so it has one thread.
+static MODULES: Mutex<BTreeMap<PathBuf, SyncSender<Job>>> = Mutex::new(BTreeMap::new());
+/// The keys that this process has opened.
+static KEYS: Mutex<Vec<Weak<TokenKey>>> = Mutex::new(Vec::new());
+
+struct TokenKey {
+    reference: KeyReference,
+    timeout: Duration,
+    callers: Semaphore,
+    turn: Mutex<()>,
+    fault: Mutex<Option<CannotSign>>,
+}
+
+impl TokenKey {
+    /// Asks the token, and remembers whether it works.
+    fn ask(&self, message: &[u8]) -> Result<Signature, CannotSign> {
+        let (key, message) = (self.reference.clone(), message.to_vec());
+        let signed = call(&self.reference.token, self.timeout, move |module| module.sign(&key, &message));
+        *lock(&self.fault) = signed.as_ref().err().cloned();
+        signed
+    }
+}
+
+impl ExternalKey for TokenKey {
+    fn sign(&self, message: &[u8]) -> Result<Signature, CannotSign> {
+        let check = || self.fault().map_or(Ok(()), Err);
+        check()?;
+        let _place = self.callers.try_acquire().map_err(|_| named(&self.reference.token, &TokenFault::Busy))?;
+        without_blocking_tasks(|| {
+            let _turn = lock(&self.turn);
+            check()?;
+            self.ask(message)
+        })
+    }
+
+    fn fault(&self) -> Option<CannotSign> {
+        lock(&self.fault).clone()
+    }
+}
+
+/// The key behind a reference. Does not call the token yet.
+pub(super) fn open(reference: KeyReference, timeout: Duration) -> SigningKey {
+    let (public_key, callers) = (reference.public_key, Semaphore::new(CALLERS_MAX));
+    let key = Arc::new(TokenKey { reference, timeout, callers, turn: Mutex::default(), fault: Mutex::default() });
+    lock(&KEYS).push(Arc::downgrade(&key));
+    SigningKey::external(public_key, key)
+}
+
+/// Generates a key, and tries it once.
+pub(super) fn generate(token: &TokenUri, id: Digest, purpose: &str) -> Result<KeyReference, CannotSign> {
+    let (uri, label) = (token.clone(), format!("{} {purpose}", token.object.as_deref().unwrap_or("redlatch")));
+    call(token, COMMAND_TIMEOUT, move |module| {
+        let key = KeyReference { public_key: module.generate(&uri, id, &label)?, token: uri, id };
+        module.sign(&key, PROBE)?;
+        Ok(key)
+    })
+}
+
+/// Whether this process has a key in a token.
+pub fn uses_tokens() -> bool {
+    lock(&KEYS).iter().any(|it| it.strong_count() > 0)
+}
+
+/// Signs once with each key that this process has in a token. Blocks, and returns the longest time. Only this call
+/// ends a fault, so a service repeats it.
+///
+/// # Errors
+/// The first fault.
+pub fn probe_tokens() -> Result<Duration, CannotSign> {
+    let keys: Vec<_> = lock(&KEYS).iter().filter_map(Weak::upgrade).collect();
+    keys.iter().try_fold(Duration::ZERO, |longest, key| {
+        let begun = Monotonic::now();
+        key.ask(PROBE).map(|_| longest.max(begun.elapsed()))
+    })
+}
+
+/// Runs `work` in the thread of the token's module.
+fn call<T: Send + 'static>(
+    token: &TokenUri,
+    timeout: Duration,
+    work: impl FnOnce(&mut Module) -> Result<T, TokenFault> + Send + 'static,
+) -> Result<T, CannotSign> {
+    let (answer, answered) = mpsc::channel();
+    let job: Job = Box::new(move |module| {
+        // The caller may have given up.
+        let _ = answer.send(work(module).inspect_err(|_| module.reset()));
+    });
+    let result = thread_of(&token.module).and_then(|jobs| {
+        jobs.try_send(job).map_err(|_| TokenFault::Timeout)?;
+        answered.recv_timeout(timeout).map_err(|_| TokenFault::Timeout)?
+    });
+    result.map_err(|fault| named(token, &fault))
+}
+
+fn thread_of(path: &Path) -> Result<SyncSender<Job>, TokenFault> {
+    // Two names of one library share its state.
+    let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    let mut modules = lock(&MODULES);
+    if let Some(jobs) = modules.get(&path) {
+        return Ok(jobs.clone());
+    }
+    let ((jobs, queue), library) = (mpsc::sync_channel::<Job>(JOBS_MAX), path.clone());
+    let serve = move || {
+        let mut module = Module::new(library);
+        queue.into_iter().for_each(|job| job(&mut module));
+    };
+    std::thread::Builder::new().name("token".into()).spawn(serve).map_err(TokenFault::Thread)?;
+    modules.insert(path, jobs.clone());
+    Ok(jobs)
+}
+
+/// Lets another thread take over the runtime's other tasks during `wait`.
+fn without_blocking_tasks<T>(wait: impl FnOnce() -> T) -> T {
+    #[cfg(not(madsim))]
+    {
+        use tokio::runtime::{Handle, RuntimeFlavor};
+        if Handle::try_current().is_ok_and(|it| it.runtime_flavor() == RuntimeFlavor::MultiThread) {
+            return tokio::task::block_in_place(wait);
+        }
+    }
+    wait()
+}
+
+fn named(token: &TokenUri, fault: &TokenFault) -> CannotSign {
+    CannotSign(format!("cannot use the token {token}: {fault}"))
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(all(test, not(madsim)))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hanging_module_fails_the_key_until_a_probe_asks_again() {
+        let token: TokenUri = "pkcs11:token=a?module-path=/absent/hanging.so".parse().unwrap();
+        let (release, released) = mpsc::channel::<()>();
+        let hang = move |_: &mut Module| Ok(released.recv());
+        assert_eq!(call(&token, Duration::ZERO, hang), Err(named(&token, &TokenFault::Timeout)));
+        let public_key = SigningKey::from_seed([1; 32]).public_key();
+        let key = open(KeyReference { token: token.clone(), id: Digest::ZERO, public_key }, Duration::from_millis(50));
+        assert_eq!(key.fault(), None);
+        let timeout = key.try_sign(b"a").unwrap_err();
+        assert_eq!(key.fault(), Some(named(&token, &TokenFault::Timeout)));
+        drop(release);
+        call(&token, COMMAND_TIMEOUT, |_| Ok(())).unwrap();
+        assert_eq!(key.try_sign(b"b"), Err(timeout), "the module would now report its missing library");
+    }
+}

@@ -1,0 +1,183 @@
+//! The calls into a PKCS #11 module, the library of a token's maker. Each of them may block for ever.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use cryptoki::context::{CInitializeArgs, CInitializeFlags, Pkcs11};
+use cryptoki::error::{Error, RvError};
+use cryptoki::mechanism::Mechanism;
+use cryptoki::mechanism::eddsa::{EddsaParams, EddsaSignatureScheme};
+use cryptoki::object::{Attribute, AttributeType, ObjectClass, ObjectHandle};
+use cryptoki::session::{Session, UserType};
+use cryptoki::slot::{Slot, TokenInfo};
+use cryptoki::types::AuthPin;
+use redlatch_types::{Digest, PublicKey, Signature, sign};
+
+use crate::file::{self, FileError};
+use crate::keys::uri::{KeyReference, Selector, TokenUri};
+
+/// The object identifier of Ed25519 in DER (RFC 8410).
+const ED25519: [u8; 5] = [0x06, 0x03, 0x2b, 0x65, 0x70];
+/// The systemd credential that replaces the URI's `pin-source`.
+const PIN_CREDENTIAL: &str = "token.pin";
+
+/// Why a token has not done its work.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum TokenFault {
+    #[error("it is not connected")]
+    Absent,
+    #[error("several tokens match: add serial= to the URI")]
+    Ambiguous,
+    #[error("it needs a PIN: add pin-source= to the URI")]
+    NoPin,
+    #[error("its PIN: {0}")]
+    PinFile(#[from] FileError),
+    #[error("it has refused the PIN: correct the PIN's file")]
+    WrongPin,
+    #[error("it does not have the key")]
+    NoKey,
+    #[error("it does not guarantee that the new key stays inside")]
+    Exportable,
+    #[error("its answer is not valid for the Ed25519 key")]
+    Invalid,
+    #[error("it does not answer")]
+    Timeout,
+    #[error("too many signatures wait for it")]
+    Busy,
+    #[error("cannot start its thread: {0}")]
+    Thread(std::io::Error),
+    #[error("{}", describe(.0))]
+    Module(#[from] Error),
+}
+
+/// Names call and code. The library's own text is a paragraph of the standard.
+fn describe(error: &Error) -> String {
+    match error {
+        Error::Pkcs11(code, function) => format!("C_{function:?} has failed with {code:?}"),
+        other => other.to_string(),
+    }
+}
+
+/// A module, with a session for each key in use.
+pub(super) struct Module {
+    path: PathBuf,
+    /// Never unloaded, because it may have started threads.
+    library: Option<Pkcs11>,
+    keys: BTreeMap<Digest, (Session, ObjectHandle)>,
+    /// A token locks itself after a few wrong PINs, so this process tries each PIN once.
+    refused_pins: BTreeSet<Digest>,
+}
+
+impl Module {
+    pub(super) fn new(path: PathBuf) -> Module {
+        Module { path, library: None, keys: BTreeMap::new(), refused_pins: BTreeSet::new() }
+    }
+
+    /// Generates a key that can only sign, and checks that the token never gives it out.
+    pub(super) fn generate(&mut self, token: &TokenUri, id: Digest, label: &str) -> Result<PublicKey, TokenFault> {
+        use Attribute as A;
+        let session = self.log_in(token, Pkcs11::open_rw_session)?;
+        let both = [A::Token(true), A::Id(id.0.to_vec()), A::Label(label.into())];
+        let public = [A::Private(false), A::Verify(true), A::EcParams(ED25519.into())];
+        let private = [A::Private(true), A::Sign(true), A::Derive(false), A::Sensitive(true), A::Extractable(false)];
+        let (public, private) = ([&both[..], &public].concat(), [&both[..], &private].concat());
+        let (public, private) = session.generate_key_pair(&Mechanism::EccEdwardsKeyPairGen, &public, &private)?;
+        let promised = [A::Local(true), A::AlwaysSensitive(true), A::NeverExtractable(true)];
+        if session.get_attributes(private, &promised.each_ref().map(A::attribute_type))? != promised {
+            return Err(TokenFault::Exportable);
+        }
+        let point = session.get_attributes(public, &[AttributeType::EcPoint])?;
+        self.keys.insert(id, (session, private));
+        match point.as_slice() {
+            // Some tokens put a DER header before the point.
+            [A::EcPoint(point)] => point.last_chunk().copied().map(PublicKey).ok_or(TokenFault::Invalid),
+            _ => Err(TokenFault::Invalid),
+        }
+    }
+
+    /// Signs, and verifies the signature. A faulty signature can reveal the key, so it never leaves this function.
+    pub(super) fn sign(&mut self, key: &KeyReference, message: &[u8]) -> Result<Signature, TokenFault> {
+        let (session, object) = match self.keys.remove(&key.id) {
+            Some(open) => open,
+            None => self.open(key)?,
+        };
+        let bytes = session.sign(&Mechanism::Eddsa(EddsaParams::new(EddsaSignatureScheme::Pure)), object, message)?;
+        self.keys.insert(key.id, (session, object));
+        let signature = Signature(bytes.try_into().map_err(|_| TokenFault::Invalid)?);
+        sign::verify(&key.public_key, message, &signature).map_err(|_| TokenFault::Invalid)?;
+        Ok(signature)
+    }
+
+    /// Ends all sessions. Some modules find a reconnected token only after that.
+    pub(super) fn reset(&mut self) {
+        self.keys.clear();
+        if let Some(library) = self.library.clone() {
+            // The next call reports a lasting fault.
+            let _ = library.finalize();
+        }
+    }
+
+    fn open(&mut self, key: &KeyReference) -> Result<(Session, ObjectHandle), TokenFault> {
+        let session = self.log_in(&key.token, Pkcs11::open_ro_session)?;
+        let template = [Attribute::Class(ObjectClass::PRIVATE_KEY), Attribute::Id(key.id.0.to_vec())];
+        let object = session.find_objects(&template)?.pop().ok_or(TokenFault::NoKey)?;
+        Ok((session, object))
+    }
+
+    fn initialized(&mut self) -> Result<Pkcs11, Error> {
+        let library = self.library.clone().map_or_else(|| Pkcs11::new(&self.path), Ok)?;
+        self.library = Some(library.clone());
+        match library.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK)) {
+            Ok(()) | Err(Error::Pkcs11(RvError::CryptokiAlreadyInitialized, _)) => Ok(library),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn log_in(
+        &mut self,
+        token: &TokenUri,
+        open: fn(&Pkcs11, Slot) -> Result<Session, Error>,
+    ) -> Result<Session, TokenFault> {
+        let library = self.initialized()?;
+        let (slot, info) = find_token(&library, &token.selector)?;
+        let pin = match &token.pin_file {
+            Some(path) => Some(read_pin(path)?),
+            None if info.protected_authentication_path() => None,
+            None => return Err(TokenFault::NoPin),
+        };
+        let pin = pin.as_ref().map(|it| std::str::from_utf8(it)).transpose().map_err(Error::Utf8)?;
+        let pin = pin.map(|it| it.trim_end_matches(['\r', '\n']));
+        let attempt = Digest::of_parts(&[info.serial_number().as_bytes(), pin.unwrap_or_default().as_bytes()]);
+        if self.refused_pins.contains(&attempt) {
+            return Err(TokenFault::WrongPin);
+        }
+        let session = open(&library, slot)?;
+        match session.login(UserType::User, pin.map(AuthPin::from).as_ref()) {
+            Ok(()) | Err(Error::Pkcs11(RvError::UserAlreadyLoggedIn, _)) => Ok(session),
+            Err(Error::Pkcs11(RvError::PinIncorrect | RvError::PinInvalid | RvError::PinLenRange, _)) => {
+                self.refused_pins.insert(attempt);
+                Err(TokenFault::WrongPin)
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+fn find_token(library: &Pkcs11, selector: &Selector) -> Result<(Slot, TokenInfo), TokenFault> {
+    let fits = |wanted: &Option<String>, found: &str| wanted.as_deref().is_none_or(|it| it == found);
+    let slots = library.get_slots_with_token()?.into_iter();
+    let mut tokens = slots.filter_map(|slot| Some((slot, library.get_token_info(slot).ok()?))).filter(|(_, it)| {
+        it.token_initialized()
+            && fits(&selector.label, it.label())
+            && fits(&selector.serial, it.serial_number())
+            && fits(&selector.manufacturer, it.manufacturer_id())
+            && fits(&selector.model, it.model())
+    });
+    let first = tokens.next().ok_or(TokenFault::Absent)?;
+    tokens.next().map_or(Ok(first), |_| Err(TokenFault::Ambiguous))
+}
+
+fn read_pin(path: &Path) -> Result<zeroize::Zeroizing<Vec<u8>>, FileError> {
+    let credential = file::credentials().map(|it| it.join(PIN_CREDENTIAL)).filter(|it| it.exists());
+    file::read_private(credential.as_deref().unwrap_or(path))
+}
