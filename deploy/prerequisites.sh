@@ -2,8 +2,8 @@
 # Checks that everything for a build is installed. `make demo`, `make test` and `.ci/run` begin with this script. With
 # --chaos it also checks for the programs that inject faults. With --tests it checks for these too, and for Chromium,
 # git-lfs, curl, OpenSSH, pytest, npm, pdftotext and systemd-analyze,
-# and jq and openssl for `make interop`. With --interop it also checks for Go, Maven, Gradle, Ansible and what
-# boots a Debian server.
+# and jq and openssl for `make interop`. With --interop it also checks for Go, Maven, Gradle, Ansible, a token and
+# a TPM in software, and what boots a Debian server.
 #
 # It also calls own-builds.sh. If nothing is missing, it prints nothing and exits with 0. If packages are missing, root
 # installs them with apt-get; other users get the command to run, and exit code 2. The script never installs Rust:
@@ -15,7 +15,8 @@ packages="build-essential git libclang-dev"
 needs_tests=false needs_faults=false for_projects=()
 if [ "${1:-}" = --interop ]; then
     for_projects=(python3-venv golang-go default-jdk-headless maven gradle junit4 libsurefire-java libmaven-compiler-plugin-java
-        libmaven-resources-plugin-java ansible-core systemd-container mmdebstrap)
+        libmaven-resources-plugin-java ansible-core systemd-container mmdebstrap
+        softhsm2 opensc swtpm tpm2-tools libtss2-tcti-swtpm0)
     packages="$packages ${for_projects[*]}"
 fi
 if [ "${1:-}" = --tests ] || [ "${1:-}" = --interop ]; then

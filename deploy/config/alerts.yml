@@ -67,6 +67,11 @@ groups:
         annotations:
           summary: "A setting of {{ $labels.instance }} cannot do what it says, such as a rule that forbids nothing"
           description: "`config check` on that host names the setting, and what to write."
+      - alert: RedlatchTokenFails
+        expr: redlatch_token_faults_count > 0
+        annotations:
+          summary: "The token of {{ $labels.instance }} does not sign, so this party is down"
+          description: "Its /readyz says why. docs/operate/tokens.md says what to do."
       - alert: RedlatchBuildUnlisted
         # Only the leader counts the verifiers. The window keeps the alert through a change of the leader.
         expr: max(max_over_time(redlatch_builds_unlisted_count[2m])) > 0

@@ -25,14 +25,15 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use redlatch_link::accuse::accuse;
+use redlatch_link::keys::seal_when_able;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_raft::cosign::CosignedHead;
 use redlatch_raft::engine::{Engine, StorageFault};
+use redlatch_types::VerifierId;
 use redlatch_types::note::SignatureLine;
 use redlatch_types::policy::WITNESS_THRESHOLD_MIN;
 use redlatch_types::records::HeadsContradictV1;
-use redlatch_types::{Envelope, VerifierId};
 
 use crate::context::NodeContext;
 use crate::coordinator::{PartyClients, WitnessAnswer};
@@ -250,7 +251,7 @@ pub(crate) async fn report_fork<E: Engine>(context: Arc<NodeContext<E>>, parties
     let scope = context.raft.read(|state| state.authority.scope());
     if let Some(scope) = scope {
         let accusation = HeadsContradictV1::of(&other, &own);
-        accuse(link, &Envelope::seal(scope, &context.record_key, &accusation)).await;
+        accuse(link, &seal_when_able(scope, &context.record_key, accusation).await).await;
     }
 }
 

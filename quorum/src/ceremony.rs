@@ -250,8 +250,8 @@ impl<S: Store> CeremonyRunner<S> {
         let (organism, identifier) = (self.terms.scope().organism_id, self.seat.identifier);
         let found = world::blocking(move || store::shares(&store, &vault, organism, identifier)).await;
         let shares = found.map_err(|error| self.failed(&error))?;
-        let again = confirm_stored_shares(&shares, &self.terms, &self.seat);
-        if again.contains(confirmation) {
+        let mut again = shares.iter().filter_map(|it| it.confirmation(&self.seat).ok());
+        if again.any(|it| it.to_canonical() == confirmation.body.0) {
             return Ok(());
         }
         let lost = StorageError::Unreadable("share that was just written");

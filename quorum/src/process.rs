@@ -20,6 +20,7 @@ use redlatch_ballot::records::BootRecordV1;
 use redlatch_ballot::witness::WitnessRecordV1;
 use redlatch_ballot::{InactiveShare, OwnSeat, Terms, Verifier};
 use redlatch_link::follow::{Follower, Trust};
+use redlatch_link::keys::seal_when_able;
 use redlatch_link::nodes::Nodes;
 use redlatch_link::transport::{Credentials, Dialer, Link, Listener, Routes, TransportError};
 use redlatch_link::{PeerIdentity, Role, setup, world};
@@ -136,6 +137,7 @@ impl VerifierProcess {
         };
         let mut parts = parts;
         let loaded = load_state(&mut parts).await?;
+        let claim = boot_claim(&loaded, &mut parts.rng).await;
         let listener = Listener::bind(
             parts.address,
             &parts.credentials,
@@ -146,7 +148,7 @@ impl VerifierProcess {
         let address = listener.address();
         let generation = loaded.verifier.generation();
         let trust = loaded.trust.clone();
-        let assembled = Assembled::new(&mut parts, loaded)?;
+        let assembled = Assembled::new(&mut parts, claim, loaded)?;
         let has_key = assembled.activation.adopt(&trust).await?;
         let routes = Routes::new().service(VerifierService::server(Arc::clone(&assembled.context)));
         let mut running = Running::default();
@@ -339,8 +341,11 @@ fn ceremony_runner<S: Store>(
 }
 
 impl<S: Store> Assembled<S> {
-    fn new(parts: &mut VerifierParts<S>, loaded: LoadedState) -> Result<Assembled<S>, StartFailure> {
-        let claim = boot_claim(&loaded, &mut parts.rng);
+    fn new(
+        parts: &mut VerifierParts<S>,
+        claim: Signed<BootClaimV1>,
+        loaded: LoadedState,
+    ) -> Result<Assembled<S>, StartFailure> {
         let (terms, seat, vault) = (&loaded.terms, &loaded.seat, loaded.vault);
         let dialer = Dialer::new(parts.credentials.clone());
         let current_trust = CurrentTrust::new(loaded.trust.policy().clone());
@@ -461,8 +466,8 @@ fn warn_of_unknown_peers(addresses: &BTreeMap<String, String>, terms: &Terms, ow
     }
 }
 
-/// The signed claim that announces this boot to the peers and the journal.
-fn boot_claim(loaded: &LoadedState, rng: &mut ChaCha20Rng) -> Signed<BootClaimV1> {
+/// The signed claim that announces this boot to the peers and the journal. Waits for an absent token.
+async fn boot_claim(loaded: &LoadedState, rng: &mut ChaCha20Rng) -> Signed<BootClaimV1> {
     let mut boot = Digest::ZERO;
     rng.fill_bytes(&mut boot.0);
     let claim = BootClaimV1 {
@@ -471,7 +476,8 @@ fn boot_claim(loaded: &LoadedState, rng: &mut ChaCha20Rng) -> Signed<BootClaimV1
         boot,
         key_epoch: loaded.share_epoch,
     };
-    Envelope::seal(loaded.terms.scope(), &loaded.seat.key, &claim)
+    seal_when_able(loaded.terms.scope(), &loaded.seat.key, claim)
+        .await
         .open()
         .expect("an envelope that was just signed must be valid")
 }

@@ -310,7 +310,7 @@ impl<S: Store> Verifier for VerifierService<S> {
         let presented = presented(request.into_inner())?;
         let witness = Arc::clone(&self.0.witness);
         let reply = run_to_completion(call_permit, async move { witness.present(presented).await }).await?;
-        let reply = reply.ok_or_else(|| NoAnswer::Unavailable.status("this verifier is stopping"))?;
+        let reply = reply.ok_or_else(|| NoAnswer::Unavailable.status("this verifier is stopping, or cannot sign"))?;
         Ok(Response::new(witnessed(reply)))
     }
 

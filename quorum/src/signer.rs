@@ -68,6 +68,7 @@ impl From<Refused> for VoteError {
         let refusal = refused.refusal();
         match refused {
             Refused::AlreadyOpened(sheet) => VoteError::Refused(refusal, Some(*sheet)),
+            Refused::CannotSign(_) => VoteError::Unavailable("the token of this verifier does not sign"),
             _ => VoteError::Refused(refusal, None),
         }
     }

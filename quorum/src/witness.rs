@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use redlatch_ballot::witness::{NotEntered, NotWitnessed, Presented, Witness, WitnessRecordV1, Witnessing};
 use redlatch_link::accuse::accuse;
+use redlatch_link::keys::seal_when_able;
 use redlatch_link::transport::Link;
 use redlatch_link::world;
 use redlatch_service::alarm::Stopping;
@@ -23,7 +24,7 @@ use redlatch_service::store::Store;
 use redlatch_service::stored_state::StoredState;
 use redlatch_types::note::{Note, SignatureLine};
 use redlatch_types::records::{HeadsContradictV1, RecoveryV1};
-use redlatch_types::{Envelope, Scope, SigningKey, VerifierId};
+use redlatch_types::{Scope, SigningKey, VerifierId};
 use tokio::sync::watch;
 
 use crate::alarm::{Alarm, FatalCause};
@@ -84,7 +85,7 @@ impl<S: Store> StoredWitness<S> {
         })
     }
 
-    /// Checks a head, stores it, and then returns the answer. Returns `None` if this verifier is stopping.
+    /// Checks a head, stores it, and then returns the answer. Returns `None` if this verifier stops or cannot sign.
     pub(crate) async fn present(&self, presented: Presented) -> Option<WitnessReply> {
         let text = presented.head.text().to_owned();
         let policy = self.parts.current_trust.now();
@@ -109,7 +110,7 @@ impl<S: Store> StoredWitness<S> {
         // Name and text are valid, because the policy has accepted both.
         let time_s = world::now_unix_ms() / 1_000;
         let line = SignatureLine::by_cosigner(name.ok()?, &self.parts.key, &text, time_s);
-        line.ok().map(WitnessReply::Cosigned)
+        line.ok().filter(|it| !it.lacks_signature()).map(WitnessReply::Cosigned)
     }
 
     /// Enters the history that an act of the root begins, unless the witness has entered it before. The caller passes
@@ -157,7 +158,7 @@ impl<S: Store> StoredWitness<S> {
         };
         condition.unmet(FORKED);
         match sentinel {
-            Some(link) => accuse(&link, &Envelope::seal(scope, &vote_key, &accusation)).await,
+            Some(link) => accuse(&link, &seal_when_able(scope, &vote_key, accusation).await).await,
             None => {
                 tracing::error!("cannot report two histories: `sentinel` is not set. Tell the sentinel's operator now")
             }

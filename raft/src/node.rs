@@ -573,6 +573,9 @@ fn spawn_tasks<E: Engine>(shared: &Arc<Shared<E>>, raft: &Raft<E>, queues: &Arc<
     world::spawn(follow_roster(Arc::clone(shared), raft.clone()));
     world::spawn(hello::learn_unknown_leaders(Arc::clone(shared)));
     world::spawn(rejoin::request_rejoin(Arc::clone(shared)));
+    if shared.cosigner.defers() {
+        world::spawn(exchange::sign_deferred_heads(Arc::clone(shared)));
+    }
     world::spawn(exchange::store_snapshots(Arc::clone(shared)));
     world::spawn(exchange::fetch_missing_leaves(Arc::clone(shared)));
     world::spawn(exchange::witness_links(Arc::clone(shared)));

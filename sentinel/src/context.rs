@@ -33,6 +33,7 @@ use redlatch_types::policy::Policy;
 use redlatch_types::proven::{NotProven, ProvenEvent};
 use redlatch_types::receipt::{Receipt, ReceiptError};
 use redlatch_types::records::{RaiseOrderV1, RedScope, RedVerdictV1, SentinelVerdictV1};
+use redlatch_types::sign::CannotSign;
 use redlatch_types::{
     Canonical, Digest, Envelope, LatchNumber, Name, NodeId, OrganismId, OutboxEpoch, PublicKey, Refusal, Signed,
     SigningKey, SubjectId,
@@ -80,6 +81,9 @@ pub(crate) enum RequestError {
     /// its own.
     #[error("another stop of everything is in progress; try again when it is complete")]
     OtherStopRunning,
+    /// The sentinel's token has failed.
+    #[error(transparent)]
+    CannotSign(#[from] CannotSign),
     /// The sentinel is about to end.
     #[error("the sentinel is stopping")]
     Stopping,
@@ -263,7 +267,8 @@ impl<S: Store> SentinelContext<S> {
         let findings = state.judge.handle_intent(&facts, outbox_status, fresh, &mut out);
         let answer = driver::run_judge(self, state, out).await;
         let is_green = findings.iter().all(|it| it.outcome == Outcome::Satisfied);
-        if is_green && monitoring::is_reset(freeze.event.event()) {
+        let is_unsigned = matches!(answer, Ok(Err(Silence::CannotSign(_))));
+        if is_green && !is_unsigned && monitoring::is_reset(freeze.event.event()) {
             state.cleared_at = now;
         }
         if let Event::Frozen(intent, ..) = freeze.event.event() {
@@ -375,7 +380,7 @@ impl<S: Store> SentinelContext<S> {
         })
     }
 
-    /// Updates the metrics of the outbox. Returns why the outbox allows no GREEN, if so.
+    /// Updates the metrics of the outbox. Returns why key or outbox allow no GREEN, if so.
     pub(crate) async fn update_metrics(&self) -> Result<Option<String>, Stopping> {
         let guard = self.state.lock().await?;
         let outbox = &guard.outbox;
@@ -383,7 +388,7 @@ impl<S: Store> SentinelContext<S> {
         let open = entries.filter(|(_, entry)| entry.progress != Progress::Closed);
         let open: Vec<OutboxEpoch> = open.map(|(number, _)| number).collect();
         self.metrics.update_metrics(outbox.head().number, &open);
-        Ok(memories::unsound_reason(outbox))
+        Ok(self.key.fault().map(|it| it.0).or_else(|| memories::unsound_reason(outbox)))
     }
 
     /// Takes an answer of the actuator. `stored` is the last RED that the actuator had acknowledged
@@ -551,14 +556,6 @@ impl<S: Store> SentinelContext<S> {
             due.map(|due| Duration::from_millis(due.saturating_sub(now).max(1)))
         });
         due.await
-    }
-
-    /// The next signed beat.
-    pub(crate) async fn beat(&self) -> Result<Envelope, Stopping> {
-        let mut guard = self.state.lock().await?;
-        let state = &mut *guard;
-        let beat = state.beats.next(&state.outbox);
-        Ok(Envelope::seal(state.trust.scope(), &self.key, &beat))
     }
 
     /// The last RED that the actuator has acknowledged. Read it before a request is sent to the

@@ -69,8 +69,8 @@ pub(crate) async fn run_judge<S: Store>(
                 raise(context, state, call, Cause::Rule).await?;
             }
             verdict::Effect::State(verdict) => {
-                context.metrics.count_verdict(verdict.verdict.word());
-                answer = Ok(Envelope::seal(state.trust.scope(), &context.key, &*verdict));
+                answer = Envelope::try_seal(state.trust.scope(), &context.key, &*verdict).map_err(Silence::CannotSign);
+                context.metrics.count_verdict(if answer.is_ok() { verdict.verdict.word() } else { SILENT });
             }
             verdict::Effect::Silent(silence) => {
                 context.metrics.count_verdict(SILENT);

@@ -57,6 +57,11 @@ pub(crate) async fn beat<S: Store>(context: Arc<SentinelContext<S>>, condition: 
         let (Ok(stored), Ok(beat)) = (context.stored().await, context.beat().await) else {
             return;
         };
+        let Ok(beat) = beat else {
+            // Without beats the actuator denies everything.
+            world::sleep(BEAT_INTERVAL).await;
+            continue;
+        };
         let beat_result = context.delivery_clients.beat(&beat).await;
         context.metrics.beat_result(CallOutcome::of(&beat_result));
         match beat_result {

@@ -339,12 +339,7 @@ fn open_outbox(
 ) -> Outbox {
     let nodes = trust.in_force().roster.nodes.iter();
     let nodes: Vec<NodeId> = nodes.map(|it| it.node_id).collect();
-    let writer = || Writer {
-        scope: trust.scope(),
-        key: SigningKey::from_seed(*key.seed()),
-        nodes: nodes.clone(),
-        others: others.clone(),
-    };
+    let writer = || Writer { scope: trust.scope(), key: key.clone(), nodes: nodes.clone(), others: others.clone() };
     let mut outbox = match Outbox::open(writer(), &stored.outbox, 0, effects) {
         Ok(outbox) => outbox,
         Err(Corrupt::Missing) if stored.is_new => Outbox::first(writer(), effects),

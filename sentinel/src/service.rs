@@ -104,7 +104,7 @@ fn request_error_status(why: &RequestError) -> Status {
     let kind = match why {
         RequestError::Refused { refusal: Refusal::Unauthorized, .. } => NoAnswer::Denied,
         RequestError::Refused { .. } => NoAnswer::Invalid,
-        RequestError::OtherStopRunning | RequestError::Stopping => NoAnswer::Unavailable,
+        RequestError::OtherStopRunning | RequestError::CannotSign(_) | RequestError::Stopping => NoAnswer::Unavailable,
     };
     kind.status(why.to_string())
 }
@@ -166,6 +166,9 @@ impl<S: Store> Sentinel for SentinelService<S> {
             context.raise(&order).await
         };
         match run_to_completion(raise).await? {
+            Ok((number, Some(entry))) if entry.lacks_signature() => Err(NoAnswer::Unavailable.status(format!(
+                "RED {number} is stored, but takes effect in the journal only when the sentinel's token signs again"
+            ))),
             Ok((number, entry)) => Ok(Response::new(v1::RaiseResponse {
                 outbox_epoch: number.0,
                 entry: entry.map(|it| it.to_canonical()).unwrap_or_default(),
@@ -220,7 +223,8 @@ impl<S: Store> Sentinel for SentinelService<S> {
         let causes =
             outbox.causes.into_iter().map(|(cause, red)| v1::Cause { name: cause.to_string(), outbox_epoch: red.0 });
         let entries = outbox.entries.into_iter().map(|(entry, progress)| {
-            let (progress, latch) = progress_fields(progress);
+            let (progress, latch) =
+                if entry.lacks_signature() { ("unsigned", None) } else { progress_fields(progress) };
             v1::OutboxEntry { entry: entry.to_canonical(), progress: progress.to_owned(), latch }
         });
         Ok(Response::new(v1::OutboxResponse {

@@ -48,6 +48,10 @@ const TERMINAL_CALLS: [&str; 9] = [
     "screen::is_confirmed",
 ];
 
+/// Source folders of the parties whose keys can be in a token, and their one file that keeps an unsigned record.
+const TOKEN_USERS: [&str; 4] = ["node/src/", "raft/src/", "quorum/", "sentinel/"];
+const OUTBOX: &str = "sentinel/core/src/outbox/mod.rs";
+
 /// The only file that may verify Ed25519 signatures.
 const VERIFIER: &str = "proto/types/src/sign.rs";
 
@@ -151,6 +155,18 @@ fn bare_nonces(sources: &[Source]) -> Vec<Finding> {
     let first = findings.first().map(|it| it.path.clone());
     findings.retain(|it| Some(&it.path) != first.as_ref());
     findings
+}
+
+#[test]
+fn services_expect_their_keys_to_fail() {
+    let mut findings = Vec::new();
+    for source in source::all().iter().filter(|it| it.shipped() && it.path != OUTBOX) {
+        if TOKEN_USERS.iter().any(|it| source.path.starts_with(it)) {
+            let calls = source.production().filter(|(_, it)| it.contains("Envelope::seal(") || it.contains(".seed()"));
+            findings.extend(calls.map(|(line, _)| Finding::new(&source.path, line, "needs a key in memory")));
+        }
+    }
+    assert_no_findings(findings, "The key may be in a token: use Envelope::try_seal, and clone the key.");
 }
 
 #[test]

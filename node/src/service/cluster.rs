@@ -110,7 +110,12 @@ fn describe_node<E: Engine>(context: &NodeContext<E>) -> v1::ClusterResponse {
         state_time_ms: metrics.applied_position.state_time_ms,
         clock_ms: context.clock.now_ms(),
         clock_fit: context.clock.is_fit(),
-        degraded: context.raft.fork().map(|fork| fork.to_string()).unwrap_or_default(),
+        degraded: context
+            .raft
+            .fork()
+            .map(|fork| fork.to_string())
+            .or_else(|| context.raft.cosigner().key_fault().map(|it| it.0))
+            .unwrap_or_default(),
         held_reds: u64::try_from(context.pending_reds.len()).unwrap_or(u64::MAX),
         build_id: build_id::build_id().to_owned(),
         standing: metrics.standing.word().to_owned(),

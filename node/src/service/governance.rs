@@ -55,5 +55,7 @@ pub(super) fn feature<E: Engine>(context: &NodeContext<E>, role: Role) -> Result
     let (scope, roster_epoch) = in_force.ok_or_else(no_genesis)?;
     let support =
         FeatureSupportV1 { node_id: context.raft.node_id(), roster_epoch, feature_level: context.feature_level };
-    Ok(v1::FeatureResponse { support: Envelope::seal(scope, &context.record_key, &support).to_canonical() })
+    let support =
+        Envelope::try_seal(scope, &context.record_key, &support).map_err(|it| NoAnswer::Unavailable.status(it.0))?;
+    Ok(v1::FeatureResponse { support: support.to_canonical() })
 }

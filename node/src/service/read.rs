@@ -74,7 +74,8 @@ pub(super) async fn status<E: Engine>(
     });
     let (scope, status) =
         signed.ok_or_else(|| NoAnswer::Unavailable.status("the journal has no genesis yet; try again later"))?;
-    let envelope = Envelope::seal(scope, &context.record_key, &status);
+    let envelope =
+        Envelope::try_seal(scope, &context.record_key, &status).map_err(|it| NoAnswer::Unavailable.status(it.0))?;
     Ok(v1::StatusResponse { status: envelope.to_canonical() })
 }
 

@@ -15,12 +15,12 @@ use ed25519_dalek::pkcs8::spki::der::pem::LineEnding;
 use ed25519_dalek::pkcs8::{DecodePrivateKey, EncodePrivateKey};
 use rand_core::{CryptoRng, RngCore};
 use redlatch_types::sign::CannotSign;
-use redlatch_types::{Digest, SigningKey};
+use redlatch_types::{Digest, Envelope, Record, Scope, SigningKey};
 use zeroize::Zeroizing;
 
 use crate::exit::{ExitCode, ProcessError};
 use crate::file::{self, Access, Destination, FileError};
-use crate::text;
+use crate::{text, world};
 pub use token::{probe_tokens, uses_tokens};
 use uri::KeyReference;
 pub use uri::{BadUri, TokenUri};
@@ -29,6 +29,7 @@ pub use uri::{BadUri, TokenUri};
 pub const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a service waits for one signature of a token.
 pub const SERVICE_TIMEOUT: Duration = Duration::from_secs(2);
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// Why a key cannot be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -166,6 +167,32 @@ pub fn create_key_in(
     let reference = token::generate(token, id, purpose)?;
     out.create(reference.to_string().as_bytes(), Access::Private)?;
     Ok(token::open(reference, COMMAND_TIMEOUT))
+}
+
+/// Signs a record. While a token works, the caller's task can do other things.
+///
+/// # Errors
+/// [`CannotSign`] if the token fails.
+pub async fn seal<T: Record + Send + 'static>(
+    scope: Scope,
+    key: &SigningKey,
+    record: T,
+) -> Result<Envelope, CannotSign> {
+    if !key.is_external() {
+        return Envelope::try_seal(scope, key, &record);
+    }
+    let key = key.clone();
+    world::blocking(move || Envelope::try_seal(scope, &key, &record)).await
+}
+
+/// Signs a record that must not be lost. Waits for a token without a time limit.
+pub async fn seal_when_able<T: Record + Clone + Send + 'static>(scope: Scope, key: &SigningKey, record: T) -> Envelope {
+    loop {
+        match seal(scope, key, record.clone()).await {
+            Ok(envelope) => return envelope,
+            Err(_) => world::sleep(RETRY_PAUSE).await,
+        }
+    }
 }
 
 enum KeyFile {

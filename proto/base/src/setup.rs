@@ -100,9 +100,9 @@ pub fn require_paths<'a>(paths: impl IntoIterator<Item = (&'static str, &'a Path
     }
 }
 
-/// Reads the signing key that a setting names.
+/// Reads the signing key that a setting names. The key may be in a token, and then it can fail to sign.
 pub fn read_key(key: &'static str, path: &Path) -> Result<SigningKey, SetupFailure> {
-    keys::load_key(path).map_err(|source| SetupFailure::Key { key, source })
+    keys::open_key(path, keys::SERVICE_TIMEOUT).map_err(|source| SetupFailure::Key { key, source })
 }
 
 /// Reads a file that a setting names. `what` says what it should hold.

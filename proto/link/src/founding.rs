@@ -163,6 +163,10 @@ where
             return;
         }
         let word = speaker.word(is_empty);
+        if word.lacks_signature() {
+            world::sleep(REPEAT_PAUSE).await;
+            continue;
+        }
         let calls = waiting.into_iter().map(|node| tell(node, word.clone()));
         let answers: Vec<(FoundingNode, bool)> = join_all(calls).await;
         has_begun |= answers.iter().any(|(_, begun)| *begun);

@@ -11,6 +11,7 @@
 //! simulator does not use the shell: its processes have no command line, signals or supervisor.
 
 mod preflight;
+mod token;
 
 use std::ffi::OsString;
 use std::future::Future;
@@ -322,6 +323,7 @@ async fn run_until_stopped<S: Service>(
         Ok(hangup) => drop(world::spawn(maintain_certificate(hangup, credentials, certificate_status))),
         Err(error) => tracing::warn!(%error, "SIGHUP will not reload the certificates"),
     }
+    token::monitor(&diagnostics);
     let mut stop_signal = pin!(world::stop_signal());
     let readiness = diagnostics.readiness.clone();
     world::spawn(log_unmet_conditions(readiness.clone()));

@@ -51,6 +51,9 @@ pub enum ShareError {
     /// The secret share does not match its public share.
     #[error("the secret share does not match its public share")]
     Contradiction,
+    /// The vote key cannot sign the confirmation.
+    #[error("the token with the vote key has failed")]
+    CannotSign,
     /// The three members other than this one could not sign for the group, so the key would depend
     /// on this member.
     #[error("without verifier {0}, the other three could not sign with this key")]
@@ -134,16 +137,23 @@ impl InactiveShare {
     /// # Errors
     /// As [`InactiveShare::self_test`]. A share that could not sign is never confirmed.
     pub fn confirm(&self, terms: &Terms, seat: &OwnSeat) -> Result<Envelope, ShareError> {
+        Envelope::try_seal(terms.scope(), &seat.key, &self.confirmation(seat)?).map_err(|_| ShareError::CannotSign)
+    }
+
+    /// The record that [`InactiveShare::confirm`] signs.
+    ///
+    /// # Errors
+    /// As [`InactiveShare::self_test`].
+    pub fn confirmation(&self, seat: &OwnSeat) -> Result<KeyConfirmationV1, ShareError> {
         self.self_test()?;
-        let confirmation = KeyConfirmationV1 {
+        Ok(KeyConfirmationV1 {
             verifier_id: seat.verifier_id.clone(),
             quorum_key_epoch: self.epoch(),
             roster_epoch: self.roster_epoch,
             transcript_digest: self.transcript_digest,
             group_key: self.group_key(),
             public_key_package_digest: self.public.digest(),
-        };
-        Ok(Envelope::seal(terms.scope(), &seat.key, &confirmation))
+        })
     }
 
     /// The unencrypted bytes for the store. Erased on drop.

@@ -109,7 +109,11 @@ impl Verifier {
     /// The same as [`Verifier::check_advisable`].
     pub fn confirm_change(&mut self, frozen: &FrozenIntent) -> Result<Envelope, Refused> {
         self.check_advisable(frozen)?;
-        Ok(Envelope::seal(self.terms.scope(), &self.seat.key, &ChangeConfirmationV1 { intent_digest: frozen.digest() }))
+        Ok(Envelope::try_seal(
+            self.terms.scope(),
+            &self.seat.key,
+            &ChangeConfirmationV1 { intent_digest: frozen.digest() },
+        )?)
     }
 
     /// Takes new terms and the share for them. All current nonces are dropped, because they belong
@@ -148,9 +152,9 @@ impl Verifier {
         self.shares_released
     }
 
-    /// Whether the verifier has a share of the key in force.
+    /// Whether the verifier has a share of the key in force, and its vote key works.
     pub fn can_sign(&self) -> bool {
-        self.current_share().is_some()
+        self.current_share().is_some() && self.seat.key.fault().is_none()
     }
 
     /// Takes a coordinator's packet, the request for a sealed vote. `stored` is the store's row
@@ -193,7 +197,7 @@ impl Verifier {
             return self.answer_again(&frozen.digest(), asked, rng);
         }
         let vote = self.vote_record(frozen, evaluation, rng)?;
-        let envelope = Envelope::seal(self.terms.scope(), &self.seat.key, &vote);
+        let envelope = Envelope::try_seal(self.terms.scope(), &self.seat.key, &vote)?;
         let record = BallotRecordV1 {
             intent_digest: frozen.digest(),
             intent: frozen.bytes().clone(),
@@ -414,7 +418,7 @@ impl Verifier {
         session.record.issues.push(IssueV1 {
             boot_generation: self.generation,
             term: asked.term,
-            commitments: Envelope::seal(self.terms.scope(), &self.seat.key, &commitments),
+            commitments: Envelope::try_seal(self.terms.scope(), &self.seat.key, &commitments)?,
         });
         session.nonces = nonces;
         Ok(())

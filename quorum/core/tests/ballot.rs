@@ -595,3 +595,20 @@ fn the_public_key_package_must_be_the_one_in_force() {
     let result = Coordinator::begin(quorum.terms.clone(), frozen, &public, 1, DEADLINES);
     assert_eq!(result.err(), Some(AnswerFault::OtherKey));
 }
+
+#[test]
+fn a_failed_token_casts_no_vote_and_its_nonce_stays_spent() {
+    let (mut quorum, token) = (TestQuorum::new(), redlatch_kit::token::Token::default());
+    quorum.voters[0].seat.key = token.holding(key(VERIFIERS[0].1));
+    quorum.crash(0);
+    let frozen = quorum.freeze(1);
+    token.set_removed(true);
+    assert!(!quorum.voters[0].verifier.as_ref().unwrap().can_sign());
+    assert!(matches!(quorum.voters[0].packet(&frozen, commitment_request(1), approve(0)), Err(Refused::CannotSign(_))));
+    token.set_removed(false);
+    let package = quorum.package(&frozen, Subset::without(4).unwrap(), approve);
+    token.set_removed(true);
+    assert!(matches!(quorum.voters[0].sign(&package), Err(Refused::CannotSign(_))));
+    token.set_removed(false);
+    assert_eq!(quorum.voters[0].sign(&package), Err(Refused::AlreadySpent));
+}

@@ -15,22 +15,24 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use redlatch_link::world;
 use redlatch_types::checkpoint::{Checkpoint, Origin};
 use redlatch_types::event::Event;
-use redlatch_types::note::{KeyName, SignatureError, SignatureLine};
+use redlatch_types::note::{KeyName, SignatureLine};
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::{Receipt, TlogProof};
 use redlatch_types::records::SafetyState;
 use redlatch_types::{Digest, RosterEpoch};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use crate::archive::Archive;
 use crate::engine::{Engine, Family, StorageFault, framed, unframed};
 use crate::planted::Bug;
+use deferred::Deferred;
 use witnessed::Witnessed;
 
 pub use redlatch_model::settings::NodeSigningKeys;
 
 pub use crate::heads::{BadHead, CosignedHead, Fork, HeadCollector, HeadKeys, OwnTree, RosterStep, SignedHead};
 
+mod deferred;
 mod witnessed;
 
 /// Key in `Meta` of the last head that this node has signed: size u64, root.
@@ -132,6 +134,7 @@ struct Inner {
     /// Number of leaves on disk.
     written: u64,
     witnessed: Witnessed,
+    deferred: Deferred,
 }
 
 /// Signs and collects heads.
@@ -153,6 +156,8 @@ pub struct Cosigner<E> {
     head_demand: watch::Sender<u64>,
     /// Receipts of leaves below this size need the signatures of witnesses.
     witness_demand: watch::Sender<u64>,
+    /// Notified when a deferred head may have become signable.
+    deferred_changed: Notify,
     origin: Origin,
     cosigner_name: KeyName,
 }
@@ -203,6 +208,7 @@ impl<E: Engine> Cosigner<E> {
             recent: VecDeque::new(),
             written: 0,
             witnessed: Witnessed::default(),
+            deferred: Deferred::default(),
         };
         Ok(Self {
             own_id,
@@ -215,6 +221,7 @@ impl<E: Engine> Cosigner<E> {
             own_witnessed: watch::Sender::new(0),
             head_demand: watch::Sender::new(0),
             witness_demand: watch::Sender::new(0),
+            deferred_changed: Notify::new(),
             origin,
             cosigner_name,
         })
@@ -223,10 +230,11 @@ impl<E: Engine> Cosigner<E> {
     /// Decides whether to sign the head of an entry that is not written yet. Returns the head and
     /// its record. The caller writes the record in the entry's batch and then calls
     /// [`Cosigner::announce`], which makes the head public. A node without a vote signs nothing,
-    /// and forgets the head that it withheld.
+    /// and forgets the head that it withheld. With keys in a token, the head is only queued.
     pub fn try_sign(&self, unsigned: UnsignedHead, has_vote: bool) -> Option<(SignedHead, Vec<u8>)> {
         let mut inner = self.lock();
         if !has_vote {
+            inner.deferred.lose_vote();
             inner.withheld = None;
             return None;
         }
@@ -263,7 +271,7 @@ impl<E: Engine> Cosigner<E> {
             }
             Some(found) => {
                 tracing::error!(size, signed = %root, %found, "this node has signed another journal before");
-                if let Ok(head) = self.create_head(&UnsignedHead { size, root: found, ..*unsigned }) {
+                if let Some(head) = self.create_head(&UnsignedHead { size, root: found, ..*unsigned }) {
                     inner.fork = Some(Box::new(Fork { expected: root, found: Box::new(head) }));
                 }
                 false
@@ -276,19 +284,27 @@ impl<E: Engine> Cosigner<E> {
         if inner.last_signed.is_some_and(|(size, _)| unsigned.size < size) {
             return None;
         }
-        let head = self.create_head(unsigned).ok()?;
+        if self.defers() {
+            inner.last_signed = Some((unsigned.size, unsigned.root));
+            inner.defer(*unsigned);
+            return None;
+        }
+        let head = self.create_head(unsigned)?;
         inner.last_signed = Some((unsigned.size, unsigned.root));
         Some((head, encode_last(unsigned.size, &unsigned.root)))
     }
 
-    /// Signs with the log key and with the cosigner key.
-    fn create_head(&self, unsigned: &UnsignedHead) -> Result<SignedHead, SignatureError> {
+    /// Signs with the log key and with the cosigner key. `None` if the time is invalid, or a token fails.
+    fn create_head(&self, unsigned: &UnsignedHead) -> Option<SignedHead> {
         let text = Checkpoint { origin: self.origin, size: unsigned.size, root: unsigned.root }.to_string();
         let time_ms = unsigned.cosignature_time_ms();
         let log_signature = SignatureLine::by_log(self.origin.log_name(), &self.keys.log, &text);
         let cosignature =
-            SignatureLine::by_cosigner(self.cosigner_name.clone(), &self.keys.cosigner, &text, time_ms / 1_000)?;
-        Ok(SignedHead {
+            SignatureLine::by_cosigner(self.cosigner_name.clone(), &self.keys.cosigner, &text, time_ms / 1_000).ok()?;
+        if log_signature.lacks_signature() || cosignature.lacks_signature() {
+            return None;
+        }
+        Some(SignedHead {
             node: self.own_id,
             size: unsigned.size,
             root: unsigned.root,
@@ -303,6 +319,7 @@ impl<E: Engine> Cosigner<E> {
     pub fn announce(&self, written: u64, head: Option<SignedHead>) {
         let mut inner = self.lock();
         inner.written = inner.written.max(written);
+        self.deferred_changed.notify_one();
         if let Some(head) = head {
             let size = head.size;
             if inner.recent.len() == RECENT_MAX {
@@ -490,10 +507,12 @@ impl<E: Engine> Cosigner<E> {
     pub fn hold(&self, hold: CosignHold) -> Option<(SignedHead, Vec<u8>)> {
         let mut inner = self.lock();
         inner.hold = hold;
+        self.deferred_changed.notify_one();
         if hold != CosignHold::None || inner.fork.is_some() {
             return None;
         }
-        let unsigned = inner.withheld.take()?;
+        // A withheld head covers a positive marker, even if its own entry has none.
+        let unsigned = UnsignedHead { kind: HeadKind::Positive, ..inner.withheld.take()? };
         self.sign(&mut inner, &unsigned)
     }
 

@@ -19,7 +19,7 @@ use openraft::raft::{
 };
 use openraft::{EntryPayload, LogIdOptionExt, ServerState};
 use redlatch_link::identity::{PeerIdentity, Role};
-use redlatch_link::{server_type, transport, world};
+use redlatch_link::{keys, server_type, transport, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::peer_server::{Peer, PeerServer};
 use redlatch_types::command::RawCommand;
@@ -400,10 +400,10 @@ impl<E: Engine> Peer for PeerService<E> {
         self.shared.raft()?;
         let message = request.get_ref();
         let previous = TickNumber(message.previous_tick);
-        let envelope = self
-            .shared
-            .clock_reading(RosterEpoch(message.roster_epoch), previous)
-            .ok_or_else(|| Status::failed_precondition("this node has another roster, or a later tick"))?;
+        let envelope =
+            self.shared.clock_reading(RosterEpoch(message.roster_epoch), previous).await.ok_or_else(|| {
+                Status::failed_precondition("this node has another roster or a later tick, or cannot sign")
+            })?;
         Ok(self.answer(v1::ReadingResponse { reading: envelope.to_canonical() }))
     }
 
@@ -551,9 +551,9 @@ impl<E: Engine> Shared<E> {
         }
     }
 
-    /// A signed reading of this node's clock. `None` if this node does not count, or if the request
+    /// A signed reading of this node's clock. `None` if this node does not count or cannot sign, or if the request
     /// names another roster or an earlier tick.
-    pub(crate) fn clock_reading(&self, roster_epoch: RosterEpoch, previous_tick: TickNumber) -> Option<Envelope> {
+    pub(crate) async fn clock_reading(&self, roster_epoch: RosterEpoch, previous_tick: TickNumber) -> Option<Envelope> {
         if !self.machine.counts() {
             return None;
         }
@@ -571,7 +571,7 @@ impl<E: Engine> Shared<E> {
             previous_tick,
             clock_ms: Hostile::clock_ms(self.own_id, self.clock.now_ms()),
         };
-        Some(Envelope::seal(scope, &self.keys.record, &reading))
+        keys::seal(scope, &self.keys.record, reading).await.ok()
     }
 }
 

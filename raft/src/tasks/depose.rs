@@ -212,7 +212,7 @@ impl<E: Engine> Shared<E> {
         last.map_or((0, 0), |last| (last.leader_id.term, last.index))
     }
 
-    /// This node's signed complaint about a leader. `None` before the genesis is applied.
+    /// This node's signed complaint about a leader. `None` before the genesis is applied, or if its token fails.
     fn grievance(&self, leader_term: LeaderTerm, cause: GrievanceCause) -> Option<Envelope> {
         let scope = self.machine.read(|state| {
             let governance = state.authority.governance.as_ref()?;
@@ -227,7 +227,7 @@ impl<E: Engine> Shared<E> {
             log_term,
             log_index,
         };
-        Some(Envelope::seal(scope, &self.keys.record, &grievance))
+        Envelope::try_seal(scope, &self.keys.record, &grievance).ok()
     }
 
     /// Checks and records a peer's complaint about a leader.

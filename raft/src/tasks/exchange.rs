@@ -129,6 +129,15 @@ pub(crate) async fn offer_heads<E: Engine>(shared: Arc<Shared<E>>, session: Sess
     }
 }
 
+/// Signs the heads that wait for this node's token.
+pub(crate) async fn sign_deferred_heads<E: Engine>(shared: Arc<Shared<E>>) {
+    while shared.alarm.cause().is_none() {
+        if let Err(fault) = shared.cosigner.sign_deferred().await {
+            shared.alarm.raise(FatalCause::Storage(fault));
+        }
+    }
+}
+
 /// Waits for a new head, and at least for `pause`.
 async fn next_group(signed: &mut watch::Receiver<u64>, pause: Duration) -> Result<(), watch::error::RecvError> {
     world::sleep(pause).await;

@@ -375,7 +375,7 @@ async fn collect_tick<E: Engine>(shared: Arc<Shared<E>>) -> Option<Vec<u8>> {
 pub(crate) async fn try_collect_tick<E: Engine>(shared: &Shared<E>) -> Option<Vec<u8>> {
     let seats = shared.seats();
     let (epoch, previous) = shared.machine.read(epoch_and_tick)?;
-    let own_reading = shared.clock_reading(epoch, previous);
+    let own_reading = world::timeout(READING_DEADLINE, shared.clock_reading(epoch, previous)).await.ok().flatten();
     let own_reading = own_reading.and_then(|it| it.open::<ClockReadingV1>().ok());
     let mut readings: Vec<Signed<ClockReadingV1>> = own_reading.into_iter().collect();
     let mut calls: FuturesUnordered<_> = shared

@@ -71,7 +71,7 @@ async fn send_rejoin<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<u64, St
         incarnation: shared.memory.incarnation(),
         record_key: shared.keys.record.public_key(),
     };
-    let envelope = Envelope::seal(scope, &shared.keys.record, &record);
+    let envelope = Envelope::try_seal(scope, &shared.keys.record, &record).map_err(|it| Status::unavailable(it.0))?;
     let message = v1::RejoinRequest { sender: shared.own_id, command: RawCommand::Rejoin(envelope).to_canonical() };
     let links = &shared.links;
     let mut client = links.control(peer)?;

@@ -582,11 +582,14 @@ impl Attempts {
         let record = &stop.record;
         let command = match record.stage {
             Stage::Derived => SafetyCommand::Store(Box::new(record.attempt.clone())),
-            Stage::Stored => SafetyCommand::Prepare(Envelope::seal(
-                self.signer.scope,
-                &self.signer.key,
-                &SafetyCapabilityV1::of(&record.attempt),
-            )),
+            Stage::Stored => {
+                match Envelope::try_seal(self.signer.scope, &self.signer.key, &SafetyCapabilityV1::of(&record.attempt))
+                {
+                    Ok(capability) => SafetyCommand::Prepare(capability),
+                    // The command is due again after the pause.
+                    Err(_) => return,
+                }
+            }
             Stage::Prepared(id) => SafetyCommand::Claim(id),
             Stage::Claimed(id) => SafetyCommand::Finish(id),
         };

@@ -29,6 +29,7 @@ use redlatch_types::event::{Accepted, ChainPlace, Event, Ground};
 use redlatch_types::in_force::HistoryStartV1;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::{PulseHeardV1, SovereignActionIntentV1};
+use redlatch_types::sign::CannotSign;
 use redlatch_types::{
     AutonomyEpoch, Canonical, Digest, Envelope, GroundNumber, IntentDigest, LatchNumber, Refusal, Scope, SigningKey,
 };
@@ -226,19 +227,22 @@ impl<S: Store> ActuatorContext<S> {
         let guard = self.state.lock().await?;
         driver::keep_pulse(self, &envelope).await?;
         drop(guard);
-        let confirmation = Envelope::seal(self.scope, &self.key, &PulseHeardV1 { pulse_digest });
+        let Ok(confirmation) = Envelope::try_seal(self.scope, &self.key, &PulseHeardV1 { pulse_digest }) else {
+            // The sentinel repeats the pulse.
+            return Ok(());
+        };
         let command = RawCommand::ProveStopPath(envelope, confirmation);
         driver::prove(Arc::clone(self), command);
         Ok(())
     }
 
     /// The signed permit beat.
-    pub(crate) async fn permit(&self, nonce: Digest) -> Result<Envelope, Stopping> {
+    pub(crate) async fn permit(&self, nonce: Digest) -> Result<Result<Envelope, CannotSign>, Stopping> {
         let state = self.state.lock().await?;
         let beat = state.hold.permit_beat(nonce, self.now());
         drop(state);
         self.metrics.count_permit();
-        Ok(Envelope::seal(self.scope, &self.key, &beat))
+        Ok(Envelope::try_seal(self.scope, &self.key, &beat))
     }
 
     /// Keeps the bytes of a frozen intent. Its digest identifies them.

@@ -229,7 +229,7 @@ async fn assemble<S: Store>(
     let history_start = trust.history_start().cloned();
     let (scope, roster) = (trust.scope(), in_force.roster);
     let follower = Follower::new(&dialer, &parts.nodes, trust, next)?;
-    let signer = Signer { scope, key: SigningKey::from_seed(*parts.key.seed()), pin: roster.actuator.pin_digest() };
+    let signer = Signer { scope, key: parts.key.clone(), pin: roster.actuator.pin_digest() };
     let mut effects = Vec::new();
     let verifier = RedVerifier { scope, sentinel: roster.sentinel.key, former: in_force.former_sentinels };
     let attempts = stored.attempts.iter().map(Vec::as_slice);

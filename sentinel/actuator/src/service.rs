@@ -152,7 +152,7 @@ impl<S: Store> HoldLine for HoldService<S> {
         let nonce: Result<[u8; 32], _> = request.into_inner().nonce.try_into();
         let nonce = nonce.map_err(|_| NoAnswer::Invalid.status("the nonce must have 32 bytes"))?;
         let beat = self.0.permit(Digest(nonce)).await;
-        let beat = beat.map_err(|_| stopping())?;
+        let beat = beat.map_err(|_| stopping())?.map_err(|it| NoAnswer::Unavailable.status(it.0))?;
         Ok(Response::new(v1::PermitResponse { permit_beat: beat.to_canonical() }))
     }
 }

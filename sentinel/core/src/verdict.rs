@@ -31,6 +31,7 @@ use redlatch_types::event::Event;
 use redlatch_types::limits::{INTENTS_OPEN_MAX, VERDICT_TTL_MS_MAX};
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::{SentinelVerdictV1, SovereignActionIntentV1, Text, Verdict};
+use redlatch_types::sign::CannotSign;
 use redlatch_types::{Canonical, Digest, IntentDigest, Name, NotCanonical, SubjectId};
 
 use crate::causes::Trip;
@@ -128,6 +129,9 @@ pub enum Silence {
     /// The verdict would expire before it is stated.
     #[error("the verdict would have expired already: the intent or its proof is too old")]
     NoTime,
+    /// The sentinel's token has failed.
+    #[error(transparent)]
+    CannotSign(CannotSign),
 }
 
 /// The state of an intent at this judge.

@@ -13,5 +13,6 @@ mod pulse;
 mod recovery;
 mod reset;
 mod signals;
+mod token;
 
 use redlatch_kit::sentinel as world;

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use redlatch_service::alarm::Stopping;
 use redlatch_service::store::Store;
 use redlatch_types::records::SentinelBeatV1;
+use redlatch_types::sign::CannotSign;
 use redlatch_types::{Canonical, Envelope, Refusal};
 use redlatch_watch::Health;
 use redlatch_watch::outbox::{Head, Memory, Outbox};
@@ -42,8 +43,17 @@ impl<S: Store> SentinelContext<S> {
                 Err(RequestError::refused(Refusal::Unauthorized, why))
             }
             Some(Health::Damaged) => Ok(None),
-            Some(_) => Ok(Some(self.beat().await?)),
+            Some(_) => Ok(Some(self.beat().await??)),
         }
+    }
+
+    /// The next signed beat. The state is free for a RED while a token signs.
+    pub(crate) async fn beat(&self) -> Result<Result<Envelope, CannotSign>, Stopping> {
+        let mut guard = self.state.lock().await?;
+        let state = &mut *guard;
+        let (scope, beat) = (state.trust.scope(), state.beats.next(&state.outbox));
+        drop(guard);
+        Ok(Envelope::try_seal(scope, &self.key, &beat))
     }
 
     /// The head in a beat of this sentinel. A beat of an earlier sentinel says nothing about this

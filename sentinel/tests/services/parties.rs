@@ -11,6 +11,7 @@ use rand_core::SeedableRng;
 use redlatch_actuator::{ActuatorParts, ActuatorProcess};
 use redlatch_fakes::certificates::Identities;
 use redlatch_fakes::cluster::Cluster;
+use redlatch_kit::token::Token;
 use redlatch_link::transport::Dialer;
 use redlatch_link::{Role, client_type};
 use redlatch_proto::v1;
@@ -74,6 +75,8 @@ pub(crate) struct Parties {
     /// The keys with which both processes start.
     pub(crate) sentinel_key: u8,
     pub(crate) actuator_key: u8,
+    /// The token for the key of the next process that starts.
+    pub(crate) token: Option<Token>,
     /// The policy digest that both processes report. `None` for the pinned one.
     pub(crate) policy_digest: Option<Digest>,
     /// The actuator's address for the sentinel.
@@ -127,6 +130,7 @@ impl Parties {
             actuator_disk: SimDisk::new(),
             sentinel_key: SENTINEL,
             actuator_key: ACTUATOR,
+            token: None,
             policy_digest: None,
             red_line: reserve_port(),
             red_line_proxy: None,
@@ -157,6 +161,10 @@ impl Parties {
         }
     }
 
+    fn own_key(&mut self, seed: u8) -> SigningKey {
+        self.token.take().map_or_else(|| key(seed), |it| it.holding(key(seed)))
+    }
+
     fn rng(&mut self) -> ChaCha20Rng {
         self.starts += 1;
         ChaCha20Rng::seed_from_u64(self.starts)
@@ -181,7 +189,7 @@ impl Parties {
             store: self.sentinel_disk.open().unwrap(),
             genesis: self.genesis(),
             policy: policy(self.scope()),
-            key: key(self.sentinel_key),
+            key: self.own_key(self.sentinel_key),
             runs_as: self.runs_as(&self.cluster.genesis().roster.sentinel),
             rules: rules(&config).unwrap(),
             policies: policies::read(&config.policies).unwrap().map(|text| policies::parse(&text).unwrap()),
@@ -219,7 +227,7 @@ impl Parties {
             store: self.actuator_disk.open().unwrap(),
             genesis: self.genesis(),
             policy: policy(self.scope()),
-            key: key(self.actuator_key),
+            key: self.own_key(self.actuator_key),
             runs_as: self.runs_as(&self.cluster.genesis().roster.actuator),
             credentials: self.identities.credentials(Role::Actuator, "actuator"),
             red_line: self.red_line,

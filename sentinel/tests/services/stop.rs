@@ -1,6 +1,7 @@
 //! Tests a RED from the officer's order to the closed outbox, while other parties are down.
 
 use redlatch_fakes::cluster::NodeBehaviour;
+use redlatch_kit::token::Token;
 use redlatch_link::Role;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_service::store::SyncFailure;
@@ -357,4 +358,42 @@ async fn an_alarm_is_accepted_after_the_running_stop_of_everything() {
     assert_eq!(waits, Some(NoAnswer::Unavailable));
     parties.cluster.set_down(false);
     wait_until("heard", || async { send_alarm().await.is_ok_and(|red| red == 2) }).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sentinel_without_its_token_is_silent_and_delivers_its_stored_order_later() {
+    let (mut parties, token) = (Parties::new().await, Token::default());
+    let (_actuator, narrowed) = parties.actuator().await;
+    parties.token = Some(token.clone());
+    let (sentinel, readiness) = parties.sentinel("repo:refs/heads/").await;
+    wait_until("ready", || async { narrowed.is_ready() && readiness.is_ready() }).await;
+    let intent = parties.cluster.freeze_landing();
+    token.set_removed(true);
+    assert!(parties.evaluate(intent).await.unwrap_err().message().contains("the token is removed"));
+    wait_until("not ready", || async { !readiness.is_ready() }).await;
+    wait_until("silent", || async { parties.permit().await.is_ok_and(|it| it.sentinel == SentinelLine::Silent) }).await;
+    assert!(parties.raise(1, agent()).await.unwrap_err().message().contains("RED 1 is stored"));
+    sentinel.stop().await;
+    parties.sentinel_disk.crash();
+    parties.token = Some(token.clone());
+    let (_sentinel, readiness) = parties.sentinel("repo:refs/heads/").await;
+    assert_eq!(parties.outbox().await.unwrap().entries[0].progress, "unsigned");
+    token.set_removed(false);
+    wait_until("closed", || closed(&parties)).await;
+    wait_until("sound", || async { readiness.is_ready() }).await;
+    assert_eq!(parties.raise(1, agent()).await.unwrap().outbox_epoch, 1);
+    assert_eq!(parties.cluster.count("red_latched"), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_actuator_without_its_token_permits_nothing_and_completes_the_stop_later() {
+    let (mut parties, token) = (Parties::new().await, Token::default());
+    token.set_removed(true);
+    parties.token = Some(token.clone());
+    let (_actuator, _sentinel) = (parties.actuator().await, parties.sentinel("repo:refs/heads/").await);
+    assert!(parties.permit().await.unwrap_err().message().contains("the token is removed"));
+    parties.raise(1, agent()).await.unwrap();
+    wait_until("attempted", || async { parties.cluster.count("safety_intent_stored") > 0 }).await;
+    token.set_removed(false);
+    wait_until("closed", || closed(&parties)).await;
 }

@@ -4,6 +4,7 @@
 //!   journal    parties, keys, state and commands ◀── sentinel: receipts of its events, an outbox
 //!   history    forks of a journal, with signed heads
 //!   tampers    what a hostile coordinator can alter in a signing package
+//!   token      keys that can fail
 //! ```
 //!
 //! This crate builds on the pure crates only: it must not do I/O, read a clock or start a task. No
@@ -23,6 +24,7 @@ pub mod history;
 pub mod journal;
 pub mod sentinel;
 pub mod tampers;
+pub mod token;
 
 pub use development::{genesis_of_init, numbered_parties};
 pub use journal::*;

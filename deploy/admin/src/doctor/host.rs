@@ -64,11 +64,12 @@ fn is_denied(error: &(dyn Error + 'static)) -> bool {
     false
 }
 
-/// Checks that the signing keys and the passphrase exist, and that only their owner can read them.
+/// Checks that the signing keys and the passphrase exist, and that only their owner can read them. A token must sign.
 fn secrets(configuration: &Configuration) -> Vec<FailedCheck> {
     let check = |(key, path): (String, PathBuf)| match key.as_str() {
         "share_passphrase" => file::read_private(&path).err().map(failure),
-        _ => keys::load_key(&path).err().map(failure),
+        "signing_key" => keys::load_key(&path).err().map(failure),
+        _ => keys::try_key(&path).err().map(failure),
     };
     let secrets = configuration.secrets().into_iter();
     secrets.filter_map(check).collect()

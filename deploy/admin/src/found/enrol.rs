@@ -19,10 +19,10 @@ use redlatch_client::{Failure, environment};
 use redlatch_link::build_id::build_id_of;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access, FileError};
-use redlatch_link::keys::{KeyError, create_key, load_key};
+use redlatch_link::keys::{TokenUri, open_or_create_key};
 use redlatch_link::world;
 use redlatch_terminal::pasted;
-use redlatch_types::{FailureDomain, OrganismId, PublicKey};
+use redlatch_types::{FailureDomain, OrganismId};
 use zeroize::Zeroizing;
 
 use super::certificates;
@@ -63,7 +63,19 @@ pub struct Enrol {
 /// # Errors
 /// [`Failure`] if the request does not fit the role, or if the folder belongs to another party.
 pub fn enrol(request: &Enrol) -> Result<Advised<Enrolled>, Failure> {
-    let (enrolment, file) = create(request)?;
+    enrol_with_token(request, None)
+}
+
+/// Like [`enrol`]. With a token, the signing keys are generated there.
+///
+/// # Errors
+/// As [`enrol`], or if the token fails.
+pub fn enrol_with_token(request: &Enrol, token: Option<&TokenUri>) -> Result<Advised<Enrolled>, Failure> {
+    if token.is_some() && !request.role.has_seat() {
+        let text = format!("the role {} cannot keep its key in a token", request.role);
+        return Err(Failure::new(ExitCode::Usage, text).hint("repeat the command without --token"));
+    }
+    let (enrolment, file) = create_with_token(request, token)?;
     let (name, file) = (&enrolment.name, file.display());
     let answer = Enrolled { party: enrolment.party(), file: file.to_string(), fingerprint: enrolment.fingerprint() };
     Ok(Advised::new(answer)
@@ -99,6 +111,10 @@ pub(crate) fn enrol_locally(role: PartyRole, name: &str, folder: &Path, host: Ip
 
 /// Creates what is missing. Returns the enrolment and its file.
 fn create(arguments: &Enrol) -> Result<(Enrolment, PathBuf), Failure> {
+    create_with_token(arguments, None)
+}
+
+fn create_with_token(arguments: &Enrol, token: Option<&TokenUri>) -> Result<(Enrolment, PathBuf), Failure> {
     let (role, system) = (arguments.role, System::local());
     let folder = &system.folder_for(role, &arguments.folder);
     enrolment::check_name(&arguments.name)
@@ -137,10 +153,7 @@ fn create(arguments: &Enrol) -> Result<(Enrolment, PathBuf), Failure> {
     })?;
     file::create_private_folder(&keys)?;
     claim(folder, &keys.join("party"), &enrolment.party())?;
-    for name in role.key_names() {
-        let key = signing_key(&keys.join(format!("{name}.key")))?;
-        enrolment.keys.insert((*name).to_owned(), key.to_string());
-    }
+    add_keys(&mut enrolment, &keys, token)?;
     if role == PartyRole::Verifier {
         passphrase(&keys.join("share.passphrase"))?;
     }
@@ -230,13 +243,20 @@ fn claim(folder: &Path, file: &Path, party: &str) -> Result<(), Failure> {
     Err(Failure::new(ExitCode::Usage, text).hint(format!("enrol {party} in another folder: --folder DIR")))
 }
 
-/// Reads a signing key, or creates it.
-fn signing_key(path: &Path) -> Result<PublicKey, Failure> {
-    let key = match load_key(path) {
-        Err(KeyError::File(FileError::Missing { .. })) => create_key(path, &mut world::rng())?,
-        found => found?,
-    };
-    Ok(key.public_key())
+/// Reads the signing keys, or creates them.
+fn add_keys(enrolment: &mut Enrolment, folder: &Path, token: Option<&TokenUri>) -> Result<(), Failure> {
+    let mut has_token = false;
+    for name in enrolment.role.key_names() {
+        let path = folder.join(format!("{name}.key"));
+        if has_token && token.is_none() && matches!(file::read_private(&path), Err(FileError::Missing { .. })) {
+            let text = format!("{} is missing, and the other keys are in a token", path.display());
+            return Err(Failure::new(ExitCode::Usage, text).hint("repeat the command with --token"));
+        }
+        let key = open_or_create_key(&path, token, &format!("{} {name}", enrolment.party()), &mut world::rng())?;
+        has_token |= key.is_external();
+        enrolment.keys.insert((*name).to_owned(), key.public_key().to_string());
+    }
+    Ok(())
 }
 
 /// Creates the passphrase of a verifier's key shares, unless it exists.

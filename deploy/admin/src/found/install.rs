@@ -28,7 +28,7 @@ use redlatch_client::{Failure, Reporter, escape};
 use redlatch_link::config::ENV_PREFIX;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
-use redlatch_link::keys::load_key;
+use redlatch_link::keys::{COMMAND_TIMEOUT, open_key};
 use redlatch_link::setup;
 
 use super::admission::AdmissionFile;
@@ -570,7 +570,7 @@ fn check_keys(folder: &Path, party: &Enrolment, is_installed: bool) -> Result<()
     let keys = folder.join("keys");
     for name in party.role.key_names() {
         let path = keys.join(format!("{name}.key"));
-        let key = load_key(&path)?.public_key().to_string();
+        let key = open_key(&path, COMMAND_TIMEOUT)?.public_key().to_string();
         if !is_installed && party.keys.get(*name) != Some(&key) {
             return Err(other_key(&path, party));
         }

@@ -34,7 +34,7 @@ mod system;
 mod terms;
 
 pub use configs::Repository;
-pub use enrol::{Enrol, enrol};
+pub use enrol::{Enrol, enrol, enrol_with_token};
 pub use enrolment::PartyRole;
 pub use gather::{Gather, gather};
 pub use install::{Install, Installed, install};

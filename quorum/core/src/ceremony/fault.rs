@@ -1,6 +1,7 @@
 //! Why a message of a ceremony is refused, or why the ceremony has failed.
 
 use redlatch_types::Refusal;
+use redlatch_types::sign::CannotSign;
 
 /// Why a message is refused, or why the ceremony has failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -44,6 +45,9 @@ pub enum CeremonyFault {
     /// The library refused its own result. The ceremony has failed.
     #[error("the result of the ceremony is invalid")]
     BadResult,
+    /// This member's token has failed. So has the ceremony, if it had begun.
+    #[error(transparent)]
+    CannotSign(#[from] CannotSign),
 }
 
 impl CeremonyFault {
@@ -54,7 +58,7 @@ impl CeremonyFault {
             CeremonyFault::StaleRoster => Refusal::StaleRoster,
             CeremonyFault::NotAuthorised | CeremonyFault::OtherRecipient => Refusal::Unauthorized,
             CeremonyFault::NotCanonical => Refusal::NotCanonical,
-            CeremonyFault::TooEarly => Refusal::TooEarly,
+            CeremonyFault::TooEarly | CeremonyFault::CannotSign(_) => Refusal::TooEarly,
             CeremonyFault::TimedOut => Refusal::Expired,
             CeremonyFault::OtherCeremony
             | CeremonyFault::Equivocation(_)

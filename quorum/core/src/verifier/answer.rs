@@ -1,6 +1,7 @@
 //! Requests to a verifier, its answers, and its reasons to refuse.
 
 use redlatch_types::records::{SealSheetV1, VoteVerdict};
+use redlatch_types::sign::CannotSign;
 use redlatch_types::{Digest, Envelope, Refusal};
 
 use crate::messages::SealedAnswerV1;
@@ -92,6 +93,9 @@ pub enum Refused {
     /// The package contradicts itself.
     #[error("the package contradicts itself")]
     BadPackage,
+    /// The verifier's token has failed. The request can be repeated.
+    #[error(transparent)]
+    CannotSign(#[from] CannotSign),
 }
 
 impl Refused {
@@ -111,6 +115,7 @@ impl Refused {
             Refused::SentinelRequired => Refusal::SentinelRequired,
             Refused::BadSignature => Refusal::BadSignature,
             Refused::BadPackage => Refusal::CandidateMismatch,
+            Refused::CannotSign(_) => Refusal::TooEarly,
         }
     }
 }

@@ -68,7 +68,7 @@ impl Verifier {
             package_digest,
             share,
         };
-        let envelope = Envelope::seal(self.terms.scope(), &self.seat.key, &record);
+        let envelope = Envelope::try_seal(self.terms.scope(), &self.seat.key, &record)?;
         session.released.push(ReleasedV1 { package_digest, share: envelope.clone() });
         Ok(vec![VerifierEffect::Send(Answer::Share(envelope))])
     }

@@ -381,3 +381,65 @@ fn takes_only_links_up_to_the_applied_roster() {
     assert_eq!(accepted_epochs(4, vec![link(0), link(2)]), [2]);
     assert_eq!(accepted_epochs(4, vec![link(2), link(0), link(1)]), [2, 3]);
 }
+
+#[cfg(not(madsim))]
+mod in_a_token {
+    use redlatch_kit::token::Token;
+
+    use super::*;
+
+    /// A cosigner that has deferred a head of each of these kinds.
+    fn deferring(token: &Token, kinds: &[HeadKind]) -> (Arc<Cosigner<SimEngine>>, Vec<UnsignedHead>) {
+        let (_disk, engine, heads) = journal(8, 0);
+        let mut one = cosigner(1, engine);
+        one.keys.log = Arc::new(token.holding(key(1, 1)));
+        for (head, kind) in heads.iter().zip(kinds) {
+            assert!(one.try_sign(UnsignedHead { kind: *kind, ..*head }, true).is_none());
+        }
+        assert_eq!(token.calls(), 0, "apply must not call the token");
+        (Arc::new(one), heads)
+    }
+
+    async fn signed_next(cosigner: &Arc<Cosigner<SimEngine>>) -> u64 {
+        cosigner.sign_deferred().await.expect("stored");
+        *cosigner.signed.borrow()
+    }
+
+    #[tokio::test]
+    async fn signs_a_written_stop_first_when_the_token_returns() {
+        let token = Token::default();
+        let (one, heads) = deferring(&token, &[HeadKind::Positive, HeadKind::Stop, HeadKind::Stop, HeadKind::Neutral]);
+        assert_eq!(signed_next(&one).await, 0, "no leaf is written");
+        one.announce(4, None);
+        token.set_removed(true);
+        assert_eq!(signed_next(&one).await, 0);
+        assert!(one.key_fault().is_some());
+        token.set_removed(false);
+        for size in 2..=4 {
+            assert_eq!(signed_next(&one).await, size);
+        }
+        assert!(one.recent(0).iter().all(|it| one.keys().verify(it).is_ok()));
+        assert!(cosigner(1, one.archive.engine().clone()).try_sign(heads[2], true).is_none(), "the head is stored");
+    }
+
+    #[tokio::test]
+    async fn a_red_withholds_the_heads_that_already_wait() {
+        let (one, _) = deferring(&Token::default(), &[HeadKind::Neutral, HeadKind::Positive, HeadKind::Neutral]);
+        one.announce(3, None);
+        one.hold(CosignHold::RedHeld);
+        assert_eq!([signed_next(&one).await, signed_next(&one).await], [1, 1]);
+        one.hold(CosignHold::None);
+        assert!(signed_next(&one).await > 1);
+    }
+
+    #[tokio::test]
+    async fn skips_to_the_lowest_root_and_signs_nothing_without_a_vote() {
+        let (one, heads) = deferring(&Token::default(), &[HeadKind::Neutral; 6]);
+        one.announce(8, None);
+        let lowest = heads[..6].iter().min_by_key(|it| it.root).expect("a head").size;
+        assert_eq!(signed_next(&one).await, lowest);
+        one.try_sign(heads[6], true);
+        one.try_sign(heads[7], false);
+        assert_eq!(signed_next(&one).await, lowest);
+    }
+}

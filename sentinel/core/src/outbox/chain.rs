@@ -4,7 +4,7 @@ use std::fmt;
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{RecoveryV1, SentinelRedOutboxV1};
-use redlatch_types::{Digest, Envelope, OrganismId, OutboxEpoch, PublicKey};
+use redlatch_types::{Canonical, Digest, Envelope, OrganismId, OutboxEpoch, PublicKey};
 
 /// The number of an entry and the chain's root after it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Encode, Decode)]
@@ -104,12 +104,23 @@ impl ChainReader {
     }
 
     /// Checks that `envelope` is the next entry.
-    pub(super) fn next(&mut self, envelope: &Envelope) -> Result<SentinelRedOutboxV1, ChainFault> {
+    pub(super) fn next(&mut self, envelope: &Envelope) -> Result<(), ChainFault> {
         let after = self.head.number;
         let signed = envelope.open::<SentinelRedOutboxV1>().map_err(|_| ChainFault::NotSigned { after })?;
-        let entry = signed.record();
-        let (number, expected) = (entry.outbox_epoch, after.next());
-        if *signed.key() != self.owner.key || signed.scope().organism_id != self.owner.organism_id {
+        self.advance(envelope, signed.record())
+    }
+
+    /// Like `next`, for an entry that waits for its signature.
+    pub(super) fn next_unsigned(&mut self, envelope: &Envelope) -> Result<(), ChainFault> {
+        let after = self.head.number;
+        let entry =
+            SentinelRedOutboxV1::from_canonical(&envelope.body.0).map_err(|_| ChainFault::NotSigned { after })?;
+        self.advance(envelope, &entry)
+    }
+
+    fn advance(&mut self, envelope: &Envelope, entry: &SentinelRedOutboxV1) -> Result<(), ChainFault> {
+        let (number, expected) = (entry.outbox_epoch, self.head.number.next());
+        if envelope.key != self.owner.key || envelope.scope.organism_id != self.owner.organism_id {
             return Err(ChainFault::Foreign { number });
         }
         if number != expected {
@@ -120,7 +131,7 @@ impl ChainReader {
             return Err(ChainFault::Unlinked { number });
         }
         self.head = Head { number, root: entry.signed_outbox_root_digest };
-        Ok(entry.clone())
+        Ok(())
     }
 }
 

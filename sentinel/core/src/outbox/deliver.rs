@@ -7,7 +7,7 @@ use redlatch_types::limits::RED_SEGMENT_LEN_MAX;
 use redlatch_types::records::OutboxAckV1;
 use redlatch_types::{Canonical, Envelope, LatchNumber, OutboxEpoch};
 
-use super::{Effect, Outbox, Progress, Receiver, SEGMENT_BYTES_MAX, Write};
+use super::{Effect, Outbox, Progress, Receiver, SEGMENT_BYTES_MAX, Write, record_of};
 
 /// One message to a receiver. It may contain only a part of what the receiver must still get.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,6 +28,7 @@ impl Outbox {
     /// Stores all changes, then delivers to every receiver that is due. All effects of the outbox
     /// come from here, in this order.
     pub(super) fn write_and_deliver(&mut self, now: u64, out: &mut Vec<Effect>) {
+        self.sign_stored(now);
         if let Some(unwritten) = self.unwritten.take() {
             let changed = unwritten.put.iter();
             let changed = changed.filter_map(|n| Some((*n, self.entries.get(n)?.clone())));
@@ -46,6 +47,7 @@ impl Outbox {
             }
             match self.pending_delivery(to) {
                 Some(delivery) => out.push(Effect::Deliver(delivery)),
+                None if self.waits_for_token() => {}
                 None => {
                     if let Some(lane) = self.lanes.lane_mut(to) {
                         lane.stop_deliveries();
@@ -53,6 +55,27 @@ impl Outbox {
                 }
             }
         }
+    }
+
+    /// Signs the entries that were stored while the token failed.
+    fn sign_stored(&mut self, now: u64) {
+        while let Some((&number, entry)) = self.entries.iter_mut().find(|(_, it)| it.envelope.lacks_signature()) {
+            let record = record_of(&entry.envelope);
+            let Some(Ok(signed)) = record.map(|it| Envelope::try_seal(entry.envelope.scope, &self.writer.key, &it))
+            else {
+                return;
+            };
+            entry.envelope = signed;
+            self.plan_write(Some(number));
+            self.lanes.make_due(now);
+        }
+    }
+
+    /// Whether a RED or an acknowledgement may be missing in a delivery only because the token failed.
+    fn waits_for_token(&self) -> bool {
+        let mut entries = self.entries.values();
+        self.writer.key.is_external()
+            && entries.any(|it| it.envelope.lacks_signature() || matches!(it.progress, Progress::Terminal(_)))
     }
 
     /// The next delivery to a receiver. `None` if the receiver has everything.
@@ -89,11 +112,11 @@ impl Outbox {
         }
     }
 
-    /// The entries after `number`, as many as fit into one message.
+    /// The signed entries after `number`, as many as fit into one message.
     fn segment_after(&self, number: OutboxEpoch) -> Vec<Envelope> {
         let mut bytes = 0;
         let mut segment = Vec::new();
-        for entry in self.entries.range(number.next()..).map(|(_, e)| e) {
+        for entry in self.entries.range(number.next()..).map(|(_, e)| e).take_while(|e| !e.envelope.lacks_signature()) {
             bytes += entry.envelope.to_canonical().len();
             let fits = bytes <= SEGMENT_BYTES_MAX && segment.len() < RED_SEGMENT_LEN_MAX;
             if !fits && !segment.is_empty() {
@@ -120,9 +143,9 @@ impl Outbox {
             Progress::Chained | Progress::Latched(..) | Progress::Closed => None,
         });
         terminal
-            .map(|(outbox_epoch, latch)| {
+            .filter_map(|(outbox_epoch, latch)| {
                 let record = OutboxAckV1 { latch, outbox_epoch, sentinel_key: self.writer.key.public_key() };
-                Envelope::seal(self.writer.scope, &self.writer.key, &record)
+                Envelope::try_seal(self.writer.scope, &self.writer.key, &record).ok()
             })
             .collect()
     }

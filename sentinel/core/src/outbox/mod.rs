@@ -14,6 +14,8 @@
 //! - **Never lost.** A RED is signed and stored in one step. It is then delivered to all receivers,
 //!   with growing pauses, until a latch and a terminal event are proven. Every delivery begins with
 //!   the first entry that is not acknowledged, and has no gaps.
+//! - **Stored without a token.** If the key's token fails, the RED is chained and stored without its
+//!   signature. It is in force for the judge at once, and is delivered when the token has signed it.
 //! - **Bounded.** Equal requests are merged before they are chained. The last slot for open entries
 //!   is reserved for a RED of scope *everything*. When the other slots are full, further requests
 //!   join this RED. None is dropped.
@@ -206,7 +208,7 @@ impl Outbox {
     /// [`Corrupt`] if the records are missing or unreadable, or do not form a complete chain.
     pub fn open(writer: Writer, found: &Found, now: u64, out: &mut Vec<Effect>) -> Result<Outbox, Corrupt> {
         let owner = Owner { organism_id: writer.scope.organism_id, key: writer.key.public_key() };
-        let (mut state, entries) = stored::read(owner, found)?;
+        let (mut state, entries) = stored::read(owner, found, writer.key.is_external())?;
         let before = state.generation;
         state.generation = before.saturating_add(1);
         let mut outbox = Outbox::from_records(writer, state, entries, Some(before));

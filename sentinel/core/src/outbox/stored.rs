@@ -44,7 +44,7 @@ pub enum Link {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct StoredEntryV1 {
-    /// The entry as signed.
+    /// The entry as signed. It lacks its signature while the sentinel's token fails.
     #[n(0)]
     pub envelope: Envelope,
     /// Its progress.
@@ -180,6 +180,7 @@ pub enum Corrupt {
 pub(super) fn read(
     owner: Owner,
     found: &Found,
+    may_be_unsigned: bool,
 ) -> Result<(OutboxStateV1, BTreeMap<OutboxEpoch, StoredEntryV1>), Corrupt> {
     let state = found.state.as_ref().ok_or(Corrupt::Missing)?;
     let state = OutboxStateV1::from_canonical(state)?;
@@ -192,7 +193,10 @@ pub(super) fn read(
         {
             reader.head = head;
         }
-        reader.next(&entry.envelope)?;
+        match may_be_unsigned && entry.progress == Progress::Chained && entry.envelope.lacks_signature() {
+            true => reader.next_unsigned(&entry.envelope)?,
+            false => reader.next(&entry.envelope)?,
+        }
         entries.insert(reader.head.number, entry);
     }
     if reader.head.number < state.head.number {

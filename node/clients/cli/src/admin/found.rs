@@ -22,6 +22,16 @@ pub(crate) struct Init {
     shape: Shape,
 }
 
+#[derive(Args)]
+pub(crate) struct EnrolCommand {
+    #[command(flatten)]
+    request: Enrol,
+    /// Generate the signing keys in this PKCS #11 token: pkcs11:token=LABEL?module-path=LIBRARY&pin-source=FILE. Only for
+    /// nodes, verifiers, sentinel and actuator.
+    #[arg(long, value_name = "URI")]
+    token: Option<TokenUri>,
+}
+
 #[derive(Subcommand)]
 pub(crate) enum FoundCommand {
     /// Gather the enrolments and the persons' passkeys into one plan that people can read and edit.
@@ -72,8 +82,8 @@ pub(crate) fn init(arguments: &Init, common: &Common) -> Done {
     Ok(0)
 }
 
-pub(crate) fn enrol(request: &Enrol, common: &Common) -> Done {
-    print(common, &found::enrol(request)?, |it| {
+pub(crate) fn enrol(command: &EnrolCommand, common: &Common) -> Done {
+    print(common, &found::enrol_with_token(&command.request, command.token.as_ref())?, |it| {
         output::lines(&[
             ("party", it.party.clone()),
             ("file", it.file.clone()),

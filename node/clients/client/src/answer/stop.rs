@@ -83,7 +83,7 @@ pub struct OutboxEntry {
     pub outbox_epoch: Option<Decimal>,
     pub scope: String,
     pub reason: String,
-    /// `chained`, `latched`, `terminal` or `closed`.
+    /// `chained`, `latched`, `terminal` or `closed`. Before these, `unsigned` while the sentinel's token fails.
     pub progress: String,
     pub latch: Option<Decimal>,
 }

@@ -1,0 +1,43 @@
+//! Tries a service's token every second, and reports it in the log, the readiness and the metrics.
+
+use std::time::Duration;
+
+use redlatch_base::{keys, world};
+
+use crate::diagnostics::{Diagnostics, GaugeName};
+
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+const FAULTS: GaugeName = GaugeName::new("redlatch_token_faults_count");
+const SIGNATURE: GaugeName = GaugeName::new("redlatch_token_signature_microseconds");
+
+/// Starts the task, if a key of this process is in a token.
+pub(super) fn monitor(diagnostics: &Diagnostics) {
+    if !keys::uses_tokens() {
+        return;
+    }
+    let condition = diagnostics.readiness.condition("token", "the token has not signed yet");
+    let faults = diagnostics.metrics.gauge(FAULTS, "1 while the token does not sign", &[]);
+    let signature = diagnostics.metrics.gauge(SIGNATURE, "Time of the token's last test signature", &[]);
+    world::spawn(async move {
+        let mut logged = None;
+        loop {
+            match world::blocking(keys::probe_tokens).await {
+                Ok(time) => {
+                    signature.set(time.as_micros());
+                    condition.met();
+                    if logged.take().is_some() {
+                        tracing::info!("the token signs again");
+                    }
+                }
+                Err(fault) if logged.as_ref() == Some(&fault) => {}
+                Err(fault) => {
+                    tracing::error!("this process signs nothing: {fault}");
+                    condition.unmet(fault.to_string());
+                    logged = Some(fault);
+                }
+            }
+            faults.set(u8::from(logged.is_some()));
+            world::sleep(PROBE_INTERVAL).await;
+        }
+    });
+}
