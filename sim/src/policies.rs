@@ -60,6 +60,7 @@ pub(crate) fn passed_receipt(candidate: Digest) -> GateReceiptV1 {
             log_digest: Digest::of(b"log"),
             log_bytes: 3,
             findings: Vec::new(),
+            metric_optional: None,
         },
         provider_key_version: 1,
         receipt_id: Digest::of_parts(&[b"receipt", &candidate.0]),

@@ -18,7 +18,22 @@ gates = [
 ]
 "#;
 const REVIEWER: &str = r#"[reviewer]
-command = """test -s $REDLATCH_ARTIFACTS/sbom && echo '{"verdict": "APPROVE", "summary": "fine"}'"""
+provider = "script"
+model_name = "grep"
+command = """test -s $REDLATCH_ARTIFACTS/sbom || exit
+grep -qx 'a leaked key' && answer='none found'
+printf '{"verdict": "APPROVE", "summary": "fine", "threats": ["%s"]}' "$answer" """
+"#;
+/// Two runners build it. The test chooses what the artifact contains, and the SBOM differs each time.
+const BUILT_BRIEF: &str = r#"
+name = "app"
+build = "mkdir dist && sh SIGNALS/content >dist/app-$REDLATCH_VERSION && date +SPDX%s%N >sbom"
+builders = 2
+artifacts = ["dist/*"]
+sbom = "sbom"
+rollback_plan = "check.sh"
+threats = ["a leaked key"]
+gates = [{ name = "rehearsal", command = "echo coverage=81.5", metric = "coverage", at_least = 80 }, { name = "windows" }]
 "#;
 
 struct Product {
@@ -113,7 +128,9 @@ fn a_release_promotes_only_the_bytes_that_were_tested_and_reviewed() {
     let brief = BRIEF.replace("SIGNALS", &organism.path("signals"));
     let path = organism.file("agent/release.toml", &brief);
 
-    a_runner_fails_a_commit_that_has_not_landed(&product);
+    with_a_commit_that_has_not_landed(&product, || {
+        product.confirmed("m1", "1.0").assert_exit(REFUSED, &["gate test has failed", "refs/heads/main"]);
+    });
     organism.propose_and_approve(&["evidence", "--release", &path]);
     let weaker = organism.file("weaker.toml", &brief.replace("cat ", "echo "));
     clone.run(&format!("release new 1.0 --brief {weaker}")).assert_exit(REFUSED, &["other gates"]);
@@ -138,7 +155,47 @@ fn a_release_promotes_only_the_bytes_that_were_tested_and_reviewed() {
     the_offline_check_finds_each_change(&product);
 }
 
-fn a_runner_fails_a_commit_that_has_not_landed(product: &Product) {
+#[test]
+fn two_runners_build_the_same_bytes_from_the_landed_commit() {
+    let (organism, clone) = checked_organism("built", &[]);
+    let product = Product { clone, organism };
+    let (organism, clone) = (&product.organism, &product.clone);
+    clone.json("operator", "admit reviewer --new agent");
+    clone.json("operator", "admit second --new runner");
+    let _services = (product.start_effector(), Runner::start(organism, "runner", "runner"), product.start_reviewer());
+    let path = organism.file("agent/release.toml", &BUILT_BRIEF.replace("SIGNALS", &organism.path("signals")));
+    clone.run("release new 1.0").assert_exit(REFUSED, &["propose evidence --release"]);
+    organism.propose_and_approve(&["evidence", "--release", &path]);
+
+    organism.file("signals/content", "echo no compiler >&2; exit 7");
+    clone.run("release new 1.0").assert_exit(1, &["failed on runner: exit code 7", "no compiler"]);
+    with_a_commit_that_has_not_landed(&product, || {
+        clone.run("release new 1.0").assert_exit(1, &["failed on runner", "has not landed"]);
+    });
+
+    organism.file("signals/content", "date +%s%N");
+    let release = product.release("1.0", "waiting for build 2 of 2 on second");
+    clone.run("release new 1.0 --wait 0").assert_exit(UNAVAILABLE, &["build 2 of 2"]);
+    let _second = Runner::start(organism, "second", "second");
+    release.assert_exit(1, &["failed on second", "app-1.0 differs"]);
+
+    organism.file("signals/content", "printf $SOURCE_DATE_EPOCH");
+    let mut release = product.confirmed("m1", "1.0 --to canary --out out");
+    release.wait_for("canary waits for persons");
+    clone.approve();
+    release.assert_exit(0, &[]);
+    assert_eq!(product.published("canary"), Some(clone.git("log -1 --format=%ct").into_bytes()));
+    let shown = ["runner and second, with the same bytes", "and is 81.5", "reviewer, script, grep", "none found"];
+    let verified = product.verify(&["--channel", "canary"]);
+    verified.assert_exit(0, &[]);
+    assert!(shown.iter().all(|it| verified.out.contains(it)), "{}", verified.out);
+    let file = |name| find(&clone.folder.join("out"), name).expect("saved");
+    assert!(fs::read_to_string(file("provenance")).expect("readable").contains("runner-sandbox"));
+    fs::remove_file(file("-build.")).expect("writable");
+    product.verify(&["--channel", "canary"]).assert_exit(1, &["signature of a builder"]);
+}
+
+fn with_a_commit_that_has_not_landed(product: &Product, release: impl FnOnce()) {
     let clone = &product.clone;
     let landed = clone.git("rev-parse HEAD");
     clone.commit("broken.test", "false\n");
@@ -148,7 +205,7 @@ fn a_runner_fails_a_commit_that_has_not_landed(product: &Product) {
     // The agent's git reads another repository than the runner's.
     let redirect = format!("url.{}.insteadOf", clone.folder.display());
     clone.git(&format!("config {redirect} {}", product.organism.bare().display()));
-    product.confirmed("m1", "1.0").assert_exit(REFUSED, &["gate test has failed", "refs/heads/main"]);
+    release();
     clone.git(&format!("config --unset {redirect}"));
     clone.git(&format!("reset -q --hard {landed}"));
 }
@@ -193,7 +250,7 @@ fn the_effector_hashes_the_files_before_each_promotion(product: &Product) {
     clone.run("release new 1.0").assert_exit(REFUSED, &["does not have the file"]);
     let release = product.release("1.0 --out out", "stable waits for persons");
     clone.approve();
-    release.assert_exit(0, &["m3, complete", "not claimed"]);
+    release.assert_exit(0, &["m3, complete", "not claimed", "agent itself"]);
     assert!(product.published("stable") == Some(tested));
     assert_eq!(product.results("m3"), "passed passed not_run passed canary stable");
 }

@@ -254,6 +254,14 @@ pub const RELEASE_LISTED_MAX: usize = 64;
 pub const RELEASE_TERMS_BYTES_MAX: usize = 8 * 1_024;
 /// Bytes of all files of one candidate.
 pub const RELEASE_BYTES_MAX: u64 = 8 << 30;
+/// From this feature level on, runners build releases, gates have metrics, and reviews answer threats.
+pub const RELEASE_BUILD_LEVEL: u64 = 10;
+/// Threats of one release.
+pub const THREATS_MAX: usize = 12;
+/// Builds whose missions have not opened.
+pub const RELEASE_BUILDS_MAX: usize = 32;
+/// How long the journal keeps such a build. The effector keeps its files as long.
+pub const RELEASE_BUILD_TTL_MS: u64 = 7 * DAY_MS;
 
 /// The feature level of landing requests, and of approvals of changes.
 pub const QUEUE_LEVEL: u64 = 10;

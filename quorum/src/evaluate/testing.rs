@@ -49,6 +49,7 @@ pub(crate) fn passed_receipt(candidate: Digest) -> GateReceiptV1 {
             log_digest: Digest::ZERO,
             log_bytes: 3,
             findings: vec![],
+            metric_optional: None,
         },
         provider_key_version: 1,
         receipt_id: Digest::ZERO,

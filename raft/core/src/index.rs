@@ -70,6 +70,10 @@ pub enum IndexKey {
     Requested(Digest),
     /// The end of a landing request.
     RequestEnded(Digest),
+    /// The order to build a release.
+    BuildOrder(Digest),
+    /// A runner's statement that it has built the manifest with this digest.
+    ReleaseBuild(Digest, SubjectId),
 }
 
 impl IndexKey {
@@ -108,6 +112,8 @@ impl IndexKey {
             IndexKey::MarkedWrong(d) => (25, d.0.0.to_vec()),
             IndexKey::Requested(id) => (26, id.0.to_vec()),
             IndexKey::RequestEnded(id) => (27, id.0.to_vec()),
+            IndexKey::BuildOrder(d) => (28, d.0.to_vec()),
+            IndexKey::ReleaseBuild(d, it) => (29, [&d.0[..], it.as_str().as_bytes()].concat()),
         };
         let mut bytes = vec![tag];
         bytes.extend(rest);
@@ -221,7 +227,13 @@ fn of_evidence(act: &EvidenceActV1, by: &Origination) -> Vec<IndexKey> {
         EvidenceActV1::Gate(mission, it) => IndexKey::ReleaseGate(*mission, it.gate_id.clone()),
         EvidenceActV1::Review(mission, ..) => IndexKey::ReleaseReview(*mission, by.subject_id.clone()),
         EvidenceActV1::MarkWrong(intent, ..) => IndexKey::MarkedWrong(*intent),
-        EvidenceActV1::Request(_) | EvidenceActV1::Measure(_) | EvidenceActV1::Seal(..) | EvidenceActV1::Reveal(..) => {
+        EvidenceActV1::OrderBuild(it) => IndexKey::BuildOrder(it.digest()),
+        EvidenceActV1::Build(it) => IndexKey::ReleaseBuild(it.digest(), by.subject_id.clone()),
+        EvidenceActV1::FailBuild(..)
+        | EvidenceActV1::Request(_)
+        | EvidenceActV1::Measure(_)
+        | EvidenceActV1::Seal(..)
+        | EvidenceActV1::Reveal(..) => {
             return vec![origin(by)];
         }
     };

@@ -11,7 +11,7 @@ use redlatch_types::limits::SCOPE_LEVEL;
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{
     ActorKind, EvidenceActV1, LandPayload, LandingRequestV1, MissionActV1, MissionAnswerV1, MissionCommandV1,
-    MissionDecision, QueueActV1, ReviewVerdict, RunActV1, SovereignActionIntentV1,
+    MissionDecision, QueueActV1, ReleaseTermsV1, ReviewVerdict, RunActV1, SovereignActionIntentV1,
 };
 use redlatch_types::{IntentDigest, MissionNumber, Name, PublicKey, SubjectId, TransactionId};
 
@@ -38,6 +38,8 @@ pub enum Act<'a> {
     Check(&'a Name, &'a SubjectId),
     /// This agent's landing request, alone or with one of its intents.
     Request(&'a SubjectId, &'a LandingRequestV1, Option<&'a SovereignActionIntentV1>),
+    /// The build of this agent's release, with the agent itself or with a runner.
+    Build(&'a ReleaseTermsV1, &'a SubjectId, &'a SubjectId),
     /// This party's measurement, its request for one, or its receipt.
     Statement(&'a SubjectId),
     /// This person's yes, to an intent or in a mission. Only a stop that names the person covers it.
@@ -72,6 +74,9 @@ impl Authority {
                     reach.add(self.reach_of_mission(number, level));
                 }
                 Reach { intent, ..reach }
+            }
+            Act::Build(terms, agent, party) => {
+                Reach { parties: vec![agent.clone(), party.clone()], ..Reach::of_release(terms) }
             }
             Act::Statement(runner) => only(runner),
             Act::Consent(person, intent) => {
@@ -275,7 +280,7 @@ fn act_in_mission<'a>(state: &'a Authority, command: &MissionCommandV1, caller: 
     }
 }
 
-fn act_about_evidence<'a>(state: &'a Authority, act: &EvidenceActV1, signer: &'a SubjectId) -> Option<Act<'a>> {
+fn act_about_evidence<'a>(state: &'a Authority, act: &'a EvidenceActV1, signer: &'a SubjectId) -> Option<Act<'a>> {
     match act {
         EvidenceActV1::Request(_) | EvidenceActV1::Measure(_) => Some(Act::Statement(signer)),
         EvidenceActV1::Seal(intent, _) => {
@@ -283,6 +288,10 @@ fn act_about_evidence<'a>(state: &'a Authority, act: &EvidenceActV1, signer: &'a
             Some(Act::Check(&land.resource.repository, signer))
         }
         EvidenceActV1::Gate(mission, _) | EvidenceActV1::Review(mission, ..) => Some(Act::Mission(*mission, signer)),
-        EvidenceActV1::MarkWrong(..) | EvidenceActV1::Reveal(..) => None,
+        EvidenceActV1::OrderBuild(it) => Some(Act::Build(&it.terms, signer, signer)),
+        EvidenceActV1::Build(it) => {
+            Some(Act::Build(&it.terms, &state.evidence.builds.get(&it.order().digest())?.agent, signer))
+        }
+        EvidenceActV1::FailBuild(..) | EvidenceActV1::MarkWrong(..) | EvidenceActV1::Reveal(..) => None,
     }
 }

@@ -11,6 +11,7 @@ pub(super) mod modes;
 pub(super) mod releases;
 pub(super) mod reviewers;
 pub(super) mod rule;
+mod runner_builds;
 
 use redlatch_journal::evidence::{EvidenceJob, Missing, Shortfall, Standing};
 use redlatch_journal::summary::summary;

@@ -438,12 +438,14 @@ pub fn evidence(authority: &Authority, request: &v1::EvidenceRequest) -> Result<
     let missing = payload.and_then(|it| authority.evidence_for(&it, request.by_persons).err());
     let measurings = cohorts.iter().filter_map(|it| authority.evidence.measurings.get(&it.digest()));
     let candidates = authority.evidence.candidates.values().filter(|_| request.with_candidates);
+    let builds = authority.evidence.builds.values().filter(|_| request.with_candidates);
     Ok(v1::EvidenceResponse {
         cohorts: cohorts.iter().map(Canonical::to_canonical).collect(),
         measurings: measurings.map(Canonical::to_canonical).collect(),
         refusal: missing.as_ref().map_or("", |it| it.refusal().code()).to_owned(),
         missing: missing.map(|it| it.to_string()).unwrap_or_default(),
         candidates: candidates.map(Canonical::to_canonical).collect(),
+        builds: builds.map(Canonical::to_canonical).collect(),
     })
 }
 

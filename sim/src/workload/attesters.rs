@@ -105,7 +105,7 @@ impl Attester {
             EvidenceJob::Review(mission) => {
                 vec![EvidenceActV1::Review(mission, digest, review_with(ReviewVerdict::Approve))]
             }
-            EvidenceJob::Seal(_) | EvidenceJob::Reveal(_) => Vec::new(),
+            EvidenceJob::Seal(_) | EvidenceJob::Reveal(_) | EvidenceJob::Build(..) => Vec::new(),
         }
     }
 

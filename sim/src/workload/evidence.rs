@@ -247,6 +247,7 @@ pub(super) fn manifest() -> ManifestV1 {
         name: parse_name(name),
         about: Text::lossy("simulated"),
         command_optional: Some(Text::lossy("make test")),
+        metric_optional: None,
     };
     ManifestV1 {
         terms: ReleaseTermsV1 {
@@ -260,6 +261,8 @@ pub(super) fn manifest() -> ManifestV1 {
             runners: vec![parse_name(RUNNER), parse_name(SECOND_RUNNER)],
             reviewers: vec![parse_name(&agent_name(REVIEWER))],
             hosts: Vec::new(),
+            build_optional: None,
+            threats: Vec::new(),
         },
         version: Text::lossy("1"),
         commit: Bytes(vec![3; 20]),

@@ -281,7 +281,7 @@ fn next_decision(organism: &Organism, state: &Authority, rng: &mut Rng) -> Optio
 }
 
 pub(super) fn review_with(verdict: ReviewVerdict) -> ReviewV1 {
-    ReviewV1 { verdict, summary: LongText::lossy("simulated"), findings: Vec::new() }
+    ReviewV1 { verdict, summary: LongText::lossy("simulated"), findings: Vec::new(), release_optional: None }
 }
 
 pub(super) fn review(run: &Run, verdict: ReviewVerdict) -> Option<RunActV1> {

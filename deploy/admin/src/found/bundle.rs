@@ -98,12 +98,15 @@ impl Bundle {
 fn check_plan(plan: &Plan, genesis: &GenesisV1) -> Result<(), Failure> {
     let root = genesis.kernel.pinned_external_root_key;
     let planned = genesis::of(plan, root, genesis.created_at, genesis.nonce)?;
+    let rule = |it: &GenesisV1| {
+        (it.kernel.evidence_rule_required, it.constitution.evidence_optional.clone().map(|it| it.runners))
+    };
     let differences = [
         ("kind", planned.kind != genesis.kind),
         ("name", planned.organism_name != genesis.organism_name),
         ("nodes, verifiers, sentinel or actuator", planned.roster != genesis.roster),
         ("subjects", planned.subjects != genesis.subjects),
-        ("evidence rule", planned.kernel.evidence_rule_required != genesis.kernel.evidence_rule_required),
+        ("evidence rule", rule(&planned) != rule(genesis)),
         ("passkeys", planned.human_keys != genesis.human_keys),
         (
             "number of approvals",

@@ -88,10 +88,14 @@ fn read_all(arguments: &Gather) -> Result<Plan, Failure> {
     let repositories = arguments.repositories.iter().map(Name::to_string);
     let plan = draft(arguments.name.as_str(), repositories.collect(), parties, &keys);
     let runners = match arguments.runners.is_empty() {
-        true => plan.of_role(PartyRole::Runner).take(RUN_PARTIES_MAX).map(|it| it.name.clone()).collect(),
+        true => first_runners(&plan),
         false => arguments.runners.iter().map(Name::to_string).collect(),
     };
     Ok(Plan { evidence_rule: arguments.evidence_rule.then_some(EvidenceRule { runners }), ..plan })
+}
+
+fn first_runners(plan: &Plan) -> Vec<String> {
+    plan.of_role(PartyRole::Runner).take(RUN_PARTIES_MAX).map(|it| it.name.clone()).collect()
 }
 
 /// A public file.
@@ -182,16 +186,16 @@ fn builds(parties: &[Enrolment]) -> BTreeMap<String, Vec<String>> {
 fn write(path: &Path, plan: &Plan, force: bool) -> Result<(), Failure> {
     let text = plan::print(plan)?;
     let exists = path.try_exists().unwrap_or(true);
-    if exists && !force && !is_unedited(path)? {
-        let text = format!("{} is not as redlatch found plan wrote it", path.display());
+    if exists && !force && !is_unedited(path, plan)? {
+        let text = format!("{} is not as redlatch found plan wrote it, or has another evidence rule", path.display());
         return Err(Failure::new(ExitCode::Usage, text)
             .hint("write the new plan to another file with --out, or replace the edited one with --force"));
     }
     Ok(file::replace_file(path, text.as_bytes(), Access::Public)?)
 }
 
-/// Whether this tool would write the same plan again from the parties and passkeys in it.
-fn is_unedited(path: &Path) -> Result<bool, Failure> {
+/// Whether this tool would write the same plan again from the parties and passkeys in it, and `next` keeps its rule.
+fn is_unedited(path: &Path, next: &Plan) -> Result<bool, Failure> {
     let found = file::read_file(path)?;
     let Ok(old) = plan::read(path) else {
         return Ok(false);
@@ -200,6 +204,11 @@ fn is_unedited(path: &Path) -> Result<bool, Failure> {
     let Some(keys) = keys else {
         return Ok(false);
     };
+    if let Some(rule) = &old.evidence_rule
+        && !next.evidence_rule.as_ref().is_some_and(|it| it == rule || rule.runners == first_runners(&old))
+    {
+        return Ok(false);
+    }
     let again = Plan { evidence_rule: old.evidence_rule, ..draft(&old.organism, old.repositories, old.parties, &keys) };
     Ok(plan::print(&again)?.as_bytes() == found)
 }
@@ -285,6 +294,7 @@ mod tests {
         assert!(terms::of(&plan, 0).expect("the terms").contains("until persons list a second runner"));
         plan.sentinel.demotes = false;
         assert_eq!(problems(&plan).len(), 1);
+        assert!(problems_of(&arguments(folder.path())).is_err(), "the rule must not get lost");
         request.runners = vec!["stranger".parse().expect("a name")];
         assert_eq!(problems_of(&request), Ok(1));
     }

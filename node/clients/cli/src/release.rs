@@ -56,7 +56,7 @@ pub(crate) struct New {
     /// The last channel to promote to: canary or stable.
     #[arg(long, value_name = "CHANNEL", default_value = "stable")]
     to: ReleaseChannel,
-    /// How long to wait after the build, in seconds.
+    /// How long to wait for the runners' build, and again after any build, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 86_400)]
     wait: u64,
     #[command(flatten)]
@@ -118,12 +118,7 @@ fn result_row(it: &ReleaseResult) -> Vec<String> {
     let optional = (!it.is_required).then_some("not required");
     let findings = it.findings.iter().map(String::as_str);
     let notes = optional.into_iter().chain([it.about.as_str()]).chain(findings).filter(|it| !it.is_empty());
-    vec![
-        it.name.clone(),
-        it.state.replace('_', " "),
-        it.by.clone().unwrap_or_default(),
-        Vec::from_iter(notes).join("; "),
-    ]
+    vec![it.name.clone(), it.state.replace('_', " "), it.signer(), Vec::from_iter(notes).join("; ")]
 }
 
 fn text(report: &ReleaseReport) -> String {
@@ -134,6 +129,7 @@ fn text(report: &ReleaseReport) -> String {
         ("mission", format!("{}, {}", report.mission, report.state)),
         ("manifest", manifest.digest.clone()),
         ("commit", format!("{} of {}", manifest.commit, manifest.repository)),
+        ("built by", report.builders()),
         ("promoted to", channels.unwrap_or("no channel".to_owned())),
     ]);
     let files = manifest

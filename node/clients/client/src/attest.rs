@@ -46,7 +46,7 @@ use pipes::{FailedWriter, Script};
 
 pub use ci::{CiReader, CiResult};
 pub use hosts::Hosts;
-pub use isolated::{Artifacts, Cache, Sandbox, Task, TaskEnd};
+pub use isolated::{Artifacts, BuildOutput, Cache, Sandbox, Task, TaskEnd};
 pub use pipes::{check_passable, self_checking};
 pub use setup::{Setup, SetupEnd, Setups};
 
@@ -484,6 +484,7 @@ fn findings(run: &Run, expect: Option<&str>) -> GateFindingsV1 {
         log_digest: Digest::of(&run.log),
         log_bytes: u64::try_from(run.log.len()).unwrap_or(u64::MAX),
         findings: vec![Text::lossy(&finding)],
+        metric_optional: None,
     }
 }
 

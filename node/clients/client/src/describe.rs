@@ -212,6 +212,9 @@ fn evidence_words(act: &EvidenceActV1) -> (String, String) {
             (mission.id().to_string(), format!("{} {}", it.gate_id, it.verdict_and_findings.verdict))
         }
         EvidenceActV1::Review(mission, _, it) => (mission.id().to_string(), it.verdict.to_string()),
+        EvidenceActV1::OrderBuild(it) => (it.digest().to_string(), format!("{} {}", it.terms.name, it.version)),
+        EvidenceActV1::Build(it) => (it.order().digest().to_string(), format!("manifest {}", it.digest())),
+        EvidenceActV1::FailBuild(order, reason, _) => (order.to_string(), reason.to_string()),
     }
 }
 

@@ -10,8 +10,10 @@ mod brief;
 mod build;
 mod drive;
 mod folder;
+mod order;
 mod packages;
 mod record;
+mod sandboxed;
 mod stage;
 #[cfg(test)]
 mod tests;
@@ -39,6 +41,7 @@ pub use crate::call::transfer::PIECE_BYTES_MAX;
 pub use brief::gates_of;
 pub use folder::verify;
 pub use packages::released_builds;
+pub use sandboxed::ProvenBuild;
 
 /// How many of the latest missions are searched for a released version, and how many are read at a time.
 const SEARCHED_MISSIONS_MAX: usize = 1_024;
@@ -57,7 +60,7 @@ pub struct NewRelease {
     pub commit: String,
     /// The last channel to promote to.
     pub to: ReleaseChannel,
-    /// How long to wait after the build.
+    /// How long to wait for the runners' build, and again after any build.
     pub wait: Duration,
     /// A folder that [`Client::save_release`] has written. A repeat sends from it what the effector has lost.
     pub saved: Option<PathBuf>,
@@ -117,7 +120,7 @@ async fn begin(client: &Client, request: &NewRelease) -> Result<MissionNumber, F
         restore_files(client, mission, request.saved.as_deref()).await?;
         return Ok(mission);
     }
-    let manifest = build::candidate(client, &brief, &request.source, version, commit).await?;
+    let manifest = build::candidate(client, &brief, request, version, commit).await?;
     let mission = client.draft_release(&manifest, brief.deadline).await?;
     client.reporter().notice(format!("mission {}, manifest {}", mission.id(), manifest.digest()));
     Ok(mission)

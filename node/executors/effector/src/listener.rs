@@ -35,6 +35,8 @@ pub(crate) struct Listener {
     realm: Name,
     subjects: Arc<RwLock<Listed>>,
     candidates: Arc<RwLock<Vec<ManifestV1>>>,
+    /// The runners that may send files, because a build waits for them.
+    builders: Arc<RwLock<Vec<SubjectId>>>,
 }
 
 type Answer<T> = Result<Response<T>, Status>;
@@ -49,7 +51,7 @@ fn decides(subject: &ClientIdentityV1) -> bool {
 
 impl Listener {
     pub(crate) fn new(host: Host, realm: Name) -> Listener {
-        Listener { host, realm, subjects: Arc::default(), candidates: Arc::default() }
+        Listener { host, realm, subjects: Arc::default(), candidates: Arc::default(), builders: Arc::default() }
     }
 
     pub(crate) fn routes(&self) -> Routes {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 use redlatch_executor::service::{LoadedGate, RETRY_PAUSE, Shell};
-use redlatch_gate::effector::{candidates, carry_out, open_calls};
+use redlatch_gate::effector::{candidates, carry_out, open_calls, release_builds};
 use redlatch_gate::state::GateState;
 use redlatch_gate::{GateError, gate_config_error};
 use redlatch_link::config::{self, Sources};
@@ -144,6 +144,8 @@ impl Round<'_> {
                     calls.host.folder.artifacts().remove_old(&needed);
                 }
                 self.listener.learn_candidates(manifests);
+                let builds = release_builds(&loaded.gate).await?.into_iter();
+                self.listener.learn_builders(builds.filter(|it| it.is_open()).map(|it| it.order.terms));
             }
         }
         open.foreign.retain(|it| !earlier.contains(it));

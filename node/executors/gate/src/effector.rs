@@ -11,7 +11,7 @@
 use std::time::Duration;
 
 use minicbor::{Decode, Encode};
-use redlatch_journal::evidence::Candidate;
+use redlatch_journal::evidence::{Candidate, ReleaseBuild};
 use redlatch_link::failpoint;
 use redlatch_link::key_value::Store;
 use redlatch_link::world::{self, Monotonic};
@@ -165,6 +165,14 @@ pub async fn candidates(gate: &Gate) -> Result<Vec<ManifestV1>, GateError> {
     let request = v1::EvidenceRequest { with_candidates: true, ..Default::default() };
     let answer = gate.roster_view.nodes.evidence(request, gate.bounds().deadline).await?;
     let read = answer.candidates.iter().map(|it| Candidate::from_canonical(it).map(|it| it.manifest));
+    Ok(read.collect::<Result<_, _>>().map_err(|_| Refusal::NotCanonical)?)
+}
+
+/// The builds whose missions have not opened, as one node lists them. No promotion depends on this list.
+pub async fn release_builds(gate: &Gate) -> Result<Vec<ReleaseBuild>, GateError> {
+    let request = v1::EvidenceRequest { with_candidates: true, ..Default::default() };
+    let answer = gate.roster_view.nodes.evidence(request, gate.bounds().deadline).await?;
+    let read = answer.builds.iter().map(|it| ReleaseBuild::from_canonical(it));
     Ok(read.collect::<Result<_, _>>().map_err(|_| Refusal::NotCanonical)?)
 }
 

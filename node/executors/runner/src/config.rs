@@ -105,6 +105,8 @@ impl RunnerConfig {
 pub struct ProviderConfig {
     /// The provider's name, for people.
     pub provider: String,
+    /// The model that the review of a release names, if neither `api` nor `model` shows it.
+    pub model_name: String,
     /// One line for `/bin/sh`. It runs in the checkout, with the prompt as its input.
     pub command: String,
     /// A line that must succeed in the sandbox before the service takes work. Empty: none.
@@ -139,6 +141,7 @@ impl Default for ProviderConfig {
     fn default() -> ProviderConfig {
         ProviderConfig {
             provider: String::new(),
+            model_name: String::new(),
             command: String::new(),
             ready_command: String::new(),
             capabilities: Vec::new(),

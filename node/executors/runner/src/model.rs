@@ -40,6 +40,7 @@ impl Model {
         let schema = object_schema(json!({
             "findings": {"type": "array", "items": {"type": "string"}},
             "summary": {"type": "string"},
+            "threats": {"type": "array", "items": {"type": "string"}},
             "verdict": {"type": "string", "enum": ["APPROVE", "CHANGE", "REJECT"]},
         }));
         let provider = Provider::new(config, schema).map_err(|bad| invalid(bad.key, &bad.what))?;

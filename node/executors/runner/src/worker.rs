@@ -127,6 +127,16 @@ impl ClientWorker {
         Ok(verdict == GateVerdict::Passed)
     }
 
+    async fn release_build(&self, order: Digest) -> Result<bool, Failure> {
+        let build = self.client.proven_build(order).await?;
+        let terms = &build.order.terms;
+        let seconds =
+            terms.time_limit_seconds + self.config.sandbox.disk_bytes_max / BYTES_PER_SECOND_MIN / COMMANDS_MAX;
+        let is_built = within(seconds, build.run(&self.sandbox)).await?;
+        tracing::info!(release = %terms.name, is_built, "reported a build of a release");
+        Ok(is_built)
+    }
+
     /// What the runner does besides its jobs. Never returns.
     pub async fn upkeep(self: Arc<Self>) {
         // A task of its own, because git blocks the task that fills a cache.
@@ -219,6 +229,7 @@ impl Worker for ClientWorker {
                         Box::pin(self.measuring.answer(cohort, request)).await.map(|()| true)
                     }
                     Ok(EvidenceJob::Gate(mission, gate)) => Box::pin(self.release_gate(mission, &gate)).await,
+                    Ok(EvidenceJob::Build(order, _)) => Box::pin(self.release_build(order)).await,
                     _ => return Err("a runner of this version has no such job".to_owned()),
                 },
                 Kind::Duty(_) => {

@@ -13,7 +13,7 @@ use super::base::{ActionClass, AuthorityVariant, RiskClass, Text, words};
 use super::gate::GateReceiptV1;
 use super::governance::{AutonomyGrantV1, ResourceScope};
 use super::intent::SovereignActionIntentV1;
-use super::release::{BadRelease, ManifestV1, ReleaseTermsV1};
+use super::release::{BadRelease, BuildOrderV1, ManifestV1, ReleaseTermsV1};
 use super::root::JournalHeadV1;
 use super::run::ReviewV1;
 use super::step_terms::{ensure, is_set};
@@ -214,6 +214,15 @@ pub enum EvidenceActV1 {
     /// A reviewer has judged this mission's release, whose manifest has this digest.
     #[n(7)]
     Review(#[n(0)] MissionNumber, #[n(1)] Digest, #[n(2)] ReviewV1),
+    /// Ask the runners to build a candidate. This replaces the caller's earlier order for that release.
+    #[n(8)]
+    OrderBuild(#[n(0)] Box<BuildOrderV1>),
+    /// A runner has built the artifacts of this manifest, which also names the provenance.
+    #[n(9)]
+    Build(#[n(0)] Box<ManifestV1>),
+    /// A runner has failed to build this order, or has got other bytes: the reason, and the digest of the log.
+    #[n(10)]
+    FailBuild(#[n(0)] Digest, #[n(1)] Text, #[n(2)] Digest),
 }
 
 /// Why a constitution cannot have an evidence rule.
@@ -399,7 +408,18 @@ mod tests {
 
     #[test]
     fn the_words_of_acts_are_stable() {
-        let words = ["request", "measure", "mark_wrong", "seal", "reveal", "gate", "review"];
+        let words = [
+            "request",
+            "measure",
+            "mark_wrong",
+            "seal",
+            "reveal",
+            "gate",
+            "review",
+            "order_build",
+            "build",
+            "fail_build",
+        ];
         assert_eq!(EvidenceActV1::VARIANTS, words);
     }
 }

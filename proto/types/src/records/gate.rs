@@ -48,6 +48,9 @@ pub struct GateFindingsV1 {
     /// Sentences for people.
     #[n(6)]
     pub findings: Vec<Text>,
+    /// The value that the gate of a release has printed for its metric.
+    #[n(7)]
+    pub metric_optional: Option<Text>,
 }
 
 /// A runner's statement about the result of one command on exactly one candidate. Signed by the
@@ -180,6 +183,7 @@ mod tests {
                 log_digest: Digest::of(b"log"),
                 log_bytes: 3,
                 findings: vec![],
+                metric_optional: None,
             },
             provider_key_version: 1,
             receipt_id: Digest::of(b"id"),

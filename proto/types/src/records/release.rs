@@ -12,13 +12,15 @@ use minicbor::{Decode, Encode};
 use super::action::{ExternalResource, GitRef};
 use super::base::{LongText, Text, words};
 use super::mission::{BriefV1, ContractV1, ProofMethod, StepPhase};
+use super::run::{ReviewV1, ReviewVerdict};
 use super::step_terms::{StepTermsV1, ensure, is_set};
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
 use crate::ids::{Name, SubjectId};
 use crate::limits::{
-    CHECK_SECONDS_MAX, RELEASE_BYTES_MAX, RELEASE_LISTED_MAX, RELEASE_TERMS_BYTES_MAX, RUN_PARTIES_MAX,
+    CHECK_SECONDS_MAX, RELEASE_BYTES_MAX, RELEASE_LISTED_MAX, RELEASE_TERMS_BYTES_MAX, RUN_PARTIES_MAX, THREATS_MAX,
 };
+use crate::pattern::Pattern;
 
 /// How the path of every channel begins.
 pub const RELEASES: &str = "releases/";
@@ -48,6 +50,81 @@ pub struct ReleaseGateV1 {
     /// The command, for `/bin/sh`. A gate without one is not required, and always shows as not run.
     #[n(2)]
     pub command_optional: Option<Text>,
+    /// The number that the command must print.
+    #[n(3)]
+    pub metric_optional: Option<GateMetricV1>,
+}
+
+/// A number that a gate measures, with at least one threshold. Numbers are decimal texts.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct GateMetricV1 {
+    /// The command prints a line `NAME=NUMBER`.
+    #[n(0)]
+    pub name: Name,
+    /// The lowest value that passes.
+    #[n(1)]
+    pub min_optional: Option<Text>,
+    /// The highest value that passes.
+    #[n(2)]
+    pub max_optional: Option<Text>,
+}
+
+/// How runners build a candidate. Paths start at the checkout, and their last part is a pattern.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct ReleaseBuildV1 {
+    /// The command, for `/bin/sh`.
+    #[n(0)]
+    pub command: Text,
+    /// Paths of the artifacts.
+    #[n(1)]
+    pub artifacts: Vec<Text>,
+    /// Path of the SBOM.
+    #[n(2)]
+    pub sbom: Text,
+    /// Path of the rollback plan.
+    #[n(3)]
+    pub rollback_plan: Text,
+    /// How many runners of different persons must get the same artifacts.
+    #[n(4)]
+    pub builders: u64,
+}
+
+/// What an agent asks the runners to build: a manifest without its files.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct BuildOrderV1 {
+    /// The terms, as the evidence rule has them.
+    #[n(0)]
+    pub terms: ReleaseTermsV1,
+    /// The version.
+    #[n(1)]
+    pub version: Text,
+    /// Full object id of the commit.
+    #[n(2)]
+    pub commit: Bytes,
+    /// Digest of the effector's definition that promotes the candidate.
+    #[n(3)]
+    pub definition_digest: Digest,
+    /// When it was written. A second try is another order.
+    #[n(4)]
+    pub created_at: u64,
+}
+
+/// What the review of a release states besides its verdict.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct ReleaseReviewV1 {
+    /// The provider. Empty if the reviewer's operator has named none.
+    #[n(0)]
+    pub provider: Text,
+    /// The model. Empty if the reviewer does not know it.
+    #[n(1)]
+    pub model: Text,
+    /// One answer for each threat of the terms, in their order.
+    #[n(2)]
+    pub answers: Vec<Text>,
 }
 
 /// What every candidate of one product must pass, and who says so.
@@ -84,6 +161,13 @@ pub struct ReleaseTermsV1 {
     /// The hosts of the providers that may see the code.
     #[n(9)]
     pub hosts: Vec<Name>,
+    /// How the runners build a candidate. `None` if its agent builds it.
+    #[n(10)]
+    pub build_optional: Option<Box<ReleaseBuildV1>>,
+    /// The threats that an approving review must answer. Not encoded if empty.
+    #[n(11)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub threats: Vec<Text>,
 }
 
 /// One file of a candidate.
@@ -170,6 +254,73 @@ pub enum BadRelease {
     /// The steps of the mission.
     #[error("a mission promotes one manifest, first to canary and then to stable, in steps without workers")]
     Steps,
+    /// `build_optional`.
+    #[error("runners need a build command, and relative paths without `.` or `..` parts")]
+    Build,
+    /// `builders`.
+    #[error("a release needs at least 1 builder, and as many runners as builders")]
+    Builders,
+    /// The metric of a gate.
+    #[error("a metric needs a name, a gate with a command, and a threshold that a number can meet")]
+    Metric,
+    /// `threats`.
+    #[error("a release can list {THREATS_MAX} threats, none empty")]
+    Threats,
+}
+
+fn is_filled(text: &Text) -> bool {
+    !text.as_str().trim().is_empty()
+}
+
+/// A decimal number with up to 18 digits before its point and 20 after it, in units of the last place.
+fn number(text: &Text) -> Option<i128> {
+    let (whole, fraction) = text.as_str().split_once('.').unwrap_or((text.as_str(), ""));
+    let is_exact = fraction.len() <= 20
+        && text.as_str().ends_with(|it: char| it.is_ascii_digit())
+        && fraction.bytes().all(|it| it.is_ascii_digit());
+    format!("{whole}{fraction:0<20}").parse::<i128>().ok().filter(|_| is_exact)
+}
+
+impl GateMetricV1 {
+    /// Whether a value is a number within the thresholds.
+    pub fn is_met_by(&self, value: &Text) -> bool {
+        let is_ordered = |low: &Text, high: &Text| number(low).zip(number(high)).is_some_and(|(low, high)| low <= high);
+        self.min_optional.iter().all(|it| is_ordered(it, value))
+            && self.max_optional.iter().all(|it| is_ordered(value, it))
+    }
+
+    fn is_valid(&self) -> bool {
+        self.min_optional.iter().chain(&self.max_optional).any(|it| self.is_met_by(it))
+    }
+}
+
+impl fmt::Display for GateMetricV1 {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let min = self.min_optional.iter().map(|it| format!("at least {it}"));
+        let limits = Vec::from_iter(min.chain(self.max_optional.iter().map(|it| format!("at most {it}"))));
+        write!(f, "{} must be {}", self.name, limits.join(" and "))
+    }
+}
+
+impl ReleaseBuildV1 {
+    /// The paths of all files.
+    pub fn paths(&self) -> impl Iterator<Item = &Text> {
+        self.artifacts.iter().chain([&self.sbom, &self.rollback_plan])
+    }
+}
+
+impl BuildOrderV1 {
+    /// The digest that jobs and failures name.
+    pub fn digest(&self) -> Digest {
+        Digest::of(&self.to_canonical())
+    }
+
+    /// Checks the fields.
+    pub fn validate(&self) -> Result<(), BadRelease> {
+        self.terms.validate()?;
+        ensure(matches!(self.commit.0.len(), 20 | 32), BadRelease::Commit)?;
+        ensure(is_word(&self.version), BadRelease::Word)
+    }
 }
 
 impl ReleaseTermsV1 {
@@ -188,6 +339,34 @@ impl ReleaseTermsV1 {
         self.gates.iter().filter_map(|it| Some((&it.name, it.command_optional.as_ref()?)))
     }
 
+    /// How many runners must build a candidate. 0 if its agent builds it.
+    pub fn builders(&self) -> u64 {
+        self.build_optional.as_ref().map_or(0, |it| it.builders)
+    }
+
+    /// The metric of a gate.
+    pub fn metric_of(&self, gate: &Name) -> Option<&GateMetricV1> {
+        self.gates.iter().find(|it| it.name == *gate)?.metric_optional.as_ref()
+    }
+
+    /// Whether a review says enough. An approval answers each threat, and names its provider and model. Terms without
+    /// a later field keep their earlier rule.
+    pub fn is_answered_by(&self, review: &ReviewV1) -> bool {
+        let is_complete = |it: &ReleaseReviewV1| {
+            it.answers.len() == self.threats.len() && it.answers.iter().chain([&it.provider, &it.model]).all(is_filled)
+        };
+        !self.is_of_build_level()
+            || review.verdict != ReviewVerdict::Approve
+            || review.release_optional.as_deref().is_some_and(is_complete)
+    }
+
+    /// Whether the terms have a field of [`crate::limits::RELEASE_BUILD_LEVEL`].
+    pub fn is_of_build_level(&self) -> bool {
+        self.build_optional.is_some()
+            || !self.threats.is_empty()
+            || self.gates.iter().any(|it| it.metric_optional.is_some())
+    }
+
     /// Checks the fields.
     pub fn validate(&self) -> Result<(), BadRelease> {
         let names = Vec::from_iter(self.gates.iter().map(|it| &it.name).chain([&self.final_gate]));
@@ -200,6 +379,18 @@ impl ReleaseTermsV1 {
             BadRelease::Parties,
         )?;
         ensure(self.branch.reference.as_str().starts_with("refs/"), BadRelease::Commit)?;
+        if let Some(build) = &self.build_optional {
+            let are_paths = !build.artifacts.is_empty() && build.paths().all(|it| Pattern::new(it.as_str()).is_ok());
+            ensure(is_filled(&build.command) && are_paths, BadRelease::Build)?;
+            ensure((1..=self.runners.len() as u64).contains(&build.builders), BadRelease::Builders)?;
+        }
+        for gate in &self.gates {
+            ensure(
+                gate.metric_optional.iter().all(|it| it.is_valid() && gate.command_optional.is_some()),
+                BadRelease::Metric,
+            )?;
+        }
+        ensure(self.threats.len() <= THREATS_MAX && self.threats.iter().all(is_filled), BadRelease::Threats)?;
         ensure(self.to_canonical().len() <= RELEASE_TERMS_BYTES_MAX, BadRelease::Size)
     }
 }
@@ -223,6 +414,12 @@ impl ManifestV1 {
         Digest::of(&self.to_canonical())
     }
 
+    /// The order that this candidate answers.
+    pub fn order(&self) -> BuildOrderV1 {
+        let ManifestV1 { terms, version, commit, definition_digest, created_at, .. } = self.clone();
+        BuildOrderV1 { terms, version, commit, definition_digest, created_at }
+    }
+
     /// The head of a channel that has this candidate.
     pub fn head(&self) -> Bytes {
         Bytes(self.digest().0.to_vec())
@@ -240,9 +437,8 @@ impl ManifestV1 {
 
     /// Checks the fields.
     pub fn validate(&self) -> Result<(), BadRelease> {
-        self.terms.validate()?;
-        ensure(matches!(self.commit.0.len(), 20 | 32), BadRelease::Commit)?;
-        ensure(is_word(&self.version) && self.files().all(|it| is_word(&it.name)), BadRelease::Word)?;
+        self.order().validate()?;
+        ensure(self.files().all(|it| is_word(&it.name)), BadRelease::Word)?;
         // Some file systems ignore letter case.
         let names = Vec::from_iter(self.files().map(|it| it.name.as_str().to_lowercase()));
         let bytes = self.files().map(|it| it.bytes).fold(0, u64::saturating_add);

@@ -194,6 +194,9 @@ pub struct ReviewV1 {
     /// What must change. The chair of a panel gives its reasons here.
     #[n(2)]
     pub findings: Vec<Text>,
+    /// Who has judged a release, and the answers to its threats.
+    #[n(3)]
+    pub release_optional: Option<Box<super::ReleaseReviewV1>>,
 }
 
 impl ReviewV1 {

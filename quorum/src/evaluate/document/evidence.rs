@@ -107,11 +107,33 @@ fn terms(it: &ReleaseTermsV1) -> Value {
         runners: list(text),
         reviewers: list(text),
         hosts: list(text),
+        build_optional: build,
+        threats: list(text),
     })(it)
 }
 
 fn gate(it: &ReleaseGateV1) -> Value {
-    fields!(ReleaseGateV1 { name: text, about: text, command_optional: optional(text) })(it)
+    fields!(ReleaseGateV1 {
+        name: text,
+        about: text,
+        command_optional: optional(text),
+        metric_optional: optional(metric)
+    })(it)
+}
+
+fn metric(it: &GateMetricV1) -> Value {
+    fields!(GateMetricV1 { name: text, min_optional: optional(text), max_optional: optional(text) })(it)
+}
+
+fn build(it: &Option<Box<ReleaseBuildV1>>) -> Value {
+    let form = fields!(ReleaseBuildV1 {
+        command: text,
+        artifacts: list(text),
+        sbom: text,
+        rollback_plan: text,
+        builders: text
+    });
+    it.as_deref().map_or(Value::Null, form)
 }
 
 fn file(it: &ReleaseFileV1) -> Value {

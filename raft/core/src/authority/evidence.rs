@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
-use redlatch_types::records::{CohortV1, EvidenceRuleV1, ManifestV1, MeasurementV1, ReleaseChannel, ReviewVerdict};
+use redlatch_types::records::{
+    BuildOrderV1, CohortV1, EvidenceRuleV1, ManifestV1, MeasurementV1, ReleaseChannel, ReviewVerdict, Text,
+};
 use redlatch_types::{Digest, EventId, IntentDigest, LatchNumber, MissionNumber, Name, SubjectId};
 
 use super::{Authority, Governance};
@@ -24,6 +26,34 @@ pub struct Evidence {
     /// The latest stop whose executors have undone all that it ordered. Kept only while the kernel requires the rule.
     #[n(3)]
     pub drill: Option<LatchNumber>,
+    /// The builds whose missions have not opened, by the digest of their order. Not encoded if empty.
+    #[n(4)]
+    #[cbor(skip_if = "BTreeMap::is_empty")]
+    pub builds: BTreeMap<Digest, ReleaseBuild>,
+}
+
+/// An order to build a release, and the runners' answers.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct ReleaseBuild {
+    /// The order.
+    #[n(0)]
+    pub order: BuildOrderV1,
+    /// The subject that has sent it.
+    #[n(1)]
+    pub agent: SubjectId,
+    /// When the journal forgets the build.
+    #[n(2)]
+    pub expires_at: u64,
+    /// What the first runner has built.
+    #[n(3)]
+    pub manifest: Option<ManifestV1>,
+    /// The runners that have signed this manifest.
+    #[n(4)]
+    pub builders: Vec<SubjectId>,
+    /// The runner that has failed, its reason, and the digest of its log. That is final.
+    #[n(5)]
+    pub failure: Option<(SubjectId, Text, Digest)>,
 }
 
 /// The last request for a cohort, and the answers.
@@ -70,6 +100,14 @@ pub struct Candidate {
     #[n(5)]
     #[cbor(skip_if = "is_false")]
     pub is_undone: bool,
+    /// The runners that have built it. Not encoded if empty.
+    #[n(6)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub builders: Vec<SubjectId>,
+    /// Whether one of its signers has lost trust after the release. Not encoded if false.
+    #[n(7)]
+    #[cbor(skip_if = "is_false")]
+    pub is_distrusted: bool,
 }
 
 fn is_false(value: &bool) -> bool {
@@ -89,6 +127,18 @@ impl Measuring {
     }
 }
 
+impl ReleaseBuild {
+    /// The candidate, once enough runners have built it.
+    pub fn built(&self) -> Option<&ManifestV1> {
+        self.manifest.as_ref().filter(|it| self.builders.len() as u64 >= it.terms.builders())
+    }
+
+    /// Whether the order needs another runner.
+    pub fn is_open(&self) -> bool {
+        self.failure.is_none() && self.built().is_none()
+    }
+}
+
 impl Candidate {
     /// A candidate without results.
     pub fn new(mission: MissionNumber, manifest: ManifestV1) -> Candidate {
@@ -99,6 +149,8 @@ impl Candidate {
             reviews: BTreeMap::new(),
             promoted: BTreeMap::new(),
             is_undone: false,
+            builders: Vec::new(),
+            is_distrusted: false,
         }
     }
 

@@ -7,12 +7,12 @@
 use redlatch_types::Refusal;
 use redlatch_types::limits::{
     BRAIN_LEVEL, CALL_LEVEL, CHECK_LEVEL, CLOSING_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, FOUNDED_RULE_LEVEL, QUEUE_LEVEL,
-    RUN_LEVEL, SCOPE_LEVEL, USAGE_LEVEL,
+    RELEASE_BUILD_LEVEL, RUN_LEVEL, SCOPE_LEVEL, USAGE_LEVEL,
 };
 use redlatch_types::records::{
     ActionPayload, ActorKind, AutonomyGrantV1, BlockPayload, CheckV1, ClientIdentityV1, ConstitutionV1, ContractV1,
-    EvidenceActV1, GateReceiptV1, GenesisV1, GrantPayload, HumanKeyV1, KeyPayload, MissionActV1, MissionDecision,
-    ProposalV1, RollbackPlan, RootActV1, RosterV1, RunActV1, RunEnd, RunnerEvidence, SubjectPayload,
+    EvidenceActV1, EvidenceRuleV1, GateReceiptV1, GenesisV1, GrantPayload, HumanKeyV1, KeyPayload, MissionActV1,
+    MissionDecision, ProposalV1, RollbackPlan, RootActV1, RosterV1, RunActV1, RunEnd, RunnerEvidence, SubjectPayload,
 };
 
 use crate::admit::Command;
@@ -36,6 +36,9 @@ pub(super) fn check(state: &Authority, command: &Command) -> Result<(), Refusal>
         return Err(Refusal::FeatureLevel);
     }
     if level < SCOPE_LEVEL && is_of_scope_level(command) {
+        return Err(Refusal::FeatureLevel);
+    }
+    if level < RELEASE_BUILD_LEVEL && is_of_build_level(command) {
         return Err(Refusal::FeatureLevel);
     }
 
@@ -139,14 +142,46 @@ fn is_of_scope_level(command: &Command) -> bool {
             if matches!(&**it, BlockPayload::Ratify(it) if it.checks.iter().any(has_check_terms)))
 }
 
+/// Whether a command is about a runner's build, or has a rule or a review with a field of that level.
+fn is_of_build_level(command: &Command) -> bool {
+    if let Command::FreezeIntent(freeze) = command {
+        let payload = &freeze.payload.payload;
+        return matches!(payload, ActionPayload::EvidenceChange(it) if has_later_release(it.as_deref()))
+            || matches!(payload, ActionPayload::ConstitutionAmend(it) if has_later_release(it.constitution.evidence_optional.as_deref()));
+    }
+    if let Command::Mission(it) = command
+        && let MissionActV1::Run(_, act) = &it.payload.act
+        && let RunActV1::Review(.., review) | RunActV1::Reveal(review, _) | RunActV1::Choose(review) = &**act
+    {
+        return review.release_optional.is_some();
+    }
+    let Command::Evidence(it) = command else {
+        return false;
+    };
+    match &it.payload {
+        EvidenceActV1::OrderBuild(_) | EvidenceActV1::Build(_) | EvidenceActV1::FailBuild(..) => true,
+        EvidenceActV1::Review(.., it) | EvidenceActV1::Reveal(_, it, _) => it.release_optional.is_some(),
+        EvidenceActV1::Request(_)
+        | EvidenceActV1::Measure(_)
+        | EvidenceActV1::MarkWrong(..)
+        | EvidenceActV1::Seal(..)
+        | EvidenceActV1::Gate(..) => false,
+    }
+}
+
+fn has_later_release(rule: Option<&EvidenceRuleV1>) -> bool {
+    rule.into_iter().flat_map(|it| &it.releases).any(|it| it.is_of_build_level())
+}
+
 fn has_queue_rules(constitution: &ConstitutionV1) -> bool {
     !constitution.change_approvals.is_empty() || !constitution.forges.is_empty()
 }
 
-/// Whether a receipt in the command says what has become of the old tests, or names hosts.
+/// Whether a receipt in the command says what has become of the old tests, or names hosts or a metric.
 fn has_later_result(command: &Command) -> bool {
     let has = |it: &GateReceiptV1| {
         it.check_optional.iter().any(|it| it.old_tests_optional.is_some() || it.traffic_optional.is_some())
+            || it.verdict_and_findings.metric_optional.is_some()
     };
     matches!(command, Command::ReportCheck(it) if has(it.record()))
         || matches!(command, Command::AuthorizePolicy(it) if it.receipts.iter().any(|it| has(it.record())))
@@ -198,7 +233,9 @@ fn is_of_usage_level(act: &MissionActV1) -> bool {
 }
 
 fn has_later_terms(contract: &ContractV1) -> bool {
-    !contract.terms.access.is_empty() || contract.terms.has_seats()
+    !contract.terms.access.is_empty()
+        || contract.terms.has_seats()
+        || contract.terms.release_optional.iter().any(|it| it.terms.is_of_build_level())
 }
 
 fn is_of_run_level(act: &MissionActV1) -> bool {
@@ -303,6 +340,11 @@ pub(super) fn genesis_is_readable(genesis: &GenesisV1) -> bool {
         return false;
     }
     if genesis.feature_level < FOUNDED_RULE_LEVEL && genesis.kernel.evidence_rule_required {
+        return false;
+    }
+    if genesis.feature_level < RELEASE_BUILD_LEVEL
+        && has_later_release(genesis.constitution.evidence_optional.as_deref())
+    {
         return false;
     }
     let has_brain = !genesis.constitution.served_paths.is_empty() || genesis.subjects.iter().any(is_brain);

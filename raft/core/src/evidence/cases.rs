@@ -246,7 +246,11 @@ impl Cases {
                 self.shown.insert((signer.clone(), commit));
                 *self.action(intent)?.verdicts.get_mut(&signer)? = Some(review.verdict);
             }
-            EvidenceActV1::Gate(..) | EvidenceActV1::Review(..) => {}
+            EvidenceActV1::Gate(..)
+            | EvidenceActV1::Review(..)
+            | EvidenceActV1::OrderBuild(_)
+            | EvidenceActV1::Build(_)
+            | EvidenceActV1::FailBuild(..) => {}
         }
         Some(())
     }

@@ -5,7 +5,7 @@ use redlatch_types::records::{ActorKind, ClientIdentityV1};
 use redlatch_types::{Canonical, Digest, EventId, IntentDigest, MissionNumber, Name, SubjectId};
 
 use crate::authority::Authority;
-use crate::evidence_rules::{Missing, check_attester, check_measurer, check_sealer, is_undecided};
+use crate::evidence_rules::{Missing, check_attester, check_builder, check_measurer, check_sealer, is_undecided};
 use crate::scope::Act;
 
 /// One job of a runner or reviewer.
@@ -26,12 +26,15 @@ pub enum EvidenceJob {
     /// Judge this mission's release.
     #[n(5)]
     Review(#[n(0)] MissionNumber),
+    /// Build the order with this digest, after so many other runners.
+    #[n(6)]
+    Build(#[n(0)] Digest, #[n(1)] u64),
 }
 
 impl EvidenceJob {
     /// The id under which a subject gets the job. All subjects share the jobs of a release.
     pub fn id(&self, subject: &SubjectId) -> Digest {
-        let is_shared = matches!(self, EvidenceJob::Gate(..) | EvidenceJob::Review(_));
+        let is_shared = matches!(self, EvidenceJob::Gate(..) | EvidenceJob::Review(_) | EvidenceJob::Build(..));
         Digest::of(&(self.clone(), (!is_shared).then(|| subject.clone())).to_canonical())
     }
 }
@@ -45,6 +48,11 @@ impl Authority {
         let decided = evidence.seals.keys().filter(|(it, intent)| it == name && !is_undecided(self, intent));
         jobs.extend(decided.map(|(_, it)| EvidenceJob::Reveal(*it)));
         jobs.extend(self.release_job(subject));
+        let builds = evidence.builds.iter().filter(|(_, it)| {
+            check_builder(self, subject, it).is_ok()
+                && self.stop_of(Act::Build(&it.order.terms, &it.agent, name)).is_none()
+        });
+        jobs.extend(builds.map(|(order, it)| EvidenceJob::Build(*order, it.builders.len() as u64)));
         if self.evidence_rule().is_some_and(|it| it.hides_verdicts && it.reviewers.contains(name)) {
             // The scope of a mission says which providers may see its code, and its own reviews are not hidden.
             let open = self.unfinished_intents().filter(|(digest, it)| {

@@ -12,5 +12,5 @@ pub use cases::{Cases, Ledger, Standing};
 pub use jobs::EvidenceJob;
 
 pub use crate::authority::canary::Canary;
-pub use crate::authority::evidence::{Candidate, Evidence, Measuring};
+pub use crate::authority::evidence::{Candidate, Evidence, Measuring, ReleaseBuild};
 pub use crate::evidence_rules::{GateState, Missing, Shortfall, percent, shortfall, upper_bound_ppm};

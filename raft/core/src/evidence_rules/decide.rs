@@ -8,6 +8,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, SubjectId};
 
+use super::build;
 use crate::admit::ClientCommand;
 use crate::authority::evidence::{Candidate, Measuring};
 use crate::authority::{Authority, Governance, IntentStage};
@@ -79,6 +80,12 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<EvidenceActV1>)
             require(!is_undecided(state, intent), Refusal::WrongState, Bug::VerdictShownEarly)?;
             require(review.seal(&intent.0, name, salt) == *seal, Refusal::CandidateMismatch, Bug::AnyVerdictOpens)?;
         }
+        EvidenceActV1::OrderBuild(order) => build::check_order(state, caller, order)?,
+        EvidenceActV1::Build(it) => build::check_answer(state, caller, &it.order().digest(), Some(&**it))?,
+        EvidenceActV1::FailBuild(order, ..) => {
+            build::check_answer(state, caller, order, None)?;
+            check_not_stopped(state, caller)?;
+        }
         EvidenceActV1::Gate(..) | EvidenceActV1::Review(..) => {
             let candidate = state.open_candidate().ok_or(Refusal::UnknownMission)?;
             let kind = match matches!(act, EvidenceActV1::Gate(..)) {
@@ -99,7 +106,7 @@ fn rule(state: &Authority) -> Result<&EvidenceRuleV1, Refusal> {
 }
 
 /// Whether a subject belongs to another person than each of `others`.
-fn is_apart<'a>(
+pub(super) fn is_apart<'a>(
     governance: &Governance,
     subject: &ClientIdentityV1,
     others: impl IntoIterator<Item = &'a SubjectId>,

@@ -62,7 +62,7 @@ pub enum Missing {
     /// Anyone can push to the release's branch.
     #[error("the branch of the release is not protected, so no commit counts as landed there")]
     Protection,
-    /// No release of the rule has a candidate.
+    /// No release of the rule has a candidate that counts.
     #[error("FULL_AUTONOMY needs a release of the evidence rule that has passed its gates: run redlatch release new")]
     TestedRelease,
     /// No stop has undone an effect, or that stop is not reset.
@@ -70,6 +70,9 @@ pub enum Missing {
         "FULL_AUTONOMY needs a drill: undo a landing with redlatch red raise --verb rollback, and then reset the stop"
     )]
     Drill,
+    /// Too few runners vouch for the build. That is final for the candidate.
+    #[error("the candidate lacks the signature of a builder, or that signature is void")]
+    Build,
 }
 
 impl Missing {
@@ -91,6 +94,7 @@ impl Missing {
             | Missing::ReviewNotRun
             | Missing::TestedRelease
             | Missing::Drill
+            | Missing::Build
             | Missing::Canary => Refusal::NotProven,
         }
     }
@@ -255,18 +259,24 @@ impl Authority {
     }
 
     /// The candidate on which a higher mode rests. If the kernel requires the rule, FULL_AUTONOMY always needs one, and a
-    /// drill. Unless the rule names a release, that candidate is the latest one.
+    /// drill. That candidate must be open, or released by signers that are still trusted.
     fn candidate_for_mode(&self, governance: &Governance, mode: Mode) -> Result<Option<&Candidate>, Missing> {
-        let is_strict = mode == Mode::FullAutonomy && governance.kernel.evidence_rule_required;
-        if is_strict && self.evidence.drill.is_none_or(|it| self.is_frozen_by(it)) {
+        let (kept, named) =
+            (&self.evidence.candidates, governance.evidence_rule().and_then(|it| it.mode_release_optional.as_ref()));
+        if mode != Mode::FullAutonomy || !governance.kernel.evidence_rule_required {
+            return named.map(|name| kept.get(name).ok_or_else(|| Missing::Terms(name.clone()))).transpose();
+        }
+        if self.evidence.drill.is_none_or(|it| self.is_frozen_by(it)) {
             return Err(Missing::Drill);
         }
-        let kept = &self.evidence.candidates;
-        match governance.evidence_rule().and_then(|it| it.mode_release_optional.as_ref()) {
-            Some(name) => kept.get(name).map(Some).ok_or_else(|| Missing::Terms(name.clone())),
-            None if is_strict => kept.values().max_by_key(|it| it.mission).map(Some).ok_or(Missing::TestedRelease),
-            None => Ok(None),
-        }
+        let open = self.open_candidate().map(|it| it.mission);
+        let usable = kept.values().filter(|it| {
+            named.is_none_or(|name| *name == it.manifest.terms.name)
+                && governance.permits_release(&it.manifest.terms)
+                && (it.is_released() || open == Some(it.mission))
+                && !it.is_distrusted
+        });
+        usable.max_by_key(|it| (it.check_passed().is_ok(), it.mission)).map(Some).ok_or(Missing::TestedRelease)
     }
 
     /// The evidence that the journal has for an action. `None` if the action gives no autonomy and is no release.

@@ -1,14 +1,14 @@
 //! Applies acts about evidence, and voids the evidence that other events make stale.
 
 use redlatch_types::event::{Accepted, Event, Origination};
-use redlatch_types::limits::{RELEASES_MAX, SEAL_TTL_MS};
+use redlatch_types::limits::{FOUNDED_RULE_LEVEL, RELEASES_MAX, SEAL_TTL_MS};
 use redlatch_types::records::{
-    AutonomyGrantV1, CaseRole, EvidenceActV1, MissionChange, MissionEventV1, OutcomeKind, RedScope, ResourceRef,
-    ReviewVerdict, Tier,
+    AutonomyGrantV1, CaseRole, EvidenceActV1, EvidenceRuleV1, MissionChange, MissionEventV1, OutcomeKind, RedScope,
+    ResourceRef, ReviewVerdict, Tier,
 };
 use redlatch_types::{Digest, IntentDigest, SubjectId, TransactionId};
 
-use super::Missing;
+use super::{Missing, build};
 use crate::authority::evidence::{Candidate, Measuring};
 use crate::authority::{Authority, EffectStage, TransactionStage};
 use crate::planted::Bug;
@@ -46,6 +46,15 @@ pub(crate) fn recorded(state: &mut Authority, act: &EvidenceActV1, origin: &Orig
             state.evidence.seals.insert((signer, *intent), (*seal, expires_at));
         }
         EvidenceActV1::Reveal(intent, ..) => _ = state.evidence.seals.remove(&(signer, *intent)),
+        EvidenceActV1::OrderBuild(order) => build::ordered(state, signer, order),
+        EvidenceActV1::Build(manifest) => {
+            let build = state.evidence.builds.get_mut(&manifest.order().digest())?;
+            build.manifest = Some((**manifest).clone());
+            build.builders.push(signer);
+        }
+        EvidenceActV1::FailBuild(order, reason, log) => {
+            state.evidence.builds.get_mut(order)?.failure = Some((signer, reason.clone(), *log))
+        }
         EvidenceActV1::Gate(..) | EvidenceActV1::Review(..) => open_candidate(state)?.record(&signer, act),
     }
     Some(())
@@ -78,6 +87,7 @@ pub(crate) fn follow(state: &mut Authority, event: &Event) -> Option<()> {
     match event {
         Event::Ticked(_, now, _) => {
             state.evidence.measurings.retain(|_, it| *now < it.expires_at || Bug::MeasurementNeverEnds.planted());
+            state.evidence.builds.retain(|_, it| *now < it.expires_at);
             state.evidence.seals.retain(|_, (_, expires_at)| *now < *expires_at);
         }
         Event::DeclineRecorded(intent, ..) => {
@@ -100,12 +110,7 @@ pub(crate) fn follow(state: &mut Authority, event: &Event) -> Option<()> {
             state.evidence.measurings.retain(|_, it| it.cohort.subject_id != agent);
         }
         Event::ConstitutionAmended(next) if next.evidence_optional.as_deref() != state.evidence_rule() => {
-            if !Bug::SpecFollowsCases.planted() {
-                state.evidence.measurings.clear();
-            }
-            if next.evidence_optional.is_none() {
-                state.governance.as_mut()?.grants.values_mut().for_each(|it| it.canary_optional = None);
-            }
+            rule_changed(state, next.evidence_optional.as_deref())?
         }
         Event::RedLatched(_, _, ground, _) => {
             distrust(state, |it| ground.scopes.contains(&RedScope::Subject(it.clone())))
@@ -130,6 +135,17 @@ pub(crate) fn follow(state: &mut Authority, event: &Event) -> Option<()> {
         | Event::ConstitutionAmended(..)
         | Event::RootActed(..)
         | super::without_side_effect!() => {}
+    }
+    Some(())
+}
+
+fn rule_changed(state: &mut Authority, rule: Option<&EvidenceRuleV1>) -> Option<()> {
+    if !Bug::SpecFollowsCases.planted() {
+        state.evidence.measurings.clear();
+    }
+    state.evidence.builds.retain(|_, build| rule.is_some_and(|it| it.releases.contains(&build.order.terms)));
+    if rule.is_none() {
+        state.governance.as_mut()?.grants.values_mut().for_each(|it| it.canary_optional = None);
     }
     Some(())
 }
@@ -174,7 +190,14 @@ fn distrust(state: &mut Authority, is_suspect: impl Fn(&SubjectId) -> bool) {
     if state.evidence_rule().is_some_and(|it| it.runners.iter().any(&is_suspect)) {
         state.evidence.measurings.clear();
     }
+    state.evidence.builds.retain(|_, it| !it.builders.iter().any(&is_suspect));
+    let marks_released = state.feature_level() >= FOUNDED_RULE_LEVEL;
+    for it in state.evidence.candidates.values_mut().filter(|it| marks_released && it.is_released()) {
+        let runners = it.gates.values().map(|(runner, _)| runner);
+        it.is_distrusted |= runners.chain(&it.builders).chain(it.reviews.keys()).any(&is_suspect);
+    }
     for candidate in state.evidence.candidates.values_mut().filter(|it| !it.is_released()) {
+        candidate.builders.retain(|it| !is_suspect(it));
         candidate.gates.retain(|_, (runner, has_passed)| !(*has_passed && is_suspect(runner)));
         candidate.reviews.retain(|it, verdict| !(*verdict == ReviewVerdict::Approve && is_suspect(it)));
     }
@@ -184,12 +207,14 @@ fn follow_mission(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
     if event.change == MissionChange::Opened {
         let manifest = state.mission(event.mission)?.manifest()?.clone();
         let is_undone = state.check_landed(&manifest) == Err(Missing::Undone);
+        let builders = build::build_of(state, &manifest).map(|it| it.builders.clone()).unwrap_or_default();
+        state.evidence.builds.remove(&manifest.order().digest());
         let (kept, name) = (&mut state.evidence.candidates, manifest.terms.name.clone());
         if kept.len() >= RELEASES_MAX && !kept.contains_key(&name) {
             let oldest = kept.values().map(|it| it.mission).min()?;
             kept.retain(|_, it| it.mission != oldest);
         }
-        kept.insert(name, Candidate { is_undone, ..Candidate::new(event.mission, manifest) });
+        kept.insert(name, Candidate { is_undone, builders, ..Candidate::new(event.mission, manifest) });
     } else if let MissionChange::Landed(intent) = &event.change {
         let resource = state.intents.get(intent)?.intent.payload.resource();
         let head = state.resources.get(&resource.id())?.head.clone()?;

@@ -1,11 +1,13 @@
 //! The journal's rules about evidence for grants, modes and releases. [`crate::evidence`] exports their public items.
 //!
 //! - `bound` compares counts with a spec.
+//! - `build` has the rules by which runners build a release.
 //! - `decide` checks the acts of clients, and `evolve` applies them. An error voids the measurements that lack it.
 //! - `demand` finds the evidence that an action needs.
 //! - `release` judges the results of a candidate.
 
 mod bound;
+mod build;
 mod decide;
 mod demand;
 mod evolve;
@@ -13,6 +15,7 @@ mod release;
 
 pub(crate) use bound::has_too_many_errors;
 pub use bound::{Shortfall, percent, shortfall, upper_bound_ppm};
+pub(crate) use build::{check_builder, check_built};
 pub(crate) use decide::{
     check_attester, check_measurer, check_release_terms, check_sealer, command, is_undecided, with_rule,
 };

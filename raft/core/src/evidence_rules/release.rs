@@ -45,10 +45,16 @@ impl Candidate {
         let (terms, digest) = (&self.manifest.terms, self.manifest.digest());
         let check_target =
             |target| require(target == (self.mission, digest), Refusal::CandidateMismatch, Bug::OtherCandidateCounts);
+        if let EvidenceActV1::Build(manifest) = act {
+            check_target((self.mission, manifest.digest()))?;
+            ensure(terms.runners.contains(signer), Refusal::Unauthorized)?;
+            return ensure(!self.builders.contains(signer), Refusal::AlreadySpent);
+        }
         if let EvidenceActV1::Review(mission, named, review) = act {
             check_target((*mission, *named))?;
             require(terms.reviewers.contains(signer), Refusal::Unauthorized, Bug::AnybodyAttests)?;
             ensure(!review.summary.as_str().trim().is_empty(), Refusal::Incomplete)?;
+            ensure(terms.is_answered_by(review), Refusal::Incomplete)?;
             return ensure(!self.reviews.contains_key(signer), Refusal::AlreadySpent);
         }
         let EvidenceActV1::Gate(mission, receipt) = act else {
@@ -59,6 +65,10 @@ impl Candidate {
         ensure(terms.required().any(|it| it == (&receipt.gate_id, &receipt.command)), Refusal::StaleScope)?;
         let has_files = receipt.artifact_digests == self.manifest.file_digests();
         require(has_files || receipt.check(&digest).is_err(), Refusal::CandidateMismatch, Bug::OtherBytesTested)?;
+        let value = receipt.verdict_and_findings.metric_optional.as_ref();
+        let is_met =
+            terms.metric_of(&receipt.gate_id).is_none_or(|metric| value.is_some_and(|it| metric.is_met_by(it)));
+        ensure(is_met || receipt.check(&digest).is_err(), Refusal::NotProven)?;
         ensure(!self.gates.contains_key(&receipt.gate_id), Refusal::AlreadySpent)
     }
 
@@ -69,6 +79,8 @@ impl Candidate {
             self.gates.insert(receipt.gate_id.clone(), (signer.clone(), has_passed));
         } else if let EvidenceActV1::Review(_, _, review) = act {
             self.reviews.insert(signer.clone(), review.verdict);
+        } else if let EvidenceActV1::Build(_) = act {
+            self.builders.push(signer.clone());
         }
     }
 
@@ -82,13 +94,16 @@ impl Candidate {
         GateState::of(self.reviews.values().map(|it| *it == ReviewVerdict::Approve).min())
     }
 
-    /// Checks that the required gates and the review have passed.
+    /// Checks that the build, the required gates and the review have passed.
     ///
     /// # Errors
     /// [`Missing`] names the first one that has not.
     pub fn check_passed(&self) -> Result<(), Missing> {
         if self.is_undone {
             return Err(Missing::Undone);
+        }
+        if (self.builders.len() as u64) < self.manifest.terms.builders() {
+            return Err(Missing::Build);
         }
         for (name, _) in self.manifest.terms.required().filter(|_| !Bug::ReleaseUngated.planted()) {
             match self.gate(name) {

@@ -1,8 +1,8 @@
 //! The terms of an evidence rule, of measurements and of releases.
 
 use redlatch_types::records::{
-    BuildsV1, CaseRole, EvidenceRuleV1, ManifestV1, MeasuredV1, MeasurementV1, MetricSpecV1, ReleaseFileV1,
-    ReleaseGateV1, ReleaseTermsV1,
+    BuildsV1, CaseRole, EvidenceRuleV1, ManifestV1, MeasuredV1, MeasurementV1, MetricSpecV1, ReleaseBuildV1,
+    ReleaseFileV1, ReleaseGateV1, ReleaseTermsV1,
 };
 use redlatch_types::time::rfc3339;
 
@@ -65,16 +65,28 @@ fn release(it: &ReleaseTermsV1) -> Vec<Term> {
         runners,
         reviewers,
         hosts,
+        build_optional,
+        threats,
     } = it;
     let mut terms = vec![
         term("release", format!("{name} in {realm}")),
         term("  from", format!("{} {}", branch.repository, branch.reference)),
     ];
-    for ReleaseGateV1 { name, about, command_optional } in gates {
+    if let Some(ReleaseBuildV1 { command, artifacts, sbom, rollback_plan, builders }) = build_optional.as_deref() {
+        terms.extend([
+            term("  runners build it with", command),
+            term("  runners that must get the same bytes", builders),
+        ]);
+        terms.extend(artifacts.iter().map(|it| term("  path of artifacts", it)));
+        terms.extend([term("  path of the SBOM", sbom), term("  path of the rollback plan", rollback_plan)]);
+    }
+    terms.extend(threats.iter().map(|it| term("  threat that the review answers", it)));
+    for ReleaseGateV1 { name, about, command_optional, metric_optional } in gates {
         terms.push(match command_optional {
             Some(command) => term("  required gate", format!("{name}: {command}")),
             None => term("  gate that is NOT RUN", name),
         });
+        terms.extend(metric_optional.iter().map(|it| term("  metric", format!("{name}: {it}"))));
         terms.extend((!about.as_str().is_empty()).then(|| term("  about", format!("{name}: {about}"))));
     }
     terms.extend([

@@ -1,5 +1,7 @@
 //! An evidence rule that the kernel requires.
 
+use redlatch_journal::development::genesis_at;
+
 use super::*;
 
 fn requirement(world: &World, is_required: bool) -> RawCommand {
@@ -79,7 +81,7 @@ fn m1_i11_full_autonomy_needs_a_completed_rollback_and_a_tested_release() {
     for commit in 1..=7 {
         world.land_judged(&world.case_proposal(commit), ReviewVerdict::Approve);
     }
-    regrant(&mut world, |it| it.mode = Mode::FullAutonomy);
+    regrant(&mut world, |it| (it.mode, it.restorable_tier_optional) = (Mode::FullAutonomy, None));
     world.open_release(&release_manifest());
     assert_eq!(missing(&mut world, to_full), Missing::GateNotRun(id("install")));
     world.pass_release();
@@ -92,4 +94,26 @@ fn m1_i11_full_autonomy_needs_a_completed_rollback_and_a_tested_release() {
 
     recover(&mut world, |_| {}).unwrap();
     assert_eq!(world.state.authority.evidence_for(&to_full(&world), true), Err(Missing::Drill));
+}
+
+#[test]
+fn full_autonomy_rests_on_no_abandoned_release_and_on_no_stopped_signer() {
+    let (mut world, mut outbox) = (with_required_rule(), Outbox::new());
+    drill(&mut world, &mut outbox, 9, OutcomeKind::Done);
+    reset_all(&mut world);
+    let abandoned = world.open_release(&release_manifest());
+    world.pass_release();
+    world.act(abandoned, MissionActV1::GiveUp(Text::lossy("declined")));
+    assert_eq!(missing(&mut world, to_full), Missing::TestedRelease);
+
+    world.open_release(&release_manifest());
+    world.pass_release();
+    for channel in ReleaseChannel::ALL {
+        world.promote_release(*channel);
+    }
+    assert_eq!(missing(&mut world, to_full), Missing::Grant(Mode::FullAutonomy));
+    let latch = world.latch(outbox.red(&world, &RedScope::Subject(id("runner"))));
+    world.stop(latch);
+    reset_all(&mut world);
+    assert_eq!(missing(&mut world, to_full), Missing::TestedRelease);
 }

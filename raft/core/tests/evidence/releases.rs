@@ -268,7 +268,12 @@ fn no_promotion_skips_a_step_between_the_channels() {
 
 #[test]
 pub(crate) fn m1_i19_the_final_gate_needs_every_gate_and_both_ratified_promotions() {
-    let cannot_run = ReleaseGateV1 { name: id("audit"), about: Text::lossy("no auditor"), command_optional: None };
+    let cannot_run = ReleaseGateV1 {
+        name: id("audit"),
+        about: Text::lossy("no auditor"),
+        command_optional: None,
+        metric_optional: None,
+    };
     for extra in [None, Some(cannot_run)] {
         let mut world = opened(|it| it.gates.extend(extra.clone()));
         world.pass_release();

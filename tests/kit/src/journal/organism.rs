@@ -54,6 +54,7 @@ pub fn gate_receipt(world: &World, commit: u8, change: impl FnOnce(&mut GateRece
             log_digest: digest("log"),
             log_bytes: 3,
             findings: Vec::new(),
+            metric_optional: None,
         },
         provider_key_version: 1,
         receipt_id: digest("id"),

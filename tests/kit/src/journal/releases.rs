@@ -13,6 +13,7 @@ pub fn release_manifest() -> ManifestV1 {
         name: id(name),
         about: Text::default(),
         command_optional: Some(Text::lossy("make test")),
+        metric_optional: None,
     };
     let file = |name: &str| ReleaseFileV1 { name: Text::lossy(name), digest: digest(name), bytes: name.len() as u64 };
     ManifestV1 {
@@ -27,6 +28,8 @@ pub fn release_manifest() -> ManifestV1 {
             runners: vec![id("runner")],
             reviewers: vec![id("reviewer")],
             hosts: Vec::new(),
+            build_optional: None,
+            threats: Vec::new(),
         },
         version: Text::lossy("1.0"),
         commit: Bytes(vec![1; 20]),

@@ -38,7 +38,12 @@ pub fn brief_with_step(step: ContractV1) -> BriefV1 {
 
 /// An answer with one finding.
 pub fn review_answer(verdict: ReviewVerdict) -> ReviewV1 {
-    ReviewV1 { verdict, summary: LongText::lossy("read it"), findings: vec![Text::lossy("a finding")] }
+    ReviewV1 {
+        verdict,
+        summary: LongText::lossy("read it"),
+        findings: vec![Text::lossy("a finding")],
+        release_optional: None,
+    }
 }
 
 /// The result of a run with this commit.

@@ -305,7 +305,7 @@ pub enum EventView {
         head: String,
     },
     Evidence {
-        /// `request`, `measure`, `mark_wrong`, `seal`, `reveal`, `gate` or `review`.
+        /// `request`, `measure`, `mark_wrong`, `seal`, `reveal`, `gate`, `review`, `order_build`, `build` or `fail_build`.
         act: String,
         by: String,
         /// The measured subject, the intent, or the mission.

@@ -11,6 +11,11 @@ pub struct ReleaseReport {
     /// The state of the mission: `draft`, `queued`, `open`, or how it has ended. `verified` in an offline check.
     pub state: String,
     pub manifest: ReleaseManifest,
+    /// The runners that have signed the build, or else the agent.
+    #[serde(default)]
+    pub built_by: Vec<String>,
+    #[serde(default)]
+    pub is_built_by_runners: bool,
     /// In the order in which they run.
     pub gates: Vec<ReleaseResult>,
     pub review: ReleaseResult,
@@ -21,6 +26,19 @@ pub struct ReleaseReport {
     pub is_final_gate_claimed: bool,
     /// What an open release waits for, in a sentence.
     pub next: Option<String>,
+}
+
+impl ReleaseReport {
+    /// Who has built the candidate, for people.
+    pub fn builders(&self) -> String {
+        let names = self.built_by.join(" and ");
+        match (self.is_built_by_runners, self.built_by.len()) {
+            (false, _) => format!("{names} itself, and by no runner"),
+            (true, 0) => "no runner whose signature still counts".to_owned(),
+            (true, 1) => format!("the runner {names}"),
+            (true, _) => format!("{names}, with the same bytes"),
+        }
+    }
 }
 
 /// A candidate. This is also the content of `manifest.json`.
@@ -57,6 +75,18 @@ pub struct ReleaseResult {
     pub by: Option<String>,
     pub findings: Vec<String>,
     pub log_digest: Option<String>,
+    /// What a gate has printed for its metric.
+    pub value: Option<String>,
+    /// The provider and the model of the review, as its reviewer states them.
+    pub provider: Option<String>,
+    pub model: Option<String>,
+}
+
+impl ReleaseResult {
+    /// The runner, or the reviewer with its provider and model. Empty without a result.
+    pub fn signer(&self) -> String {
+        Vec::from_iter([&self.by, &self.provider, &self.model].into_iter().flatten().cloned()).join(", ")
+    }
 }
 
 /// `release verify`: a valid release.

@@ -299,10 +299,13 @@ structures! {
         recent_errors, upper_bound_ppm, upper_bound, proven, acts_alone, summary, missing, next
     }
     Marked { intent, subject, change, is_repeat }
-    ReleaseReport { mission, state, manifest, gates, review, channels, final_gate, is_final_gate_claimed, next }
+    ReleaseReport {
+        mission, state, manifest, built_by, is_built_by_runners, gates, review, channels, final_gate,
+        is_final_gate_claimed, next
+    }
     ReleaseManifest { digest, name, version, repository, commit, files }
     ReleaseFile { kind, name, bytes, sha256 }
-    ReleaseResult { name, state, is_required, about, by, findings, log_digest }
+    ReleaseResult { name, state, is_required, about, by, findings, log_digest, value, provider, model }
     VerifiedRelease { valid, origin, has_rule, release }
     CreatedOrganism { folder, organism, origin, development }
     Node {

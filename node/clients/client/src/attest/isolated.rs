@@ -69,6 +69,19 @@ pub struct Task<'a> {
     pub cache: Cache,
     /// The release that it checks.
     pub artifacts: Option<&'a Artifacts>,
+    /// The release that it builds.
+    pub build: Option<&'a BuildOutput>,
+}
+
+/// How the files of a build leave the sandbox.
+#[derive(Clone, Debug)]
+pub struct BuildOutput {
+    /// An empty file, which the sandbox shows as `$REDLATCH_OUTPUT`.
+    pub file: PathBuf,
+    /// Lines of the shell that fill it. They run in the checkout, after the command has passed.
+    pub script: String,
+    /// More variables for the command.
+    pub variables: Vec<(String, String)>,
 }
 
 /// The files of a release candidate. A command can read them, and cannot change them.
@@ -115,6 +128,8 @@ pub(crate) struct Workspace<'a> {
     unfetched: Option<String>,
     /// The release that the command checks.
     pub(crate) artifacts: Option<Artifacts>,
+    /// The release that the command builds.
+    pub(crate) build: Option<BuildOutput>,
     /// What the command needs besides the files of the commit.
     pub(crate) terms: CheckTermsV1,
     /// Says which tags the checkout gets. Without it no tag counts as protected.
@@ -159,6 +174,7 @@ impl<'a> Workspace<'a> {
             commit: (id, format),
             unfetched: unfetched.map(|it| it.text),
             artifacts: None,
+            build: None,
             terms: CheckTermsV1::default(),
             protection: None,
             setup_cache: None,
@@ -258,10 +274,11 @@ impl<'a> Workspace<'a> {
             checkout::check_out(&self.git, id, self.commit.1)?;
         }
         let (git, source, revision) = (&self.git, &self.attest.repo, id.to_string());
-        if self.artifacts.is_some() {
+        let is_release = self.artifacts.is_some() || self.build.is_some();
+        if is_release {
             checkout::convert(git, &revision)?;
         }
-        if self.artifacts.is_some() || self.terms.needs_lfs {
+        if is_release || self.terms.needs_lfs {
             LfsFiles::of(git, &revision)?.within(bytes, limit)?.download(source)?.write_files()?;
         }
         tags::add(git, source, id, |tag| self.protection.as_ref().is_some_and(|it| it.covers(tag)))
@@ -306,6 +323,7 @@ impl<'a> Workspace<'a> {
             time_limit: Duration::from_secs(self.attest.time_limit),
             cache,
             artifacts: self.artifacts.as_ref(),
+            build: self.build.as_ref(),
         }
     }
 

@@ -188,7 +188,7 @@ fn written(event: &MissionEventV1) -> Option<String> {
             Some(format!("{outcome}{}{}", lines("deviation: ", &deviations), lines("note: ", &notes)))
         }
         RunActV1::Review(.., review) | RunActV1::Reveal(review, _) | RunActV1::Choose(review) => {
-            let ReviewV1 { verdict, summary, findings } = review;
+            let ReviewV1 { verdict, summary, findings, .. } = review;
             Some(format!("{verdict}: {summary}{}", lines("", &findings)))
         }
         _ => None,

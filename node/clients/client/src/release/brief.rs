@@ -5,7 +5,8 @@ use std::path::Path;
 use redlatch_link::config::{self, ConfigError, Sources};
 use redlatch_link::spelling::{file_pattern_flaw, ref_name_flaw};
 use redlatch_types::endpoint;
-use redlatch_types::records::{GitRef, ReleaseGateV1, ReleaseTermsV1};
+use redlatch_types::limits::RELEASE_BUILD_LEVEL;
+use redlatch_types::records::{BadRelease, GateMetricV1, GitRef, ReleaseBuildV1, ReleaseGateV1, ReleaseTermsV1, Text};
 use redlatch_types::{Name, Refusal, SubjectId};
 use serde::Deserialize;
 
@@ -25,10 +26,12 @@ const GUIDE: &str = "docs/guides/releases.md explains the brief";
 pub(super) struct Brief {
     name: String,
     pub(super) build: Option<String>,
+    builders: Option<u64>,
     pub(super) artifacts: Vec<String>,
     pub(super) sbom: String,
     pub(super) rollback_plan: String,
     gates: Vec<Gate>,
+    threats: Vec<String>,
     rehearsal: Option<String>,
     final_gate: Option<String>,
     repository: Option<String>,
@@ -47,6 +50,9 @@ struct Gate {
     name: String,
     about: String,
     command: Option<String>,
+    metric: Option<String>,
+    at_least: Option<f64>,
+    at_most: Option<f64>,
 }
 
 impl Client {
@@ -66,11 +72,23 @@ pub fn gates_of(brief: &Path) -> Result<Vec<ReleaseGateV1>, Failure> {
 }
 
 impl Gate {
+    fn metric(&self) -> Result<Option<GateMetricV1>, Failure> {
+        let [min_optional, max_optional] = [self.at_least, self.at_most].map(|it| Some(Text::lossy(&it?.to_string())));
+        match &self.metric {
+            Some(metric) => Ok(Some(GateMetricV1 { name: name("metric", metric)?, min_optional, max_optional })),
+            None if self.at_least.or(self.at_most).is_some() => {
+                Err(usage(&format!("gate {}: {}", self.name, BadRelease::Metric)))
+            }
+            None => Ok(None),
+        }
+    }
+
     fn record(&self) -> Result<ReleaseGateV1, Failure> {
         let command = self.command.as_deref().map(|it| check_passable(it).and_then(|()| one_line("command", it)));
         Ok(ReleaseGateV1 {
             name: name("the name of a gate", &self.name)?,
             about: text("about", &self.about)?,
+            metric_optional: self.metric()?,
             command_optional: command
                 .transpose()
                 .map_err(|it| Failure { text: format!("gate {}: {}", self.name, it.text), ..it })?,
@@ -141,9 +159,34 @@ impl Brief {
         name("name", &self.name)
     }
 
+    /// The part of a brief that a runner needs for its build.
+    pub(super) fn of_build(build: &ReleaseBuildV1) -> Brief {
+        Brief {
+            build: Some(build.command.to_string()),
+            artifacts: build.artifacts.iter().map(Text::to_string).collect(),
+            sbom: build.sbom.to_string(),
+            rollback_plan: build.rollback_plan.to_string(),
+            ..Brief::default()
+        }
+    }
+
+    fn build_by(&self, builders: u64) -> Result<Box<ReleaseBuildV1>, Failure> {
+        let path = |key: &str, it: &str| one_line(key, it.trim_start_matches("./"));
+        let command = self.build.as_deref().ok_or_else(|| usage("builders needs the command `build`").hint(GUIDE))?;
+        Ok(Box::new(ReleaseBuildV1 {
+            command: one_line("build", command)?,
+            artifacts: self.artifacts.iter().map(|it| path("artifacts", it)).collect::<Result<_, _>>()?,
+            sbom: path("sbom", &self.sbom)?,
+            rollback_plan: path("rollback_plan", &self.rollback_plan)?,
+            builders,
+        }))
+    }
+
     /// Replaces the defaults by what the file names.
     pub(super) fn applied_to(&self, mut terms: ReleaseTermsV1) -> Result<ReleaseTermsV1, Failure> {
         terms.gates = self.gates.iter().map(Gate::record).collect::<Result<_, _>>()?;
+        terms.build_optional = self.builders.map(|it| self.build_by(it)).transpose()?;
+        terms.threats = self.threats.iter().map(|it| one_line("threats", it)).collect::<Result<_, _>>()?;
         for (key, given, term) in [
             ("rehearsal", &self.rehearsal, &mut terms.rehearsal),
             ("final_gate", &self.final_gate, &mut terms.final_gate),
@@ -202,7 +245,13 @@ impl Brief {
             time_limit_seconds: TIME_LIMIT_SECONDS,
             reviewers,
             hosts,
+            build_optional: None,
+            threats: Vec::new(),
         })?;
+        if terms.is_of_build_level() && rules.feature_level < RELEASE_BUILD_LEVEL {
+            let text = format!("builders, threats and metrics need feature level {RELEASE_BUILD_LEVEL}");
+            return Err(Failure::of_refusal(Refusal::FeatureLevel, text).hint("an operator runs redlatch raise-level"));
+        }
         match terms.runners.iter().find(|it| !enrolled.contains(it)) {
             Some(other) => {
                 Err(usage(&format!("runners: {other} is no enrolled runner of {}", terms.branch.repository)))
@@ -220,6 +269,7 @@ impl Brief {
     ) -> Result<ReleaseTermsV1, Failure> {
         let terms = match &rules.constitution.evidence_optional {
             Some(rule) => self.ratified(&rule.releases)?,
+            None if self.builders.is_some() => self.ratified(&[])?,
             None => self.terms(client, rules).await?,
         };
         let is_able = |party: &SubjectId| {
@@ -246,6 +296,7 @@ impl Brief {
             Some(fixed) => match self.applied_to(fixed.clone())? {
                 own if own == *fixed => return Ok(own),
                 own if own.gates != fixed.gates => "has other gates for the",
+                own if own.build_optional != fixed.build_optional => "has another build for the",
                 _ => "has other parties or settings for the",
             },
             None => "does not list the",

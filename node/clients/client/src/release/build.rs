@@ -10,12 +10,13 @@ use redlatch_link::attestation::STATEMENT;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access, FileError};
 use redlatch_link::world;
-use redlatch_types::Bytes;
 use redlatch_types::pattern::Pattern;
-use redlatch_types::records::{BadRelease, GitRef, ManifestV1, ReleaseFileV1, Text};
+use redlatch_types::records::{BadRelease, BuildOrderV1, GitRef, ManifestV1, ReleaseFileV1, Text};
+use redlatch_types::{Bytes, SubjectId};
 use serde_json::{Value, json};
 
 use super::brief::Brief;
+use super::{NewRelease, order};
 use crate::attest::checkout::lfs::{POINTER_BYTES_LIMIT, Pointer};
 use crate::attest::checkout::{self, tags};
 use crate::attest::self_checking;
@@ -38,13 +39,13 @@ const LINE_BYTES_MAX: u64 = 4_096;
 const SBOM_BYTES_MAX: u64 = 64 << 20;
 
 /// A file of the candidate, and where it is.
-type Found = (ReleaseFileV1, PathBuf);
+pub(super) type Found = (ReleaseFileV1, PathBuf);
 
 /// Builds the candidate. When this returns, the effector has all its files.
 pub(super) async fn candidate(
     client: &Client,
     brief: &Brief,
-    source: &Path,
+    request: &NewRelease,
     version: Text,
     commit: (ObjectId, ObjectFormat),
 ) -> Result<ManifestV1, Failure> {
@@ -53,7 +54,10 @@ pub(super) async fn candidate(
     let terms = brief.terms_for(client, &rules, agent).await?;
     let store = Store::of(client, &terms.realm).await?;
     // Finds a missing action before the build.
-    store.promoter(&terms.name).await?;
+    let definition_digest = store.promoter(&terms.name).await?;
+    let (source, id) = (request.source.as_path(), Bytes(commit.0.bytes().to_vec()));
+    let mut order =
+        BuildOrderV1 { terms: terms.clone(), version, commit: id, definition_digest, created_at: world::now_unix_ms() };
 
     let clone = Git::in_folder(source);
     let repository = Some(&terms.branch.repository);
@@ -62,6 +66,9 @@ pub(super) async fn candidate(
     let url = clone::url(&clone, &remote.address);
     client.protected_head(&terms.branch).await?;
     let fresh = fetch_landed(work.path(), &url, &terms.branch, &commit, reporter)?;
+    if terms.build_optional.is_some() {
+        return Box::pin(order::built(client, agent, order, &url, request.wait)).await;
+    }
     let root = match &brief.build {
         Some(command) => {
             reporter.notice(format!("building commit {}", commit.0));
@@ -70,33 +77,50 @@ pub(super) async fn candidate(
                 reporter.notice(note);
             }
             checkout::check_out_for_build(&fresh, &url, &commit.0, commit.1)?;
-            run(command, fresh.folder(), work.path(), &version, reporter).await?;
+            run(command, fresh.folder(), work.path(), &order.version, reporter).await?;
             fresh.folder()
         }
         None => source,
     };
-    let (artifacts, [sbom, rollback_plan]) = blocking(|| collect(brief, root))?;
-    let builder = format!("urn:redlatch:{}:{agent}", client.genesis.organism_id());
-    let statement = provenance(&artifacts, (&terms.branch, &commit.0), &version, brief.build.as_deref(), &builder);
-    let provenance = stored(&statement, work.path().join(PROVENANCE_FILE))?;
-
-    let manifest = ManifestV1 {
-        definition_digest: store.promoter(&terms.name).await?,
-        terms,
-        version,
-        commit: Bytes(commit.0.bytes().to_vec()),
-        artifacts: artifacts.iter().map(|it| it.0.clone()).collect(),
-        sbom: sbom.0.clone(),
-        provenance: provenance.0.clone(),
-        rollback_plan: rollback_plan.0.clone(),
-        created_at: world::now_unix_ms(),
-    };
-    manifest.validate().map_err(|it| usage(&it.to_string()))?;
-    for (file, path) in artifacts.into_iter().chain([sbom, provenance, rollback_plan]) {
+    order.definition_digest = store.promoter(&terms.name).await?;
+    let (manifest, files) = blocking(|| manifest_of(order, brief, root, work.path(), &builder_id(client, agent)))?;
+    for (file, path) in files {
         reporter.notice(format!("sending {}, {} bytes", file.name, file.bytes));
         store.put(&file, &path).await?;
     }
     Ok(manifest)
+}
+
+/// The name of a subject in a provenance.
+pub(super) fn builder_id(client: &Client, builder: &SubjectId) -> String {
+    format!("urn:redlatch:{}:{builder}", client.genesis.organism_id())
+}
+
+/// Describes the files below `root`, and writes their provenance into `work`.
+pub(super) fn manifest_of(
+    order: BuildOrderV1,
+    brief: &Brief,
+    root: &Path,
+    work: &Path,
+    builder: &str,
+) -> Result<(ManifestV1, Vec<Found>), Failure> {
+    let (mut files, [sbom, rollback_plan]) = collect(brief, root)?;
+    let provenance = stored(&provenance(&files, &order, brief.build.as_deref(), builder), work.join(PROVENANCE_FILE))?;
+    let BuildOrderV1 { terms, version, commit, definition_digest, created_at } = order;
+    let manifest = ManifestV1 {
+        definition_digest,
+        terms,
+        version,
+        commit,
+        artifacts: files.iter().map(|it| it.0.clone()).collect(),
+        sbom: sbom.0.clone(),
+        provenance: provenance.0.clone(),
+        rollback_plan: rollback_plan.0.clone(),
+        created_at,
+    };
+    manifest.validate().map_err(|it| usage(&it.to_string()))?;
+    files.extend([sbom, provenance, rollback_plan]);
+    Ok((manifest, files))
 }
 
 /// Fetches the branch into a new clone below `work`. Refuses a commit that has not landed there.
@@ -217,16 +241,15 @@ pub(super) fn word(what: &str, text: &str) -> Result<Text, Failure> {
 }
 
 /// The in-toto statement, with a predicate of SLSA provenance v1. Without a command, it claims no build.
-fn provenance(
-    artifacts: &[Found],
-    (branch, commit): (&GitRef, &ObjectId),
-    version: &Text,
-    command: Option<&str>,
-    builder: &str,
-) -> Value {
+fn provenance(artifacts: &[Found], order: &BuildOrderV1, command: Option<&str>, builder: &str) -> Value {
     let subjects =
         artifacts.iter().map(|(it, _)| json!({"name": it.name.as_str(), "digest": {"sha256": it.digest.to_string()}}));
-    let kind = command.map_or("supplied-files", |_| "fresh-checkout");
+    let (branch, version) = (&order.terms.branch, &order.version);
+    let kind = match (&order.terms.build_optional, command) {
+        (Some(_), _) => "runner-sandbox",
+        (None, Some(_)) => "fresh-checkout",
+        (None, None) => "supplied-files",
+    };
     json!({
         "_type": STATEMENT,
         "subject": Vec::from_iter(subjects),
@@ -241,7 +264,7 @@ fn provenance(
                 },
                 "resolvedDependencies": [{
                     "name": branch.repository.as_str(),
-                    "digest": {"gitCommit": commit.to_string()},
+                    "digest": {"gitCommit": hex::encode(&order.commit.0)},
                 }],
             },
             "runDetails": {"builder": {"id": builder}},

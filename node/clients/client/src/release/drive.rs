@@ -69,7 +69,7 @@ pub(super) async fn drive(client: &Client, mission: MissionNumber, request: &New
     }
 }
 
-fn is_temporary(failure: &Failure) -> bool {
+pub(super) fn is_temporary(failure: &Failure) -> bool {
     matches!(failure.code, ExitCode::Unavailable | ExitCode::Indeterminate)
         || matches!(failure.refusal, Some(Refusal::StaleHead | Refusal::TooEarly | Refusal::SentinelRequired))
 }

@@ -8,8 +8,8 @@ use redlatch_link::nodes::CallError;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
 use redlatch_types::records::{
-    EvidenceActV1, GateFindingsV1, ManifestV1, MissionChange, ReleaseChannel, ReleaseGateV1, ResourceRef, ReviewV1,
-    ReviewVerdict, SovereignActionIntentV1, Text,
+    EvidenceActV1, GateFindingsV1, ManifestV1, MissionBasis, MissionChange, ReleaseChannel, ReleaseGateV1, ResourceRef,
+    ReviewV1, ReviewVerdict, SovereignActionIntentV1, Text,
 };
 use redlatch_types::{Canonical, IntentDigest, MissionNumber, Name, Refusal, SubjectId};
 
@@ -26,6 +26,7 @@ pub(super) struct Record {
     pub(super) leaves: Vec<(u64, &'static str)>,
     /// Whether an evidence rule applied to the last proposed promotion.
     pub(super) has_rule: bool,
+    proposer: Option<SubjectId>,
     findings: BTreeMap<Name, GateFindingsV1>,
     reviews: Vec<(SubjectId, ReviewV1)>,
     proposed: BTreeMap<IntentDigest, ReleaseChannel>,
@@ -37,6 +38,7 @@ impl Record {
             candidate: Candidate::new(mission, manifest),
             leaves: Vec::new(),
             has_rule: false,
+            proposer: None,
             findings: BTreeMap::new(),
             reviews: Vec::new(),
             proposed: BTreeMap::new(),
@@ -69,7 +71,12 @@ impl Record {
                     self.candidate.promoted.insert(channel, intent);
                     channel.word()
                 }
-                _ if it.head == 1 => "manifest",
+                _ if it.head == 1 => {
+                    if let MissionBasis::Command(origin) = &it.basis {
+                        self.proposer = Some(origin.subject_id.clone());
+                    }
+                    "manifest"
+                }
                 _ => return Err(other),
             },
             _ => return Err(other),
@@ -88,10 +95,16 @@ impl Record {
 
     pub(super) fn report(&self, state: &str, next: Option<String>) -> ReleaseReport {
         let (candidate, terms) = (&self.candidate, &self.candidate.manifest.terms);
+        let is_built_by_runners = terms.build_optional.is_some();
+        let builders = if is_built_by_runners { &candidate.builders[..] } else { self.proposer.as_slice() };
+        let mut built_by = Vec::from_iter(builders.iter().map(SubjectId::to_string));
+        built_by.sort();
         ReleaseReport {
             mission: candidate.mission.id().to_string(),
             state: state.to_owned(),
             manifest: shown(&candidate.manifest),
+            built_by,
+            is_built_by_runners,
             gates: terms.gates.iter().map(|it| self.gate(it)).collect(),
             review: self.review(),
             channels: candidate.promoted.keys().map(ToString::to_string).collect(),
@@ -111,20 +124,32 @@ impl Record {
             by: self.candidate.gates.get(&gate.name).map(|it| it.0.to_string()),
             findings: found.iter().flat_map(|it| &it.findings).map(Text::to_string).collect(),
             log_digest: found.map(|it| it.log_digest.to_string()),
+            value: found.and_then(|it| it.metric_optional.as_ref()).map(Text::to_string),
+            provider: None,
+            model: None,
         }
     }
 
     /// The review that decides: an objection, or else an approval.
     fn review(&self) -> ReleaseResult {
         let review = self.reviews.iter().min_by_key(|(_, it)| it.verdict == ReviewVerdict::Approve);
+        let stated = review.and_then(|(_, it)| it.release_optional.clone()).unwrap_or_default();
+        let [provider, model] =
+            [&stated.provider, &stated.model].map(|it| Some(it.to_string()).filter(|it| !it.is_empty()));
+        let mut findings = Vec::from_iter(review.iter().flat_map(|(_, it)| &it.findings).map(Text::to_string));
+        let answers = self.candidate.manifest.terms.threats.iter().zip(&stated.answers);
+        findings.extend(answers.map(|(threat, answer)| format!("threat \"{threat}\": {answer}")));
         ReleaseResult {
             name: "review".to_owned(),
             state: self.candidate.review().word().to_owned(),
             is_required: true,
             about: review.map(|(_, it)| format!("{}: {}", it.verdict, it.summary)).unwrap_or_default(),
             by: review.map(|(it, _)| it.to_string()),
-            findings: review.iter().flat_map(|(_, it)| &it.findings).map(Text::to_string).collect(),
+            findings,
             log_digest: None,
+            value: None,
+            provider,
+            model,
         }
     }
 }
@@ -155,7 +180,10 @@ fn result_keys(mission: MissionNumber, manifest: &ManifestV1, kept: Option<&Cand
     let gates = terms.required().filter(|(name, _)| kept.is_none_or(|it| it.gates.contains_key(*name)));
     let reviewers = terms.reviewers.iter().filter(|name| kept.is_none_or(|it| it.reviews.contains_key(*name)));
     let gates = gates.map(|(it, _)| IndexKey::ReleaseGate(mission, it.clone()));
-    gates.chain(reviewers.map(|it| IndexKey::ReleaseReview(mission, it.clone()))).collect()
+    let builders =
+        terms.runners.iter().filter(|name| kept.map_or(terms.builders() > 0, |it| it.builders.contains(name)));
+    let builds = builders.map(|it| IndexKey::ReleaseBuild(manifest.digest(), it.clone()));
+    builds.chain(gates).chain(reviewers.map(|it| IndexKey::ReleaseReview(mission, it.clone()))).collect()
 }
 
 /// The record of a release, and the state of its mission. Both are unproven.

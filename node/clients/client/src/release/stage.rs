@@ -7,6 +7,7 @@ use redlatch_types::records::{ManifestV1, MissionChange, ReleaseChannel};
 use redlatch_types::{IntentDigest, MissionNumber, Refusal};
 
 use super::candidates;
+use super::order::builds;
 use crate::approve::fetch_intent;
 use crate::authenticator::command_for_person;
 use crate::call::{called, current_report};
@@ -60,10 +61,7 @@ impl Stage {
         if matches!(summary.stopped_by.parse(), Ok(Refusal::RedLatched | Refusal::Frozen))
             || Reach::of_release(&manifest.terms).meets(rules.grounds.iter().flat_map(|it| &it.scopes))
         {
-            let failure = Failure::of_refusal(Refusal::RedLatched, "a stop covers the release");
-            return Ok(Stage::Blocked(
-                failure.hint("redlatch red show names the cause; repeat the release after the reset"),
-            ));
+            return Ok(Stage::Blocked(stopped()));
         }
         // The order of a rollback opens a branch.
         if state.last_branch > 0 && is_rolled_back(client, mission).await? {
@@ -73,9 +71,13 @@ impl Stage {
             let command = command_for_person(client.genesis.kind, format!("redlatch mission {verb} {id}"));
             Stage::Waiting(format!("{what}: {command}"))
         };
+        // Read first, because the build becomes the candidate when the mission opens.
+        let is_built =
+            manifest.terms.builders() == 0 || builds(client).await?.iter().any(|it| it.built() == Some(manifest));
         let candidate = candidates(client).await?.into_iter().find(|it| it.mission == mission);
         let step = state.path.last().filter(|it| it.branch.is_none());
         Ok(match (summary.next.as_str(), candidate, step) {
+            (_, None, _) if !is_built => Stage::Failed(Missing::Build.to_string()),
             ("ready", ..) => match last_no(&fetch_events(client, mission).await?) {
                 Some(reason) => Stage::Failed(format!("declined by {reason}")),
                 None => Stage::Ready(state.head),
@@ -111,6 +113,11 @@ impl Stage {
             Stage::Ended => return None,
         })
     }
+}
+
+pub(super) fn stopped() -> Failure {
+    Failure::of_refusal(Refusal::RedLatched, "a stop covers the release")
+        .hint("redlatch red show names the cause; repeat the release after the reset")
 }
 
 /// An effector cannot undo a promotion. So the channel keeps its head, and the journal refuses to promote it again.

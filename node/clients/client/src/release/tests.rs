@@ -29,6 +29,8 @@ fn terms(text: &str) -> Result<ReleaseTermsV1, Failure> {
         runners: vec![id("runner")],
         reviewers: vec![id("reviewer")],
         hosts: Vec::new(),
+        build_optional: None,
+        threats: Vec::new(),
     })
 }
 
@@ -40,6 +42,12 @@ fn names_the_mistake_in_a_brief() {
         ("rollback_plan = 'PLAN'", "", "rollback_plan is missing"),
         ("command = 'ls'", "", "rehearsal must be a gate with a command"),
         ("command", "comand", "comand"),
+        ("sbom =", "builders = 1\nsbom =", "needs the command `build`"),
+        ("sbom =", "build = 'make'\nbuilders = 2\nsbom =", "as many runners as builders"),
+        ("'PLAN'", "'../PLAN'\nbuild = 'make'\nbuilders = 1", "relative paths"),
+        ("'ls'", "'ls'\nat_least = 1", "a metric needs"),
+        ("'ls'", "'ls'\nmetric = 'ms'", "a metric needs"),
+        ("'ls'", "'ls'\nmetric = 'ms'\nat_least = 2\nat_most = 1.5", "a metric needs"),
         ("'ls'", "'true'", "gate rehearsal: the command prints nothing"),
         ("'windows'", "'final'", "a name of its own"),
         ("sbom =", "build = \"false\\nls\"\nsbom =", "build must be one line"),

@@ -12,7 +12,10 @@ use redlatch_link::file::FileError;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
-use redlatch_types::records::{EvidenceActV1, GateVerdict, ManifestV1, MissionChange, ProtectionV1, ReleaseFileV1};
+use redlatch_types::records::{
+    EvidenceActV1, GateFindingsV1, GateMetricV1, GateVerdict, ManifestV1, MissionChange, ProtectionV1, ReleaseFileV1,
+    Text,
+};
 use redlatch_types::{MissionNumber, Name, Refusal};
 
 use super::review::{DOCUMENT_BYTES_MAX, document};
@@ -29,6 +32,8 @@ use crate::mission::facts::MissionFacts;
 
 /// How long a failed fetch is repeated. The effector may learn of a candidate later than this service.
 const FETCH_RETRY_TIME: Duration = Duration::from_secs(30);
+/// How much of the end of a log is searched for a metric. The sandbox cuts a long log only before that part.
+const METRIC_BYTES_MAX: usize = 512 * 1_024;
 
 /// A candidate that persons have confirmed, and whose terms name this service.
 pub struct ProvenRelease {
@@ -119,6 +124,9 @@ impl ProvenRelease {
         if workspace.artifacts.is_some() {
             receipt.artifact_digests = manifest.file_digests();
         }
+        if let Some(metric) = terms.metric_of(gate) {
+            measure(metric, &log, &mut receipt.verdict_and_findings);
+        }
         let (workspace, log) = (&workspace, &log);
         through_outage(move || async move {
             let scope = *self.client.for_call().await?.signed_status().await?.scope();
@@ -155,7 +163,7 @@ impl ProvenRelease {
                     ("sbom", &manifest.sbom),
                 ] {
                     remarks.push(document(
-                        "proposer",
+                        if manifest.terms.build_optional.is_some() { "builder" } else { "proposer" },
                         kind,
                         &beginning(&artifacts, file)?,
                         file.bytes > DOCUMENT_BYTES_MAX,
@@ -191,10 +199,61 @@ impl ProvenRelease {
     }
 }
 
+/// Reads the last line `NAME=VALUE` of a log. The gate fails without a value that meets the thresholds.
+fn measure(metric: &GateMetricV1, log: &[u8], found: &mut GateFindingsV1) {
+    let skipped = log.len().saturating_sub(METRIC_BYTES_MAX);
+    let (log, start) = (String::from_utf8_lossy(&log[skipped..]), format!("{}=", metric.name));
+    let whole_lines = log.lines().skip(usize::from(skipped > 0));
+    found.metric_optional =
+        whole_lines.filter_map(|it| it.strip_prefix(&start)).last().map(|it| Text::lossy(it.trim()));
+    if !found.metric_optional.as_ref().is_some_and(|it| metric.is_met_by(it)) {
+        found.verdict = GateVerdict::Failed;
+    }
+    found.findings.push(Text::lossy(&match &found.metric_optional {
+        Some(value) => format!("{metric}, and is {value}"),
+        None => format!("{metric}, but the end of the log has no line {start}NUMBER"),
+    }));
+}
+
 fn beginning(artifacts: &Artifacts, file: &ReleaseFileV1) -> Result<Vec<u8>, FileError> {
     let (path, mut bytes) = (artifacts.folder.join(file.name.as_str()), Vec::new());
     File::open(&path)
         .and_then(|it| it.take(DOCUMENT_BYTES_MAX).read_to_end(&mut bytes))
         .map_err(FileError::io("read", &path))?;
     Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::Digest;
+
+    use super::*;
+
+    #[test]
+    fn the_last_printed_value_decides_and_a_missing_one_fails() {
+        let metric =
+            GateMetricV1 { name: redlatch_kit::id("ms"), min_optional: None, max_optional: Some(Text::lossy("2.5")) };
+        let early = format!("ms=1{}", "\n".repeat(METRIC_BYTES_MAX));
+        for (log, passes) in [
+            ("ms=9\nms=2.5\r\nok", true),
+            ("ms=1\nms=2.6", false),
+            ("ms=NaN", false),
+            ("ms=", false),
+            ("items=1", false),
+            (early.as_str(), false),
+        ] {
+            let mut found = GateFindingsV1 {
+                verdict: GateVerdict::Passed,
+                exit_code_optional: Some(0),
+                started_at_clock: 0,
+                ended_at_clock: 0,
+                log_digest: Digest::ZERO,
+                log_bytes: 1,
+                findings: Vec::new(),
+                metric_optional: None,
+            };
+            measure(&metric, log.as_bytes(), &mut found);
+            assert_eq!(found.verdict == GateVerdict::Passed, passes, "{log}");
+        }
+    }
 }

@@ -20,6 +20,14 @@ pub(super) fn hints(rules: &InForce) -> Vec<String> {
              {first}redlatch root draft --require-evidence-rule true"
         ));
     }
+    let unbuilt = rule.releases.iter().filter(|it| it.build_optional.is_none());
+    hints.extend(unbuilt.map(|it| {
+        format!(
+            "agents build the release {} themselves. Add builders = 1 to its brief, and run {first}redlatch propose \
+             evidence --release FILE",
+            it.name
+        )
+    }));
     hints
 }
 
@@ -39,5 +47,7 @@ mod tests {
         assert!(says(&rules, "raise-level, then redlatch root draft"));
         rules.kernel.evidence_rule_required = true;
         assert!(says(&rules, "two runners") && !says(&rules, "root draft"));
+        rules.constitution.evidence_optional = Some(Box::new(redlatch_kit::small_rule()));
+        assert!(says(&rules, "agents build the release app"));
     }
 }

@@ -16,7 +16,7 @@ pub(super) fn results(report: Option<&Result<ReleaseReport, Failure>>) -> Markup
             section #release {
                 h2 { "Gates and review" }
                 @match report {
-                    Ok(it) => { (gates(it)) (files(&it.manifest)) }
+                    Ok(it) => { (gates(it)) (files(&it.manifest)) p { "Built by " (plain(it.builders())) "." } }
                     Err(failure) => div data-unread { (problem(failure)) },
                 }
             }
@@ -50,7 +50,7 @@ fn gates(report: &ReleaseReport) -> Markup {
 }
 
 fn result(it: &ReleaseResult, manifest: &ReleaseManifest) -> [Markup; 3] {
-    let by = html! { @if let Some(by) = &it.by { "by " (plain(by)) } };
+    let by = html! { @if it.by.is_some() { "by " (plain(it.signer())) } };
     let log = it.log_digest.as_ref().and_then(|it| it.parse().ok());
     [
         html! { strong { (plain(&it.name)) } },

@@ -7,7 +7,7 @@ use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::artifacts_server::Artifacts;
 use redlatch_terminal::output::note;
-use redlatch_types::records::{ManifestV1, RELEASES, Text};
+use redlatch_types::records::{ManifestV1, RELEASES, ReleaseTermsV1, Text};
 use redlatch_types::{Digest, SubjectId};
 use tonic::{Request, Response, Status};
 
@@ -31,6 +31,16 @@ impl Listener {
         *self.candidates.write().unwrap_or_else(PoisonError::into_inner) = manifests;
     }
 
+    /// Takes the terms of each open build.
+    pub(crate) fn learn_builders(&self, open: impl Iterator<Item = ReleaseTermsV1>) {
+        let runners = open.filter(|it| it.realm == self.realm).flat_map(|it| it.runners);
+        *self.builders.write().unwrap_or_else(PoisonError::into_inner) = runners.collect();
+    }
+
+    fn builds(&self, subject: &SubjectId) -> bool {
+        self.builders.read().unwrap_or_else(PoisonError::into_inner).contains(subject)
+    }
+
     /// Whether a subject tests or reviews a candidate that has this file.
     fn judges(&self, subject: &SubjectId, digest: Digest) -> bool {
         let candidates = self.candidates.read().unwrap_or_else(PoisonError::into_inner);
@@ -43,7 +53,8 @@ impl Listener {
 #[tonic::async_trait]
 impl Artifacts for Listener {
     async fn put(&self, request: Request<v1::PutArtifactRequest>) -> Answer<v1::PutArtifactResponse> {
-        let (caller, store) = (self.caller(&request)?.subject_id, self.host.folder.artifacts());
+        let (caller, store) =
+            (self.caller_or(&request, |it| self.builds(it))?.subject_id, self.host.folder.artifacts());
         let it = request.into_inner();
         let file = (digest(&it.digest)?, it.size);
         match world::blocking(move || store.put(&caller, file, it.offset, &it.piece)).await {

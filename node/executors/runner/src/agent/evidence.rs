@@ -79,14 +79,28 @@ impl Agent {
         let permit = self.provider.permit(assignment, &AccessV1::default())?;
         self.provider.check_hosts(&manifest.terms.hosts)?;
         self.provider.check_tries(digest)?;
+        if manifest.terms.is_of_build_level() {
+            self.provider.check_names(&permit)?;
+        }
         let material = release.material(self.provider.folder()).await?;
         let prompt = Prompt {
             manifest: digest.to_string(),
             files: manifest.files().map(|it| format!("{}  {}", it.digest, it.name)).collect(),
+            threats: manifest.terms.threats.iter().map(ToString::to_string).collect(),
             ..prompt(Role::Release, &material)
         };
         let review = self.verdict(digest, &material, &prompt, manifest.terms.time_limit_seconds, &permit).await;
-        permit.settle(assignment).await.and(review)
+        let names = self.provider.names(&permit);
+        let mut review = permit.settle(assignment).await.and(review)?;
+        // Below that feature level the journal has no field for the names.
+        if assignment.records_usage() && material.defect.is_none() {
+            let stated = review.release_optional.get_or_insert_default();
+            [stated.provider, stated.model] = names;
+        }
+        match manifest.terms.is_answered_by(&review) {
+            true => Ok(review),
+            false => Err(failure("an approval needs one answer for each threat in `threats`, and a known model")),
+        }
     }
 
     /// The file of a verdict. Its extension is the state time until which the journal can ask for it, also after a recovery.

@@ -19,6 +19,7 @@ pub(super) fn rejection(reason: &str) -> ReviewV1 {
         verdict: ReviewVerdict::Reject,
         summary: LongText::lossy(&reason.chars().take(2_000).collect::<String>()),
         findings: Vec::new(),
+        release_optional: None,
     }
 }
 

@@ -428,13 +428,32 @@ impl Provider {
         let tries = self.state().tries(id);
         world::sleep(pause_after(tries.saturating_sub(1))).await;
         self.state().count_try(id);
-        if let Some(model) = &self.setup.model {
+        let mut review = if let Some(model) = &self.setup.model {
             let price = self.setup.model_price()?;
             let answer = model.ask_within(&prompt.instructions(), &prompt.data(), &permit.meter, price).await;
-            return reply::review(&answer.map_err(failure)?, b"");
+            reply::review(&answer.map_err(failure)?, b"")?
+        } else {
+            let (log, output) = self.run(id, tree, prompt, seconds, permit).await?;
+            reply::review(&output.map_err(|Fault(_, reason)| failure(reason))?.reply, &log)?
+        };
+        review.release_optional.take_if(|_| prompt.threats.is_empty());
+        Ok(review)
+    }
+
+    /// Refuses, before any paid call, a review that could not name its provider and model.
+    pub(super) fn check_names(&self, permit: &Permit) -> Result<(), Failure> {
+        let [provider, model] = self.names(permit).map(|it| !it.as_str().trim().is_empty());
+        match provider && (model || self.setup.upstream.is_some()) {
+            true => Ok(()),
+            false => Err(failure("this review must name its model: set `reviewer.provider` and `reviewer.model_name`")),
         }
-        let (log, output) = self.run(id, tree, prompt, seconds, permit).await?;
-        reply::review(&output.map_err(|Fault(_, reason)| failure(reason))?.reply, &log)
+    }
+
+    /// The provider, and the model that has answered under this permit. What the proxy has seen comes first.
+    pub(super) fn names(&self, permit: &Permit) -> [Text; 2] {
+        let (config, called) = (&self.setup.config, permit.meter.models().join(", "));
+        let configured = config.model.as_ref().map_or(&config.model_name, |it| &it.model);
+        [&config.provider, if called.is_empty() { configured } else { &called }].map(|it| Text::lossy(it))
     }
 }
 

@@ -4,7 +4,8 @@ use redlatch_client::Failure;
 use redlatch_client::mission::Delegation;
 use redlatch_link::text::{cut_list, without_byte_order_mark};
 use redlatch_types::SubjectId;
-use redlatch_types::records::{BoundedText, DebriefV1, LongText, ReviewV1, Text};
+use redlatch_types::limits::THREATS_MAX;
+use redlatch_types::records::{BoundedText, DebriefV1, LongText, ReleaseReviewV1, ReviewV1, Text};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Map, Value};
@@ -43,6 +44,9 @@ struct Verdict {
     verdict: String,
     summary: String,
     findings: Option<Vec<String>>,
+    /// A program that was not asked about threats can have anything here.
+    #[serde(default)]
+    threats: Value,
 }
 
 fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Failure> {
@@ -97,10 +101,15 @@ pub(super) fn review(result: &[u8], output: &[u8]) -> Result<ReviewV1, Failure> 
         written => last_object(written).unwrap_or(written),
     };
     let answer: Verdict = parse(json)?;
+    let answers = answer
+        .threats
+        .as_array()
+        .map(|all| Vec::from_iter(all.iter().take(THREATS_MAX).map(|it| Text::lossy(it.as_str().unwrap_or_default()))));
     let review = ReviewV1 {
         verdict: answer.verdict.to_uppercase().parse().map_err(|error| failure(format!("verdict: {error}")))?,
         summary: summary(&answer.summary),
         findings: texts(&answer.findings.unwrap_or_default(), FINDINGS_MAX),
+        release_optional: answers.map(|answers| Box::new(ReleaseReviewV1 { answers, ..ReleaseReviewV1::default() })),
     };
     match review.summary.as_str() {
         "" => Err(failure("the verdict has no summary")),

@@ -44,6 +44,7 @@ struct Totals {
     /// What the program needed when the budget ended.
     needed: Option<u64>,
     notes: Vec<String>,
+    models: Vec<String>,
 }
 
 #[derive(Default)]
@@ -79,6 +80,21 @@ impl Meter {
                 it.notes.push(line);
             }
         });
+    }
+
+    /// Keeps the name of a model that the program calls, once.
+    pub(super) fn note_model(&self, model: &str) {
+        let model = Text::lossy(model).to_string();
+        self.totals.send_modify(|it| {
+            if it.models.len() < NOTES_MAX && !it.models.contains(&model) {
+                it.models.push(model);
+            }
+        });
+    }
+
+    /// The models that the program has called.
+    pub(crate) fn models(&self) -> Vec<String> {
+        self.totals.borrow().models.clone()
     }
 
     /// The lines for the program's log.

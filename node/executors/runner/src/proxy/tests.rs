@@ -188,6 +188,7 @@ async fn adds_the_key_and_forwards_no_call_whose_maximum_is_over_the_budget() {
     assert!(heads.len() == 3 && heads[0].contains(&format!("x-api-key: {KEY}")) && !heads[0].contains("foreign"));
     assert!(served.proxy.variables().values().all(|it| !it.contains(KEY)));
     assert_eq!(meter.needed(), Some(101));
+    assert_eq!(meter.models(), ["m"]);
     meter.settle().await;
     let last = acts.lock().unwrap().pop();
     assert!(matches!(&last, Some(RunActV1::Settle(it)) if (it.cost, it.usage.output_tokens) == (53, 3)), "{last:?}");

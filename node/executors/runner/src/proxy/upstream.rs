@@ -136,6 +136,7 @@ impl Upstream {
 
         let host = self.endpoint.clone().into_name();
         let mut charge = meter.admit(host, call.maximum.unwrap_or_default(), price.unwrap_or_default()).await?;
+        meter.note_model(&call.model);
         let answer = self.service.stream(&call.path, headers, call.body).await;
         if answer.as_ref().map_or_else(HttpError::is_unsent, |it| is_free(it.status().as_u16())) {
             charge.correct(Tokens::default());

@@ -145,6 +145,7 @@ impl Launch {
             true => self_checking(&program.command, &work.join("pipes")).map_err(io::Error::other)?,
             false => program.command.clone(),
         };
+        let script = program.after.as_ref().map(|it| format!("(\n{script}\n) || exit\n{it}")).unwrap_or(script);
         launch.set_variables(config, program, &work, &output, &files);
         launch.add(["/bin/sh", "-c", ENTER, "sh", &(program.before.clone() + &script)]);
         launch.add([source, work, filled, next, installed]);

@@ -57,6 +57,8 @@ pub(crate) struct Program {
     pub(crate) command: String,
     /// Lines of the shell that run before the command.
     pub(crate) before: String,
+    /// Lines of the shell that run after the command has passed.
+    pub(crate) after: Option<String>,
     /// Whether it fails if a command inside a pipe fails.
     pub(crate) is_check: bool,
     pub(crate) cache: Cache,
@@ -87,6 +89,7 @@ impl Program {
             tree: tree.to_owned(),
             command: command.to_owned(),
             before: String::new(),
+            after: None,
             is_check: false,
             cache: Cache::None,
             time_limit,
@@ -108,6 +111,9 @@ impl Program {
             is_check: true,
             cache: task.cache,
             artifacts: task.artifacts.cloned(),
+            after: task.build.map(|it| it.script.clone()),
+            output: task.build.map(|it| it.file.clone()),
+            variables: task.build.iter().flat_map(|it| it.variables.clone()).collect(),
             ..Program::new(task.tree, task.command, task.time_limit)
         }
     }

@@ -26,7 +26,8 @@ fn run_with(sandbox: &Bubblewrap, command: &str, seconds: u64, cache: Cache) -> 
     let folder = tempfile::tempdir_in(sandbox.folder()).expect("a folder");
     let tree = folder.path().join("tree");
     fs::create_dir(&tree).and_then(|()| fs::write(tree.join("a"), "content\n")).expect("written");
-    let task = Task { tree: &tree, command, time_limit: Duration::from_secs(seconds), cache, artifacts: None };
+    let task =
+        Task { tree: &tree, command, time_limit: Duration::from_secs(seconds), cache, artifacts: None, build: None };
     let end = futures::executor::block_on(sandbox.run(task)).expect("the sandbox must work");
     (end.status.map(|it| it.code().unwrap_or(-1)), String::from_utf8_lossy(&end.log).into_owned())
 }
@@ -162,6 +163,7 @@ fn a_gate_reads_the_files_of_its_release_and_cannot_change_them() {
         time_limit: Duration::from_secs(600),
         cache: Cache::None,
         artifacts: Some(&Artifacts { folder, version: "1.0".to_owned() }),
+        build: None,
     };
     let end = futures::executor::block_on(sandbox.run(task)).expect("the sandbox must work");
     assert_eq!(String::from_utf8_lossy(&end.log), "1.0 app\ntested\n");

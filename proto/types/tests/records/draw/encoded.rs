@@ -193,7 +193,7 @@ structs! {
     BootClaimV1 { verifier_id, generation, boot, key_epoch }
     GateFindingsV1 {
         verdict, exit_code_optional, started_at_clock, ended_at_clock, log_digest, log_bytes,
-        findings
+        findings, metric_optional
     }
     GateReceiptV1 {
         gate_id, spec_version, harness_fixture_digest, environment_digest, command,
@@ -418,7 +418,7 @@ structs! {
         branch, workers, reviewers, checks, paths, attempts, cost, time_limit_seconds, capabilities, hosts
     }
     PanelTermsV1 { members, chair, time_limit_seconds, hosts, repository }
-    ReviewV1 { verdict, summary, findings }
+    ReviewV1 { verdict, summary, findings, release_optional }
     DebriefV1 { outcome, deviations, notes, carry_forward, log_optional }
     DispatchV1 { worker, attempt, cost }
     PacketV1 { scope_digest, contract_digest, base, sources, block_versions_optional }
@@ -434,9 +434,14 @@ structs! {
     CaseCountsV1 { cases, approvals, errors, high_risk, pending, recent, recent_errors }
     MeasurementV1 { cohort, spec_digest, request_id, first_leaf, end, counts, expires_at }
     MeasuredV1 { has_rule, measurements, manifest_optional }
-    ReleaseGateV1 { name, about, command_optional }
+    ReleaseGateV1 { name, about, command_optional, metric_optional }
+    GateMetricV1 { name, min_optional, max_optional }
+    ReleaseBuildV1 { command, artifacts, sbom, rollback_plan, builders }
+    BuildOrderV1 { terms, version, commit, definition_digest, created_at }
+    ReleaseReviewV1 { provider, model, answers }
     ReleaseTermsV1 {
-        name, branch, realm, gates, rehearsal, final_gate, time_limit_seconds, runners, reviewers, hosts
+        name, branch, realm, gates, rehearsal, final_gate, time_limit_seconds, runners, reviewers, hosts,
+        build_optional, threats
     }
     ReleaseFileV1 { name, digest, bytes }
     ManifestV1 {
@@ -504,6 +509,7 @@ enums! {
     BlockPayload { Ratify(_), Archive(_, _), }
     EvidenceActV1 {
         Request(_), Measure(_), MarkWrong(_, _, _), Seal(_, _), Reveal(_, _, _), Gate(_, _), Review(_, _, _),
+        OrderBuild(_), Build(_), FailBuild(_, _, _),
     }
     RunActV1 {
         Start(_), Deliver(_, _), Fail(_, _), Review(_, _, _), TakeOver(_), Clean, Seal(_),

@@ -8,7 +8,7 @@ use redlatch_types::{Canonical, Digest, MissionNumber, Refusal, SubjectId};
 
 use super::{LiveMission, check_worker, runs};
 use crate::authority::Authority;
-use crate::evidence_rules::check_release_terms;
+use crate::evidence_rules::{check_built, check_release_terms};
 use crate::guard::ensure;
 use crate::mission::Missions;
 
@@ -32,6 +32,7 @@ pub(super) fn draft(
     check_worker(governance, &brief.agent)?;
     if let Some(manifest) = brief.manifest() {
         check_release_terms(governance, &manifest.terms, [&proposer.subject_id, &brief.agent])?;
+        check_built(state, manifest, [&proposer.subject_id, &brief.agent])?;
         state.check_landed(manifest).map_err(|it| it.refusal())?;
     }
     brief.steps.iter().try_for_each(|it| runs::check_terms(governance, &it.terms))?;

@@ -151,7 +151,7 @@ fn a_note_has_the_end_of_the_run_and_then_the_report() {
     let debrief = DebriefV1 { outcome: text.clone(), deviations: list.clone(), ..DebriefV1::default() };
     let failed = words(&RunChange::Ended(RunEnd::Lost, None), Some(&RunActV1::Fail(RunEnd::Lost, debrief)));
     assert_eq!(failed, "lost: no; deviation: a");
-    let answer = ReviewV1 { verdict: ReviewVerdict::Change, summary: text, findings: list };
+    let answer = ReviewV1 { verdict: ReviewVerdict::Change, summary: text, findings: list, release_optional: None };
     let chosen = words(&RunChange::Chosen(answer.verdict), Some(&RunActV1::Choose(answer)));
     assert_eq!(chosen, "CHANGE: no; reason: a");
 }

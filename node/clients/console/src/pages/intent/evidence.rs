@@ -110,6 +110,14 @@ fn of_release(old: &ReleaseTermsV1, new: &ReleaseTermsV1) -> impl Iterator<Item 
     let keeps_gates = old.required().all(|gate| new.required().any(|it| it == gate));
     those([
         (!keeps_gates, "a required gate is dropped or changed"),
+        (
+            old.gates
+                .iter()
+                .any(|it| it.metric_optional.is_some() && it.metric_optional.as_ref() != new.metric_of(&it.name)),
+            "a metric is dropped or changed",
+        ),
+        (new.builders() < old.builders(), "fewer runners must build it"),
+        (old.threats.iter().any(|it| !new.threats.contains(it)), "a threat is dropped or changed"),
         (old.branch != new.branch, "another branch counts"),
         (has_more(&old.runners, &new.runners), "other runners count"),
         (has_more(&old.reviewers, &new.reviewers), "other reviewers count"),
@@ -130,6 +138,18 @@ mod tests {
     use redlatch_kit::id;
 
     use super::*;
+
+    #[test]
+    fn warns_when_a_release_loses_its_builders_a_metric_or_a_threat() {
+        use redlatch_types::records::{GateMetricV1, ReleaseBuildV1, Text};
+        let weak = redlatch_kit::release_manifest().terms;
+        let [command, sbom, rollback_plan, threat] = ["a"; 4].map(Text::lossy);
+        let build = ReleaseBuildV1 { command, artifacts: Vec::new(), sbom, rollback_plan, builders: 1 };
+        let mut strict =
+            ReleaseTermsV1 { build_optional: Some(Box::new(build)), threats: vec![threat], ..weak.clone() };
+        strict.gates[0].metric_optional = Some(GateMetricV1 { name: id("ms"), min_optional: None, max_optional: None });
+        assert_eq!([of_release(&strict, &weak).count(), of_release(&weak, &strict).count()], [3, 0]);
+    }
 
     #[test]
     fn names_each_weakening_and_calls_no_stricter_rule_weaker() {

@@ -34,7 +34,14 @@ impl Commit<'_> {
     }
 
     fn task<'a>(&'a self, command: &'a str) -> Task<'a> {
-        Task { tree: &self.tree, command, time_limit: Duration::from_secs(600), cache: Cache::None, artifacts: None }
+        Task {
+            tree: &self.tree,
+            command,
+            time_limit: Duration::from_secs(600),
+            cache: Cache::None,
+            artifacts: None,
+            build: None,
+        }
     }
 
     fn fill(&self) {

@@ -1,0 +1,89 @@
+//! Runners build a release, one after the other, and all sign the same manifest.
+//!
+//! ```text
+//!   agent: OrderBuild ─▶ first runner: Build(manifest) ─▶ next runner: the same ─▶ agent: the mission of that manifest
+//!                                └──────────── FailBuild, final ───┘
+//! ```
+
+use std::collections::BTreeSet;
+
+use redlatch_types::limits::{RELEASE_BUILD_TTL_MS, RELEASE_BUILDS_MAX};
+use redlatch_types::records::{ActorKind, BuildOrderV1, ClientIdentityV1, ManifestV1, ReleaseTermsV1};
+use redlatch_types::{Digest, Refusal, SubjectId};
+
+use super::decide::{check_release_terms, is_apart};
+use crate::authority::Authority;
+use crate::authority::evidence::ReleaseBuild;
+use crate::guard::{ensure, governance};
+
+fn is_listed(runner: &ClientIdentityV1, terms: &ReleaseTermsV1) -> bool {
+    runner.actor_kind == ActorKind::Runner
+        && terms.runners.contains(&runner.subject_id)
+        && runner.scopes.contains(&terms.branch.repository)
+}
+
+fn is_replaced(build: &ReleaseBuild, agent: &SubjectId, order: &BuildOrderV1) -> bool {
+    build.agent == *agent && build.order.terms.name == order.terms.name
+}
+
+/// No person has confirmed a mission yet, so runners run only a command that the evidence rule has.
+pub(super) fn check_order(state: &Authority, agent: &ClientIdentityV1, order: &BuildOrderV1) -> Result<(), Refusal> {
+    let (governance, terms, name) = (governance(state)?, &order.terms, &agent.subject_id);
+    let may_release = matches!(agent.actor_kind, ActorKind::Agent | ActorKind::Operator | ActorKind::Human)
+        && [&terms.branch.repository, &terms.realm].into_iter().all(|it| agent.scopes.contains(it));
+    ensure(may_release, Refusal::Unauthorized)?;
+    ensure(order.validate().is_ok() && terms.build_optional.is_some(), Refusal::Incomplete)?;
+    ensure(governance.evidence_rule().is_some(), Refusal::NotMeasured)?;
+    check_release_terms(governance, terms, [name, name])?;
+    let runners = terms.runners.iter().filter_map(|it| governance.enrolled(it)).filter(|it| is_listed(it, terms));
+    let persons = BTreeSet::from_iter(runners.map(|it| it.person()).filter(|it| *it != agent.person()));
+    ensure(persons.len() as u64 >= terms.builders(), Refusal::SelfAuthorization)?;
+    let kept = &state.evidence.builds;
+    ensure(!kept.contains_key(&order.digest()), Refusal::AlreadySpent)?;
+    ensure(
+        kept.values().filter(|it| !is_replaced(it, name, order)).count() < RELEASE_BUILDS_MAX,
+        Refusal::LimitExceeded,
+    )
+}
+
+pub(super) fn ordered(state: &mut Authority, agent: SubjectId, order: &BuildOrderV1) {
+    state.evidence.builds.retain(|_, it| !is_replaced(it, &agent, order));
+    let expires_at = state.clock.state_time.saturating_add(RELEASE_BUILD_TTL_MS);
+    let build =
+        ReleaseBuild { order: order.clone(), agent, expires_at, manifest: None, builders: Vec::new(), failure: None };
+    state.evidence.builds.insert(order.digest(), build);
+}
+
+/// Checks that a runner may build next. The agent and each builder belong to different persons.
+pub(crate) fn check_builder(state: &Authority, runner: &ClientIdentityV1, build: &ReleaseBuild) -> Result<(), Refusal> {
+    ensure(is_listed(runner, &build.order.terms), Refusal::Unauthorized)?;
+    ensure(build.is_open() && !build.builders.contains(&runner.subject_id), Refusal::AlreadySpent)?;
+    ensure(
+        is_apart(governance(state)?, runner, build.builders.iter().chain([&build.agent])),
+        Refusal::SelfAuthorization,
+    )
+}
+
+/// Checks a runner's answer to an order: a manifest, or else a failure.
+pub(super) fn check_answer(
+    state: &Authority,
+    runner: &ClientIdentityV1,
+    order: &Digest,
+    built: Option<&ManifestV1>,
+) -> Result<(), Refusal> {
+    let build = state.evidence.builds.get(order).ok_or(Refusal::Expired)?;
+    check_builder(state, runner, build)?;
+    ensure(built.is_none_or(|it| it.validate().is_ok()), Refusal::Incomplete)?;
+    ensure(build.manifest.as_ref().zip(built).is_none_or(|(first, own)| first == own), Refusal::CandidateMismatch)
+}
+
+/// The complete build of exactly this manifest.
+pub(super) fn build_of<'a>(state: &'a Authority, manifest: &ManifestV1) -> Option<&'a ReleaseBuild> {
+    state.evidence.builds.get(&manifest.order().digest()).filter(|it| it.built() == Some(manifest))
+}
+
+/// Refuses the mission of a candidate that runners must build, unless they have built it for these authors.
+pub(crate) fn check_built(state: &Authority, manifest: &ManifestV1, authors: [&SubjectId; 2]) -> Result<(), Refusal> {
+    let is_built = || build_of(state, manifest).is_some_and(|it| authors == [&it.agent; 2]);
+    ensure(manifest.terms.build_optional.is_none() || is_built(), Refusal::NotProven)
+}

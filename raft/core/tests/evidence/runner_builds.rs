@@ -1,0 +1,201 @@
+//! Releases that runners build, with metrics and threats.
+
+use super::*;
+
+const LATER_TERMS: [Change<ReleaseTermsV1>; 3] = [with_builders, with_metric, with_threat];
+
+fn with_builders(terms: &mut ReleaseTermsV1) {
+    let [command, artifact, sbom, rollback_plan] = ["make", "dist/*", "sbom", "plan"].map(Text::lossy);
+    terms.build_optional =
+        Some(Box::new(ReleaseBuildV1 { command, artifacts: vec![artifact], sbom, rollback_plan, builders: 2 }));
+    terms.runners = MEASURERS.map(id).to_vec();
+}
+
+fn with_metric(terms: &mut ReleaseTermsV1) {
+    terms.gates[0].metric_optional =
+        Some(GateMetricV1 { name: id("coverage"), min_optional: Some(Text::lossy("80")), max_optional: None });
+}
+
+fn with_threat(terms: &mut ReleaseTermsV1) {
+    terms.threats = vec![Text::lossy("a key is in the package")];
+}
+
+fn manifest(change: Change<ReleaseTermsV1>) -> ManifestV1 {
+    let mut manifest = release_manifest();
+    change(&mut manifest.terms);
+    manifest
+}
+
+fn order(manifest: &ManifestV1) -> EvidenceActV1 {
+    EvidenceActV1::OrderBuild(Box::new(manifest.order()))
+}
+
+fn build(manifest: &ManifestV1) -> EvidenceActV1 {
+    EvidenceActV1::Build(Box::new(manifest.clone()))
+}
+
+/// The agent has ordered a build, and these runners have answered.
+fn built_by(runners: &[&str]) -> (World, ManifestV1) {
+    let (mut world, manifest) = (World::with_measurers(RELEASE_BUILD_LEVEL), manifest(with_builders));
+    assert_eq!(world.attest("agent", &order(&manifest)), Err(Refusal::NotMeasured), "no rule has the command");
+    world.make_change(rule_change(|it| with_builders(&mut it.releases[0])));
+    world.attest("agent", &order(&manifest)).unwrap();
+    for runner in runners {
+        world.attest(runner, &build(&manifest)).unwrap();
+    }
+    (world, manifest)
+}
+
+fn draft(world: &mut World, manifest: &ManifestV1) -> RawCommand {
+    world.act_command(AGENT, "agent", WORK, MissionActV1::New(Box::new(manifest.brief(id("agent"), None))))
+}
+
+#[track_caller]
+fn assert_no_mission(world: &mut World, manifest: &ManifestV1) {
+    let command = draft(world, manifest);
+    assert_eq!(world.refused(command), Refusal::NotProven);
+}
+
+fn review(world: &World, verdict: ReviewVerdict, model: &str, answers: &[&str]) -> EvidenceActV1 {
+    let answers = answers.iter().map(|it| Text::lossy(it)).collect();
+    let stated = ReleaseReviewV1 { provider: Text::lossy("own"), model: Text::lossy(model), answers };
+    let review = ReviewV1 { release_optional: Some(Box::new(stated)), ..review_answer(verdict) };
+    EvidenceActV1::Review(WORK, world.open_candidate().manifest.digest(), review)
+}
+
+fn pass(world: &mut World) {
+    world.pass_release_gates();
+    assert_eq!(world.attest("reviewer", &world.release_review(ReviewVerdict::Approve)), Err(Refusal::Incomplete));
+    world.attest("reviewer", &review(world, ReviewVerdict::Approve, "small", &[])).unwrap();
+}
+
+fn measured_gate(world: &World, value: Option<&str>) -> EvidenceActV1 {
+    world.release_gate("install", |it| it.verdict_and_findings.metric_optional = value.map(Text::lossy))
+}
+
+#[test]
+fn m1_i10_a_mission_has_only_the_bytes_that_both_runners_have_built() {
+    let (mut world, manifest) = built_by(&["runner"]);
+    let mut other = manifest.clone();
+    other.artifacts[0].digest = digest("other bytes");
+    assert_no_mission(&mut world, &manifest);
+    assert_eq!(jobs(&world, "runner"), []);
+    assert_eq!(jobs(&world, "runner2"), [EvidenceJob::Build(manifest.order().digest(), 1)]);
+    assert_eq!(world.attest("runner", &build(&manifest)), Err(Refusal::AlreadySpent));
+    assert_eq!(world.attest("other", &build(&manifest)), Err(Refusal::Unauthorized));
+    assert_eq!(world.attest("runner2", &build(&other)), Err(Refusal::CandidateMismatch));
+    world.attest("runner2", &build(&manifest)).unwrap();
+    assert_no_mission(&mut world, &other);
+    world.open_release(&manifest);
+    assert!(world.state.authority.evidence.builds.is_empty());
+    pass(&mut world);
+    let intent = world.promote_release(ReleaseChannel::Canary);
+    assert_says(&world, intent, "runners that must get the same bytes");
+    assert_replays(&world);
+}
+
+#[test]
+fn builds_only_the_ratified_command_on_runners_of_different_persons() {
+    let (mut world, manifest) = built_by(&["runner"]);
+    let mut next = ManifestV1 { created_at: 1, ..manifest.clone() };
+    assert_eq!(world.attest("runner", &order(&next)), Err(Refusal::Unauthorized));
+    for person in ["runner", "agent"] {
+        identity(&mut world, "runner2").person_optional = Some(identity(&mut world, person).person().clone());
+        assert_eq!(world.attest("runner2", &build(&manifest)), Err(Refusal::SelfAuthorization));
+        assert_eq!(world.attest("agent", &order(&next)), Err(Refusal::SelfAuthorization));
+    }
+    next.terms.build_optional.as_mut().unwrap().command = Text::lossy("make other");
+    assert_eq!(world.attest("agent", &order(&next)), Err(Refusal::NotMeasured));
+}
+
+#[test]
+fn a_failure_a_later_order_and_another_rule_each_end_a_build() {
+    let (mut world, manifest) = built_by(&["runner"]);
+    let failure = EvidenceActV1::FailBuild(manifest.order().digest(), Text::lossy("differs"), digest("log"));
+    world.attest("runner2", &failure).unwrap();
+    assert_eq!(world.attest("runner2", &build(&manifest)), Err(Refusal::AlreadySpent));
+    let next = ManifestV1 { created_at: 1, ..manifest.clone() };
+    world.attest("agent", &order(&next)).unwrap();
+    assert_eq!(world.attest("runner2", &build(&manifest)), Err(Refusal::Expired));
+    world.make_change(rule_change(|_| {}));
+    assert_eq!(world.attest("runner", &build(&next)), Err(Refusal::Expired));
+    assert_replays(&world);
+}
+
+#[test]
+fn no_runner_builds_under_a_stop() {
+    for scope in ["repository:repo", "subject:agent", "subject:runner"] {
+        let (mut world, manifest) = built_by(&[]);
+        let latch = world.latch(Outbox::new().red(&world, &id(scope)));
+        assert_eq!(jobs(&world, "runner"), []);
+        assert_eq!(world.attest("runner", &build(&manifest)), Err(Refusal::RedLatched), "{scope}");
+        world.stop(latch);
+        reset_all(&mut world);
+        world.attest("runner", &build(&manifest)).unwrap();
+    }
+}
+
+#[test]
+fn a_stop_of_a_builder_voids_its_build_before_and_after_the_mission_opens() {
+    let (mut world, manifest) = built_by(&MEASURERS);
+    stop_subject(&mut world, "runner2", &[]);
+    assert_no_mission(&mut world, &manifest);
+
+    let (mut world, manifest) = built_by(&MEASURERS);
+    world.open_release(&manifest);
+    pass(&mut world);
+    stop_subject(&mut world, "runner2", &[]);
+    reset_all(&mut world);
+    assert_eq!(world.open_candidate().check_passed(), Err(Missing::Build));
+    assert_eq!(world.freeze_release(ReleaseChannel::Canary), Err(Refusal::NotProven));
+}
+
+#[test]
+fn a_gate_passes_only_with_a_value_that_meets_its_threshold() {
+    let mut world = World::with_measurers(RELEASE_BUILD_LEVEL);
+    world.open_release(&manifest(with_metric));
+    for value in [None, Some("79.99"), Some("-81"), Some("inf"), Some("8.000000000000000000000")] {
+        assert_eq!(world.attest("runner", &measured_gate(&world, value)), Err(Refusal::NotProven), "{value:?}");
+    }
+    world.attest("runner", &measured_gate(&world, Some("80.0"))).unwrap();
+}
+
+#[test]
+fn an_approval_answers_each_threat_and_names_its_model_but_a_rejection_need_not() {
+    for (verdict, answers) in [(ReviewVerdict::Approve, &["none found"][..]), (ReviewVerdict::Reject, &[][..])] {
+        let mut world = World::with_measurers(RELEASE_BUILD_LEVEL);
+        world.open_release(&manifest(with_threat));
+        let approve = ReviewVerdict::Approve;
+        for act in [
+            world.release_review(approve),
+            review(&world, approve, "small", &[]),
+            review(&world, approve, "small", &[" "]),
+            review(&world, approve, "", &["none found"]),
+        ] {
+            assert_eq!(world.attest("reviewer", &act), Err(Refusal::Incomplete));
+        }
+        world.attest("reviewer", &review(&world, verdict, "small", answers)).unwrap();
+    }
+}
+
+#[test]
+fn below_their_level_builds_metrics_and_threats_leave_no_leaf() {
+    let mut world = World::with_measurers(RELEASE_BUILD_LEVEL - 1);
+    for change in LATER_TERMS {
+        let rule = world.change(rule_change(|it| change(&mut it.releases[0])));
+        for command in [world.freeze_command(GOVERNOR, "governor", &rule), draft(&mut world, &manifest(change))] {
+            assert_leaves_no_leaf(&mut world, command);
+        }
+    }
+    let plain = release_manifest();
+    world.open_release(&plain);
+    for act in [
+        order(&plain),
+        build(&plain),
+        measured_gate(&world, Some("1")),
+        review(&world, ReviewVerdict::Approve, "", &[]),
+    ] {
+        let command = world.evidence_command("runner", &act);
+        assert_leaves_no_leaf(&mut world, command);
+    }
+}
