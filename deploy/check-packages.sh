@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
 # Packages the binaries of the dev profile, unpacks the packages into an empty folder, and checks what an installed
 # system would have. It checks `make install` in another empty folder. It needs no network. `make test` runs this file.
+#
+#   deploy/check-packages.sh [BINARIES [PACKAGES]]      two folders; with the second one, it checks those packages
 set -euo pipefail
 here="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd -P)"
 . "$here/env.sh"
@@ -13,8 +15,8 @@ work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
 root="$work/root"
 units="$root/usr/lib/systemd/system"
-binaries="${1:-$CARGO_TARGET_DIR/debug}" prefix="$work/a prefix"
-"$here/package.sh" --fast --binaries "$binaries" --out "$work" >/dev/null
+binaries="${1:-$CARGO_TARGET_DIR/debug}" packages="${2:-$work}" prefix="$work/a prefix"
+[ -n "${2:-}" ] || "$here/package.sh" --fast --binaries "$binaries" --out "$work" >/dev/null
 DESTDIR="" PREFIX="$prefix" "$here/install.sh" "$binaries" >/dev/null
 
 fail() {
@@ -23,7 +25,7 @@ fail() {
 }
 
 for package in redlatch redlatch-{node,verifier,sentinel,actuator,runner,brain}; do
-    file="$(echo "$work/${package}"_*.deb)"
+    file="$(echo "$packages/${package}"_*.deb)"
     dpkg-deb --extract "$file" "$root"
     dpkg-deb --control "$file" "$work/control"
     # An organism must not start because of an installation, and keys and data outlive a removal.
@@ -49,7 +51,7 @@ for file in man/man1/redlatch-land.1 bash-completion/completions/redlatch zsh/si
 done
 
 for package in sentinel actuator; do
-    [ "$(dpkg-deb --field "$work/redlatch-$package"_*.deb Recommends)" = nftables ] || fail "the $package lacks nftables"
+    [ "$(dpkg-deb --field "$packages/redlatch-$package"_*.deb Recommends)" = nftables ] || fail "the $package lacks nftables"
 done
 install -D -m 755 /dev/null "$root/usr/sbin/nft"
 [ -s "$units/redlatch-firewall.timer" ] || fail "no package contains the firewall's units"

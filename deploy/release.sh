@@ -55,9 +55,30 @@ sed '/^environment/d; s/\bapp\b/redlatch/' deploy/actions/channels.toml >../acti
 jq --null-input --raw-output --arg it "$out/channels" '"environment.CHANNELS = \($it | @json)"' >>../actions/channels.toml
 install -m 755 deploy/release/scripted-reviewer.sh "$work"
 
+# The sandbox shows what PATH names.
+path=/usr/bin:/bin:$CARGO_TARGET_DIR/interop/agents/bin
+if cargo="$(rustup which cargo 2>/dev/null || command -v cargo)"; then
+    path="${cargo%/*}:$path"
+    cargo fetch --quiet --locked
+fi
+cp deploy/release/brief.toml "$out"
+# needs GATE PROGRAM...: if the sandbox would lack a program, the gate loses its command, and so shows as not run.
+needs() {
+    local program
+    for program in "${@:2}"; do
+        if ! PATH="$path" command -v "$program" >/dev/null; then
+            echo "== $1 does NOT run, because $program is missing: see docs/internals/releasing.md"
+            sed -i "/^name = \"$1\"$/,/^$/ { /^command/d; /^about/s/\"$/; $program is missing\"/ }" "$out/brief.toml"
+        fi
+    done
+}
+needs g0-static cargo-fmt cargo-clippy
+needs g7 chromium node openssl schemathesis
+needs g8-agents node openssl schemathesis
+
 echo "== the installed build $(sha256sum <"$installed" | cut -c-12) starts an organism"
-# The sandbox shows what PATH names. No landing happens here, so the check never runs.
-PATH=/usr/bin:/bin "$installed" dev ../organism --ready-within 300 --repository redlatch --repo . --check "make test" \
+# No landing happens here, so any check will do. Without a setup, the sandbox shows the crates that cargo has fetched.
+PATH="$path" "$installed" dev ../organism --ready-within 300 --repository redlatch --repo . --check ls --setup '' \
     --reviewer "$work/scripted-reviewer.sh" --actions ../actions >"$out/logs/dev.log" 2>&1 &
 until grep -qs '^ready' "$out/logs/dev.log"; do
     kill -0 $! 2>/dev/null || { cat "$out/logs/dev.log" >&2 && exit 1; }
@@ -66,13 +87,13 @@ done
 if grep 'WITHOUT isolation' "$out/logs/dev.log" >&2; then usage "the gates need the sandbox"; fi
 
 echo "== the brief becomes the evidence rule"
-intent="$(tool -o json propose evidence --release deploy/release/brief.toml | jq -r .intent)"
+intent="$(tool -o json propose evidence --release "$out/brief.toml" | jq -r .intent)"
 as_person approve "$intent"
 
 echo "== redlatch release new $version"
 status=0 answered=""
 exec {answer}>&1
-exec {progress}< <(exec "$installed" --dir ../organism release new "$version" --brief deploy/release/brief.toml --out "$out/proof" 2>&1 >&"$answer")
+exec {progress}< <(exec "$installed" --dir ../organism release new "$version" --brief "$out/brief.toml" --out "$out/proof" 2>&1 >&"$answer")
 release=$!
 while IFS= read -r -u "$progress" line; do
     echo "$line"
@@ -91,4 +112,5 @@ echo "== redlatch release verify"
 cp ../organism/trust-policy.txt "$out"
 "$installed" release verify "$out/proof" --policy "$out/trust-policy.txt" | tail -n 4
 diff --recursive --brief "$out/proof/files" "$out/channels/stable/"
+echo "== publish the SHA-256 of the trust policy: $(sha256sum <"$out/trust-policy.txt" | cut -c-64)"
 echo "== $out/channels/stable has the tested files, after $SECONDS s"

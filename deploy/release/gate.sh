@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# The gates of brief.toml. Each puts the packages of $REDLATCH_ARTIFACTS into a temporary folder, and runs only their
-# programs, on a development organism of its own.
+# The gates of brief.toml. Each one but `static` puts the packages of $REDLATCH_ARTIFACTS into a temporary folder, and
+# runs only their programs, on a development organism of its own.
 #
-#   deploy/release/gate.sh baseline | truth | demo [OPTION] | chaos | rehearsal
+#   deploy/release/gate.sh baseline | static | truth | demo [OPTION] | chaos | interop TEST | units | rehearsal
 set -Eeuo pipefail
 candidate="${REDLATCH_ARTIFACTS:?name the folder with the files of the candidate}"
+toolchains="$PATH"
 . "$(dirname "${BASH_SOURCE[0]}")/organism.sh"
 
 # The folder has no database of the system's packages, so dpkg cannot check dependencies.
@@ -35,6 +36,28 @@ gate_baseline() {
     redlatch receipt verify --policy "$source"/tests/frozen/receipt-production.{policy,tlog-proof}
     tar --extract --file "$source/tests/released/7760cd70/missions.tar.gz"
     redlatch snapshot verify backup
+}
+
+# Clippy links nothing, so RocksDB need not be compiled.
+gate_static() {
+    PATH="$toolchains" CARGO_NET_OFFLINE=true ROCKSDB_LIB_DIR="$work" "$source/deploy/check.sh"
+}
+
+# Runs a test of tests/interop. The runner's PATH must lead to the clients that deploy/interop.sh installs.
+gate_interop() {
+    unpack "$candidate"
+    local program
+    program="$(PATH="$toolchains" command -v schemathesis)"
+    # The tests write caches beside the clients, and a toolchain is read-only.
+    mkdir clients
+    ln -s "${program%/bin/*}"/{bin,node_modules} clients
+    # Debian's script that starts Chromium needs a folder of /etc that the sandbox hides.
+    AGENT_CLIENTS="$work/clients" PATH="/usr/lib/chromium:$PATH" "$source/tests/interop/$1.sh"
+}
+
+gate_units() {
+    unpack "$candidate"
+    CI=true "$source/deploy/check-packages.sh" "$root/usr/bin" "$candidate"
 }
 
 gate_truth() {
