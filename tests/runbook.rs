@@ -437,6 +437,10 @@ fn add_entry(organism: &Organism, reference: &str) {
 
 fn lost_node(organism: &mut Organism, page: &mut Page) {
     replace_disk(organism, page, "rolled_back");
+    page.is_found_by(organism, "quarantined");
+    for skipped in ["systemctl set-environment", "systemctl restart", "systemctl unset-environment"] {
+        page.next(skipped);
+    }
     rejoin(organism, page);
 }
 
@@ -446,6 +450,9 @@ fn lost_node_after_recovery(organism: &mut Organism, page: &mut Page) {
     let mut recovery = Page::open("../operate/recovery");
     recovery.types(organism, "systemctl stop");
     recovery.types(organism, "redlatch restore");
+    page.types(organism, "systemctl set-environment");
+    page.types(organism, "systemctl restart");
+    page.types(organism, "systemctl unset-environment");
     rejoin(organism, page);
 }
 
@@ -461,9 +468,6 @@ fn replace_disk(organism: &mut Organism, page: &mut Page, sign: &str) {
 }
 
 fn rejoin(organism: &mut Organism, page: &mut Page) {
-    page.types(organism, "systemctl set-environment");
-    page.types(organism, "systemctl restart");
-    page.types(organism, "systemctl unset-environment");
     page.types(organism, "redlatch node rejoin");
     page.repeats(organism, "redlatch node promote", |it| it.code == Some(0));
     page.is_approved(organism);

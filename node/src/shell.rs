@@ -2,7 +2,7 @@
 //! signals), and opens RocksDB.
 
 use std::future::Future;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use crate::quarantine::host::{QuarantinedProcess, enter_or_exit};
@@ -33,8 +33,8 @@ pub struct Node;
 
 /// What runs after the start.
 pub enum Started {
-    /// A working node, with its data folder if it may go into quarantine.
-    Replica(NodeProcess<RocksEngine>, Option<PathBuf>),
+    /// A working node, with the configuration for a later quarantine.
+    Replica(NodeProcess<RocksEngine>, Box<NodeConfig>),
     /// A node in quarantine.
     Quarantined(QuarantinedProcess),
 }
@@ -92,16 +92,15 @@ impl Service for Node {
         if let Some(process) = QuarantinedProcess::start(&config, &files.credentials, &diagnostics).await? {
             return Ok(Started::Quarantined(process));
         }
-        let data = config.quarantine.then(|| config.data.clone());
-        match start_replica(config, files, diagnostics, starting).await {
-            Ok(process) => Ok(Started::Replica(process, data)),
-            Err(failure) => Err(enter_or_exit(data.as_deref(), failure)),
+        match start_replica(config.clone(), files, diagnostics, starting).await {
+            Ok(process) => Ok(Started::Replica(process, Box::new(config))),
+            Err(failure) => Err(enter_or_exit(&config, failure)),
         }
     }
 
     async fn run(process: Self::Process, stop: impl Future<Output = ()> + Send) -> Result<(), Failure> {
         match process {
-            Started::Replica(process, data) => process.run(stop).await.map_err(|it| enter_or_exit(data.as_deref(), it)),
+            Started::Replica(process, config) => process.run(stop).await.map_err(|it| enter_or_exit(&config, it)),
             Started::Quarantined(process) => process.run(stop).await,
         }
     }

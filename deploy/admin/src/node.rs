@@ -173,6 +173,10 @@ pub async fn await_rejoin(client: &Client, name: &str, wait: Duration) -> Result
         let (shown, is_quarantined) =
             client.nodes.shown_or_quarantined(name, ClusterRequest::default(), NODE_TIMEOUT).await;
         if is_quarantined && !has_ended_quarantine {
+            if in_force.roster.voters().filter(|it| it.node_id != node.node_id).count() < 2 {
+                let text = format!("{name} can rejoin only beside two other voters");
+                return Err(Failure::new(ExitCode::Refused, text).hint("promote another node first"));
+            }
             client.nodes.end_quarantine(name, NODE_TIMEOUT).await?;
             has_ended_quarantine = true;
         }
@@ -190,7 +194,7 @@ pub async fn await_rejoin(client: &Client, name: &str, wait: Duration) -> Result
             if has_ended_quarantine {
                 let text = format!("{name} was told to leave its quarantine, and has not rejoined yet");
                 return Err(
-                    Failure::new(ExitCode::Unavailable, text).hint("its log says why: docs/runbook/lost-node.md")
+                    Failure::new(ExitCode::Unavailable, text).hint("do what its log says, then run this command again")
                 );
             }
             let text = format!("{name} has not rejoined yet: the roster still lists it as a voter");

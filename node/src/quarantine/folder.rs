@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   db/quarantined      the mark: cause, time and reason, one on each line
+//!   stale-rejoin        exists while `rejoin = true` is older than the quarantine
 //!   quarantine/ID/db    the evidence: a copy of the store with its mark, whose digest is the ID
 //! ```
 //!
@@ -25,10 +26,14 @@ use crate::start::StartFailure;
 
 const MARK_FILE: &str = "quarantined";
 const EVIDENCE_FOLDER: &str = "quarantine";
+const STALE_REJOIN_FILE: &str = "stale-rejoin";
 const ID_DIGITS: usize = 12;
 
-/// Puts the store of this data folder in quarantine.
-pub(super) fn mark(data: &Path, finding: &Finding) -> Result<(), FileError> {
+/// Puts the store of this data folder in quarantine. `rejoin` is the setting of the process with the finding.
+pub(super) fn mark(data: &Path, finding: &Finding, rejoin: bool) -> Result<(), FileError> {
+    if rejoin {
+        file::replace_file(&data.join(STALE_REJOIN_FILE), &[], Access::Private)?;
+    }
     let text = format!("{}\n{}\n{}\n", finding.cause.word(), world::now_unix_ms(), finding.reason);
     file::replace_file(&data.join(DB_FOLDER).join(MARK_FILE), text.as_bytes(), Access::Private)
 }
@@ -60,6 +65,17 @@ impl MarkedStore {
             finding: Finding { cause, reason },
             evidence: data.join(EVIDENCE_FOLDER).join(id),
         }))
+    }
+
+    /// Whether the setting `rejoin` of this start ends the quarantine. A setting from before the finding is no operator's
+    /// answer. It counts only after a start without it.
+    pub(super) fn is_answered_by(&self, rejoin: bool) -> Result<bool, FileError> {
+        let stale = self.data.join(STALE_REJOIN_FILE);
+        let is_stale = file::read_if_exists(&stale)?.is_some();
+        if is_stale && !rejoin {
+            fs::remove_file(&stale).map_err(FileError::io("remove", &stale))?;
+        }
+        Ok(rejoin && !is_stale)
     }
 
     /// Copies the store, unless the copy exists.
@@ -94,7 +110,7 @@ impl MarkedStore {
             Err(fault) => {
                 // The store may have more damage than the mark says. Then the next attempt must empty it.
                 let failure = unusable(fault);
-                Finding::of(&failure).map_or(Ok(()), |finding| mark(&self.data, &finding))?;
+                Finding::of(&failure).map_or(Ok(()), |finding| mark(&self.data, &finding, false))?;
                 return Err(failure.into());
             }
         };
@@ -147,7 +163,7 @@ mod tests {
         let mut batch = WriteBatch::new();
         batch.put(Family::Log, "entry", "");
         futures::executor::block_on(engine.write(batch, Durability::Synced)).expect("written");
-        mark(&data, &Finding { cause, reason: "a test".into() }).expect("marked");
+        mark(&data, &Finding { cause, reason: "a test".into() }, true).expect("marked");
         data
     }
 
@@ -186,6 +202,14 @@ mod tests {
         assert!(find(&data).end().is_err());
         assert_eq!(find(&data).finding.cause, Cause::Damaged);
         assert_eq!(content(&data), (true, false));
+        fs::remove_dir_all(&data).expect("removed");
+    }
+
+    #[test]
+    fn a_forgotten_rejoin_setting_ends_no_quarantine() {
+        let data = marked("forgotten", Cause::Damaged);
+        let starts = [true, true, false, true].map(|rejoin| find(&data).is_answered_by(rejoin).expect("readable"));
+        assert_eq!(starts, [false, false, false, true]);
         fs::remove_dir_all(&data).expect("removed");
     }
 

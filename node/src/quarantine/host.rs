@@ -3,7 +3,6 @@
 
 use std::future::Future;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
 use std::process::Command;
 
 use redlatch_link::exit::{self, ExitCode, Failure};
@@ -33,8 +32,7 @@ impl QuarantinedProcess {
         let Some(store) = MarkedStore::find(&config.data)? else {
             return Ok(None);
         };
-        // A new quarantine has no evidence yet. Its `rejoin` is left from an earlier start, and is no operator's answer.
-        if config.rejoin && store.evidence.exists() {
+        if store.is_answered_by(config.rejoin)? {
             return world::blocking(move || store.end()).await.map(|()| None);
         }
         let (kept, store) = world::blocking(move || (store.keep_evidence(), store)).await;
@@ -60,11 +58,11 @@ impl QuarantinedProcess {
     }
 }
 
-/// Goes into quarantine if `failure` is a finding about the store in `data`, and then does not return. `data` is `None` if
-/// the configuration has no quarantine.
-pub(crate) fn enter_or_exit(data: Option<&Path>, failure: StartFailure) -> Failure {
-    if let Some((data, finding)) = data.zip(Finding::of(&failure)) {
-        let obstacle = folder::mark(data, &finding).map_or_else(Failure::from, |()| restart());
+/// Goes into quarantine if `failure` is a finding and the configuration allows it. Then it does not return.
+pub(crate) fn enter_or_exit(config: &NodeConfig, failure: StartFailure) -> Failure {
+    if let Some(finding) = Finding::of(&failure).filter(|_| config.quarantine) {
+        tracing::error!("this node goes into quarantine: {}", finding.reason);
+        let obstacle = folder::mark(&config.data, &finding, config.rejoin).map_or_else(Failure::from, |()| restart());
         tracing::error!("cannot go into quarantine: {}", obstacle.text);
     }
     failure.into()

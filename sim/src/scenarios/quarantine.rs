@@ -7,9 +7,12 @@ use redlatch_link::nodes::CallError;
 use redlatch_proto::v1;
 use redlatch_raft::engine::{Durability, Engine, Family, SimDisk, WriteBatch};
 use redlatch_types::NodeId;
-use redlatch_types::records::Seat;
+use redlatch_types::records::{RedScope, Seat};
 
-use super::organism::{FREE_AGENT, START_TIMEOUT, STEP_TIMEOUT, final_counts, land, run_outside, wait_until_ready};
+use super::organism::{
+    FREE_AGENT, START_TIMEOUT, STEP_TIMEOUT, final_counts, land, raise, run_outside, subject, wait_for_complete_stops,
+    wait_until_ready,
+};
 use super::rosters::promote;
 use super::{expect, first_leader};
 use crate::faults::Fault;
@@ -23,7 +26,8 @@ use crate::world::{Failure, World};
 /// How long an election may take, or the verifiers to learn a roster.
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// One node gets a flipped byte, and later another one an old disk. At the end the cluster needs the votes of both.
+/// One node gets a flipped byte, and later another one an old disk. Then the third is wiped, so a landing and a stop
+/// need the votes of both.
 pub(super) async fn flipped_byte_and_old_disk(world: &mut World) -> Result<Counts, Failure> {
     let parties = Parties::start_all(world);
     let load = Workload::idle(world);
@@ -35,10 +39,7 @@ pub(super) async fn flipped_byte_and_old_disk(world: &mut World) -> Result<Count
     for (node, disk, reason, landings) in
         [(1, flipped, "the store is damaged", ["second", "third"]), (2, old, "rolled_back", ["fourth", "fifth"])]
     {
-        world.seat(node).enable_quarantine();
-        world.replace_disk(node, disk);
-        world.start(node);
-        restart_after_exit(world, node).await?;
+        enter_quarantine(world, node, disk).await?;
         let evidence = world.seat(node).disk().image();
         expect_no_vote(world, 3).await?;
         expect_quarantine(world, &load, node, reason).await?;
@@ -50,9 +51,13 @@ pub(super) async fn flipped_byte_and_old_disk(world: &mut World) -> Result<Count
         promote(world, &load, node).await?;
         world.run(PAUSE).await?;
     }
-    world.apply_fault(Fault::Kill(3));
+    enter_quarantine(world, 3, SimDisk::new()).await?;
     land(world, &parties, &load, FREE_AGENT, "last").await?;
-    settle(world, &load, &[]).await?;
+    world.mark_faults_ended();
+    raise(world, RedScope::Subject(subject(FREE_AGENT + 1)), "red").await?;
+    wait_for_complete_stops(world, 1).await?;
+    expect_quarantine(world, &load, 3, "rolled_back").await?;
+    settle(world, &load, &[3]).await?;
     final_counts(&parties, &load)
 }
 
@@ -70,6 +75,13 @@ async fn with_flipped_byte(world: &World, node: u64) -> SimDisk {
     batch.put(Family::Leaves, key, leaf);
     store.write(batch, Durability::Synced).await.expect("the copy is writable");
     disk
+}
+
+async fn enter_quarantine(world: &mut World, node: u64, disk: SimDisk) -> Result<(), Failure> {
+    world.seat(node).enable_quarantine();
+    world.replace_disk(node, disk);
+    world.start(node);
+    restart_after_exit(world, node).await
 }
 
 /// A real process replaces itself. A simulated one needs the world for that.

@@ -68,7 +68,10 @@ impl Status {
             _ => {}
         }
         problems.extend(self.nodes.iter().filter(|it| it.is_quarantined()).map(|it| {
-            let next = format!("Check its disk, then run redlatch node rejoin {}", it.name);
+            let next = match is_served {
+                true => format!("Check its disk, then run redlatch node rejoin {}", it.name),
+                false => "Keep its store, and see docs/runbook/lost-majority.md".to_owned(),
+            };
             Problem::new(Effect::Degraded, it.degraded.clone(), next).of(format!("node/{}", it.name))
         }));
         let faulty = parties.iter().filter(|it| it.condition.is_faulty());
