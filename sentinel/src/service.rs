@@ -166,7 +166,7 @@ impl<S: Store> Sentinel for SentinelService<S> {
             context.raise(&order).await
         };
         match run_to_completion(raise).await? {
-            Ok((number, Some(entry))) if entry.lacks_signature() => Err(NoAnswer::Unavailable.status(format!(
+            Ok((number, Some(entry))) if entry.lacks_signature() => Err(NoAnswer::Indeterminate.status(format!(
                 "RED {number} is stored, but takes effect in the journal only when the sentinel's token signs again"
             ))),
             Ok((number, entry)) => Ok(Response::new(v1::RaiseResponse {

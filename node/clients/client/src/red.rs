@@ -164,6 +164,10 @@ async fn send_order(client: &Client, order: Vec<u8>) -> Result<v1::RaiseResponse
         let request = v1::RaiseRequest { order: order.clone() };
         let failure = match world::timeout(left, sentinel.raise(request)).await {
             Ok(Ok(answer)) => return Ok(answer.into_inner()),
+            // The order is stored, but not signed. The officer must learn that at once.
+            Ok(Err(status)) if NoAnswer::of(&status) == Some(NoAnswer::Indeterminate) => {
+                return Err(Failure::new(ExitCode::Indeterminate, transport::status_text(&status)));
+            }
             Ok(Err(status)) => {
                 uncertain |= NoAnswer::of(&status).is_none() && transport::failed(&status) == Failed::CutOff;
                 let failure = failure_of_status(&status);
