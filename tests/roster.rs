@@ -211,7 +211,7 @@ fn one_listed_node_takes_the_lead_and_cannot_land_alone(organism: &mut Organism)
     std::fs::File::options().append(true).open(&other).and_then(|mut it| it.write_all(b"other")).expect("changed");
     organism.propose_and_approve(&["builds", "--only", "--node", &other.display().to_string()]);
     organism.stop("n1");
-    let mut command = std::process::Command::new(other);
+    let mut command = redlatch_tests::process::command(&other);
     command.args(organism.command_of("n1").get_args());
     organism.spawn("n1", &mut command);
     eventually("n1 leads", STEP_TIMEOUT, || (organism.status()["nodes"][0]["role"] == "leader").then_some(()));
@@ -246,7 +246,8 @@ fn refused_builds_still_stop_roll_back_reset_and_list_a_build() {
 
     one_listed_node_takes_the_lead_and_cannot_land_alone(&mut organism);
 
-    organism.propose_and_approve(&["builds", "--only", "--node", "any", "--verifier", &"ab".repeat(32)]);
+    organism.tool(&["propose", "builds", "--node", "any"]).assert_exit(USAGE, &["--boot-policy alarm"]);
+    organism.propose_and_approve(&["builds", "--only", "--node", &"ab".repeat(32), "--verifier", &"ab".repeat(32)]);
     for (party, name) in [("node/n1", "n1"), ("verifier/v1", "v1")] {
         organism.stop(name);
         organism.start_again(name);

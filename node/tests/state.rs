@@ -59,6 +59,8 @@ fn a_build_that_the_boot_policy_refuses_confirms_no_claim() {
         governance.roster.builds.nodes = vec![listed];
         let signable = builds::signable(&world.state.authority, &build, claimed.clone());
         assert_eq!(signable, StatusV1 { effect, ..claimed.clone() });
+        let reported = builds::unlisted(&world.state.authority, (NodeId(1), &build), &[].into());
+        assert!(effect == EffectState::Claimed || !reported.is_empty(), "a refusal is reported at every level");
     }
 }
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A sealed key opens after the same boot, and neither after a changed measurement nor with another TPM. The TPM is an swtpm
-# of this test. Needs `redlatch`, `swtpm`, tpm2-tools and `systemd-creds` in PATH.
+# of this test. Needs `redlatch`, `jq`, `swtpm`, tpm2-tools and `systemd-creds` in PATH.
 set -euo pipefail
 shipped="$(realpath "$(dirname "${BASH_SOURCE[0]}")/../../deploy/systemd")"
 work="$(mktemp -d)"
@@ -69,6 +69,10 @@ refused 'cannot seal.*PCR' key seal node --pcrs 13
 refused 'invalid value' key seal node --pcrs 16
 passes redlatch enrol agent one --folder agent
 refused 'cannot be sealed' key seal agent --pcrs 7
+cp -a sentinel token
+printf 'pkcs11:token=a?module-path=%s\nid %064d\npublic-key %s\n' "$work/none.so" 0 \
+    "$(redlatch -o json key new --out token/other.key | jq -r .public_key)" | install -m 600 /dev/stdin token/keys/signing.key
+refused 'in a token cannot be sealed' key seal token --pcrs 7
 # Before an update of the kernel, one party leaves its register out, and another keeps its plain key.
 passes key seal sentinel --pcrs 7
 passes key unseal actuator
@@ -81,6 +85,8 @@ refused 'cannot unseal.*policy' key unseal node
 refused 'cannot unseal.*policy' key seal node --pcrs 4+7
 passes diff -r node.sealed node/keys
 passes enrol sentinel
+printf '[keys]\nactuator = "keys/signing.key"\n[tls]\ncertificate = "tls/tls.pem"\n' >actuator/actuator.toml
+refused 'cannot unseal.*policy' unshare --map-root-user --net redlatch doctor --folder actuator
 passes key unseal actuator
 passes diff -r actuator.plain actuator/keys
 

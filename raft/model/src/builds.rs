@@ -15,7 +15,10 @@ pub fn unlisted(
     (node, node_build): (NodeId, &str),
     verifiers: &BTreeMap<VerifierId, String>,
 ) -> Vec<v1::UnlistedBuild> {
-    let governance = authority.governance.as_ref().filter(|it| it.feature_level >= EVIDENCE_LEVEL);
+    let governance = authority
+        .governance
+        .as_ref()
+        .filter(|it| it.feature_level >= EVIDENCE_LEVEL || BootPolicy::of(&it.kernel) == BootPolicy::Refuse);
     let Some((roster, policy)) = governance.map(|it| (&it.roster, BootPolicy::of(&it.kernel))) else {
         return Vec::new();
     };

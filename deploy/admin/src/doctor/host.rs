@@ -72,7 +72,7 @@ fn secrets(configuration: &Configuration) -> Vec<FailedCheck> {
         _ => keys::try_key(&path).err().map(failure),
     };
     let secrets = configuration.secrets().into_iter();
-    secrets.filter_map(check).collect()
+    secrets.filter_map(|it| file::sealed::compare(&it.1).err().map(failure).or_else(|| check(it))).collect()
 }
 
 fn wrong_role(configuration: &Configuration, credentials: &Credentials) -> Option<FailedCheck> {

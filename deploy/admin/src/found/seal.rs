@@ -14,6 +14,7 @@ use clap::{Args, ValueEnum};
 use redlatch_client::Failure;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access, FileError, sealed};
+use redlatch_link::keys::{KeyError, load_key};
 
 use super::enrolment::PartyRole;
 use super::system::run;
@@ -82,6 +83,10 @@ impl Place {
 /// [`Failure`] without a change, if the TPM cannot seal and open every key.
 pub fn seal(request: &Seal) -> Result<Vec<PathBuf>, Failure> {
     let Secrets { files, drop_in } = request.place.secrets()?;
+    if files.iter().any(|(_, plain)| matches!(load_key(plain), Err(KeyError::InToken(_)))) {
+        return Err(Failure::new(ExitCode::Usage, "a key in a token cannot be sealed")
+            .hint("seal its PIN with systemd-creds, and pass it with LoadCredentialEncrypted=token.pin"));
+    }
     let contents = files.iter().map(|(name, plain)| sealed::seal(plain, name, &request.pcrs));
     let contents: Vec<Vec<u8>> = contents.collect::<Result<_, _>>()?;
     let mut text = "# From `redlatch key seal`. Each line replaces a credential of the unit.\n[Service]\n".to_owned();

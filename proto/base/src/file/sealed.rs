@@ -32,6 +32,19 @@ pub(super) fn open(sealed: &Path) -> Result<Zeroizing<Vec<u8>>, FileError> {
     opened.map(|it| Zeroizing::new(it.stdout)).map_err(FileError::io(UNSEAL, sealed))
 }
 
+/// Compares the two forms of a file, if both exist. A service then gets the sealed one, and a command reads the plain one.
+///
+/// # Errors
+/// [`FileError`] if the sealed form does not open, or holds another secret.
+pub fn compare(plain: &Path) -> Result<(), FileError> {
+    let sealed = path_of(plain);
+    if plain.exists() && sealed.exists() && open(&sealed)? != super::read_private(plain)? {
+        let why = io::Error::other("the service gets another secret from the sealed file: run `redlatch key seal`");
+        return Err(FileError::io("use", plain)(why));
+    }
+    Ok(())
+}
+
 /// Returns the sealed form of a private file, as the credential `name`. It opens only while these registers of the TPM
 /// have their present values.
 ///

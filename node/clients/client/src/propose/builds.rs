@@ -8,8 +8,8 @@ use std::str::FromStr;
 use redlatch_link::file;
 use redlatch_link::text::pasted_id;
 use redlatch_types::Digest;
-use redlatch_types::builds::BUILDS_MAX;
-use redlatch_types::records::{ActionPayload, BuildsV1, RosterPayload};
+use redlatch_types::builds::{BUILDS_MAX, BootPolicy};
+use redlatch_types::records::{ActionPayload, BuildsV1, RosterPayload, SafetyKernelV1};
 
 use crate::answer::ReleasedBuilds;
 use crate::client::request::Content;
@@ -74,6 +74,16 @@ impl Builds {
             .texts("nodes", self.nodes.iter().map(word))
             .texts("verifiers", self.verifiers.iter().map(word))
             .text("only", self.only)
+    }
+
+    /// Refuses `any` where it would mean the opposite.
+    pub(super) fn allowed_by(&self, kernel: &SafetyKernelV1) -> Result<&Builds, Failure> {
+        let removes_list = self.nodes.contains(&Build::Any) || self.verifiers.contains(&Build::Any);
+        if removes_list && BootPolicy::of(kernel) == BootPolicy::Refuse {
+            return Err(usage("the boot policy allows only listed builds, so it needs both lists")
+                .hint("list the build, or end that policy: redlatch root draft --boot-policy alarm"));
+        }
+        Ok(self)
     }
 
     pub(super) fn payload(&self, listed: &BuildsV1) -> Result<ActionPayload, Failure> {
