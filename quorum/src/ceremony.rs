@@ -437,7 +437,7 @@ pub(crate) async fn lead<S: Store>(
             }
             last_refusal = refusal;
             world::sleep(SUBMIT_RETRY_PAUSE).await;
-        } else if ready() && ceremony_runner.is_ceremony_due().await {
+        } else if ready() && ceremony_runner.seat.key.fault().is_none() && ceremony_runner.is_ceremony_due().await {
             ceremony_runner.begin_new_ceremony().await;
         } else {
             world::sleep(POLL_INTERVAL).await;

@@ -120,19 +120,10 @@ pub fn open_key(path: &Path, timeout: Duration) -> Result<SigningKey, KeyError> 
     Ok(read(path)?.open(timeout))
 }
 
-/// Checks that the key of a file signs now.
-///
-/// # Errors
-/// As [`load_key`], or [`KeyError::Token`].
-pub fn try_key(path: &Path) -> Result<(), KeyError> {
-    open_key(path, COMMAND_TIMEOUT)?.try_sign(token::PROBE)?;
-    Ok(())
-}
-
 /// Reads a key, or generates it. With a token, the key must be in that token. `purpose` labels a new key there.
 ///
 /// # Errors
-/// As [`try_key`], or [`KeyError::NotInToken`].
+/// As [`load_key`], [`KeyError::Token`] or [`KeyError::NotInToken`].
 pub fn open_or_create_key(
     path: &Path,
     token: Option<&TokenUri>,
@@ -298,7 +289,6 @@ mod tests {
         let reference = KeyReference { token, id: Digest::ZERO, public_key };
         file::create_file(&path, reference.to_string().as_bytes(), Access::Private).unwrap();
         assert!(matches!(load_key(&path), Err(KeyError::InToken(_))));
-        assert!(matches!(try_key(&path), Err(KeyError::Token(_))));
         let key = open_or_create_key(&path, None, "", rng).unwrap();
         assert_eq!(key.public_key(), public_key);
         assert!(redlatch_types::sign::verify(&public_key, b"a", &key.sign(b"a")).is_err());

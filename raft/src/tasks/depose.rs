@@ -148,10 +148,12 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
     async fn offer(&mut self, leader_term: LeaderTerm, causes: BTreeSet<GrievanceCause>) {
         let (reds, tick): (BTreeSet<_>, BTreeSet<_>) =
             causes.into_iter().partition(|it| matches!(it, GrievanceCause::RedKept(_)));
-        if !tick.is_empty() {
-            self.tick_command = propose::try_collect_tick(&self.shared).await;
-        }
-        for (causes, command) in [(reds, &self.latch_command), (tick, &self.tick_command)] {
+        // REDs go first, because clock readings may wait for tokens.
+        for (causes, is_tick) in [(reds, false), (tick, true)] {
+            if is_tick && !causes.is_empty() {
+                self.tick_command = propose::try_collect_tick(&self.shared).await;
+            }
+            let command = if is_tick { &self.tick_command } else { &self.latch_command };
             let Some(command) = command.clone().filter(|_| !causes.is_empty()) else {
                 continue;
             };

@@ -242,10 +242,10 @@ impl<S: Store> SentinelContext<S> {
         let state = &mut *guard;
         let now = self.now();
         let pulse = state.pulses.handle_timeout(now, state.state_time);
-        let sealed = |it| Envelope::try_seal(state.trust.scope(), &self.key, &it).ok();
-        let age = state.pulses.age(now);
+        let (scope, age) = (state.trust.scope(), state.pulses.age(now));
+        drop(guard);
         self.metrics.proven(age.unwrap_or(now));
-        Ok((pulse.and_then(sealed), age))
+        Ok((pulse.and_then(|it| Envelope::try_seal(scope, &self.key, &it).ok()), age))
     }
 
     /// Takes the proof that a test pulse reached the journal. Also compares state time with this

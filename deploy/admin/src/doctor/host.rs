@@ -64,12 +64,13 @@ fn is_denied(error: &(dyn Error + 'static)) -> bool {
     false
 }
 
-/// Checks that the signing keys and the passphrase exist, and that only their owner can read them. A token must sign.
+/// Checks that the signing keys and the passphrase exist, and that only their owner can read them.
 fn secrets(configuration: &Configuration) -> Vec<FailedCheck> {
     let check = |(key, path): (String, PathBuf)| match key.as_str() {
         "share_passphrase" => file::read_private(&path).err().map(failure),
         "signing_key" => keys::load_key(&path).err().map(failure),
-        _ => keys::try_key(&path).err().map(failure),
+        // Never sign here: that would load a library which the file's owner names. The service reports its token.
+        _ => keys::open_key(&path, keys::COMMAND_TIMEOUT).err().map(failure),
     };
     let secrets = configuration.secrets().into_iter();
     secrets.filter_map(|it| file::sealed::compare(&it.1).err().map(failure).or_else(|| check(it))).collect()

@@ -26,7 +26,7 @@ use crate::world::Monotonic;
 use module::{Module, TokenFault};
 
 /// No record and no head begins with these bytes.
-pub(super) const PROBE: &[u8] = b"redlatch/v1/token-probe\0";
+const PROBE: &[u8] = b"redlatch/v1/token-probe\0";
 /// Most callers that wait for one key. Each occupies a thread.
 const CALLERS_MAX: usize = 64;
 /// Most calls that wait for a module.
@@ -104,10 +104,11 @@ pub fn uses_tokens() -> bool {
 /// The first fault.
 pub fn probe_tokens() -> Result<Duration, CannotSign> {
     let keys: Vec<_> = lock(&KEYS).iter().filter_map(Weak::upgrade).collect();
-    keys.iter().try_fold(Duration::ZERO, |longest, key| {
+    let times = Vec::from_iter(keys.iter().map(|key| {
         let begun = Monotonic::now();
-        key.ask(PROBE).map(|_| longest.max(begun.elapsed()))
-    })
+        key.ask(PROBE).map(|_| begun.elapsed())
+    }));
+    times.into_iter().try_fold(Duration::ZERO, |longest, time| Ok(longest.max(time?)))
 }
 
 /// Runs `work` in the thread of the token's module.

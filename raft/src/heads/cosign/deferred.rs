@@ -1,4 +1,5 @@
 //! Signs heads apart from apply, if the node's keys are in a token. So no entry, and no RED, waits for the token.
+//! Only a node that finds two histories on its own disk signs the evidence during apply.
 //!
 //! A token may be slower than the journal, so a node skips heads. A majority must still sign the same ones. Each node
 //! therefore takes the waiting head with the lowest root, and drops the earlier ones. Heads of stops and snapshots go

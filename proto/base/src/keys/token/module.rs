@@ -34,6 +34,8 @@ pub(super) enum TokenFault {
     PinFile(#[from] FileError),
     #[error("it has refused the PIN: correct the PIN's file")]
     WrongPin,
+    #[error("one more wrong PIN would lock it: log in once with its maker's tool")]
+    FinalTry,
     #[error("it does not have the key")]
     NoKey,
     #[error("it does not guarantee that the new key stays inside")]
@@ -150,6 +152,9 @@ impl Module {
         let attempt = Digest::of_parts(&[info.serial_number().as_bytes(), pin.unwrap_or_default().as_bytes()]);
         if self.refused_pins.contains(&attempt) {
             return Err(TokenFault::WrongPin);
+        }
+        if info.user_pin_final_try() {
+            return Err(TokenFault::FinalTry);
         }
         let session = open(&library, slot)?;
         match session.login(UserType::User, pin.map(AuthPin::from).as_ref()) {
