@@ -246,6 +246,7 @@ impl<E: Engine> RaftNode<E> {
             unknown_leader: Notify::new(),
             step: Mutex::new(None),
             is_handing_over: AtomicBool::new(false),
+            has_followed: AtomicBool::new(false),
             successor: Mutex::new(None),
             fitness: OnceLock::new(),
             forwarded: Forwarded::default(),

@@ -101,6 +101,8 @@ pub struct Shared<E: Engine> {
     /// The membership's next step, while this node leads.
     pub(crate) step: Mutex<Option<Step>>,
     pub(crate) is_handing_over: AtomicBool,
+    /// Whether this process has acknowledged an entry to a leader.
+    pub(crate) has_followed: AtomicBool,
     /// The node to which this one has last handed over, and the vote under which it led then.
     pub(crate) successor: Mutex<Option<(u64, Vote)>>,
     /// Set by the owner of this node. Without it the node takes over from no leader.

@@ -144,6 +144,7 @@ impl<E: Engine> NetVote<TypeConfig> for PeerNetwork<E> {
     async fn pre_vote(&mut self, rpc: VoteRequest<TypeConfig>, _: RPCOption) -> CallResult<VoteResponse<TypeConfig>> {
         let shared = &self.shared;
         let granted = shared.may_vote()
+            && shared.accepts_candidate(shared.own_id)
             && shared.complaints.may_campaign()
             && !shared.is_handing_over()
             && (Bug::CampaignsUnasked.planted() || is_yes(self.ask_for_pre_vote(rpc.last_log_id.as_ref()).await));

@@ -7,6 +7,7 @@
 //! A vote and an acknowledged entry are promises. They are recorded before they are sent, so that
 //! peers notice if this disk later forgets them.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
@@ -125,6 +126,7 @@ impl<E: Engine> PeerService<E> {
                 // openraft has waited for the fsync too, unless a faulty leader has named a wrong previous entry.
                 self.shared.log_store.synced(acknowledged.map_or(0, |it| it.index)).await.map_err(storage_failed)?;
                 self.shared.memory.promise(&vote, acknowledged.as_ref());
+                self.shared.has_followed.fetch_or(acknowledged.is_some(), Ordering::Relaxed);
             }
             Err(AppendError::Conflict { .. }) => self.shared.memory.promise(&vote, None),
             Err(AppendError::HigherVote(higher)) => self.shared.memory.promise(higher, None),
@@ -504,10 +506,15 @@ impl<E: Engine> Shared<E> {
         }
     }
 
-    /// Whether this node may vote: it takes part in elections, the roster refers to its current
-    /// disk, and the disk has not lost a vote.
+    /// Whether this node may vote: it is a member, the roster refers to its current disk, and the disk has not lost a vote.
+    ///
+    /// A learner answers too, because it may have missed its promotion. But a leader must have reached it since its start:
+    /// otherwise its disk could be an old copy from before a promotion.
     pub(crate) fn may_vote(&self) -> bool {
-        self.accepts_candidate(self.own_id) && self.machine.roster_covers_disk() && self.is_disk_confirmed()
+        let is_in_roster = self.known_roster().node(NodeId(self.own_id)).is_some();
+        let is_member =
+            self.accepts_candidate(self.own_id) || (is_in_roster && self.has_followed.load(Ordering::Relaxed));
+        is_member && self.machine.roster_covers_disk() && self.is_disk_confirmed()
     }
 
     /// The epochs of organism and roster.

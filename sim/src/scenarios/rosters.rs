@@ -44,6 +44,11 @@ pub(super) async fn change_in_partition(world: &mut World) -> Result<Counts, Fai
     wait_until_done(world, &is_removed, "the node leaves").await?;
     let newcomer = join(world, &load).await?;
     world.apply_fault(Fault::Heal);
+    if world.seed.0.is_multiple_of(2) {
+        // The newcomer catches up, and then misses its promotion.
+        world.run(Duration::from_secs(3)).await?;
+        world.apply_fault(Fault::Isolate(newcomer));
+    }
     promote(world, &load, newcomer).await?;
     world.apply_fault(Fault::Kill(removed));
     // The cluster has five voters again. Two of the old ones are down, so the new node has the third vote.
@@ -51,6 +56,7 @@ pub(super) async fn change_in_partition(world: &mut World) -> Result<Counts, Fai
     for node in stay.take(2).collect::<Vec<u64>>() {
         world.apply_fault(Fault::Kill(node));
     }
+    world.apply_fault(Fault::Heal);
     let before = load.counts().of("frozen");
     let served = |_: &World| (load.counts().of("frozen") > before + 3).then_some(());
     world.until("the others and the newcomer serve", SETTLE_TIMEOUT, served).await?;
