@@ -183,10 +183,14 @@ fn nodes_table(nodes: &[Node]) -> String {
 
 fn row(node: &Node) -> Vec<String> {
     if let Some(why) = &node.unreachable {
-        let role = if node.is_quarantined() { node.role.as_str() } else { "unreachable" };
+        let (role, note) = match node.is_quarantined() {
+            // The reason is among the problems.
+            true => (node.role.as_str(), format!("check its disk, then run redlatch node rejoin {}", node.name)),
+            false => ("unreachable", why.clone()),
+        };
         let mut row = vec![node.name.clone(), node.address.clone(), role.to_owned()];
         row.extend(std::iter::repeat_n("-".to_owned(), 8));
-        row.push(why.clone());
+        row.push(note);
         return row;
     }
     let mut notes = Vec::new();
