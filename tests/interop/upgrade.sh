@@ -81,9 +81,6 @@ expect 1 'promotion to stable' tool propose builds --release release-in-canary
 expect 3 'no evidence rule' tool propose builds --release without-rule
 expect 3 'policy not met' tool propose builds --release release --policy "$deploy/../tests/frozen/receipt-production.policy"
 expect 2 'cannot be used with' tool propose builds --release release --node any
-expect 0 intent tool -o json propose builds --release release
-expect 0 "$(sha256sum <<<redlatch-node | cut -c-64)" tool approve --yes "$(proposed)"
-has "$(sha256sum <<<redlatch-verifier | cut -c-64)"
 expect 1 'each is that of the release' tool upgrade check --release release --packages packages
 has 'gates not run +windows'
 has 'node/n1 runs a build that is not in the release'
@@ -115,3 +112,8 @@ jq --null-input '[{hosts: "olga", gather_facts: false,
 expect 2 'redlatch.deb: FAILED' ansible-playbook -i hosts.ini server.yml
 has '^ok: .*item=redlatch-node'
 echo "upgrade: the playbook accepts only the released packages ($SECONDS s)"
+
+# This comes last: the running builds are then unlisted, and the play would wait for them.
+expect 0 intent tool -o json propose builds --release release
+expect 0 "$(sha256sum <<<redlatch-node | cut -c-64)" tool approve --yes "$(proposed)"
+has "$(sha256sum <<<redlatch-verifier | cut -c-64)"
