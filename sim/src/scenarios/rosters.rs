@@ -134,7 +134,12 @@ pub(super) async fn damaged_log(world: &mut World) -> Result<Counts, Failure> {
         (seat == Seat::Learner).then_some(())
     };
     world.until("the node is a learner", SETTLE_TIMEOUT, learns).await?;
+    let applied = |world: &World, node| Some(world.seat(node).raft()?.applied_position().entry?.index);
+    let rejoined_at = world.nodes().filter_map(|node| applied(world, node)).max();
     promote(world, &load, victim).await?;
+    // Until the node has applied its return, it may lack entries that it once acknowledged, and must not vote.
+    let is_whole = |world: &World| (applied(world, victim) >= rejoined_at).then_some(());
+    world.until("the node has its lost entries", SETTLE_TIMEOUT, is_whole).await?;
     world.apply_fault(Fault::Kill(leader));
     let before = load.counts().of("frozen");
     let served = |_: &World| (load.counts().of("frozen") > before + 3).then_some(());
