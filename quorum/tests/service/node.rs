@@ -31,7 +31,7 @@ impl Journal {
         Journal::of(genesis_at(numbered_parties(), feature_level))
     }
 
-    /// A journal whose boot policy refuses every build, because none is listed.
+    /// A journal whose boot policy refuses every build, because the roster lists no build.
     pub(crate) fn refusing_builds(feature_level: u64) -> Journal {
         let mut genesis = genesis_at(numbered_parties(), feature_level);
         genesis.kernel.verified_boot_policy_digest = builds::BootPolicy::Refuse.digest();
