@@ -5,9 +5,12 @@
 #   deploy/file-times.sh record     at the end of a run: stores the content id and the time of each file
 #   deploy/file-times.sh restore    at the start: gives unchanged files their stored time, and all others the current one
 #
-# `restore` changes nothing if anything has built since, or if the clone is in another place: tests contain its path.
+# `restore` changes nothing if anything has built since, or if the builds are those of another checkout than the stored one.
+# The clone may be in any place, because no program contains the path of its checkout.
 set -euo pipefail
 stored="${CARGO_TARGET_DIR:?}/file-times"
+# own-builds.sh keeps the builds only for the checkout that this file names.
+owner="$CARGO_TARGET_DIR/checkout"
 
 # Prints the content id and the path of each file, and the names in each folder with its path. A build script can watch
 # a folder, whose time changes with its names.
@@ -28,13 +31,14 @@ case "${1:-}" in
         { pwd -P; paste <(cut -f2 <<< "$files" | xargs -d '\n' stat -c %.9Y) <(echo "$files"); } > "$stored"
         ;;
     restore)
-        if [ ! -f "$stored" ] || [ "$(head -n 1 "$stored")" != "$(pwd -P)" ] ||
+        if [ ! -f "$stored" ] || [ "$(head -n 1 "$stored")" != "$(cat "$owner" 2>/dev/null)" ] ||
             [ -n "$(find "$CARGO_TARGET_DIR" -path '*/.fingerprint/*' -newer "$stored" -print -quit)" ]; then
             echo "file-times: none are stored for this build"
             exit 0
         fi
         contents | awk -F '\t' 'NR == FNR { time[$2, $3] = "@" $1; next } { print (($1, $2) in time ? time[$1, $2] : "now") "\t" $2 }' "$stored" - |
             while IFS=$'\t' read -r time path; do touch --date="$time" "$path"; done
+        pwd -P > "$owner"
         ;;
     *)
         echo "file-times: say record or restore" >&2

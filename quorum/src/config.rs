@@ -286,7 +286,7 @@ mod tests {
 
     #[test]
     fn the_sample_file_is_valid_and_names_every_setting() {
-        let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/config/verifier.toml");
+        let sample = "../deploy/config/verifier.toml";
         let config: VerifierConfig = load(&Sources::none().file(sample)).expect("valid");
         assert_eq!((config.nodes.len(), config.peers.len()), (3, 3));
         let in_sample = settings(&std::fs::read_to_string(sample).expect("readable"));

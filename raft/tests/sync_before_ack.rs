@@ -106,7 +106,7 @@ fn run_child(scratch: &Path) -> Vec<String> {
 }
 
 fn build_preload(scratch: &Path) -> PathBuf {
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/preload/count_sync.c");
+    let source = Path::new("../tests/preload/count_sync.c");
     let library = scratch.join("count_sync.so");
     let cc = Command::new("cc")
         .args(["-shared", "-fPIC", "-O2", "-Wall", "-Werror", "-o"])

@@ -10,10 +10,11 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-/// Returns the root of the checkout that this crate was built from.
+/// Returns the root of the checkout in which the test runs. No program contains that path, so a clone can reuse builds.
 pub fn repository() -> PathBuf {
-    let manifest = Path::new(env!("CARGO_MANIFEST_DIR"));
-    manifest.parent().expect("the test crate lies one folder below the root").to_path_buf()
+    let package = std::env::current_dir().expect("cargo runs a test in the folder of its package");
+    let root = package.ancestors().find(|it| it.join("rust-toolchain.toml").is_file());
+    root.expect("a test must run in a checkout").to_path_buf()
 }
 
 /// Returns the path of a product binary, from the folder above the running test executable.

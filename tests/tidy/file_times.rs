@@ -42,18 +42,29 @@ fn only_an_unchanged_file_of_the_last_build_gets_its_earlier_time() {
         }
         set_time(&clone.join(folder), earlier);
     }
+    let owner = target.join("checkout");
     script("record");
+    // The stored run was in another place.
+    let stored = fs::read_to_string(target.join("file-times")).expect("recorded");
+    let (this_place, times) = stored.split_once('\n').expect("a first line");
+    fs::write(target.join("file-times"), format!("/other\n{times}")).expect("writable");
 
     write("same", "1", earlier + Duration::from_secs(1));
     write("changed", "2", earlier);
     write("new", "1", earlier);
     set_time(&clone.join("kept"), earlier + Duration::from_secs(1));
     fs::remove_file(clone.join("shrunk/b")).expect("it is there");
+    fs::write(&owner, "/third").expect("writable");
     script("restore");
+    assert!(!has_earlier_time("same"));
+    fs::write(&owner, "/other").expect("writable");
+    script("restore");
+    assert_eq!(fs::read_to_string(&owner).expect("readable").trim_end(), this_place);
     assert_eq!(["kept", "shrunk"].map(has_earlier_time), [true, false]);
     assert_eq!(["same", "changed", "new"].map(has_earlier_time), [true, false, false]);
 
     // Another checkout has built other sources into the target directory.
+    script("record");
     write("same", "1", earlier + Duration::from_secs(1));
     fs::write(fingerprints.join("crate"), "").expect("writable");
     set_time(&target.join("file-times"), earlier);
@@ -80,4 +91,12 @@ fn another_checkout_builds_the_crates_of_this_repository_again() {
     let kept = ["one", "one", "two", "one"].map(kept_for);
     assert_eq!(kept.map(|[own, _]| own), [true, true, false, false]);
     assert!(kept.iter().all(|[_, dependency]| *dependency));
+}
+
+#[test]
+fn no_program_contains_the_path_of_its_checkout() {
+    let mut search = Command::new("git");
+    search.args(["grep", "--untracked", "env!(.CARGO_MANIFEST_", "--", "*.rs", ":!tests/tidy/file_times.rs"]);
+    let found = search.current_dir(redlatch_tests::repository()).output().expect("git starts");
+    assert_eq!(found.status.code(), Some(1), "use a path relative to the package: {found:?}");
 }

@@ -320,7 +320,7 @@ mod tests {
 
     #[test]
     fn the_sample_configuration_creates_its_evaluators() {
-        let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/config");
+        let samples = Path::new("../deploy/config");
         let sources = Sources::none().file(samples.join("verifier.toml"));
         let mut config = load::<VerifierConfig>(&sources).expect("valid").evaluate;
         config.cedar.policies = samples.join("verifier.cedar");

@@ -11,7 +11,7 @@ use crate::testing;
 
 /// The program from `docs/operate/evaluators.md`.
 fn program() -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operate/evaluators.md");
+    let path = Path::new("../docs/operate/evaluators.md");
     let page = fs::read_to_string(path).unwrap();
     let (_, after) = page.split_once("```perl\n").unwrap();
     after.split_once("```").unwrap().0.to_owned()

@@ -228,7 +228,7 @@ mod tests {
 
     #[test]
     fn the_sample_file_names_every_key_and_no_other() {
-        let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/config/node.toml");
+        let sample = Path::new("../../deploy/config/node.toml");
         let config: NodeConfig = load(&Sources::none().file(sample)).expect("valid");
         assert_eq!(config.check().map_err(|failure| failure.to_string()), Ok(()));
         assert_eq!(config.timing, TimingConfig::default());
@@ -246,7 +246,7 @@ mod tests {
 
     #[test]
     fn refuses_a_heartbeat_of_zero() {
-        let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/config/node.toml");
+        let sample = Path::new("../../deploy/config/node.toml");
         let sources = Sources::none().file(sample).flag("timing.heartbeat_ms", "0");
         let config: NodeConfig = load(&sources).expect("readable");
         let failure = config.check().expect_err("no append could succeed");

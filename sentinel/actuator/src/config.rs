@@ -127,8 +127,7 @@ mod tests {
 
     #[test]
     fn the_sample_file_is_valid() {
-        let folder = env!("CARGO_MANIFEST_DIR");
-        let sample = format!("{folder}/../../deploy/config/actuator.toml");
+        let sample = "../../deploy/config/actuator.toml";
         let config: ActuatorConfig = load(&Sources::none().file(sample)).unwrap();
         assert_eq!(config.nodes.len(), 3);
         assert_ne!(config.listen.red, config.listen.hold);

@@ -343,7 +343,7 @@ mod tests {
 
     #[test]
     fn reads_the_sample_of_every_kind() {
-        let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../config");
+        let samples = Path::new("../config").canonicalize().expect("a folder");
         let found = find(&samples);
         assert_eq!(found.len(), KINDS.len());
         for (name, configuration) in found {

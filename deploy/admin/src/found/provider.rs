@@ -140,8 +140,8 @@ mod tests {
             let provider = Provider::read(WORKER, choice, &|_| Some(url.to_owned()))?;
             Ok(provider.key_files().map(|(variable, file)| format!("{variable} {}", file.display())).collect())
         };
-        let copy = concat!(env!("CARGO_MANIFEST_DIR"), "/../providers/codex.toml");
-        let released = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/released/18f018a7/runner.toml");
+        let copy = "../providers/codex.toml";
+        let released = "../../tests/released/18f018a7/runner.toml";
         for (choice, url, expected) in [
             ("claude", "", "ANTHROPIC_API_KEY claude.key"),
             ("claude", "https://a.example/", "ANTHROPIC_AUTH_TOKEN claude-a.example-token.key"),
@@ -158,7 +158,7 @@ mod tests {
 
     #[test]
     fn reads_samples_files_and_commands() {
-        let model = concat!(env!("CARGO_MANIFEST_DIR"), "/../providers/model.toml");
+        let model = "../providers/model.toml";
         let samples = SAMPLES.map(|(name, _)| (name, name));
         for (choice, name) in samples.into_iter().chain([(model, "model"), ("claude --settings a.toml", "command")]) {
             let provider = Provider::read(REVIEWER, choice, &|_| None).expect(choice);

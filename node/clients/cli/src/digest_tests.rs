@@ -52,7 +52,7 @@ async fn a_typed_request_has_the_digest_of_its_command_line() {
         let words = ["redlatch"].into_iter().chain(line.split(' ')).chain(["--event-id", "ID"]);
         let words = words.map(|word| match word {
             "ID" => &id,
-            "FILE" => concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml"),
+            "FILE" => "Cargo.toml",
             other => other,
         });
         let matches = command.try_get_matches_from_mut(words).expect(line);

@@ -125,7 +125,7 @@ mod tests {
 
     #[test]
     fn the_sample_file_is_valid() {
-        let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../deploy/config/client.toml");
+        let sample = Path::new("../../../deploy/config/client.toml");
         let config: ClientConfig = config::load(&Sources::none().file(sample)).expect("valid");
         assert_eq!((config.nodes.len(), config.verifiers.len()), (3, 4));
     }

@@ -85,7 +85,7 @@ impl Client {
 /// use redlatch_client::receipt::{self, Rejection};
 ///
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/frozen");
+/// # let folder = Path::new("../../../tests/frozen");
 /// let proof = folder.join("receipt-development.tlog-proof");
 /// let valid = receipt::verify(&proof, &folder.join("receipt-development.policy"))??;
 /// assert_eq!((valid.position.0, valid.tree_size.0), (4, 6));

@@ -354,7 +354,7 @@ mod tests {
 
     #[test]
     fn the_sample_file_is_valid() {
-        let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../deploy/config/gate.toml");
+        let sample = Path::new("../../../deploy/config/gate.toml");
         let config: GateConfig = config::load(&Sources::none().file(sample)).expect("valid");
         assert_eq!(config.nodes.len(), 3);
         let default = GateConfig::default();

@@ -187,7 +187,7 @@ mod tests {
 
     #[test]
     fn the_shipped_definitions_are_valid() {
-        let actions = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../deploy/actions");
+        let actions = Path::new("../../../deploy/actions").canonicalize().unwrap();
         let actions = EffectorConfig { actions, ..EffectorConfig::default() }.actions().unwrap();
         assert_eq!(Vec::from_iter(actions.keys().map(Name::as_str)), ["app", "apply", "plan", "publish", "write-file"]);
     }

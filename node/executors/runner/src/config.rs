@@ -301,7 +301,7 @@ mod tests {
 
     #[test]
     fn the_sample_file_shows_the_default_limits() {
-        let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../deploy/config/runner.toml");
+        let sample = Path::new("../../../deploy/config/runner.toml");
         let config: RunnerConfig = load(&Sources::none().file(sample)).expect("valid");
         let limits = SandboxConfig {
             toolchains: Vec::new(),

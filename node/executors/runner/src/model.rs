@@ -144,7 +144,7 @@ mod tests {
 
     #[test]
     fn reads_every_sample_and_names_the_setting_that_the_operator_must_fill_in() {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../deploy/providers");
+        let folder = Path::new("../../../deploy/providers");
         for entry in folder.read_dir().expect("a folder") {
             let file = entry.expect("a file").path();
             let config: RunnerConfig = load(&Sources::none().file(file)).expect("valid");

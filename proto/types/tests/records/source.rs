@@ -5,7 +5,7 @@ use std::path::Path;
 
 /// The names of all structs and enums that derive an encoding: records, events, commands and their parts.
 pub(super) fn encoded_types() -> BTreeSet<String> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let folder = Path::new("src");
     let records = std::fs::read_dir(folder.join("records")).unwrap().map(|it| it.unwrap().path());
     let others = ["mandate.rs", "event.rs", "event/reply.rs", "command.rs", "sign.rs"].map(|it| folder.join(it));
     let files = records.filter(|it| it.extension().is_some_and(|it| it == "rs")).chain(others);

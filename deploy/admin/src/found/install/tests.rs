@@ -400,7 +400,7 @@ fn a_worker_gets_its_key_and_a_login_for_one_server() {
     let host = Host::new(PartyRole::Agent);
     let (mut arguments, uid) = host.packaged("redlatch-runner", &host.system.settings());
     arguments.repository = vec![repository("shop=https://git.example/team/shop.git").expect("a repository")];
-    arguments.worker = Some(concat!(env!("CARGO_MANIFEST_DIR"), "/../providers/codex.toml").to_owned());
+    arguments.worker = Some("../providers/codex.toml".to_owned());
     (arguments.token_file, arguments.key_file) = (Some(host.path("token")), Some(host.path("token")));
     host.install_with(&arguments).expect("installed");
     host.assert_private(uid, &["var/lib/redlatch", "etc/redlatch/codex.key"]);

@@ -37,7 +37,7 @@ pub(crate) fn kill_at(folder: &Path, step: &str) {
 #[cfg(target_os = "linux")]
 fn preload(name: &str, folder: &Path) -> PathBuf {
     let library = folder.join(format!("{name}.so"));
-    let source = format!("{}/../../../tests/preload/{name}.c", env!("CARGO_MANIFEST_DIR"));
+    let source = format!("../../../tests/preload/{name}.c");
     let mut compiler = Command::new("cc");
     compiler.args(["-shared", "-fPIC", &source, "-ldl", "-o"]);
     assert!(compiler.arg(&library).status().unwrap().success());

@@ -231,7 +231,7 @@ mod tests {
         let (mut rules, receipt) = (rules(), Digest::of(b"the promotion"));
         lower(&mut rules);
         rules.grants[0].0.promotion_receipt_id = receipt;
-        let file = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml"));
+        let file = PathBuf::from("Cargo.toml");
         let (earlier, given) = (Digest::of(&receipt.0), file::digest_file(&file).expect("readable"));
         for (dataset, expected) in [(None, earlier), (Some(file), given)] {
             let restoration = Restoration {
