@@ -268,6 +268,7 @@ fn meaning(condition: &str) -> &str {
         "start" => "its start",
         "stop" => "its stop",
         "quarantine" => "an operator",
+        "token" => "its token",
         "peers" => "the other processes",
         "leader" => "a leader of the nodes",
         "genesis" => "the beginning of the journal",
@@ -286,6 +287,7 @@ fn next_for(condition: &str) -> &'static str {
     match condition {
         "start" => "do what the text says; the findings about peers show which processes are missing",
         "quarantine" => "check the disk, then let the node rejoin: docs/runbook/lost-node.md",
+        "token" => "reconnect the token, or do what the text says: docs/operate/tokens.md",
         "stop" => "wait until the process has stopped, then start it again",
         "peers" | "leader" | "nodes" | "actuator" | "stop_path" | "grounds" | "boot" => {
             "start the other processes, or repair the connections in the findings about peers"

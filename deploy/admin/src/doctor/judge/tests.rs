@@ -113,6 +113,19 @@ fn explains_why_a_process_is_not_ready() {
 }
 
 #[test]
+fn names_the_reason_and_the_next_step_for_a_quarantine_and_a_failed_token() {
+    for (line, what, next) in [
+        ("quarantine: n1 is quarantined: damaged", "an operator: n1 is quarantined: damaged", "let the node rejoin"),
+        ("token: it is not connected", "its token: it is not connected", "reconnect the token"),
+    ] {
+        let all = HostFacts { readiness: Some(Readiness::Page(format!("not ready\nunmet {line}\n"))), ..facts() };
+        finds(&all, Severity::Broken, what);
+        let found = host(&all, DAY_MS);
+        assert!(found.len() == 1 && found[0].next.contains(next), "{found:?}");
+    }
+}
+
+#[test]
 fn reports_how_far_the_contact_with_a_peer_got() {
     let found =
         |contact| peer(&PeerFacts { name: "node/n2".to_owned(), address: "n2.example:7400".to_owned(), contact });

@@ -150,15 +150,27 @@ impl Module {
         let pin = pin.as_ref().map(|it| std::str::from_utf8(it)).transpose().map_err(Error::Utf8)?;
         let pin = pin.map(|it| it.trim_end_matches(['\r', '\n']));
         let attempt = Digest::of_parts(&[info.serial_number().as_bytes(), pin.unwrap_or_default().as_bytes()]);
+        let session = open(&library, slot)?;
+        let log_in = || session.login(UserType::User, pin.map(AuthPin::from).as_ref());
+        self.try_pin(attempt, info.user_pin_final_try(), log_in)?;
+        Ok(session)
+    }
+
+    /// Calls `log_in`, unless that could lock the token. `attempt` identifies the token and the PIN.
+    fn try_pin(
+        &mut self,
+        attempt: Digest,
+        is_final_try: bool,
+        log_in: impl FnOnce() -> Result<(), Error>,
+    ) -> Result<(), TokenFault> {
         if self.refused_pins.contains(&attempt) {
             return Err(TokenFault::WrongPin);
         }
-        if info.user_pin_final_try() {
+        if is_final_try {
             return Err(TokenFault::FinalTry);
         }
-        let session = open(&library, slot)?;
-        match session.login(UserType::User, pin.map(AuthPin::from).as_ref()) {
-            Ok(()) | Err(Error::Pkcs11(RvError::UserAlreadyLoggedIn, _)) => Ok(session),
+        match log_in() {
+            Ok(()) | Err(Error::Pkcs11(RvError::UserAlreadyLoggedIn, _)) => Ok(()),
             Err(Error::Pkcs11(RvError::PinIncorrect | RvError::PinInvalid | RvError::PinLenRange, _)) => {
                 self.refused_pins.insert(attempt);
                 Err(TokenFault::WrongPin)
@@ -185,4 +197,34 @@ fn find_token(library: &Pkcs11, selector: &Selector) -> Result<(Slot, TokenInfo)
 fn read_pin(path: &Path) -> Result<zeroize::Zeroizing<Vec<u8>>, FileError> {
     let credential = file::credentials().map(|it| it.join(PIN_CREDENTIAL)).filter(|it| it.exists());
     file::read_private(credential.as_deref().unwrap_or(path))
+}
+
+#[cfg(test)]
+mod tests {
+    use cryptoki::context::Function;
+
+    use super::*;
+
+    fn fails_with(code: RvError) -> Result<(), Error> {
+        Err(Error::Pkcs11(code, Function::Login))
+    }
+
+    #[test]
+    fn tries_a_wrong_pin_once_and_accepts_a_corrected_one() {
+        for code in [RvError::PinIncorrect, RvError::PinInvalid, RvError::PinLenRange] {
+            let (mut module, wrong) = (Module::new(PathBuf::new()), Digest::of(b"wrong"));
+            assert!(matches!(module.try_pin(wrong, false, || fails_with(code)), Err(TokenFault::WrongPin)));
+            module.reset();
+            assert!(matches!(module.try_pin(wrong, false, || panic!("a second try")), Err(TokenFault::WrongPin)));
+            module.try_pin(Digest::of(b"right"), false, || Ok(())).unwrap();
+        }
+    }
+
+    #[test]
+    fn spares_the_last_try_and_repeats_a_pin_that_was_not_refused() {
+        let (mut module, pin) = (Module::new(PathBuf::new()), Digest::of(b"right"));
+        assert!(matches!(module.try_pin(pin, true, || panic!("the last try")), Err(TokenFault::FinalTry)));
+        assert!(module.try_pin(pin, false, || fails_with(RvError::DeviceRemoved)).is_err());
+        module.try_pin(pin, false, || fails_with(RvError::UserAlreadyLoggedIn)).unwrap();
+    }
 }
