@@ -85,7 +85,8 @@ pub struct ReleaseResult {
 impl ReleaseResult {
     /// The runner, or the reviewer with its provider and model. Empty without a result.
     pub fn signer(&self) -> String {
-        Vec::from_iter([&self.by, &self.provider, &self.model].into_iter().flatten().cloned()).join(", ")
+        let model = self.model.clone().or_else(|| self.provider.as_ref().map(|_| "no named model".to_owned()));
+        Vec::from_iter([&self.by, &self.provider, &model].into_iter().flatten().cloned()).join(", ")
     }
 }
 

@@ -42,6 +42,11 @@ pub trait Sandbox: Send + Sync {
     /// Most bytes that the files of a commit may have.
     fn disk_bytes_max(&self) -> u64;
 
+    /// Whether commands are isolated from the host. Only then does a provenance claim a sandbox.
+    fn is_isolated(&self) -> bool {
+        false
+    }
+
     /// Runs a command to its end. Dropping the future ends all its processes.
     fn run<'a>(&'a self, task: Task<'a>) -> BoxFuture<'a, Result<TaskEnd, Failure>>;
 

@@ -41,6 +41,13 @@ const SBOM_BYTES_MAX: u64 = 64 << 20;
 /// A file of the candidate, and where it is.
 pub(super) type Found = (ReleaseFileV1, PathBuf);
 
+/// What a provenance says about the builder.
+pub(super) struct Builder {
+    pub(super) id: String,
+    /// Whether the command was isolated from the builder's host.
+    pub(super) is_isolated: bool,
+}
+
 /// Builds the candidate. When this returns, the effector has all its files.
 pub(super) async fn candidate(
     client: &Client,
@@ -83,7 +90,8 @@ pub(super) async fn candidate(
         None => source,
     };
     order.definition_digest = store.promoter(&terms.name).await?;
-    let (manifest, files) = blocking(|| manifest_of(order, brief, root, work.path(), &builder_id(client, agent)))?;
+    let builder = Builder { id: builder_id(client, agent), is_isolated: false };
+    let (manifest, files) = blocking(|| manifest_of(order, brief, root, work.path(), &builder))?;
     for (file, path) in files {
         reporter.notice(format!("sending {}, {} bytes", file.name, file.bytes));
         store.put(&file, &path).await?;
@@ -102,7 +110,7 @@ pub(super) fn manifest_of(
     brief: &Brief,
     root: &Path,
     work: &Path,
-    builder: &str,
+    builder: &Builder,
 ) -> Result<(ManifestV1, Vec<Found>), Failure> {
     let (mut files, [sbom, rollback_plan]) = collect(brief, root)?;
     let provenance = stored(&provenance(&files, &order, brief.build.as_deref(), builder), work.join(PROVENANCE_FILE))?;
@@ -241,12 +249,13 @@ pub(super) fn word(what: &str, text: &str) -> Result<Text, Failure> {
 }
 
 /// The in-toto statement, with a predicate of SLSA provenance v1. Without a command, it claims no build.
-fn provenance(artifacts: &[Found], order: &BuildOrderV1, command: Option<&str>, builder: &str) -> Value {
+pub(super) fn provenance(artifacts: &[Found], order: &BuildOrderV1, command: Option<&str>, builder: &Builder) -> Value {
     let subjects =
         artifacts.iter().map(|(it, _)| json!({"name": it.name.as_str(), "digest": {"sha256": it.digest.to_string()}}));
     let (branch, version) = (&order.terms.branch, &order.version);
     let kind = match (&order.terms.build_optional, command) {
-        (Some(_), _) => "runner-sandbox",
+        (Some(_), _) if builder.is_isolated => "runner-sandbox",
+        (Some(_), _) => "runner-unisolated",
         (None, Some(_)) => "fresh-checkout",
         (None, None) => "supplied-files",
     };
@@ -267,7 +276,7 @@ fn provenance(artifacts: &[Found], order: &BuildOrderV1, command: Option<&str>, 
                     "digest": {"gitCommit": hex::encode(&order.commit.0)},
                 }],
             },
-            "runDetails": {"builder": {"id": builder}},
+            "runDetails": {"builder": {"id": builder.id}},
         },
     })
 }

@@ -21,7 +21,7 @@ use redlatch_types::records::{BuildOrderV1, EvidenceActV1, GateVerdict, Manifest
 use redlatch_types::{Digest, SubjectId};
 
 use super::brief::Brief;
-use super::build::{Found, builder_id, manifest_of};
+use super::build::{Builder, Found, builder_id, manifest_of};
 use super::order::builds;
 use crate::attest::isolated::Workspace;
 use crate::attest::{Attest, BuildOutput, Cache, Sandbox};
@@ -36,6 +36,8 @@ use crate::landed::not_landed;
 const ENTRIES_MAX: usize = 4 * RELEASE_LISTED_MAX;
 /// Most bytes of a path or a size in the output.
 const FIELD_BYTES_MAX: u64 = 2_048;
+/// A disk that cannot take so many more bytes counts as full.
+const FREE_BYTES_MIN: u64 = 4 << 20;
 /// How long a failed upload is repeated. The effector may learn of an order later than this runner.
 const SEND_RETRY_TIME: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
@@ -114,21 +116,20 @@ impl ProvenBuild {
         let (receipt, log) = workspace.run(None, obstacle, Cache::None).await?;
         let found = receipt.verdict_and_findings;
         let built = match found.verdict {
-            GateVerdict::Passed => self.finish(build, &output, own).await,
+            GateVerdict::Passed => self.finish(build, &output, own, sandbox.is_isolated()).await,
             _ => Err(usage(&Vec::from_iter(found.findings.iter().map(Text::as_str)).join("; "))),
         };
         let act = match built {
             Ok(manifest) => EvidenceActV1::Build(Box::new(manifest)),
-            // An outage says nothing about the commit.
-            Err(failure) if failure.code == ExitCode::Unavailable => return Err(failure),
             Err(failure) => {
+                let reason = blocking(|| reason_to_report(failure, workspace.folder.path()))?;
                 let (workspace, log, signer) = (&workspace, &log, &signer);
                 through_outage(move || async move {
                     let scope = *client.for_call().await?.signed_status().await?.scope();
                     workspace.push(log, None, (signer, scope))
                 })
                 .await?;
-                EvidenceActV1::FailBuild(self.order.digest(), Text::lossy(&failure.text), found.log_digest)
+                EvidenceActV1::FailBuild(self.order.digest(), reason, found.log_digest)
             }
         };
         client.deliver_evidence(&act).await?;
@@ -136,8 +137,15 @@ impl ProvenBuild {
     }
 
     /// The manifest that this runner can sign for the output of its build.
-    async fn finish(&self, build: &ReleaseBuildV1, output: &Path, runner: &SubjectId) -> Result<ManifestV1, Failure> {
-        let builder = &builder_id(&self.client, self.first.as_ref().map_or(runner, |(first, _)| first));
+    async fn finish(
+        &self,
+        build: &ReleaseBuildV1,
+        output: &Path,
+        runner: &SubjectId,
+        is_isolated: bool,
+    ) -> Result<ManifestV1, Failure> {
+        let id = builder_id(&self.client, self.first.as_ref().map_or(runner, |(first, _)| first));
+        let builder = &Builder { id, is_isolated };
         let work = output.with_file_name("built");
         let root = work.join("files");
         file::create_private_folder(&work)?;
@@ -165,6 +173,23 @@ impl ProvenBuild {
         }
         Ok(())
     }
+}
+
+/// The reason with which a failure ends the order for all runners.
+///
+/// # Errors
+/// [`Failure`] after an outage, or if the disk of `folder` is full or broken. Neither says anything about the commit. Git
+/// and the shell report a full disk only as text, so this function tries a write.
+fn reason_to_report(failure: Failure, folder: &Path) -> Result<Text, Failure> {
+    if failure.code == ExitCode::Unavailable {
+        return Err(failure);
+    }
+    let written = tempfile::tempfile_in(folder).and_then(|mut probe| {
+        io::copy(&mut io::repeat(1).take(FREE_BYTES_MIN), &mut probe)?;
+        probe.sync_all()
+    });
+    written.map_err(FileError::io("write to", folder))?;
+    Ok(Text::lossy(&failure.text))
 }
 
 /// Compares all files but the SBOM, because most SBOMs have a time or a random id.
@@ -219,6 +244,14 @@ fn unpack(mut packed: impl BufRead, root: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn reports_no_failure_after_an_outage_or_with_an_unwritable_folder() {
+        let (folder, failed) = (tempfile::tempdir().unwrap(), usage("exit code 1"));
+        assert_eq!(reason_to_report(failed.clone(), folder.path()).unwrap().as_str(), "exit code 1");
+        assert!(reason_to_report(failed, &folder.path().join("absent")).is_err());
+        assert!(reason_to_report(Failure::new(ExitCode::Unavailable, "no answer"), folder.path()).is_err());
+    }
 
     #[test]
     fn copies_the_matching_files_whatever_their_folder_is_called() {

@@ -3,8 +3,8 @@
 use std::fs;
 
 use redlatch_kit::id;
-use redlatch_types::records::{GitRef, ReleaseTermsV1};
-use redlatch_types::{Digest, Refusal};
+use redlatch_types::records::{BuildOrderV1, GitRef, ReleaseTermsV1};
+use redlatch_types::{Bytes, Digest, Refusal};
 
 use super::*;
 
@@ -94,5 +94,34 @@ fn lists_each_file_once_and_names_an_unusable_one() {
     ] {
         let failure = collect(changed, brief).unwrap_err();
         assert!(failure.text.contains(reason), "{failure}");
+    }
+}
+
+#[test]
+fn a_provenance_claims_a_sandbox_only_for_an_isolated_build() {
+    let order = BuildOrderV1 {
+        terms: terms(&format!("build = 'make'\nbuilders = 1\n{BRIEF}")).unwrap(),
+        version: Text::lossy("1.0"),
+        commit: Bytes(vec![1; 20]),
+        definition_digest: Digest::ZERO,
+        created_at: 0,
+    };
+    for (is_isolated, kind) in [(true, "runner-sandbox"), (false, "runner-unisolated")] {
+        let builder = build::Builder { id: String::new(), is_isolated };
+        let statement = build::provenance(&[], &order, Some("make"), &builder);
+        assert_eq!(statement["predicate"]["buildDefinition"]["buildType"], format!("urn:redlatch:build:{kind}:v1"));
+    }
+}
+
+#[test]
+fn shows_that_a_review_has_named_no_model() {
+    for (provider, model, shown) in
+        [(Some("own"), Some("m"), "zed, own, m"), (Some("own"), None, "zed, own, no named model"), (None, None, "zed")]
+    {
+        let result = serde_json::json!({
+            "name": "review", "state": "passed", "is_required": true, "about": "", "findings": [],
+            "by": "zed", "provider": provider, "model": model,
+        });
+        assert_eq!(serde_json::from_value::<crate::answer::ReleaseResult>(result).unwrap().signer(), shown);
     }
 }

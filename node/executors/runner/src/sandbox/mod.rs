@@ -355,6 +355,10 @@ impl Sandbox for Bubblewrap {
         self.0.config.disk_bytes_max
     }
 
+    fn is_isolated(&self) -> bool {
+        self.0.is_isolated
+    }
+
     fn run<'a>(&'a self, task: Task<'a>) -> BoxFuture<'a, Result<TaskEnd, redlatch_client::Failure>> {
         Box::pin(self.run_program(Program::of_task(task)))
     }

@@ -110,6 +110,7 @@ fn without_isolation_a_command_still_runs_and_is_not_root() {
     let data = tempfile::tempdir().expect("a folder");
     let sandbox =
         Bubblewrap::new(SandboxConfig::default(), Isolation::None("a test".into()), data.path()).expect("ready");
+    assert!(!sandbox.is_isolated());
     assert_eq!(run_with(&sandbox, "[ $(id -u) != 0 ] && cat a", 600, Cache::None), (Ok(0), "content\n".to_owned()));
 }
 
