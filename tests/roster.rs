@@ -176,6 +176,8 @@ fn a_flipped_byte_leads_to_quarantine_and_a_rejoin_while_landings_go_on() {
     land(&organism, "beside-a-learner");
     assert!(!is_voter(&organism, "n1"));
     promote(&mut organism, "n1");
+    let status = organism.wait_until_green();
+    assert!(status.out.contains("with damaged data, n1 would exit"), "only n1 lacks the setting: {status:#?}");
     organism.stop("n2");
     land(&organism, "with-its-vote");
     let kept = files_in(&data.join("quarantine")).into_iter().map(|it| std::fs::read(it.join(&table)).ok());

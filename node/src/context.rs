@@ -63,6 +63,8 @@ pub(crate) struct NodeContext<E: Engine> {
     pub(crate) parties: OnceLock<Arc<PartyClients>>,
     /// Whether too few witnesses have cosigned the last head that this node sent them.
     pub(crate) witnesses_missing: AtomicBool,
+    /// The setting `quarantine`, for `redlatch status`.
+    pub(crate) allows_quarantine: AtomicBool,
     /// The last computed digest of the state.
     pub(crate) state_digest_cache: StateDigestCache,
     /// The highest feature level that this build supports.

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::net::SocketAddr;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -173,6 +173,7 @@ impl<E: Engine> NodeProcess<E> {
             carriers: Default::default(),
             parties: OnceLock::new(),
             witnesses_missing: AtomicBool::new(false),
+            allows_quarantine: AtomicBool::new(false),
             state_digest_cache: StateDigestCache::default(),
             feature_level,
         });
@@ -208,6 +209,11 @@ impl<E: Engine> NodeProcess<E> {
             running.spawn(fitness::hand_over_when_unfit(context()));
         }
         Ok(())
+    }
+
+    /// Tells `redlatch status` whether the caller would take this node into quarantine.
+    pub fn report_quarantine_setting(&self, is_allowed: bool) {
+        self.context.allows_quarantine.store(is_allowed, Ordering::Relaxed);
     }
 
     /// The replicated journal.

@@ -143,6 +143,7 @@ async fn start_replica(
         readiness: diagnostics.readiness,
     })
     .await?;
+    process.report_quarantine_setting(config.quarantine);
     process.coordinate(&Dialer::new(credentials), &parties)?;
     tracing::info!(
         node = %name,

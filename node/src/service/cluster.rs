@@ -128,6 +128,7 @@ fn describe_node<E: Engine>(context: &NodeContext<E>) -> v1::ClusterResponse {
         witnessed: context.raft.witnessed().map(|head| head.note.to_string()).unwrap_or_default(),
         disk: disk_note(context, &metrics),
         supported_level: context.feature_level,
+        allows_quarantine: context.allows_quarantine.load(Ordering::Relaxed),
         unlisted_builds: context.unlisted_builds(node_id),
         ..v1::ClusterResponse::default()
     };

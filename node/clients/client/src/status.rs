@@ -43,11 +43,24 @@ pub(crate) async fn of_all(client: &Client) -> Result<(Reported, Option<InForce>
     report.parties = parties;
     report.verifiers = verifiers;
     let rules = add_backup_and_hints(client, &mut report).await;
+    report.hints.extend(quarantine_hint(&report.nodes, &answers));
     if report.feature_level.0 >= RUN_LEVEL && report.has_majority() {
         let crew = client.nodes.crew(client.left().min(NODE_TIMEOUT)).await.unwrap_or_default();
         report.hints.extend(crew.members.iter().filter_map(network_hint));
     }
     Ok(((report, reports_of_leader(&answers)), rules))
+}
+
+/// Names the nodes that answer, and lack the setting `quarantine`. Earlier builds always lack it.
+fn quarantine_hint(nodes: &[Node], answers: &[Result<ClusterResponse, CallError>]) -> Option<String> {
+    let lacking = nodes.iter().zip(answers).filter(|(_, answer)| answer.as_ref().is_ok_and(|it| !it.allows_quarantine));
+    let names = Vec::from_iter(lacking.map(|(node, _)| node.name.as_str())).join(", ");
+    (!names.is_empty()).then(|| {
+        format!(
+            "with damaged data, {names} would exit and keep no evidence. Once a node has the current build, add \
+             quarantine = true to the top of its node.toml, and restart it"
+        )
+    })
 }
 
 /// Names a worker or reviewer whose program can reach any host.
@@ -315,6 +328,16 @@ fn pending_rollback(rollback: v1::Rollback) -> PendingRollback {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn names_only_the_nodes_that_answer_without_the_quarantine_setting() {
+        let nodes = ["n1", "n2", "n3"].map(|name| Node { name: name.to_owned(), ..Node::default() });
+        let [with, without] = [true, false].map(|it| ClusterResponse { allows_quarantine: it, ..Default::default() });
+        let answers = [Ok(with), Err(CallError::Unavailable(String::new())), Ok(without)];
+        assert_eq!(quarantine_hint(&nodes[..2], &answers[..2]), None);
+        let hint = quarantine_hint(&nodes, &answers).expect("a hint");
+        assert!(hint.contains("data, n3 would exit") && hint.contains("quarantine = true"), "{hint}");
+    }
 
     #[test]
     fn only_a_service_that_is_not_confined_gets_a_hint() {
