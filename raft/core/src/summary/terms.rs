@@ -570,14 +570,14 @@ fn kernel(it: &SafetyKernelV1) -> Vec<Term> {
     let classes = human_attestation_classes.iter();
     let classes = joined(classes.map(|it| format!("{it} ({})", it.location())));
     let boot = match builds::BootPolicy::of(it) {
-        builds::BootPolicy::Alarm => "",
-        builds::BootPolicy::Refuse => " (refuses unlisted builds)",
+        builds::BootPolicy::Alarm => "allows",
+        builds::BootPolicy::Refuse => "refuses",
     };
     vec![
         term("kernel", kernel_id),
         term("root key", pinned_external_root_key),
         term("persons' keys kept in", classes),
-        term("verified boot", format!("{verified_boot_policy_digest}{boot}")),
+        term("verified boot", format!("{verified_boot_policy_digest} ({boot} unlisted builds)")),
         term("invariants", immutable_invariants_digest),
         term("evidence rule required", yes_or_no(*evidence_rule_required)),
         term("canonicalization", canonicalization_version),

@@ -58,3 +58,10 @@ fn a_genesis_and_a_recovery_can_list_builds_from_their_level_on() {
         assert_eq!(world.state.begin_history(&act).is_ok(), is_accepted, "{level} {builds:?}");
     }
 }
+
+#[test]
+fn the_root_reads_that_an_unknown_boot_policy_allows_unlisted_builds() {
+    let mut act = next_root_act(&World::new());
+    act.kernel.verified_boot_policy_digest = digest("another policy");
+    assert!(redlatch_journal::summary::root_act(&act).contains("(allows unlisted builds)"));
+}
