@@ -52,13 +52,13 @@ pub enum KeyError {
     /// The key cannot be written as PEM.
     #[error("the key cannot be written in PKCS#8 PEM form")]
     Unprintable,
-    /// The file begins like a reference to a token, and is none.
+    /// The file begins like a reference to a token, but is invalid.
     #[error("{} is not a valid reference to a key in a token", .0.display())]
     BadReference(PathBuf),
     /// The caller cannot use a token.
     #[error("{} refers to a token: only the root, nodes, verifiers, sentinel and actuator can use one", .0.display())]
     InToken(PathBuf),
-    /// An existing key is somewhere else than the user demands.
+    /// The key exists already, but not in the requested token.
     #[error("{} already has a key that is not in this token", .0.display())]
     NotInToken(PathBuf),
     /// The token has failed.
@@ -94,7 +94,7 @@ impl ProcessError for KeyError {
             KeyError::Utf16 { .. } => Some("save it as UTF-8".into()),
             KeyError::BadReference(_) => Some("it has three lines: the URI, `id HEX` and `public-key HEX`".into()),
             KeyError::InToken(_) => Some("create a key in a file: redlatch key new --out FILE".into()),
-            KeyError::NotInToken(_) => Some("no key is moved into a token: use an empty folder for new keys".into()),
+            KeyError::NotInToken(_) => Some("an existing key cannot move into a token: use an empty folder for new keys".into()),
             KeyError::Token(error) => error.hint(),
             KeyError::Unprintable => None,
         }

@@ -38,7 +38,7 @@ pub enum Act<'a> {
     Check(&'a Name, &'a SubjectId),
     /// This agent's landing request, alone or with one of its intents.
     Request(&'a SubjectId, &'a LandingRequestV1, Option<&'a SovereignActionIntentV1>),
-    /// The build of this agent's release, with the agent itself or with a runner.
+    /// The build of a release: its terms, its agent, and the subject that orders or reports it.
     Build(&'a ReleaseTermsV1, &'a SubjectId, &'a SubjectId),
     /// This party's measurement, its request for one, or its receipt.
     Statement(&'a SubjectId),

@@ -75,7 +75,7 @@ pub fn enrol_with_token(request: &Enrol, token: Option<&TokenUri>) -> Result<Adv
         let text = format!("the role {} cannot keep its key in a token", request.role);
         return Err(Failure::new(ExitCode::Usage, text).hint("repeat the command without --token"));
     }
-    let (enrolment, file) = create_with_token(request, token)?;
+    let (enrolment, file) = create(request, token)?;
     let (name, file) = (&enrolment.name, file.display());
     let answer = Enrolled { party: enrolment.party(), file: file.to_string(), fingerprint: enrolment.fingerprint() };
     Ok(Advised::new(answer)
@@ -106,15 +106,11 @@ pub(crate) fn enrol_locally(role: PartyRole, name: &str, folder: &Path, host: Ip
         program: None,
         request: None,
     };
-    Ok(create(&arguments)?.0)
+    Ok(create(&arguments, None)?.0)
 }
 
 /// Creates what is missing. Returns the enrolment and its file.
-fn create(arguments: &Enrol) -> Result<(Enrolment, PathBuf), Failure> {
-    create_with_token(arguments, None)
-}
-
-fn create_with_token(arguments: &Enrol, token: Option<&TokenUri>) -> Result<(Enrolment, PathBuf), Failure> {
+fn create(arguments: &Enrol, token: Option<&TokenUri>) -> Result<(Enrolment, PathBuf), Failure> {
     let (role, system) = (arguments.role, System::local());
     let folder = &system.folder_for(role, &arguments.folder);
     enrolment::check_name(&arguments.name)
@@ -346,7 +342,7 @@ mod tests {
     }
 
     fn refused(arguments: &Enrol) -> String {
-        let failure = create(arguments).expect_err("it must be refused");
+        let failure = create(arguments, None).expect_err("it must be refused");
         assert_eq!(failure.code, ExitCode::Usage, "{failure}");
         failure.to_string()
     }
@@ -355,7 +351,7 @@ mod tests {
     fn draws_private_keys_and_leaves_one_public_file() {
         let folder = tempfile::tempdir().expect("a folder");
         let arguments = node(folder.path());
-        let (enrolment, file) = create(&arguments).expect("enrolled");
+        let (enrolment, file) = create(&arguments, None).expect("enrolled");
         assert_eq!(enrolment.check(), Ok(()));
         assert_eq!(enrolment.address, "n1.example.com");
         assert_eq!(enrolment::read(&file).as_ref(), Ok(&enrolment));
@@ -369,12 +365,12 @@ mod tests {
     fn a_repeated_enrolment_keeps_the_keys() {
         let folder = tempfile::tempdir().expect("a folder");
         let arguments = node(folder.path());
-        let (first, file) = create(&arguments).expect("enrolled");
-        assert_eq!(create(&arguments).expect("the same").0, first);
+        let (first, file) = create(&arguments, None).expect("enrolled");
+        assert_eq!(create(&arguments, None).expect("the same").0, first);
         // As if the command had been killed before it wrote the last files.
         std::fs::remove_file(&file).expect("removed");
         std::fs::remove_file(arguments.folder.join("keys/record.key")).expect("removed");
-        let (finished, _) = create(&arguments).expect("finished");
+        let (finished, _) = create(&arguments, None).expect("finished");
         assert_eq!(finished.keys["log"], first.keys["log"]);
         assert_ne!(finished.keys["record"], first.keys["record"]);
         assert_eq!(finished.tls_key, first.tls_key);
@@ -383,7 +379,7 @@ mod tests {
     #[test]
     fn refuses_another_party_in_the_same_folder() {
         let folder = tempfile::tempdir().expect("a folder");
-        create(&node(folder.path())).expect("enrolled");
+        create(&node(folder.path()), None).expect("enrolled");
         let text = refused(&person(folder.path()));
         assert!(text.contains("node/n1") && text.contains("person/anna"), "{text}");
         let renamed = Enrol { name: "n2".to_owned(), ..node(folder.path()) };
@@ -393,7 +389,7 @@ mod tests {
     #[test]
     fn refuses_to_change_a_finished_enrolment() {
         let folder = tempfile::tempdir().expect("a folder");
-        create(&node(folder.path())).expect("enrolled");
+        create(&node(folder.path()), None).expect("enrolled");
         let moved = Enrol { address: Some("other.example.com".to_owned()), ..node(folder.path()) };
         assert!(refused(&moved).contains("another address"));
     }
@@ -402,7 +398,7 @@ mod tests {
     fn refuses_a_key_that_others_can_read() {
         let folder = tempfile::tempdir().expect("a folder");
         let arguments = node(folder.path());
-        create(&arguments).expect("enrolled");
+        create(&arguments, None).expect("enrolled");
         for name in ["keys/log.key", "tls/tls.key"] {
             let path = arguments.folder.join(name);
             let set = |mode| std::fs::set_permissions(&path, PermissionsExt::from_mode(mode));
@@ -417,9 +413,9 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let arguments = Enrol { role: PartyRole::Verifier, name: "v1".to_owned(), ..node(folder.path()) };
         let path = arguments.folder.join("keys/share.passphrase");
-        create(&arguments).expect("enrolled");
+        create(&arguments, None).expect("enrolled");
         let first = file::read_private(&path).expect("private");
-        create(&arguments).expect("the same");
+        create(&arguments, None).expect("the same");
         assert_eq!(file::read_private(&path).expect("private"), first);
     }
 

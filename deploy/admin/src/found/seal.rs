@@ -105,7 +105,7 @@ pub fn seal(request: &Seal) -> Result<Vec<PathBuf>, Failure> {
     Ok(files.iter().map(|(_, plain)| sealed::path_of(plain)).collect())
 }
 
-/// Stores the keys as plain files again, and returns these. Needs no TPM for a plain file that exists.
+/// Stores the keys as plain files again, and returns their paths. Needs no TPM for a plain file that exists.
 ///
 /// # Errors
 /// [`Failure`] if a key does not open. All sealed files then stay.

@@ -45,7 +45,7 @@ pub enum CeremonyFault {
     /// The library refused its own result. The ceremony has failed.
     #[error("the result of the ceremony is invalid")]
     BadResult,
-    /// This member's token has failed. So has the ceremony, if it had begun.
+    /// This member's token has failed. A ceremony that has begun fails too.
     #[error(transparent)]
     CannotSign(#[from] CannotSign),
 }

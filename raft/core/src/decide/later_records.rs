@@ -142,7 +142,7 @@ fn is_of_scope_level(command: &Command) -> bool {
             if matches!(&**it, BlockPayload::Ratify(it) if it.checks.iter().any(has_check_terms)))
 }
 
-/// Whether a command is about a runner's build, or has a rule or a review with a field of that level.
+/// Whether a command is about a runner's build, or has a rule or a review with a field of [`RELEASE_BUILD_LEVEL`].
 fn is_of_build_level(command: &Command) -> bool {
     if let Command::FreezeIntent(freeze) = command {
         let payload = &freeze.payload.payload;

@@ -26,7 +26,7 @@ pub enum EvidenceJob {
     /// Judge this mission's release.
     #[n(5)]
     Review(#[n(0)] MissionNumber),
-    /// Build the order with this digest, after so many other runners.
+    /// Build the order with this digest. The number counts the runners that have built it already.
     #[n(6)]
     Build(#[n(0)] Digest, #[n(1)] u64),
 }

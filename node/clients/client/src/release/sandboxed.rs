@@ -198,7 +198,7 @@ fn check_same(first: &ManifestV1, own: &ManifestV1) -> Result<(), Failure> {
         [first, own].map(|it| Vec::from_iter(it.artifacts.iter().chain([&it.rollback_plan, &it.provenance])));
     let other = (0..first.len().max(own.len())).find(|at| first.get(*at) != own.get(*at));
     match other.and_then(|at| first.get(at).or(own.get(at))) {
-        Some(file) => Err(usage(&format!("it is not reproducible: {} differs from the first build", file.name))),
+        Some(file) => Err(usage(&format!("the build is not reproducible: {} differs from the first build", file.name))),
         None => Ok(()),
     }
 }
@@ -238,7 +238,7 @@ fn unpack(mut packed: impl BufRead, root: &Path) -> io::Result<()> {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
     }
-    Err(io::Error::other("there are too many"))
+    Err(io::Error::other(format!("the brief matches more than {ENTRIES_MAX} files")))
 }
 
 #[cfg(test)]

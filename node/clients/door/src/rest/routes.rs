@@ -36,7 +36,7 @@ pub(super) struct Routes {
     door: Arc<Door>,
     guard: Guard,
     streams: Arc<Semaphore>,
-    /// Apart from `refusals`, so that an agent's ordinary mistakes hide no caller without the token.
+    /// Statuses 401 and 403 have their own limit. Otherwise an agent's mistakes could hide a caller without the token.
     denials: RefusalLog,
     refusals: RefusalLog,
 }

@@ -37,7 +37,7 @@ impl Listener {
         *self.builders.write().unwrap_or_else(PoisonError::into_inner) = runners.collect();
     }
 
-    fn builds(&self, subject: &SubjectId) -> bool {
+    fn is_builder(&self, subject: &SubjectId) -> bool {
         self.builders.read().unwrap_or_else(PoisonError::into_inner).contains(subject)
     }
 
@@ -54,14 +54,14 @@ impl Listener {
 impl Artifacts for Listener {
     async fn put(&self, request: Request<v1::PutArtifactRequest>) -> Answer<v1::PutArtifactResponse> {
         let (caller, store) =
-            (self.caller_or(&request, |it| self.builds(it))?.subject_id, self.host.folder.artifacts());
+            (self.caller_or(&request, |it| self.is_builder(it))?.subject_id, self.host.folder.artifacts());
         let it = request.into_inner();
         let file = (digest(&it.digest)?, it.size);
         match world::blocking(move || store.put(&caller, file, it.offset, &it.piece)).await {
             Ok(stored) => Ok(Response::new(v1::PutArtifactResponse { stored })),
             Err(NotStored::Piece) => Err(invalid("a piece has at most 1 MiB, and must end within its file")),
             Err(NotStored::Limit) => {
-                Err(NoAnswer::Limit.status("it keeps at most 16 GiB of one agent's release files, each for 7 days"))
+                Err(NoAnswer::Limit.status("it keeps at most 16 GiB of one sender's release files, each for 7 days"))
             }
             Err(NotStored::OtherDigest) => Err(invalid("a file has changed while it was sent")),
             Err(NotStored::Disk(reason)) => Err(disk_fault(reason)),
