@@ -94,7 +94,9 @@ impl ProcessError for KeyError {
             KeyError::Utf16 { .. } => Some("save it as UTF-8".into()),
             KeyError::BadReference(_) => Some("it has three lines: the URI, `id HEX` and `public-key HEX`".into()),
             KeyError::InToken(_) => Some("create a key in a file: redlatch key new --out FILE".into()),
-            KeyError::NotInToken(_) => Some("an existing key cannot move into a token: use an empty folder for new keys".into()),
+            KeyError::NotInToken(_) => {
+                Some("an existing key cannot move into a token: use an empty folder for new keys".into())
+            }
             KeyError::Token(error) => error.hint(),
             KeyError::Unprintable => None,
         }

@@ -215,6 +215,14 @@ mod tests {
     }
 
     #[test]
+    fn refuses_a_genesis_without_the_evidence_rule_of_its_plan() {
+        let bundle = samples::bundle(&samples::plan(), &root());
+        let promised = Plan { evidence_rule: Some(plan::EvidenceRule::default()), ..bundle.plan };
+        let text = check_plan(&promised, &bundle.genesis).expect_err("refused").text;
+        assert!(text.contains("evidence rule"), "{text}");
+    }
+
+    #[test]
     fn refuses_a_certificate_for_another_key() {
         let plan = samples::plan();
         let bundle = samples::bundle(&plan, &root());

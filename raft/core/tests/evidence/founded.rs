@@ -68,6 +68,19 @@ fn a_kernel_requires_only_a_present_rule_from_its_level_on() {
 }
 
 #[test]
+fn a_recovery_requires_the_rule_only_from_its_level_on() {
+    for (level, is_accepted) in [(FOUNDED_RULE_LEVEL, true), (FOUNDED_RULE_LEVEL - 1, false)] {
+        let mut world = World::with_measurers(level);
+        world.make_change(rule_change(|_| {}));
+        let plain = recovery_act(&world, |_| {});
+        let mut act = plain.record().clone();
+        act.kernel.evidence_rule_required = true;
+        let act = Envelope::seal(*plain.scope(), &key(ROOT), &act).open().unwrap();
+        assert_eq!(world.state.begin_history(&act).is_ok(), is_accepted, "{level}");
+    }
+}
+
+#[test]
 fn m1_i11_full_autonomy_needs_a_completed_rollback_and_a_tested_release() {
     let (mut world, mut outbox) = (with_required_rule(), Outbox::new());
     drill(&mut world, &mut outbox, 8, OutcomeKind::Failed);

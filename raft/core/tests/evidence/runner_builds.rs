@@ -1,5 +1,7 @@
 //! Releases that runners build, with metrics and threats.
 
+use redlatch_journal::development::genesis_at;
+
 use super::*;
 
 const LATER_TERMS: [Change<ReleaseTermsV1>; 3] = [with_builders, with_metric, with_threat];
@@ -120,6 +122,34 @@ fn a_failure_a_later_order_and_another_rule_each_end_a_build() {
     world.make_change(rule_change(|_| {}));
     assert_eq!(world.attest("runner", &build(&next)), Err(Refusal::Expired));
     assert_replays(&world);
+}
+
+#[test]
+fn a_build_serves_only_its_own_agent_and_expires() {
+    let (mut world, manifest) = built_by(&MEASURERS);
+    let for_other = MissionActV1::New(Box::new(manifest.brief(id("other"), None)));
+    let command = world.act_command(AGENT, "agent", WORK, for_other);
+    assert_eq!(world.refused(command), Refusal::NotProven);
+    world.pass_seconds(RELEASE_BUILD_TTL_MS / 1_000 + DAY_SECONDS);
+    assert!(world.state.authority.evidence.builds.is_empty());
+}
+
+#[test]
+fn a_stopped_runner_cannot_fail_a_build() {
+    let (mut world, manifest) = built_by(&[]);
+    latch_subject(&mut world, "runner", &[]);
+    let failure = EvidenceActV1::FailBuild(manifest.order().digest(), Text::lossy("broken"), digest("log"));
+    assert_eq!(world.attest("runner", &failure), Err(Refusal::Frozen));
+}
+
+#[test]
+fn a_genesis_has_builders_only_from_their_level_on() {
+    for (level, is_accepted) in [(RELEASE_BUILD_LEVEL, true), (RELEASE_BUILD_LEVEL - 1, false)] {
+        let (mut genesis, mut rule) = (genesis_at(parties(), level), small_rule());
+        with_builders(&mut rule.releases[0]);
+        genesis.constitution.evidence_optional = Some(Box::new(rule));
+        assert_eq!(World::before_genesis().apply(seal_genesis(&production(genesis))).reply.is_ok(), is_accepted);
+    }
 }
 
 #[test]

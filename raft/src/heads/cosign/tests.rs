@@ -433,6 +433,21 @@ mod in_a_token {
     }
 
     #[tokio::test]
+    async fn a_second_red_withholds_the_head_that_waited_for_the_first() {
+        let (one, heads) = deferring(&Token::default(), &[]);
+        one.hold(CosignHold::RedHeld);
+        for (head, kind) in heads.iter().zip([HeadKind::Positive, HeadKind::Neutral]) {
+            one.try_sign(UnsignedHead { kind, ..*head }, true);
+        }
+        one.announce(2, None);
+        one.hold(CosignHold::None);
+        one.hold(CosignHold::RedHeld);
+        assert_eq!(signed_next(&one).await, 0);
+        one.hold(CosignHold::None);
+        assert_eq!(signed_next(&one).await, 2);
+    }
+
+    #[tokio::test]
     async fn skips_to_the_lowest_root_and_signs_nothing_without_a_vote() {
         let (one, heads) = deferring(&Token::default(), &[HeadKind::Neutral; 6]);
         one.announce(8, None);

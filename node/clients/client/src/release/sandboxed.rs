@@ -254,6 +254,21 @@ mod tests {
     }
 
     #[test]
+    fn only_the_sbom_may_differ_from_the_first_build() {
+        let first = redlatch_kit::release_manifest();
+        let accepts = |change: fn(&mut ManifestV1)| {
+            let mut own = first.clone();
+            change(&mut own);
+            check_same(&first, &own).is_ok()
+        };
+        assert!(accepts(|it| it.sbom.digest = Digest::ZERO));
+        assert!(!accepts(|it| it.artifacts[0].digest = Digest::ZERO));
+        assert!(!accepts(|it| it.artifacts.clear()));
+        assert!(!accepts(|it| it.rollback_plan.digest = Digest::ZERO));
+        assert!(!accepts(|it| it.provenance.digest = Digest::ZERO));
+    }
+
+    #[test]
     fn copies_the_matching_files_whatever_their_folder_is_called() {
         let folder = tempfile::tempdir().unwrap();
         let [tree, output, copy] = ["it's $HOME", "output", "copy"].map(|it| folder.path().join(it));
