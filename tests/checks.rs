@@ -138,14 +138,14 @@ impl Landing {
 }
 
 /// A running `redlatch-runner`.
-struct Runner {
+pub(crate) struct Runner {
     process: Process,
     port: u16,
 }
 
 impl Runner {
     /// Starts a runner that can read the folder `signals`. `data` tells two processes of one name apart.
-    fn start(organism: &Organism, name: &str, data: &str) -> Runner {
+    pub(crate) fn start(organism: &Organism, name: &str, data: &str) -> Runner {
         Runner::start_with(organism, name, data, "")
     }
 
@@ -179,7 +179,7 @@ impl Runner {
         page(([127, 0, 0, 1], self.port).into(), path)
     }
 
-    fn wait_for_metric(&self, line: &str) {
+    pub(crate) fn wait_for_metric(&self, line: &str) {
         eventually(line, STEP_TIMEOUT, || self.page("/metrics")?.1.contains(line).then_some(()));
     }
 }

@@ -9,6 +9,8 @@ use redlatch_tests::cluster::STEP_TIMEOUT;
 use redlatch_tests::organism::Organism;
 use redlatch_tests::{binary, eventually};
 
+use crate::checks::Runner;
+
 const USAGE: i32 = 2;
 const REFUSED: i32 = 3;
 const UNAVAILABLE: i32 = 4;
@@ -207,6 +209,22 @@ fn await_refused(organism: &Organism, party: &str) {
     });
 }
 
+fn an_unlisted_gate_claims_nothing(organism: &Organism) {
+    organism.propose_and_approve(&["builds", "--service", &"ab".repeat(32)]);
+    organism.land(&organism.commit("unclaimed"), 60).assert_exit(REFUSED, &["build_unlisted"]);
+    assert_eq!((organism.head(), organism.reconcile()), (None, 0));
+    organism.propose_and_approve(&["builds", "--service", &binary("redlatch").display().to_string()]);
+}
+
+fn an_unlisted_runner_reports_no_check(organism: &Organism) -> Runner {
+    organism.propose_and_approve(&["check", "test", "--command", "ls"]);
+    let runner = Runner::start(organism, "runner", "runner");
+    organism.land(&organism.commit("unchecked"), 1).assert_exit(UNAVAILABLE, &[]);
+    runner.wait_for_metric("redlatch_builds_unlisted_count 1");
+    runner.wait_for_metric("redlatch_runner_jobs_total{end=\"unreported\"} 1");
+    runner
+}
+
 fn one_listed_node_takes_the_lead_and_cannot_land_alone(organism: &mut Organism) {
     let other = organism.organism_folder().join("other-build");
     std::fs::copy(binary("redlatch-node"), &other).expect("copied");
@@ -240,6 +258,7 @@ fn refused_builds_still_stop_roll_back_reset_and_list_a_build() {
     organism.tool(&["root", "bring", &act]).assert_exit(0, &[]);
     organism.reopen(&["sentinel", "actuator", "v1", "v2", "v3", "v4"], "a new boot policy");
     organism.promote_step_by_step("agent");
+    an_unlisted_gate_claims_nothing(&organism);
     let kept = organism.commit("kept");
     organism.land(&kept, 60).assert_exit(0, &[]);
     organism.land(&organism.commit("undone"), 60).assert_exit(0, &[]);
@@ -247,15 +266,20 @@ fn refused_builds_still_stop_roll_back_reset_and_list_a_build() {
     let scope = format!("intent:{}", frozen["fields"]["intent"].as_str().expect("a digest"));
 
     one_listed_node_takes_the_lead_and_cannot_land_alone(&mut organism);
+    let _runner = an_unlisted_runner_reports_no_check(&organism);
 
     organism.tool(&["propose", "builds", "--node", "any"]).assert_exit(USAGE, &["--boot-policy alarm"]);
-    organism.propose_and_approve(&["builds", "--only", "--node", &"ab".repeat(32), "--verifier", &"ab".repeat(32)]);
+    let other = "ab".repeat(32);
+    organism.propose_and_approve(&["builds", "--only", "--node", &other, "--verifier", &other, "--service", &other]);
     for (party, name) in [("node/n1", "n1"), ("verifier/v1", "v1")] {
         organism.stop(name);
         organism.start_again(name);
         await_refused(&organism, party);
     }
     let watch = organism.watch();
+    eventually("the gate raises its alarm", STEP_TIMEOUT, || {
+        watch.metrics().contains("redlatch_builds_unlisted_count 1").then_some(())
+    });
     organism
         .tool(&["red", "raise", "--scope", &scope, "--verb", "rollback", "--reason", "a drill"])
         .assert_exit(0, &[]);
@@ -302,6 +326,9 @@ fn a_build_raises_the_alarm_only_while_its_role_has_a_list_without_it() {
     assert!(status.out.contains("UNLISTED BUILD on node n2"), "{status:#?}");
     let lists = organism.tool(&["-o", "json", "upgrade", "check"]).json();
     assert_eq!(lists["node_builds"], serde_json::json!([other]));
+    let draft = organism.path("act.toml");
+    let drafted = organism.tool(&["root", "draft", "--boot-policy", "refuse", "--reason", "strict", "--out", &draft]);
+    drafted.assert_exit(0, &["this act refuses node/n2"]);
 
     organism.propose_and_approve(&["builds", "--node", "any"]);
     await_unlisted(&organism, &[]);

@@ -76,8 +76,8 @@ groups:
         # Only the leader counts the verifiers. The window keeps the alert through a change of the leader.
         expr: max(max_over_time(redlatch_builds_unlisted_count[2m])) > 0
         annotations:
-          summary: "A node or verifier runs a build that is not in the roster's list"
-          description: "`redlatch status` names it. docs/operate/upgrade.md says what to do."
+          summary: "A party runs a build that is not in the roster's list"
+          description: "`redlatch status` names a node or verifier, and the metric's instance another service. docs/operate/upgrade.md says what to do."
   - name: redlatch-backup
     # These metrics come from the node exporter of the host that saves the journal, with its systemd collector.
     rules:

@@ -42,8 +42,8 @@ tests:
         alertname: RedlatchBuildUnlisted
         exp_alerts:
           - exp_annotations:
-              summary: A node or verifier runs a build that is not in the roster's list
-              description: "\`redlatch status\` names it. docs/operate/upgrade.md says what to do."
+              summary: A party runs a build that is not in the roster's list
+              description: "\`redlatch status\` names a node or verifier, and the metric's instance another service. docs/operate/upgrade.md says what to do."
       - eval_time: 7m
         alertname: RedlatchBuildUnlisted
   - interval: 1m

@@ -89,6 +89,11 @@ cp -r release changed
 echo >>changed/files/redlatch_1_all.deb
 expect 1 'differs from the manifest' tool propose builds --release changed
 expect 1 'the package redlatch_1_all.deb is not' tool upgrade check --release release --packages changed/files
+expect 0 intent tool -o json propose builds --release release
+has 'which node/n1 runs'
+expect 0 "$(sha256sum <<<redlatch-node | cut -c-64)" tool approve --yes "$(proposed)"
+has "$(sha256sum <<<redlatch-verifier | cut -c-64)"
+has "$(sha256sum <<<redlatch | cut -c-64)"
 echo "upgrade: the tool takes its builds only from a verified release ($SECONDS s)"
 
 # The inventory has only an operator, so the play reaches no server.
@@ -112,8 +117,3 @@ jq --null-input '[{hosts: "olga", gather_facts: false,
 expect 2 'redlatch.deb: FAILED' ansible-playbook -i hosts.ini server.yml
 has '^ok: .*item=redlatch-node'
 echo "upgrade: the playbook accepts only the released packages ($SECONDS s)"
-
-# This comes last: the running builds are then unlisted, and the play would wait for them.
-expect 0 intent tool -o json propose builds --release release
-expect 0 "$(sha256sum <<<redlatch-node | cut -c-64)" tool approve --yes "$(proposed)"
-has "$(sha256sum <<<redlatch-verifier | cut -c-64)"

@@ -27,6 +27,7 @@ use redlatch_link::keys;
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_terminal::screen;
+use redlatch_types::builds::BootPolicy;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::APPROVAL_LEVEL;
@@ -84,6 +85,9 @@ pub async fn draft(client: &Client, arguments: &DraftAct) -> Result<Advised<Draf
     let changes = &arguments.changes;
     let additions = changes.additions.read(&in_force.roster)?;
     let draft = Draft { scope: *status.scope(), act: changes.act(&in_force, &additions, status.record().state_time)? };
+    if changes.boot_policy == Some(BootPolicy::Refuse) {
+        warn_of_refused_builds(&client).await?;
+    }
     for addition in &additions {
         addition.store()?;
     }
@@ -93,6 +97,19 @@ pub async fn draft(client: &Client, arguments: &DraftAct) -> Result<Advised<Draf
     let place = |it: &Addition| format!("the new list of builds for {} is in {}", it.added.party, it.file.display());
     let advice = lists.map(place).collect();
     Ok(Advised { answer, advice }.and_if(!additions.is_empty(), effect_of_additions(&draft.act)).and(SIGN_NEXT))
+}
+
+/// Names each node and verifier whose running build the boot policy would refuse.
+async fn warn_of_refused_builds(client: &Client) -> Result<(), Failure> {
+    let upgrade = Box::pin(client.check_upgrade()).await?;
+    for (role, listed) in [("node/", &upgrade.node_builds), ("verifier/", &upgrade.verifier_builds)] {
+        let answering = upgrade.parties.iter().filter(|it| it.party.starts_with(role) && !it.build_id.is_empty());
+        for it in answering.filter(|it| !listed.contains(&it.build_id)) {
+            let party = &it.party;
+            client.reporter().notice(format!("warning: this act refuses {party}, whose build is not listed"));
+        }
+    }
+    Ok(())
 }
 
 /// Whether an act that adds builds or repositories freezes everything. Sentinel, actuator and gates follow the journal,

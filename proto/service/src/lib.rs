@@ -4,7 +4,7 @@
 //!  shell ─┬─ logs, supervisor, running, alarm: start, run and stop
 //!         ├─ diagnostics: /livez /readyz /metrics, gRPC health (loopback only)
 //!         ├─ store, stored_state: what must survive power loss
-//!         └─ pins, passphrase: which build may run, and what unlocks its key
+//!         └─ pins, build_alarm, passphrase: which build may run, and what unlocks its key
 //! ```
 //!
 //! With `--cfg madsim` a store in memory replaces redb.
@@ -15,6 +15,7 @@
 #![forbid(unsafe_code)]
 
 pub mod alarm;
+pub mod build_alarm;
 pub mod diagnostics;
 pub mod logs;
 pub mod passphrase;

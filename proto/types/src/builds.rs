@@ -60,7 +60,7 @@ impl Listing {
     }
 }
 
-/// What a node or verifier does if its own build is not listed. The kernel has the digest of this policy.
+/// What a party does if its own build is not listed. The kernel has the digest of this policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BootPolicy {
     /// It goes on working.
@@ -95,17 +95,24 @@ impl BootPolicy {
 impl BuildsV1 {
     /// Whether there is no list, as in every roster below feature level 9.
     pub fn is_empty(&self) -> bool {
-        self.nodes.is_empty() && self.verifiers.is_empty()
+        self.nodes.is_empty() && self.verifiers.is_empty() && self.services.is_empty()
     }
 
-    /// Whether both lists are ascending and short enough.
+    /// Whether all lists are ascending and short enough.
     pub fn is_valid(&self) -> bool {
-        [&self.nodes, &self.verifiers].iter().all(|it| it.len() <= BUILDS_MAX && it.is_sorted_by(|a, b| a < b))
+        [&self.nodes, &self.verifiers, &self.services]
+            .iter()
+            .all(|it| it.len() <= BUILDS_MAX && it.is_sorted_by(|a, b| a < b))
     }
 
     /// Compares the build of a node.
     pub fn of_node(&self, build: &Digest) -> Listing {
         Listing::of(&self.nodes, build)
+    }
+
+    /// Whether the services have a list without this build. Calls `build` only if there is a list, because it hashes a file.
+    pub fn lacks_service<'a>(&self, build: impl FnOnce() -> &'a str) -> bool {
+        !self.services.is_empty() && !build().parse::<Digest>().is_ok_and(|it| self.services.contains(&it))
     }
 
     /// Compares the build of a verifier. Without a list here, the digest in its seat counts.
@@ -172,6 +179,15 @@ mod tests {
         let all = [Listing::Listed, Listing::Unlisted, Listing::Unknown, Listing::NoList];
         assert_eq!(all.map(|it| BootPolicy::Refuse.refuses(it)), [false, true, true, true]);
         assert_eq!(all.map(|it| BootPolicy::Alarm.refuses(it)), [false; 4]);
+    }
+
+    #[test]
+    fn a_service_reads_its_build_only_if_it_has_a_list() {
+        assert!(!BuildsV1::default().lacks_service(|| panic!("hashed without a list")));
+        let listed = BuildsV1 { services: vec![Digest([0xaa; 32])], ..BuildsV1::default() };
+        for (build, is_lacking) in [("aa".repeat(32), false), ("bb".repeat(32), true), ("unknown".to_owned(), true)] {
+            assert_eq!(listed.lacks_service(|| build.as_str()), is_lacking);
+        }
     }
 
     #[test]

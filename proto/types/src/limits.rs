@@ -76,6 +76,8 @@ pub const CHECK_LEVEL: u64 = 9;
 /// From this feature level on, a stop covers every place and party of an act, a rollback voids releases, and the journal
 /// keeps heads of protected refs only.
 pub const SCOPE_LEVEL: u64 = 10;
+/// From this feature level on, the roster can list the builds of gates, effectors, runners and brains.
+pub const SERVICE_BUILDS_LEVEL: u64 = 10;
 /// The highest feature level whose records this build can read.
 pub const LATEST_LEVEL: u64 = SCOPE_LEVEL;
 /// Lifetime of an admission.

@@ -18,8 +18,11 @@
 
 use thiserror::Error;
 
+use crate::builds::BootPolicy;
 use crate::chain::{BadLink, TrustedRoster, roster_epoch_of};
 use crate::checkpoint::Origin;
+use crate::codec::Canonical;
+use crate::event::{Event, GovernanceChange};
 use crate::ids::RosterEpoch;
 use crate::policy::{Policy, PolicyError, RequiredSigners};
 use crate::receipt::Receipt;
@@ -78,12 +81,14 @@ pub struct RosterChain {
     rosters: Vec<TrustedRoster>,
     links: Vec<Receipt>,
     last: TrustedRoster,
+    /// The boot policy before the first link.
+    first_boot_policy: BootPolicy,
 }
 
 impl From<TrustedRoster> for RosterChain {
-    /// A chain that starts at a trusted roster and has no links.
+    /// A chain that starts at a trusted roster and has no links. It assumes the boot policy of a founding.
     fn from(first: TrustedRoster) -> RosterChain {
-        RosterChain { rosters: Vec::new(), links: Vec::new(), last: first }
+        RosterChain { rosters: Vec::new(), links: Vec::new(), last: first, first_boot_policy: BootPolicy::Alarm }
     }
 }
 
@@ -93,12 +98,31 @@ impl RosterChain {
     /// # Errors
     /// [`PolicyError`] if the roster cannot be turned into a policy.
     pub fn of_genesis(genesis: &GenesisV1) -> Result<RosterChain, PolicyError> {
-        Ok(RosterChain::from(TrustedRoster::of_genesis(genesis)?))
+        let chain = RosterChain::from(TrustedRoster::of_genesis(genesis)?);
+        Ok(RosterChain { first_boot_policy: BootPolicy::of(&genesis.kernel), ..chain })
     }
 
     /// The last proven roster.
     pub fn roster(&self) -> &RosterV1 {
         self.last.roster()
+    }
+
+    /// Whether the last proven list and boot policy refuse this build of a gate, effector or runner.
+    pub fn refuses_service<'a>(&self, build: impl FnOnce() -> &'a str) -> bool {
+        let listed = &self.roster().builds;
+        !listed.services.is_empty() && self.boot_policy() == BootPolicy::Refuse && listed.lacks_service(build)
+    }
+
+    /// Only an act of the root changes the kernel, and each act is a link.
+    fn boot_policy(&self) -> BootPolicy {
+        let of_act = |link: &Receipt| {
+            let event = Event::from_canonical(&link.leaf).ok()?;
+            let GovernanceChange::RootAct(act, _) = event.governance_change()? else {
+                return None;
+            };
+            Some(BootPolicy::of(&act.kernel))
+        };
+        self.links.iter().rev().find_map(of_act).unwrap_or(self.first_boot_policy)
     }
 
     /// The organism, and its epoch after the last act of the root.

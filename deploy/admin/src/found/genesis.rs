@@ -117,6 +117,7 @@ fn roster(plan: &Plan) -> Result<RosterV1, Failure> {
         builds: BuildsV1 {
             nodes: listed_builds(plan, PartyRole::Node)?,
             verifiers: listed_builds(plan, PartyRole::Verifier)?,
+            services: Vec::new(),
         },
     })
 }

@@ -17,7 +17,7 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{Access, FileError};
 use redlatch_model::view;
 use redlatch_tiles::TileFolder;
-use redlatch_types::limits::{ADMISSION_LEVEL, EVIDENCE_LEVEL, VOTERS_MIN};
+use redlatch_types::limits::{ADMISSION_LEVEL, EVIDENCE_LEVEL, SERVICE_BUILDS_LEVEL, VOTERS_MIN};
 use redlatch_types::records::{ClientIdentityV1, RecoveryV1, ReplacedPersonsV1, RootActV1, RosterNode, RosterV1, Seat};
 use redlatch_types::{Digest, Envelope, OutboxEpoch, PublicKey, RosterEpoch, Scope, Signed, SigningKey, SubjectId};
 
@@ -166,6 +166,8 @@ fn recover_roster(
     // The leaf that raised the level may be lost too.
     if kept.feature_level < EVIDENCE_LEVEL {
         roster.builds = Default::default();
+    } else if kept.feature_level < SERVICE_BUILDS_LEVEL {
+        roster.builds.services.clear();
     }
     for (name, node) in nodes {
         replace_node(roster, name, node)?;

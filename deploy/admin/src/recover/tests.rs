@@ -133,15 +133,17 @@ fn a_node_whose_removal_is_lost_does_not_return() {
 
 #[test]
 fn keeps_a_lost_list_of_builds_if_the_level_of_the_backup_has_lists() {
-    for (level, is_kept) in [(8, false), (9, true)] {
+    for (level, kept) in [(8, (0, 0)), (9, (1, 0)), (10, (1, 1))] {
         let world = World::at_level(level);
         let (_place, folder) = saved(&world);
         let mut last = world.governance().roster;
         last.roster_epoch = last.roster_epoch.next();
         last.builds.nodes = vec![redlatch_types::Digest::of(b"new")];
+        last.builds.services = last.builds.nodes.clone();
         let collected = backup(&folder).collect(Answers::default(), &[last], &Known::default());
         collected.expect("nothing contradicts the backup");
-        assert_eq!(drafted(&folder).roster.builds.is_empty(), !is_kept);
+        let builds = drafted(&folder).roster.builds;
+        assert_eq!((builds.nodes.len(), builds.services.len()), kept);
     }
 }
 

@@ -39,7 +39,7 @@ pub struct Changes {
     /// `redlatch propose subject enrol`: "NAME --key HEX", and for a new person also --kind human and --scope.
     #[arg(long = "person-subject", value_name = "SUBJECT", value_parser = proposal::Subject::from_words)]
     pub person_subjects: Vec<Subject>,
-    /// Whether a node or verifier with an unlisted build only raises an alarm, or refuses to permit effects.
+    /// Whether a party with an unlisted build only raises an alarm, or refuses to permit effects.
     #[arg(long, value_name = "alarm|refuse", value_parser = boot_policy, conflicts_with = "verified_boot")]
     pub boot_policy: Option<BootPolicy>,
     /// Digest of the verified-boot policy.

@@ -11,6 +11,7 @@ use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::flaw::{Addresses, Flaw};
 use redlatch_link::transport::{self, Credentials};
 use redlatch_link::{Role, setup, world};
+use redlatch_service::build_alarm::BuildAlarm;
 use redlatch_service::diagnostics::{Condition, Diagnostics, Gauge, GaugeName};
 use redlatch_service::shell::{self, HostResources, Service, Settings};
 use redlatch_service::store::DataFolder;
@@ -148,7 +149,7 @@ impl Service for BrainService {
             hint: it.hint,
         })?;
         let organism = diagnostics.readiness.condition("organism", "not asked yet");
-        let (watch, asker) = Watch::new(&client, Arc::clone(&runtime), organism);
+        let (watch, asker) = Watch::new(&client, Arc::clone(&runtime), organism, BuildAlarm::new(&diagnostics));
         let backup = Backup {
             folder: config.backup,
             condition: diagnostics.readiness.condition("backup", "not copied yet"),

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use redlatch_client::Client;
 use redlatch_link::world::{self, Monotonic};
+use redlatch_service::build_alarm::BuildAlarm;
 use redlatch_service::diagnostics::Condition;
 use tokio::sync::{mpsc, oneshot};
 
@@ -63,16 +64,30 @@ pub(super) struct Watch {
     reader: Reader,
     runtime: Arc<Runtime<Disk>>,
     condition: Condition,
+    build_alarm: BuildAlarm,
     waiting: mpsc::Receiver<Reply>,
     branches: BTreeMap<String, Branch>,
 }
 
 impl Watch {
-    pub(super) fn new(client: &Client, runtime: Arc<Runtime<Disk>>, condition: Condition) -> (Watch, Asker) {
+    pub(super) fn new(
+        client: &Client,
+        runtime: Arc<Runtime<Disk>>,
+        condition: Condition,
+        build_alarm: BuildAlarm,
+    ) -> (Watch, Asker) {
         let (asker, waiting) = mpsc::channel(WAITING_MAX);
         let client = client.with_deadline(NODES_TIMEOUT);
         (
-            Watch { client, reader: Reader::default(), runtime, condition, waiting, branches: BTreeMap::new() },
+            Watch {
+                client,
+                reader: Reader::default(),
+                runtime,
+                condition,
+                build_alarm,
+                waiting,
+                branches: BTreeMap::new(),
+            },
             Asker(asker),
         )
     }
@@ -99,6 +114,10 @@ impl Watch {
     }
 
     async fn read(&mut self) -> Result<Current, String> {
+        let client = self.client.for_call().await.map_err(|it| it.text)?;
+        if let Some(warning) = self.build_alarm.update(client.rosters().roster()) {
+            tracing::warn!("{warning}");
+        }
         let facts = self.reader.read(&self.client).await.map_err(|it| it.text)?;
         self.runtime.backend().position.store(facts.position, Ordering::Relaxed);
         let sources = facts

@@ -94,9 +94,11 @@ fn upgrade_text(upgrade: &Upgrade) -> String {
     });
     let level = format!("{} in force, {} in this tool", upgrade.feature_level, upgrade.supported_level);
     let mut lines = vec![("feature level", level)];
-    for (name, builds) in
-        [("listed for nodes", &upgrade.node_builds), ("listed for verifiers", &upgrade.verifier_builds)]
-    {
+    for (name, builds) in [
+        ("listed for nodes", &upgrade.node_builds),
+        ("listed for verifiers", &upgrade.verifier_builds),
+        ("listed for services", &upgrade.service_builds),
+    ] {
         lines.extend(builds.iter().map(|it| (name, it.clone())));
     }
     if let Some(release) = &upgrade.release {

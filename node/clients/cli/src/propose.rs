@@ -96,7 +96,7 @@ enum Kind {
     },
     /// Accept the present head of a ref that has moved without its gate. Run it in a clone.
     Adopt(Adopt),
-    /// List the builds that nodes and verifiers should run. Any other build raises an alarm.
+    /// List the builds that the parties should run. Any other build raises an alarm.
     Builds(Builds),
     /// Reopen what a stop or an act of the root has frozen.
     Reset {
@@ -442,11 +442,14 @@ struct Builds {
     release: ReleaseOptions,
     /// A build of redlatch-node to add: the executable, or its SHA-256; may be repeated. `any` removes the list.
     #[arg(long = "node", value_name = "BUILD", conflicts_with = "ReleaseOptions")]
-    #[arg(required_unless_present_any = ["verifiers", "release"])]
+    #[arg(required_unless_present_any = ["verifiers", "services", "release"])]
     nodes: Vec<propose::Build>,
     /// The same for redlatch-verifier.
     #[arg(long = "verifier", value_name = "BUILD", conflicts_with = "ReleaseOptions")]
     verifiers: Vec<propose::Build>,
+    /// The same for redlatch-runner, redlatch-brain, and redlatch as a gate or effector. These share one list.
+    #[arg(long = "service", value_name = "BUILD", conflicts_with = "ReleaseOptions")]
+    services: Vec<propose::Build>,
     /// Drop the earlier builds of each role that you name.
     #[arg(long)]
     only: bool,
@@ -459,7 +462,13 @@ impl Builds {
                 output::note(&output::lines(&release_lines(&release)));
                 propose::Builds::of_release(&release, self.only)
             }
-            None => propose::Builds { nodes: self.nodes, verifiers: self.verifiers, only: self.only },
+            None => propose::Builds {
+                nodes: self.nodes,
+                verifiers: self.verifiers,
+                services: self.services,
+                only: self.only,
+                is_release: false,
+            },
         })
     }
 }

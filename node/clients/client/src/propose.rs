@@ -314,7 +314,7 @@ async fn payload(client: &Client, change: &Change, in_force: &InForce, now: u64)
         Change::BlockRatify(it) => return swap(it, ActionPayload::BlockRatify),
         Change::BlockArchive(it) => return swap(it, ActionPayload::BlockArchive),
         Change::Effect(it) => return swap(it, ActionPayload::ExternalEffect),
-        Change::Builds(it) => it.allowed_by(&in_force.kernel)?.payload(&in_force.roster.builds)?,
+        Change::Builds(it) => it.change(client, in_force).await?,
         Change::NewQuorumKey => ActionPayload::VerifierSetChange(seats()),
         Change::ReplaceVerifier(it) => ActionPayload::VerifierSetChange(verifiers::replaced(seats(), it)?),
     };

@@ -12,6 +12,7 @@ mod review;
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_link::build_id::build_id;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::rebuild::{BuildError, Rebuild};
 use redlatch_link::world;
@@ -235,6 +236,15 @@ impl ProvenJob {
 }
 
 impl Client {
+    /// Checks that the proven boot policy lets the running build sign results. Work for a stop must not call this.
+    pub async fn check_service_build(&self) -> Result<(), Failure> {
+        if self.for_call().await?.rosters().refuses_service(build_id) {
+            return Err(Failure::new(ExitCode::Refused, "the boot policy refuses the build of this service")
+                .hint("install a listed build, or list this one: redlatch propose builds --service"));
+        }
+        Ok(())
+    }
+
     /// Records the result of a job, also through an outage. It is no failure if the journal has a result already.
     ///
     /// # Errors

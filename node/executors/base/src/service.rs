@@ -10,6 +10,7 @@ use std::time::Duration;
 use redlatch_gate::GateError;
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::world::{self, Monotonic};
+use redlatch_service::build_alarm::BuildAlarm;
 use redlatch_service::diagnostics::{self, Condition, Diagnostics, Endpoint};
 use redlatch_service::supervisor::{self, Notification};
 use redlatch_terminal::output::note;
@@ -107,6 +108,7 @@ impl ShellHandle {
             reloaded: None,
             is_signalled: false,
             fault: None,
+            build_alarm: BuildAlarm::new(&self.diagnostics),
         }
     }
 }
@@ -140,6 +142,7 @@ pub struct Rounds {
     pub is_signalled: bool,
     ready: Condition,
     fault: Option<String>,
+    build_alarm: BuildAlarm,
 }
 
 impl Rounds {
@@ -183,6 +186,9 @@ impl Rounds {
                 Err(failure) => {
                     note(&format!("redlatch: {}: keeping the previous configuration: {}", self.realm, failure.text))
                 }
+            }
+            if let Some(warning) = self.build_alarm.update(loaded.gate.roster()) {
+                note(&format!("redlatch: {warning}"));
             }
         }
         is_due

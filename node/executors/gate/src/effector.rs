@@ -212,6 +212,7 @@ async fn begin(
     state: &GateState<impl Store>,
     digest: IntentDigest,
 ) -> Result<(), GateError> {
+    gate.check_build()?;
     let intent = gate.frozen(digest).await?;
     let (origin, marker) = gate.marker_of(digest).await?;
     let key = if Bug::CallKeyShared.planted() { digest.0 } else { nonce() };

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use redlatch_link::build_id::build_id;
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::nodes::Nodes;
 use redlatch_link::transport::Dialer;
@@ -12,6 +13,7 @@ use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{NodeId, SigningKey};
 
 use crate::hold_line::HoldLine;
+use crate::refusal::Refused;
 use crate::rules::binding::GateIdentity;
 
 /// How long to follow roster changes before the gate continues with the roster that it knows.
@@ -174,8 +176,16 @@ impl Gate {
     }
 
     /// The latest roster that the gate knows.
-    pub(crate) fn roster(&self) -> &RosterV1 {
+    pub fn roster(&self) -> &RosterV1 {
         self.parts.rosters.roster()
+    }
+
+    /// Refuses to begin an effect with a build that the boot policy refuses. Outcomes and rollbacks must not call this.
+    pub(crate) fn check_build(&self) -> Result<(), Refused> {
+        match self.parts.rosters.refuses_service(build_id) {
+            true => Err(Refused::UnlistedBuild),
+            false => Ok(()),
+        }
     }
 
     pub(crate) fn notify(&self, what: &str) {

@@ -44,6 +44,11 @@ pub async fn let_through(
     pusher: PusherId,
 ) -> Result<Monotonic, GateError> {
     settle_except(gate, repository, state, Some(permit)).await?;
+    if gate.check_build().is_err() {
+        // A relay's roster can be a minute old, and a later one may list this build.
+        gate.catch_up().await?;
+        gate.check_build()?;
+    }
     let resource = permit.claim.resource_id;
     let last = state.accepted_move(&resource)?;
     check_token(last.as_ref(), &permit.accepted_move, &permit.wanted.old.0)?;
@@ -91,6 +96,7 @@ pub(crate) async fn confirm_no_stop(gate: &mut Gate, permit: &Permit, scope: &Sc
                 if !gate.follow().await? {
                     return Err(GateError::Unavailable(stale.to_string()));
                 }
+                gate.check_build()?;
             }
             Err(other) => return Err(other),
         }

@@ -136,6 +136,9 @@ refused! {
     Held "held"
         "The actuator holds this scope because of a RED."
         "Nothing lands in this scope until a reset: see redlatch red show.";
+    UnlistedBuild "build_unlisted"
+        "The boot policy refuses the build of this gate or effector."
+        "Have its operator install a listed build, or list this one: redlatch propose builds --service.";
     StaleRoster "stale_roster"
         "The nodes use a newer roster, and none of them has proven it to this gate yet."
         "Push again; the gate follows the change as soon as enough nodes have signed it.";

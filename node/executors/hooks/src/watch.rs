@@ -20,6 +20,7 @@ use redlatch_executor::service::endpoint;
 use redlatch_gate::{GateError, PendingWork, is_due, reconcile, settle_unstored};
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::world;
+use redlatch_service::build_alarm::BuildAlarm;
 use redlatch_service::diagnostics::{
     CertificateStatus, Condition, Counter, CounterName, Diagnostics, Gauge, GaugeName, Registry,
 };
@@ -68,6 +69,7 @@ struct Watch<'a> {
     metrics: Metrics,
     nodes: Condition,
     certificate: CertificateStatus,
+    build_alarm: BuildAlarm,
     /// The last reported error. A repeated error is reported only once.
     last_error: String,
 }
@@ -101,6 +103,7 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
         metrics: Metrics::new(&diagnostics.metrics),
         nodes,
         certificate,
+        build_alarm: BuildAlarm::new(&diagnostics),
         last_error: String::new(),
     };
     world::spawn(supervisor::feed_watchdog());
@@ -125,6 +128,9 @@ impl Watch<'_> {
             match self.round(is_full).await {
                 Ok(pending) => self.record_success(pending),
                 Err(error) => self.record_failure(&error),
+            }
+            if let Some(warning) = self.build_alarm.update(self.configured.gate.roster()) {
+                note(&format!("redlatch: {warning}"));
             }
             let validity = self.configured.credentials.validity();
             self.certificate.show(&validity, world::now_unix_ms());

@@ -68,6 +68,10 @@ impl Agent {
         let mission = MissionNumber(duty.mission);
         tracing::info!(mission = %mission.id(), %kind, %id, "began a duty");
         self.client.refresh_rosters().await?;
+        // A cleanup is part of a stop.
+        if kind != DutyKind::Clean {
+            self.client.check_service_build().await?;
+        }
         let (assignment, folder) = (&Arc::new(self.client.assignment(mission, id).await?), self.provider.folder());
         self.provider.enter_round(assignment);
         let served: BoxFuture<'_, _> = match kind {

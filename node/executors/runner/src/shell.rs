@@ -1,6 +1,7 @@
 //! Connects the runner to the shell that all processes share.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::agent::{Agent, Provider, ProviderSetup};
 use crate::config::RunnerConfig;
@@ -16,7 +17,8 @@ use redlatch_client::client::random;
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::flaw::{Addresses, Flaw};
 use redlatch_link::transport::Credentials;
-use redlatch_link::{Role, keys, setup};
+use redlatch_link::{Role, keys, setup, world};
+use redlatch_service::build_alarm::BuildAlarm;
 use redlatch_service::diagnostics::{Condition, Diagnostics};
 use redlatch_service::shell::{HostResources, Service, Settings};
 use redlatch_service::store::DataFolder;
@@ -24,6 +26,8 @@ use redlatch_types::records::{GenesisV1, OrganismKind};
 
 /// Most jobs at a time.
 const SLOTS_MAX: usize = 256;
+/// How often the runner compares its build with the roster.
+const BUILD_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Runs the program `redlatch-runner` with the arguments of this process.
 pub fn main() -> std::process::ExitCode {
@@ -55,7 +59,18 @@ struct Process {
     pull: Pull,
     /// What the process does between its jobs.
     upkeep: BoxFuture<'static, ()>,
+    build_watch: BoxFuture<'static, ()>,
     _data: DataFolder,
+}
+
+/// Keeps the alarm about this build up to date. Never returns.
+async fn watch_build(client: Client, alarm: BuildAlarm) {
+    loop {
+        if let Some(warning) = client.for_call().await.ok().and_then(|it| alarm.update(it.rosters().roster())) {
+            tracing::warn!("{warning}");
+        }
+        world::sleep(BUILD_INTERVAL).await;
+    }
 }
 
 impl Service for Runner {
@@ -145,6 +160,7 @@ impl Service for Runner {
         // The duties of a run follow each other.
         let slots = files.provider.as_ref().map_or(config.slots, |_| 1);
         let client = Client::of_files(config.client(), files.genesis, files.credentials).map_err(of_client)?;
+        let build_watch = Box::pin(watch_build(client.clone(), BuildAlarm::new(&diagnostics)));
         let (worker, upkeep): (Arc<dyn Worker>, BoxFuture<'_, ()>) = match files.provider {
             Some(setup) => {
                 let readiness = diagnostics.readiness.condition("provider", "not tried yet");
@@ -160,7 +176,7 @@ impl Service for Runner {
         };
         let pull = Pull::new(worker, slots, random(), &diagnostics);
         tracing::info!(slots, "running");
-        Ok(Process { pull, upkeep, _data: data })
+        Ok(Process { pull, upkeep, build_watch, _data: data })
     }
 
     async fn run(process: Process, stop: impl Future<Output = ()> + Send) -> Result<(), Failure> {
@@ -170,6 +186,7 @@ impl Service for Runner {
             () = stop => {}
             () = process.pull.run() => {}
             () = process.upkeep => {}
+            () = process.build_watch => {}
         }
         Ok(())
     }

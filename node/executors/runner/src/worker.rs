@@ -221,6 +221,7 @@ impl Worker for ClientWorker {
             let _busy = Busy(&self.busy);
             // With the roster from before a recovery the job would fail, and this runner would then skip it.
             self.client.refresh_rosters().await.map_err(|failure| failure.to_string())?;
+            self.client.check_service_build().await.map_err(|failure| failure.to_string())?;
             let result = match job {
                 Kind::Check(key) => self.check(key).await,
                 Kind::Mission(number) => self.mission(MissionNumber(number)).await,

@@ -153,13 +153,13 @@ pub struct RosterV1 {
     /// The actuator.
     #[n(4)]
     pub actuator: PinnedParty,
-    /// The builds of nodes and verifiers. Not encoded if empty.
+    /// The lists of builds. Not encoded if empty.
     #[n(5)]
     #[cbor(skip_if = "BuildsV1::is_empty")]
     pub builds: BuildsV1,
 }
 
-/// The builds that nodes and verifiers should run. Another build raises an alarm, unless the list is empty.
+/// The builds that the parties should run. Another build raises an alarm, unless the list is empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct BuildsV1 {
@@ -169,6 +169,11 @@ pub struct BuildsV1 {
     /// The same for verifiers.
     #[n(1)]
     pub verifiers: Vec<Digest>,
+    /// The same for gates, effectors, runners and brains, from [`crate::limits::SERVICE_BUILDS_LEVEL`] on. Not encoded if
+    /// empty.
+    #[n(2)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub services: Vec<Digest>,
 }
 
 impl RosterV1 {

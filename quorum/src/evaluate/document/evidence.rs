@@ -141,5 +141,5 @@ fn file(it: &ReleaseFileV1) -> Value {
 }
 
 pub(super) fn builds(it: &BuildsV1) -> Value {
-    fields!(BuildsV1 { nodes: list(text), verifiers: list(text) })(it)
+    fields!(BuildsV1 { nodes: list(text), verifiers: list(text), services: list(text) })(it)
 }

@@ -7,12 +7,13 @@
 use redlatch_types::Refusal;
 use redlatch_types::limits::{
     BRAIN_LEVEL, CALL_LEVEL, CHECK_LEVEL, CLOSING_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, FOUNDED_RULE_LEVEL, QUEUE_LEVEL,
-    RELEASE_BUILD_LEVEL, RUN_LEVEL, SCOPE_LEVEL, USAGE_LEVEL,
+    RELEASE_BUILD_LEVEL, RUN_LEVEL, SCOPE_LEVEL, SERVICE_BUILDS_LEVEL, USAGE_LEVEL,
 };
 use redlatch_types::records::{
     ActionPayload, ActorKind, AutonomyGrantV1, BlockPayload, CheckV1, ClientIdentityV1, ConstitutionV1, ContractV1,
     EvidenceActV1, EvidenceRuleV1, GateReceiptV1, GenesisV1, GrantPayload, HumanKeyV1, KeyPayload, MissionActV1,
-    MissionDecision, ProposalV1, RollbackPlan, RootActV1, RosterV1, RunActV1, RunEnd, RunnerEvidence, SubjectPayload,
+    MissionDecision, ProposalV1, RollbackPlan, RootActV1, RosterPayload, RosterV1, RunActV1, RunEnd, RunnerEvidence,
+    SubjectPayload,
 };
 
 use crate::admit::Command;
@@ -39,6 +40,9 @@ pub(super) fn check(state: &Authority, command: &Command) -> Result<(), Refusal>
         return Err(Refusal::FeatureLevel);
     }
     if level < RELEASE_BUILD_LEVEL && is_of_build_level(command) {
+        return Err(Refusal::FeatureLevel);
+    }
+    if level < SERVICE_BUILDS_LEVEL && lists_services(command) {
         return Err(Refusal::FeatureLevel);
     }
 
@@ -167,6 +171,15 @@ fn is_of_build_level(command: &Command) -> bool {
         | EvidenceActV1::Seal(..)
         | EvidenceActV1::Gate(..) => false,
     }
+}
+
+fn lists_services(command: &Command) -> bool {
+    if let Command::FreezeIntent(freeze) = command
+        && let ActionPayload::RosterChange(change) = &freeze.payload.payload
+    {
+        return matches!(&**change, RosterPayload::Builds(it) if !it.services.is_empty());
+    }
+    matches!(command, Command::RootAct(act) if !act.record().roster.builds.services.is_empty())
 }
 
 fn has_later_release(rule: Option<&EvidenceRuleV1>) -> bool {
@@ -337,6 +350,9 @@ pub(super) fn genesis_is_readable(genesis: &GenesisV1) -> bool {
     }
     let has_evidence = genesis.constitution.evidence_optional.is_some() || !genesis.roster.builds.is_empty();
     if genesis.feature_level < EVIDENCE_LEVEL && has_evidence {
+        return false;
+    }
+    if genesis.feature_level < SERVICE_BUILDS_LEVEL && !genesis.roster.builds.services.is_empty() {
         return false;
     }
     if genesis.feature_level < FOUNDED_RULE_LEVEL && genesis.kernel.evidence_rule_required {

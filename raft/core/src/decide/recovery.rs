@@ -12,7 +12,7 @@
 
 use redlatch_types::event::Event;
 use redlatch_types::in_force::NotApplied;
-use redlatch_types::limits::{EVIDENCE_LEVEL, FOUNDED_RULE_LEVEL};
+use redlatch_types::limits::{EVIDENCE_LEVEL, FOUNDED_RULE_LEVEL, SERVICE_BUILDS_LEVEL};
 use redlatch_types::records::{JournalHeadV1, KeyPayload, RecoveryV1, RootActV1, SubjectPayload};
 use redlatch_types::{GroundNumber, Refusal, Signed};
 
@@ -49,6 +49,7 @@ pub(crate) fn begin(state: &Authority, kept: JournalHeadV1, act: &Signed<RootAct
     let is_sound = (lost > 0 || recovery.last_seen == kept)
         && (knows_builds || record.roster.builds.is_empty())
         && (before.feature_level >= FOUNDED_RULE_LEVEL || !record.kernel.evidence_rule_required)
+        && (before.feature_level >= SERVICE_BUILDS_LEVEL || record.roster.builds.services.is_empty())
         && record.added_builds.is_empty()
         && record.added_policies.is_empty()
         && keeps_outbox(state, before, record, recovery)

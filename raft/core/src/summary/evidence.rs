@@ -173,7 +173,8 @@ fn measurement(it: &MeasurementV1) -> Vec<Term> {
     terms
 }
 
-pub(super) fn listed_builds(BuildsV1 { nodes, verifiers }: &BuildsV1) -> Vec<Term> {
+pub(super) fn listed_builds(BuildsV1 { nodes, verifiers, services }: &BuildsV1) -> Vec<Term> {
     let nodes = nodes.iter().map(|it| term("build of a node", it));
-    nodes.chain(verifiers.iter().map(|it| term("build of a verifier", it))).collect()
+    let verifiers = verifiers.iter().map(|it| term("build of a verifier", it));
+    nodes.chain(verifiers).chain(services.iter().map(|it| term("build of a service", it))).collect()
 }

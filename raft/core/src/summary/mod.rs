@@ -174,7 +174,15 @@ fn roster_change(change: &RosterPayload) -> String {
         }
         RosterPayload::Readmit(id, it) => format!("admit node {id} again, with the fingerprint {}", it.fingerprint()),
         RosterPayload::Builds(it) => {
-            format!("replace the lists of builds: {} for nodes, {} for verifiers", it.nodes.len(), it.verifiers.len())
+            let services = match it.services.len() {
+                0 => String::new(),
+                count => format!(", {count} for services"),
+            };
+            format!(
+                "replace the lists of builds: {} for nodes, {} for verifiers{services}",
+                it.nodes.len(),
+                it.verifiers.len()
+            )
         }
         RosterPayload::Promote(id) => format!("node {id} becomes a voter"),
         RosterPayload::Remove(id) => format!("node {id} leaves"),

@@ -5,7 +5,11 @@ use redlatch_journal::development::genesis_at;
 use super::*;
 
 fn of_nodes(builds: &[u8]) -> BuildsV1 {
-    BuildsV1 { nodes: builds.iter().map(|it| Digest([*it; 32])).collect(), verifiers: Vec::new() }
+    BuildsV1 { nodes: builds.iter().map(|it| Digest([*it; 32])).collect(), ..BuildsV1::default() }
+}
+
+fn of_services(builds: &[u8]) -> BuildsV1 {
+    BuildsV1 { services: of_nodes(builds).nodes, ..BuildsV1::default() }
 }
 
 fn listing(builds: &[u8]) -> ActionPayload {
@@ -32,28 +36,36 @@ fn persons_list_builds_and_the_quorum_keeps_its_key() {
 
 #[test]
 fn below_their_level_builds_leave_no_leaf() {
-    let mut world = World::with_proven_stop_path(EVIDENCE_LEVEL - 1);
-    for command in [
-        world.freeze_command(GOVERNOR, "governor", &world.change(listing(&[1]))),
-        sealed_root_act(&world, &root_act(&world, |it| it.roster.builds = of_nodes(&[1])), ROOT),
-    ] {
-        assert_leaves_no_leaf(&mut world, command);
+    for (level, builds) in [(EVIDENCE_LEVEL, of_nodes(&[1])), (SERVICE_BUILDS_LEVEL, of_services(&[1]))] {
+        let mut world = World::with_proven_stop_path(level - 1);
+        let change = ActionPayload::RosterChange(Box::new(RosterPayload::Builds(builds.clone())));
+        for command in [
+            world.freeze_command(GOVERNOR, "governor", &world.change(change)),
+            sealed_root_act(&world, &root_act(&world, |it| it.roster.builds = builds.clone()), ROOT),
+        ] {
+            assert_leaves_no_leaf(&mut world, command);
+        }
     }
 }
 
 #[test]
 fn a_genesis_and_a_recovery_can_list_builds_from_their_level_on() {
-    for (level, builds, is_accepted) in
-        [(EVIDENCE_LEVEL, [1, 2], true), (EVIDENCE_LEVEL, [2, 1], false), (EVIDENCE_LEVEL - 1, [1, 2], false)]
-    {
+    for (level, builds, is_accepted) in [
+        (EVIDENCE_LEVEL, of_nodes(&[1, 2]), true),
+        (EVIDENCE_LEVEL, of_nodes(&[2, 1]), false),
+        (EVIDENCE_LEVEL - 1, of_nodes(&[1, 2]), false),
+        (SERVICE_BUILDS_LEVEL, of_services(&[1, 2]), true),
+        (SERVICE_BUILDS_LEVEL, of_services(&[2, 1]), false),
+        (SERVICE_BUILDS_LEVEL - 1, of_services(&[1, 2]), false),
+    ] {
         let mut genesis = genesis_at(parties(), level);
-        genesis.roster.builds = of_nodes(&builds);
+        genesis.roster.builds = builds.clone();
         assert_eq!(World::before_genesis().apply(seal_genesis(&genesis)).reply.is_ok(), is_accepted);
 
         let mut world = World::at_level(level);
         let plain = recovery_act(&world, |_| {});
         let mut act = plain.record().clone();
-        act.roster.builds = of_nodes(&builds);
+        act.roster.builds = builds.clone();
         let act = Envelope::seal(*plain.scope(), &key(ROOT), &act).open().unwrap();
         assert_eq!(world.state.begin_history(&act).is_ok(), is_accepted, "{level} {builds:?}");
     }

@@ -11,8 +11,12 @@
     chdir: "{{ redlatch_package_folder }}"
     cmd: |
       set -e -o pipefail
-      for role in node verifier sentinel actuator; do
-          digest=$(dpkg-deb --fsys-tarfile "redlatch-$role"{{ redlatch_ending | quote }} | tar -xO ./usr/bin/redlatch-$role | sha256sum)
+      for role in node verifier sentinel actuator tool runner brain; do
+          program=redlatch-$role
+          [ $role != tool ] || program=redlatch
+          package=$program{{ redlatch_ending | quote }}
+          [[ -e $package || ! $role =~ runner|brain ]] || continue
+          digest=$(dpkg-deb --fsys-tarfile "$package" | tar -xO ./usr/bin/$program | sha256sum)
           echo "$role: '${digest::64}'"
       done
 

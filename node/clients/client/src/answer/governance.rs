@@ -58,6 +58,9 @@ pub struct Upgrade {
     pub node_builds: Vec<String>,
     /// The same for verifiers.
     pub verifier_builds: Vec<String>,
+    /// The same for gates, effectors, runners and brains.
+    #[serde(default)]
+    pub service_builds: Vec<String>,
     /// What is in the way.
     pub obstacles: Vec<String>,
     pub next: String,
@@ -76,7 +79,8 @@ pub struct ReleasedBuilds {
     /// Who has built it, for people.
     pub built_by: String,
     pub gates_not_run: Vec<String>,
-    /// For `node`, `verifier`, `sentinel` and `actuator`: the SHA-256 of the program, one for each architecture.
+    /// The SHA-256 of each program, one for each architecture: `node`, `verifier`, `sentinel`, `actuator`, and the
+    /// [services](ReleasedBuilds::SERVICES).
     pub builds: BTreeMap<String, Vec<String>>,
     /// The SHA-256 of each package, by the name of its file.
     pub packages: BTreeMap<String, String>,
@@ -85,6 +89,9 @@ pub struct ReleasedBuilds {
 }
 
 impl ReleasedBuilds {
+    /// The programs that share the roster's list for services. Gates and effectors run the tool.
+    pub const SERVICES: [&'static str; 3] = ["tool", "runner", "brain"];
+
     /// The builds for one role.
     pub fn of_role(&self, role: &str) -> &[String] {
         self.builds.get(role).map_or(&[], Vec::as_slice)

@@ -115,6 +115,7 @@ fn judge(feature_level: u64, listed: &BuildsV1, parties: Vec<PartyBuild>) -> Upg
         supported_level: SERVED_LEVEL.into(),
         node_builds: listed.nodes.iter().map(ToString::to_string).collect(),
         verifier_builds: listed.verifiers.iter().map(ToString::to_string).collect(),
+        service_builds: listed.services.iter().map(ToString::to_string).collect(),
         obstacles: troubles.chain(old).collect(),
         next,
         parties,
@@ -143,7 +144,9 @@ fn compare(mut upgrade: Upgrade, release: ReleasedBuilds) -> Upgrade {
         let step = "install nothing; take the packages from the release's folder `files`";
         found.push((format!("the package {name} is not that of the release"), step.to_owned()));
     }
-    for (role, listed) in [("node", &upgrade.node_builds), ("verifier", &upgrade.verifier_builds)] {
+    let services = ReleasedBuilds::SERVICES.into_iter().filter(|it| !release.of_role(it).is_empty());
+    let lists = [("node", &upgrade.node_builds), ("verifier", &upgrade.verifier_builds)];
+    for (role, listed) in lists.into_iter().chain(services.map(|it| (it, &upgrade.service_builds))) {
         if !listed.is_empty() && !release.of_role(role).iter().any(|it| listed.contains(it)) {
             let step = "run redlatch propose builds with the same --release, and let persons approve";
             found.push((format!("the roster does not list the released build for {role}s"), step.to_owned()));
@@ -177,7 +180,7 @@ mod tests {
                 differing_packages: Some(differing.iter().map(ToString::to_string).collect()),
                 ..ReleasedBuilds::default()
             };
-            let listed = BuildsV1 { nodes: vec![redlatch_types::Digest([listed; 32])], verifiers: Vec::new() };
+            let listed = BuildsV1 { nodes: vec![redlatch_types::Digest([listed; 32])], ..BuildsV1::default() };
             compare(judge(SERVED_LEVEL, &listed, vec![party]), release)
         };
         // A released program does not count for another role.

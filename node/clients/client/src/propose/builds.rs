@@ -1,4 +1,4 @@
-//! Proposes the builds that nodes and verifiers should run.
+//! Proposes the builds that nodes, verifiers and other services should run.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -9,11 +9,14 @@ use redlatch_link::file;
 use redlatch_link::text::pasted_id;
 use redlatch_types::Digest;
 use redlatch_types::builds::{BUILDS_MAX, BootPolicy};
-use redlatch_types::records::{ActionPayload, BuildsV1, RosterPayload, SafetyKernelV1};
+use redlatch_types::limits::SERVICE_BUILDS_LEVEL;
+use redlatch_types::records::{ActionPayload, BuildsV1, RosterPayload};
 
-use crate::answer::ReleasedBuilds;
+use crate::answer::{PartyBuild, ReleasedBuilds};
+use crate::client::Client;
 use crate::client::request::Content;
 use crate::failure::{Failure, usage};
+use crate::in_force::InForce;
 
 /// A change of the roster's lists of builds. A role without an entry keeps its list.
 #[derive(Clone, Debug, Default)]
@@ -22,8 +25,12 @@ pub struct Builds {
     pub nodes: Vec<Build>,
     /// The builds to add for verifiers.
     pub verifiers: Vec<Build>,
+    /// The builds to add for gates, effectors, runners and brains.
+    pub services: Vec<Build>,
     /// Whether they replace the earlier builds of their role.
     pub only: bool,
+    /// Whether they come from a release. Without `only`, a first list then also gets the running builds.
+    pub is_release: bool,
 }
 
 /// One entry of [`Builds`].
@@ -61,10 +68,11 @@ impl Build {
 }
 
 impl Builds {
-    /// The builds for nodes and verifiers in a release: see [`crate::release::released_builds`].
+    /// The builds in a release: see [`crate::release::released_builds`].
     pub fn of_release(release: &ReleasedBuilds, only: bool) -> Builds {
         let of = |role| Vec::from_iter(release.of_role(role).iter().filter_map(|it| it.parse().ok()).map(Build::Known));
-        Builds { nodes: of("node"), verifiers: of("verifier"), only }
+        let services = ReleasedBuilds::SERVICES.map(of).concat();
+        Builds { nodes: of("node"), verifiers: of("verifier"), services, only, is_release: true }
     }
 
     pub(super) fn content(&self) -> Content {
@@ -73,23 +81,85 @@ impl Builds {
         Content::of("propose builds")
             .texts("nodes", self.nodes.iter().map(word))
             .texts("verifiers", self.verifiers.iter().map(word))
+            .texts("services", self.services.iter().map(word))
+            .unless("release", self.is_release, "false")
             .text("only", self.only)
     }
 
-    /// Refuses `any` where it would mean the opposite.
-    pub(super) fn allowed_by(&self, kernel: &SafetyKernelV1) -> Result<&Builds, Failure> {
-        let removes_list = self.nodes.contains(&Build::Any) || self.verifiers.contains(&Build::Any);
-        if removes_list && BootPolicy::of(kernel) == BootPolicy::Refuse {
-            return Err(usage("the boot policy allows only listed builds, so it needs both lists")
+    /// The change of the roster.
+    pub(super) async fn change(&self, client: &Client, rules: &InForce) -> Result<ActionPayload, Failure> {
+        let (mut builds, listed) = (self.clone(), &rules.roster.builds);
+        if self.is_release {
+            let mut notices = Vec::new();
+            if !self.only && (listed.nodes.is_empty() || listed.verifiers.is_empty()) {
+                notices = builds.add_running(listed, &Box::pin(client.check_upgrade()).await?.parties);
+            }
+            notices.extend(builds.defer_services(rules).map(str::to_owned));
+            for text in notices {
+                client.reporter().notice(text);
+            }
+        }
+        builds.allowed_by(rules)?.payload(listed)
+    }
+
+    /// Adds the running builds of each role that has no list, because they were allowed so far. Returns notices.
+    fn add_running(&mut self, listed: &BuildsV1, parties: &[PartyBuild]) -> Vec<String> {
+        let mut notices = Vec::new();
+        for PartyBuild { party, build_id, .. } in parties {
+            let named = match party.split_once('/') {
+                Some(("node", _)) if listed.nodes.is_empty() => &mut self.nodes,
+                Some(("verifier", _)) if listed.verifiers.is_empty() => &mut self.verifiers,
+                _ => continue,
+            };
+            match build_id.parse().map(Build::Known) {
+                Ok(build) if named.contains(&build) => {}
+                Ok(build) => {
+                    named.push(build);
+                    notices.push(format!("also listing {build_id}, which {party} runs; it is not in the release"));
+                }
+                Err(_) => notices.push(format!("{party} does not report its build, which may become unlisted")),
+            }
+        }
+        notices
+    }
+
+    /// Leaves out the services if their list cannot begin yet. Returns a notice about a first list.
+    fn defer_services(&mut self, rules: &InForce) -> Option<&'static str> {
+        if rules.feature_level < SERVICE_BUILDS_LEVEL {
+            self.services.clear();
+            Some("gates, effectors, runners and brains get no list yet: repeat this after redlatch raise-level")
+        } else if self.only || !rules.roster.builds.services.is_empty() {
+            None
+        } else if BootPolicy::of(&rules.kernel) == BootPolicy::Refuse {
+            // Services do not report their builds, so a first list could refuse all running ones.
+            self.services.clear();
+            Some(
+                "gates, effectors, runners and brains get no list yet: upgrade every party, and repeat this with --only",
+            )
+        } else {
+            Some("gates, effectors, runners and brains will raise an alarm until they run this release")
+        }
+    }
+
+    /// Refuses a list that the feature level lacks, and `any` where the boot policy needs the list.
+    fn allowed_by(&self, rules: &InForce) -> Result<&Builds, Failure> {
+        if !self.services.is_empty() && rules.feature_level < SERVICE_BUILDS_LEVEL {
+            return Err(usage(&format!("a list of builds for services needs feature level {SERVICE_BUILDS_LEVEL}"))
+                .hint("upgrade every party, and run redlatch raise-level"));
+        }
+        let removes_list = [&self.nodes, &self.verifiers, &self.services].iter().any(|it| it.contains(&Build::Any));
+        if removes_list && BootPolicy::of(&rules.kernel) == BootPolicy::Refuse {
+            return Err(usage("the boot policy allows only listed builds, so it needs its lists")
                 .hint("list the build, or end that policy: redlatch root draft --boot-policy alarm"));
         }
         Ok(self)
     }
 
-    pub(super) fn payload(&self, listed: &BuildsV1) -> Result<ActionPayload, Failure> {
+    fn payload(&self, listed: &BuildsV1) -> Result<ActionPayload, Failure> {
         let next = BuildsV1 {
             nodes: self.next_list(&listed.nodes, &self.nodes)?,
             verifiers: self.next_list(&listed.verifiers, &self.verifiers)?,
+            services: self.next_list(&listed.services, &self.services)?,
         };
         if next == *listed {
             return Err(usage("the roster has these lists of builds already").hint("redlatch upgrade check shows them"));
@@ -119,12 +189,43 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_a_first_list_gets_the_running_builds() {
+        let running = |(party, byte): (&str, &str)| PartyBuild {
+            party: party.to_owned(),
+            build_id: byte.repeat(32),
+            supported_level: None,
+            note: String::new(),
+        };
+        let parties = [("node/n1", "aa"), ("node/n2", "aa"), ("node/n3", ""), ("verifier/v1", "bb")].map(running);
+        let mut builds = Builds::default();
+        let notices = builds.add_running(&BuildsV1 { verifiers: vec![Digest::ZERO], ..BuildsV1::default() }, &parties);
+        assert_eq!(builds.nodes, [Build::Known(Digest([0xaa; 32]))]);
+        assert!(builds.verifiers.is_empty() && notices.len() == 2, "{notices:?}");
+    }
+
+    #[test]
+    fn a_first_list_of_services_needs_its_level_and_refuses_no_build_unasked() {
+        let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
+        for (level, policy, only, kept) in [
+            (9, BootPolicy::Alarm, true, 0),
+            (10, BootPolicy::Alarm, false, 1),
+            (10, BootPolicy::Refuse, false, 0),
+            (10, BootPolicy::Refuse, true, 1),
+        ] {
+            (rules.feature_level, rules.kernel.verified_boot_policy_digest) = (level, policy.digest());
+            let mut builds = Builds { services: vec![Build::Known(Digest::ZERO)], only, ..Builds::default() };
+            builds.defer_services(&rules);
+            assert_eq!(builds.services.len(), kept);
+        }
+    }
+
+    #[test]
     fn adds_to_replaces_or_removes_only_the_list_of_the_named_role() {
         let (old, new) = (Digest([0xbb; 32]), Digest([0xaa; 32]));
-        let lists = |nodes| BuildsV1 { nodes, verifiers: vec![old] };
+        let lists = |nodes| BuildsV1 { nodes, verifiers: vec![old], services: vec![old] };
         let propose = |words: &str, only| {
             let nodes = words.split(' ').map(|it| it.parse().unwrap()).collect();
-            let builds = Builds { nodes, verifiers: Vec::new(), only };
+            let builds = Builds { nodes, only, ..Builds::default() };
             builds.payload(&lists(vec![old])).map_err(|it| it.to_string())
         };
         let twice = format!("{new} {}", "AA".repeat(32));

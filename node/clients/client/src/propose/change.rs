@@ -100,7 +100,7 @@ pub enum Change {
     NewQuorumKey,
     /// Replace a verifier. The four verifiers then create a new key.
     ReplaceVerifier(Replace),
-    /// Change the lists of builds of nodes and verifiers.
+    /// Change the lists of builds.
     Builds(Builds),
 }
 

@@ -68,12 +68,13 @@ fn builds(files: &Path, manifest: &ReleaseManifest) -> Result<BTreeMap<String, V
         return Err(usage(&format!("this is a release of {}, and not of {PRODUCT}", manifest.name)));
     }
     let mut builds = BTreeMap::<String, Vec<String>>::new();
-    for role in ROLES {
-        let (program, found) = (format!("{PRODUCT}-{role}"), builds.entry(role.to_owned()).or_default());
+    for role in ROLES.into_iter().chain(ReleasedBuilds::SERVICES) {
+        let program = if role == "tool" { PRODUCT.to_owned() } else { format!("{PRODUCT}-{role}") };
+        let found = builds.entry(role.to_owned()).or_default();
         for package in packages_of(manifest).filter(|it| it.name.starts_with(&format!("{program}_"))) {
             found.push(build_in(files, package, &program)?.to_string());
         }
-        if found.is_empty() {
+        if found.is_empty() && ROLES.contains(&role) {
             return Err(
                 usage(&format!("the release has no package {program}")).hint("release all files of make package")
             );

@@ -38,6 +38,7 @@ impl Agent {
     pub(super) async fn serve_evidence(&self, job: &[u8]) -> Result<(), Failure> {
         self.provider.check_reviewer()?;
         self.client.refresh_rosters().await?;
+        self.client.check_service_build().await?;
         let act = match EvidenceJob::from_canonical(job) {
             Ok(EvidenceJob::Seal(intent)) => Box::pin(self.seal_verdict(intent)).await?,
             Ok(EvidenceJob::Reveal(intent)) => Box::pin(self.reveal_verdict(intent)).await?,

@@ -447,7 +447,7 @@ structs! {
     ManifestV1 {
         terms, version, commit, artifacts, sbom, provenance, rollback_plan, definition_digest, created_at
     }
-    BuildsV1 { nodes, verifiers }
+    BuildsV1 { nodes, verifiers, services }
     Mandate { scopes, verbs, rollback_candidate_plan_digest }
     Origination { subject_id, event_id, payload_digest, expires_at, envelope, payload }
     Ground { number, scopes, cause }

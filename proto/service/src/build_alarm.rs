@@ -1,0 +1,26 @@
+//! The alarm of a gate, effector, runner or brain whose own build is not in the roster's list.
+
+use redlatch_base::build_id::build_id;
+use redlatch_types::records::RosterV1;
+
+use crate::diagnostics::{Diagnostics, Gauge, GaugeName};
+
+const UNLISTED: GaugeName = GaugeName::new("redlatch_builds_unlisted_count");
+
+/// Shows an unlisted build in the metrics of its service.
+pub struct BuildAlarm(Gauge);
+
+impl BuildAlarm {
+    /// An alarm that is off.
+    pub fn new(diagnostics: &Diagnostics) -> BuildAlarm {
+        BuildAlarm(diagnostics.metrics.gauge(UNLISTED, "Parties whose build is not in its list.", &[]))
+    }
+
+    /// Compares the running build with a proven roster. Returns a warning for the log when the alarm begins.
+    pub fn update(&self, roster: &RosterV1) -> Option<String> {
+        let (was_unlisted, is_unlisted) = (self.0.value() > 0, roster.builds.lacks_service(build_id));
+        self.0.set(usize::from(is_unlisted));
+        let remedy = "install a listed build, or run redlatch propose builds --service";
+        (is_unlisted && !was_unlisted).then(|| format!("UNLISTED BUILD: {remedy} {}", build_id()))
+    }
+}
