@@ -95,6 +95,9 @@ refused 'cannot unseal' enrol node
 echo "tpm: they open neither after a changed measurement nor with another TPM"
 
 boot chip kernel-1
+cp -p sentinel.plain/signing.key node/keys/log.key
+refused 'another secret' key unseal node
+rm node/keys/log.key
 passes key unseal node
 passes diff -r node.plain node/keys
 [ ! -e units/redlatch-node.service.d/sealed.conf ] || fail "the drop-in stays"

@@ -108,9 +108,10 @@ pub fn seal(request: &Seal) -> Result<Vec<PathBuf>, Failure> {
 /// Stores the keys as plain files again, and returns their paths. Needs no TPM for a plain file that exists.
 ///
 /// # Errors
-/// [`Failure`] if a key does not open. All sealed files then stay.
+/// [`Failure`] if a key does not open, or its two forms differ. All sealed files then stay.
 pub fn unseal(place: &Place) -> Result<Vec<PathBuf>, Failure> {
     let Secrets { files, drop_in } = place.secrets()?;
+    files.iter().filter(|(_, plain)| sealed::opens(plain)).try_for_each(|(_, plain)| sealed::compare(plain))?;
     for (_, plain) in &files {
         file::replace_file(plain, &file::read_private(plain)?, Access::Private)?;
     }

@@ -32,6 +32,11 @@ pub(super) fn open(sealed: &Path) -> Result<Zeroizing<Vec<u8>>, FileError> {
     opened.map(|it| Zeroizing::new(it.stdout)).map_err(FileError::io(UNSEAL, sealed))
 }
 
+/// Whether the sealed form of a file opens now.
+pub fn opens(plain: &Path) -> bool {
+    open(&path_of(plain)).is_ok()
+}
+
 /// Compares the two forms of a file, if both exist. A service then gets the sealed one, and a command reads the plain one.
 ///
 /// # Errors
@@ -39,7 +44,9 @@ pub(super) fn open(sealed: &Path) -> Result<Zeroizing<Vec<u8>>, FileError> {
 pub fn compare(plain: &Path) -> Result<(), FileError> {
     let sealed = path_of(plain);
     if plain.exists() && sealed.exists() && open(&sealed)? != super::read_private(plain)? {
-        let why = io::Error::other("the service gets another secret from the sealed file: run `redlatch key seal`");
+        let why = io::Error::other(
+            "the service gets another secret from the sealed file: remove this file, or use it with `redlatch key seal`",
+        );
         return Err(FileError::io("use", plain)(why));
     }
     Ok(())
