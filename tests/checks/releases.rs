@@ -214,7 +214,7 @@ fn silence_is_no_approval_and_a_red_ends_the_wait(product: &Product) {
     let (organism, clone) = (&product.organism, &product.clone);
     let mut release = product.confirmed("m3", "1.0");
     release.wait_for("waiting for the review");
-    clone.run("release new 1.0 --wait 0").assert_exit(UNAVAILABLE, &["waiting for the review"]);
+    clone.run("release new 1.0 --wait 0").assert_exit(UNAVAILABLE, &["waiting for the review", "mission show m3"]);
     clone.run("release new 1.1").assert_exit(REFUSED, &["m3 still releases"]);
     clone.run("effect call app").assert_exit(2, &["only redlatch release new"]);
     assert_eq!(product.results("m3"), "passed passed not_run not_run");

@@ -624,7 +624,8 @@ async fn watch(processes: &mut [Process]) -> bool {
             for process in processes.iter_mut() {
                 match process.child.newly_ended() {
                     Some(how) => {
-                        output::note(&format!("{} stopped ({how}); the others continue", process.name));
+                        let next = "To start it again, press Ctrl-C and repeat this command";
+                        output::note(&format!("{} stopped ({how}); the others continue. {next}", process.name));
                     }
                     None => running += usize::from(process.child.ended().is_none()),
                 }

@@ -48,7 +48,8 @@ pub fn node(
     check_old_store(&node.data, recovery.kept.size, reporter)?;
     check_inputs(node, backup, &act)?;
     reporter.notice(format!(
-        "act {} begins history {} after {} leaves. The journal in {} is moved aside. Every node host must do the same",
+        "act {} begins history {} after {} leaves. The journal in {} is moved aside. \
+         Restore every node that lacks this history, and no other",
         act.record().number,
         recovery.history,
         recovery.kept.size,

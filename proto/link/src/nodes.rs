@@ -172,7 +172,7 @@ impl ProcessError for CallError {
             }
             CallError::Denied(_) => "use a certificate of this organism whose role may do this",
             CallError::NotTrusted(reason) => return reason.hint(),
-            CallError::NotYet(_) => "a majority of the nodes has to cosign first; ask again",
+            CallError::NotYet(_) => "nodes and verifiers must cosign first; ask again, or see redlatch status",
             _ => return None,
         };
         Some(hint.to_owned())

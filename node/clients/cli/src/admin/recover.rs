@@ -59,7 +59,8 @@ pub(crate) async fn restore(arguments: &Restore, common: &Common) -> Done {
         (None, None) => {
             let text = "no act of the root: it says which leaves stay, and what was revoked";
             return Err(Failure::new(ExitCode::Usage, text).hint(
-                "make one: redlatch recover collect BACKUP, then redlatch recover draft and redlatch root sign",
+                "make one: redlatch recover collect BACKUP, then redlatch recover draft and redlatch root sign. \
+                 A development organism needs only --dir DIR",
             ));
         }
     };

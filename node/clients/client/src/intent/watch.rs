@@ -435,7 +435,7 @@ fn not_in_time(intent: IntentDigest, cause: Option<Cause>) -> Failure {
     let reason = Text::lossy(reason.trim_end());
     let text = format!("intent {intent} did not take effect in time{reason}");
     Failure::new(ExitCode::Unavailable, text)
-        .hint(format!("it may still do so: check with redlatch intent show {intent}"))
+        .hint(format!("it may still do so: check with redlatch status and redlatch intent show {intent}"))
 }
 
 /// The refusal that corresponds to an abort reason.

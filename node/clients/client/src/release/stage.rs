@@ -136,7 +136,11 @@ fn of_results(candidate: &Candidate) -> Option<Stage> {
             terms.required().count(),
             join(&terms.runners)
         )),
-        Missing::ReviewNotRun => Stage::Waiting(format!("waiting for the review by {}", join(&terms.reviewers))),
+        Missing::ReviewNotRun => Stage::Waiting(format!(
+            "waiting for the review by {}; to see failed tries: redlatch mission show {}",
+            join(&terms.reviewers),
+            candidate.mission.id()
+        )),
         failed => Stage::Failed(failed.to_string()),
     })
 }
