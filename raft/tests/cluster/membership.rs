@@ -122,17 +122,15 @@ fn a_learner_answers_a_candidate_only_if_a_leader_has_reached_it_since_its_start
         let (mut cluster, mut persons) = (Cluster::start().await, Persons::new());
         add_learner(&mut cluster, &mut persons, 4).await;
         cluster.wait_until_equal_among(&[1, 2, 3, 4]).await;
-        cluster.power_loss(2).await;
-        cluster.power_loss(3).await;
-        // After a restart, node 1 cannot lead alone.
-        cluster.power_loss(1).await;
-        cluster.boot(1);
-        cluster.node(1).await;
-        assert_eq!(cluster.vote_as(1, 4).await, None);
+        let leader = cluster.leader().await;
+        let candidate = 1 + leader % 3;
+        cluster.power_loss(leader).await;
+        cluster.power_loss(6 - leader - candidate).await;
+        assert_eq!(cluster.vote_as(candidate, 4).await, None);
         cluster.power_loss(4).await;
         cluster.boot(4);
         until_standing(&cluster, 4, Standing::Learner).await;
-        assert_eq!(cluster.vote_as(1, 4).await, Some(tonic::Code::FailedPrecondition));
+        assert_eq!(cluster.vote_as(candidate, 4).await, Some(tonic::Code::FailedPrecondition));
     });
 }
 
