@@ -122,7 +122,8 @@ fn check_can_promote(node: &RosterNode) -> Result<(), Failure> {
     if node.seat == Seat::Learner {
         return Ok(());
     }
-    Err(Failure::new(ExitCode::Usage, format!("{} is already a voter", node.name)))
+    Err(Failure::new(ExitCode::Usage, format!("{} is already a voter", node.name))
+        .hint(format!("if it is in quarantine, first run redlatch node rejoin {}", node.name)))
 }
 
 /// Asks the node whether it has the current journal. After its promotion it counts for the majority, so until it has
@@ -193,13 +194,16 @@ pub async fn await_rejoin(client: &Client, name: &str, wait: Duration) -> Result
         if until.since(Monotonic::now()).is_zero() {
             if has_ended_quarantine {
                 let text = format!("{name} was told to leave its quarantine, and has not rejoined yet");
-                return Err(
-                    Failure::new(ExitCode::Unavailable, text).hint("do what its log says, then run this command again")
-                );
+                return Err(Failure::new(ExitCode::Unavailable, text).hint(
+                    "do what its log says, then run this command again; if the organism was ever recovered, \
+                     an emptied node needs a restore: docs/operate/recovery.md",
+                ));
             }
-            let text = format!("{name} has not rejoined yet: the roster still lists it as a voter");
+            let state = if shown.is_ok() { ", and it runs without a quarantine" } else { "" };
+            let text = format!("{name} has not rejoined yet: the roster still lists it as a voter{state}");
             return Err(Failure::new(ExitCode::Unavailable, text).hint(
-                "start it once with `--set rejoin=true` (a service: docs/runbook/lost-node.md), then run this command again",
+                "if it has lost data, start it once with `--set rejoin=true` (a service: docs/runbook/lost-node.md), \
+                 then run this command again",
             ));
         }
         world::sleep(POLL_INTERVAL).await;
