@@ -68,8 +68,8 @@ impl Agent {
         let mission = MissionNumber(duty.mission);
         tracing::info!(mission = %mission.id(), %kind, %id, "began a duty");
         self.client.refresh_rosters().await?;
-        // A cleanup is part of a stop.
-        if kind != DutyKind::Clean {
+        // A cleanup is part of a stop. `execute` checks the build later, because any build may end a lost run.
+        if !matches!(kind, DutyKind::Clean | DutyKind::Execute) {
             self.client.check_service_build().await?;
         }
         let (assignment, folder) = (&Arc::new(self.client.assignment(mission, id).await?), self.provider.folder());
