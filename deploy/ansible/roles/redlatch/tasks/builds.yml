@@ -14,7 +14,7 @@
       for role in node verifier sentinel actuator tool runner brain; do
           program=redlatch-$role
           [ $role != tool ] || program=redlatch
-          package=$program{{ redlatch_ending | quote }}
+          package="$program"{{ redlatch_ending | quote }}
           [[ -e $package || ! $role =~ runner|brain ]] || continue
           digest=$(dpkg-deb --fsys-tarfile "$package" | tar -xO ./usr/bin/$program | sha256sum)
           echo "$role: '${digest::64}'"
