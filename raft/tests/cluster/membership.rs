@@ -124,8 +124,7 @@ fn a_learner_answers_a_candidate_only_if_a_leader_has_reached_it_since_its_start
         cluster.wait_until_equal_among(&[1, 2, 3, 4]).await;
         let leader = cluster.leader().await;
         let candidate = 1 + leader % 3;
-        cluster.power_loss(leader).await;
-        cluster.power_loss(6 - leader - candidate).await;
+        cluster.cut_link(leader, 4);
         assert_eq!(cluster.vote_as(candidate, 4).await, None);
         cluster.power_loss(4).await;
         cluster.boot(4);

@@ -413,9 +413,13 @@ impl Cluster {
     /// Cuts all links of the node.
     pub(crate) fn isolate(&self, id: u64) {
         for other in self.handles.keys().filter(|other| **other != id) {
-            NetSim::current().clog_link(self.handles[&id].id(), self.handles[other].id());
-            NetSim::current().clog_link(self.handles[other].id(), self.handles[&id].id());
+            self.cut_link(id, *other);
         }
+    }
+
+    pub(crate) fn cut_link(&self, one: u64, other: u64) {
+        NetSim::current().clog_link(self.handles[&one].id(), self.handles[&other].id());
+        NetSim::current().clog_link(self.handles[&other].id(), self.handles[&one].id());
     }
 
     /// Restores every link.
