@@ -25,6 +25,19 @@ contents() {
          END { for (folder in names) print names[folder] "\t" folder }' <<< "$paths"
 }
 
+# relocate OLD NEW: makes cargo watch the files of the new clone. Its lists of sources have an absolute path for each file
+# outside a package, after four bytes with the length. The time of a list is the time of its build.
+relocate() {
+    local list
+    find "$CARGO_TARGET_DIR" -path '*/.fingerprint/redlatch*/dep-*' ! -name '*.new' | while read -r list; do
+        OLD="$1/" NEW="$2/" perl -0777 -pe \
+            's/(....)\Q$ENV{OLD}\E/pack("V", unpack("V", $1) - length($ENV{OLD}) + length($ENV{NEW})) . $ENV{NEW}/gse' \
+            "$list" > "$list.new"
+        touch --reference="$list" "$list.new"
+        mv "$list.new" "$list"
+    done
+}
+
 case "${1:-}" in
     record)
         files="$(contents)"
@@ -38,6 +51,9 @@ case "${1:-}" in
         fi
         contents | awk -F '\t' 'NR == FNR { time[$2, $3] = "@" $1; next } { print (($1, $2) in time ? time[$1, $2] : "now") "\t" $2 }' "$stored" - |
             while IFS=$'\t' read -r time path; do touch --date="$time" "$path"; done
+        # After an interruption, no checkout may use the builds.
+        echo none > "$owner"
+        relocate "$(head -n 1 "$stored")" "$(pwd -P)"
         pwd -P > "$owner"
         ;;
     *)

@@ -73,6 +73,26 @@ fn only_an_unchanged_file_of_the_last_build_gets_its_earlier_time() {
 }
 
 #[test]
+fn cargo_reuses_a_build_in_another_clone_and_watches_the_files_of_that_clone() {
+    let story = r#"
+        git init -q one && cd one && mkdir -p crate/src && echo first >outside
+        printf '[package]\nname = "redlatch-a"\nedition = "2024"\n[workspace]\n' >crate/Cargo.toml
+        echo 'pub const A: &str = include_str!("../../outside");' >crate/src/lib.rs
+        is_fresh() { (cd crate && cargo check --offline --message-format json | grep -o '"fresh":[a-z]*'); }
+        touch --date=@1000000000 outside crate/src/lib.rs
+        "$0/own-builds.sh" "$(pwd -P)"; is_fresh; "$0/file-times.sh" record
+        cp -r . ../another && cd ../another
+        "$0/file-times.sh" restore; "$0/own-builds.sh" "$(pwd -P)"; is_fresh
+        touch --date=tomorrow outside; is_fresh"#;
+    let place = tempfile::tempdir().expect("a folder");
+    let mut shell = Command::new("bash");
+    shell.args(["-ec", story]).arg(redlatch_tests::repository().join("deploy")).current_dir(place.path());
+    let output = shell.env("CARGO_TARGET_DIR", place.path().join("target")).output().expect("bash starts");
+    let answers = String::from_utf8_lossy(&output.stdout).replace("\"fresh\":", "");
+    assert_eq!(answers, "false\ntrue\nfalse\n", "{output:?}");
+}
+
+#[test]
 fn another_checkout_builds_the_crates_of_this_repository_again() {
     let target = tempfile::tempdir().expect("a folder");
     let crates = ["redlatch-node-0a", "tokio-0b"];
