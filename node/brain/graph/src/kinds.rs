@@ -13,10 +13,16 @@ pub enum Language {
     Go,
     /// JavaScript and TypeScript.
     Script,
-    /// Java.
+    /// Java and Kotlin.
     Java,
-    /// C.
+    /// C and C++.
     C,
+    /// C#.
+    CSharp,
+    /// Ruby.
+    Ruby,
+    /// PHP.
+    Php,
 }
 
 impl Language {
@@ -27,8 +33,14 @@ impl Language {
             "py" | "pyi" => Language::Python,
             "go" => Language::Go,
             "js" | "jsx" | "mjs" | "cjs" | "ts" | "tsx" | "mts" | "cts" => Language::Script,
-            "java" => Language::Java,
-            "c" | "h" => Language::C,
+            "java" | "kt" => Language::Java,
+            // Gradle's scripts are configuration: no reference shows what they affect.
+            "kts" if !path.ends_with(".gradle.kts") => Language::Java,
+            "c" | "h" | "cc" | "cpp" | "cxx" | "hh" | "hpp" | "hxx" | "inl" | "ipp" | "tpp" => Language::C,
+            "cs" => Language::CSharp,
+            "rb" | "rake" | "ru" => Language::Ruby,
+            "" if file_name(path) == "Rakefile" => Language::Ruby,
+            "php" | "phtml" => Language::Php,
             _ => return None,
         })
     }
@@ -55,15 +67,39 @@ pub enum Role {
     Generated,
 }
 
-/// Source files of which the brain reads only the words.
-const UNPARSED_CODE: [&str; 19] = [
-    "cc", "cpp", "cxx", "hpp", "cs", "rb", "php", "kt", "swift", "scala", "vue", "svelte", "ex", "erl", "hs", "ml",
-    "lua", "zig", "dart",
-];
+/// The language of a source file of which the brain reads only the words.
+pub fn unparsed_language(path: &str) -> Option<&'static str> {
+    Some(match extension(path).as_str() {
+        "clj" | "cljs" | "cljc" => "Clojure",
+        "cu" | "cuh" => "CUDA",
+        "dart" => "Dart",
+        "erl" | "hrl" => "Erlang",
+        "ex" | "exs" => "Elixir",
+        "fs" => "F#",
+        "groovy" => "Groovy",
+        "hs" => "Haskell",
+        "jl" => "Julia",
+        "lua" => "Lua",
+        "m" | "mm" => "Objective-C",
+        "ml" | "mli" => "OCaml",
+        "pl" | "pm" => "Perl",
+        "r" => "R",
+        "scala" => "Scala",
+        "sh" | "bash" | "zsh" => SHELL,
+        "svelte" => "Svelte",
+        "swift" => "Swift",
+        "vb" => "Visual Basic",
+        "vue" => "Vue",
+        "zig" => "Zig",
+        _ => return None,
+    })
+}
+
+const SHELL: &str = "shell";
 const DOCUMENTS: [&str; 12] =
     ["md", "markdown", "mdx", "rst", "adoc", "pdf", "docx", "xlsx", "pptx", "odt", "ods", "odp"];
 const TEST_FOLDERS: [&str; 6] = ["test", "tests", "__tests__", "spec", "testdata", "e2e"];
-const TEST_ENDINGS: [&str; 7] = ["_test", "_tests", ".test", ".spec", "Test", "Tests", "_spec"];
+const TEST_ENDINGS: [&str; 9] = ["_test", "-test", "_unittest", "_tests", ".test", ".spec", "Test", "Tests", "_spec"];
 
 impl Role {
     /// The role of a path. `reason` is that of the file's extraction.
@@ -77,14 +113,22 @@ impl Role {
             Role::Generated
         } else if DOCUMENTS.contains(&extension.as_str()) {
             Role::Document
-        } else if Language::of(path).is_none() && !UNPARSED_CODE.contains(&extension.as_str()) {
+        } else if Language::of(path).is_none() && unparsed_language(path).is_none_or(|it| it == SHELL) {
             Role::Other
-        } else if has_folder(&TEST_FOLDERS) || matches!(stem, "test" | "tests") || tested_stem(path) != stem {
+        } else if folder(path).split('/').any(is_test_folder)
+            || matches!(stem, "test" | "tests")
+            || tested_stem(path) != stem
+        {
             Role::Test
         } else {
             Role::Code
         }
     }
+}
+
+/// C# has folders such as `Shop.Tests`, and Kotlin has `jvmTest`.
+fn is_test_folder(name: &str) -> bool {
+    TEST_FOLDERS.contains(&name) || name.ends_with("Tests") || name.ends_with("Test")
 }
 
 /// The folder of a path. It is empty at the top.
@@ -137,6 +181,11 @@ mod tests {
         for path in ["tests/a.rs", "src/tests.rs", "a_test.go", "test_a.py", "a.spec.ts", "ATest.java"] {
             assert_eq!(Role::of(path, ""), Role::Test, "{path}");
         }
+        for path in ["Shop.Tests/A.cs", "src/jvmTest/A.kt", "a_spec.rb", "a_unittest.cc", "a-test.cpp", "ATest.php"] {
+            assert_eq!(Role::of(path, ""), Role::Test, "{path}");
+        }
+        assert_eq!(["Rakefile", "a.swift"].map(|it| Role::of(it, "")), [Role::Code; 2]);
+        assert_eq!(["Gemfile", "build.gradle.kts", "a.sh"].map(|it| Role::of(it, "")), [Role::Other; 3]);
         assert_eq!(Role::of("src/LATEST.RS", ""), Role::Code);
         assert_eq!(Role::of("vendor/a.go", ""), Role::Generated);
         assert_eq!(Role::of("tests/README.md", ""), Role::Document);
