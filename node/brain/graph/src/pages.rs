@@ -16,7 +16,7 @@ use sha2::{Digest as _, Sha256};
 use crate::error::Error;
 
 /// Change the number with any rule that changes a snapshot. Old snapshots are then built again.
-const MAGIC: &[u8; 16] = b"redlatch-brain-2";
+const MAGIC: &[u8; 16] = b"redlatch-brain-3";
 const HEADER_BYTES: usize = MAGIC.len() + 8 + 32;
 const ENTRY_BYTES: usize = 8 + 32;
 

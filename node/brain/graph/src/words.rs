@@ -1,6 +1,7 @@
 //! Turns text into the terms of the word index.
 //!
-//! `readFiles` and `read_files` both give the stems `read` and `file`, and the compound `readfiles`.
+//! `readFiles` and `read_files` both give the stems `read` and `file`, and the compound `readfiles`. Text without
+//! blanks between its words gives each pair of neighbouring letters, which needs no dictionary.
 
 use rust_stemmers::{Algorithm, Stemmer};
 use rustc_hash::FxHashMap;
@@ -12,8 +13,34 @@ const KNOWN_WORDS_MAX: usize = 200_000;
 
 /// The words of a text, with their underscores and their letter case.
 pub fn identifiers(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|it: char| !(it.is_alphanumeric() || it == '_'))
-        .filter(|it| !it.is_empty() && it.len() <= WORD_BYTES_MAX)
+    text.split(|it: char| !(it.is_alphanumeric() || it == '_' || is_thai_mark(it)))
+        .flat_map(pieces)
+        .filter(|it| it.len() <= WORD_BYTES_MAX)
+}
+
+/// Cuts a long sentence without blanks. The pieces overlap by one letter, so that no pair is lost.
+fn pieces(mut rest: &str) -> impl Iterator<Item = &str> {
+    std::iter::from_fn(move || {
+        let piece = match rest.len() {
+            0 => return None,
+            1..=WORD_BYTES_MAX => return Some(std::mem::take(&mut rest)),
+            _ if rest.starts_with(is_unspaced) => runs(&rest[..rest.floor_char_boundary(WORD_BYTES_MAX)]).next()?,
+            _ => runs(rest).next()?,
+        };
+        let goes_on = rest[piece.len()..].starts_with(is_unspaced);
+        rest = &rest[piece.strip_suffix(is_unspaced).filter(|_| goes_on).unwrap_or(piece).len()..];
+        Some(piece)
+    })
+}
+
+/// Splits a word where a script without blanks begins or ends, as around a name in a Chinese sentence.
+pub(crate) fn runs(mut rest: &str) -> impl Iterator<Item = &str> {
+    std::iter::from_fn(move || {
+        let first = is_unspaced(rest.chars().next()?);
+        let (run, after) = rest.split_at(rest.find(|it| is_unspaced(it) != first).unwrap_or(rest.len()));
+        rest = after;
+        Some(run)
+    })
 }
 
 /// The terms of a text, in order and with repeats.
@@ -59,16 +86,29 @@ fn parts(name: &str) -> Vec<&str> {
     parts
 }
 
-/// Chinese and Japanese have no blanks between words.
-fn is_unspaced(letter: char) -> bool {
-    matches!(letter, '\u{3040}'..='\u{30ff}' | '\u{3400}'..='\u{9fff}')
+/// Chinese, Japanese and Thai have no blanks between words, and Korean has none before its particles.
+pub(crate) fn is_unspaced(letter: char) -> bool {
+    let is_han = matches!(letter, '\u{3005}'..='\u{3007}' | '\u{3400}'..='\u{9fff}' | '\u{20000}'..='\u{3ffff}');
+    let is_kana = matches!(letter, '\u{3040}'..='\u{30ff}' | '\u{ff66}'..='\u{ff9f}');
+    is_han || is_kana || matches!(letter, '\u{e01}'..='\u{e4e}' | '\u{ac00}'..='\u{d7a3}')
+}
+
+/// These marks are inside words, but Unicode does not count them as letters.
+fn is_thai_mark(letter: char) -> bool {
+    matches!(letter, '\u{e47}'..='\u{e4e}')
 }
 
 fn split(word: &str) -> Vec<String> {
-    if !word.is_ascii() && word.chars().any(is_unspaced) {
-        let letters: Vec<char> = word.to_lowercase().chars().collect();
-        return letters.windows(2).map(String::from_iter).collect();
-    }
+    runs(word).flat_map(|it| if it.starts_with(is_unspaced) { pairs(it) } else { stems(it) }).collect()
+}
+
+/// A single letter is its own term.
+fn pairs(run: &str) -> Vec<String> {
+    let letters: Vec<char> = run.chars().collect();
+    letters.windows(letters.len().clamp(1, 2)).map(String::from_iter).collect()
+}
+
+fn stems(word: &str) -> Vec<String> {
     let stemmer = Stemmer::create(Algorithm::English);
     let parts = parts(word);
     let words = parts.iter().filter(|it| it.len() > 1);
@@ -126,6 +166,19 @@ mod tests {
     #[test]
     fn finds_words_in_text_without_blanks() {
         assert!(terms("打开配置文件").contains(&"配置".to_owned()));
+        assert_eq!(terms("先调用readFiles吧"), ["先调", "调用", "read", "file", "readfil", "吧"]);
+        assert_eq!(terms("파일을 ไฟล์"), ["파일", "일을", "ไฟ", "ฟล", "ล์"]);
+    }
+
+    #[test]
+    fn a_long_sentence_keeps_every_pair_once_and_no_digest() {
+        let text = "连接中断以后客户端会自动重新上传𠮷接続が切れた場合は自動的に再試行します".repeat(2);
+        for (start, _) in text.char_indices() {
+            let sentence = &text[start..];
+            assert_eq!(terms(sentence), pairs(sentence));
+            let mixed = format!("{}{sentence}file{sentence}", "a".repeat(WORD_BYTES_MAX + 1));
+            assert_eq!(terms(&mixed), [pairs(sentence), terms("file"), pairs(sentence)].concat());
+        }
     }
 
     #[test]
