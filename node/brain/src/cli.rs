@@ -11,6 +11,7 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand};
 use redlatch_brain_graph::Repository;
 use redlatch_brain_memory::Organism;
+use redlatch_brain_model::garden::Survey;
 use redlatch_brain_model::{Answer, Context, Impact, Limit, LimitKind, North, Request, Seek};
 use redlatch_client::{Client, Failure, environment, escape};
 use redlatch_link::exit::ExitCode::{Error, Usage};
@@ -114,6 +115,8 @@ enum Command {
     Documents(analysis::Documents),
     /// Suggest blocks, and show the drift of ratified blocks.
     Blocks(analysis::Blocks),
+    /// Count stale notes, broken citations and the drift of blocks.
+    Garden,
     /// Measure the answers against the history of a clone.
     Bench(analysis::Bench),
     /// Read one request as JSON from standard input.
@@ -155,6 +158,7 @@ fn run(source: &Source, common: &Common, command: Command) -> Done {
         Command::Records(records) => records.request()?,
         Command::Documents(documents) => documents.request(),
         Command::Blocks(blocks) => blocks.request(),
+        Command::Garden => Request::Garden(Survey {}),
         Command::Ask => read_request()?,
         Command::Ingest { all } => {
             let parsers = parsers();

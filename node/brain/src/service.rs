@@ -12,6 +12,8 @@
 mod backend;
 #[cfg(not(madsim))]
 pub mod config;
+#[cfg(not(madsim))]
+mod gardener;
 mod health;
 #[cfg(not(madsim))]
 mod listener;

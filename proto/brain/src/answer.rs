@@ -52,6 +52,9 @@ pub struct Answer {
     /// What the check of documents has found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub truth: Option<crate::report::Truth>,
+    /// How much has gone stale.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub garden: Option<crate::garden::Garden>,
     /// Suggested blocks and drift.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub xray: Option<crate::report::Xray>,

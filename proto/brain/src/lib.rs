@@ -12,6 +12,7 @@
 mod anchor;
 mod answer;
 mod extraction;
+pub mod garden;
 pub mod record;
 pub mod report;
 mod request;

@@ -19,6 +19,10 @@ pub enum Request {
     Documents(crate::report::Documents),
     /// Suggested blocks, and the drift of ratified blocks.
     Blocks(crate::report::Blocks),
+    /// How much has gone stale.
+    Garden(crate::garden::Survey),
+    /// The notes that still hold on some files.
+    FreshNotes(crate::garden::FreshNotes),
     /// Stores a record.
     Remember(crate::record::Remember),
     /// Reads records.

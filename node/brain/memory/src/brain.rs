@@ -2,6 +2,7 @@
 
 mod advice;
 mod apply;
+mod garden;
 mod recall;
 mod remember;
 #[cfg(test)]
@@ -11,6 +12,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use redlatch_brain_graph::{Paths, View};
+use redlatch_brain_model::garden::Garden;
 use redlatch_brain_model::{Answer, Block, Request};
 use redlatch_types::records::{Text, path_matcher};
 
@@ -73,6 +75,8 @@ impl Brain<'_> {
             Request::Remember(it) => call.draft(it),
             Request::Signed(it) => call.store(it),
             Request::Recall(it) => call.recall(it),
+            Request::Garden(_) => self.garden(Garden::default(), now_ms),
+            Request::FreshNotes(it) => call.fresh_notes(it),
             Request::Prove(it) => call.prove(it),
             Request::Apply(it) => call.apply(it),
             Request::Documents(it) => Ok(self.view.documents(it)?),

@@ -54,7 +54,8 @@ impl Blocks {
 /// The reports of an answer. It is empty if the answer has none.
 pub(super) fn text(answer: &Answer) -> String {
     let truth = answer.truth.iter().map(truth_text);
-    truth.chain(answer.xray.iter().map(xray_text)).collect()
+    let garden = answer.garden.map(|it| format!("{it}\n"));
+    truth.chain(answer.xray.iter().map(xray_text)).chain(garden).collect()
 }
 
 fn table(headings: &[&str], rows: &[Vec<String>]) -> String {

@@ -16,6 +16,7 @@ use redlatch_client::git::Git;
 use redlatch_link::exit::{ExitCode, Failure, chain};
 use redlatch_link::{file, world};
 
+use super::gardener::Gardener;
 use super::runtime::{Backend, Published};
 use super::stores::{SHARED, Stores, key_of};
 
@@ -62,6 +63,7 @@ pub(super) struct Question {
 pub(super) struct Disk {
     data: PathBuf,
     parsers: Parsers,
+    gardener: Gardener,
     pub(super) stores: Stores,
     /// The journal's latest position.
     pub(super) position: AtomicU64,
@@ -127,6 +129,7 @@ impl Disk {
         Ok(Disk {
             data: std::path::absolute(data).map_err(file::FileError::io("find", data))?,
             parsers,
+            gardener: Gardener::default(),
             stores: Stores::open(data)?,
             position: AtomicU64::new(0),
             branches: Mutex::default(),
@@ -140,6 +143,11 @@ impl Disk {
 
     fn checkpoints(&self, name: &str) -> Checkpoints {
         Checkpoints::new(&self.data.join("checkpoints").join(key_of(name)))
+    }
+
+    /// The repositories that an ingest has reached.
+    pub(super) fn fetched(&self) -> Vec<String> {
+        self.branches.lock().unwrap_or_else(PoisonError::into_inner).keys().cloned().collect()
     }
 
     pub(super) fn branch(&self, name: &str) -> Option<String> {
@@ -168,6 +176,9 @@ impl Disk {
             marks: &marks,
             organism: &question.organism,
         };
+        if matches!(question.request, Request::Garden(_)) {
+            return Ok((self.gardener.answer(&brain, revision)?, revision));
+        }
         let answer = brain.answer(&question.request, &question.caller, world::now_unix_ms())?;
         let revision = answer.revision.unwrap_or(revision);
         Ok((answer, revision))

@@ -19,6 +19,7 @@ use redlatch_types::records::GenesisV1;
 
 use super::backend::Disk;
 use super::config::BrainConfig;
+use super::gardener;
 use super::listener::Listener;
 use super::runtime::Runtime;
 use super::schedule::Limits;
@@ -162,9 +163,11 @@ impl Service for BrainService {
 
     async fn run(process: Process, stop: impl Future<Output = ()> + Send) -> Result<(), Failure> {
         let Process { runtime, watch, socket, listener, backup, _data } = process;
+        let asker = listener.asker.clone();
         let ended = tokio::select! {
             biased;
             ended = transport::serve(socket, listener.routes(), stop) => ended,
+            () = gardener::run(&runtime, &asker) => Ok(()),
             _ = async { futures::join!(Arc::clone(&runtime).run(), watch.run(), backup.run(&runtime)) } => Ok(()),
         };
         runtime.drain().await;

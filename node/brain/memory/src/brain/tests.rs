@@ -1,5 +1,6 @@
 //! A repository, an organism and a brain for the tests of this module.
 
+mod garden;
 mod marks;
 mod records;
 mod sharing;

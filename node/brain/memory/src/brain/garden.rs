@@ -1,0 +1,97 @@
+//! Counts what has gone stale, and lists the notes that still hold. Neither changes a record.
+
+use redlatch_brain_model::garden::{FreshNotes, Garden};
+use redlatch_brain_model::record::{Kind, Record, State};
+use redlatch_brain_model::report::{Blocks, Documents};
+use redlatch_brain_model::{Answer, Block, Request, Seek, Verdict};
+
+use super::recall::truncated;
+use super::{Brain, Call, members};
+use crate::error::Error;
+use crate::organism::Caller;
+
+/// The most drifts of one kind that an answer can list.
+const DRIFTS_MAX: u32 = 1_000;
+/// The most fresh notes in one answer.
+const NOTES_MAX: usize = 20;
+/// The most bytes of all patterns in one request.
+const PATTERN_BYTES_MAX: usize = 64 << 10;
+
+impl Brain<'_> {
+    /// Adds the counts that `known` lacks. They are the same for every caller. If one count fails, it stays unknown,
+    /// and the answer's reason says why.
+    ///
+    /// # Errors
+    /// If the snapshot is damaged.
+    pub fn garden(&self, known: Garden, now_ms: u64) -> Result<Answer, Error> {
+        let caller = Caller::default();
+        let call = Call { brain: *self, caller: &caller, mission: None, now_ms };
+        let mut reason = "`recall notes`, `documents` and `blocks` list what is counted".to_owned();
+        let mut count = |known: Option<u32>, what: &str, work: &dyn Fn() -> Result<Option<u32>, Error>| {
+            let counted = if known.is_some() { Ok(known) } else { work() };
+            match counted {
+                Ok(_) | Err(Error::Graph(redlatch_brain_graph::Error::Corrupt)) => counted,
+                Err(error) => {
+                    reason += &format!("; cannot count the {what}: {error}");
+                    Ok(None)
+                }
+            }
+        };
+        let garden = Garden {
+            stale_notes: count(known.stale_notes, "notes", &|| Ok(call.notes_in(State::Stale)?.len().try_into().ok()))?,
+            broken_citations: count(known.broken_citations, "citations", &|| {
+                Ok(self.view.documents(&Documents::default())?.truth.map(|it| it.missing))
+            })?,
+            block_drift: count(known.block_drift, "drift", &|| call.count_drift())?,
+        };
+        Ok(Answer { garden: Some(garden), ..self.view.answer(Verdict::Verify, reason) })
+    }
+}
+
+impl Call<'_> {
+    fn count_drift(&self) -> Result<Option<u32>, Error> {
+        let organism = self.brain.organism;
+        match (organism.blocks.is_empty(), organism.is_founded) {
+            (true, true) => Ok(Some(0)),
+            (true, false) => Err(Error::Invalid("this clone knows no ratified blocks".to_owned())),
+            (false, _) => {
+                let request = Request::Blocks(Blocks { limit: Some(DRIFTS_MAX) });
+                let xray = self.brain.answer(&request, self.caller, self.now_ms)?.xray;
+                Ok(xray.and_then(|it| it.drift.len().try_into().ok()))
+            }
+        }
+    }
+
+    /// The notes in this state that count for the caller, newest first.
+    fn notes_in(&self, state: State) -> Result<Vec<Record>, Error> {
+        let memory = self.memory()?;
+        let mut notes = Vec::new();
+        for entry in memory.reached().rev().filter(|it| it.body.kind == Kind::Note && memory.is_current(it)) {
+            notes.push(memory.show(entry)?);
+        }
+        notes.retain(|it| it.state == state);
+        Ok(notes)
+    }
+
+    pub(super) fn fresh_notes(&self, request: &FreshNotes) -> Result<Answer, Error> {
+        if request.paths.iter().map(|it| it.len() + 1).sum::<usize>() > PATTERN_BYTES_MAX {
+            return Err(Error::Invalid(format!("the paths have more than {PATTERN_BYTES_MAX} bytes: name folders")));
+        }
+        let covers = members(&Block { name: String::new(), paths: request.paths.clone() });
+        let mut records = self.notes_in(State::Fresh)?;
+        records.retain(|note| note.anchors.iter().any(|it| request.paths.is_empty() || covers(&it.path)));
+        let hits = match self.brain.view.seek(&Seek { words: request.task.clone(), limit: None }) {
+            // An empty or very long task gives no order.
+            Err(error) if error.is_usage() => Vec::new(),
+            other => other?.hits,
+        };
+        records.sort_by_key(|note| {
+            let first = hits.iter().position(|hit| note.anchors.iter().any(|it| it.path == hit.anchor.path));
+            first.unwrap_or(usize::MAX)
+        });
+        let mut answer = self.brain.view.answer(Verdict::Verify, "records are claims of their authors");
+        answer.limits.extend(truncated(records.len().saturating_sub(NOTES_MAX), "name fewer paths"));
+        records.truncate(NOTES_MAX);
+        Ok(Answer { records, ..answer })
+    }
+}

@@ -1,0 +1,44 @@
+//! Tests the gardener's counts, and the fresh notes for workers.
+
+use super::*;
+
+fn counts(world: &World) -> [Option<u32>; 3] {
+    world.ask("bob", json!({ "garden": {} })).unwrap().garden.unwrap().counts().map(|it| it.1)
+}
+
+#[test]
+fn the_gardener_counts_only_what_every_caller_may_read() {
+    let mut world = World::new();
+    world.organism.missions = vec![mission("m1", "bob")];
+    world.note("ann", "doubles", "src/retry.py:pause");
+    world.note("ann", "five tries", "src/retry.py:give_up");
+    world.note("ann", "seven", "secret/keys.py");
+    world.note("bob", "only for the mission", "src/retry.py:pause");
+    assert_eq!(counts(&world), [Some(0), Some(1), Some(0)]);
+
+    world.commit(&[
+        ("src/retry.py", &RETRY.replace('2', "3")),
+        ("secret/keys.py", "KEY = 8\n"),
+        ("plan.md", "# Plan\n"),
+    ]);
+    world.organism.blocks = vec![Block { name: "app".to_owned(), paths: vec!["src".to_owned()] }];
+    assert_eq!(counts(&world), [Some(2), Some(0), Some(1)]);
+    world.serve(without_secrets());
+    assert_eq!(counts(&world), [Some(1), Some(0), Some(0)]);
+    world.organism = Organism::default();
+    assert_eq!(counts(&world)[2], None, "a clone without blocks cannot know their drift");
+}
+
+#[test]
+fn a_worker_gets_only_fresh_notes_on_its_paths_and_those_of_its_task_first() {
+    let mut world = World::new();
+    world.note("ann", "five tries", "src/retry.py:give_up");
+    world.note("ann", "doubles", "src/retry.py:pause");
+    world.note("ann", "one page", "src/client.py");
+    world.note("ann", "seven", "secret/keys.py");
+    world.commit(&[("src/retry.py", &RETRY.replace('2', "3"))]);
+    let answer = world.ask("bob", json!({ "fresh_notes": { "paths": ["src"], "task": "give_up" } })).unwrap();
+    assert_eq!(states(&answer), [("five tries", State::Fresh), ("one page", State::Fresh)]);
+    world.serve(without_secrets());
+    assert_eq!(world.ask("bob", json!({ "fresh_notes": {} })).unwrap().records.len(), 2);
+}
