@@ -113,6 +113,37 @@ impl Served {
         self.organism.propose_and_approve(&["reset", "--cause", "drill"]);
     }
 
+    /// Waits until the operator's manifest has these values.
+    #[track_caller]
+    fn manifest_has(&self, expected: &[(&str, Option<&str>)]) {
+        eventually("the manifest has the facts", STEP_TIMEOUT, || {
+            let mut tool = command(&binary("redlatch"));
+            tool.arg("--dir").arg(self.organism.organism_folder()).args(["-o", "json", "manifest"]);
+            let manifest = Answer::of(&mut tool).json();
+            let facts = manifest["facts"].as_array()?;
+            let has = |name: &str, value: Option<&str>| {
+                facts.iter().any(|it| it["name"] == name && it["value"].as_str() == value)
+            };
+            expected.iter().all(|it| has(it.0, it.1)).then_some(())
+        });
+    }
+
+    fn counts_without_a_question(&self, commit: &str) {
+        eventually("the gardener has counted", STEP_TIMEOUT, || {
+            let log = fs::read_to_string(self.organism.organism_folder().join("logs/brain.log")).ok()?;
+            log.contains("the gardener has counted").then_some(())
+        });
+        self.manifest_has(&[
+            ("source_commit:demo", Some(commit)),
+            ("graph:demo", Some(format!("snapshot of commit {commit:.12}").as_str())),
+            ("stale_notes:demo", Some("0")),
+            ("blocks", Some("0 ratified")),
+            ("missions", Some("0 live, 0 ended")),
+            ("release", Some("none")),
+        ]);
+        self.ask("agent", &[], json!({"fresh_notes": {"paths": ["*.md"]}})).says(0, &["sleeps at noon"]);
+    }
+
     fn keeps_a_second_repository_apart(&self) {
         let bare = self.organism.bare();
         let web = bare.with_file_name("web.git");
@@ -165,6 +196,7 @@ fn the_brain_follows_its_organism_and_no_landing_needs_it() {
     served.seek("agent", &["--min-revision", "1"]).says(0, &["sleeps at noon"]);
     served.seek("agent", &["--min-revision", "2"]).says(UNAVAILABLE, &["revision 1"]);
 
+    served.counts_without_a_question(&first);
     served.keeps_a_second_repository_apart();
     eventually("the note is in the backup", STEP_TIMEOUT, || {
         fs::read_dir(served.organism.path("backup/demo")).ok()?.find_map(Result::ok)
@@ -173,6 +205,7 @@ fn the_brain_follows_its_organism_and_no_landing_needs_it() {
     brain.kill();
     served.seek("agent", &[]).says(UNAVAILABLE, &["--local"]);
     let (second, _) = served.land("walrus-two.md");
+    served.manifest_has(&[("stale_notes:demo", None), ("source_commit:demo", Some(second.as_str()))]);
     let mut brain = served.start();
     eventually("the restarted brain has the landing", STEP_TIMEOUT, || {
         (served.seek("agent", &[]).json()["commit"] == second).then_some(())

@@ -19,7 +19,7 @@ fn text(manifest: &Manifest) -> String {
             it.source.clone(),
             it.revision.map(|it| it.to_string()).unwrap_or_default(),
             it.digest.as_deref().map(short).unwrap_or_default(),
-            it.value.clone().unwrap_or_default(),
+            it.value.as_deref().unwrap_or("not known").to_owned(),
         ]
     };
     let agent = |it: &Present| {

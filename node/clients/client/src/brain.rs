@@ -6,6 +6,8 @@
 //!
 //! An answer is unsigned advice. It permits nothing, and its texts come from the repository.
 
+mod service;
+
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::path::{Path, PathBuf};

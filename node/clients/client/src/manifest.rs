@@ -1,5 +1,7 @@
 //! The manifest: what is known about the organism, each fact with its source and age, and which agents are present.
 
+mod work;
+
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
@@ -19,7 +21,9 @@ use crate::health::Observed;
 use crate::in_force::InForce;
 use crate::observe;
 
-/// How long each node may take.
+pub use work::{RepositoryGarden, Work};
+
+/// How long each node, and the brain, may take.
 const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a repository may take to name its default branch.
 const GIT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -27,18 +31,19 @@ const GIT_TIMEOUT: Duration = Duration::from_secs(3);
 const ACTIVITY_CHARS_MAX: usize = 50;
 
 impl Client {
-    /// Asks all nodes. What they do not answer is `unknown` in the manifest.
+    /// Asks all nodes and the brain's service. What they do not answer is `unknown` in the manifest.
     ///
     /// # Errors
     /// [`Failure`] if no node accepts the caller.
     pub async fn manifest(&self) -> Result<Manifest, Failure> {
         let timeout = self.deadline().min(NODE_TIMEOUT);
         let client = &self.for_call().await?.with_deadline(timeout);
-        let (facts, rules) = futures::join!(observe::facts(client), client.in_force());
+        let (facts, rules, work) =
+            futures::join!(observe::facts(client), client.in_force(), Box::pin(Work::read(client)));
         let ((mut status, observed), rules) = (facts?, rules.ok());
         status.judge(rules.as_ref(), &observed);
         let now_ms = world::now_unix_ms();
-        Ok(assemble(&status, rules.as_ref(), &observed, now_ms))
+        Ok(assemble(&status, rules.as_ref(), &observed, now_ms).with_work(&work))
     }
 
     /// The manifest, with the branch that this clone lands on, and its repository's protected refs and checks.
@@ -167,7 +172,7 @@ fn of_nodes(status: &Status, is_fresh: bool, now_ms: u64) -> [Fact; 4] {
     ]
 }
 
-fn of_rules(rules: Option<&InForce>) -> [Fact; 6] {
+fn of_rules(rules: Option<&InForce>) -> [Fact; 7] {
     let fact = |name, read: fn(&InForce) -> (String, u64, Option<Digest>)| {
         let unknown = Fact::unknown(name, "journal");
         match rules.map(read) {
@@ -191,6 +196,10 @@ fn of_rules(rules: Option<&InForce>) -> [Fact; 6] {
             (value, it.roster.roster_epoch.0, digest(&it.roster))
         }),
         fact("feature_level", |it| (it.feature_level.to_string(), it.feature_level, None)),
+        fact("blocks", |it| {
+            let ratified = it.constitution.blocks.iter().filter(|it| !it.is_archived()).count();
+            (format!("{ratified} ratified"), it.epoch.constitution_epoch.0, Some(it.epoch.constitution_digest))
+        }),
     ]
 }
 

@@ -20,6 +20,7 @@ use redlatch_client::answer::{Blocks, Effect, Manifest, Problem, Queue, State, S
 use redlatch_client::approve::person::Person;
 use redlatch_client::health::Observed;
 use redlatch_client::in_force::InForce;
+use redlatch_client::manifest::Work;
 use redlatch_client::{Client, Failure, block, manifest, observe, status};
 use redlatch_journal::IndexKey;
 use redlatch_link::exit::ExitCode;
@@ -30,7 +31,7 @@ use redlatch_types::event::{Event, Ground, GroundCause};
 use redlatch_types::limits::QUEUE_LEVEL;
 use redlatch_types::records::{ActionClass, AuthorityVariant, AutonomyGrantV1};
 use redlatch_types::{Canonical, Digest, IntentDigest};
-use tokio::sync::watch::Sender;
+use tokio::sync::watch::{self, Receiver, Sender};
 
 use crate::history::index::{Action, Stop};
 use missions::ListedMission;
@@ -40,6 +41,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause between two questions to the sentinel and the actuator. Each question opens a new connection. The nodes report
 /// a stop as well, and sooner.
 const PARTY_INTERVAL: Duration = Duration::from_secs(5);
+/// Pause between two readings of the work, which ask the brain.
+const WORK_INTERVAL: Duration = Duration::from_secs(15);
 /// How long each party may take for its answers, in seconds.
 const ANSWER_SECONDS: u64 = 2;
 /// How long connections and the person's enrolment are used before both are read again.
@@ -57,6 +60,8 @@ pub(crate) struct LiveView {
     pub(crate) observed: Observed,
     /// `None` if the latest attempt to read it has failed.
     pub(crate) manifest: Option<Manifest>,
+    /// Missions, releases and the brain's counts. A loop of its own reads them.
+    pub(crate) work: Arc<Work>,
     /// The intents that are not over, the latest first.
     pub(crate) intents: Vec<v1::LiveIntent>,
     /// The live missions. `None` if no node has listed them.
@@ -178,10 +183,31 @@ pub(crate) fn is_approved_landing(intent: &v1::LiveIntent) -> bool {
 /// Reads the organism until the process ends.
 pub(super) async fn follow(common: Common, views: Sender<Arc<LiveView>>) -> Infallible {
     let common = Common { deadline: ANSWER_SECONDS, ..common };
+    let (sender, work) = watch::channel(Arc::default());
+    tokio::select! {
+        never = follow_organism(&common, views, work) => never,
+        never = Box::pin(follow_work(&common, sender)) => never,
+    }
+}
+
+/// Only this loop asks the brain, so a slow brain delays no view and no notification.
+async fn follow_work(common: &Common, sender: Sender<Arc<Work>>) -> Infallible {
+    loop {
+        let work = match common.current_client("approver").await {
+            Ok(client) => Work::read(&client).await,
+            Err(_) => Work::default(),
+        };
+        sender.send_replace(Arc::new(work));
+        world::sleep(WORK_INTERVAL).await;
+    }
+}
+
+async fn follow_organism(common: &Common, views: Sender<Arc<LiveView>>, work: Receiver<Arc<Work>>) -> Infallible {
     let mut reader = None;
     loop {
         let mut view = LiveView::clone(&views.borrow());
-        view.problem = match read(&common, &mut reader, &mut view).await {
+        view.work = Arc::clone(&work.borrow());
+        view.problem = match read(common, &mut reader, &mut view).await {
             Ok(()) => {
                 view.read_at = Some(Monotonic::now());
                 None
@@ -275,7 +301,7 @@ impl Reader {
         report.judge(Some(&self.rules), &observed);
         if is_due {
             let now_ms = world::now_unix_ms();
-            view.manifest = Some(manifest::assemble(&report, fresh_rules, &observed, now_ms));
+            view.manifest = Some(manifest::assemble(&report, fresh_rules, &observed, now_ms).with_work(&view.work));
         }
         view.observed = observed;
         view.rules = Some(Arc::clone(&self.rules));

@@ -1,6 +1,6 @@
 //! Tells people that something needs them: a signed message to a webhook for each approval and each mission that waits
-//! for persons, for each RED that the journal has latched, for each drift, for each grant that runs out, and for each
-//! outage that lasts.
+//! for persons, for each RED that the journal has latched, for each drift, for each grant that runs out, for each
+//! outage that lasts, and for new counts of the brain's gardener.
 //!
 //! ```text
 //!   LiveView ─▶ new events ─▶ Queue ─▶ POST, signed ─▶ 2xx: done
@@ -20,6 +20,8 @@ use std::time::Duration;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::Args;
 use hmac::{Hmac, Mac};
+use redlatch_client::brain::model::garden::Garden;
+use redlatch_client::manifest::RepositoryGarden;
 use redlatch_client::mission::runs::stall_words;
 use redlatch_client::{Failure, escape};
 use redlatch_link::exit::ExitCode;
@@ -51,7 +53,7 @@ const SECRET_BYTES: std::ops::RangeInclusive<usize> = 24..=64;
 /// Options for the webhook that gets notifications.
 #[derive(Args, Clone, Debug)]
 pub(super) struct NotifySettings {
-    /// Webhook that gets a message when an approval or a mission waits for persons, a RED latches, a repository drifts, a grant runs out or an outage lasts: https://…
+    /// Webhook that gets a message when an approval or a mission waits for persons, a RED latches, a repository drifts or has stale parts, a grant runs out or an outage lasts: https://…
     #[arg(long, value_name = "URL", requires = "notify_secret")]
     notify: Option<String>,
     /// File with the secret that signs the messages: whsec_ and 24 to 64 random bytes in base64.
@@ -120,6 +122,16 @@ struct EndingGrant<'a> {
     /// Number of actions that are left, as text.
     left: String,
     expires_at: String,
+    link: String,
+}
+
+/// The data of `repository.stale`.
+#[derive(Serialize)]
+struct StaleRepository<'a> {
+    repository: &'a str,
+    commit: &'a str,
+    #[serde(flatten)]
+    counts: Garden,
     link: String,
 }
 
@@ -279,6 +291,14 @@ fn add_events(queue: &mut Queue, shown: &LiveView, origin: &str, now: Monotonic)
         let body = || grant_body(grant, *committed, origin);
         is_full |= queue.add(format!("grant-{}", grant.id()), false, body, now);
     }
+    // The id needs the organism. It leaves out the commit, because a landing that changes no count is no news.
+    for garden in shown.work.gardens.iter().filter(|_| !shown.status.organism.is_empty()) {
+        if garden.counts.counts().iter().any(|it| it.1 > Some(0)) {
+            let about = format!("{} {} {}", shown.status.organism, garden.repository, garden.counts);
+            let id = format!("stale-{}", Digest::of(about.as_bytes()));
+            is_full |= queue.add(id, false, || garden_body(garden, origin), now);
+        }
+    }
     is_full
 }
 
@@ -299,6 +319,12 @@ fn add_alarms(queue: &mut Queue, shown: &LiveView, origin: &str, now: Monotonic)
         is_full |= queue.add(id, true, || body("organism.unhealthy", text, &it), now);
     }
     is_full
+}
+
+fn garden_body(garden: &RepositoryGarden, origin: &str) -> Vec<u8> {
+    let RepositoryGarden { repository, commit, counts, .. } = garden;
+    let data = StaleRepository { repository, commit, counts: *counts, link: format!("{origin}/organism") };
+    body("repository.stale", chat_text(&format!("{repository} has {counts}"), &data.link), data)
 }
 
 fn grant_body(grant: &AutonomyGrantV1, committed: u64, origin: &str) -> Vec<u8> {

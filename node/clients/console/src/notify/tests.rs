@@ -109,6 +109,21 @@ fn announces_what_waits_for_persons_and_every_latch_once() {
 }
 
 #[test]
+fn announces_new_counts_of_the_gardener_once_and_an_unknown_one_as_null() {
+    let (mut queue, mut shown, mut garden) = (Queue::default(), view(Vec::new(), &[]), RepositoryGarden::default());
+    for (stale_notes, messages) in [(None, 0), (Some(0), 0), (Some(2), 1), (Some(2), 0), (Some(3), 1)] {
+        garden.counts.stale_notes = stale_notes;
+        garden.commit.push('a');
+        Arc::make_mut(&mut shown.work).gardens = vec![garden.clone()];
+        assert_eq!(ids(&mut queue, &shown).len(), messages, "{stale_notes:?}");
+    }
+    let body = String::from_utf8(garden_body(&garden, ORIGIN)).expect("text");
+    for part in ["repository.stale", r#""stale_notes":3"#, r#""block_drift":null"#, "block drift: not known"] {
+        assert!(body.contains(part), "no {part:?} in {body}");
+    }
+}
+
+#[test]
 fn announces_each_question_of_a_mission_once() {
     let mut queue = Queue::default();
     let mut shown = view(Vec::new(), &[]);

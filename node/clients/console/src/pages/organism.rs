@@ -3,10 +3,11 @@
 use maud::{Markup, html};
 use redlatch_client::health::{self, Condition};
 use redlatch_client::in_force::InForce;
+use redlatch_client::manifest::RepositoryGarden;
 use redlatch_types::records::{ActorKind, AutonomyGrantV1, ClientIdentityV1};
 
 use crate::ConsoleContext;
-use crate::html::{Tone, badge, counted, list, plain, quoted, sentence, table, time, time_left};
+use crate::html::{Tone, badge, counted, list, plain, quoted, sentence, short_id, table, time, time_left};
 use crate::live::LiveView;
 use crate::request::Query;
 
@@ -26,7 +27,7 @@ pub(super) fn parts(context: &ConsoleContext) -> Markup {
     let facts = view.manifest.iter().flat_map(|it| &it.facts).map(|it| {
         let tone = if it.freshness == "fresh" { Tone::Good } else { Tone::Doubt };
         let source = html! { (plain(&it.source)) @if let Some(revision) = it.revision { ", revision " (revision.0) } };
-        [html! { (it.name) }, sentence(it.value.as_deref().unwrap_or_default()), badge(tone, &it.freshness), source]
+        [html! { (it.name) }, sentence(it.value.as_deref().unwrap_or("not known")), badge(tone, &it.freshness), source]
     });
     html! {
         div #live {
@@ -39,9 +40,30 @@ pub(super) fn parts(context: &ConsoleContext) -> Markup {
             h2 { "Services" }
             (table(["Party", "Role", "Health", "Note"], parties))
             @if let Some(rules) = &view.rules { h2 { "Persons and operators" } (persons(rules)) }
+            h2 { "What has gone stale" }
+            (gardens(&view.work.gardens))
             details #manifest { summary { "Manifest" } (table(["Fact", "Value", "Freshness", "Source"], facts)) }
         }
     }
+}
+
+/// The brain's counts for each repository.
+fn gardens(all: &[RepositoryGarden]) -> Markup {
+    if all.is_empty() {
+        return html! { p.quiet { "Not known." } };
+    }
+    let rows = all.iter().map(|it| {
+        let [notes, citations, drift] = it.counts.counts().map(|(_, count)| match count {
+            Some(count) => html! { (count) },
+            None => badge(Tone::Doubt, "not known"),
+        });
+        let note = html! {
+            @if it.problem.is_empty() { "unsigned advice on commit " (short_id(&it.commit)) }
+            @else { (quoted(&it.problem)) }
+        };
+        [html! { strong { (plain(&it.repository)) } }, notes, citations, drift, note]
+    });
+    table(["Repository", "Stale notes", "Broken citations", "Drift of blocks", "Note"], rows)
 }
 
 fn enrolled(rules: &InForce) -> impl Iterator<Item = &ClientIdentityV1> {
@@ -116,6 +138,15 @@ fn persons(rules: &InForce) -> Markup {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn shows_a_missing_count_as_not_known_with_its_reason_as_text() {
+        let mut garden = RepositoryGarden { problem: "<b>".to_owned(), ..RepositoryGarden::default() };
+        garden.counts.stale_notes = Some(417);
+        let page = gardens(&[garden]).into_string();
+        assert!(page.contains("417") && page.contains("&lt;b&gt;"), "{page}");
+        assert_eq!(page.matches("not known").count(), 2, "{page}");
+    }
 
     #[test]
     fn shows_an_agents_budget_and_its_activity_as_text() {
