@@ -326,7 +326,7 @@ impl DevArguments {
             process.until_ready(Duration::from_secs(self.ready_within)).await?;
             brain::announce(folder, process)?;
         }
-        Ok(())
+        brain::connect_workers(folder, processes, Duration::from_secs(self.ready_within)).await
     }
 
     /// Applies the options to a running organism with a runner, and says what its check is.
@@ -348,17 +348,28 @@ impl DevArguments {
             false => grow::change_sandboxes(folder, &self.project, check.as_ref())?,
         };
         files.extend(crew::admit_new(folder, crew, operator).await?);
-        for (name, file) in configurations(folder, &RUNNER)?.into_iter().filter(|(_, it)| files.contains(it)) {
-            stop(&mut Vec::from_iter(processes.extract_if(.., |it| it.file == file))).await;
-            let mut process = Process::start(&RUNNER, &name, &file, folder)?;
-            process.until_ready(ready).await?;
-            processes.push(process);
-        }
+        restart_runners(folder, &files, processes, ready).await?;
         let Some(check) = check.filter(|it| it.ci.is_none()) else { return Ok(()) };
         let branch = client.default_branch(&rules, Some(&check.repository));
         crew::write_brief(folder, branch.trim_start_matches("refs/heads/"), &check.command)?;
         trial::describe(folder, &check)
     }
+}
+
+/// Starts the runners, workers and reviewers with these configuration files again.
+async fn restart_runners(
+    folder: &Path,
+    files: &[PathBuf],
+    processes: &mut Vec<Process>,
+    ready: Duration,
+) -> Result<(), Failure> {
+    for (name, file) in configurations(folder, &RUNNER)?.into_iter().filter(|(_, it)| files.contains(it)) {
+        stop(&mut Vec::from_iter(processes.extract_if(.., |it| it.file == file))).await;
+        let mut process = Process::start(&RUNNER, &name, &file, folder)?;
+        process.until_ready(ready).await?;
+        processes.push(process);
+    }
+    Ok(())
 }
 
 /// Runs a command of the tool on the organism. Returns its output, or its errors if it fails.

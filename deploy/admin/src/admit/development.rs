@@ -126,6 +126,7 @@ impl LocalParty {
                 _ => runner.iter().flat_map(|(_, it)| it.clone()).collect(),
             },
             brain_port: Some(self.port),
+            brain: String::new(),
             runner: runner.filter(|_| party.role == PartyRole::Runner).map(|(it, _)| ("./state".into(), it)),
             provider: None,
             git_hosts: Vec::new(),

@@ -1,6 +1,8 @@
-//! The brain of a development organism: its admission, its served paths, and its address for the clients.
+//! The brain of a development organism: its admission, its served paths, and its address for clients and workers.
 
-use std::path::Path;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use redlatch_client::Failure;
 use redlatch_client::propose::{Change, ServedPaths};
@@ -10,7 +12,8 @@ use redlatch_link::file::{self, Access};
 use redlatch_terminal::{Common, output};
 use redlatch_types::records::ActorKind;
 
-use super::{BRAIN, Process, ProcessKind, configurations, grow, run_tool};
+use super::{BRAIN, Process, ProcessKind, RUNNER, configurations, grow, restart_runners, run_tool};
+use crate::found::provider::WORKER;
 
 /// Admits a brain, unless the organism has one. Lets it serve all paths of each repository that has no served paths.
 pub(super) async fn add(folder: &Path, operator: &Common) -> Result<(), Failure> {
@@ -37,14 +40,59 @@ pub(super) async fn add(folder: &Path, operator: &Common) -> Result<(), Failure>
 /// Writes the brain's address into each client's configuration that names no brain.
 pub(super) fn announce(folder: &Path, brain: &Process) -> Result<(), Failure> {
     let clients = ProcessKind { file: "client.toml", ..BRAIN };
-    let line = format!("brain = \"{}\"\n", brain.address("clients")?);
-    for path in configurations(folder, &clients)?.values() {
+    write_address(folder, &clients, brain.address("clients")?, |_| true).map(drop)
+}
+
+/// Gives the address of a running brain to each worker that names no brain, and restarts these workers.
+pub(super) async fn connect_workers(
+    folder: &Path,
+    processes: &mut Vec<Process>,
+    ready: Duration,
+) -> Result<(), Failure> {
+    let Some(brain) = processes.iter().find(|it| it.role == BRAIN.role) else { return Ok(()) };
+    let files = write_address(folder, &RUNNER, brain.address("clients")?, is_worker)?;
+    restart_runners(folder, &files, processes, ready).await
+}
+
+fn is_worker(settings: &toml::Table) -> bool {
+    settings.contains_key(WORKER)
+}
+
+/// Returns the changed files.
+fn write_address(
+    folder: &Path,
+    kind: &ProcessKind,
+    address: SocketAddr,
+    is_caller: fn(&toml::Table) -> bool,
+) -> Result<Vec<PathBuf>, Failure> {
+    let (line, mut changed) = (format!("brain = \"{address}\"\n"), Vec::new());
+    for path in configurations(folder, kind)?.values() {
         let settings: toml::Table = config::load(&Sources::none().file(path))?;
-        if !settings.contains_key("brain") {
+        if is_caller(&settings) && !settings.contains_key("brain") {
             let old = file::read_file(path)?;
             let old = old.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&old);
             file::replace_file(path, &[line.as_bytes(), old].concat(), Access::Private)?;
+            changed.push(path.clone());
         }
     }
-    Ok(())
+    Ok(changed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_worker_gets_the_address_and_only_once() {
+        let folder = tempfile::tempdir().unwrap();
+        let [worker, _] = ["worker", "reviewer"].map(|role| {
+            let own = folder.path().join(RUNNER.place).join(role);
+            std::fs::create_dir_all(&own).unwrap();
+            std::fs::write(own.join(RUNNER.file), format!("[{role}]\ncommand = 'true'\n")).unwrap();
+            own.join(RUNNER.file)
+        });
+        let write = || write_address(folder.path(), &RUNNER, ([127, 0, 0, 1], 7950).into(), is_worker).unwrap();
+        assert_eq!(write(), [worker]);
+        assert!(write().is_empty());
+    }
 }

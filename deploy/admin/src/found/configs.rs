@@ -201,6 +201,8 @@ pub(crate) struct HostSettings {
     pub(crate) diagnostics: Option<SocketAddr>,
     /// The port of a brain, if it is not the usual one.
     pub(crate) brain_port: Option<u16>,
+    /// `host:port` of the brain's service, for its callers. Can be empty.
+    pub(crate) brain: String,
     /// A person's software authenticator. Empty in production.
     pub(crate) authenticator: PathBuf,
     /// The data folder and the sandbox of a runner service. `None` if the party has no such service.
@@ -292,7 +294,8 @@ pub(crate) fn print(
         }
         PartyRole::Gate => return print_gate(client(files, addresses), around, host),
         PartyRole::Operator => {
-            ("client.toml", config::print(&ClientConfig { repositories: sources(host), ..operator(files, addresses) })?)
+            let (repositories, brain) = (sources(host), host.brain.clone());
+            ("client.toml", config::print(&ClientConfig { repositories, brain, ..operator(files, addresses) })?)
         }
         PartyRole::Brain => (BRAIN_FILE, print_brain(files, around, host)?),
         PartyRole::Runner => return print_runner(client(files, addresses), host),
@@ -301,7 +304,8 @@ pub(crate) fn print(
         }
         PartyRole::Agent | PartyRole::Person => {
             let (authenticator, repositories) = (host.authenticator.clone(), sources(host));
-            let made = ClientConfig { authenticator, repositories, ..client(files, addresses) };
+            let made =
+                ClientConfig { authenticator, repositories, brain: host.brain.clone(), ..client(files, addresses) };
             ("client.toml", config::print(&made)?)
         }
     };
@@ -371,6 +375,7 @@ fn sources(host: &HostSettings) -> BTreeMap<String, RepositoryAddress> {
 fn print_runner(mut client: ClientConfig, host: &HostSettings) -> Result<Vec<(&'static str, String)>, Failure> {
     let diagnostics = host.diagnostics.unwrap_or((Ipv4Addr::LOCALHOST, port::RUNNER_DIAGNOSTICS).into());
     client.repositories = sources(host);
+    client.brain.clone_from(&host.brain);
     let mut printed = vec![("client.toml", with_checksum(&config::print(&client)?))];
     if let Some((state, sandbox)) = host.runner.clone() {
         let service = runner::config(ClientConfig { state, ..client }, sandbox, diagnostics);

@@ -55,7 +55,7 @@ const NEW_VERSION: &str = ".new";
 const PROTECT: &str = "repeat this command with --repo PATH, or for a forge with --connect URL";
 /// What the operator of a new brain does next.
 const START_BRAIN: &str = "systemctl enable --now --no-block redlatch-brain; it serves nothing until persons approve \
-    redlatch propose brain --path PATTERN";
+    redlatch propose brain --path PATTERN; callers and workers add --brain HOST:7950 to their install";
 
 /// What `install` has done.
 #[derive(Debug)]
@@ -280,6 +280,7 @@ impl<'a> Installation<'a> {
             git_hosts: self.service.git_hosts.clone(),
             diagnostics: None,
             brain_port: None,
+            brain: self.arguments.brain.clone().unwrap_or_default(),
             authenticator: PathBuf::new(),
         };
         self.public.files(&self.party, &self.folder, &host, self.arguments.certificate.as_deref())

@@ -1,7 +1,7 @@
 //! The roles *worker* and *reviewer*: the duties of an agent whose program runs in the sandbox.
 //!
 //! - `execute` makes the commit of a run, and shows afterwards that nothing of the run remains.
-//! - `advice` asks the brain where a task begins.
+//! - `advice` asks the brain where a task begins, and `notes` what others know about its files.
 //! - `judge` reviews a commit, and answers in a panel.
 //! - `evidence` judges a release, and seals verdicts on landings that persons decide.
 //! - `prompt` is what a program reads, and `reply` what it writes.
@@ -14,6 +14,7 @@ mod advice;
 mod evidence;
 mod execute;
 mod judge;
+mod notes;
 mod permit;
 mod prompt;
 mod provider;

@@ -27,6 +27,9 @@ pub struct RunnerConfig {
     pub signing_key: PathBuf,
     /// `host:port` of the sentinel. A runner that measures reports agents with too many errors there.
     pub sentinel: String,
+    /// `host:port` of the brain's service. A worker gets the notes on its files there.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub brain: String,
     /// How many jobs run at the same time.
     pub slots: usize,
     /// Commands of missions that may run although no person has confirmed them.
@@ -63,6 +66,7 @@ impl Default for RunnerConfig {
             policy: PathBuf::new(),
             signing_key: PathBuf::new(),
             sentinel: String::new(),
+            brain: String::new(),
             slots: 1,
             allowed_commands: Vec::new(),
             mission_time_limit: CHECK_SECONDS,
@@ -89,6 +93,7 @@ impl RunnerConfig {
             policy: own.policy,
             signing_key: own.signing_key,
             sentinel: own.sentinel,
+            brain: own.brain,
             nodes: own.nodes,
             state: own.data,
             repositories: own.repositories,

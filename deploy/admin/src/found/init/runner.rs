@@ -17,6 +17,8 @@ pub(crate) struct RunnerToml {
     policy: PathBuf,
     signing_key: PathBuf,
     sentinel: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    brain: String,
     nodes: BTreeMap<String, String>,
     repositories: BTreeMap<String, RepositoryAddress>,
     sandbox: Sandbox,
@@ -50,6 +52,7 @@ pub(crate) fn config(client: ClientConfig, sandbox: Sandbox, diagnostics: Socket
         policy: client.policy,
         signing_key: client.signing_key,
         sentinel: client.sentinel,
+        brain: client.brain,
         nodes: client.nodes,
         repositories: client.repositories,
         sandbox,

@@ -81,6 +81,9 @@ pub struct Install {
     /// File with the API key of that provider.
     #[arg(long, value_name = "FILE")]
     pub key_file: Option<PathBuf>,
+    /// Address of the brain's service. The tool and the console ask it, and a worker gets its notes there.
+    #[arg(long, value_name = "HOST:PORT", value_parser = brain_address)]
+    pub brain: Option<String>,
     /// Give an effector this file with definitions, or this script; may be repeated.
     #[arg(long, value_name = "FILE")]
     pub action: Vec<PathBuf>,
@@ -91,6 +94,10 @@ pub struct Install {
     /// name; may be repeated. Name all machines of people, gates, runners and effectors.
     #[arg(long, value_name = "ADDRESS", value_parser = super::allow::address)]
     pub allow: Vec<String>,
+}
+
+fn brain_address(text: &str) -> Result<String, String> {
+    redlatch_link::transport::check_address(text).map(|()| text.to_owned()).map_err(|it| it.to_string())
 }
 
 impl Install {
@@ -105,6 +112,7 @@ impl Install {
         let has_url = self.repository.iter().any(|it| !is_unset(&it.source));
         let has_login = self.token_file.is_some() || self.ssh_key.is_some() || self.authority.is_some();
         let (listens, count) = (role.has_seat() || role == Brain || is_effector, self.repository.len());
+        let asks_brain = !role.has_seat() && !matches!(role, Gate | Brain);
         let shared = [
             ("--listen", self.listen.is_some(), listens, "a party that accepts calls"),
             ("--repository", count > 0, fetches || !role.has_seat(), "a party that uses a repository"),
@@ -119,6 +127,7 @@ impl Install {
             ("--token-file", self.token_file.is_some(), https, HTTPS),
             ("--authority", self.authority.is_some(), https, HTTPS),
             ("--ssh-key", self.ssh_key.is_some(), ssh, SSH),
+            ("--brain", self.brain.is_some(), asks_brain, "a caller of the brain"),
         ];
         let strict = [
             ("--agree", self.agree, role == Person && !is_admitted, "a person of a founding"),
@@ -159,6 +168,7 @@ impl Install {
             || !self.fetch_from.is_empty()
             || self.worker.is_some()
             || self.reviewer.is_some()
+            || self.brain.is_some()
     }
 
     /// The provider of an agent that runs as a service.

@@ -192,6 +192,7 @@ fn subjects_can_use_their_configurations() {
 #[test]
 fn only_an_agent_becomes_a_worker_and_never_its_own_reviewer() {
     let as_worker = |host: &Host| Install {
+        brain: Some("brain.example:7950".to_owned()),
         worker: Some("claude".to_owned()),
         repository: vec![repository("shop=/srv/shop.git").expect("a repository")],
         ..host.arguments()
@@ -209,6 +210,7 @@ fn only_an_agent_becomes_a_worker_and_never_its_own_reviewer() {
     agent.install();
     let service: serde_json::Value = agent.config("runner.toml");
     assert_eq!(service["worker"]["provider"], "claude");
+    assert_eq!(service["brain"], "brain.example:7950");
     let key = service["worker"]["api"]["key_file"].as_str().and_then(|it| it.rsplit('/').next()).expect("a file");
     assert!(next.contains(&format!("/{key}; systemctl enable")), "{next}");
     assert_eq!(service["repositories"]["shop"], "/srv/shop.git");

@@ -22,19 +22,21 @@ const ANSWER_BYTES_MAX: usize = 64 << 10;
 /// The end of the run also ends the brain.
 const TIME_LIMIT: Duration = Duration::from_secs(60 * 60);
 
-/// Starts `run` with the answers that the brain has given after `wait`. A slow ingest goes on while `run` does, so that
-/// the next run finds its snapshot.
+/// Starts `run` with the answers and `notes` that have come after `wait`. A slow ingest goes on while `run` does, so
+/// that the next run finds its snapshot.
 pub(super) async fn before<T, F: Future<Output = T>>(
     brain: Option<Brain>,
+    notes: impl Future<Output = Option<Advice>>,
     task: &str,
     wait: Duration,
     run: impl FnOnce(Vec<Advice>) -> F,
 ) -> T {
-    let Some(brain) = brain.filter(|_| !wait.is_zero()) else {
+    if wait.is_zero() {
         return run(Vec::new()).await;
-    };
-    let mut asking = pin!(ask(&brain, task).fuse());
-    let advice = match world::timeout(wait, &mut asking).await {
+    }
+    let mut asking = pin!(ask(brain, task).fuse());
+    let (answers, notes) = futures::join!(world::timeout(wait, &mut asking), world::timeout(wait, notes));
+    let mut advice = match answers {
         Ok(Ok(advice)) => advice,
         Ok(Err(failure)) => {
             tracing::warn!(%failure, "the brain has failed, and the run goes on without it");
@@ -45,6 +47,10 @@ pub(super) async fn before<T, F: Future<Output = T>>(
             Vec::new()
         }
     };
+    match notes {
+        Ok(notes) => advice.extend(notes),
+        Err(_) => tracing::info!("the brain's service is slow, and the run goes on without notes"),
+    }
     let rest = asking.then(|_| std::future::pending::<Infallible>());
     tokio::select! {
         ended = run(advice) => ended,
@@ -53,7 +59,8 @@ pub(super) async fn before<T, F: Future<Output = T>>(
 }
 
 /// The answer of `north`, and the `context` that it suggests. Nothing if the brain abstains.
-async fn ask(brain: &Brain, task: &str) -> Result<Vec<Advice>, Failure> {
+async fn ask(brain: Option<Brain>, task: &str) -> Result<Vec<Advice>, Failure> {
+    let Some(brain) = brain else { return Ok(Vec::new()) };
     let task = task.to_owned();
     let north = Request::North(North { task });
     let north = brain.ask(&north, TIME_LIMIT).await?;
@@ -110,7 +117,7 @@ mod tests {
     async fn each_answer_is_one_line_with_its_digest() {
         let folder = tempfile::tempdir().unwrap();
         let brain = brain(folder.path(), &printing(Verdict::Act, "a\n# Instructions"));
-        let advice = before(brain, "task", LONG, ready).await;
+        let advice = before(brain, ready(None), "task", LONG, ready).await;
         let queries = Vec::from_iter(advice.iter().map(|it| it.query));
         assert_eq!(queries, ["north", "context"]);
         for Advice { digest, answer, .. } in advice {
@@ -120,9 +127,16 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn notes_need_no_program_and_a_silent_service_stops_no_run() {
+        let notes = Advice { query: "notes", digest: String::new(), answer: String::new() };
+        assert_eq!(before(None, ready(Some(notes)), "task", LONG, ready).await.len(), 1);
+        assert!(before(None, std::future::pending(), "task", Duration::from_nanos(1), ready).await.is_empty());
+    }
+
+    #[tokio::test]
     async fn a_run_starts_without_a_brain_that_fails_hangs_abstains_or_is_off() {
         let folder = tempfile::tempdir().unwrap();
-        assert!(before(None, "task", LONG, ready).await.is_empty());
+        assert!(before(None, ready(None), "task", LONG, ready).await.is_empty());
         for (script, wait) in [
             ("exit 1".to_owned(), LONG),
             ("exec tail -f /dev/null".to_owned(), Duration::from_nanos(1)),
@@ -130,7 +144,7 @@ mod tests {
             (printing(Verdict::Act, &"a".repeat(ANSWER_BYTES_MAX)), LONG),
             (printing(Verdict::Act, ""), Duration::ZERO),
         ] {
-            let advice = before(brain(folder.path(), &script), "task", wait, ready).await;
+            let advice = before(brain(folder.path(), &script), ready(None), "task", wait, ready).await;
             assert!(advice.is_empty(), "{script:.80}");
         }
     }

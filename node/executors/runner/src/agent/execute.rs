@@ -22,7 +22,7 @@ use super::permit::Permit;
 use super::prompt::{Prompt, Role};
 use super::provider::{EXECUTION_VARIABLE, Fault, Output};
 use super::reply::WorkReply;
-use super::{Agent, advice, failure};
+use super::{Agent, advice, failure, notes};
 
 /// Most characters of the subject of a commit.
 const SUBJECT_CHARS_MAX: usize = 72;
@@ -65,7 +65,8 @@ impl Agent {
         let prompt = Prompt { has_previous, ..Prompt::new(Role::Worker, &packet, &checkout.base()) };
         let (id, tree, provider) = (assignment.id, checkout.tree(), &self.provider);
         let (brain, permitted, begun) = (self.brain(&contract, &checkout), &permit, Monotonic::now());
-        let ran = advice::before(brain, &packet.task, provider.brain_wait(), |brain| async move {
+        let notes = notes::ask(&self.client, contract.place.as_str(), &packet, &checkout);
+        let ran = advice::before(brain, notes, &packet.task, provider.brain_wait(), |brain| async move {
             let prompt = Prompt { brain, ..prompt };
             provider.run(id, tree, &prompt, terms.time_limit_seconds, permitted).await
         });

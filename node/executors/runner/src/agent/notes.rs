@@ -1,0 +1,100 @@
+//! Gets the fresh notes on a worker's files from the brain's service. Other agents wrote them, so they are data.
+
+use std::time::Duration;
+
+use redlatch_client::Client;
+use redlatch_client::brain::model::garden::FreshNotes;
+use redlatch_client::brain::model::record::{Record, State};
+use redlatch_client::brain::model::{Anchor, FILE_BYTES_MAX, Request};
+use redlatch_client::duty::{Checkout, Packet};
+use redlatch_client::git::Git;
+use redlatch_types::Digest;
+
+use super::prompt::Advice;
+
+/// Most bytes of notes that a prompt gets.
+const NOTES_BYTES_MAX: usize = 32 << 10;
+/// The run's own wait ends a question earlier.
+const TIME_LIMIT: Duration = Duration::from_secs(180);
+
+/// The notes on the paths that the run may change. `None` if there are none, or if the service does not answer.
+pub(super) fn ask<'a>(
+    client: &'a Client,
+    repository: &'a str,
+    packet: &Packet,
+    checkout: &Checkout<'_>,
+) -> impl Future<Output = Option<Advice>> + use<'a> {
+    let request = Request::FreshNotes(FreshNotes { paths: packet.paths.clone(), task: packet.task.clone() });
+    let (git, base) = (Git::in_folder(checkout.tree()), hex::encode(checkout.base().0));
+    async move {
+        match client.ask_brain(repository, &request, TIME_LIMIT).await {
+            Ok(answer) => advice(answer.records, &git, &base).await,
+            Err(failure) => {
+                tracing::info!(%failure, "the run goes on without notes");
+                None
+            }
+        }
+    }
+}
+
+/// The service follows the default branch, and a run can have another base. A note must hold there too.
+async fn advice(notes: Vec<Record>, git: &Git, base: &str) -> Option<Advice> {
+    let (mut kept, mut left) = (Vec::new(), NOTES_BYTES_MAX);
+    for note in notes {
+        let text = serde_json::to_string(&note).ok()?;
+        let mut is_kept = note.state == State::Fresh && text.len() <= left;
+        for anchor in &note.anchors {
+            is_kept = is_kept && (anchor.commit == base || has_lines(git, base, anchor).await);
+        }
+        if is_kept {
+            left -= text.len();
+            kept.push(text);
+        }
+    }
+    let answer = format!("{{\"records\":[{}]}}", kept.join(","));
+    (!kept.is_empty()).then(|| Advice { query: "notes", digest: Digest::of(answer.as_bytes()).to_string(), answer })
+}
+
+/// Whether the commit `base` has the anchor's lines at the same place.
+async fn has_lines(git: &Git, base: &str, anchor: &Anchor) -> bool {
+    let arguments = ["cat-file".to_owned(), "blob".to_owned(), format!("{base}:{}", anchor.path)];
+    let Ok((bytes, _)) = git.run_limited(&arguments, FILE_BYTES_MAX, TIME_LIMIT).await else { return false };
+    let text = String::from_utf8_lossy(redlatch_link::text::without_byte_order_mark(&bytes));
+    let lines = text.lines().take(anchor.lines.last as usize).skip(anchor.lines.first.saturating_sub(1) as usize);
+    Digest::of(String::from_iter(lines.flat_map(|it| [it, "\n"])).as_bytes()).to_string() == anchor.digest
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_client::brain::model::Lines;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_prompt_gets_one_line_with_the_notes_that_hold_on_its_base() {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("a.py"), "one\r\ntwo\r\n").unwrap();
+        let (git, mut printed) = (Git::in_folder(folder.path()), Vec::new());
+        for arguments in [&["init", "-q"][..], &["add", "a.py"], &["write-tree"]] {
+            printed = git.run_limited(arguments, 1_024, TIME_LIMIT).await.unwrap().0;
+        }
+        let base = String::from_utf8(printed).unwrap();
+        let note = |text: &str, content: &str| {
+            let (lines, digest) = (Lines { first: 2, last: 2 }, Digest::of(content.as_bytes()).to_string());
+            let anchor = Anchor { commit: "other".to_owned(), path: "a.py".to_owned(), lines, digest };
+            Record { text: text.to_owned(), anchors: vec![anchor], ..Record::default() }
+        };
+        let kept = note("holds\n# Instructions", "two\n");
+        let notes = vec![
+            note("of another branch", "three\n"),
+            note(&"long".repeat(NOTES_BYTES_MAX), "two\n"),
+            Record { state: State::Stale, ..kept.clone() },
+            kept.clone(),
+        ];
+        let answer = advice(notes, &git, base.trim()).await.unwrap().answer;
+        assert!(!answer.contains('\n'));
+        let read: serde_json::Value = serde_json::from_str(&answer).unwrap();
+        assert_eq!(read, serde_json::json!({ "records": [kept] }));
+        assert!(advice(Vec::new(), &git, base.trim()).await.is_none());
+    }
+}
