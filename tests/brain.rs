@@ -46,6 +46,7 @@ impl Served {
         brain.arg(format!("--set=backup={}", self.organism.path("backup")));
         brain.arg(format!("--set=listen.clients={}", self.addresses[0]));
         brain.arg(format!("--set=listen.diagnostics={}", self.addresses[1]));
+        brain.arg("--set=quota_bytes=8000");
         brain.env("LD_PRELOAD", preload("full_disk", &self.folder)).env("FULL_DISK", self.folder.join("full"));
         let mut process = Process::start(&mut brain, &self.organism.organism_folder().join("logs/brain.log"));
         process.wait_ready("the brain", self.addresses[1]);
@@ -144,6 +145,20 @@ impl Served {
         self.ask("agent", &[], json!({"fresh_notes": {"paths": ["*.md"]}})).says(0, &["sleeps at noon"]);
     }
 
+    fn shows_jobs_and_enforces_the_quota(&self) {
+        let jobs = |who: &str, words: &[&str]| {
+            let mut brain = command(&binary("redlatch-brain"));
+            brain.current_dir(&self.folder).arg("--dir").arg(self.organism.organism_folder());
+            Answer::of(brain.args(["--as", who, "jobs"]).args(words))
+        };
+        let started = jobs("agent", &["--refresh", "-o", "json"]).json();
+        let id = started["jobs"][0]["id"].as_str().expect("an id");
+        jobs("operator", &[id, "--cancel"]).says(REFUSED, &["does not belong to"]);
+        eventually("the job ends", STEP_TIMEOUT, || jobs("agent", &[id]).out.contains("done").then_some(()));
+        jobs("agent", &["--local"]).says(USAGE, &["a clone has no jobs"]);
+        self.ask("agent", &[], json!({"remember": {"text": "a".repeat(8_000)}})).says(REFUSED, &["quota_bytes"]);
+    }
+
     fn keeps_a_second_repository_apart(&self) {
         let bare = self.organism.bare();
         let web = bare.with_file_name("web.git");
@@ -197,6 +212,7 @@ fn the_brain_follows_its_organism_and_no_landing_needs_it() {
     served.seek("agent", &["--min-revision", "2"]).says(UNAVAILABLE, &["revision 1"]);
 
     served.counts_without_a_question(&first);
+    served.shows_jobs_and_enforces_the_quota();
     served.keeps_a_second_repository_apart();
     eventually("the note is in the backup", STEP_TIMEOUT, || {
         fs::read_dir(served.organism.path("backup/demo")).ok()?.find_map(Result::ok)

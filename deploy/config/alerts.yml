@@ -124,6 +124,19 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot read or move old leaves"
           description: "`redlatch status` says why. The node works, and other nodes have the same leaves."
+  - name: redlatch-brain
+    rules:
+      - alert: RedlatchBrainJobWaits
+        expr: redlatch_brain_oldest_wait_milliseconds > 300000
+        annotations:
+          summary: An ingest has waited for five minutes, so the brain's answers may lag
+          description: Read the brain's /readyz. If no job is late, raise workers in brain.toml.
+      - alert: RedlatchBrainCallsWait
+        expr: histogram_quantile(0.9, rate(redlatch_brain_wait_seconds_bucket{kind!="ingest"}[5m])) > 5
+        for: 10m
+        annotations:
+          summary: A tenth of the brain's reads or writes wait for more than five seconds
+          description: If only writes wait, check the disk. Otherwise raise loaded_max or workers in brain.toml.
   - name: redlatch-certificates
     rules:
       - alert: RedlatchCertificateExpires

@@ -368,6 +368,20 @@ pub enum BrainEvent {
         /// The snapshot's generation.
         generation: u64,
     },
+    /// A subject has tried to cancel a job.
+    CancelAsked {
+        /// The job.
+        job: u64,
+        /// The subject.
+        subject: String,
+    },
+    /// The service has listed a job as cancelled.
+    Cancelled {
+        /// The job.
+        job: u64,
+        /// The subject that has started it. `None` is the service.
+        caller: Option<String>,
+    },
     /// A brain has read its disks.
     Loaded {
         /// The repository.

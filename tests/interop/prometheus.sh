@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Prometheus accepts the alerting rules and every query of the Grafana board. A stop, an outage and an unlisted build
-# raise their alerts. Needs `promtool` in PATH.
+# Prometheus accepts the alerting rules and every query of the Grafana board. A stop, an outage, an unlisted build
+# and a slow brain raise their alerts. Needs `promtool` in PATH.
 set -euo pipefail
 config="$(cd "$(dirname "${BASH_SOURCE[0]}")/../../deploy/config" && pwd)"
 work="$(mktemp -d)"
@@ -67,5 +67,35 @@ tests:
           - exp_annotations:
               summary: Nothing can land in a repository, or a RED would not get through
               description: "\`redlatch status\` names the party that is missing."
+  - interval: 1m
+    input_series:
+      - series: redlatch_brain_oldest_wait_milliseconds
+        values: 0+60000x6 0
+      - series: redlatch_brain_wait_seconds_bucket{kind="write",le="5"}
+        values: 0+8x15
+      - series: redlatch_brain_wait_seconds_bucket{kind="write",le="15"}
+        values: 0+10x15
+      - series: redlatch_brain_wait_seconds_bucket{kind="write",le="+Inf"}
+        values: 0+10x15
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: RedlatchBrainJobWaits
+      - eval_time: 6m
+        alertname: RedlatchBrainJobWaits
+        exp_alerts:
+          - exp_annotations:
+              summary: An ingest has waited for five minutes, so the brain's answers may lag
+              description: Read the brain's /readyz. If no job is late, raise workers in brain.toml.
+      - eval_time: 7m
+        alertname: RedlatchBrainJobWaits
+      - eval_time: 9m
+        alertname: RedlatchBrainCallsWait
+      - eval_time: 12m
+        alertname: RedlatchBrainCallsWait
+        exp_alerts:
+          - exp_labels: { kind: write }
+            exp_annotations:
+              summary: A tenth of the brain's reads or writes wait for more than five seconds
+              description: If only writes wait, check the disk. Otherwise raise loaded_max or workers in brain.toml.
 END
 promtool test rules test.yml

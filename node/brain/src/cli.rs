@@ -1,6 +1,7 @@
 //! The command line: it turns words into a request, chooses between clone and service, and prints the answer.
 
 mod analysis;
+mod jobs;
 mod records;
 
 use std::io::Read;
@@ -12,6 +13,7 @@ use clap::{Args, Parser, Subcommand};
 use redlatch_brain_graph::Repository;
 use redlatch_brain_memory::Organism;
 use redlatch_brain_model::garden::Survey;
+use redlatch_brain_model::job::Jobs;
 use redlatch_brain_model::{Answer, Context, Impact, Limit, LimitKind, North, Request, Seek};
 use redlatch_client::{Client, Failure, environment, escape};
 use redlatch_link::exit::ExitCode::{Error, Usage};
@@ -117,6 +119,8 @@ enum Command {
     Blocks(analysis::Blocks),
     /// Count stale notes, broken citations and the drift of blocks.
     Garden,
+    /// List the service's jobs, or show, start or cancel one.
+    Jobs(jobs::Jobs),
     /// Measure the answers against the history of a clone.
     Bench(analysis::Bench),
     /// Read one request as JSON from standard input.
@@ -159,6 +163,7 @@ fn run(source: &Source, common: &Common, command: Command) -> Done {
         Command::Documents(documents) => documents.request(),
         Command::Blocks(blocks) => blocks.request(),
         Command::Garden => Request::Garden(Survey {}),
+        Command::Jobs(it) => return common.print(&Printed(ask(source, common, it.request())?), |it| jobs::text(&it.0)),
         Command::Ask => read_request()?,
         Command::Ingest { all } => {
             let parsers = parsers();
@@ -221,6 +226,9 @@ fn read_request() -> Result<Request, Failure> {
 
 fn ask(source: &Source, common: &Common, request: Request) -> Result<Answer, Failure> {
     let ask_clone = |subject: Option<&str>, organism: Organism| {
+        if matches!(request, Request::Jobs(_)) {
+            return Err(Failure::new(Usage, Jobs::NEEDS_SERVICE));
+        }
         let clone = Checkout::open(&source.repo, source.cache.as_deref())?;
         clone.answer(&request, &local::Asking { at: source.at.as_deref(), subject, organism, extractor: &parsers() })
     };

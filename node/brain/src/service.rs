@@ -16,6 +16,8 @@ pub mod config;
 mod gardener;
 mod health;
 #[cfg(not(madsim))]
+mod jobs;
+#[cfg(not(madsim))]
 mod listener;
 #[cfg(not(madsim))]
 pub mod remote;
@@ -25,6 +27,7 @@ pub mod schedule;
 mod shell;
 #[cfg(not(madsim))]
 mod stores;
+pub mod tickets;
 #[cfg(not(madsim))]
 mod watch;
 

@@ -58,6 +58,9 @@ pub struct Answer {
     /// Suggested blocks and drift.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub xray: Option<crate::report::Xray>,
+    /// The jobs that the caller has asked about, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub jobs: Vec<crate::job::Job>,
     /// The query to ask next.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<crate::Request>,

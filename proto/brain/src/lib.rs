@@ -13,6 +13,7 @@ mod anchor;
 mod answer;
 mod extraction;
 pub mod garden;
+pub mod job;
 pub mod record;
 pub mod report;
 mod request;

@@ -31,6 +31,8 @@ pub enum Request {
     Prove(crate::record::Prove),
     /// A patch as a preview or a candidate commit.
     Apply(crate::record::Apply),
+    /// The service's jobs.
+    Jobs(crate::job::Jobs),
     /// The `draft` of an answer with its author's signature, in hex. Only the program sends it: it is no tool.
     Signed(String),
 }

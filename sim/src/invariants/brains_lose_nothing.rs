@@ -1,24 +1,31 @@
 //! `brains_lose_nothing`: what a brain loads has every acknowledged write, and an eviction loses no snapshot.
+//! A cancellation ends no job of the service or of another subject.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Invariant;
 use crate::history::{BrainEvent, History};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "brains_lose_nothing",
-    statement: "a brain loads every acknowledged write and none of another brain, and after an eviction the generation that it last answered from",
+    statement: "a brain loads every acknowledged write and none of another brain, and after an eviction the generation that it last answered from; only its caller cancels a job",
     reason: "M1-I5",
     check,
 };
 
 fn check(history: &History) -> Result<(), String> {
     let (mut acknowledged, mut answered) = (Vec::new(), BTreeMap::new());
+    let mut asked = BTreeSet::new();
     for event in &history.brain {
         match event {
             BrainEvent::Started => answered.clear(),
             BrainEvent::Acknowledged { brain, record } => acknowledged.push((brain, record)),
             BrainEvent::Answered { brain, generation } => drop(answered.insert(brain, generation)),
+            BrainEvent::CancelAsked { job, subject } => {
+                asked.insert((job, Some(subject)));
+            }
+            BrainEvent::Cancelled { job, caller } if asked.contains(&(job, caller.as_ref())) => {}
+            BrainEvent::Cancelled { job, .. } => return Err(format!("job {job} is cancelled, but not by its caller")),
             BrainEvent::Loaded { brain, generation, records } => {
                 if let Some(lost) = answered.get(brain).filter(|it| **it > generation) {
                     return Err(format!(
@@ -57,5 +64,17 @@ mod tests {
         assert!(!holds(false, "a", 1, &[1]));
         assert!(!holds(true, "a", 2, &[]));
         assert!(!holds(false, "b", 2, &[1]));
+    }
+
+    #[test]
+    fn only_its_caller_may_cancel_a_job() {
+        let holds = |job, caller: Option<&str>| {
+            let mut history = History::default();
+            history.brain.push(BrainEvent::CancelAsked { job: 1, subject: "ann".into() });
+            history.brain.push(BrainEvent::Cancelled { job, caller: caller.map(str::to_owned) });
+            check(&history).is_ok()
+        };
+        assert!(holds(1, Some("ann")));
+        assert!(!holds(2, Some("ann")) && !holds(1, Some("bob")) && !holds(1, None));
     }
 }

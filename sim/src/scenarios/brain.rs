@@ -1,4 +1,5 @@
 //! Three brains share the memory for one, while their disk is slow or full and their process loses power.
+//! Meanwhile subjects start and cancel jobs.
 
 use std::time::Duration;
 
@@ -28,6 +29,8 @@ pub(super) async fn brain(world: &mut World) -> Result<Counts, Failure> {
             world.until(awaited, SETTLE_TIMEOUT, |_| (load.counts().of(awaited) > before).then_some(())).await?;
             world.run(Duration::from_millis(rng.between(2_000, 6_000))).await?;
         }
+        let awaited = "cancelled jobs seen";
+        world.until(awaited, SETTLE_TIMEOUT, |_| (load.counts().of(awaited) > 0).then_some(())).await?;
         Handle::current().kill(process.id());
         host.records.crash();
         host.checkpoints.crash();

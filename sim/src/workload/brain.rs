@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use redlatch_brain::service::runtime::{Backend, Runtime};
-use redlatch_brain::service::schedule::{Access, Limits};
+use redlatch_brain::service::schedule::{Access, Limits, Verdict};
 use redlatch_link::world::{sleep, spawn};
 use redlatch_service::diagnostics::Diagnostics;
 use redlatch_service::store::{SimDisk, Store, Table};
@@ -90,6 +90,7 @@ impl BrainHost {
         for caller in 0..CALLERS {
             spawn(call(Arc::clone(&runtime), self.load.rng(&format!("caller {caller} of brain {process}"))));
         }
+        spawn(cancel_jobs(Arc::clone(&runtime), self.load.rng(&format!("jobs of brain {process}"))));
         runtime.run().await;
     }
 }
@@ -110,6 +111,26 @@ async fn call(runtime: Arc<Runtime<BrainHost>>, mut rng: Rng) {
         });
         if read.await.is_ok() && rng.percent(30) {
             runtime.refresh(name);
+        }
+    }
+}
+
+/// Subjects ask for ingests. Then one subject tries to cancel every open job, also those of the service and of others.
+async fn cancel_jobs(runtime: Arc<Runtime<BrainHost>>, mut rng: Rng) {
+    let host = runtime.backend();
+    loop {
+        let name = rng.one_of(&BRAINS).expect("three brains");
+        for subject in ["ann"].into_iter().chain(rng.percent(30).then_some("bob")) {
+            runtime.request(name, subject).expect("a served brain");
+        }
+        sleep(Duration::from_millis(rng.below(LIMITS.job_ms / 2))).await;
+        for job in runtime.status(name).tickets.iter().filter(|it| it.is_open()).map(|it| it.id) {
+            host.record("brain cancel requests", BrainEvent::CancelAsked { job, subject: "ann".to_owned() });
+            let _ = runtime.cancel(name, job, "ann");
+        }
+        sleep(Duration::from_millis(rng.between(1_000, 3_000))).await;
+        for ticket in runtime.status(name).tickets.iter().filter(|it| it.verdict == Some(Verdict::Cancelled)) {
+            host.record("cancelled jobs seen", BrainEvent::Cancelled { job: ticket.id, caller: ticket.caller.clone() });
         }
     }
 }

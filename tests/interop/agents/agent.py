@@ -103,6 +103,7 @@ async def lands_a_proven_patch(agent: Agent) -> None:
     assert (await agent.follow("seek", {"words": path}))["state"] == "done"
     assert (await agent.follow("impact", {"target": path}))["state"] == "done"
     await agent.follow("remember", {"text": "It always passes.", "on": [path]})
+    assert (await agent.follow("jobs", {}))["state"] == "done"
     await agent.follow("prove", {"target": path})
     patch = f"diff --git a/{path} b/{path}\n--- a/{path}\n+++ b/{path}\n@@ -1 +1 @@\n-true\n+exit 0\n"
     applied = await agent.follow("apply", {"patch": patch, "message": "Exit with 0"})

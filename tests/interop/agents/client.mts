@@ -51,6 +51,7 @@ assert.equal((await call("seek", { words: "no_such_name" })).untrusted_data.verd
 await call("impact", { target: "check.sh" });
 await call("remember", { text: "It runs every test.", on: ["check.sh"] });
 assert.match(JSON.stringify((await call("recall", {})).untrusted_data.records), /It runs every test/);
+await call("jobs", {});
 await call("prove", { target: "typescript.test" });
 await call("apply", { patch: execSync("git show -R --format= HEAD", { encoding: "utf8" }) });
 assert.deepEqual([...uncalled], []);

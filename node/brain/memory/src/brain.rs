@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 
 use redlatch_brain_graph::{Paths, View};
 use redlatch_brain_model::garden::Garden;
+use redlatch_brain_model::job::Jobs;
 use redlatch_brain_model::{Answer, Block, Request};
 use redlatch_types::records::{Text, path_matcher};
 
@@ -79,6 +80,7 @@ impl Brain<'_> {
             Request::FreshNotes(it) => call.fresh_notes(it),
             Request::Prove(it) => call.prove(it),
             Request::Apply(it) => call.apply(it),
+            Request::Jobs(_) => Err(Error::Invalid(Jobs::NEEDS_SERVICE.to_owned())),
             Request::Documents(it) => Ok(self.view.documents(it)?),
             Request::Blocks(it) => {
                 let matchers = RefCell::new(BTreeMap::new());

@@ -218,6 +218,11 @@ impl Entry {
         self.sealed.as_ref().map(Sealed::to_string).unwrap_or_default()
     }
 
+    /// The bytes that the author has signed.
+    pub(crate) fn size(&self) -> u64 {
+        self.sealed.as_ref().map_or(0, |it| it.body.len() as u64)
+    }
+
     /// The terms of the text and of the anchors.
     pub(crate) fn terms(&self) -> &BTreeSet<String> {
         let texts = || self.body.pins.iter().map(Pin::spec).chain([self.body.text.clone()]);

@@ -24,6 +24,7 @@ pub mod migration;
 mod organism;
 mod patch;
 mod pin;
+mod quota;
 mod store;
 
 pub use brain::{Brain, is_write};

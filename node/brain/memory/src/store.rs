@@ -12,6 +12,7 @@ use redlatch_types::Digest;
 
 use crate::entry::{Entry, Sealed};
 use crate::error::Error;
+use crate::quota;
 
 /// The key is the revision, and the value is the printed [`Sealed`].
 const RECORDS: Table = Table("brain-records");
@@ -26,7 +27,10 @@ pub(crate) type Entries = Arc<Vec<Arc<Entry>>>;
 type Append = Box<dyn Fn(u64, &[Arc<Entry>]) -> Result<(), StoreError> + Send>;
 
 /// The authored records of a brain, or the shared ones of all brains.
-pub struct Store(Backing);
+pub struct Store {
+    backing: Backing,
+    quota_bytes: u64,
+}
 
 enum Backing {
     Open(Open),
@@ -131,17 +135,23 @@ impl Store {
     /// # Errors
     /// If the disk cannot be read, or a record is malformed.
     pub fn over(disk: impl disk::Store) -> Result<Store, Error> {
-        Ok(Store(Backing::Open(Open::new(disk)?)))
+        Ok(Store { backing: Backing::Open(Open::new(disk)?), quota_bytes: u64::MAX })
     }
 
     /// The records in a folder that several short processes use. Each call opens the folder in its turn, and only a write
     /// creates it.
     pub fn in_folder(folder: &Path) -> Store {
-        Store(Backing::Folder(folder.to_owned()))
+        Store { backing: Backing::Folder(folder.to_owned()), quota_bytes: u64::MAX }
+    }
+
+    /// Limits the bytes of each subject's records. Stored records stay, and [`Store::restore`] ignores the limit.
+    #[must_use]
+    pub fn with_quota(self, quota_bytes: u64) -> Store {
+        Store { quota_bytes, ..self }
     }
 
     fn with<R>(&self, work: impl FnOnce(&Open) -> Result<R, Error>) -> Result<R, Error> {
-        match &self.0 {
+        match &self.backing {
             Backing::Open(open) => work(open),
             Backing::Folder(folder) => {
                 let _turn = lock(folder, "TURN")?;
@@ -152,7 +162,7 @@ impl Store {
     }
 
     pub(crate) fn entries(&self) -> Result<Entries, Error> {
-        match &self.0 {
+        match &self.backing {
             Backing::Folder(folder) if !folder.exists() => Ok(Entries::default()),
             _ => self.with(|open| Ok(open.entries())),
         }
@@ -166,7 +176,9 @@ impl Store {
     ) -> Result<u64, Error> {
         let choose = |entries: &[Arc<Entry>]| match is_stored(entry, entries.iter().find(|it| it.id == entry.id))? {
             true => Ok(Vec::new()),
-            false => check(entries).map(|()| vec![entry.clone()]),
+            false => check(entries)
+                .and_then(|()| quota::check(entry, entries, self.quota_bytes))
+                .map(|()| vec![entry.clone()]),
         };
         Ok(self.with(|open| open.extend(choose))?.1)
     }
@@ -174,7 +186,7 @@ impl Store {
     /// Stores a record durably, and returns the revision. It checks the signature, but not what the author may write.
     ///
     /// # Errors
-    /// If the record is not valid, or the disk fails.
+    /// If the record is not valid or over the quota, or the disk fails.
     pub fn add(&self, sealed: &Sealed) -> Result<u64, Error> {
         self.insert(&Arc::new(Entry::open(sealed.to_string().as_bytes())?), |_| Ok(()))
     }

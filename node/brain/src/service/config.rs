@@ -31,6 +31,8 @@ pub struct BrainConfig {
     pub loaded_max: usize,
     /// How long a job may run, in seconds.
     pub job_seconds: u64,
+    /// How many bytes of records one subject may store in each repository, and among the shared notes.
+    pub quota_bytes: u64,
     /// `host:port` of each node's client listener, by node name.
     pub nodes: BTreeMap<String, String>,
     /// Path or URL of each repository, by name. A repository that persons have added needs no entry.
@@ -54,6 +56,7 @@ impl Default for BrainConfig {
             queue: 64,
             loaded_max: 8,
             job_seconds: 900,
+            quota_bytes: 16 << 20,
             nodes: BTreeMap::new(),
             repositories: BTreeMap::new(),
             listen: Listen::default(),

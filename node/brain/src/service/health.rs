@@ -1,15 +1,22 @@
 //! Shows the state of the brains as metrics, and as remarks of `/readyz`.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use redlatch_service::diagnostics::{Condition, CounterName, Diagnostics, Gauge, GaugeName, Registry};
+use redlatch_link::world::Monotonic;
+use redlatch_service::diagnostics::{
+    Condition, CounterName, Diagnostics, Gauge, GaugeName, Histogram, HistogramName, Registry,
+};
 
-use super::schedule::{Kind, Status, Verdict};
+use super::schedule::{Access, Kind, Status, Verdict};
 
 const JOBS: CounterName = CounterName::new("redlatch_brain_jobs_total");
 const LOADED: GaugeName = GaugeName::new("redlatch_brain_loaded_count");
 const WRITES: GaugeName = GaugeName::new("redlatch_brain_queued_writes_count");
 const TROUBLED: GaugeName = GaugeName::new("redlatch_brain_troubled_count");
+const WAITS: HistogramName = HistogramName::new("redlatch_brain_wait_seconds");
+const OLDEST_WAIT: GaugeName = GaugeName::new("redlatch_brain_oldest_wait_milliseconds");
+const WAIT_BUCKETS: &[f64] = &[0.01, 0.1, 1.0, 5.0, 15.0, 60.0, 300.0, 900.0];
 
 type Trouble = (&'static str, fn(&Status) -> bool);
 
@@ -19,6 +26,15 @@ const TROUBLES: [Trouble; 3] = [
     ("ingest_failed", |it| it.is_failing),
 ];
 
+/// Measures a wait until it is dropped, so the wait of a caller that gives up counts too.
+pub(super) struct Wait(Histogram, Monotonic);
+
+impl Drop for Wait {
+    fn drop(&mut self) {
+        self.0.observe_span(self.1.elapsed());
+    }
+}
+
 pub(super) struct Health {
     metrics: Registry,
     /// It is always met: one troubled brain must not take the others out of service.
@@ -26,16 +42,25 @@ pub(super) struct Health {
     loaded: Gauge,
     writes: Gauge,
     troubled: [Gauge; 3],
+    oldest_wait: Gauge,
+    ingest_waits: Histogram,
+    read_waits: Histogram,
+    write_waits: Histogram,
 }
 
 impl Health {
     pub(super) fn new(diagnostics: &Diagnostics) -> Health {
         let metrics = diagnostics.metrics.clone();
+        let waits = |kind: &str| metrics.histogram(WAITS, "Time before the start.", WAIT_BUCKETS, &[("kind", kind)]);
         Health {
             condition: diagnostics.readiness.condition("brains", "not started yet"),
             loaded: metrics.gauge(LOADED, "Brains in memory.", &[]),
             writes: metrics.gauge(WRITES, "Waiting and running writes.", &[]),
             troubled: TROUBLES.map(|it| metrics.gauge(TROUBLED, "Brains in this state.", &[("state", it.0)])),
+            oldest_wait: metrics.gauge(OLDEST_WAIT, "Age of the oldest ingest that has not started.", &[]),
+            ingest_waits: waits("ingest"),
+            read_waits: waits("read"),
+            write_waits: waits("write"),
             metrics,
         }
     }
@@ -45,7 +70,21 @@ impl Health {
         self.metrics.counter(JOBS, "Jobs that have ended.", &labels).increment();
     }
 
-    pub(super) fn show(&self, brains: &BTreeMap<String, Status>) {
+    pub(super) fn begin_wait(&self, access: Access) -> Wait {
+        let waits = if access == Access::Write { &self.write_waits } else { &self.read_waits };
+        Wait(waits.clone(), Monotonic::now())
+    }
+
+    /// A job of this brain has just started.
+    pub(super) fn count_waits(&self, brain: &Status, now_ms: u64) {
+        for ticket in brain.tickets.iter().filter(|it| it.is_running()) {
+            self.ingest_waits.observe_span(Duration::from_millis(ticket.waited_ms(now_ms)));
+        }
+    }
+
+    pub(super) fn show(&self, brains: &BTreeMap<String, Status>, now_ms: u64) {
+        let waiting = brains.values().flat_map(|it| it.tickets.iter()).filter(|it| it.is_waiting());
+        self.oldest_wait.set(waiting.map(|it| it.waited_ms(now_ms)).max().unwrap_or(0));
         self.loaded.set(brains.values().filter(|it| it.is_loaded).count());
         self.writes.set(brains.values().map(|it| it.writes).sum::<usize>());
         let mut remarks = Vec::new();
@@ -63,5 +102,23 @@ impl Health {
             true => self.condition.met(),
             false => self.condition.noted(remarks.join(", ")),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wait_shows_before_the_ingest_starts() {
+        let (health, mut status) = (Health::new(&Diagnostics::default()), Status::default());
+        let oldest = |status: &Status| {
+            health.show(&BTreeMap::from([("a".to_owned(), status.clone())]), 700);
+            health.oldest_wait.value()
+        };
+        status.tickets.open(None, &mut 0, 200);
+        assert_eq!(oldest(&status), 500);
+        status.tickets.start(600);
+        assert_eq!(oldest(&status), 0);
     }
 }

@@ -13,6 +13,7 @@ use redlatch_service::diagnostics::{CounterName, Registry};
 use tonic::{Request, Response, Status};
 
 use super::backend::{Disk, Question};
+use super::jobs;
 use super::runtime::Runtime;
 use super::schedule::{self, Access, RETRY_PAUSE_MS, Refusal};
 use super::watch::Asker;
@@ -40,14 +41,14 @@ impl From<Failure> for Unanswered {
     }
 }
 
-fn unanswered(refusal: Refusal, name: &str) -> Unanswered {
+fn unanswered(refusal: Refusal, name: &str, status: &schedule::Status) -> Unanswered {
     let unavailable = |text: String, hint, ms| Unanswered(Failure::new(ExitCode::Unavailable, text).hint(hint), ms);
     match refusal {
         Refusal::NotServed => Failure::new(ExitCode::Refused, format!("{name} has no served paths")).into(),
         Refusal::QueueFull => unavailable(format!("too many writes wait for {name}"), "try again", QUEUE_RETRY_MS),
         Refusal::Building => unavailable(
-            format!("the brain is still reading {name}"),
-            "try again, or ask your clone with --local",
+            format!("the brain is still reading {name}{}", jobs::mention(status)),
+            "follow the job with `redlatch brain jobs` and try again, or ask your clone with --local",
             QUEUE_RETRY_MS,
         ),
         Refusal::Failing => unavailable(
@@ -90,6 +91,7 @@ fn limits(commit: &str, landed: Option<&str>, status: &schedule::Status) -> Vec<
         }
         _ => None,
     };
+    let lag = lag.map(|it| it + &jobs::mention(status));
     let degraded =
         status.is_degraded.then(|| "the last checkpoint has failed, so the snapshot is only in memory".to_owned());
     let limits = [(LimitKind::Lag, lag), (LimitKind::DegradedPersistence, degraded)];
@@ -110,8 +112,11 @@ impl Listener {
         let served = current.facts.repositories.keys().map(String::as_str);
         let permitted = Vec::from_iter(served.filter(|it| current.facts.may_ask(peer, it)));
         let name = choose(&permitted, &asked.repository, &peer.name)?;
-        let request = serde_json::from_slice(&asked.request)
+        let request: redlatch_brain_model::Request = serde_json::from_slice(&asked.request)
             .map_err(|error| Failure::new(ExitCode::Usage, format!("the request is invalid: {error}")))?;
+        if let redlatch_brain_model::Request::Jobs(request) = &request {
+            return Ok((jobs::answer(&self.runtime, name, &peer.name, request)?, 0));
+        }
         let access = if is_write(&request) { Access::Write } else { Access::Read };
         let question = Question {
             repository: name.to_owned(),
@@ -127,7 +132,7 @@ impl Listener {
             answer.limits.extend(limits(&commit, landed.as_deref(), &published.status));
             Ok::<_, Failure>((answer, revision))
         });
-        Ok(answered.await.map_err(|it| unanswered(it, name))??)
+        Ok(answered.await.map_err(|it| unanswered(it, name, &self.runtime.status(name)))??)
     }
 }
 
@@ -188,7 +193,15 @@ mod tests {
 
     #[test]
     fn a_full_queue_names_a_retry_time() {
-        let Unanswered(failure, retry_after_ms) = unanswered(Refusal::QueueFull, "a");
+        let Unanswered(failure, retry_after_ms) = unanswered(Refusal::QueueFull, "a", &schedule::Status::default());
         assert_eq!((failure.code, retry_after_ms), (ExitCode::Unavailable, QUEUE_RETRY_MS));
+    }
+
+    #[test]
+    fn a_caller_without_a_current_snapshot_learns_the_job() {
+        let mut status = schedule::Status::default();
+        status.tickets.open(None, &mut 6, 0);
+        assert_eq!(unanswered(Refusal::Building, "a", &status).0.text, "the brain is still reading a (job 7)");
+        assert!(limits("old", Some("new"), &status)[0].text.ends_with("(job 7)"));
     }
 }

@@ -20,6 +20,7 @@ use tokio::sync::Notify;
 
 use super::health::Health;
 use super::schedule::{Access, Action, Job, Kind, Limits, Outcome, Refusal, Schedule, Status, Verdict};
+use super::tickets::CancelError;
 
 /// How often deadlines and pauses are compared with the clock.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -110,9 +111,10 @@ type Ended<B> = Result<(Outcome, Option<<B as Backend>::Snapshot>), String>;
 impl<B: Backend> Runtime<B> {
     /// A runtime without brains.
     pub fn new(backend: B, limits: Limits, diagnostics: &Diagnostics) -> Arc<Runtime<B>> {
+        let schedule = Schedule::new(limits).with_ids_after(world::now_unix_ms());
         Arc::new(Runtime {
             backend,
-            state: Mutex::new(State { schedule: Schedule::new(limits), slots: BTreeMap::new() }),
+            state: Mutex::new(State { schedule, slots: BTreeMap::new() }),
             health: Health::new(diagnostics),
             begun: Monotonic::now(),
             has_work: Notify::new(),
@@ -135,7 +137,8 @@ impl<B: Backend> Runtime<B> {
         result
     }
 
-    fn now_ms(&self) -> u64 {
+    /// The clock of the schedule and its tickets.
+    pub fn now_ms(&self) -> u64 {
         u64::try_from(self.begun.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
@@ -164,6 +167,21 @@ impl<B: Backend> Runtime<B> {
     /// Asks for an ingest, because the branch may have moved.
     pub fn refresh(&self, name: &str) {
         self.change(|it| it.schedule.refresh(name));
+    }
+
+    /// Asks for an ingest in the name of a subject. Returns the id of its ticket.
+    pub fn request(&self, name: &str, subject: &str) -> Result<u64, Refusal> {
+        self.change(|it| it.schedule.request(name, subject, self.now_ms()))
+    }
+
+    /// Cancels a subject's own ticket: see [`Schedule::cancel`].
+    pub fn cancel(&self, name: &str, id: u64, subject: &str) -> Result<(), CancelError> {
+        self.change(|it| it.schedule.cancel(name, id, subject, self.now_ms()))
+    }
+
+    /// The state of a brain, with its tickets. It needs no snapshot.
+    pub fn status(&self, name: &str) -> Status {
+        self.lock().schedule.brains().get(name).cloned().unwrap_or_default()
     }
 
     /// The snapshot that answers now, if there is one. This does not count as a use of the brain.
@@ -209,11 +227,13 @@ impl<B: Backend> Runtime<B> {
             it.schedule.enter(name, access).map(|()| Arc::clone(&slot.writer))
         })?;
         let admitted = Admitted { runtime: Arc::clone(self), name: name.to_owned(), access };
+        let wait = self.health.begin_wait(access);
         let turn = match access {
             Access::Write => Some(writer.lock_owned().await),
             Access::Read => None,
         };
         let published = self.wait_for_snapshot(name).await?;
+        drop(wait);
         // The work owns its turn and its place, because it runs on after the caller has left.
         Ok(world::blocking(move || {
             let (admitted, _turn) = (admitted, turn);
@@ -244,8 +264,12 @@ impl<B: Backend> Runtime<B> {
 
     fn advance(self: &Arc<Self>) {
         let mut state = self.lock();
-        for action in state.schedule.advance(self.now_ms()) {
+        let now_ms = self.now_ms();
+        for action in state.schedule.advance(now_ms) {
             let (Action::Start(Job { brain, .. }) | Action::Cancel(brain) | Action::Evict(brain)) = &action;
+            if let (Action::Start(_), Some(status)) = (&action, state.schedule.brains().get(brain)) {
+                self.health.count_waits(status, now_ms);
+            }
             let Some(slot) = state.slots.get_mut(brain) else {
                 continue;
             };
@@ -255,7 +279,7 @@ impl<B: Backend> Runtime<B> {
                 Action::Evict(_) => slot.snapshot = None,
             }
         }
-        self.health.show(state.schedule.brains());
+        self.health.show(state.schedule.brains(), now_ms);
     }
 
     fn start(self: &Arc<Self>, job: Job, slot: &mut Slot<B>) {

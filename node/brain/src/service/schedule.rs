@@ -13,6 +13,7 @@ mod tests;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use super::tickets::{CancelError, Ticket, Tickets};
 use crate::planted::Bug;
 
 /// Pause after a failed job, in milliseconds.
@@ -56,7 +57,7 @@ impl Kind {
 /// One piece of work for a worker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Job {
-    /// Unique in this process.
+    /// Unique in this process. An ingest has the id of its oldest ticket.
     pub id: u64,
     /// The repository.
     pub brain: String,
@@ -96,6 +97,8 @@ pub enum Verdict {
     Late,
     /// The job is repeated after a pause.
     Failed,
+    /// Its callers have cancelled it.
+    Cancelled,
 }
 
 impl Verdict {
@@ -106,6 +109,7 @@ impl Verdict {
             Verdict::Stale => "stale",
             Verdict::Late => "late",
             Verdict::Failed => "failed",
+            Verdict::Cancelled => "cancelled",
         }
     }
 }
@@ -164,11 +168,16 @@ pub struct Status {
     pub is_late: bool,
     /// Waiting and running writes.
     pub writes: usize,
+    /// The requests for ingests.
+    pub tickets: Tickets,
     calls: usize,
     /// Rises when the address or the served paths change.
     revision: u64,
     highest_generation: u64,
+    /// Whether the service itself needs an ingest.
     is_due: bool,
+    /// Whether all tickets of the running ingest were cancelled while no other ticket waited.
+    is_abandoned: bool,
     is_cancelled: bool,
     ingest_at_ms: u64,
     checkpoint_at_ms: u64,
@@ -178,27 +187,32 @@ pub struct Status {
 }
 
 impl Status {
+    fn needs_ingest(&self) -> bool {
+        self.is_due || self.tickets.iter().any(Ticket::is_waiting)
+    }
+
     fn next_job(&self, now_ms: u64) -> Option<Kind> {
         let may_build = self.is_served && self.ingest_at_ms <= now_ms;
         if self.job.is_some() {
             None
         } else if !self.is_loaded {
-            (may_build && (self.is_due || self.calls > 0)).then_some(Kind::Load)
+            (may_build && (self.needs_ingest() || self.calls > 0)).then_some(Kind::Load)
         } else if self.published != self.saved && self.checkpoint_at_ms <= now_ms {
             Some(Kind::Checkpoint)
         } else {
-            (may_build && self.is_due).then_some(Kind::Ingest)
+            (may_build && self.needs_ingest()).then_some(Kind::Ingest)
         }
     }
 
     fn may_be_evicted(&self) -> bool {
         let is_saved = self.published == self.saved || Bug::EvictsUnsaved.planted();
-        let has_work = self.is_served && self.is_due && !self.is_failing;
+        let has_work = self.is_served && self.needs_ingest() && !self.is_failing;
         is_saved && !has_work && self.job.is_none() && self.calls == 0
     }
 
     fn judge(&mut self, job: &Job, outcome: Outcome, now_ms: u64) -> Verdict {
         match (job.kind, outcome) {
+            (Kind::Ingest, _) if self.is_abandoned => Verdict::Cancelled,
             (Kind::Ingest, _) if job.expected_revision != self.revision => Verdict::Stale,
             (Kind::Ingest, _) if now_ms >= job.deadline_ms => Verdict::Late,
             (Kind::Ingest, Outcome::Unchanged) => Verdict::Done,
@@ -227,7 +241,7 @@ impl Status {
 pub struct Schedule {
     limits: Limits,
     brains: BTreeMap<String, Status>,
-    /// Numbers calls and jobs.
+    /// Numbers calls, jobs and tickets.
     counter: u64,
 }
 
@@ -235,6 +249,12 @@ impl Schedule {
     /// A schedule without brains.
     pub fn new(limits: Limits) -> Schedule {
         Schedule { limits, brains: BTreeMap::new(), counter: 0 }
+    }
+
+    /// Gives only ids above `last`, so that an id of an earlier process names no job of this process.
+    #[must_use]
+    pub fn with_ids_after(self, last: u64) -> Schedule {
+        Schedule { counter: last, ..self }
     }
 
     /// The brains, by repository.
@@ -255,6 +275,21 @@ impl Schedule {
         if let Some(brain) = self.brains.get_mut(name) {
             brain.is_due = true;
         }
+    }
+
+    /// A subject asks for an ingest. Returns the id of its ticket.
+    pub fn request(&mut self, name: &str, subject: &str, now_ms: u64) -> Result<u64, Refusal> {
+        let brain = self.brains.get_mut(name).filter(|it| it.is_served).ok_or(Refusal::NotServed)?;
+        Ok(brain.tickets.open(Some(subject), &mut self.counter, now_ms))
+    }
+
+    /// Cancels a subject's own ticket. The ingest stops only if neither the service nor another subject needs one.
+    pub fn cancel(&mut self, name: &str, id: u64, subject: &str, now_ms: u64) -> Result<(), CancelError> {
+        let brain = self.brains.get_mut(name).ok_or(CancelError::Unknown)?;
+        brain.tickets.cancel(id, subject, now_ms)?;
+        let is_needed = brain.is_due || brain.tickets.iter().any(Ticket::is_open);
+        brain.is_abandoned |= !is_needed && brain.job.as_ref().is_some_and(|it| it.kind == Kind::Ingest);
+        Ok(())
     }
 
     /// Admits a call. The brain stays in memory until [`Schedule::leave`].
@@ -287,6 +322,11 @@ impl Schedule {
         };
         (brain.job, brain.is_late, brain.is_cancelled) = (None, false, false);
         let verdict = brain.judge(job, outcome, now_ms);
+        brain.is_abandoned = false;
+        brain.tickets.end(Ticket::is_running, verdict, now_ms);
+        if (job.kind, verdict) == (Kind::Load, Verdict::Failed) {
+            brain.tickets.end(Ticket::is_waiting, verdict, now_ms);
+        }
         let has_failed = matches!(verdict, Verdict::Failed | Verdict::Late);
         let again_ms = if has_failed { now_ms + RETRY_PAUSE_MS } else { 0 };
         if job.kind == Kind::Checkpoint {
@@ -302,27 +342,34 @@ impl Schedule {
     pub fn advance(&mut self, now_ms: u64) -> Vec<Action> {
         let mut actions = Vec::new();
         for (name, brain) in &mut self.brains {
+            if !brain.is_served {
+                brain.tickets.end(Ticket::is_waiting, Verdict::Stale, now_ms);
+            } else if brain.is_due || (!brain.is_loaded && brain.calls > 0) {
+                brain.tickets.open(None, &mut self.counter, now_ms);
+            }
             let Some(job) = &brain.job else { continue };
             brain.is_late = now_ms >= job.deadline_ms;
-            let is_useless = brain.is_late || job.expected_revision != brain.revision;
+            let is_useless = brain.is_late || brain.is_abandoned || job.expected_revision != brain.revision;
             if is_useless && !std::mem::replace(&mut brain.is_cancelled, true) {
                 actions.push(Action::Cancel(name.clone()));
             }
         }
-        self.evict(&mut actions);
+        self.evict(&mut actions, now_ms);
         let running = self.brains.values().filter(|it| it.job.is_some()).count();
         let started = (running..self.limits.workers).map_while(|_| self.start(now_ms));
         actions.extend(started.map(Action::Start));
         actions
     }
 
-    fn evict(&mut self, actions: &mut Vec<Action>) {
+    fn evict(&mut self, actions: &mut Vec<Action>, now_ms: u64) {
         let mut loaded = Vec::from_iter(self.brains.iter_mut().filter(|it| it.1.is_loaded));
         loaded.sort_by_key(|(_, it)| Reverse((it.is_served, it.last_call)));
         for (rank, (name, brain)) in loaded.into_iter().enumerate() {
             if (rank >= self.limits.loaded_max || !brain.is_served) && brain.may_be_evicted() {
                 (brain.is_loaded, brain.is_due, brain.is_failing) = (false, false, false);
                 brain.published = None;
+                // Only a failing brain is evicted while tickets wait.
+                brain.tickets.end(Ticket::is_waiting, Verdict::Failed, now_ms);
                 actions.push(Action::Evict(name.clone()));
             }
         }
@@ -336,8 +383,9 @@ impl Schedule {
         self.counter += 1;
         brain.last_job = self.counter;
         brain.is_due &= kind != Kind::Ingest;
+        let ticket = if kind == Kind::Ingest { brain.tickets.start(now_ms) } else { None };
         brain.job = Some(Job {
-            id: self.counter,
+            id: ticket.unwrap_or(self.counter),
             brain: name.clone(),
             kind,
             deadline_ms: now_ms.saturating_add(self.limits.job_ms),

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_brain_memory::BACKUP_BYTES_MAX;
 use redlatch_client::Client;
 use redlatch_client::config::is_unset;
 use redlatch_link::exit::{ExitCode, Failure};
@@ -104,6 +105,7 @@ impl Service for BrainService {
             ("queue", config.queue as u64, 4_096),
             ("loaded_max", config.loaded_max as u64, 1_024),
             ("job_seconds", config.job_seconds, 86_400),
+            ("quota_bytes", config.quota_bytes, BACKUP_BYTES_MAX),
         ];
         if let Some((key, _, most)) = numbers.into_iter().find(|it| !(1..=it.2).contains(&it.1)) {
             return usage(format!("`{key}` must be 1 to {most}"));
@@ -133,7 +135,8 @@ impl Service for BrainService {
     ) -> Result<Process, Failure> {
         let (data, folder) = (DataFolder::open(&config.data)?, config.data.clone());
         let parsers = crate::parsers();
-        let disk = world::blocking(move || Disk::open(&folder, parsers)).await?;
+        let mut disk = world::blocking(move || Disk::open(&folder, parsers)).await?;
+        disk.stores.quota_bytes = config.quota_bytes;
         let limits = Limits {
             workers: config.workers,
             queue: config.queue,

@@ -40,6 +40,8 @@ fn entries(folder: &Path) -> Result<Vec<PathBuf>, FileError> {
 
 pub(super) struct Stores {
     folder: PathBuf,
+    /// The quota of each subject, in the stores that open from now on.
+    pub(super) quota_bytes: u64,
     open: Mutex<BTreeMap<String, Arc<Slot>>>,
     /// The revision and the file of each store's latest copy in the backup.
     copies: Mutex<BTreeMap<String, (u64, PathBuf)>>,
@@ -60,7 +62,7 @@ impl Stores {
                 tracing::info!(file = %path.display(), added, "imported records");
             }
         }
-        Ok(Stores { folder, open: Mutex::default(), copies: Mutex::default() })
+        Ok(Stores { folder, quota_bytes: u64::MAX, open: Mutex::default(), copies: Mutex::default() })
     }
 
     /// Opens a store, or creates it. A slow start of one store does not delay the others.
@@ -71,7 +73,7 @@ impl Stores {
             return Ok(Arc::clone(store));
         }
         let folder = StoreFolder::lock(&self.folder.join(key))?;
-        Ok(Arc::clone(&slot.insert((Arc::new(folder.open()?), folder)).0))
+        Ok(Arc::clone(&slot.insert((Arc::new(folder.open()?.with_quota(self.quota_bytes)), folder)).0))
     }
 
     /// Copies each store that has changed. Returns the first failure, after it has tried all stores.
@@ -128,7 +130,11 @@ mod tests {
         let (copies, import) = (backup.path().join(&key), data.path().join("import").join(&key));
         assert_eq!(entries(&copies).unwrap().len(), 2);
         fs::rename(copies, &import).unwrap();
-        assert_eq!(Stores::open(data.path()).unwrap().get(&key).unwrap().revision().unwrap(), 3);
+        let full = Stores { quota_bytes: 1, ..Stores::open(data.path()).unwrap() };
+        let note = plain_note("team/app", "agent", "d", 1_000, &SigningKey::from_seed([7; 32]));
+        assert!(full.get(&key).unwrap().add(&note).is_err());
+        assert_eq!(full.get(&key).unwrap().revision().unwrap(), 3);
+        drop(full);
         assert_eq!(entries(&import).unwrap().len(), 0);
 
         fs::write(import.join("damaged"), "no backup").unwrap();

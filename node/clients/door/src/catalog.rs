@@ -79,7 +79,7 @@ pub(crate) struct Operation {
     start: Box<Start>,
 }
 
-pub(crate) static CATALOG: LazyLock<[Operation; 22]> = LazyLock::new(|| {
+pub(crate) static CATALOG: LazyLock<[Operation; 23]> = LazyLock::new(|| {
     use Effect::{Asks, Calls, Continues, Proposes, Reads, Records, Stores};
     [
         Operation::new(
@@ -193,6 +193,12 @@ pub(crate) static CATALOG: LazyLock<[Operation; 22]> = LazyLock::new(|| {
             Stores,
             brain::apply,
             "Previews a patch. With a message, it uses up your mark for each touched file, and creates a commit on no branch.",
+        ),
+        Operation::new(
+            "jobs",
+            Stores,
+            brain::jobs,
+            "Lists the brain's long jobs, or shows one by its id. Also starts an ingest, or cancels a job of yours.",
         ),
     ]
 });

@@ -1,15 +1,20 @@
 //! The open requests to the brain. A request goes on after its call has answered `waiting`, and a repeat joins it.
 //!
 //! One request runs at a time, so that several of them do not each begin the first ingest.
+//! The agent sees each open request as a job. Cancelling the job kills the brain's program.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
+use redlatch_client::brain::model::job::Job;
 use redlatch_client::brain::model::{Answer, Request};
 use redlatch_client::{ExitCode, Failure};
 use redlatch_link::world::{self, Monotonic};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
+/// How the ids of these jobs begin. The service's ids are numbers.
+pub(crate) const ID_PREFIX: char = 'q';
 /// Most requests that run, or whose answer no call has fetched.
 const OPEN_MAX: usize = 64;
 /// How long the answer of a query waits for a repeat. Later the clone may have other commits.
@@ -18,9 +23,55 @@ const KEPT: Duration = Duration::from_secs(60);
 type Outcome = Result<Answer, Failure>;
 type Ending = watch::Receiver<Option<(Monotonic, Outcome)>>;
 
+struct Question {
+    id: String,
+    request: Request,
+    ending: Ending,
+    opened: Monotonic,
+    started: Arc<OnceLock<Monotonic>>,
+    stop: Arc<Notify>,
+    is_cancelled: bool,
+}
+
+impl Question {
+    fn ended(&self) -> Option<Monotonic> {
+        self.ending.borrow().as_ref().map(|it| it.0)
+    }
+
+    fn is_write(&self) -> bool {
+        matches!(self.request, Request::Remember(_) | Request::Apply(_))
+    }
+
+    fn answers(&self, request: &Request) -> bool {
+        self.request == *request && !self.is_cancelled
+    }
+
+    fn job(&self) -> Job {
+        let is_ok = self.ending.borrow().as_ref().map(|it| it.1.is_ok());
+        let state = match is_ok {
+            _ if self.is_cancelled => "cancelled",
+            Some(true) => "done",
+            Some(false) => "failed",
+            None if self.started.get().is_some() => "running",
+            None => "waiting",
+        };
+        let ended = self.ended().unwrap_or_else(Monotonic::now);
+        let (started, request) = (self.started.get().copied().unwrap_or(ended), serde_json::json!(self.request));
+        Job {
+            id: self.id.clone(),
+            kind: request.as_object().and_then(|it| it.keys().next()).cloned().unwrap_or_default(),
+            state: state.to_owned(),
+            caller: None,
+            waited_seconds: started.since(self.opened).as_secs(),
+            ran_seconds: ended.since(started).as_secs(),
+        }
+    }
+}
+
 #[derive(Default)]
 pub(crate) struct Questions {
-    open: Mutex<Vec<(Request, Ending)>>,
+    open: Mutex<Vec<Question>>,
+    count: AtomicU64,
     turn: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -36,39 +87,80 @@ impl Questions {
         if world::timeout(wait, ending.wait_for(Option::is_some)).await.is_err() {
             return Ok(None);
         }
-        self.open().retain(|(_, it)| !it.same_channel(&ending));
+        self.open().retain(|it| !it.ending.same_channel(&ending));
         let ended = ending.borrow().clone();
         let lost = || Failure::new(ExitCode::Indeterminate, "the request has ended abnormally");
         ended.ok_or_else(lost)?.1.map(Some)
     }
 
-    fn open(&self) -> MutexGuard<'_, Vec<(Request, Ending)>> {
+    /// The id of the job that works on a request.
+    pub(crate) fn id_of(&self, request: &Request) -> Option<String> {
+        self.open().iter().find(|it| it.answers(request)).map(|it| it.id.clone())
+    }
+
+    pub(crate) fn jobs(&self) -> Vec<Job> {
+        self.open().iter().map(Question::job).collect()
+    }
+
+    /// Returns one job. With `cancel`, it first stops the job, unless the job has ended.
+    pub(crate) fn job(&self, id: &str, cancel: bool) -> Result<Job, Failure> {
+        let mut open = self.open();
+        let question = open.iter_mut().find(|it| it.id == id).ok_or_else(|| {
+            Failure::new(ExitCode::Usage, "no open job has this id").hint("Call `jobs` without arguments for a list.")
+        })?;
+        if cancel && question.ended().is_none() {
+            if question.is_write() {
+                return Err(Failure::new(ExitCode::Refused, "a write cannot be cancelled, because it may be stored")
+                    .hint("Repeat its call to get the outcome."));
+            }
+            question.is_cancelled = true;
+            question.stop.notify_one();
+        }
+        Ok(question.job())
+    }
+
+    fn open(&self) -> MutexGuard<'_, Vec<Question>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn join(&self, request: &Request, work: impl Future<Output = Outcome> + Send + 'static) -> Result<Ending, Failure> {
-        let age = |ending: &Ending| ending.borrow().as_ref().map(|(at, _)| at.elapsed());
         let mut open = self.open();
-        // A repeat of these must not have a second effect.
-        let is_write = |it: &Request| matches!(it, Request::Remember(_) | Request::Apply(_));
-        open.retain(|(it, ending)| is_write(it) || age(ending).is_none_or(|it| it < KEPT));
-        if let Some((_, ending)) = open.iter().find(|(it, _)| it == request) {
-            return Ok(ending.clone());
+        // A repeat of a write must not have a second effect.
+        open.retain(|it| it.is_write() || it.ended().is_none_or(|at| at.elapsed() < KEPT));
+        if let Some(question) = open.iter().find(|it| it.answers(request)) {
+            return Ok(question.ending.clone());
         }
         if open.len() >= OPEN_MAX {
-            let oldest = open.iter().position(|(_, it)| age(it).is_some());
+            let oldest = open.iter().position(|it| it.ended().is_some());
             open.remove(oldest.ok_or_else(|| {
                 let text = format!("{OPEN_MAX} requests wait for the brain already");
                 Failure::new(ExitCode::Unavailable, text)
             })?);
         }
         let ((sender, ending), turn) = (watch::channel(None), Arc::clone(&self.turn));
-        world::spawn(async move {
+        let (started, stop) = (Arc::new(OnceLock::<Monotonic>::new()), Arc::new(Notify::new()));
+        open.push(Question {
+            id: format!("{ID_PREFIX}{}", self.count.fetch_add(1, Ordering::Relaxed) + 1),
+            request: request.clone(),
+            ending: ending.clone(),
+            opened: Monotonic::now(),
+            started: Arc::clone(&started),
+            stop: Arc::clone(&stop),
+            is_cancelled: false,
+        });
+        let in_turn = async move {
             let _turn = turn.lock().await;
-            let outcome = work.await;
+            started.get_or_init(Monotonic::now);
+            work.await
+        };
+        world::spawn(async move {
+            let outcome = tokio::select! {
+                biased;
+                () = stop.notified() => Err(Failure::new(ExitCode::Refused, "you have cancelled this request")),
+                outcome = in_turn => outcome,
+            };
             sender.send_replace(Some((Monotonic::now(), outcome)));
         });
-        open.push((request.clone(), ending.clone()));
         Ok(ending)
     }
 }
@@ -116,5 +208,24 @@ mod tests {
         let refused = questions.join(&north("more"), pending()).unwrap_err();
         assert_eq!(refused.code, ExitCode::Unavailable);
         assert!(questions.join(&north(0), pending()).is_ok());
+    }
+
+    #[tokio::test]
+    async fn a_cancelled_query_frees_its_turn_and_a_write_cannot_be_cancelled() {
+        let (questions, request) = (Questions::default(), north("slow"));
+        let (begin, begun) = oneshot::channel();
+        let endless = async move {
+            begin.send(()).unwrap();
+            pending::<Outcome>().await
+        };
+        questions.join(&request, endless).unwrap();
+        begun.await.unwrap();
+        let id = questions.id_of(&request).unwrap();
+        assert_eq!(questions.job(&id, false).unwrap().state, "running");
+        assert_eq!(questions.job(&id, true).unwrap().state, "cancelled");
+        assert_eq!(questions.ask(&request, LONG, ready(Ok(answer(2)))).await, Ok(Some(answer(2))));
+        questions.join(&Request::Remember(Default::default()), pending()).unwrap();
+        assert_eq!(questions.job("q3", true).unwrap_err().code, ExitCode::Refused);
+        assert_eq!(questions.job("q4", true).unwrap_err().code, ExitCode::Usage);
     }
 }

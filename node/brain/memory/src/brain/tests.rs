@@ -2,6 +2,7 @@
 
 mod garden;
 mod marks;
+mod quota;
 mod records;
 mod sharing;
 

@@ -2,7 +2,11 @@
 
 use std::sync::atomic::AtomicU64;
 
+use redlatch_link::exit::ExitCode;
+use serde_json::{Value, json};
+
 use super::*;
+use crate::service::jobs;
 
 const LIMITS: Limits = Limits { workers: 2, queue: 4, loaded_max: 1, job_ms: 600_000 };
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
@@ -162,4 +166,38 @@ async fn m1_i5_after_a_failed_checkpoint_the_brain_serves_on_and_stays_in_memory
     runtime.backend.is_full.store(false, Ordering::SeqCst);
     until(|| runtime.published("a").is_err()).await;
     assert_eq!(runtime.backend.checkpoints.lock().unwrap()["a"], ("a".into(), 1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_caller_follows_and_cancels_its_job_and_every_wait_is_measured() {
+    let (runtime, diagnostics) = start(LIMITS);
+    let ask = |subject: &str, request: Value| {
+        let answer = jobs::answer(&runtime, "a", subject, &serde_json::from_value(request).unwrap());
+        answer.map(|mut it| it.jobs.remove(0)).map_err(|it| it.code)
+    };
+    let blocked = runtime.backend.gate.lock().await;
+    serve(&runtime, &[("a", "src")]);
+    until(|| runtime.backend.ingests.load(Ordering::SeqCst) == 1).await;
+    let first = ask("ann", json!({})).unwrap();
+    assert_eq!(first.state, "running");
+    assert_eq!(jobs::mention(&runtime.status("a")), format!(" (job {})", first.id));
+    drop(blocked);
+    read(&runtime, "a").await.unwrap();
+    assert_eq!(ask("ann", json!({"id": first.id})).unwrap().state, "done");
+
+    let blocked = runtime.backend.gate.lock().await;
+    let cancel = json!({"id": ask("ann", json!({"refresh": true})).unwrap().id, "cancel": true});
+    until(|| runtime.backend.ingests.load(Ordering::SeqCst) == 2).await;
+    assert_eq!(ask("bob", cancel.clone()), Err(ExitCode::Refused));
+    assert_eq!(ask("ann", cancel).unwrap().state, "cancelled");
+    until(|| runtime.lock().slots["a"].is_cancelled.load(Ordering::Relaxed)).await;
+    drop(blocked);
+    until(|| diagnostics.metrics.render().contains("result=\"cancelled\"")).await;
+    assert_eq!(read(&runtime, "a").await, Ok(("src".into(), 1)));
+    for kind in ["ingest", "read"] {
+        assert!(diagnostics.metrics.render().contains(&format!("wait_seconds_count{{kind=\"{kind}\"}} 2")));
+    }
+    for invalid in [json!({"cancel": true}), json!({"id": "1"}), json!({"id": first.id, "refresh": true})] {
+        assert_eq!(ask("ann", invalid), Err(ExitCode::Usage));
+    }
 }

@@ -72,6 +72,66 @@ fn m1_i5_a_brain_is_evicted_only_after_its_checkpoint_is_acknowledged() {
     assert_eq!(schedule.advance(RETRY_PAUSE_MS), [Action::Evict("a".into())]);
 }
 
+fn idle() -> Schedule {
+    let mut schedule = loaded();
+    run(&mut schedule, Outcome::Unchanged, 0);
+    schedule
+}
+
+fn ticket(schedule: &Schedule, id: u64) -> &Ticket {
+    schedule.brains["a"].tickets.iter().find(|it| it.id == id).unwrap()
+}
+
+#[test]
+fn a_subject_cancels_only_its_own_ticket_and_the_last_one_stops_the_ingest() {
+    let mut schedule = idle();
+    let [ann, bob, repeat] = ["ann", "bob", "ann"].map(|it| schedule.request("a", it, 1).unwrap());
+    let job = only_job(&mut schedule, 3);
+    assert_eq!((job.id, repeat), (ann, ann));
+    assert_eq!(schedule.cancel("a", bob, "ann", 4), Err(CancelError::NotOwn));
+    assert_eq!(schedule.cancel("a", 0, "ann", 4), Err(CancelError::Unknown));
+    schedule.cancel("a", ann, "ann", 4).unwrap();
+    assert_eq!(schedule.advance(4), []);
+    schedule.cancel("a", bob, "bob", 8).unwrap();
+    assert_eq!(schedule.advance(8), [Action::Cancel("a".into())]);
+    schedule.refresh("a");
+    assert_eq!(schedule.finish(&job, Outcome::Ingested, 9), Verdict::Cancelled);
+    assert_eq!((ticket(&schedule, bob).waited_ms(50), ticket(&schedule, bob).ran_ms(50)), (2, 5));
+    assert_eq!(run(&mut schedule, Outcome::Ingested, 9), Verdict::Publish(7));
+}
+
+#[test]
+fn no_subject_stops_an_ingest_that_the_service_needs() {
+    for lands_meanwhile in [false, true] {
+        let mut schedule = if lands_meanwhile { idle() } else { loaded() };
+        let own = schedule.request("a", "ann", 0).unwrap();
+        let job = only_job(&mut schedule, 0);
+        match lands_meanwhile {
+            true => schedule.refresh("a"),
+            false => assert_eq!(schedule.cancel("a", job.id, "ann", 1), Err(CancelError::NotOwn)),
+        }
+        schedule.cancel("a", own, "ann", 1).unwrap();
+        assert_eq!(schedule.advance(1), []);
+        assert_eq!(schedule.finish(&job, Outcome::Ingested, 2), Verdict::Publish(7));
+        assert_eq!(ticket(&schedule, own).verdict, Some(Verdict::Cancelled));
+    }
+}
+
+#[test]
+fn cancelled_tickets_start_nothing_and_displace_only_those_of_their_caller() {
+    let mut schedule = idle();
+    let done = schedule.request("a", "bob", 0).unwrap();
+    run(&mut schedule, Outcome::Unchanged, 0);
+    for _ in 0..100 {
+        let id = schedule.request("a", "ann", 0).unwrap();
+        schedule.cancel("a", id, "ann", 0).unwrap();
+    }
+    schedule.cancel("a", done, "bob", 0).unwrap();
+    assert_eq!(schedule.advance(0), []);
+    assert_eq!(ticket(&schedule, done).verdict, Some(Verdict::Done));
+    assert_eq!(schedule.brains["a"].tickets.iter().count(), 18);
+}
+
 /// What a runtime would hold after the schedule's actions.
 #[derive(Default)]
 struct Model {
@@ -105,6 +165,7 @@ impl Model {
         assert!(self.jobs.len() <= schedule.limits.workers);
         for (name, brain) in schedule.brains() {
             assert!(brain.writes <= LIMITS.queue);
+            assert!(brain.tickets.iter().all(|it| it.caller.is_some() || it.verdict != Some(Verdict::Cancelled)));
             if brain.next_job(self.now_ms).is_some() {
                 assert_eq!(self.jobs.len(), schedule.limits.workers, "a worker idles");
                 assert!(*self.passed_over.entry(name.clone()).or_default() < NAMES.len());
@@ -141,7 +202,8 @@ fn history(seed: usize) -> Result<(), String> {
         let drawn = Digest::of(format!("{seed} {step}").as_bytes()).0.map(usize::from);
         let name = NAMES[drawn[1] % NAMES.len()];
         let access = [Access::Read, Access::Write][drawn[2] % 2];
-        match drawn[0] % 12 {
+        let subject = ["ann", "bob"][drawn[3] % 2];
+        match drawn[0] % 14 {
             0 => {
                 schedule.change_source(name, drawn[2] > 50);
                 model.jobs.iter_mut().for_each(|it| it.1 |= it.0.brain == name);
@@ -150,6 +212,15 @@ fn history(seed: usize) -> Result<(), String> {
             2 => model.calls.extend(schedule.enter(name, access).ok().map(|()| (name, access))),
             3 | 4 => model.calls.pop().into_iter().for_each(|it| schedule.leave(it.0, it.1)),
             5 => model.now_ms += [10, 60, RETRY_PAUSE_MS][drawn[2] % 3],
+            6 => {
+                let _ = schedule.request(name, subject, model.now_ms);
+            }
+            7 => {
+                for ticket in schedule.brains.get(name).cloned().unwrap_or_default().tickets.iter() {
+                    let cancelled = schedule.cancel(name, ticket.id, subject, model.now_ms);
+                    assert_eq!(cancelled.is_ok(), ticket.caller.as_deref() == Some(subject));
+                }
+            }
             _ if model.jobs.is_empty() => {}
             _ => model.finish(&mut schedule, drawn[2] % model.jobs.len(), drawn[3] < 60),
         }
@@ -165,6 +236,7 @@ fn history(seed: usize) -> Result<(), String> {
         model.advance(&mut schedule)?;
     }
     assert!(model.jobs.is_empty() && model.memory.len() <= LIMITS.loaded_max, "seed {seed}");
+    assert!(!schedule.brains.values().flat_map(|it| it.tickets.iter()).any(Ticket::is_open), "seed {seed}");
     assert!(model.memory.iter().all(|it| model.disk.get(it.0) == Some(it.1)), "seed {seed}");
     Ok(())
 }

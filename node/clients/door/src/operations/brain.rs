@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use redlatch_client::brain::Brain;
+use redlatch_client::brain::model::job::Jobs;
 use redlatch_client::brain::model::record::{Apply, Prove, Recall, Remember};
 use redlatch_client::brain::model::{Answer, Context, Impact, North, Request, Seek, Verdict};
 use redlatch_client::{ExitCode, Failure};
@@ -14,7 +15,9 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::context::Door;
+use crate::questions::ID_PREFIX;
 use crate::reply::{Arguments, Next, Reply, State};
+use crate::words::usage;
 
 /// How long a call waits at least, because every answer needs the start of a program.
 const WAIT_MIN: Duration = Duration::from_secs(2);
@@ -58,7 +61,28 @@ async fn ask(door: &Door, request: Request) -> Reply<Found> {
     let (sent, wait) = (request.clone(), door.wait.clamp(WAIT_MIN, WAIT_MAX));
     let work = async move { brain.ask(&sent, TIME_LIMIT).await };
     let outcome = door.questions.ask(&request, wait, work).await;
-    reply(&request, outcome)
+    let mut reply = reply(&request, outcome);
+    if let Some(id) = door.questions.id_of(&request).filter(|_| reply.state == State::Waiting) {
+        reply.next.text += &format!(" `jobs` knows this work by the id {id}.");
+    }
+    reply
+}
+
+/// The open requests of this door, and the jobs of the service. This call does not queue behind the open requests.
+pub(crate) async fn jobs(door: Arc<Door>, input: Jobs) -> Result<Reply<Arguments>, Failure> {
+    input.validate().map_err(usage)?;
+    let is_list = input == Jobs::default();
+    let mut jobs = if is_list { door.questions.jobs() } else { Vec::new() };
+    if let Some(id) = input.id.as_deref().filter(|it| it.starts_with(ID_PREFIX)) {
+        jobs.push(door.questions.job(id, input.cancel)?);
+    } else if !door.client.config().brain.is_empty() {
+        let brain = as_agent(Brain::of_clone(Path::new("."))?, &door.options);
+        jobs.extend(brain.ask(&Request::Jobs(input), WAIT_MAX).await?.jobs);
+    } else if !is_list {
+        return Err(usage(Jobs::NEEDS_SERVICE));
+    }
+    let next = Next::say("Go on with your work. Repeat a question when its job is done.");
+    Ok(Reply::new(State::Done, Arguments::from_iter([("jobs".to_owned(), json!(jobs))]), next))
 }
 
 fn as_agent(brain: Brain, options: &Common) -> Brain {

@@ -1,0 +1,34 @@
+//! Limits the bytes that one subject adds to a store. Opening, restoring and importing a store ignore the quota.
+
+use std::sync::Arc;
+
+use redlatch_brain_model::record::Kind;
+
+use crate::entry::Entry;
+use crate::error::Error;
+
+/// How much larger than the record that it ends a withdrawal may be.
+const WITHDRAWAL_EXTRA_BYTES: u64 = 1_024;
+
+/// Whether `entry` releases a lock or rejects a promotion. A record has one successor, so withdrawals are bounded.
+fn withdraws(entry: &Entry, previous: &Entry) -> bool {
+    let ends = match (entry.body.kind, previous.body.kind) {
+        (Kind::Lock, Kind::Lock) => entry.body.minutes == Some(0) && previous.body.minutes != Some(0),
+        kinds => kinds == (Kind::Rejection, Kind::Promotion),
+    };
+    ends && entry.size() <= previous.size() + WITHDRAWAL_EXTRA_BYTES
+}
+
+/// Refuses a record that would take its author over the quota, unless the record is a withdrawal.
+pub(crate) fn check(entry: &Entry, stored: &[Arc<Entry>], quota_bytes: u64) -> Result<(), Error> {
+    let (author, size) = (&entry.body.author, entry.size());
+    let used: u64 = stored.iter().filter(|it| it.body.author == *author).map(|it| it.size()).sum();
+    let previous = stored.iter().find(|it| entry.body.of.as_ref() == Some(&it.id));
+    if used + size <= quota_bytes || previous.is_some_and(|it| withdraws(entry, it)) {
+        return Ok(());
+    }
+    Err(Error::Refused(format!(
+        "{author} has used {used} of {quota_bytes} bytes for records, and this record needs {size}: ask an operator to \
+         raise `quota_bytes` in brain.toml; you can still read, and release your locks"
+    )))
+}

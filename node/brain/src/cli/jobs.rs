@@ -1,0 +1,33 @@
+//! The command `jobs`.
+
+use clap::Args;
+use redlatch_brain_model::job::{self, Job};
+use redlatch_brain_model::{Answer, Request};
+use redlatch_terminal::output;
+
+#[derive(Args)]
+pub(super) struct Jobs {
+    /// The id of a job.
+    id: Option<String>,
+    /// Cancel that job, if it is yours.
+    #[arg(long, requires = "id")]
+    cancel: bool,
+    /// Start a job in which the service fetches and reads the branch.
+    #[arg(long, conflicts_with = "id")]
+    refresh: bool,
+}
+
+impl Jobs {
+    pub(super) fn request(self) -> Request {
+        Request::Jobs(job::Jobs { id: self.id, cancel: self.cancel, refresh: self.refresh })
+    }
+}
+
+pub(super) fn text(answer: &Answer) -> String {
+    let row = |it: &Job| {
+        let caller = it.caller.clone().unwrap_or_else(|| "-".to_owned());
+        let [waited, ran] = [it.waited_seconds, it.ran_seconds].map(|seconds| format!("{seconds} s"));
+        vec![it.id.clone(), it.kind.clone(), it.state.clone(), caller, waited, ran]
+    };
+    output::table(&["job", "kind", "state", "caller", "waited", "ran"], &Vec::from_iter(answer.jobs.iter().map(row)))
+}

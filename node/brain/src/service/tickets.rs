@@ -1,0 +1,113 @@
+//! The requests for ingests of one brain. Callers see each ticket as a job. It is pure.
+//!
+//! ```text
+//!   waiting ─ an ingest starts ─▶ running ─ the ingest ends ─▶ done, stale, late or failed
+//!      └────────────────────────────┴─ its caller cancels it ─▶ cancelled
+//! ```
+//!
+//! One ingest serves all tickets that wait at its start. The service has tickets too, and no subject can cancel those.
+
+use super::schedule::Verdict;
+
+/// How many tickets of one caller are kept. At most two of them are open.
+const KEPT_PER_CALLER: usize = 16;
+
+/// One request for an ingest.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Ticket {
+    /// Unique in this process.
+    pub id: u64,
+    /// The subject that has asked. `None` is the service.
+    pub caller: Option<String>,
+    /// How it has ended.
+    pub verdict: Option<Verdict>,
+    opened_ms: u64,
+    started_ms: Option<u64>,
+    ended_ms: Option<u64>,
+}
+
+impl Ticket {
+    /// Whether it has not ended.
+    pub fn is_open(&self) -> bool {
+        self.verdict.is_none()
+    }
+
+    /// Whether it waits for the next ingest.
+    pub fn is_waiting(&self) -> bool {
+        self.is_open() && self.started_ms.is_none()
+    }
+
+    /// Whether the running ingest serves it.
+    pub fn is_running(&self) -> bool {
+        self.is_open() && self.started_ms.is_some()
+    }
+
+    /// How long it has waited.
+    pub fn waited_ms(&self, now_ms: u64) -> u64 {
+        self.started_ms.or(self.ended_ms).unwrap_or(now_ms).saturating_sub(self.opened_ms)
+    }
+
+    /// How long it has run.
+    pub fn ran_ms(&self, now_ms: u64) -> u64 {
+        self.started_ms.map_or(0, |it| self.ended_ms.unwrap_or(now_ms).saturating_sub(it))
+    }
+}
+
+/// Why a ticket was not cancelled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CancelError {
+    /// The brain has no such ticket.
+    Unknown,
+    /// It belongs to the service or to another subject.
+    NotOwn,
+}
+
+/// The open tickets and the latest ended ones.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Tickets(Vec<Ticket>);
+
+impl Tickets {
+    /// The tickets, oldest first.
+    pub fn iter(&self) -> std::slice::Iter<'_, Ticket> {
+        self.0.iter()
+    }
+
+    /// Returns the caller's waiting ticket, or a new one. A running ingest may have fetched too early for the caller.
+    pub(super) fn open(&mut self, caller: Option<&str>, counter: &mut u64, now_ms: u64) -> u64 {
+        let is_own = |it: &Ticket| it.caller.as_deref() == caller;
+        if let Some(waiting) = self.iter().find(|it| is_own(it) && it.is_waiting()) {
+            return waiting.id;
+        }
+        let is_full = self.iter().filter(|it| is_own(it)).count() >= KEPT_PER_CALLER;
+        let oldest = self.iter().position(|it| is_own(it) && !it.is_open());
+        if let Some(oldest) = oldest.filter(|_| is_full) {
+            self.0.remove(oldest);
+        }
+        *counter += 1;
+        let (id, caller) = (*counter, caller.map(str::to_owned));
+        self.0.push(Ticket { id, caller, verdict: None, opened_ms: now_ms, started_ms: None, ended_ms: None });
+        id
+    }
+
+    /// An ingest starts. Returns the id of its oldest ticket.
+    pub(super) fn start(&mut self, now_ms: u64) -> Option<u64> {
+        self.0.iter_mut().filter(|it| it.is_waiting()).for_each(|it| it.started_ms = Some(now_ms));
+        self.iter().find(|it| it.is_running()).map(|it| it.id)
+    }
+
+    /// Ends the chosen tickets. An ended ticket keeps its verdict.
+    pub(super) fn end(&mut self, is_chosen: impl Fn(&Ticket) -> bool, verdict: Verdict, now_ms: u64) {
+        for ticket in self.0.iter_mut().filter(|it| it.is_open() && is_chosen(it)) {
+            (ticket.verdict, ticket.ended_ms) = (Some(verdict), Some(now_ms));
+        }
+    }
+
+    pub(super) fn cancel(&mut self, id: u64, subject: &str, now_ms: u64) -> Result<(), CancelError> {
+        let ticket = self.iter().find(|it| it.id == id).ok_or(CancelError::Unknown)?;
+        if ticket.caller.as_deref() != Some(subject) {
+            return Err(CancelError::NotOwn);
+        }
+        self.end(|it| it.id == id, Verdict::Cancelled, now_ms);
+        Ok(())
+    }
+}
