@@ -226,6 +226,14 @@ fn persons_approve_the_exact_call_and_the_agent_gets_the_masked_output() {
     failures_are_told_apart(&ops);
 }
 
+/// Needs a boot policy that refuses the effector's build.
+pub(crate) fn an_unlisted_effector_starts_no_call(organism: Organism) {
+    let ops = Ops::of(organism);
+    let refusal = format!("{}: refused build_unlisted", ops.approved("plain --arg word=unlisted"));
+    eventually(&refusal, STEP_TIMEOUT, || ops.effector.as_ref()?.output().contains(&refusal).then_some(()));
+    assert_eq!(ops.starts("unlisted"), 0);
+}
+
 fn another_agent_reads_no_input(ops: &Ops) {
     let config = ClientConfig::read(&ops.organism.organism_folder().join("clients/sam/client.toml"));
     let asking = async {

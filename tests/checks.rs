@@ -13,6 +13,7 @@ mod projects;
 mod queue;
 mod releases;
 mod runs;
+pub(crate) mod unlisted;
 
 use std::io::Write;
 use std::net::TcpListener;

@@ -361,6 +361,7 @@ impl Story {
         let green = eventually("nothing is stopped", STEP_TIMEOUT, || {
             Some(self.machines["olga"].run("redlatch status 2>&1")).filter(|it| it.code == Some(0))
         });
+        assert!(green.out.contains("propose builds --service"), "{}", green.out);
         self.remember("olga", "redlatch status", &green.out);
     }
 

@@ -9,7 +9,8 @@ use redlatch_tests::cluster::STEP_TIMEOUT;
 use redlatch_tests::organism::Organism;
 use redlatch_tests::{binary, eventually};
 
-use crate::checks::Runner;
+use crate::calls::an_unlisted_effector_starts_no_call;
+use crate::checks::{Runner, unlisted};
 
 const USAGE: i32 = 2;
 const REFUSED: i32 = 3;
@@ -266,7 +267,7 @@ fn refused_builds_still_stop_roll_back_reset_and_list_a_build() {
     let scope = format!("intent:{}", frozen["fields"]["intent"].as_str().expect("a digest"));
 
     one_listed_node_takes_the_lead_and_cannot_land_alone(&mut organism);
-    let _runner = an_unlisted_runner_reports_no_check(&organism);
+    let runner = an_unlisted_runner_reports_no_check(&organism);
 
     organism.tool(&["propose", "builds", "--node", "any"]).assert_exit(USAGE, &["--boot-policy alarm"]);
     let other = "ab".repeat(32);
@@ -292,7 +293,10 @@ fn refused_builds_still_stop_roll_back_reset_and_list_a_build() {
     organism.propose_and_approve(&["reset", "--cause", "the drill is over"]);
     organism.propose_and_approve(&listing);
     organism.wait_until_green();
+    unlisted::no_service_measures_reviews_or_works(&organism, &runner);
+    drop(runner);
     watch.stop();
+    an_unlisted_effector_starts_no_call(organism);
 }
 
 /// Waits until an agent's `status` names exactly these parties, and the metrics count as many.
@@ -326,6 +330,11 @@ fn a_build_raises_the_alarm_only_while_its_role_has_a_list_without_it() {
     assert!(status.out.contains("UNLISTED BUILD on node n2"), "{status:#?}");
     let lists = organism.tool(&["-o", "json", "upgrade", "check"]).json();
     assert_eq!(lists["node_builds"], serde_json::json!([other]));
+    let checked = eventually("an unlisted build is no obstacle", STEP_TIMEOUT, || {
+        Some(organism.tool(&["upgrade", "check"])).filter(|it| it.code == Some(0))
+    });
+    let is_named = |party: &str| checked.out.contains(&format!("{party} runs an unlisted build"));
+    assert!(is_named("node/n2") && !is_named("verifier/v1"), "{checked:#?}");
     let draft = organism.path("act.toml");
     let drafted = organism.tool(&["root", "draft", "--boot-policy", "refuse", "--reason", "strict", "--out", &draft]);
     drafted.assert_exit(0, &["this act refuses node/n2"]);

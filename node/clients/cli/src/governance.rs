@@ -101,6 +101,13 @@ fn upgrade_text(upgrade: &Upgrade) -> String {
     ] {
         lines.extend(builds.iter().map(|it| (name, it.clone())));
     }
+    for (role, listed) in [("node/", &upgrade.node_builds), ("verifier/", &upgrade.verifier_builds)] {
+        let reporting = upgrade.parties.iter().filter(|it| it.party.starts_with(role) && !it.build_id.is_empty());
+        let unlisted = reporting.filter(|it| !listed.is_empty() && !listed.contains(&it.build_id));
+        lines.extend(
+            unlisted.map(|it| ("warning", format!("{} runs an unlisted build: see redlatch status", it.party))),
+        );
+    }
     if let Some(release) = &upgrade.release {
         lines.extend(release_lines(release));
     }

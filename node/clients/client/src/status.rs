@@ -1,6 +1,7 @@
 //! The nodes side by side, and everything that is stopped.
 
 mod backup;
+mod builds;
 mod certificates;
 mod development;
 mod ends;
@@ -132,6 +133,7 @@ async fn add_backup_and_hints(client: &Client, report: &mut Status) -> Option<In
         report.hints.extend(ends::hints(in_force, report.state_time()));
         if !report.development {
             report.hints.extend(evidence::hints(in_force));
+            report.hints.extend(builds::hint(in_force));
         }
         report.hints.extend(client.config().trial_warning(in_force));
         let has_checks = |name: &&Name| in_force.constitution.checks.iter().any(|it| it.repository == **name);
