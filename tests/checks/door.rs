@@ -247,6 +247,7 @@ fn the_brain_leads_from_a_task_to_a_candidate(mcp: &mut Mcp, clone: &Checkout) {
     clone.commit("days.py", "from leap import is_leap\nis_leap(2000)\n");
     let north = mcp.until("north", &json!({ "task": "Repair is_leap" }), DONE);
     assert_eq!(north["next"]["tool"], "context", "{north:#}");
+    assert_eq!(north["untrusted_data"]["hit_rate"]["tasks"], 0, "{north:#}");
     let context = mcp.until("context", &north["next"]["arguments"], DONE);
     assert!(context["untrusted_data"].to_string().contains("year % 4"));
     mcp.until("impact", &json!({ "target": "is_leap" }), "days.py");

@@ -33,11 +33,12 @@ pub(crate) fn hits(answer: &Answer) -> String {
     text
 }
 
-/// The verdict and the limits.
+/// The verdict, its hit rate and the limits.
 pub(crate) fn verdict(answer: &Answer) -> String {
     let verdict = format!("{}: {} (commit {:.12})", answer.verdict.word(), answer.reason, answer.commit);
+    let rate = answer.hit_rate.iter().map(|it| format!("hit rate: {}", it.text));
     let limits = answer.limits.iter().map(|it| format!("limit: {}", it.text));
-    std::iter::once(verdict).chain(limits).map(|it| escape::line(&it) + "\n").collect()
+    std::iter::once(verdict).chain(rate).chain(limits).map(|it| escape::line(&it) + "\n").collect()
 }
 
 /// The outcomes of an ingest. Without `all`, lists only the files that a parser has tried and not read completely.
@@ -75,7 +76,7 @@ pub(crate) fn command(request: &Request, options: &[String]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_brain_model::{Anchor, Context, Hit, Lines};
+    use redlatch_brain_model::{Anchor, Context, Hit, HitRate, Lines};
 
     use super::*;
 
@@ -100,6 +101,12 @@ mod tests {
         let answer = Answer { hits: vec![hit], reason: forged.to_owned(), ..Answer::default() };
         let text = hits(&answer) + &verdict(&answer);
         assert!(!text.contains("\nact") && !text.contains('\u{1b}'), "{text}");
+    }
+
+    #[test]
+    fn the_hit_rate_follows_the_verdict() {
+        let hit_rate = Some(HitRate { text: "80 %".to_owned(), ..HitRate::default() });
+        assert_eq!(verdict(&Answer { hit_rate, ..Answer::default() }).lines().nth(1), Some("hit rate: 80 %"));
     }
 
     #[test]

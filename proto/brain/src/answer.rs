@@ -12,6 +12,9 @@ pub struct Answer {
     pub verdict: Verdict,
     /// Why.
     pub reason: String,
+    /// For `seek` and `north`: how often this verdict was right in the repository's history.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hit_rate: Option<HitRate>,
     /// The commit of the snapshot.
     pub commit: String,
     /// The digest of the snapshot.
@@ -88,6 +91,22 @@ impl Verdict {
             Verdict::Abstain => "abstain",
         }
     }
+}
+
+/// How a verdict has fared when the subjects of earlier commits were the questions.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct HitRate {
+    /// The number of commits that were asked. 0 if the history does not allow a measurement.
+    pub tasks: u32,
+    /// How many of them got this verdict.
+    pub answers: u32,
+    /// How many of those had changed one of the five best files.
+    pub hits: u32,
+    /// `hits` in percent of `answers`. Absent if there are too few answers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub percent: Option<u32>,
+    /// The same for people, or why nothing was measured.
+    pub text: String,
 }
 
 /// One thing that an answer names.

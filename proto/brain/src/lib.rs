@@ -19,7 +19,7 @@ pub mod report;
 mod request;
 
 pub use anchor::Anchor;
-pub use answer::{Answer, Hit, HitKind, Limit, LimitKind, Verdict};
+pub use answer::{Answer, Hit, HitKind, HitRate, Limit, LimitKind, Verdict};
 pub use extraction::{
     Citation, CitationKind, Extraction, Extractor, FILE_BYTES_MAX, Import, Lines, Outcome, Reference, Symbol,
     SymbolKind,

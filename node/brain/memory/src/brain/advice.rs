@@ -107,6 +107,8 @@ impl Call<'_> {
         answer.limits.extend(truncated(found - answer.records.len(), "list them with recall"));
         if answer.verdict == Verdict::Abstain && notes.iter().any(|it| it.0.terms > 0) {
             (answer.verdict, answer.reason) = (Verdict::Verify, "no file matches, but a note does".to_owned());
+            // The rate was that of abstaining, and history says nothing about notes.
+            answer.hit_rate = None;
         }
         if let Some(soul) = current(&memory, Kind::Soul).next().filter(|_| interest.is_orientation) {
             self.add_soul(&memory, soul, &mut answer)?;
