@@ -258,6 +258,8 @@ fn the_brain_leads_from_a_task_to_a_candidate(mcp: &mut Mcp, clone: &Checkout) {
     assert_eq!(unknown["untrusted_data"]["verdict"], "abstain");
 
     std::fs::write(clone.folder.join("leap.py"), "").expect("writable");
+    mcp.until("impact", &json!({ "target": "HEAD..WORKTREE" }), "days.py");
+    assert!(clone.run("brain impact --worktree").out.contains("days.py"));
     let patch = json!({ "patch": clone.git("diff") + "\n", "message": "Empty it" });
     assert_eq!(mcp.until("apply", &patch, "leap.py")["state"], "refused");
     mcp.until("prove", &json!({ "target": "leap.py" }), DONE);
@@ -266,18 +268,19 @@ fn the_brain_leads_from_a_task_to_a_candidate(mcp: &mut Mcp, clone: &Checkout) {
     let grandparent = format!("rev-parse {}~2", commit.expect("a commit"));
     assert_eq!(clone.git(&grandparent), head);
 
-    let found = clone.json("agent", "brain seek is_leap");
+    let found = clone.json("agent", "brain seek is_leap --at HEAD");
     assert_eq!(found["hits"][0]["anchor"]["path"], "leap.py");
     let with_dir = |words: &[&str]| {
         let mut tool = command(&binary("redlatch"));
         tool.current_dir(&clone.folder).arg("--dir");
         Answer::of(tool.arg(&clone.organism).arg("brain").args(words))
     };
-    with_dir(&["north", "is_leap"]).assert_exit(0, &["next: redlatch --dir "]);
+    with_dir(&["north", "is_leap", "--at", "HEAD"]).assert_exit(0, &["next: redlatch --dir "]);
     with_dir(&["prove", "leap.py"]).assert_exit(0, &[]);
     clone.git("diff --output=.git/fix.patch");
     with_dir(&["apply", ".git/fix.patch", "-m", "Empty it"])
         .assert_exit(0, &["next: redlatch --dir ", " land --commit "]);
+    clone.git("checkout -q -- leap.py");
     clone.run("brain --help").assert_exit(0, &[]);
     clone.run("brain seek").assert_exit(2, &[]);
 }

@@ -1,6 +1,7 @@
 //! The command line: it turns words into a request, chooses between clone and service, and prints the answer.
 
 mod analysis;
+mod caller;
 mod jobs;
 mod records;
 
@@ -10,7 +11,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
-use redlatch_brain_graph::Repository;
+use redlatch_brain_graph::{Folder, Repository, WORK_TREE, commits_of};
 use redlatch_brain_memory::Organism;
 use redlatch_brain_model::garden::Survey;
 use redlatch_brain_model::job::Jobs;
@@ -31,6 +32,7 @@ const FACTS_TIMEOUT: Duration = Duration::from_secs(3);
 const HEADING: &str = "Repository";
 const EXAMPLES: &str = "Examples, in any clone:
   redlatch brain north \"retry failed uploads\"
+  redlatch brain impact --worktree
   redlatch brain impact main..HEAD";
 
 /// Find where things are, what a change reaches, and what others have learned.
@@ -51,7 +53,7 @@ struct Source {
     /// The clone. It may be bare.
     #[arg(long, global = true, help_heading = HEADING, value_name = "DIR", default_value = ".")]
     repo: PathBuf,
-    /// The commit to ask about [default: HEAD]. The clone answers, and not the service.
+    /// The commit to ask about [default: the work tree]. The clone answers, and not the service.
     #[arg(long, global = true, help_heading = HEADING, value_name = "COMMIT")]
     at: Option<String>,
     /// Folder for the clone's snapshots and records [default: .git/redlatch/brain].
@@ -87,9 +89,12 @@ enum Command {
     },
     /// List what a change reaches: dependants, tests, documents, and files that usually change along.
     Impact {
-        /// A path, a symbol, PATH:SYMBOL, or two commits as OLD..NEW.
+        /// A path, a symbol, PATH:SYMBOL, a commit, or OLD..NEW. NEW may be WORKTREE.
         #[arg(default_value = "HEAD~..HEAD")]
         target: String,
+        /// Ask about the uncommitted change. Short for HEAD..WORKTREE.
+        #[arg(long, conflicts_with = "target")]
+        worktree: bool,
         /// How many files to list [default: 20].
         #[arg(long, value_name = "N")]
         limit: Option<u32>,
@@ -154,10 +159,14 @@ pub fn main() -> ExitCode {
 
 fn run(source: &Source, common: &Common, command: Command) -> Done {
     let open = || Checkout::open(&source.repo, source.cache.as_deref());
+    let is_program = matches!(command, Command::Ask);
     let request = match command {
         Command::North { task } => Request::North(North { task: task.join(" ") }),
         Command::Seek { words, limit } => Request::Seek(Seek { words: words.join(" "), limit }),
-        Command::Impact { target, limit } => Request::Impact(Impact { target, limit }),
+        Command::Impact { worktree: true, limit, .. } => {
+            Request::Impact(Impact { target: format!("HEAD..{WORK_TREE}"), limit })
+        }
+        Command::Impact { target, limit, .. } => Request::Impact(Impact { target, limit }),
         Command::Context { anchors, budget } => Request::Context(Context { anchors, budget }),
         Command::Records(records) => records.request()?,
         Command::Documents(documents) => documents.request(),
@@ -184,7 +193,7 @@ fn run(source: &Source, common: &Common, command: Command) -> Done {
             );
         }
     };
-    let answer = ask(source, common, request)?;
+    let answer = ask_from_folder(source, common, request, is_program)?;
     common.print(&Printed(&answer), |_| {
         [show::hits(&answer), records::show(&answer), analysis::text(&answer), show::verdict(&answer)].concat()
     })?;
@@ -224,42 +233,58 @@ fn read_request() -> Result<Request, Failure> {
     serde_json::from_slice(text::without_byte_order_mark(&bytes)).map_err(|it| invalid(it.to_string()))
 }
 
+fn ask_from_folder(
+    source: &Source,
+    common: &Common,
+    mut request: Request,
+    is_program: bool,
+) -> Result<Answer, Failure> {
+    let Ok(clone) = Repository::open(&source.repo) else {
+        return ask(source, common, request);
+    };
+    let folder = Folder::new(&clone, &source.repo);
+    folder.resolve(&mut request, is_program);
+    let mut answer = caller::with_revisions(&folder, request, |it| ask(source, common, it))?;
+    if let (Some(Request::Context(next)), false) = (&mut answer.next, is_program) {
+        next.anchors = next.anchors.iter().map(|it| folder.typed(it)).collect();
+    }
+    Ok(answer)
+}
+
 fn ask(source: &Source, common: &Common, request: Request) -> Result<Answer, Failure> {
-    let ask_clone = |subject: Option<&str>, organism: Organism| {
+    let ask_clone = |request: &Request, subject: Option<&str>, organism: Organism| {
         if matches!(request, Request::Jobs(_)) {
             return Err(Failure::new(Usage, Jobs::NEEDS_SERVICE));
         }
         let clone = Checkout::open(&source.repo, source.cache.as_deref())?;
-        clone.answer(&request, &local::Asking { at: source.at.as_deref(), subject, organism, extractor: &parsers() })
+        clone.answer(request, &local::Asking { at: source.at.as_deref(), subject, organism, extractor: &parsers() })
     };
     if common.config.is_none() && common.dir.is_none() && environment::variable(config::ENV_FILE).is_none() {
-        return ask_clone(common.subject.as_deref(), Organism::default());
+        return ask_clone(&request, common.subject.as_deref(), Organism::default());
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::new(Error, format!("cannot start the runtime: {error}")))?;
     let client = runtime.block_on(async { common.client("agent") })?;
-    // The service knows only landed commits.
-    let needs_clone = source.local || source.at.is_some() || local::last_commit(&request).is_some();
-    if !client.config().brain.is_empty() && !needs_clone {
-        let clone = Repository::open(&source.repo).ok();
-        return runtime.block_on(service::remote::ask(
-            &client,
-            source.repository.as_deref(),
-            &request,
-            source.min_revision,
-            clone.as_ref(),
-        ));
-    }
     let subject = client.credentials().identity().name.clone();
-    match runtime.block_on(facts(&client, source.repository.as_deref())) {
-        Ok(organism) => ask_clone(Some(&subject), organism),
-        Err(why) => {
-            let mut answer = ask_clone(Some(&subject), Organism::default())?;
+    let ask_with_facts = |request: &Request| match runtime.block_on(facts(&client, source.repository.as_deref())) {
+        Ok(organism) => ask_clone(request, Some(&subject), organism),
+        Err(why) => ask_clone(request, Some(&subject), Organism::default()).map(|mut answer| {
+            let text = format!("this answer knows no blocks and missions: {why}");
+            answer.limits.push(Limit { kind: LimitKind::Lag, text });
             answer
-                .limits
-                .push(Limit { kind: LimitKind::Lag, text: format!("this answer knows no blocks and missions: {why}") });
-            Ok(answer)
-        }
+        }),
+    };
+    // The service knows only landed commits.
+    let is_change = matches!(&request, Request::Impact(it) if commits_of(&it.target).is_some());
+    if client.config().brain.is_empty() || source.local || source.at.is_some() || is_change {
+        return ask_with_facts(&request);
+    }
+    let clone = Checkout::open(&source.repo, source.cache.as_deref()).ok();
+    let (name, repository) = (source.repository.as_deref(), clone.as_ref().map(Checkout::repository));
+    let served = runtime.block_on(service::remote::ask(&client, name, &request, source.min_revision, repository));
+    match &clone {
+        Some(clone) => caller::with_own_files(clone, &request, served, ask_with_facts),
+        None => served,
     }
 }
 

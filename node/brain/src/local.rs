@@ -1,21 +1,24 @@
 //! Answers from a clone, without a service. The first question about a commit ingests it.
+//!
+//! A question is about the work tree, unless it names a commit. Patches, their marks and perspectives belong to `HEAD`.
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use redlatch_brain_graph::{self as graph, Cache, Cached, Paths, Plan, Progress, Repository, View};
+use redlatch_brain_graph::{
+    self as graph, Cache, Cached, Folder, ObjectId, Paths, Plan, Progress, Repository, View, WORK_TREE, WorkTree,
+};
 use redlatch_brain_memory::{Error, Local, Organism};
-use redlatch_brain_model::{Answer, Extractor, FILE_BYTES_MAX, Limit, LimitKind, Outcome, Request};
-use redlatch_client::Failure;
-use redlatch_link::{file, world};
+use redlatch_brain_model::record::Kind;
+use redlatch_brain_model::{Answer, Extractor, HitKind, Impact, Limit, LimitKind, Outcome, Request, Verdict};
+use redlatch_client::{ExitCode, Failure};
+use redlatch_link::world;
 use redlatch_terminal::output;
 use serde::Serialize;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
-/// How many hits are compared with the work tree.
-const COMPARED_HITS: usize = 10;
 
 /// A clone with the brain's folder.
 pub(crate) struct Checkout {
@@ -48,13 +51,29 @@ pub(crate) struct FileOutcome {
     pub(crate) reason: String,
 }
 
-/// The second commit of `impact OLD..NEW`.
-pub(crate) fn last_commit(request: &Request) -> Option<&str> {
-    let Request::Impact(impact) = request else {
-        return None;
-    };
-    let new = graph::commits_of(&impact.target)?.1.trim_start_matches('.');
-    Some(if new.is_empty() { "HEAD" } else { new })
+/// Adds what the caller's own files reach to the answer of `prove`, which is about the commit of its mark.
+pub(crate) fn widen_proof(
+    mut proof: Answer,
+    ask_clone: impl Fn(&Request) -> Result<Answer, Failure>,
+) -> Result<Answer, Failure> {
+    let path = proof.mark.as_ref().map(|it| it.path.clone()).unwrap_or_default();
+    let own = ask_clone(&Request::Impact(Impact { target: path.clone(), limit: None }))?;
+    if !own.hits.iter().any(|it| it.kind == HitKind::Target && it.anchor.path == path) {
+        let text = format!("the work tree lacks {path}, so your own files were not searched for its users");
+        proof.limits.push(Limit { kind: LimitKind::Lag, text });
+        return Ok(proof);
+    }
+    if proof.hits.is_empty() || own.verdict == Verdict::Abstain {
+        (proof.verdict, proof.reason) = (own.verdict, own.reason);
+    } else if proof.reason != own.reason {
+        proof.reason = format!("{}; for the file in the work tree, {}", proof.reason, own.reason);
+    }
+    let (mut hits, mut limits) = (own.hits, own.limits);
+    hits.retain(|hit| proof.hits.iter().all(|it| it.anchor.path != hit.anchor.path));
+    limits.retain(|it| !proof.limits.contains(it));
+    proof.hits.append(&mut hits);
+    proof.limits.append(&mut limits);
+    Ok(Answer { uncommitted: own.uncommitted, ..proof })
 }
 
 impl Checkout {
@@ -68,18 +87,72 @@ impl Checkout {
         &self.folder
     }
 
+    pub(crate) fn repository(&self) -> &Repository {
+        &self.repository
+    }
+
+    pub(crate) fn work_tree(&self) -> WorkTree {
+        WorkTree::read(&self.repository, &self.folder)
+    }
+
     pub(crate) fn answer(&self, request: &Request, asking: &Asking<'_>) -> Result<Answer, Failure> {
-        let at = asking.at.or(last_commit(request)).unwrap_or("HEAD");
-        let request = self.with_relative_paths(request.clone());
+        let at_commit = |at: &str| {
+            let commit = self.repository.resolve(at).map_err(Error::from)?;
+            self.answer_at(&self.repository, commit, request, asking)
+        };
+        let last = match request {
+            Request::Impact(it) => Folder::last_commit(&self.repository, &it.target),
+            _ => None,
+        };
+        match (request, asking.at, last) {
+            (Request::Impact(it), None, Some(WORK_TREE)) if self.repository.work_tree().is_some() => {
+                let tree = self.work_tree();
+                let change = Impact { target: tree.change(&it.target), limit: it.limit };
+                self.answer_in(&tree, &Request::Impact(change), asking)
+            }
+            (_, _, Some(WORK_TREE)) => Err(Failure::new(ExitCode::Usage, "this question has no work tree")
+                .hint("ask without --at, in a clone that is not bare")),
+            (_, Some(at), _) => at_commit(at),
+            (_, None, Some(last)) => {
+                let mut answer = at_commit(last)?;
+                if last == "HEAD" && self.work_tree().is_dirty() {
+                    let text = format!("your uncommitted changes do not count here: ask about HEAD..{WORK_TREE}");
+                    answer.limits.push(Limit { kind: LimitKind::Lag, text });
+                }
+                Ok(answer)
+            }
+            (Request::Apply(_), ..) => at_commit("HEAD"),
+            (Request::Remember(it), ..) if it.kind == Kind::Perspective => at_commit("HEAD"),
+            (Request::Prove(_), ..) => {
+                let (proof, tree) = (at_commit("HEAD")?, self.work_tree());
+                if tree.is_dirty() { widen_proof(proof, |it| self.answer_in(&tree, it, asking)) } else { Ok(proof) }
+            }
+            _ => self.answer_in(&self.work_tree(), request, asking),
+        }
+    }
+
+    fn answer_in(&self, tree: &WorkTree, request: &Request, asking: &Asking<'_>) -> Result<Answer, Failure> {
+        let mut answer = self.answer_at(tree.repository(), tree.commit().map_err(Error::from)?, request, asking)?;
+        tree.qualify(request, &mut answer);
+        Ok(answer)
+    }
+
+    fn answer_at(
+        &self,
+        repository: &Repository,
+        commit: ObjectId,
+        request: &Request,
+        asking: &Asking<'_>,
+    ) -> Result<Answer, Failure> {
         let brain = Local::new(&self.folder).with_organism(asking.organism.clone());
-        let mut answer = self.with_snapshot(at, asking.extractor, |cached| {
+        self.with_snapshot(repository, commit, asking.extractor, |cached| {
             let view = View {
-                repository: &self.repository,
+                repository,
                 snapshot: &cached.snapshot,
                 generation: cached.generation,
                 extractor: asking.extractor,
             };
-            let mut answer = brain.answer(view, asking.subject, &request, world::now_unix_ms())?;
+            let mut answer = brain.answer(view, asking.subject, request, world::now_unix_ms())?;
             if let Some(error) = &cached.unsaved {
                 let text = format!(
                     "cannot store the snapshot in {}, so the next question is slow too: {error}",
@@ -88,33 +161,40 @@ impl Checkout {
                 answer.limits.push(Limit { kind: LimitKind::DegradedPersistence, text });
             }
             Ok(answer)
-        })?;
-        if at == "HEAD" {
-            answer.limits.extend(self.uncommitted(&answer));
-        }
-        Ok(answer)
+        })
     }
 
     pub(crate) fn files(&self, at: Option<&str>, extractor: &dyn Extractor) -> Result<Files, Failure> {
-        self.with_snapshot(at.unwrap_or("HEAD"), extractor, |Cached { snapshot, generation, .. }| {
-            let mut files = Vec::new();
-            for (id, file) in snapshot.files().iter().enumerate() {
-                let (provider, reason) = (snapshot.provider(id)?, snapshot.extraction(id)?.reason);
-                files.push(FileOutcome { path: file.path.clone(), provider, outcome: file.outcome, reason });
-            }
-            Ok(Files {
-                commit: snapshot.commit().to_string(),
-                snapshot: snapshot.digest(),
-                generation: *generation,
-                files,
-            })
-        })
+        let tree = at.is_none().then(|| self.work_tree());
+        let (repository, commit) = match &tree {
+            Some(tree) => (tree.repository(), tree.commit()),
+            None => (&self.repository, self.repository.resolve(at.unwrap_or("HEAD"))),
+        };
+        self.with_snapshot(
+            repository,
+            commit.map_err(Error::from)?,
+            extractor,
+            |Cached { snapshot, generation, .. }| {
+                let mut files = Vec::new();
+                for (id, file) in snapshot.files().iter().enumerate() {
+                    let (provider, reason) = (snapshot.provider(id)?, snapshot.extraction(id)?.reason);
+                    files.push(FileOutcome { path: file.path.clone(), provider, outcome: file.outcome, reason });
+                }
+                Ok(Files {
+                    commit: repository.committed(snapshot.commit()).to_string(),
+                    snapshot: snapshot.digest(),
+                    generation: *generation,
+                    files,
+                })
+            },
+        )
     }
 
     /// Calls `read` with the snapshot of a commit. If the stored one is damaged, calls it again with a new one.
     fn with_snapshot<T>(
         &self,
-        at: &str,
+        repository: &Repository,
+        commit: ObjectId,
         extractor: &dyn Extractor,
         read: impl Fn(&Cached) -> Result<T, Error>,
     ) -> Result<T, Failure> {
@@ -127,54 +207,11 @@ impl Checkout {
             }
             ControlFlow::Continue(())
         };
-        let commit = self.repository.resolve(at).map_err(Error::from)?;
         let plan = Plan { commit, paths: &Paths::all(), previous: None, extractor, progress: &progress };
         let cache = Cache::new(&self.folder);
-        Ok(match read(&cache.get(&self.repository, &plan).map_err(Error::from)?) {
-            Err(Error::Graph(graph::Error::Corrupt)) => {
-                read(&cache.rebuild(&self.repository, &plan).map_err(Error::from)?)
-            }
+        Ok(match read(&cache.get(repository, &plan).map_err(Error::from)?) {
+            Err(Error::Graph(graph::Error::Corrupt)) => read(&cache.rebuild(repository, &plan).map_err(Error::from)?),
             other => other,
         }?)
-    }
-
-    /// Agents often name a file by its absolute path.
-    fn with_relative_paths(&self, mut request: Request) -> Request {
-        let anchors = match &mut request {
-            Request::Seek(it) => std::slice::from_mut(&mut it.words),
-            Request::Impact(it) => std::slice::from_mut(&mut it.target),
-            Request::Prove(it) => std::slice::from_mut(&mut it.target),
-            Request::Context(it) => &mut it.anchors,
-            Request::Remember(it) => &mut it.on,
-            _ => &mut [],
-        };
-        for (anchor, top) in anchors.iter_mut().zip(self.repository.work_tree().into_iter().cycle()) {
-            if let Ok(relative) = Path::new(anchor).strip_prefix(top) {
-                *anchor = relative.to_string_lossy().into_owned();
-            }
-        }
-        request
-    }
-
-    /// Names the first hit whose lines differ in the work tree.
-    fn uncommitted(&self, answer: &Answer) -> Option<Limit> {
-        let top = self.repository.work_tree()?;
-        let mut anchors =
-            answer.hits.iter().take(COMPARED_HITS).map(|it| &it.anchor).filter(|it| it.commit == answer.commit);
-        let differs = anchors.find(|anchor| {
-            let path = top.join(&anchor.path);
-            // Only source text is compared: the lines of other formats are not those of their bytes.
-            let is_source = graph::kinds::Language::of(&anchor.path).is_some()
-                && path.symlink_metadata().is_ok_and(|it| it.is_file());
-            let bytes = is_source.then(|| file::read_at_most(&path, FILE_BYTES_MAX).ok()).flatten();
-            bytes.is_some_and(|it| {
-                std::str::from_utf8(&it).is_ok()
-                    && graph::digest_of(&graph::text_of(&it), anchor.lines) != anchor.digest
-            })
-        })?;
-        Some(Limit {
-            kind: LimitKind::Lag,
-            text: format!("{} has uncommitted changes, and the brain reads only commits", differs.path),
-        })
     }
 }

@@ -35,8 +35,13 @@ pub(crate) fn hits(answer: &Answer) -> String {
 
 /// The verdict, its hit rate and the limits.
 pub(crate) fn verdict(answer: &Answer) -> String {
-    let verdict = format!("{}: {} (commit {:.12})", answer.verdict.word(), answer.reason, answer.commit);
     let rate = answer.hit_rate.iter().map(|it| format!("hit rate: {}", it.text));
+    let uncommitted = match answer.uncommitted {
+        None => String::new(),
+        Some(1) => " and 1 uncommitted file".to_owned(),
+        Some(count) => format!(" and {count} uncommitted files"),
+    };
+    let verdict = format!("{}: {} (commit {:.12}{uncommitted})", answer.verdict.word(), answer.reason, answer.commit);
     let limits = answer.limits.iter().map(|it| format!("limit: {}", it.text));
     std::iter::once(verdict).chain(rate).chain(limits).map(|it| escape::line(&it) + "\n").collect()
 }

@@ -17,6 +17,9 @@ pub struct Answer {
     pub hit_rate: Option<HitRate>,
     /// The commit of the snapshot.
     pub commit: String,
+    /// How many files of the work tree differ from that commit. The answer and its anchors are about the work tree.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uncommitted: Option<usize>,
     /// The digest of the snapshot.
     pub snapshot: String,
     /// The number of ingests that this brain has published.

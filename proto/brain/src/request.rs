@@ -52,7 +52,7 @@ pub struct Seek {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Impact {
-    /// A path, a symbol, PATH:SYMBOL, or two commits as OLD..NEW.
+    /// A path, a symbol, PATH:SYMBOL, a commit, or OLD..NEW. HEAD..WORKTREE is your uncommitted change.
     pub target: String,
     /// How many files to list. Default: 20, at most 1000.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,6 +1,7 @@
 //! Keeps the latest snapshots of a clone in a folder, for programs that answer one question and end.
 //!
 //! A file is named `GENERATION-COMMIT`. Nothing is synced: a damaged snapshot fails its digests, and is built again.
+//! One more file has the latest snapshot of a work tree, so edits displace no commit and count as no generation.
 
 use std::fs;
 use std::io::{self, Write};
@@ -14,6 +15,7 @@ use crate::snapshot::Snapshot;
 /// Enough for a few branches.
 const SNAPSHOTS_KEPT: usize = 4;
 const PARTIAL: &str = "partial";
+const UNCOMMITTED: &str = "uncommitted";
 
 /// The snapshot of a commit.
 pub struct Cached {
@@ -38,6 +40,14 @@ impl Cache {
 
     /// The stored snapshot for `plan`, or else a new one. `plan.previous` is not used.
     pub fn get(&self, repository: &Repository, plan: &Plan<'_>) -> Result<Cached, Error> {
+        if let Some(overlay) = repository.overlay(plan.commit) {
+            let base = overlay.base.map(|commit| self.get(repository, &Plan { commit, ..*plan })).transpose()?;
+            let stored = open_current(&self.folder.join(UNCOMMITTED), repository, plan);
+            return match self.on_top(base, stored, repository, plan) {
+                Err(Error::Corrupt) => self.rebuild(repository, plan),
+                other => other,
+            };
+        }
         if let Some(cached) = self.find(repository, plan) {
             return Ok(cached);
         }
@@ -56,8 +66,30 @@ impl Cache {
 
     /// Like [`Cache::get`], but trusts no stored snapshot. Call it after a query has met [`Error::Corrupt`].
     pub fn rebuild(&self, repository: &Repository, plan: &Plan<'_>) -> Result<Cached, Error> {
+        if let Some(overlay) = repository.overlay(plan.commit) {
+            let base = overlay.base.map(|commit| self.rebuild(repository, &Plan { commit, ..*plan })).transpose()?;
+            return self.on_top(base, None, repository, plan);
+        }
         let lock = self.lock();
         self.publish(ingest(repository, &Plan { previous: None, ..*plan })?.0, &lock)
+    }
+
+    /// The snapshot of a work tree. `base` is that of its `HEAD`.
+    fn on_top(
+        &self,
+        base: Option<Cached>,
+        stored: Option<Snapshot>,
+        repository: &Repository,
+        plan: &Plan<'_>,
+    ) -> Result<Cached, Error> {
+        let generation = base.as_ref().map_or(0, |it| it.generation);
+        if let Some(snapshot) = stored {
+            return Ok(Cached { snapshot, generation, unsaved: None });
+        }
+        let snapshot = ingest(repository, &Plan { previous: base.as_ref().map(|it| &it.snapshot), ..*plan })?.0;
+        let bytes = snapshot.bytes()?;
+        let unsaved = self.lock().and_then(|_lock| self.save(&bytes, UNCOMMITTED)).err();
+        Ok(Cached { snapshot, generation, unsaved })
     }
 
     /// Generation, commit and file of each snapshot, newest first.
@@ -74,12 +106,7 @@ impl Cache {
 
     fn find(&self, repository: &Repository, plan: &Plan<'_>) -> Option<Cached> {
         let (generation, _, path) = self.list().into_iter().find(|it| it.1 == plan.commit)?;
-        let snapshot = Snapshot::open(&path).ok()?;
-        let is_current = snapshot.commit() == plan.commit
-            && snapshot.patterns() == plan.paths.patterns()
-            && snapshot.has_providers_of(plan.extractor)
-            && (repository.is_shallow() || !snapshot.is_shallow() || repository.is_treeless());
-        is_current.then_some(Cached { snapshot, generation, unsaved: None })
+        Some(Cached { snapshot: open_current(&path, repository, plan)?, generation, unsaved: None })
     }
 
     fn lock(&self) -> io::Result<fs::File> {
@@ -109,4 +136,14 @@ impl Cache {
             .and_then(|()| fs::rename(&partial, self.folder.join(name)))
             .inspect_err(|_| drop(fs::remove_file(&partial)))
     }
+}
+
+/// The snapshot in a file, if it is the one that `plan` would build.
+fn open_current(path: &Path, repository: &Repository, plan: &Plan<'_>) -> Option<Snapshot> {
+    let snapshot = Snapshot::open(path).ok()?;
+    let is_current = snapshot.commit() == plan.commit
+        && snapshot.patterns() == plan.paths.patterns()
+        && snapshot.has_providers_of(plan.extractor)
+        && (repository.is_shallow() || !snapshot.is_shallow() || repository.is_treeless());
+    is_current.then_some(snapshot)
 }

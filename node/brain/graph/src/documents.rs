@@ -96,9 +96,9 @@ impl View<'_> {
         // A named document of another format cites nothing that the brain can check.
         let is_file = top.is_some_and(|it| self.snapshot.find(&it).is_some());
         match path {
-            Some(path) if chosen.is_empty() && !is_file => Err(Error::Invalid(format!(
-                "the commit has no Markdown document at {path}: write the path from the top of the repository"
-            ))),
+            Some(path) if chosen.is_empty() && !is_file => {
+                Err(Error::Invalid(format!("the repository has no Markdown document at {path}: check the path")))
+            }
             _ => Ok(chosen),
         }
     }

@@ -62,7 +62,7 @@ impl Error {
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             Error::NoRepository { .. } => Some("run this in a clone, or name one with --repo"),
-            Error::NoCommit(_) => Some("the brain reads commits: make one, or fetch it"),
+            Error::NoCommit(_) => Some("check the name, or make or fetch the commit"),
             Error::NoAnchor(_) => Some("find the place with `redlatch brain seek`, and name it as PATH or PATH:SYMBOL"),
             Error::Git { .. } => Some("check the clone with `git fsck`"),
             Error::Invalid(_) | Error::Io { .. } | Error::Corrupt | Error::Cancelled => None,

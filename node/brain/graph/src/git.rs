@@ -1,5 +1,7 @@
 //! Reads git objects with plumbing commands. Nothing of the repository runs, and nothing is fetched.
 
+pub(crate) mod work_tree;
+
 use std::ffi::OsStr;
 use std::fmt::{self, Write as _};
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -12,9 +14,10 @@ use minicbor::{Decode, Encode};
 use redlatch_brain_model::FILE_BYTES_MAX;
 
 use crate::error::Error;
+use work_tree::Overlay;
 
-/// Variables by which a calling git hook would choose another repository.
-const FOREIGN_VARIABLES: [&str; 4] = ["GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_COMMON_DIR"];
+/// Variables by which a calling git hook would choose another repository or configuration.
+const FOREIGN_VARIABLES: [&str; 5] = ["GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_COMMON_DIR", "GIT_CONFIG"];
 
 /// The id of a git object, with SHA-1 or SHA-256.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
@@ -96,6 +99,7 @@ pub struct Repository {
     work_tree: Option<PathBuf>,
     is_shallow: bool,
     reader: Mutex<Option<BlobReader>>,
+    overlay: Option<Overlay>,
 }
 
 impl Repository {
@@ -118,6 +122,7 @@ impl Repository {
                 work_tree: next(),
                 is_shallow: shallow == Path::new("true"),
                 reader: Mutex::default(),
+                overlay: None,
             }),
             _ => Err(Error::NoRepository { path: path.to_owned(), cause: first_line(&output.stderr) }),
         }
@@ -148,7 +153,18 @@ impl Repository {
     pub fn git(&self) -> Command {
         let mut git = command();
         git.arg("--git-dir").arg(&self.git_dir);
+        git.envs(self.overlay.iter().map(|it| ("GIT_OBJECT_DIRECTORY", it.folder.path())));
         git
+    }
+
+    /// The uncommitted changes, if `commit` is their temporary commit.
+    pub(crate) fn overlay(&self, commit: ObjectId) -> Option<&Overlay> {
+        self.overlay.as_ref().filter(|it| it.commit == commit)
+    }
+
+    /// The commit that answers name in place of `commit`. Before the first commit it has only zeros.
+    pub fn committed(&self, commit: ObjectId) -> ObjectId {
+        self.overlay(commit).map_or(commit, |it| it.base.unwrap_or(ObjectId { bytes: [0; 32], ..commit }))
     }
 
     /// The commit that `revision` names.
@@ -167,28 +183,7 @@ impl Repository {
     /// # Errors
     /// [`Error::Git`] if git ends with an error.
     pub fn run(&self, arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, Error> {
-        let mut child = self
-            .git()
-            .args(arguments)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .map_err(Error::io("start git"))?;
-        let stdin = child.stdin.take().filter(|_| !input.is_empty());
-        let output = std::thread::scope(|scope| {
-            if let Some(mut stdin) = stdin {
-                // If git stops reading, its exit code says why.
-                scope.spawn(move || stdin.write_all(input));
-            }
-            child.wait_with_output()
-        });
-        let output = output.map_err(Error::io("read from git"))?;
-        if !output.status.success() {
-            let command = arguments.first().copied().unwrap_or_default().to_owned();
-            return Err(Error::Git { command, cause: first_line(&output.stderr) });
-        }
-        Ok(output.stdout)
+        finish(self.git(), arguments, input)
     }
 
     /// Reads a blob.
@@ -259,6 +254,30 @@ impl Repository {
         }
         Ok(all)
     }
+}
+
+fn finish(mut git: Command, arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, Error> {
+    let mut child = git
+        .args(arguments)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .map_err(Error::io("start git"))?;
+    let stdin = child.stdin.take().filter(|_| !input.is_empty());
+    let output = std::thread::scope(|scope| {
+        if let Some(mut stdin) = stdin {
+            // If git stops reading, its exit code says why.
+            scope.spawn(move || stdin.write_all(input));
+        }
+        child.wait_with_output()
+    });
+    let output = output.map_err(Error::io("read from git"))?;
+    if !output.status.success() {
+        let command = arguments.first().copied().unwrap_or_default().to_owned();
+        return Err(Error::Git { command, cause: first_line(&output.stderr) });
+    }
+    Ok(output.stdout)
 }
 
 fn command() -> Command {

@@ -21,6 +21,7 @@ pub mod kinds;
 mod pages;
 mod query;
 mod snapshot;
+mod spelling;
 #[cfg(test)]
 mod testing;
 mod view;
@@ -29,8 +30,10 @@ mod xray;
 
 pub use cache::{Cache, Cached};
 pub use error::Error;
+pub use git::work_tree::{WORK_TREE, WorkTree, doubt};
 pub use git::{Blob, ObjectId, Repository, path_text};
 pub use ingest::{FILES_MAX, Paths, Plan, Progress, Timing, ingest, threads};
 pub use query::{Weights, commits_of};
 pub use snapshot::{Change, File, FileId, Link, Snapshot};
+pub use spelling::Folder;
 pub use view::{Place, QUESTION_BYTES_MAX, View, digest_of, lines_of, text_of};

@@ -109,6 +109,15 @@ pub(crate) fn some_of<'a>(items: impl IntoIterator<Item = &'a str>) -> String {
 }
 
 impl View<'_> {
+    /// The commit that answers and anchors name. For a work tree it is `HEAD`.
+    pub fn commit(&self) -> String {
+        self.repository.committed(self.snapshot.commit()).to_string()
+    }
+
+    fn uncommitted(&self) -> Option<usize> {
+        self.repository.overlay(self.snapshot.commit()).map(|it| it.paths.len())
+    }
+
     /// The path of a file.
     pub fn path(&self, file: FileId) -> &str {
         &self.snapshot.files()[file].path
@@ -157,7 +166,8 @@ impl View<'_> {
         Answer {
             verdict,
             reason: reason.into(),
-            commit: self.snapshot.commit().to_string(),
+            commit: self.commit(),
+            uncommitted: self.uncommitted(),
             snapshot: self.snapshot.digest(),
             generation: self.generation,
             limits,
@@ -181,7 +191,10 @@ impl View<'_> {
     }
 
     pub(crate) fn unknown(&self, spec: &str) -> String {
-        format!("commit {:.12} has no file or symbol {spec}", self.snapshot.commit().to_string())
+        match self.uncommitted() {
+            Some(_) => format!("the work tree has no file or symbol {spec}"),
+            None => format!("commit {:.12} has no file or symbol {spec}", self.commit()),
+        }
     }
 
     pub(crate) fn ambiguity(&self, spec: &str, places: &[Place]) -> String {
@@ -200,7 +213,7 @@ impl View<'_> {
         } else {
             hex::encode(Sha256::digest(file.blob.to_string()))
         };
-        Anchor { commit: self.snapshot.commit().to_string(), path: file.path.clone(), lines, digest }
+        Anchor { commit: self.commit(), path: file.path.clone(), lines, digest }
     }
 
     pub(crate) fn hit(&self, kind: HitKind, place: &Place, text: &str, reason: String) -> Hit {
@@ -223,7 +236,7 @@ impl View<'_> {
         check_question(spec)?;
         let spec = spec.trim();
         let files = self.files_named(spec);
-        if !files.is_empty() {
+        if !files.is_empty() || crate::spelling::is_head(spec) {
             return Ok(files.into_iter().map(Place::whole).collect());
         }
         let in_file = spec.split_once(':').map(|(path, part)| (self.files_named(path), part.trim_start_matches(':')));

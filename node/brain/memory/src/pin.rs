@@ -120,7 +120,7 @@ impl Pin {
         let has_blob = |file: &FileId| files[*file].blob.to_string() == self.blob;
         let own = view.snapshot.find(&self.anchor.path);
         if let Some(file) = own.or_else(|| (0..files.len()).find(has_blob)).filter(has_blob) {
-            let (commit, path) = (view.snapshot.commit().to_string(), files[file].path.clone());
+            let (commit, path) = (view.commit(), files[file].path.clone());
             return Ok(Found::Fresh(Anchor { commit, path, ..self.anchor.clone() }));
         }
         let mut searched = Vec::from_iter(own);

@@ -25,7 +25,7 @@ const PROGRESS_STEPS: usize = 20;
 
 #[derive(Args)]
 pub(super) struct Documents {
-    /// A document or folder, from the top of the repository [default: all but changelogs].
+    /// A document or folder [default: all but changelogs].
     path: Option<String>,
     /// How many findings to list [default: 100].
     #[arg(long, value_name = "N")]

@@ -88,7 +88,7 @@ pub(crate) enum Records {
     },
     /// Tell others that you work on some paths. A lock warns, and never blocks.
     Lock {
-        /// Files and folders, from the top of the repository.
+        /// Files and folders.
         #[arg(required_unless_present = "of")]
         paths: Vec<String>,
         /// What you do there.

@@ -70,6 +70,8 @@ struct Listed {
 }
 
 fn list(repository: &Repository, start: ObjectId, count: usize) -> Result<Vec<Listed>, Error> {
+    // Uncommitted changes are no history.
+    let start = repository.overlay(start).and_then(|it| it.base).unwrap_or(start);
     let (count, start) = (format!("--max-count={count}"), start.to_string());
     let format = "--format=%x00%H %P%x00%s%x00";
     let log = repository.run(&["rev-list", &count, "--encoding=UTF-8", format, &start], &[])?;

@@ -46,11 +46,8 @@ impl View<'_> {
             return Err(Error::Invalid(format!("name 1 to {ANCHORS_MAX} anchors")));
         }
         let budget = bounded("budget", request.budget, 16_000, 1_000_000)?;
-        let mut packing = Packing {
-            answer: self.answer(Verdict::Act, "this is the source at that commit"),
-            budget,
-            listed: BTreeSet::new(),
-        };
+        let mut packing =
+            Packing { answer: self.answer(Verdict::Act, "this is the source"), budget, listed: BTreeSet::new() };
         let (mut places, mut unknown, mut left_out) = (Vec::new(), Vec::new(), 0);
         for spec in &request.anchors {
             let mut found = self.places(spec)?;

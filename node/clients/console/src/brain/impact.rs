@@ -24,10 +24,10 @@ pub(super) const POLL: &str = "/live/impact";
 const FILES_MAX: u32 = 200;
 /// The kinds of files in the order of the list.
 const KINDS: [(HitKind, &str); 4] = [
-    (HitKind::Dependant, "dependant"),
     (HitKind::Test, "test"),
+    (HitKind::Dependant, "dependant"),
     (HitKind::Document, "document"),
-    (HitKind::CoChange, "usually changes along"),
+    (HitKind::CoChange, "may change along"),
 ];
 
 pub(super) async fn poll(State(context): Context, uri: Uri) -> Response {
@@ -112,13 +112,13 @@ fn headline(answer: &Answer) -> Markup {
     let counts =
         KINDS.iter().filter_map(|(kind, word)| match answer.hits.iter().filter(|it| it.kind == *kind).count() {
             0 => None,
-            count if *kind == HitKind::CoChange => Some(format!("{} by history", counted(count, "file"))),
+            count if *kind == HitKind::CoChange => Some(format!("{} that may change along", counted(count, "file"))),
             count => Some(counted(count, word)),
         });
     let counts = Vec::from_iter(counts).join(", ");
     let is_truncated = answer.limits.iter().any(|it| it.kind == LimitKind::Truncated);
     html! {
-        @if answer.verdict == Verdict::Abstain { (badge(Tone::Doubt, "unknown")) " " (quoted(&answer.reason)) }
+        @if answer.verdict == Verdict::Abstain { (badge(Tone::Doubt, "not known")) " " (quoted(&answer.reason)) }
         @else if counts.is_empty() { "No reference to the change was found. It may still reach other files." }
         @else { (counts) @if is_truncated { ", and more" } }
     }
@@ -127,8 +127,8 @@ fn headline(answer: &Answer) -> Markup {
 /// The first changed or reached file of a block. A shared history does not count.
 fn first_member<'a>(answer: &'a Answer, block: &BlockV1) -> Option<&'a Hit> {
     let is_member = block.matcher();
-    let mut hits = answer.hits.iter().filter(|it| it.kind != HitKind::CoChange);
-    hits.find(|it| is_member(&it.anchor.path))
+    let hits = answer.hits.iter().filter(|it| it.kind != HitKind::CoChange);
+    hits.filter(|it| is_member(&it.anchor.path)).min_by_key(|it| it.kind != HitKind::Target)
 }
 
 #[cfg(test)]
@@ -171,7 +171,7 @@ mod tests {
         ];
         let page = shown("verify", &hits);
         for part in [
-            "1 dependant, 1 test, 1 document, 1 file by history, and more",
+            "1 test, 1 dependant, 1 document, 1 file that may change along, and more",
             "in 1 block: <strong>pay<",
             "the change reaches <code>pay/&lt;b&gt;",
             "dependant, 2 hops",
@@ -189,6 +189,6 @@ mod tests {
         let changed = [("target", "money.py")];
         assert!(shown("verify", &changed).contains("may still reach other files"));
         let unknown = shown("abstain", &changed);
-        assert!(unknown.contains(">unknown<") && unknown.contains("cannot read &lt;u&gt;"));
+        assert!(unknown.contains(">not known<") && unknown.contains("cannot read &lt;u&gt;"));
     }
 }

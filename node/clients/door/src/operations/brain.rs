@@ -134,6 +134,9 @@ fn next(request: &Request, answer: &Answer) -> Next {
     let text = match (request, answer.verdict) {
         (Request::Remember(_), _) => "The record is stored. Go on with your work.",
         (Request::Recall(_), _) => "Check a stale record against the code before you rely on it.",
+        (Request::Impact(_) | Request::Prove(_), Verdict::Abstain) => {
+            "The brain does not know what this change reaches. Search for its users yourself, and run all tests."
+        }
         (Request::Prove(_), _) => "Read the impact. Then give `apply` your patch and a message.",
         (Request::Apply(_), _) if commit.is_some() => {
             "The commit is on no branch, and your files are unchanged. To land it, give `land` its id as `commit`."
@@ -190,6 +193,14 @@ mod tests {
         assert_eq!(next_after(Verdict::Act, &[order, plain]), json!([plain]));
         assert_eq!(next_after(Verdict::Verify, &[order]), Value::Null);
         assert_eq!(next_after(Verdict::Abstain, &[plain]), Value::Null);
+    }
+
+    #[test]
+    fn an_unknown_impact_does_not_read_as_safe() {
+        for request in [Request::Impact(Impact::default()), Request::Prove(Prove::default())] {
+            let reply = json!(reply(&request, Ok(Some(Answer::default()))));
+            assert!(reply["next"].to_string().contains("does not know"), "{reply}");
+        }
     }
 
     #[test]

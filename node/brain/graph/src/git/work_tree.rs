@@ -1,0 +1,325 @@
+//! Reads the uncommitted changes of a clone, as a temporary commit on top of `HEAD`.
+//!
+//! ```text
+//!   git status ─▶ changed paths ─▶ temporary index and objects ─▶ temporary commit ─▶ ingest, as for any commit
+//! ```
+//!
+//! Equal files give the same commit, so its snapshot can be stored. The commit ends with the process, so answers and
+//! records name `HEAD` instead. Git converts line ends, but runs no filter and follows no link.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
+use std::fs;
+use std::io::{self, Write};
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+
+use redlatch_brain_model::{Answer, FILE_BYTES_MAX, HitKind, Limit, LimitKind, Request, Verdict};
+use sha2::{Digest, Sha256};
+use tempfile::TempDir;
+
+use super::{Blob, ObjectId, Repository, finish, path_text};
+use crate::error::Error;
+use crate::view::{counted, some_of};
+
+/// The end of a change that is not committed, as in `HEAD..WORKTREE`.
+pub const WORK_TREE: &str = "WORKTREE";
+/// A top folder with more untracked files or bytes is left out. It usually holds the output of a build.
+const UNTRACKED_FILES_MAX: usize = 1_000;
+const UNTRACKED_BYTES_MAX: u64 = 64 << 20;
+/// A variable without content, which turns a filter off.
+const EMPTY: &str = "BRAIN_NO_FILTER";
+/// With other values, git would write beside the temporary index, or skip or refuse a file.
+const INDEX_SETTINGS: [&str; 4] =
+    ["core.splitIndex=false", "core.sparseCheckout=false", "core.ignoreStat=false", "core.safecrlf=false"];
+/// Git's walks expect a commit to be younger than its parent.
+const AUTHOR: &str = "brain <brain@redlatch.invalid> 4000000000 +0000";
+
+/// The temporary commit, and the folder with its objects.
+pub(crate) struct Overlay {
+    pub(super) folder: TempDir,
+    pub(crate) commit: ObjectId,
+    /// `HEAD`, unless the branch has no commit yet.
+    pub(crate) base: Option<ObjectId>,
+    /// The files that differ from `base`.
+    pub(crate) paths: Vec<String>,
+}
+
+/// The files of a clone as they are now.
+pub struct WorkTree {
+    repository: Repository,
+    /// Which changes are missing, and why.
+    gap: Option<String>,
+    conflicts: Vec<String>,
+}
+
+impl WorkTree {
+    /// Reads the work tree, without the untracked files in the brain's `own_folder`. A bare repository has no changes.
+    /// After a failure it has the files of `HEAD`, and [`WorkTree::qualify`] says so.
+    pub fn read(clone: &Repository, own_folder: &Path) -> WorkTree {
+        let repository = Repository {
+            git_dir: clone.git_dir.clone(),
+            common_dir: clone.common_dir.clone(),
+            work_tree: clone.work_tree.clone(),
+            is_shallow: clone.is_shallow,
+            reader: Mutex::default(),
+            overlay: None,
+        };
+        let mut tree = WorkTree { repository, gap: None, conflicts: Vec::new() };
+        if let Some(Err(error)) = clone.work_tree().map(|top| tree.add_changes(clone, top, own_folder)) {
+            tree.gap = Some(format!("uncommitted changes are not read: {error}"));
+        }
+        tree
+    }
+
+    fn add_changes(&mut self, clone: &Repository, top: &Path, own_folder: &Path) -> Result<(), Error> {
+        let scanner = Scanner { clone, top, no_filters: no_filters(clone)? };
+        let mut status = scanner.status()?;
+        if let Ok(own) = own_folder.canonicalize() {
+            status.untracked.retain(|it| !scanner.file(it).starts_with(&own));
+        }
+        self.gap = scanner.admit_untracked(&mut status);
+        if !status.entries.is_empty() || !status.files.is_empty() {
+            self.repository.overlay = Some(scanner.commit(&status)?).filter(|it| !it.paths.is_empty());
+        }
+        self.conflicts = status.conflicts;
+        Ok(())
+    }
+
+    /// The repository, with the objects of [`WorkTree::commit`].
+    pub fn repository(&self) -> &Repository {
+        &self.repository
+    }
+
+    /// The commit to ingest. Without changes it is `HEAD`.
+    pub fn commit(&self) -> Result<ObjectId, Error> {
+        self.repository.overlay.as_ref().map_or_else(|| self.repository.resolve("HEAD"), |it| Ok(it.commit))
+    }
+
+    fn paths(&self) -> &[String] {
+        self.repository.overlay.as_ref().map_or(&[], |it| &it.paths)
+    }
+
+    /// Whether the files may differ from `HEAD`.
+    pub fn is_dirty(&self) -> bool {
+        self.gap.is_some() || !self.paths().is_empty()
+    }
+
+    /// Spells `OLD..WORKTREE` as a change that ends at the snapshot of [`WorkTree::commit`].
+    pub fn change(&self, target: &str) -> String {
+        match target.trim().trim_end_matches(WORK_TREE) {
+            "HEAD.." if self.repository.overlay.as_ref().is_some_and(|it| it.base.is_none()) => "..".to_owned(),
+            range => range.to_owned(),
+        }
+    }
+
+    /// Adds what an answer about this work tree could not see.
+    pub fn qualify(&self, request: &Request, answer: &mut Answer) {
+        if !self.conflicts.is_empty() {
+            let text = format!("a merge conflict is open in {}", some_of(self.conflicts.iter().map(String::as_str)));
+            answer.limits.push(Limit { kind: LimitKind::UnreadFiles, text });
+        }
+        if let Request::Impact(impact) = request {
+            let mut targets = answer.hits.iter().filter(|it| it.kind == HitKind::Target);
+            if crate::commits_of(&impact.target).is_none() && targets.any(|it| self.paths().contains(&it.anchor.path)) {
+                let text = format!("the target has changed: only `impact HEAD..{WORK_TREE}` follows what was removed");
+                answer.limits.push(Limit { kind: LimitKind::NamesOnly, text });
+            } else if answer.hits.is_empty() && answer.verdict == Verdict::Verify {
+                answer.reason = "no file of the work tree differs".to_owned();
+            }
+        }
+        if let Some(gap) = &self.gap {
+            doubt(request, answer, gap.clone());
+        }
+    }
+}
+
+/// Lowers the verdict of an answer that has not seen some of the caller's files.
+pub fn doubt(request: &Request, answer: &mut Answer, text: String) {
+    match (request, answer.verdict) {
+        (Request::Impact(_) | Request::Prove(_), Verdict::Act | Verdict::Verify) => {
+            answer.verdict = Verdict::Abstain;
+            answer.reason = "the brain has not seen all your files, so the change may reach more".to_owned();
+        }
+        (Request::Seek(_) | Request::North(_) | Request::Context(_), Verdict::Act) => {
+            (answer.verdict, answer.hit_rate) = (Verdict::Verify, None);
+        }
+        _ => {}
+    }
+    answer.limits.push(Limit { kind: LimitKind::Lag, text });
+}
+
+/// The options that turn off every configured filter. `-c` could not spell a name with an equals sign.
+fn no_filters(clone: &Repository) -> Result<Vec<OsString>, Error> {
+    let keys = clone.run(&["config", "--list", "--name-only", "-z"], &[])?;
+    let filters = keys.split(|it| *it == 0).filter(|it| it.starts_with(b"filter."));
+    Ok(filters.map(|key| OsString::from_vec([b"--config-env=", key, b"=", EMPTY.as_bytes()].concat())).collect())
+}
+
+/// What may differ from `HEAD`.
+#[derive(Default)]
+struct Status {
+    /// Staged and deleted files, as the input of `update-index --index-info`.
+    entries: Vec<u8>,
+    /// The files to read from the disk.
+    files: Vec<Vec<u8>>,
+    untracked: Vec<Vec<u8>>,
+    conflicts: Vec<String>,
+}
+
+fn may_be_secret(path: &[u8]) -> bool {
+    let name = path.rsplit(|it| *it == b'/').next().unwrap_or_default();
+    name == b".env" || name.starts_with(b".env.") || name.ends_with(b".key") || name.ends_with(b".pem")
+}
+
+fn entry(mode: &[u8], blob: &[u8], path: &[u8]) -> Vec<u8> {
+    [mode, b" ", blob, b"\t", path, b"\0"].concat()
+}
+
+/// Runs git on a work tree.
+struct Scanner<'a> {
+    clone: &'a Repository,
+    top: &'a Path,
+    no_filters: Vec<OsString>,
+}
+
+impl Scanner<'_> {
+    fn file(&self, path: &[u8]) -> PathBuf {
+        self.top.join(OsStr::from_bytes(path))
+    }
+
+    /// Only a command with a `temporary` folder may write.
+    fn run(&self, temporary: Option<&Path>, arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, Error> {
+        let mut git = self.clone.git();
+        git.current_dir(self.top).args(["--work-tree=.", "--no-optional-locks", "-c", "index.sparse=false"]);
+        git.env(EMPTY, "").args(&self.no_filters);
+        if let Some(folder) = temporary {
+            git.env("GIT_OBJECT_DIRECTORY", folder).env("GIT_INDEX_FILE", folder.join("index"));
+            git.args(INDEX_SETTINGS.iter().flat_map(|it| ["-c", it]));
+        }
+        finish(git, arguments, input)
+    }
+
+    fn status(&self) -> Result<Status, Error> {
+        // A look into a submodule would run the submodule's filters.
+        let arguments = ["status", "--porcelain=v2", "-z", "-uall", "--no-renames", "--ignore-submodules=dirty"];
+        let mut status = Status::default();
+        for record in self.run(None, &arguments, &[])?.split(|it| *it == 0) {
+            let count = match record.first() {
+                Some(b'1') => 9,
+                Some(b'u') => 11,
+                _ => 2,
+            };
+            let fields = Vec::from_iter(record.splitn(count, |it| *it == b' '));
+            if let [b"u", .., path] = fields[..] {
+                status.conflicts.push(path_text(path));
+            }
+            match fields[..] {
+                [b"1", [_, b'.'], _, _, mode, _, _, blob, path]
+                | [b"1", _, _, _, _, mode @ b"000000", _, blob, path]
+                | [b"u", _, _, _, _, _, mode @ b"000000", _, _, blob, path] => {
+                    status.entries.extend(entry(mode, blob, path));
+                }
+                [b"1", _, _, _, _, mode, _, blob, path] if self.is_lfs_content(blob, path) => {
+                    status.entries.extend(entry(mode, blob, path));
+                }
+                [b"1" | b"u", .., path] => status.files.push(path.to_vec()),
+                // A folder in this list is another repository.
+                [b"?", path] if !path.ends_with(b"/") && !may_be_secret(path) => status.untracked.push(path.to_vec()),
+                _ => {}
+            }
+        }
+        Ok(status)
+    }
+
+    /// Whether `blob` is the Git LFS pointer of this file. Without its filter, git takes such a file for changed.
+    fn is_lfs_content(&self, blob: &[u8], path: &[u8]) -> bool {
+        let Some(Ok(Blob::Bytes(pointer))) = ObjectId::parse(blob).map(|it| self.clone.read(it)) else {
+            return false;
+        };
+        let (file, mut hash) = (self.file(path), Sha256::new());
+        let Some(size) = file.symlink_metadata().ok().filter(fs::Metadata::is_file).map(|it| it.len()) else {
+            return false;
+        };
+        pointer.ends_with(format!("\nsize {size}\n").as_bytes())
+            && fs::File::open(file).and_then(|mut it| io::copy(&mut it, &mut hash)).is_ok()
+            && pointer.ends_with(format!("\noid sha256:{}\nsize {size}\n", hex::encode(hash.finalize())).as_bytes())
+    }
+
+    /// Adds the untracked files to those to read. Says which are left out.
+    fn admit_untracked(&self, status: &mut Status) -> Option<String> {
+        let mut folders = BTreeMap::<String, Vec<Vec<u8>>>::new();
+        for path in status.untracked.drain(..) {
+            let end = path.iter().position(|it| *it == b'/');
+            folders.entry(end.map_or_else(|| "./".to_owned(), |end| path_text(&path[..=end]))).or_default().push(path);
+        }
+        folders.retain(|_, paths| {
+            let sizes = paths.iter().filter_map(|it| self.file(it).symlink_metadata().ok()).map(|it| it.len());
+            if paths.len() <= UNTRACKED_FILES_MAX
+                && sizes.filter(|it| *it <= FILE_BYTES_MAX).sum::<u64>() <= UNTRACKED_BYTES_MAX
+            {
+                status.files.append(paths);
+            }
+            !paths.is_empty()
+        });
+        let files = counted(folders.values().map(Vec::len).sum(), "untracked file");
+        let names = some_of(folders.keys().map(String::as_str));
+        (!folders.is_empty()).then(|| format!("{files} in {names} not read: let git ignore them, or run `git add`"))
+    }
+
+    /// Binary content that replaces a huge, special or unreadable file. So the snapshot lists the file as not read.
+    fn placeholder(&self, path: &[u8]) -> Option<String> {
+        let file = self.file(path);
+        let found = file.symlink_metadata().ok().filter(|it| !it.is_symlink() && !it.is_dir())?;
+        let is_readable = found.is_file() && found.len() <= FILE_BYTES_MAX && fs::File::open(file).is_ok();
+        (!is_readable).then(|| format!("{}{} {}", "\0".repeat(64), found.len(), found.mtime()))
+    }
+
+    fn temporary_folder(&self) -> io::Result<TempDir> {
+        let folder = tempfile::Builder::new().permissions(fs::Permissions::from_mode(0o700)).tempdir()?;
+        fs::create_dir(folder.path().join("info"))?;
+        let objects = self.clone.common_dir.join("objects");
+        fs::File::create_new(folder.path().join("info/alternates"))?.write_all(objects.as_os_str().as_bytes())?;
+        Ok(folder)
+    }
+
+    fn commit(&self, status: &Status) -> Result<Overlay, Error> {
+        let folder = self.temporary_folder().map_err(Error::io("create a temporary folder"))?;
+        let run = |arguments: &[&str], input: &[u8]| self.run(Some(folder.path()), arguments, input);
+        let create = |arguments: &[&str], input: &str| {
+            ObjectId::parse(run(arguments, input.as_bytes())?.trim_ascii()).ok_or_else(|| Error::Git {
+                command: arguments[0].to_owned(),
+                cause: "it has printed no id".to_owned(),
+            })
+        };
+        let base = match self.clone.resolve("HEAD") {
+            Err(Error::NoCommit(_)) => None,
+            other => Some(other?),
+        };
+        let (mut entries, mut files) = (status.entries.clone(), Vec::new());
+        for path in &status.files {
+            match self.placeholder(path).map(|it| create(&["hash-object", "-w", "--stdin"], &it)).transpose()? {
+                Some(blob) => entries.extend(entry(b"100644", blob.to_string().as_bytes(), path)),
+                None => files.extend(path.iter().chain(b"\0")),
+            }
+        }
+        let start = base.map_or_else(|| "--empty".to_owned(), |it| it.to_string());
+        run(&["read-tree", "--no-recurse-submodules", &start], &[])?;
+        run(&["update-index", "-z", "--index-info"], &entries)?;
+        run(&["update-index", "--add", "--remove", "--replace", "-z", "--stdin"], &files)?;
+        let tree = create(&["write-tree", "--missing-ok"], "")?;
+        let parent = base.map(|it| format!("parent {it}\n")).unwrap_or_default();
+        let text = format!("tree {tree}\n{parent}author {AUTHOR}\ncommitter {AUTHOR}\n\n");
+        let commit = create(&["hash-object", "-w", "-t", "commit", "--stdin"], &text)?;
+        let list =
+            ["diff-tree", "--stdin", "--root", "--no-commit-id", "-r", "-z", "--name-only", "--ignore-submodules=none"];
+        let names = run(&list, format!("{commit}\n").as_bytes())?;
+        let paths = names.split(|it| *it == 0).filter(|it| !it.is_empty()).map(path_text).collect();
+        Ok(Overlay { folder, commit, base, paths })
+    }
+}

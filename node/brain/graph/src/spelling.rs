@@ -1,0 +1,170 @@
+//! Tells apart what a caller types in a clone: paths from the current folder, revisions and symbols.
+
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+
+use redlatch_brain_model::Request;
+use redlatch_brain_model::record::{Kind, Query};
+
+use crate::git::{Repository, path_text};
+use crate::{commits_of, kinds};
+
+const HEADS: [&str; 7] =
+    ["HEAD", "FETCH_HEAD", "ORIG_HEAD", "MERGE_HEAD", "REBASE_HEAD", "REVERT_HEAD", "CHERRY_PICK_HEAD"];
+
+/// Whether `spec` is a revision in every repository, such as `HEAD^`.
+pub(crate) fn is_head(spec: &str) -> bool {
+    spec.split(['~', '^', '@']).next().is_some_and(|it| HEADS.contains(&it))
+}
+
+/// What a path may name.
+#[derive(Clone, Copy, PartialEq)]
+enum Expected {
+    /// Only an absolute path, or one that begins with a dot, is a path.
+    Words,
+    File,
+    /// Also a folder, or a file that does not exist yet.
+    AnyPath,
+}
+
+/// The caller's folder in a clone.
+pub struct Folder<'a> {
+    repository: &'a Repository,
+    /// Its path from the top.
+    prefix: String,
+}
+
+impl<'a> Folder<'a> {
+    /// The folder `path` of `repository`.
+    pub fn new(repository: &'a Repository, path: &Path) -> Folder<'a> {
+        Folder { repository, prefix: inside(repository, path).unwrap_or_default() }
+    }
+
+    fn metadata(&self, path: &str) -> Option<std::fs::Metadata> {
+        self.repository.work_tree()?.join(path).symlink_metadata().ok()
+    }
+
+    /// Spells the paths of a request from the top. A path that exists both here and there means the file here, unless
+    /// the caller `prefers_top`: a program repeats the paths of earlier answers.
+    pub fn resolve(&self, request: &mut Request, prefers_top: bool) {
+        use std::slice::from_mut;
+        let (specs, expected) = match request {
+            Request::Seek(it) => (from_mut(&mut it.words), Expected::Words),
+            Request::Impact(it) if it.target != ".." => (from_mut(&mut it.target), Expected::File),
+            Request::Context(it) => (&mut it.anchors[..], Expected::File),
+            Request::Prove(it) => (from_mut(&mut it.target), Expected::AnyPath),
+            Request::Documents(it) => (it.path.as_mut_slice(), Expected::AnyPath),
+            Request::Remember(it) => match (it.kind, it.query) {
+                (Kind::Lock, _) => (&mut it.on[..], Expected::AnyPath),
+                (_, Some(Query::Impact)) => (from_mut(&mut it.text), Expected::File),
+                _ => (&mut it.on[..], Expected::File),
+            },
+            _ => return,
+        };
+        for spec in specs {
+            let (path, part) = spec.split_at(spec.find(':').unwrap_or(spec.len()));
+            if let Some(path) = self.locate(path, expected, prefers_top) {
+                *spec = format!("{}{part}", if path.is_empty() { "." } else { &path });
+            }
+        }
+    }
+
+    fn locate(&self, path: &str, expected: Expected, prefers_top: bool) -> Option<String> {
+        if path.starts_with('/') {
+            // The way to the clone may lead through a link. Links inside the clone are not followed.
+            let folders = Path::new(path).ancestors();
+            let (outer, start) = folders.filter_map(|it| Some((it, inside(self.repository, it)?))).last()?;
+            return kinds::join(&start, Path::new(path).strip_prefix(outer).ok()?.to_str()?);
+        }
+        let here = kinds::join(&self.prefix, path).filter(|_| !path.is_empty())?;
+        let is_at_top = self.metadata(path).is_some();
+        let is_here = match (expected, self.metadata(&here)) {
+            _ if matches!(path.split('/').next(), Some("." | "..")) => true,
+            (Expected::Words, _) | (Expected::File, None) => false,
+            _ if prefers_top && is_at_top => false,
+            (_, Some(found)) => expected == Expected::AnyPath || !found.is_dir(),
+            (_, None) => !prefers_top && !is_at_top && self.metadata(kinds::folder(&here)).is_some(),
+        };
+        is_here.then_some(here)
+    }
+
+    /// Spells an anchor of an answer so that it names the same place when it is typed in this folder.
+    pub fn typed(&self, anchor: &str) -> String {
+        let path = anchor.split(':').next().unwrap_or_default();
+        match self.locate(path, Expected::File, false).is_some_and(|it| it != path) {
+            true => format!("{}{anchor}", "../".repeat(self.prefix.split('/').count())),
+            false => anchor.to_owned(),
+        }
+    }
+
+    /// The second commit of `OLD..NEW`. A file such as `[...slug].ts` has none.
+    pub fn last_commit<'t>(repository: &Repository, target: &'t str) -> Option<&'t str> {
+        let new = commits_of(target)?.1.trim_start_matches('.');
+        let top = Folder { repository, prefix: String::new() };
+        top.metadata(target).is_none_or(|it| it.is_dir()).then_some(if new.is_empty() { "HEAD" } else { new })
+    }
+
+    /// The change of one commit as `OLD..NEW`, if `target` names a commit and no path.
+    pub fn change_of(&self, target: &str) -> Option<String> {
+        if target.contains(':') || target.contains("..") || self.metadata(target).is_some() {
+            return None;
+        }
+        (is_head(target) || self.repository.resolve(target).is_ok()).then(|| {
+            let parent = Some(format!("{target}~")).filter(|it| self.repository.resolve(it).is_ok());
+            format!("{}..{target}", parent.unwrap_or_default())
+        })
+    }
+}
+
+/// The path of a folder from the top of the work tree.
+fn inside(repository: &Repository, folder: &Path) -> Option<String> {
+    let folder = folder.canonicalize().ok()?;
+    Some(path_text(folder.strip_prefix(repository.work_tree()?).ok()?.as_os_str().as_bytes()))
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_brain_model::Impact;
+
+    use super::*;
+    use crate::testing::Project;
+
+    #[test]
+    fn paths_work_from_a_subfolder() {
+        let project = Project::new();
+        project.commit("Start", &["a.py", "lib/b.py", "src/a.py", "src/retry/[...c].py"].map(|it| (it, "")));
+        let folder = Folder::new(&project.repository, &project.path().join("src"));
+        let absolute = format!("{}/src/../a.py:1-2", project.path().display());
+        for (typed, prefers_top, meant) in [
+            ("a.py:pause", false, "src/a.py:pause"),
+            ("a.py", true, "a.py"),
+            ("./a.py", true, "src/a.py"),
+            ("../lib/b.py", false, "lib/b.py"),
+            ("lib/b.py", false, "lib/b.py"),
+            (&absolute, false, "a.py:1-2"),
+            (&folder.typed("a.py:1-2"), false, "a.py:1-2"),
+            ("../../a.py", false, "../../a.py"),
+            ("retry::pause", false, "retry::pause"),
+            ("main..HEAD", false, "main..HEAD"),
+        ] {
+            let impact = |target: &str| Request::Impact(Impact { target: target.to_owned(), limit: None });
+            let mut request = impact(typed);
+            folder.resolve(&mut request, prefers_top);
+            assert_eq!(request, impact(meant));
+        }
+        assert_eq!(folder.locate("new.py", Expected::AnyPath, false).unwrap(), "src/new.py");
+        assert_eq!(Folder::last_commit(&project.repository, "src/retry/[...c].py"), None);
+    }
+
+    #[test]
+    fn a_revision_is_not_taken_for_a_function() {
+        let project = Project::new();
+        project.commit("Start", &[]);
+        project.commit("Add", &[("http.py", "def head():\n    pass\n")]);
+        let (folder, snapshot) = (Folder::new(&project.repository, project.path()), project.snapshot());
+        let places = ["HEAD", "HEAD^", "head"].map(|it| project.view(&snapshot).places(it).unwrap().len());
+        assert_eq!(places, [0, 0, 1]);
+        let changes = ["HEAD", "main~", "pause", "http.py"].map(|it| folder.change_of(it).unwrap_or_default());
+        assert_eq!(changes, ["HEAD~..HEAD", "..main~", "", ""]);
+    }
+}

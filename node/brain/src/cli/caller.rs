@@ -1,0 +1,143 @@
+//! Fits a question and its answer to the caller's clone: to its folder, its revisions, and its files that have not landed.
+
+use redlatch_brain_graph::{Folder, Repository};
+use redlatch_brain_model::{Answer, HitKind, Impact, Limit, LimitKind, Request};
+use redlatch_client::{ExitCode, Failure};
+
+use crate::local::{self, Checkout};
+
+/// Asks a question. `impact REVISION` is about that commit's change, unless a symbol has exactly this name.
+pub(super) fn with_revisions(
+    folder: &Folder<'_>,
+    request: Request,
+    ask: impl Fn(Request) -> Result<Answer, Failure>,
+) -> Result<Answer, Failure> {
+    let Request::Impact(Impact { target, limit }) = request.clone() else {
+        return ask(request);
+    };
+    let name = target.trim();
+    let Some(change) = folder.change_of(name) else {
+        return ask(request);
+    };
+    if name != "HEAD" && name.chars().all(|it| it.is_alphanumeric() || it == '_') {
+        let mut answer = ask(request)?;
+        if answer.hits.iter().any(|it| it.kind == HitKind::Target && it.name.as_deref() == Some(name)) {
+            let text = format!("{name} is also a commit: for its change, ask about {change}");
+            answer.limits.push(Limit { kind: LimitKind::AmbiguousName, text });
+            return Ok(answer);
+        }
+    }
+    ask(Request::Impact(Impact { target: change, limit }))
+}
+
+/// The service knows only landed commits. If the clone has more, the clone answers, with the records of the service.
+pub(super) fn with_own_files(
+    clone: &Checkout,
+    request: &Request,
+    served: Result<Answer, Failure>,
+    ask_clone: impl Fn(&Request) -> Result<Answer, Failure>,
+) -> Result<Answer, Failure> {
+    use Request::{Blocks, Context, Documents, North, Prove, Seek};
+    let is_query =
+        matches!(request, Seek(_) | North(_) | Context(_) | Request::Impact(_) | Prove(_) | Documents(_) | Blocks(_));
+    if !is_query || clone.repository().work_tree().is_none() {
+        return served;
+    }
+    let is_dirty = clone.work_tree().is_dirty();
+    let mut served = match served {
+        // The service refuses lines and documents that only the work tree has.
+        Err(failure) if is_dirty && failure.code == ExitCode::Usage && matches!(request, Context(_) | Documents(_)) => {
+            let mut answer = ask_clone(request)?;
+            answer.limits.push(lag(format!("the notes of the service are missing: {}", failure.text)));
+            return Ok(answer);
+        }
+        other => other?,
+    };
+    match (is_ahead(clone.repository(), &served.commit), is_dirty) {
+        (None | Some(false), false) => {}
+        // This may be a clone of another repository.
+        (None, true) => {
+            let text =
+                "the service does not see your uncommitted changes: run `git fetch` and ask again, or add --local";
+            redlatch_brain_graph::doubt(request, &mut served, text.to_owned());
+        }
+        _ if matches!(request, Prove(_)) => return local::widen_proof(served, ask_clone),
+        _ => {
+            let mut own = ask_clone(request)?;
+            let text = format!(
+                "your clone has answered; the service has chosen the notes and locks for commit {:.12}",
+                served.commit
+            );
+            let is_about_records = |it: &Limit| it.kind == LimitKind::DegradedPersistence;
+            own.limits.extend(served.limits.into_iter().filter(is_about_records).chain([lag(text)]));
+            return Ok(Answer { records: served.records, mission: served.mission, soul: served.soul, ..own });
+        }
+    }
+    Ok(served)
+}
+
+fn lag(text: String) -> Limit {
+    Limit { kind: LimitKind::Lag, text }
+}
+
+/// Whether `HEAD` has commits that `landed` lacks. `None` if the clone lacks that commit.
+fn is_ahead(clone: &Repository, landed: &str) -> Option<bool> {
+    let landed = clone.resolve(landed).ok()?.to_string();
+    Some(clone.run(&["merge-base", "--is-ancestor", "HEAD", &landed], &[]).is_err())
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_brain_extract::InProcess;
+    use redlatch_brain_memory::Organism;
+    use redlatch_brain_model::Verdict;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// A clone whose only caller of `main` is not committed.
+    fn dirty_clone() -> (tempfile::TempDir, Checkout) {
+        let folder = tempfile::tempdir().unwrap();
+        let script = "git init -q -b main && echo 'def main(): pass' >app.py && git add . && git commit -qm Start \
+                      && echo 'from app import main; main()' >new.py";
+        redlatch_fakes::git::script(folder.path(), script);
+        let clone = Checkout::open(folder.path(), None).unwrap();
+        (folder, clone)
+    }
+
+    fn request(value: Value) -> Request {
+        serde_json::from_value(value).unwrap()
+    }
+
+    fn ask(clone: &Checkout, at: Option<&str>, request: &Request) -> Result<Answer, Failure> {
+        let asking = local::Asking { at, subject: Some("ann"), organism: Organism::default(), extractor: &InProcess };
+        clone.answer(request, &asking)
+    }
+
+    fn sees_caller(answer: &Answer) -> bool {
+        answer.hits.iter().any(|it| it.anchor.path == "new.py")
+    }
+
+    #[test]
+    fn an_answer_of_the_service_does_not_reassure_a_dirty_clone() {
+        let (_folder, clone) = dirty_clone();
+        for question in [json!({"impact": {"target": "app.py"}}), json!({"prove": {"target": "app.py"}})].map(request) {
+            let served = ask(&clone, Some("HEAD"), &question).unwrap();
+            assert!(!sees_caller(&served) && served.verdict == Verdict::Verify);
+            let fitted = |it: Answer| with_own_files(&clone, &question, Ok(it), |it| ask(&clone, None, it)).unwrap();
+            assert!(sees_caller(&fitted(served.clone())) && sees_caller(&ask(&clone, None, &question).unwrap()));
+            assert_eq!(fitted(Answer { commit: "1".repeat(40), ..served }).verdict, Verdict::Abstain);
+        }
+    }
+
+    #[test]
+    fn tells_a_commit_from_the_work_tree_and_from_a_symbol() {
+        let (folder, clone) = dirty_clone();
+        let folder = Folder::new(clone.repository(), folder.path());
+        for (target, says) in [("HEAD", "WORKTREE"), ("HEAD..WORKTREE", "added"), ("main", "is also a commit")] {
+            let question = request(json!({"impact": {"target": target}}));
+            let answer = with_revisions(&folder, question, |it| ask(&clone, None, &it)).unwrap();
+            assert!(format!("{answer:?}").contains(says) && sees_caller(&answer) == (target != "HEAD"), "{answer:?}");
+        }
+    }
+}
