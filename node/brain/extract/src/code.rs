@@ -1,7 +1,9 @@
 //! Reads source code with tree-sitter: one parse, and one walk over the tree.
 
+mod cpp;
 mod grammar;
 mod imports;
+mod roles;
 mod walk;
 
 use std::ops::ControlFlow;
@@ -10,6 +12,7 @@ use redlatch_brain_model::{Extraction, Outcome};
 use tree_sitter::{ParseOptions, ParseState, Parser, Tree};
 
 use crate::bounds::line_after;
+pub(crate) use cpp::is_cpp;
 pub(crate) use grammar::Language;
 
 /// A tree needs up to 300 times the memory of its source.
@@ -39,13 +42,14 @@ fn parse_within(language: Language, source: &[u8], mut reports: usize) -> Result
 }
 
 pub(crate) fn read(language: Language, text: &str) -> Extraction {
-    let tree = match parse(language, text.as_bytes()) {
+    let (plain, marks) = (language == Language::Cpp).then(|| cpp::without_marks(text)).unzip();
+    let tree = match parse(language, plain.as_deref().unwrap_or(text.as_bytes())) {
         Ok(tree) => tree,
         Err(reason) => {
             return Extraction::empty(Outcome::Degraded, format!("words without structure: {reason}"));
         }
     };
-    let mut read = walk::read(language, &tree, text);
+    let mut read = walk::read(language, &tree, text, &marks.unwrap_or_default());
     if tree.root_node().has_error() {
         read.outcome = Outcome::Degraded;
         read.reason = format!("syntax error on line {}", first_error(&tree));

@@ -14,6 +14,8 @@ use crate::{bounds, json, markdown, office, pdf, text, xml};
 #[derive(Clone, Copy)]
 pub(crate) enum Provider {
     Code(Language),
+    /// C or C++.
+    Header,
     Markdown,
     Json,
     Xml,
@@ -34,12 +36,19 @@ impl Provider {
             "ts" | "mts" | "cts" => Provider::Code(Language::TypeScript),
             "tsx" => Provider::Code(Language::Tsx),
             "java" => Provider::Code(Language::Java),
-            "c" | "h" => Provider::Code(Language::C),
+            "c" => Provider::Code(Language::C),
+            "h" => Provider::Header,
+            "cc" | "cpp" | "cxx" | "hh" | "hpp" | "hxx" | "inl" | "ipp" | "tpp" => Provider::Code(Language::Cpp),
+            "cs" => Provider::Code(Language::CSharp),
+            "rb" | "rake" | "ru" => Provider::Code(Language::Ruby),
+            "kt" | "kts" => Provider::Code(Language::Kotlin),
+            "php" | "phtml" => Provider::Code(Language::Php),
             "md" | "markdown" | "mdx" => Provider::Markdown,
             "json" | "jsonc" => Provider::Json,
             "xml" | "xsd" | "xsl" | "xslt" | "svg" => Provider::Xml,
             "docx" | "docm" | "xlsx" | "xlsm" | "pptx" | "pptm" | "odt" | "ods" | "odp" => Provider::Office,
             "pdf" => Provider::Pdf(pdf::program()),
+            _ if path.rsplit('/').next() == Some("Rakefile") => Provider::Code(Language::Ruby),
             _ => Provider::Text,
         }
     }
@@ -55,6 +64,12 @@ impl Provider {
             Provider::Code(Language::Tsx) => "tsx/1",
             Provider::Code(Language::Java) => "java/1",
             Provider::Code(Language::C) => "c/1",
+            Provider::Code(Language::Cpp) => "cpp/1",
+            Provider::Code(Language::CSharp) => "csharp/1",
+            Provider::Code(Language::Ruby) => "ruby/1",
+            Provider::Code(Language::Kotlin) => "kotlin/1",
+            Provider::Code(Language::Php) => "php/1",
+            Provider::Header => "header/1",
             Provider::Markdown => "markdown/1",
             Provider::Json => "json/1",
             Provider::Xml => "xml/1",
@@ -91,11 +106,16 @@ impl Provider {
             (Provider::Markdown, _) => markdown::read(text),
             (_, Some(reason)) => Extraction::empty(Outcome::Degraded, reason),
             (Provider::Code(language), None) => code::read(language, text),
+            (Provider::Header, None) => code::read(header_language(text), text),
             (Provider::Json, None) => json::read(text),
             (Provider::Xml, None) => xml::read(text),
             _ => Extraction::empty(Outcome::Degraded, "words without structure: no parser knows this kind of file"),
         }
     }
+}
+
+fn header_language(text: &str) -> Language {
+    if code::is_cpp(text) { Language::Cpp } else { Language::C }
 }
 
 /// The extraction of a file that needs no parser.
@@ -130,6 +150,7 @@ impl Extractor for InProcess {
 pub fn parse_only(path: &str, bytes: &[u8]) -> bool {
     match Provider::of(path) {
         Provider::Code(language) => code::parse(language, bytes).is_ok(),
+        Provider::Header => code::parse(header_language(&String::from_utf8_lossy(bytes)), bytes).is_ok(),
         _ => false,
     }
 }

@@ -121,7 +121,108 @@ static shop_t *shop_open(struct item *first) {
 }
 ";
 
-pub(crate) const CODE: [(&str, &str); 7] = [
+pub(crate) const CPP: &str = r#"#include "db/store.h"
+namespace shop {
+using Id = db::Key;
+enum class Mode { Fast };
+// A shop.
+template <class T>
+class SHOP_API Shop : public Base<T> {
+    Shop(int size) : size_(size) {}
+    ~Shop();
+    const Item &first() const;
+    int count() { return size_ + LIMIT; }
+    int size_;
+};
+Price Till::sell(const Item &item, int count = MOST) {
+    for (auto &part : item.parts()) db::load<Row>(part, count);
+    return item.as<Price>([](int cent) { return cent; });
+}
+Till::Till() {}
+TEST(Tills, Sell) { check(); }
+TEST_CASE("sells") {
+    int sold = NO_API;
+}
+}
+"#;
+
+pub(crate) const CSHARP: &str = "global using Shop.Db;
+using static Shop.Prices;
+using Id = Shop.Keys.Key<int>;
+namespace Shop.Front;
+/// A till.
+[Audited]
+public class Till<T> : Base {
+    const int Limit = 3;
+    Store store = Open;
+    public Till(Store first) { store = first; }
+    public Mode Mode { get; set; }
+    public Price Sell(Item item) {
+        foreach (var part in item.Parts) store?.Load<Row>(part, most: Limit);
+        return item.Sum(it => it);
+    }
+}
+enum Mode { Fast }
+";
+
+pub(crate) const RUBY: &str = r##"require 'db/store'
+require_relative 'item.rb'
+module Shop
+  autoload :Cart, "shop/cart"
+  LIMIT = 3
+  # A till.
+  class Front::Till < Db::Base
+    attr_reader :total
+    before_action :audit
+    def sell(item, count = LIMIT, *rest)
+      price, tax = item.price(rest)
+      rest.each { |part| store.load part, "#{round tax}" }
+      require "tax/#{count}" if open?
+    end
+    def self.open?; end
+    def owner=(name); end
+    alias vend sell
+  end
+end
+"##;
+
+pub(crate) const KOTLIN: &str = r#"package com.shop
+import com.shop.db.Store as Db
+import com.shop.prices.*
+/** A till. */
+class Till(val store: Store, size: Int) : Base(size) {
+    val total = LIMIT
+    @Audited
+    fun Cart.sell(item: Item, count: Int = MOST): Price {
+        val price = item.price
+        for (part in item.parts) store.load(part, most = count) { row -> row }
+        return round(price, "$TAX")
+    }
+}
+const val LIMIT = 3
+enum class Mode { FAST }
+object Tills
+typealias Id = Key
+"#;
+
+pub(crate) const PHP: &str = r"<?php
+namespace Shop\Front;
+use Shop\Db\{Store, Row as Line};
+use function Shop\round;
+require_once __DIR__ . '/../boot.php';
+/** A till. */
+class Till extends Base {
+    use Audited;
+    const LIMIT = MOST;
+    public function sell(Item $item): \Shop\Price {
+        $price = $this->store->load($item, most: self::LIMIT);
+        return Tax\Rate::add(round($price));
+    }
+}
+enum Mode { case Fast; }
+";
+
+pub(crate) const CODE: [(&str, &str); 12] = [
     ("a.rs", RUST),
     ("a.py", PYTHON),
     ("a.go", GO),
@@ -129,6 +230,11 @@ pub(crate) const CODE: [(&str, &str); 7] = [
     ("a.ts", TYPESCRIPT),
     ("A.java", JAVA),
     ("a.c", C),
+    ("a.cpp", CPP),
+    ("a.cs", CSHARP),
+    ("a.rb", RUBY),
+    ("a.kt", KOTLIN),
+    ("a.php", PHP),
 ];
 
 pub(crate) const MARKDOWN: &str = "---

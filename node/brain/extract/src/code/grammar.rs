@@ -16,6 +16,11 @@ pub(crate) enum Language {
     Tsx,
     Java,
     C,
+    Cpp,
+    CSharp,
+    Ruby,
+    Kotlin,
+    Php,
 }
 
 /// What a kind of node is.
@@ -39,6 +44,10 @@ pub(super) enum Class {
     Pattern,
     /// An import that `imports` takes apart.
     Import,
+    /// An expression that may load a file, such as `require`.
+    Loader,
+    /// Ruby's `:name`.
+    Symbol,
     /// Has no name in it.
     Opaque,
 }
@@ -63,6 +72,10 @@ pub(super) enum Role {
     Token,
     /// The quoted target of an import.
     Imported,
+    /// The namespace or package of the file.
+    Package,
+    /// An attribute of C#: `[Audited]` also means the class `AuditedAttribute`.
+    Attribute,
 }
 
 /// Each list has spaces between its entries. A place is `parent.field`, or `parent` for the children without a field.
@@ -262,6 +275,141 @@ const C: Rules = Rules {
     preamble: COMMENTS,
 };
 
+const CPP: Rules = Rules {
+    classes: &[
+        (Class::Name, "identifier"),
+        (Class::TypeName, "type_identifier namespace_identifier"),
+        (Class::Member, "field_identifier"),
+        (Class::Scope, "function_definition lambda_expression compound_statement"),
+        (Class::Body, "field_declaration_list"),
+        (
+            Class::Pattern,
+            "init_declarator pointer_declarator array_declarator function_declarator parenthesized_declarator \
+            attributed_declarator reference_declarator variadic_declarator structured_binding_declarator \
+            qualified_identifier template_function nested_namespace_specifier",
+        ),
+        (Class::Opaque, "string_literal raw_string_literal preproc_params destructor_name"),
+    ],
+    places: &[
+        (Role::Defines(Function), "function_definition.declarator preproc_function_def.name"),
+        (Role::Defines(Type), "type_definition.declarator alias_declaration.name concept_definition.name"),
+        (
+            Role::DefinesWithBody(Type),
+            "class_specifier.name struct_specifier.name union_specifier.name enum_specifier.name",
+        ),
+        (Role::Defines(Module), "namespace_definition.name"),
+        (Role::Defines(Constant), "preproc_def.name enumerator.name"),
+        (Role::Declared, "declaration.declarator field_declaration.declarator"),
+        (
+            Role::Bound,
+            "parameter_declaration.declarator optional_parameter_declaration.declarator \
+            variadic_parameter_declaration.declarator for_range_loop.declarator",
+        ),
+        (Role::Used, "qualified_identifier.scope template_method.name"),
+        (Role::Imported, "preproc_include.path"),
+    ],
+    preamble: COMMENTS,
+};
+
+const CSHARP: Rules = Rules {
+    classes: &[
+        (Class::Name, "identifier implicit_parameter"),
+        (Class::Scope, "method_declaration constructor_declaration lambda_expression block global_statement"),
+        (Class::Body, "declaration_list"),
+        (Class::Import, "using_directive"),
+        (Class::Opaque, "string_literal raw_string_literal documentation_comment"),
+    ],
+    places: &[
+        (Role::Defines(Function), "method_declaration.name local_function_statement.name"),
+        (
+            Role::Defines(Type),
+            "class_declaration.name struct_declaration.name interface_declaration.name enum_declaration.name \
+            record_declaration.name delegate_declaration.name",
+        ),
+        (Role::Defines(Constant), "enum_member_declaration.name property_declaration.name event_declaration.name"),
+        (Role::Declared, "variable_declarator.name"),
+        (
+            Role::Bound,
+            "parameter.name lambda_expression.parameters foreach_statement.left catch_declaration.name \
+            declaration_expression.name declaration_pattern.name tuple_pattern.name",
+        ),
+        (Role::Used, "member_access_expression.name member_binding_expression.name"),
+        (Role::Attribute, "attribute.name"),
+        (Role::Ignored, "constructor_declaration.name argument.name type_parameter.name"),
+        (Role::Package, "namespace_declaration.name file_scoped_namespace_declaration.name"),
+    ],
+    preamble: COMMENTS,
+};
+
+const RUBY: Rules = Rules {
+    classes: &[
+        (Class::Name, "identifier constant"),
+        (Class::Symbol, "simple_symbol"),
+        (Class::Scope, "method singleton_method block do_block lambda"),
+        (
+            Class::Pattern,
+            "scope_resolution setter left_assignment_list rest_assignment destructured_parameter optional_parameter \
+            keyword_parameter splat_parameter hash_splat_parameter block_parameter",
+        ),
+        (Class::Loader, "call"),
+    ],
+    places: &[
+        (Role::Defines(Function), "method.name singleton_method.name alias.name"),
+        (Role::Defines(Type), "class.name"),
+        (Role::Defines(Module), "module.name"),
+        (Role::Declared, "assignment.left operator_assignment.left"),
+        (Role::Bound, "method_parameters block_parameters lambda_parameters exception_variable for.pattern"),
+        (Role::Used, "call.method scope_resolution.scope alias.alias block_argument"),
+    ],
+    preamble: &["# "],
+};
+
+const KOTLIN: Rules = Rules {
+    classes: &[
+        (Class::Name, "simple_identifier interpolated_identifier"),
+        (Class::TypeName, "type_identifier"),
+        (
+            Class::Scope,
+            "function_declaration secondary_constructor anonymous_initializer anonymous_function lambda_literal \
+            getter setter",
+        ),
+        (Class::Body, "class_body enum_class_body"),
+        (Class::Pattern, "variable_declaration"),
+        (Class::Import, "import_header"),
+    ],
+    places: &[
+        (Role::Defines(Function), "function_declaration"),
+        (Role::Defines(Type), "class_declaration object_declaration companion_object type_alias"),
+        (Role::Defines(Constant), "enum_entry"),
+        (Role::Declared, "property_declaration"),
+        (Role::Bound, "parameter class_parameter parameter_with_optional_type catch_block"),
+        (Role::Used, "navigation_suffix"),
+        (Role::Package, "package_header"),
+    ],
+    preamble: COMMENTS,
+};
+
+/// Variables begin with `$`, so they hide no name, and need no scopes.
+const PHP: Rules = Rules {
+    classes: &[
+        (Class::Name, "name"),
+        (Class::Import, "namespace_use_declaration qualified_name"),
+        (Class::Loader, "require_expression require_once_expression include_expression include_once_expression"),
+        (Class::Opaque, "variable_name"),
+    ],
+    places: &[
+        (Role::Defines(Function), "function_definition.name method_declaration.name"),
+        (
+            Role::Defines(Type),
+            "class_declaration.name interface_declaration.name trait_declaration.name enum_declaration.name",
+        ),
+        (Role::Defines(Constant), "const_element enum_case.name"),
+        (Role::Ignored, "argument.name member_access_expression.name nullsafe_member_access_expression.name"),
+        (Role::Package, "namespace_definition.name"),
+    ],
+    preamble: COMMENTS,
+};
+
 /// The rules for one kind of node.
 #[derive(Clone, Default)]
 pub(super) struct Kind {
@@ -281,6 +429,11 @@ impl Language {
             Language::Tsx => tree_sitter_typescript::LANGUAGE_TSX,
             Language::Java => tree_sitter_java::LANGUAGE,
             Language::C => tree_sitter_c::LANGUAGE,
+            Language::Cpp => tree_sitter_cpp::LANGUAGE,
+            Language::CSharp => tree_sitter_c_sharp::LANGUAGE,
+            Language::Ruby => tree_sitter_ruby::LANGUAGE,
+            Language::Kotlin => tree_sitter_kotlin_sg::LANGUAGE,
+            Language::Php => tree_sitter_php::LANGUAGE_PHP,
         })
     }
 
@@ -296,12 +449,17 @@ impl Language {
             Language::JavaScript | Language::TypeScript | Language::Tsx => &SCRIPT,
             Language::Java => &JAVA,
             Language::C => &C,
+            Language::Cpp => &CPP,
+            Language::CSharp => &CSHARP,
+            Language::Ruby => &RUBY,
+            Language::Kotlin => &KOTLIN,
+            Language::Php => &PHP,
         }
     }
 
     /// The rules, indexed by the number of the kind.
     pub(super) fn kinds(self) -> &'static [Kind] {
-        static TABLES: [OnceLock<Vec<Kind>>; 8] = [const { OnceLock::new() }; 8];
+        static TABLES: [OnceLock<Vec<Kind>>; 13] = [const { OnceLock::new() }; 13];
         TABLES[self as usize].get_or_init(|| table(&self.grammar(), self.rules()))
     }
 }

@@ -131,9 +131,103 @@ fn reads_c() {
 }
 
 #[test]
+fn reads_cpp() {
+    let read = check(
+        "a.cpp",
+        samples::CPP,
+        [
+            "Module shop 2-23, Type Id 3-3, Type Mode 4-4, Constant Fast 4-4, Type Shop 5-13, Function first 10-10, Function count 11-11, Function sell 14-17, Function Till 18-18",
+            "Base Item Key LIMIT MOST NO_API Price Row SHOP_API Sell Shop T TEST TEST_CASE Till Tills as check db load parts size_",
+            "db/store.h",
+        ],
+    );
+    assert_eq!(signature(&read, "Shop"), "class SHOP_API Shop : public Base<T>");
+}
+
+#[test]
+fn reads_csharp() {
+    let read = check(
+        "A.cs",
+        samples::CSHARP,
+        [
+            "Type Till 5-16, Constant Limit 8-8, Constant Mode 11-11, Function Sell 12-15, Type Mode 17-17, Constant Fast 17-17",
+            "Audited AuditedAttribute Base Item Key Limit Load Mode Open Parts Price Prices Row Store Sum",
+            "global:Shop/Db Shop/Prices Shop/Keys/Key namespace:Shop/Front",
+        ],
+    );
+    assert_eq!(signature(&read, "Till"), "public class Till<T> : Base");
+    let nested = "namespace A { namespace B.C { record Sale(Item Item); } }";
+    check("A.cs", nested, ["Type Sale 1-1", "Item", "namespace:A namespace:A/B/C"]);
+}
+
+#[test]
+fn reads_ruby() {
+    let read = check(
+        "a.rb",
+        samples::RUBY,
+        [
+            "Module Shop 3-19, Constant LIMIT 5-5, Type Till 6-18, Function total 8-8, Function sell 10-14, Function open? 15-15, Function owner 16-16, Function vend 17-17",
+            "Base Cart Db Front LIMIT attr_reader audit autoload before_action each load open? price require require_relative round sell store",
+            "db/store ./item shop/cart",
+        ],
+    );
+    assert_eq!(signature(&read, "sell"), "def sell(item, count = LIMIT, *rest)");
+}
+
+#[test]
+fn reads_kotlin() {
+    let read = check(
+        "A.kt",
+        samples::KOTLIN,
+        [
+            "Type Till 4-13, Function sell 7-12, Constant LIMIT 14-14, Type Mode 15-15, Constant FAST 15-15, Type Tills 16-16, Type Id 17-17",
+            "Audited Base Cart Int Item Key LIMIT MOST Price Store TAX load parts price round",
+            "namespace:com/shop com/shop/db/Store com/shop/prices",
+        ],
+    );
+    assert_eq!(signature(&read, "sell"), "fun Cart.sell(item: Item, count: Int = MOST): Price");
+}
+
+#[test]
+fn reads_php() {
+    let read = check(
+        "a.php",
+        samples::PHP,
+        [
+            "Type Till 6-14, Constant LIMIT 9-9, Function sell 10-13, Type Mode 15-15, Constant Fast 15-15",
+            "Audited Base Item LIMIT MOST Price Rate Row Store __DIR__ add load round",
+            "namespace:Shop/Front Shop/Db/Store Shop/Db/Row Shop/round ../boot Shop/Price Tax/Rate",
+        ],
+    );
+    assert_eq!(signature(&read, "Till"), "class Till extends Base");
+}
+
+#[test]
+fn the_content_of_a_header_decides_between_c_and_cpp() {
+    assert_eq!(read("a.h", samples::CPP), read("a.cpp", samples::CPP));
+    let c = "// Like std::swap.\nint swap(int new, int delete) { return new + delete; }\n";
+    check("a.h", c, ["Function swap 1-2", "", ""]);
+}
+
+#[test]
+fn a_loaded_path_starts_from_the_folder_of_its_file() {
+    for (path, source, target) in [
+        ("v1.0/Rakefile", "require File.expand_path('../a', __FILE__)", "./a"),
+        ("a.rb", "require File.expand_path('../a', __dir__)", "../a"),
+        ("a.rb", "YAML.load 'a'; require 'a/' + name", ""),
+        ("a.php", "<?php require dirname(__FILE__) . '/a.php';", "./a"),
+        ("a.php", "<?php include(dirname(__DIR__) . '/a.php');", "../a"),
+        ("a.php", "<?php require $name . '.php';", ""),
+    ] {
+        assert_eq!(imports(&read(path, source)), target, "{source}");
+    }
+}
+
+#[test]
 fn every_rule_names_a_kind_and_a_field_of_its_grammar() {
     use Language::*;
-    for family in [&[Rust][..], &[Python], &[Go], &[JavaScript, TypeScript, Tsx], &[Java], &[C]] {
+    let single = [Rust, Python, Go, Java, C, Cpp, CSharp, Ruby, Kotlin, Php];
+    for family in single.chunks(1).chain([&[JavaScript, TypeScript, Tsx][..]]) {
         let rules = family[0].rules();
         let places = entries(rules.places).map(|it| it.1);
         for entry in entries(rules.classes).map(|it| it.1).chain(places) {

@@ -9,12 +9,15 @@ use tree_sitter::{Node, Tree, TreeCursor};
 
 use super::grammar::{Class, Kind, Language, Role};
 use super::imports::{self, source};
+use super::roles::{self, Place};
 use crate::bounds::{self, TARGET_BYTES_MAX, line_after, one_line};
 
 /// How far a signature reaches, and how far above a definition its comment may begin.
 const HEAD_BYTES_MAX: usize = 4096;
 /// A signature begins with its line, to include `export` or a type, unless the definition begins further right.
 const SIGNATURE_COLUMN_MAX: usize = 60;
+/// How many nodes of the path a search looks at, so that a deep tree stays cheap.
+const DEPTH_MAX: usize = 16;
 static UNKNOWN: Kind = Kind { class: Class::Other, places: Vec::new() };
 
 /// A node on the path from the root to the cursor.
@@ -56,10 +59,13 @@ struct Walk<'t> {
     function: Scope<'t>,
     file: Scope<'t>,
     uses: Vec<(&'t str, u32)>,
+    /// The classes that the attributes of C# may mean.
+    attributes: Vec<(String, u32)>,
     read: Extraction,
 }
 
-pub(super) fn read(language: Language, tree: &Tree, text: &str) -> Extraction {
+/// `hidden` are used names that the parser has not seen, with their rows.
+pub(super) fn read(language: Language, tree: &Tree, text: &str, hidden: &[(&str, usize)]) -> Extraction {
     let mut walk = Walk {
         language,
         kinds: language.kinds(),
@@ -70,7 +76,8 @@ pub(super) fn read(language: Language, tree: &Tree, text: &str) -> Extraction {
         modules: Vec::new(),
         function: Scope::default(),
         file: Scope::default(),
-        uses: Vec::new(),
+        uses: hidden.iter().map(|it| (it.0, line_after(it.1))).collect(),
+        attributes: Vec::new(),
         read: Extraction::empty(Outcome::Ingested, "parsed"),
     };
     let mut cursor = tree.walk();
@@ -92,6 +99,11 @@ pub(super) fn read(language: Language, tree: &Tree, text: &str) -> Extraction {
 
 fn line(node: Node<'_>) -> u32 {
     line_after(node.start_position().row)
+}
+
+/// A name without the quoting of Rust, Ruby and Kotlin.
+fn bare<'t>(name: Node<'_>, text: &'t str) -> &'t str {
+    source(name, text).trim_start_matches("r#").trim_matches([':', '`'])
 }
 
 /// The value that a declaration or an assignment gives.
@@ -128,11 +140,17 @@ impl<'t> Walk<'t> {
                 let target = source(node, self.text).trim_matches(['"', '\'', '`', '<', '>']);
                 self.import(target.to_owned(), node);
             }
+            (_, Role::Package) if !node.is_extra() => self.package(node, owner),
             (Class::Opaque, _) => {}
+            (Class::Loader, _) => {
+                self.import(imports::loaded(node, self.text).unwrap_or_default(), node);
+                return Some(frame);
+            }
+            (Class::Symbol, Role::Plain) => self.name(self.as_argument(frame)?),
             (_, Role::Assigned) if self.assigns_function(owner) && node.kind() == "member_expression" => {
                 self.define(node.child_by_field_name("property")?, SymbolKind::Function, owner);
             }
-            (Class::Name | Class::TypeName | Class::Member, _) => self.name(frame),
+            (Class::Name | Class::TypeName | Class::Member | Class::Symbol, _) => self.name(frame),
             (Class::Import, _) => {
                 for target in imports::targets(node, self.text, &self.modules) {
                     self.uses.extend(target.name.map(|it| (it, line(target.node))));
@@ -184,19 +202,38 @@ impl<'t> Walk<'t> {
         }
     }
 
+    /// Records the file's namespace. C# can nest its parts.
+    fn package(&mut self, name: Node<'_>, owner: Node<'_>) {
+        let outer = self.path.iter().take(DEPTH_MAX).map(|it| it.node);
+        let outer = outer.filter(|it| *it != owner && it.kind_id() == owner.kind_id());
+        let names = outer.filter_map(|it| it.child_by_field_name("name")).chain([name]);
+        let path = names.fold(String::new(), |path, it| imports::join(&path, source(it, self.text)));
+        self.import(format!("namespace:{path}"), name);
+    }
+
+    /// Gives a symbol of Ruby its role, if it is the argument of a call.
+    fn as_argument(&self, frame: Frame<'t>) -> Option<Frame<'t>> {
+        let [call, arguments] = self.path.last_chunk::<2>()?.map(|it| it.node);
+        let method = source(call.child_by_field_name("method")?, self.text);
+        let role = roles::of_symbol(method, arguments.named_child(0) == Some(frame.node));
+        (arguments.kind() == "argument_list").then_some(Frame { role, owner: call, ..frame })
+    }
+
     fn assigns_function(&self, owner: Node<'_>) -> bool {
         value(owner).is_some_and(|it| self.kind(it).class == Class::Scope)
     }
 
     fn name(&mut self, frame: Frame<'t>) {
         let Frame { node, role, owner, .. } = frame;
-        let name = source(node, self.text).trim_start_matches("r#");
+        let name = bare(node, self.text);
         let (Some(before), Some(after)) = (self.text.get(..node.start_byte()), self.text.get(node.end_byte()..)) else {
             return;
         };
         let is_call = after.starts_with('(') || after.starts_with("::<");
         let is_capital = name.starts_with(char::is_uppercase);
         let used = (name, line(node));
+        let parent = self.path.last().map_or(node, |it| it.node);
+        let role = roles::correct(self.language, role, &Place { before, name, after, parent, owner });
         match (role, frame.kind.class) {
             _ if matches!(name, "" | "_") => {}
             (Role::Ignored, _) => {}
@@ -205,6 +242,10 @@ impl<'t> Walk<'t> {
                 self.define(node, kind, owner)
             }
             (Role::Assigned, _) if self.assigns_function(owner) => self.define(node, SymbolKind::Function, owner),
+            (Role::Attribute, _) => {
+                self.uses.push(used);
+                self.attributes.push((format!("{name}Attribute"), used.1));
+            }
             (Role::Used, _) | (_, Class::TypeName) => self.uses.push(used),
             // A pattern of Rust names constants and variants too.
             (Role::Bound | Role::Token, _) if is_capital && self.language == Language::Rust => self.uses.push(used),
@@ -235,14 +276,13 @@ impl<'t> Walk<'t> {
     }
 
     fn declare(&mut self, name: &'t str, Frame { node, owner, .. }: Frame<'t>) {
-        let is_field = self.bodies > 0 && !name.starts_with(char::is_uppercase);
+        let is_prototype = self.path.last().is_some_and(|it| it.node.kind() == "function_declarator");
+        let is_field = self.bodies > 0 && !is_prototype && !name.starts_with(char::is_uppercase);
         if self.language.is_script() && value(owner).is_some_and(|it| source(it, self.text).starts_with("require(")) {
             self.uses.push((name, line(node)));
         } else if self.functions > 0 || is_field {
             self.bind(name, owner);
-        } else if self.assigns_function(owner)
-            || self.path.last().is_some_and(|it| it.node.kind() == "function_declarator")
-        {
+        } else if self.assigns_function(owner) || is_prototype {
             self.define(node, SymbolKind::Function, owner);
         } else {
             self.define(node, SymbolKind::Constant, owner);
@@ -254,11 +294,13 @@ impl<'t> Walk<'t> {
             return;
         }
         let end = owner.end_position();
-        let first = line_after(owner.start_position().row.saturating_sub(self.preamble_lines(owner)));
+        let around = self.path.iter().rev().take(DEPTH_MAX).map(|it| it.node).skip_while(|it| *it != owner).nth(1);
+        let whole = around.filter(|it| it.kind() == "template_declaration").unwrap_or(owner);
+        let first = line_after(whole.start_position().row.saturating_sub(self.preamble_lines(whole)));
         // A directive of C includes its line break.
         let last = line_after(end.row.saturating_sub(usize::from(end.column == 0)));
         self.read.symbols.push(Symbol {
-            name: source(name, self.text).trim_start_matches("r#").to_owned(),
+            name: bare(name, self.text).to_owned(),
             kind,
             lines: Lines { first, last },
             signature: self.signature(name, kind, owner),
@@ -281,10 +323,22 @@ impl<'t> Walk<'t> {
 
     fn signature(&self, name: Node<'_>, kind: SymbolKind, owner: Node<'_>) -> String {
         // Annotations can be longer than a signature.
-        let first = if source(owner, self.text).starts_with('@') { name } else { owner };
+        let annotation = match self.language {
+            Language::CSharp => '[',
+            Language::Php => '#',
+            _ => '@',
+        };
+        let first = if source(owner, self.text).starts_with(annotation) { name } else { owner };
         let start =
             if first.start_position().column <= SIGNATURE_COLUMN_MAX { line_start(first) } else { first.start_byte() };
-        let body = owner.child_by_field_name("body").or_else(|| value(owner)?.child_by_field_name("body"));
+        let body = match self.language {
+            Language::Kotlin => owner.named_children(&mut owner.walk()).find(|it| it.kind().ends_with("_body")),
+            // Comments before the first statement are outside the body.
+            Language::Ruby => {
+                owner.children(&mut owner.walk()).find(|it| matches!(it.kind(), "comment" | "body_statement" | "end"))
+            }
+            _ => owner.child_by_field_name("body").or_else(|| value(owner)?.child_by_field_name("body")),
+        };
         let end = body.filter(|it| it.start_byte() > name.start_byte()).map(|it| it.start_byte());
         let limit = self.text.floor_char_boundary(end.unwrap_or(owner.end_byte()).min(start + HEAD_BYTES_MAX));
         let head = self.text.get(start..limit).unwrap_or_default();
@@ -295,7 +349,10 @@ impl<'t> Walk<'t> {
 
     fn finish(mut self) -> Extraction {
         let mut names: BTreeMap<&str, Vec<u32>> = BTreeMap::new();
-        for (name, line) in self.uses.into_iter().chain(self.file.end()) {
+        self.uses.extend(self.file.end());
+        let mut uses: Vec<(&str, u32)> = self.uses;
+        uses.extend(self.attributes.iter().map(|it| (it.0.as_str(), it.1)));
+        for (name, line) in uses {
             names.entry(name).or_default().push(line);
         }
         self.read.references =
