@@ -138,7 +138,7 @@ Price Till::sell(const Item &item, int count = MOST) {
     for (auto &part : item.parts()) db::load<Row>(part, count);
     return item.as<Price>([](int cent) { return cent; });
 }
-Till::Till() {}
+Till::Till() {} Cart::~Cart() {}
 TEST(Tills, Sell) { check(); }
 TEST_CASE("sells") {
     int sold = NO_API;

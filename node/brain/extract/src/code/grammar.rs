@@ -286,9 +286,9 @@ const CPP: Rules = Rules {
             Class::Pattern,
             "init_declarator pointer_declarator array_declarator function_declarator parenthesized_declarator \
             attributed_declarator reference_declarator variadic_declarator structured_binding_declarator \
-            qualified_identifier template_function nested_namespace_specifier",
+            qualified_identifier template_function nested_namespace_specifier destructor_name",
         ),
-        (Class::Opaque, "string_literal raw_string_literal preproc_params destructor_name"),
+        (Class::Opaque, "string_literal raw_string_literal preproc_params"),
     ],
     places: &[
         (Role::Defines(Function), "function_definition.declarator preproc_function_def.name"),
@@ -331,7 +331,7 @@ const CSHARP: Rules = Rules {
         (
             Role::Bound,
             "parameter.name lambda_expression.parameters foreach_statement.left catch_declaration.name \
-            declaration_expression.name declaration_pattern.name tuple_pattern.name",
+            declaration_expression.name declaration_pattern.name parenthesized_variable_designation.name",
         ),
         (Role::Used, "member_access_expression.name member_binding_expression.name"),
         (Role::Attribute, "attribute.name"),

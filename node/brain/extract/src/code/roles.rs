@@ -19,9 +19,11 @@ pub(super) fn correct(language: Language, role: Role, place: &Place<'_>) -> Role
     let Place { before, name, after, parent, owner } = place;
     let is_capital = name.starts_with(char::is_uppercase);
     match (language, role) {
-        // Without a type, this is a constructor in its class, or a macro such as `TEST(a, b) {}`.
+        // Without a type, this is a constructor or destructor in its class, or a macro such as `TEST(a, b) {}`.
         (Language::Cpp, Role::Defines(Function) | Role::Declared)
-            if parent.kind() == "function_declarator" && owner.child_by_field_name("type").is_none() =>
+            if matches!(parent.kind(), "function_declarator" | "destructor_name")
+                && !before.ends_with("::~")
+                && owner.child_by_field_name("type").is_none() =>
         {
             Role::Used
         }

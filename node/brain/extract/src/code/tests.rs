@@ -136,8 +136,8 @@ fn reads_cpp() {
         "a.cpp",
         samples::CPP,
         [
-            "Module shop 2-23, Type Id 3-3, Type Mode 4-4, Constant Fast 4-4, Type Shop 5-13, Function first 10-10, Function count 11-11, Function sell 14-17, Function Till 18-18",
-            "Base Item Key LIMIT MOST NO_API Price Row SHOP_API Sell Shop T TEST TEST_CASE Till Tills as check db load parts size_",
+            "Module shop 2-23, Type Id 3-3, Type Mode 4-4, Constant Fast 4-4, Type Shop 5-13, Function first 10-10, Function count 11-11, Function sell 14-17, Function Till 18-18, Function Cart 18-18",
+            "Base Cart Item Key LIMIT MOST NO_API Price Row SHOP_API Sell Shop T TEST TEST_CASE Till Tills as check db load parts size_",
             "db/store.h",
         ],
     );
