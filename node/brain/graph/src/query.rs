@@ -6,6 +6,7 @@ mod context;
 mod impact;
 mod rank;
 mod seek;
+mod sentences;
 #[cfg(test)]
 mod tests;
 

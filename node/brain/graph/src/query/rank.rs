@@ -243,7 +243,7 @@ impl Evidence {
     pub(super) fn gather(snapshot: &Snapshot, question: &str) -> Result<Evidence, Error> {
         let signals = activity(snapshot)?.into_iter().map(|activity| Signals { activity, ..Signals::NONE }).collect();
         let mut evidence = Evidence { terms: Vec::new(), names: Vec::new(), signals, precedent: 0 };
-        let words = content_words(question);
+        let words = super::sentences::words(snapshot, &content_words(question))?;
         let mut seen = BTreeSet::new();
         let terms = words.iter().flat_map(|it| words::terms(it)).filter(|it| seen.insert(it.clone()));
         evidence.add_terms(snapshot, terms.take(TERMS_MAX))?;

@@ -1,0 +1,83 @@
+//! Finds the words of a question that has no blanks. The index is the dictionary.
+//!
+//! Many pairs of letters lie across two words, and no file has them. They must not count as unknown words.
+
+use crate::error::Error;
+use crate::snapshot::{Field, Snapshot};
+use crate::words::{is_unspaced, runs};
+
+/// The letters of Chinese question words and particles.
+const STOP_LETTERS: &str = "哪什么麼怎何吗嗎呢吧的了是在这這那些";
+
+/// The words, with each sentence among them taken apart.
+pub(super) fn words<'a>(snapshot: &Snapshot, asked: &[&'a str]) -> Result<Vec<&'a str>, Error> {
+    let mut words = Vec::new();
+    for word in asked {
+        if !word.contains(is_unspaced) || !snapshot.definitions(word)?.is_empty() {
+            words.push(*word);
+            continue;
+        }
+        for run in runs(word) {
+            words.extend(if run.starts_with(is_unspaced) { cut(snapshot, run)? } else { vec![run] });
+        }
+    }
+    Ok(if words.is_empty() { asked.to_vec() } else { words })
+}
+
+/// The stretches of known pairs, and the unknown words between them.
+fn cut<'a>(snapshot: &Snapshot, sentence: &'a str) -> Result<Vec<&'a str>, Error> {
+    let starts: Vec<usize> = sentence.char_indices().map(|it| it.0).chain([sentence.len()]).collect();
+    let mut known: Vec<(usize, usize)> = Vec::new();
+    for (start, end) in starts.windows(3).map(|it| (it[0], it[2])) {
+        let pair = &sentence[start..end];
+        if snapshot.postings(Field::Text, pair)?.is_empty() && snapshot.postings(Field::Path, pair)?.is_empty() {
+            continue;
+        }
+        let start = known.pop_if(|it| it.1 > start).map_or(start, |it| it.0);
+        known.push((start, end));
+    }
+    let (mut words, mut at) = (Vec::new(), 0);
+    for (start, end) in known {
+        words.extend(unknown_words(&sentence[at..start]).chain([&sentence[start..end]]));
+        at = end;
+    }
+    words.extend(unknown_words(&sentence[at..]));
+    Ok(words)
+}
+
+/// Leaves out question words. Hiragana and single letters are mostly particles and endings.
+fn unknown_words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|it| matches!(it, '\u{3040}'..='\u{309f}') || STOP_LETTERS.contains(it))
+        .filter(|it| it.chars().count() > 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_brain_model::Seek;
+
+    use crate::testing::Project;
+
+    #[test]
+    fn seek_finds_a_long_sentence_by_a_word_and_by_a_question() {
+        let project = Project::new();
+        let files = [
+            ("short.py", "# 订单需要审批\n"),
+            ("chinese.py", "# 连接中断以后客户端会等待几秒钟然后自动重新上传剩余的文件\n"),
+            ("japanese.py", "# 接続が切れた場合はしばらく待ってから自動的に再試行します\n"),
+        ];
+        project.commit("Begin", &files);
+        let snapshot = project.snapshot();
+        for (words, path) in [
+            ("审批", Some("short.py")),
+            ("上传", Some("chinese.py")),
+            ("再試行", Some("japanese.py")),
+            ("连接中断以后客户端在哪里重新上传剩余的那些文件呢", Some("chinese.py")),
+            ("接続が切れたらどこで再試行しますか", Some("japanese.py")),
+            ("在哪里重新上传文件", Some("chinese.py")),
+            ("怎样修改登录页面的背景颜色", None),
+        ] {
+            let answer = project.view(&snapshot).seek(&Seek { words: words.to_owned(), limit: None }).unwrap();
+            assert_eq!(answer.hits.first().map(|it| it.anchor.path.as_str()), path, "{words}: {}", answer.reason);
+        }
+    }
+}
