@@ -15,6 +15,7 @@ use crate::ingest::history;
 use crate::kinds::{self, Role};
 use crate::snapshot::FileId;
 use crate::view::{View, bounded, counted, some_of};
+pub(crate) use uses::crate_name;
 
 type Covers<'a> = &'a dyn Fn(&Block, &str) -> bool;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_brain_model::{Impact, Seek, SymbolKind, Verdict};
+use redlatch_brain_model::{HitKind, Impact, Seek, SymbolKind, Verdict};
 use serde::{Deserialize, Serialize};
 
 use super::Bench;
@@ -11,6 +11,7 @@ use super::tasks::{self, Task, is_source};
 use crate::error::Error;
 
 use crate::ingest::Paths;
+use crate::kinds::Role;
 use crate::query::Weights;
 use crate::snapshot::{self, FileId, Snapshot};
 use crate::view::View;
@@ -60,6 +61,9 @@ pub struct Sample {
     pub is_shown: bool,
     /// Whether the subject has a compound name that the parent defines.
     pub is_findable: bool,
+    /// For an impact: the share of all source files that its references reach.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reached: Option<f64>,
 }
 
 /// The samples of one clone.
@@ -152,6 +156,7 @@ impl Exam<'_> {
             ripgrep: None,
             is_shown: answer.hits.iter().any(|it| expected.contains(&it.anchor.path)),
             is_findable: false,
+            reached: None,
         })
     }
 
@@ -191,15 +196,24 @@ impl Exam<'_> {
         let Some(file) = self.view.snapshot.find(&input).filter(|_| !expected.is_empty()) else {
             return Ok(None);
         };
-        let related = |weights| Ok::<_, Error>(self.first_sources(self.view.related(file, weights)?, IMPACT_FILES));
+        let by_history = self.first_sources(self.view.related(file, &Weights::CO_CHANGE)?, IMPACT_FILES);
         let recall =
             |found: &[String]| expected.iter().filter(|it| found.contains(it)).count() as f64 / expected.len() as f64;
-        let verdict = self.view.impact(&Impact { target: input.clone(), limit: Some(1) })?.verdict;
-        let found = related(&Weights::MIXED)?;
+        // Only what the usual answer lists can count. It shows its tests first, and the scores give the rank.
+        let answer = self.view.impact(&Impact { target: input.clone(), limit: None })?;
+        let (verdict, mut hits) = (answer.verdict, answer.hits);
+        hits.retain(|it| it.kind != HitKind::Target && is_source(&it.anchor.path));
+        hits.sort_by_key(|it| std::cmp::Reverse(it.score));
+        let found = Vec::from_iter(hits.into_iter().take(IMPACT_FILES).map(|it| it.anchor.path));
+        let sources = self.view.snapshot.files().iter().filter(|it| is_source(&it.path)).count();
+        // A test reaches next to nothing, and would flatter the median.
+        let is_test = self.view.snapshot.files()[file].role == Role::Test;
+        let reached = (!is_test).then(|| self.view.reached_sources(file)).transpose()?;
         Ok(Some(Sample {
             question: Question::Impact,
             score: if verdict == Verdict::Abstain { 0.0 } else { recall(&found) },
-            baseline: Some(recall(&related(&Weights::CO_CHANGE)?)),
+            baseline: Some(recall(&by_history)),
+            reached: reached.map(|it| it as f64 / sources as f64),
             commit,
             input,
             expected,

@@ -7,7 +7,7 @@ use redlatch_brain_model::Verdict;
 use serde::Serialize;
 
 use super::quality::{Question, Run, Sample};
-use super::statistics::{Estimate, mean, share};
+use super::statistics::{Estimate, mean, median, share};
 
 /// A target, and whether a run has met it.
 #[derive(Clone, Debug, Serialize)]
@@ -73,7 +73,7 @@ pub struct Report {
 type Samples<'a> = [&'a Sample];
 type Measure = (&'static str, fn(&Samples<'_>) -> Option<Estimate>);
 
-const MEASURES: [Measure; 17] = [
+const MEASURES: [Measure; 18] = [
     ("seek: ripgrep", |all| share(asked(all, Question::Subject).filter_map(|it| Some(it.ripgrep? == 1.0)))),
     ("seek: BM25", |all| share(asked(all, Question::Subject).map(|it| it.baseline == Some(1.0)))),
     ("seek: brain", |all| share(asked(all, Question::Subject).map(is_hit))),
@@ -88,6 +88,7 @@ const MEASURES: [Measure; 17] = [
     ("impact: co-change", |all| mean(asked(all, Question::Impact).filter_map(|it| it.baseline))),
     ("impact: brain", |all| mean(asked(all, Question::Impact).map(|it| it.score))),
     ("impact: brain minus co-change", |all| lead(all, Question::Impact)),
+    ("impact: source files reached, median", reached),
     ("abstains: deleted symbols", |all| share(asked(all, Question::Deleted).map(abstains))),
     ("abstains: unrelated subjects", |all| share(asked(all, Question::Unrelated).map(abstains))),
     ("act: of all questions", |all| share(seeks(all).map(|it| it.verdict == Verdict::Act))),
@@ -121,6 +122,10 @@ fn findable(all: &Samples<'_>) -> Option<Estimate> {
     share(all.iter().copied().filter(|it| it.is_findable).map(is_hit))
 }
 
+fn reached(all: &Samples<'_>) -> Option<Estimate> {
+    median(all.iter().filter_map(|it| it.reached))
+}
+
 fn wrong_acts(all: &Samples<'_>) -> Option<Estimate> {
     share(seeks(all).map(is_wrong_act))
 }
@@ -150,7 +155,12 @@ impl Report {
             Gate::new("abstains when unfindable", "at least 95", at_least(share(unfindable.map(abstains)), 95.0)),
             Gate::new("act on wrong ground", "at most 1", wrong_acts(&all).map(|it| (it.to_string(), it.value <= 1.0))),
             Gate::new("seek minus BM25", "at least 5", at_least(lead(&all, Question::Subject), 5.0)),
-            Gate::new("impact minus co-change", "at least 3", at_least(lead(&all, Question::Impact), 3.0)),
+            Gate::new("impact minus co-change", "at least 5", at_least(lead(&all, Question::Impact), 5.0)),
+            Gate::new(
+                "median impact reaches",
+                "at most 15",
+                reached(&all).map(|it| (it.to_string(), it.value <= 15.0)),
+            ),
         ];
         gates.extend(regressions(&all, earlier));
         Report { gates, rows, runs }

@@ -57,6 +57,16 @@ pub(super) fn mean(values: impl Iterator<Item = f64>) -> Option<Estimate> {
     Some(Estimate { value: percent(values.iter().sum()), low: means[tail], high: means[RESAMPLES - 1 - tail], samples })
 }
 
+/// The median of shares. Its interval reaches the root of their number to each side, in ranks.
+pub(super) fn median(shares: impl Iterator<Item = f64>) -> Option<Estimate> {
+    let mut sorted = Vec::from_iter(shares.map(|it| 100.0 * it));
+    sorted.sort_by(f64::total_cmp);
+    let (samples, last) = (sorted.len(), sorted.len().checked_sub(1)?);
+    let (middle, radius) = (samples / 2, samples.isqrt());
+    let (low, high) = (sorted[middle.saturating_sub(radius)], sorted[last.min(middle + radius)]);
+    Some(Estimate { value: sorted[middle], low, high, samples })
+}
+
 /// The smallest value that `percent` of the values do not exceed.
 pub(super) fn percentile(values: &[f64], percent: usize) -> Option<f64> {
     let mut sorted = values.to_vec();

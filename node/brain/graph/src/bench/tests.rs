@@ -67,7 +67,10 @@ fn asks_only_the_parent_and_counts_abstaining_as_a_miss() {
     // Only the commit itself has these words.
     assert_eq!(result(subjects[2]), (false, 0.0, Some(0.0), has_rg.then_some(0.0)));
     assert_eq!(subjects[2].verdict, Verdict::Abstain);
-    assert_eq!(Vec::from_iter(asked(Question::Impact).iter().map(|it| it.score)), [1.0]);
+    assert_eq!(
+        Vec::from_iter(asked(Question::Impact).iter().map(|it| (it.score, it.reached))),
+        [(1.0, Some(1.0 / 3.0))]
+    );
     for (question, input) in
         [(Question::Deleted, "legacy_coupon"), (Question::Unrelated, "Rotate kerberos keytabs nightly")]
     {
@@ -91,6 +94,7 @@ fn run(name: &str, misses: usize) -> Run {
         ripgrep: Some(0.0),
         is_shown: number >= misses,
         is_findable: true,
+        reached: Some(number as f64 / 300.0),
     };
     Run { name: name.to_owned(), commit: String::new(), files: 1, samples: (0..100).map(sample).collect() }
 }
@@ -109,6 +113,7 @@ fn judges_the_pooled_samples_and_meets_no_gate_without_samples() {
         gates.map(|it| is_met(&report.gates, it)),
         [Some(true), Some(true), Some(true), Some(false), None, None]
     );
+    assert_eq!(is_met(&report.gates, "median impact"), Some(false));
     assert!(["pooled", "| met", "| missed", "| not measured"].iter().all(|it| report.to_string().contains(it)));
 }
 

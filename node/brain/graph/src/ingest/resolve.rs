@@ -1,15 +1,16 @@
 //! Links each file to the files that it uses, by imports and names. No compiler is asked, so links can be wrong or missing.
 //!
-//! A used name belongs to the imported files and to the files of the same package that define it. If there is none, it
-//! belongs to the few files that define it at all, unless the name is a plain word such as `open`.
+//! A used name belongs to the imported files and to the files of the same package that define it. If there is none, the
+//! link is uncertain. The name then belongs to a file that an imported package exports, or to the few files that define
+//! it at all, unless it is a plain word such as `open`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rustc_hash::FxHashMap;
 
 use crate::kinds::{self, Language, Role, folder};
 use crate::snapshot::{Content, File, FileId, Link, Links};
-use crate::words::is_compound;
+use crate::words::{fold, is_compound};
 
 /// A name with more definitions links to none of them without an import.
 const DEFINITIONS_MAX: usize = 3;
@@ -31,6 +32,12 @@ struct Resolver<'a> {
     by_ending: FxHashMap<&'a str, Vec<FileId>>,
     /// The files of Go and Java in each folder, which see each other's names.
     packages: FxHashMap<&'a str, Vec<FileId>>,
+    /// The files of C#, Java, Kotlin and PHP in each namespace.
+    namespaces: FxHashMap<&'a str, Vec<FileId>>,
+    /// Each `global using` of C#: the folder of its project, and the namespace.
+    global_imports: Vec<(&'a str, &'a str)>,
+    /// What each of the [`FOLDER_FILES`] imports, and so may export.
+    exports: FxHashMap<FileId, Vec<FileId>>,
 }
 
 pub(super) fn links(files: &[File], contents: &[Content<'_>]) -> Vec<Links> {
@@ -65,6 +72,17 @@ fn module(path: &str, language: Option<Language>) -> &str {
     }
 }
 
+/// The namespaces to which a file belongs. The global one is empty.
+fn namespaces<'a>(path: &'a str, language: Option<Language>, content: &Content<'a>) -> Vec<&'a str> {
+    let declared = Vec::from_iter(content.imports.lines().filter_map(|it| it.strip_prefix("namespace:")));
+    match language {
+        _ if !declared.is_empty() => declared,
+        Some(Language::CSharp | Language::Php) => vec![""],
+        Some(Language::Java) => Vec::from_iter(folder(path).split_once("/java/").map(|it| it.1)),
+        _ => Vec::new(),
+    }
+}
+
 impl<'a> Resolver<'a> {
     fn new(files: &'a [File], contents: &[Content<'a>]) -> Resolver<'a> {
         let languages: Vec<_> = files.iter().map(|it| Language::of(&it.path)).collect();
@@ -77,6 +95,9 @@ impl<'a> Resolver<'a> {
             definitions: FxHashMap::default(),
             by_ending: FxHashMap::default(),
             packages: FxHashMap::default(),
+            namespaces: FxHashMap::default(),
+            global_imports: Vec::new(),
+            exports: FxHashMap::default(),
         };
         for (id, content) in contents.iter().enumerate() {
             let Some(language) = resolver.languages[id] else {
@@ -91,6 +112,17 @@ impl<'a> Resolver<'a> {
             if matches!(language, Language::Go | Language::Java) {
                 resolver.packages.entry(folder(&files[id].path)).or_default().push(id);
             }
+            for name in namespaces(&files[id].path, Some(language), content) {
+                resolver.namespaces.entry(name).or_default().push(id);
+            }
+            let project = folder(&files[id].path).trim_end_matches("Properties");
+            let global = content.imports.lines().filter_map(|it| it.strip_prefix("global:"));
+            resolver.global_imports.extend(global.map(|it| (project, it)));
+        }
+        for id in (0..files.len()).filter(|it| FOLDER_FILES.contains(&kinds::stem(&files[*it].path))) {
+            let imported = contents[id].imports.lines().flat_map(|it| resolver.imported(id, it));
+            let imported = Vec::from_iter(BTreeSet::from_iter(imported));
+            resolver.exports.insert(id, imported);
         }
         resolver
     }
@@ -108,7 +140,11 @@ impl<'a> Resolver<'a> {
         imported.dedup();
         imported.iter().for_each(|file| add(*file, UNIT, true));
         let mut scopes = self.visible_packages(id, content);
+        scopes.extend(self.visible_namespaces(id, content));
         scopes.push(&imported);
+        let exports = |file: &FileId| self.exports.get(file).into_iter().flatten();
+        let exported = imported.iter().flat_map(exports).flat_map(|it| exports(it).chain([it]));
+        let exported = Vec::from_iter(BTreeSet::from_iter(exported.copied()));
 
         let own: Vec<&str> = content.defines.lines().collect();
         for name in content.uses.lines() {
@@ -117,21 +153,43 @@ impl<'a> Resolver<'a> {
             };
             let mut found: Vec<FileId> =
                 scopes.iter().flat_map(|scope| common(scope, defining)).filter(|it| self.may_use(id, *it)).collect();
+            found.sort_unstable();
+            found.dedup();
             // A package can have many methods of one name.
             if found.len() > DEFINITIONS_MAX {
-                found.retain(|it| imported.binary_search(it).is_ok());
+                found.retain(|it| imported.binary_search(it).is_ok() || kinds::stem(&self.files[*it].path) == name);
             }
             // A header only declares what another file defines.
             let is_open = found.is_empty() || self.languages[id] == Some(Language::C);
             found.iter().for_each(|file| add(*file, share(found.len()), true));
-            if is_open && defining.len() <= DEFINITIONS_MAX && own.binary_search(&name).is_err() && is_distinctive(name)
-            {
-                let others = defining.iter().filter(|it| self.may_use(id, **it) && !found.contains(it));
-                others.for_each(|file| add(*file, share(2 * defining.len()), false));
+            if !is_open || own.binary_search(&name).is_ok() {
+                continue;
+            }
+            let likely = if self.languages[id] == Some(Language::Ruby) {
+                self.ruby_definitions(id, name, defining)
+            } else if defining.len() <= DEFINITIONS_MAX && (is_distinctive(name) || !found.is_empty()) {
+                defining.clone()
+            } else {
+                common(&exported, defining).collect()
+            };
+            if likely.len() <= DEFINITIONS_MAX {
+                let others = likely.iter().filter(|it| self.may_use(id, **it) && !found.contains(it));
+                others.for_each(|file| add(*file, share(2 * likely.len()), false));
             }
         }
         links.remove(&id);
         links.into_values().collect()
+    }
+
+    /// Ruby needs no import. Among many definitions of a class, it means the nearest file with the name of the class.
+    fn ruby_definitions(&self, id: FileId, name: &str, defining: &[FileId]) -> Vec<FileId> {
+        let usable = defining.iter().copied().filter(|it| self.may_use(id, *it));
+        let first = Vec::from_iter(usable.clone().take(DEFINITIONS_MAX + 1));
+        if first.len() <= DEFINITIONS_MAX || defining.len() > MODULES_MAX || !name.starts_with(char::is_uppercase) {
+            return first;
+        }
+        let named = usable.filter(|it| fold(kinds::stem(&self.files[*it].path)) == fold(name));
+        self.nearest(&self.files[id].path, named.collect())
     }
 
     /// Documents cite every language, and only tests use tests.
@@ -158,13 +216,35 @@ impl<'a> Resolver<'a> {
         }
     }
 
+    /// The file's own namespaces, and those that it imports whole. C# also sees the namespaces around its own.
+    fn visible_namespaces(&self, id: FileId, content: &Content<'_>) -> Vec<&[FileId]> {
+        let path = &self.files[id].path;
+        let own = namespaces(path, self.languages[id], content);
+        let mut names = BTreeSet::from_iter(own.iter().copied().chain(content.imports.lines()).chain([""]));
+        if self.languages[id] == Some(Language::CSharp) {
+            names.extend(own.into_iter().flat_map(beginnings));
+            names.extend(self.global_imports.iter().filter(|it| path.starts_with(it.0)).map(|it| it.1));
+        }
+        names.into_iter().filter_map(|it| self.namespaces.get(it).map(Vec::as_slice)).collect()
+    }
+
+    /// For `a/b/C`, the files that define `C` in the namespace `a/b`.
+    fn members(&self, id: FileId, target: &str) -> Option<Vec<FileId>> {
+        let (namespace, name) = target.rsplit_once('/')?;
+        let found = common(self.namespaces.get(namespace)?, self.definitions.get(name)?);
+        Some(Vec::from_iter(found.filter(|it| self.may_use(id, *it)))).filter(|it| !it.is_empty())
+    }
+
     /// The files of an import. Its last parts may name something inside the module.
     fn imported(&self, id: FileId, target: &str) -> Vec<FileId> {
         let (path, language) = (&self.files[id].path, self.languages[id]);
         let (first, rest) = target.split_once('/').unwrap_or((target, ""));
+        if let Some(files) = self.members(id, target).filter(|_| !path.ends_with(".java")) {
+            return files;
+        }
         let own = self.modules[id];
         let anchored = match (language, first) {
-            (Some(Language::Go) | None, _) => return Vec::new(),
+            (Some(Language::Go | Language::CSharp) | None, _) => return Vec::new(),
             (Some(Language::Rust), "self" | ".") => kinds::join(own, rest),
             (Some(Language::Rust), "super") => kinds::join(own, &target.replace("super", "..")),
             (Some(Language::Rust), "crate") => {
@@ -176,12 +256,12 @@ impl<'a> Resolver<'a> {
         let target = anchored.as_deref().unwrap_or(target);
         // TypeScript imports `a.ts` as `a.js`.
         let target = if language == Some(Language::Script) {
-            target.trim_end_matches(".js").trim_start_matches("@/")
+            target.trim_end_matches(".js").trim_end_matches(".ts").trim_end_matches("/index").trim_start_matches("@/")
         } else {
             target
         };
         let tries = match language {
-            Some(Language::C | Language::Script) => 1,
+            Some(Language::C | Language::Script | Language::Ruby | Language::Php) => 1,
             _ => 3,
         };
         for name in beginnings(target).take(tries) {
@@ -193,7 +273,7 @@ impl<'a> Resolver<'a> {
                 return self.nearest(path, found);
             }
         }
-        Vec::new()
+        self.members(id, target).unwrap_or_default()
     }
 
     /// Whether `name`, with which the module of `file` ends, can mean that module. `json` does not mean `flask/json`.
@@ -206,6 +286,8 @@ impl<'a> Resolver<'a> {
             || self.languages[user] == Some(Language::C)
             || [self.modules[user], folder(&self.files[user].path)].contains(&root)
             || (self.languages[user] == Some(Language::Python) && matches!(kinds::file_name(root), "src" | "lib"))
+            || (self.languages[user] == Some(Language::Ruby)
+                && matches!(kinds::file_name(root), "lib" | "test" | "spec"))
     }
 
     /// Those of the files that share the most folders with `path`.

@@ -1,29 +1,76 @@
 //! `impact`: the files that a change reaches through references, and those that usually change with it.
+//!
+//! ```text
+//!   change ─┬─▶ hops: confirmed uses ─▶ score: with history and paths ─▶ hits, the tests first
+//!           ├─▶ reach: equal names ─▶ documents, a limit, and the unconfirmed files for verifiers
+//!           └─▶ gaps: unparsed files ─▶ the verdict
+//! ```
 
 mod changes;
+mod gaps;
+mod hops;
 mod reach;
+mod score;
+mod source;
+#[cfg(test)]
+mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_brain_model::{Answer, Hit, HitKind, Impact, Limit, LimitKind, Verdict};
 
-use super::rank::{self, ONE, Relation, Weights};
+use super::rank::{self, Weights};
 use crate::error::Error;
-use crate::kinds::{self, Language, Role};
+use crate::kinds::{Language, Role};
 use crate::snapshot::FileId;
-use crate::view::{Place, View, bounded, check_question, counted, some_of};
+use crate::view::{Place, View, bounded, check_question, counted, not_listed, some_of};
+use gaps::Gaps;
+use hops::Walk;
 pub(super) use reach::{Reached, Target};
+use score::Signals;
 
 /// The most files that one answer lists, and that one change may have.
 const FILES_MAX: u32 = 1_000;
+/// A file that is only similar to a target is listed if it is among this many best source files.
+const SIMILAR_RANK_MAX: usize = 10;
+/// With fewer commits, the ranking cannot choose among similar files.
+const COMMITS_MIN: usize = 30;
 
-/// A file that a change may concern.
-#[derive(Default)]
+/// What has changed.
+struct Change<'a> {
+    targets: Vec<Target>,
+    walk: Walk<'a>,
+    gaps: Gaps,
+}
+
+impl<'a> Change<'a> {
+    fn of(view: View<'a>, places: &[Place]) -> Result<Change<'a>, Error> {
+        let mut change = Change { targets: Vec::new(), walk: Walk::new(view), gaps: Gaps::default() };
+        for place in places {
+            let target = Target::of(view.snapshot, place)?;
+            change.walk.start(place.file, target.is_whole, |it| reach::is_inside(place, it))?;
+            change.gaps.note(view.path(place.file), &view.text(place.file)?, &view.snapshot.extraction(place.file)?);
+            change.targets.push(target);
+        }
+        Ok(change)
+    }
+}
+
+/// The files that a change may concern.
 struct Related {
-    relation: Relation,
-    reached: Option<Reached>,
-    /// The target with which it has changed most often, and how often.
-    partner: Option<(FileId, usize)>,
+    reached: BTreeMap<FileId, Reached>,
+    /// The files that are reached, or reached with fewer hops, if equal names count and hubs are followed.
+    unconfirmed: BTreeMap<FileId, Reached>,
+    hubs: BTreeSet<FileId>,
+    signals: Vec<Signals>,
+    ranked: Vec<(FileId, u32)>,
+}
+
+impl Related {
+    /// The files that are not reached, but use a name of a target.
+    fn name_matches(&self) -> impl Iterator<Item = FileId> {
+        self.unconfirmed.iter().filter(|(file, it)| it.hops == 1 && !self.reached.contains_key(file)).map(|it| *it.0)
+    }
 }
 
 impl View<'_> {
@@ -36,58 +83,88 @@ impl View<'_> {
         let limit = bounded("limit", request.limit, 20, FILES_MAX)?;
         let spec = request.target.trim();
         let mut answer = self.answer(Verdict::Abstain, self.unknown(spec));
-        let targets = match commits_of(spec).filter(|_| self.snapshot.find(spec).is_none()) {
-            Some((old, new)) => changes::targets(self, old, new, &mut answer)?,
-            None => self.named_targets(spec, &mut answer)?,
+        answer.limits.extend(gaps::unparsed_callers(self.snapshot));
+        let commits = commits_of(spec).filter(|_| self.snapshot.find(spec).is_none());
+        let Change { targets, walk, gaps } = match commits {
+            Some((old, new)) => changes::between(self, old, new, &mut answer)?,
+            None => Change::of(*self, &self.named_places(spec, &mut answer)?)?,
         };
         if answer.hits.is_empty() {
             return Ok(answer);
         }
-        let related = self.relate(&targets)?;
-        let ranked =
-            rank::best_first(related.iter().map(|(file, it)| (*file, it.relation.score(&Weights::MIXED))).collect());
-        for (file, score) in ranked.iter().take(limit) {
-            answer.hits.push(Hit { score: *score, ..self.related_hit(*file, &related[file])? });
+        let wants_all = request.limit == Some(FILES_MAX);
+        let related = self.relate(&targets, walk, if wants_all { reach::HOPS } else { 1 })?;
+        self.list(&related, limit, &mut answer)?;
+        if wants_all {
+            let hits = related.unconfirmed.values().take(limit).map(|it| self.reached_hit(it));
+            answer.unconfirmed = hits.collect::<Result<_, _>>()?;
+            let more = related.unconfirmed.len().saturating_sub(limit);
+            answer.limits.extend(not_listed(more, "unconfirmed file", "ask about a smaller change"));
         }
-        if ranked.len() > limit {
-            let text = format!("{} not listed: raise the limit", counted(ranked.len() - limit, "more file"));
-            answer.limits.push(Limit { kind: LimitKind::Truncated, text });
-        }
-        let text = "references match by name and import, so what is not listed may still be reached".to_owned();
-        answer.limits.push(Limit { kind: LimitKind::NamesOnly, text });
-        let unread = self.unread_sources(&targets);
-        let reached = related.values().filter(|it| it.reached.is_some()).count();
-        (answer.verdict, answer.reason) = if unread.is_empty() {
-            (
-                Verdict::Verify,
-                format!(
-                    "references lead to {}, and history to {} more",
-                    counted(reached, "file"),
-                    related.len() - reached
-                ),
-            )
-        } else {
-            (
-                Verdict::Abstain,
-                format!("the brain could not read {unread}, so it does not know what the change reaches"),
-            )
-        };
+        answer.limits.extend(self.not_followed(&related).map(|text| Limit { kind: LimitKind::NamesOnly, text }));
+        let is_cut = !related.hubs.is_empty() || related.name_matches().next().is_some();
+        answer.verdict = Verdict::Verify;
+        answer.reason = format!(
+            "references lead to {}, and {} more may change along{}",
+            counted(related.reached.len(), "file"),
+            related.ranked.len() - related.reached.len(),
+            if is_cut { "; some uses were not followed" } else { "" }
+        );
+        gaps.qualify(&mut answer, commits.is_none());
         Ok(answer)
     }
 
-    fn unread_sources(&self, targets: &[Target]) -> String {
-        let files = targets.iter().filter_map(|it| self.snapshot.files().get(it.file?));
-        let unread = files.filter(|it| !it.outcome.is_read() && Language::of(&it.path).is_some());
-        some_of(unread.map(|it| it.path.as_str()))
+    /// Adds the best files. The tests to run come before the targets.
+    fn list(&self, related: &Related, limit: usize, answer: &mut Answer) -> Result<(), Error> {
+        let is_test = |file: FileId| {
+            self.snapshot.files()[file].role == Role::Test
+                && (related.reached.contains_key(&file) || related.signals[file].is_twin)
+        };
+        let (listed, rest) = related.ranked.split_at(limit.min(related.ranked.len()));
+        let mut tests = Vec::new();
+        for (file, score) in listed {
+            let hits = if is_test(*file) { &mut tests } else { &mut answer.hits };
+            hits.push(Hit { score: *score, ..self.related_hit(*file, related)? });
+        }
+        tests.sort_by_key(|it| it.kind != HitKind::Test);
+        answer.hits.splice(..0, tests);
+        let hint = match rest.iter().filter(|it| is_test(it.0)).count() {
+            0 => "raise the limit".to_owned(),
+            tests => format!("raise the limit to see {}", counted(tests, "more test")),
+        };
+        answer.limits.extend(not_listed(rest.len(), "more file", &hint));
+        Ok(())
     }
 
-    /// The files that a change of `file` may concern, best first. With [`Weights::MIXED`] this is the order of `impact`.
+    fn not_followed(&self, related: &Related) -> impl Iterator<Item = String> {
+        let names = some_of(related.name_matches().map(|it| self.path(it)));
+        let hubs = some_of(related.hubs.iter().map(|it| self.path(*it)));
+        let texts = [
+            (!names.is_empty()).then(|| format!("not followed, because only a name matches in {names}")),
+            (!hubs.is_empty()).then(|| format!("not followed beyond {hubs}, which many files use: run all tests")),
+            Some("references match by name and import, so what is not listed may still be reached".to_owned()),
+        ];
+        texts.into_iter().flatten()
+    }
+
+    /// The files that a change of `file` may concern, best first. With [`Weights::MIXED`] these are the scores of `impact`.
     pub fn related(&self, file: FileId, weights: &Weights) -> Result<Vec<(FileId, u32)>, Error> {
-        let related = self.relate(&[Target::of(self.snapshot, &Place::whole(file))?])?;
-        Ok(rank::best_first(related.iter().map(|(file, it)| (*file, it.relation.score(weights))).collect()))
+        if *weights == Weights::MIXED {
+            let change = Change::of(*self, &[Place::whole(file)])?;
+            return Ok(self.relate(&change.targets, change.walk, 1)?.ranked);
+        }
+        let signals = score::gather(self.snapshot, &[file].into(), &BTreeMap::new())?;
+        let weight = if *weights == Weights::CO_CHANGE { 100 } else { 0 };
+        let scores = signals.iter().map(|it| u32::try_from(weight * it.co_change).unwrap_or(u32::MAX));
+        Ok(rank::best_first(scores.enumerate().filter(|it| it.0 != file).collect()))
     }
 
-    fn named_targets(&self, spec: &str, answer: &mut Answer) -> Result<Vec<Target>, Error> {
+    /// The number of source files that the impact of `file` reaches, without any limit.
+    pub(crate) fn reached_sources(&self, file: FileId) -> Result<usize, Error> {
+        Ok(Change::of(*self, &[Place::whole(file)])?.walk.finish()?.0.keys().filter(|it| **it != file).count())
+    }
+
+    fn named_places(&self, spec: &str, answer: &mut Answer) -> Result<Vec<Place>, Error> {
         let mut places = self.places(spec)?;
         if places.iter().any(|it| it.file != places[0].file) {
             answer.limits.push(Limit { kind: LimitKind::AmbiguousName, text: self.ambiguity(spec, &places) });
@@ -99,79 +176,49 @@ impl View<'_> {
         for place in &places {
             answer.hits.push(self.hit(HitKind::Target, place, &self.text(place.file)?, "asked about".to_owned()));
         }
-        places.iter().map(|it| Target::of(self.snapshot, it)).collect()
+        Ok(places)
     }
 
-    fn relate(&self, targets: &[Target]) -> Result<BTreeMap<FileId, Related>, Error> {
-        let mut all = BTreeMap::<FileId, Related>::new();
-        for (file, reached) in reach::dependants(self.snapshot, targets, reach::HOPS)? {
-            let reach = ONE / u64::from(reached.hops * reached.hops);
-            let usage =
-                if reached.hops == 1 { ONE * u64::from(reached.weight) / u64::from(reached.weight + 48) } else { 0 };
-            all.insert(
-                file,
-                Related {
-                    relation: Relation { reach, usage, ..Relation::default() },
-                    reached: Some(reached),
-                    partner: None,
-                },
-            );
-        }
-        let files: Vec<FileId> = targets.iter().filter_map(|it| it.file).collect();
-        files.iter().try_for_each(|target| self.add_co_changes(*target, &mut all))?;
-        for target in &files {
-            all.remove(target);
-        }
-        let activity = rank::activity(self.snapshot)?;
-        let folders: std::collections::BTreeSet<&str> = files.iter().map(|it| kinds::folder(self.path(*it))).collect();
-        let stems: std::collections::BTreeSet<&str> =
-            files.iter().map(|it| kinds::tested_stem(self.path(*it))).collect();
-        for (file, related) in &mut all {
-            let path = self.path(*file);
-            related.relation.activity = activity[*file];
-            related.relation.same_folder = ONE * u64::from(folders.contains(kinds::folder(path)));
-            related.relation.twin = ONE * u64::from(stems.contains(kinds::tested_stem(path)));
-        }
-        for target in &files {
-            for link in self.snapshot.dependencies(*target)? {
-                let weight = u64::from(link.weight);
-                all.entry(link.file).and_modify(|it| it.relation.dependency = ONE * weight / (weight + 24));
+    /// Equal names are followed for `name_hops`.
+    fn relate(&self, targets: &[Target], walk: Walk<'_>, name_hops: u32) -> Result<Related, Error> {
+        let files = BTreeSet::from_iter(targets.iter().filter_map(|it| it.file));
+        let ((mut reached, hubs), mut unconfirmed) = (walk.finish()?, BTreeMap::new());
+        reached.retain(|file, _| !files.contains(file));
+        let role = |file: FileId| self.snapshot.files()[file].role;
+        for (file, found) in reach::dependants(self.snapshot, targets, name_hops)? {
+            // A document has no imports, and no hop goes on from it.
+            if found.hops == 1 && role(file) == Role::Document {
+                reached.insert(file, found);
+            } else if reached.get(&file).is_none_or(|it| it.hops > found.hops) {
+                unconfirmed.insert(file, found);
             }
         }
-        Ok(all)
-    }
-
-    fn add_co_changes(&self, target: FileId, all: &mut BTreeMap<FileId, Related>) -> Result<(), Error> {
-        let (mut shared, mut total) = (BTreeMap::<FileId, (u64, usize)>::new(), ONE / 2);
-        for (age, change) in self.snapshot.changes()?.iter().enumerate().filter(|it| it.1.files.contains(&target)) {
-            // A small commit says more about its files.
-            let weight = rank::recency(age) * 10 / (change.files.len() as u64 + 8);
-            total += weight;
-            for file in &change.files {
-                let (sum, count) = shared.entry(*file).or_default();
-                (*sum, *count) = (*sum + weight, *count + 1);
-            }
-        }
-        for (file, (weight, count)) in shared {
-            let (related, share) = (all.entry(file).or_default(), (weight * ONE * ONE / total).isqrt().max(1));
-            if share > related.relation.co_change {
-                (related.relation.co_change, related.partner) = (share, Some((target, count)));
-            }
-        }
-        Ok(())
+        let signals = score::gather(self.snapshot, &files, &reached)?;
+        let others = signals.iter().enumerate().filter(|it| !files.contains(&it.0));
+        let mut ranked = rank::best_first(others.map(|(file, it)| (file, it.score(role(file)))).collect());
+        let is_source = |file: FileId| Language::of(self.path(file)).is_some();
+        let (has_history, mut sources) = (self.snapshot.changes()?.len() >= COMMITS_MIN, 0);
+        let similar_max = if files.iter().any(|it| is_source(*it)) { SIMILAR_RANK_MAX } else { 0 };
+        ranked.retain(|&(file, _)| {
+            let it = &signals[file];
+            let is_similar = (has_history && it.likeness().is_some()) || (it.is_twin && role(file) == Role::Test);
+            let is_kept = reached.contains_key(&file)
+                || it.partner.is_some()
+                || (is_similar && sources < similar_max && is_source(file));
+            sources += usize::from(is_kept && is_source(file));
+            is_kept
+        });
+        Ok(Related { reached, unconfirmed, hubs, signals, ranked })
     }
 
     fn related_hit(&self, file: FileId, related: &Related) -> Result<Hit, Error> {
-        let history = related
+        let signals = &related.signals[file];
+        let history = signals
             .partner
             .map(|(target, count)| format!("changed with {} in {}", self.path(target), counted(count, "commit")));
-        let Some(reached) = &related.reached else {
-            return Ok(self.hit(
-                HitKind::CoChange,
-                &Place::whole(file),
-                &self.text(file)?,
-                history.unwrap_or_default(),
-            ));
+        let Some(reached) = related.reached.get(&file) else {
+            let reason = history.unwrap_or_else(|| signals.likeness().unwrap_or_default().to_owned());
+            return Ok(self.hit(HitKind::CoChange, &Place::whole(file), &self.text(file)?, reason));
         };
         let mut hit = self.reached_hit(reached)?;
         hit.reason.extend(history.map(|it| format!("; {it}")));

@@ -29,7 +29,6 @@ pub struct Weights {
     pub(super) seek: Signals,
     /// What remains of the score of a test, a document, another file and a generated file.
     pub(super) roles: [u64; 4],
-    pub(super) impact: Relation,
 }
 
 /// What speaks for a file as the answer to a question.
@@ -54,23 +53,6 @@ pub(super) struct Signals {
     pub(super) neighbour: u64,
 }
 
-/// What speaks for a file as one that a change reaches.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Relation {
-    /// The share of the target's commits that have changed the file too.
-    pub(super) co_change: u64,
-    /// The file is a dependant. Falls with each hop.
-    pub(super) reach: u64,
-    /// How many of the target's names it uses.
-    pub(super) usage: u64,
-    /// The target uses the file.
-    pub(super) dependency: u64,
-    pub(super) same_folder: u64,
-    /// It is the target's test or header, by its name.
-    pub(super) twin: u64,
-    pub(super) activity: u64,
-}
-
 impl Weights {
     /// The brain's own ranking, fitted on the benchmark's training repositories.
     pub const MIXED: Weights = Weights {
@@ -86,22 +68,11 @@ impl Weights {
             neighbour: 4,
         },
         roles: [800, 700, 600, 300],
-        impact: Relation {
-            co_change: 100,
-            reach: 10,
-            usage: 16,
-            dependency: 12,
-            same_folder: 16,
-            twin: 32,
-            activity: 22,
-        },
     };
     /// Words alone.
-    pub const BM25: Weights =
-        Weights { seek: Signals { words: 100, ..Signals::NONE }, roles: [ONE; 4], impact: Relation::NONE };
+    pub const BM25: Weights = Weights { seek: Signals { words: 100, ..Signals::NONE }, roles: [ONE; 4] };
     /// Common commits alone.
-    pub const CO_CHANGE: Weights =
-        Weights { seek: Signals::NONE, roles: [ONE; 4], impact: Relation { co_change: 100, ..Relation::NONE } };
+    pub const CO_CHANGE: Weights = Weights { seek: Signals::NONE, roles: [ONE; 4] };
 }
 
 impl Signals {
@@ -129,19 +100,6 @@ impl Signals {
             self.activity,
             self.neighbour,
         ]
-    }
-}
-
-impl Relation {
-    const NONE: Relation =
-        Relation { co_change: 0, reach: 0, usage: 0, dependency: 0, same_folder: 0, twin: 0, activity: 0 };
-
-    fn values(&self) -> [u64; 7] {
-        [self.co_change, self.reach, self.usage, self.dependency, self.same_folder, self.twin, self.activity]
-    }
-
-    pub(super) fn score(&self, weights: &Weights) -> u32 {
-        narrow(mix(&self.values(), &weights.impact.values()))
     }
 }
 

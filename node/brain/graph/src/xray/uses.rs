@@ -33,7 +33,7 @@ pub(super) fn all(view: View<'_>) -> Result<Vec<Vec<FileId>>, Error> {
     (0..files.len()).map(uses).collect()
 }
 
-fn crate_name(manifest: &str) -> Option<String> {
+pub(crate) fn crate_name(manifest: &str) -> Option<String> {
     let package = manifest.split_once("[package]")?.1;
     let value = package.lines().find_map(|it| it.split_once('=').filter(|it| it.0.trim() == "name"))?.1;
     Some(value.split(['"', '\'']).nth(1)?.replace('-', "_"))

@@ -38,7 +38,10 @@ struct Interest<'a> {
 }
 
 fn paths(answer: &Answer) -> Vec<String> {
-    answer.hits.iter().map(|it| it.anchor.path.clone()).collect()
+    // The notes and locks of a target matter most, although an impact lists its tests first.
+    let mut hits = Vec::from_iter(&answer.hits);
+    hits.sort_by_key(|it| it.kind != HitKind::Target);
+    hits.into_iter().map(|it| it.anchor.path.clone()).collect()
 }
 
 impl Call<'_> {

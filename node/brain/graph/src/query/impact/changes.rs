@@ -9,7 +9,7 @@ use redlatch_brain_model::{
     Anchor, Answer, Extraction, Hit, HitKind, Limit, LimitKind, Lines, Outcome, SymbolKind, Verdict,
 };
 
-use super::{FILES_MAX, Target};
+use super::{Change, FILES_MAX, Target};
 use crate::error::Error;
 use crate::git::{Blob, Difference, ObjectId};
 use crate::kinds::{Language, Role};
@@ -49,8 +49,8 @@ impl Version {
     }
 }
 
-/// The targets of `old..new`. Adds a hit for each changed file to `answer`.
-pub(super) fn targets(view: &View<'_>, old: &str, new: &str, answer: &mut Answer) -> Result<Vec<Target>, Error> {
+/// The change of `old..new`. Adds a hit for each changed file to `answer`.
+pub(super) fn between<'a>(view: &View<'a>, old: &str, new: &str, answer: &mut Answer) -> Result<Change<'a>, Error> {
     let (commit, is_from_fork) = (view.snapshot.commit(), new.starts_with('.'));
     let new = new.trim_start_matches('.');
     if !new.is_empty() && view.repository.resolve(new)? != commit {
@@ -80,28 +80,29 @@ pub(super) fn targets(view: &View<'_>, old: &str, new: &str, answer: &mut Answer
     compare(view, old, differences, answer)
 }
 
-fn compare(
-    view: &View<'_>,
+fn compare<'a>(
+    view: &View<'a>,
     old_commit: ObjectId,
     differences: Vec<Difference>,
     answer: &mut Answer,
-) -> Result<Vec<Target>, Error> {
+) -> Result<Change<'a>, Error> {
+    let (mut change, mut removed) = (Change::of(*view, &[])?, BTreeSet::new());
     if differences.len() > FILES_MAX as usize {
         answer.reason =
             format!("the change has {} files, and the brain follows at most {FILES_MAX}", differences.len());
-        return Ok(Vec::new());
+        return Ok(change);
     }
     if differences.is_empty() {
         (answer.verdict, answer.reason) = (Verdict::Verify, "no file differs between the two commits".to_owned());
     }
-    let (mut targets, mut removed) = (Vec::new(), BTreeSet::new());
     for difference in &differences {
         let old = old_version(view, difference)?;
         let symbols = old.extraction.symbols.iter().filter(|it| it.kind != SymbolKind::Section);
         let mut gone: BTreeSet<String> = symbols.map(|it| it.name.clone()).collect();
         let Some(file) = view.snapshot.find(&difference.path) else {
-            let hit = deleted(old_commit, &difference.path, &old.text);
-            answer.hits.push(hit);
+            answer.hits.push(deleted(old_commit, &difference.path, &old.text));
+            change.gaps.note(&difference.path, &old.text, &old.extraction);
+            change.walk.start_removed(&difference.path, &old.text, &old.extraction, &gone)?;
             removed.append(&mut gone);
             continue;
         };
@@ -109,6 +110,11 @@ fn compare(
         for symbol in &new.extraction.symbols {
             gone.remove(&symbol.name);
         }
+        change.gaps.note(&difference.path, &new.text, &new.extraction);
+        if difference.old.is_some() && new.extraction.outcome == Outcome::Ingested {
+            change.gaps.note_old_version(&difference.path, &old.extraction);
+        }
+        change.walk.start_removed(&difference.path, &old.text, &old.extraction, &gone)?;
         removed.append(&mut gone);
         let names: BTreeSet<String> =
             old.symbols().symmetric_difference(&new.symbols()).map(|it| it.0.to_owned()).collect();
@@ -122,10 +128,11 @@ fn compare(
             (_, false) => format!("changed in {}", some_of(names.iter().map(String::as_str))),
         };
         answer.hits.push(view.hit(HitKind::Target, &Place::whole(file), &new.text, reason));
-        targets.push(Target::new(file, &new.extraction, names, is_whole));
+        change.walk.start(file, is_whole, |it| names.contains(&it.name))?;
+        change.targets.push(Target::new(file, &new.extraction, names, is_whole));
     }
-    targets.push(removed_symbols(view, removed)?);
-    Ok(targets)
+    change.targets.push(removed_symbols(view, removed)?);
+    Ok(change)
 }
 
 fn deleted(commit: ObjectId, path: &str, text: &str) -> Hit {
@@ -155,7 +162,7 @@ fn removed_symbols(view: &View<'_>, removed: BTreeSet<String>) -> Result<Target,
 fn old_version(view: &View<'_>, difference: &Difference) -> Result<Version, Error> {
     let is_source = Language::of(&difference.path).is_some();
     let Some(Blob::Bytes(bytes)) = difference.old.map(|it| view.repository.read(it)).transpose()? else {
-        return Ok(Version { text: String::new(), extraction: Extraction::empty(Outcome::Unsupported, "") });
+        return Ok(Version { text: String::new(), extraction: Extraction::empty(Outcome::Unsupported, "no content") });
     };
     let mut extraction = match is_source {
         true => view.extractor.extract(&difference.path, &bytes).map_err(Error::io("run the parser"))?,

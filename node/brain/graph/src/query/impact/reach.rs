@@ -1,4 +1,4 @@
-//! Follows references backwards, from changed symbols to the symbols that use them.
+//! Follows equal names backwards through linked files. This finds calls on values of unknown type, and many coincidences.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,12 +36,8 @@ pub(in crate::query) struct Reached {
 impl Target {
     pub(super) fn of(snapshot: &Snapshot, place: &Place) -> Result<Target, Error> {
         let extraction = snapshot.extraction(place.file)?;
-        let is_inside = |it: &&Symbol| match (place.lines, &place.name) {
-            (None, _) => true,
-            (Some(lines), None) => lines.overlaps(it.lines),
-            (Some(lines), Some(_)) => lines.contains(it.lines.first) && lines.contains(it.lines.last),
-        };
-        let names: BTreeSet<String> = extraction.symbols.iter().filter(is_inside).map(|it| it.name.clone()).collect();
+        let names: BTreeSet<String> =
+            extraction.symbols.iter().filter(|it| is_inside(place, it)).map(|it| it.name.clone()).collect();
         let is_whole = place.lines.is_none() || names.is_empty() || snapshot.files()[place.file].role == Role::Document;
         Ok(Target::new(place.file, &extraction, names, is_whole))
     }
@@ -60,6 +56,15 @@ impl Target {
             pending.extend(users.filter(|it| names.insert(it.name.clone())).map(|it| it.name.clone()));
         }
         Target { file: Some(file), names, is_whole }
+    }
+}
+
+/// Whether a place includes a symbol of its file.
+pub(super) fn is_inside(place: &Place, it: &Symbol) -> bool {
+    match (place.lines, &place.name) {
+        (None, _) => true,
+        (Some(lines), None) => lines.overlaps(it.lines),
+        (Some(lines), Some(_)) => lines.contains(it.lines.first) && lines.contains(it.lines.last),
     }
 }
 

@@ -1,0 +1,121 @@
+//! What an impact cannot know, because no parser has read a file. An unknown kind of file counts as code.
+
+use std::collections::BTreeSet;
+
+use redlatch_brain_model::{Answer, Extraction, Limit, LimitKind, Outcome, Verdict};
+
+use crate::kinds::{self, Language, Role};
+use crate::snapshot::{File, Snapshot};
+use crate::view::{counted, some_of};
+
+/// Extensions, or else whole names, of files that define nothing which code could call.
+const DATA: &str = "json jsonc jsonl yaml yml toml ini cfg conf properties env xml xsd csv tsv txt lock sum mod snap golden \
+    po pot pem crt der svg png jpg jpeg gif ico webp woff woff2 ttf otf mp3 mp4 gitignore gitattributes gitkeep \
+    dockerignore editorconfig mailmap codeowners license copying notice authors readme changelog changes news version";
+
+/// The extension, or else the name, in lower case.
+fn kind(path: &str) -> String {
+    kinds::file_name(path).rsplit('.').next().unwrap_or_default().to_ascii_lowercase()
+}
+
+fn is_data(path: &str) -> bool {
+    let kind = kind(path);
+    DATA.split(' ').any(|it| it == kind) && kinds::file_name(path) != "CMakeLists.txt"
+}
+
+/// The language of a file, by its extension or by the program in its first line.
+fn language(path: &str, text: &str) -> String {
+    let (extension, name) = (kinds::extension(path), kinds::file_name(path));
+    let command = text.lines().next().and_then(|it| it.strip_prefix("#!")).unwrap_or_default();
+    let program = command.split_whitespace().map(kinds::file_name).find(|it| *it != "env" && !it.starts_with('-'));
+    let known = Language::of(path).map(|language| match language {
+        Language::Rust => "Rust",
+        Language::Python => "Python",
+        Language::Go => "Go",
+        Language::Script if extension.contains('t') => "TypeScript",
+        Language::Script => "JavaScript",
+        Language::Java if extension == "java" => "Java",
+        Language::Java => "Kotlin",
+        Language::C if extension.len() == 1 => "C",
+        Language::C => "C++",
+        Language::CSharp => "C#",
+        Language::Ruby => "Ruby",
+        Language::Php => "PHP",
+    });
+    match (known.or(kinds::unparsed_language(path)), program) {
+        (Some(language), _) => language.to_owned(),
+        (_, Some(program)) => format!("{program:.20} script"),
+        _ if name == "CMakeLists.txt" => "CMake".to_owned(),
+        _ if name.ends_with("file") => name.to_owned(),
+        _ if extension.is_empty() => "unknown language".to_owned(),
+        _ => extension.to_uppercase(),
+    }
+}
+
+/// The changed files that no parser has read completely, each with its language.
+#[derive(Default)]
+pub(super) struct Gaps {
+    code: BTreeSet<String>,
+    data: BTreeSet<String>,
+    partial: BTreeSet<String>,
+}
+
+fn listed(files: &BTreeSet<String>) -> String {
+    some_of(files.iter().map(String::as_str))
+}
+
+impl Gaps {
+    /// Notes a changed file. A document is no gap, because no code calls it.
+    pub(super) fn note(&mut self, path: &str, text: &str, read: &Extraction) {
+        let (language, is_script) = (language(path, text), text.starts_with("#!"));
+        if Language::of(path).is_some() {
+            let has_structure = !(read.symbols.is_empty() && read.references.is_empty() && read.imports.is_empty());
+            let files = if has_structure { &mut self.partial } else { &mut self.code };
+            files.extend((read.outcome != Outcome::Ingested).then(|| format!("{path} ({language}: {})", read.reason)));
+        } else if is_script || Role::of(kinds::file_name(path), "") != Role::Document {
+            let files = if is_data(path) && !is_script { &mut self.data } else { &mut self.code };
+            files.insert(format!("{path} ({language})"));
+        }
+    }
+
+    /// Notes a source file if its removed symbols may be unknown.
+    pub(super) fn note_old_version(&mut self, path: &str, read: &Extraction) {
+        if Language::of(path).is_some() && read.outcome != Outcome::Ingested {
+            self.partial.insert(format!("the old version of {path}"));
+        }
+    }
+
+    /// Abstains for unparsed code, and for data that the question names. Most commits change some data, so there data is a limit.
+    pub(super) fn qualify(mut self, answer: &mut Answer, is_named: bool) {
+        if is_named {
+            self.code.append(&mut self.data);
+        }
+        let mut limit = |text| answer.limits.push(Limit { kind: LimitKind::UnreadFiles, text });
+        if !self.partial.is_empty() {
+            limit(format!("only partly parsed, so users may be missing: {}", listed(&self.partial)));
+        }
+        if !self.data.is_empty() {
+            limit(format!("the brain does not know which code reads {}", listed(&self.data)));
+            answer.reason += &format!("; the effect of {} is not known", counted(self.data.len(), "data file"));
+        }
+        if !self.code.is_empty() {
+            answer.verdict = Verdict::Abstain;
+            answer.reason =
+                format!("the brain could not read {}, so it does not know what the change reaches", listed(&self.code));
+        }
+    }
+}
+
+/// Names the source files in which the brain cannot find a caller.
+pub(super) fn unparsed_callers(snapshot: &Snapshot) -> Option<Limit> {
+    let is_unparsed = |it: &&File| match Language::of(&it.path) {
+        Some(_) => !it.outcome.is_read() || (it.role == Role::Generated && it.outcome == Outcome::Degraded),
+        None => kinds::unparsed_language(&it.path).is_some(),
+    };
+    let mut files = Vec::from_iter(snapshot.files().iter().filter(is_unparsed));
+    files.sort_by_key(|it| it.role != Role::Code);
+    let languages = Vec::from_iter(BTreeSet::from_iter(files.iter().map(|it| language(&it.path, "")))).join(", ");
+    let (count, paths) = (counted(files.len(), "file"), some_of(files.iter().map(|it| it.path.as_str())));
+    let text = format!("callers may be in {count} that the brain cannot parse ({languages}): {paths}");
+    (!files.is_empty()).then_some(Limit { kind: LimitKind::UnreadFiles, text })
+}

@@ -1,0 +1,193 @@
+//! Follows confirmed uses backwards, from symbol to symbol. [`Source`] says which uses are confirmed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use redlatch_brain_model::{Extraction, Lines, Symbol};
+
+use super::reach::{HOPS, Reached};
+use super::source::Source;
+use crate::error::Error;
+use crate::kinds::{self, Language, Role};
+use crate::snapshot::{FileId, Link};
+use crate::view::{Place, View};
+use crate::xray::crate_name;
+
+/// A reached file is a hub if it leads to more new files than this. Behind a hub is most of a program.
+pub(super) const USERS_MAX: usize = 5;
+
+/// What has happened to the symbols of a [`Step`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Extent {
+    Changed,
+    Removed,
+    /// Anything in the file may have changed, so an import of the file is a use.
+    WholeFile,
+}
+
+/// Symbols of one file whose users are reached.
+struct Step {
+    source: Rc<Source>,
+    symbols: BTreeSet<usize>,
+    extent: Extent,
+}
+
+/// A walk from the changed symbols to their users.
+pub(super) struct Walk<'a> {
+    view: View<'a>,
+    sources: BTreeMap<FileId, Rc<Source>>,
+    /// The name of each Rust crate, by its manifest.
+    crates: BTreeMap<FileId, String>,
+    followed: BTreeSet<(FileId, usize)>,
+    next: Vec<Step>,
+}
+
+impl<'a> Walk<'a> {
+    pub(super) fn new(view: View<'a>) -> Walk<'a> {
+        Walk { view, sources: BTreeMap::new(), crates: BTreeMap::new(), followed: BTreeSet::new(), next: Vec::new() }
+    }
+
+    fn read(&mut self, path: &str, text: &str, extraction: Extraction) -> Result<Rc<Source>, Error> {
+        let snapshot = self.view.snapshot;
+        let mut folders = path.rmatch_indices('/').map(|it| &path[..=it.0]).chain([""]);
+        let manifest = folders.find_map(|it| snapshot.find(&format!("{it}Cargo.toml")));
+        if let Some(manifest) = manifest.filter(|it| !self.crates.contains_key(it)) {
+            self.crates.insert(manifest, crate_name(&self.view.text(manifest)?).unwrap_or_default());
+        }
+        let package = manifest.map_or("", |it| &self.crates[&it]);
+        Ok(Rc::new(Source::new(snapshot.find(path), path, text, extraction, package)))
+    }
+
+    fn source(&mut self, file: FileId) -> Result<Rc<Source>, Error> {
+        if let Some(source) = self.sources.get(&file) {
+            return Ok(source.clone());
+        }
+        let view = self.view;
+        let source = self.read(view.path(file), &view.text(file)?, view.snapshot.extraction(file)?)?;
+        Ok(self.sources.entry(file).or_insert(source).clone())
+    }
+
+    /// Starts at the symbols of a file that `is_changed` accepts.
+    pub(super) fn start(
+        &mut self,
+        file: FileId,
+        is_whole: bool,
+        is_changed: impl Fn(&Symbol) -> bool,
+    ) -> Result<(), Error> {
+        let source = self.source(file)?;
+        let changed = source.symbols().iter().enumerate().filter(|(_, it)| is_whole || is_changed(it));
+        self.follow(file, changed.map(|it| it.0).collect(), if is_whole { Extent::WholeFile } else { Extent::Changed })
+    }
+
+    /// Starts at the symbols with these names in the old version of a file.
+    pub(super) fn start_removed(
+        &mut self,
+        path: &str,
+        text: &str,
+        extraction: &Extraction,
+        names: &BTreeSet<String>,
+    ) -> Result<(), Error> {
+        if names.is_empty() {
+            return Ok(());
+        }
+        let source = self.read(path, text, extraction.clone())?;
+        let removed = (0..source.symbols().len()).filter(|it| names.contains(&source.symbols()[*it].name));
+        let symbols = removed.filter(|it| !source.is_namespace(*it)).map(|it| source.called_as(it)).collect();
+        self.next.push(Step { source, symbols, extent: Extent::Removed });
+        Ok(())
+    }
+
+    /// Adds the file's own users of the symbols: a private function reaches others through its callers.
+    fn follow(&mut self, file: FileId, mut pending: Vec<usize>, extent: Extent) -> Result<(), Error> {
+        let (source, mut symbols) = (self.source(file)?, BTreeSet::new());
+        while let Some(at) = pending.pop().map(|it| source.called_as(it)) {
+            if !source.is_namespace(at) && self.followed.insert((file, at)) {
+                symbols.insert(at);
+                if extent != Extent::WholeFile {
+                    pending.extend(source.uses(&source, at, true).into_iter().filter_map(|it| source.around(it)));
+                }
+            }
+        }
+        if extent == Extent::WholeFile || !symbols.is_empty() {
+            self.next.push(Step { source, symbols, extent });
+        }
+        Ok(())
+    }
+
+    /// The source files that may use the symbols of a step.
+    fn candidates(&self, step: &Step) -> Result<Vec<Link>, Error> {
+        let snapshot = self.view.snapshot;
+        let mut links = step.source.file.map(|it| snapshot.dependants(it)).transpose()?.unwrap_or_default();
+        for at in step.symbols.iter().filter(|_| step.extent == Extent::Removed) {
+            let users = snapshot.users(&step.source.symbols()[*at].name)?;
+            links.extend(users.into_iter().map(|file| Link { file, weight: 0, is_certain: false }));
+        }
+        links.sort_by_key(|it| it.file);
+        links.dedup_by_key(|it| it.file);
+        links.retain(|it| Language::of(self.view.path(it.file)).is_some());
+        Ok(links)
+    }
+
+    /// The source files within [`HOPS`] of the start, and the hubs at which the walk has stopped.
+    pub(super) fn finish(mut self) -> Result<(BTreeMap<FileId, Reached>, BTreeSet<FileId>), Error> {
+        let (mut all, mut hubs) = (BTreeMap::<FileId, Reached>::new(), BTreeSet::new());
+        let files = self.view.snapshot.files();
+        for hops in 1..=HOPS {
+            let mut users = BTreeMap::<FileId, Vec<usize>>::new();
+            let passes_on = |file: FileId| hops < HOPS && files[file].role != Role::Test;
+            'steps: for step in std::mem::take(&mut self.next) {
+                let (mut found, mut new) = (Vec::new(), 0);
+                for link in self.candidates(&step)? {
+                    let is_new = all.get(&link.file).is_none_or(|it| it.hops == hops);
+                    if is_new || passes_on(link.file) {
+                        let visit = step.visit(&*self.source(link.file)?, link, hops);
+                        new += usize::from(is_new && visit.is_some());
+                        found.extend(visit);
+                    }
+                    if hops > 1 && new > USERS_MAX {
+                        hubs.extend(step.source.file);
+                        continue 'steps;
+                    }
+                }
+                for (reached, symbols) in found {
+                    let file = reached.place.file;
+                    if all.get(&file).is_none_or(|it| it.hops == hops && it.weight < reached.weight) {
+                        all.insert(file, reached);
+                    }
+                    users.entry(file).or_default().extend(symbols.into_iter().filter(|_| passes_on(file)));
+                }
+            }
+            users.into_iter().try_for_each(|(file, symbols)| self.follow(file, symbols, Extent::Changed))?;
+        }
+        Ok((all, hubs))
+    }
+}
+
+impl Step {
+    /// How a file uses these symbols, and in which of its own symbols.
+    fn visit(&self, user: &Source, link: Link, hops: u32) -> Option<(Reached, Vec<usize>)> {
+        let (source, file, mut uses) = (&*self.source, link.file, Vec::new());
+        for at in &self.symbols {
+            let lines = user.uses(source, *at, link.is_certain).into_iter();
+            uses.extend(lines.map(|line| (&source.symbols()[*at].name, user.around(line), line)));
+        }
+        // Within a package, an equal name is enough for a certain link.
+        let mut imports = user.extraction.imports.iter().map(|it| kinds::file_name(&it.target));
+        let is_imported =
+            link.is_certain && (!user.has_packages() || imports.any(|it| it == kinds::stem(&source.path)));
+        if uses.is_empty() && !(self.extent == Extent::WholeFile && is_imported) {
+            return None;
+        }
+        // A use in a function says more than its import.
+        let shown = uses.iter().rev().max_by_key(|(name, symbol, _)| (symbol.is_some(), name.len()));
+        let place = shown.map_or(Place::whole(file), |&(_, symbol, line)| match symbol {
+            Some(at) => Place::of(file, &user.symbols()[at]),
+            None => Place { file, lines: Some(Lines { first: line, last: line }), name: None },
+        });
+        // A use of a removed name is the strongest link.
+        let (through, weight) =
+            if self.extent == Extent::Removed { (None, u32::from(u16::MAX)) } else { (source.file, link.weight) };
+        let reached = Reached { place, hops, through, name: shown.map(|it| it.0.clone()), weight };
+        Some((reached, uses.iter().filter_map(|it| it.1).collect()))
+    }
+}

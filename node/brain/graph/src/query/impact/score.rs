@@ -1,0 +1,174 @@
+//! Ranks the files that may have to change with a target. Each signal gives a file 0 to [`ONE`].
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::reach::Reached;
+use crate::error::Error;
+use crate::kinds::{self, Role};
+use crate::query::rank::{self, ONE};
+use crate::snapshot::{Field, FileId, Snapshot};
+use crate::words;
+
+/// Further targets of a large change count only by their history and their users.
+const COMPARED_TARGETS_MAX: usize = 32;
+/// Files that are named by their folder.
+const FOLDER_STEMS: [&str; 6] = ["index", "mod", "__init__", "lib", "main", "tests"];
+
+/// What speaks for a file. With several targets, the strongest one counts.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Signals {
+    /// The share of the target's commits that have changed the file too. Alone, this is the benchmark's baseline.
+    pub(super) co_change: u64,
+    /// The target with which the file has changed most often, and how often.
+    pub(super) partner: Option<(FileId, usize)>,
+    /// The share of the file's commits that have changed the target too.
+    loyalty: u64,
+    /// The file has changed often.
+    activity: u64,
+    /// The file has changed in the last few commits.
+    heat: u64,
+    /// The file is reached. Falls with each hop.
+    reach: u64,
+    /// The file's share of all uses of the target.
+    usage: u64,
+    /// The file's share of all that the target uses.
+    dependency: u64,
+    /// The file uses the same rare files as the target.
+    kinship: u64,
+    /// It is the target's test, header or tested file, by its name.
+    pub(super) is_twin: bool,
+    /// The share of the target's path that is in the file's path. Rare words count more.
+    path: u64,
+    is_in_folder: bool,
+}
+
+fn raise(signal: &mut u64, value: u64) {
+    *signal = value.max(*signal);
+}
+
+/// The square root of a share, so that small shares count.
+fn root(part: u64, whole: u64) -> u64 {
+    (part * ONE * ONE / whole).isqrt()
+}
+
+impl Signals {
+    /// The weights are fitted on the benchmark's training repositories.
+    pub(super) fn score(&self, role: Role) -> u32 {
+        let sum = 24 * self.co_change
+            + 14 * self.loyalty
+            + 18 * self.activity
+            + 10 * self.heat
+            + 2 * self.reach
+            + 14 * self.usage
+            + 12 * self.dependency
+            + 10 * self.kinship
+            + 14 * ONE * u64::from(self.is_twin)
+            + 12 * self.path
+            + 5 * ONE * u64::from(self.is_in_folder);
+        let is_source = matches!(role, Role::Code | Role::Test);
+        u32::try_from(if is_source { sum } else { sum * 2 / 3 }).unwrap_or(u32::MAX)
+    }
+
+    /// Why a file is listed that is not reached and has no commit in common with a target.
+    pub(super) fn likeness(&self) -> Option<&'static str> {
+        let reasons = [
+            (self.is_twin, "is named like a target"),
+            (self.dependency > 0, "a target may use it"),
+            (self.usage > 0, "has a name in common with a target"),
+            (self.is_in_folder, "is in the folder of a target"),
+            (self.kinship > 0, "uses the same files as a target"),
+            (self.activity > ONE / 2, "has changed often lately"),
+        ];
+        reasons.into_iter().find(|it| it.0).map(|it| it.1)
+    }
+}
+
+/// The signals of each file.
+pub(super) fn gather(
+    snapshot: &Snapshot,
+    targets: &BTreeSet<FileId>,
+    reached: &BTreeMap<FileId, Reached>,
+) -> Result<Vec<Signals>, Error> {
+    let mut all = vec![Signals::default(); snapshot.files().len()];
+    add_history(snapshot, targets, &mut all)?;
+    for (file, it) in reached {
+        all[*file].reach = ONE / u64::from(it.hops * it.hops);
+        // The user of a removed name must change, so it outranks all others.
+        all[*file].usage = 20 * ONE * u64::from(it.through.is_none());
+    }
+    for target in targets.iter().take(COMPARED_TARGETS_MAX) {
+        add_links(snapshot, *target, &mut all)?;
+        add_path(snapshot, *target, &mut all)?;
+    }
+    let paths = || targets.iter().map(|it| snapshot.files()[*it].path.as_str());
+    let (folders, names) = (BTreeSet::from_iter(paths().map(kinds::folder)), BTreeSet::from_iter(paths().map(subject)));
+    for (file, signals) in snapshot.files().iter().zip(&mut all) {
+        signals.is_in_folder = folders.contains(kinds::folder(&file.path));
+        signals.is_twin = names.contains(&subject(&file.path));
+    }
+    Ok(all)
+}
+
+/// `cart` for `cart.h`, `CartTest.java` and `cart/index.ts`.
+fn subject(path: &str) -> String {
+    let stem = kinds::tested_stem(path);
+    words::fold(if FOLDER_STEMS.contains(&stem) { kinds::file_name(kinds::folder(path)) } else { stem })
+}
+
+fn add_history(snapshot: &Snapshot, targets: &BTreeSet<FileId>, all: &mut [Signals]) -> Result<(), Error> {
+    let (mut totals, mut shared) = (vec![ONE / 2; all.len()], BTreeMap::<(FileId, FileId), (u64, usize)>::new());
+    for (age, change) in snapshot.changes()?.iter().enumerate() {
+        // A small commit says more about its files.
+        let weight = rank::recency(age) * 10 / (change.files.len() as u64 + 8);
+        for file in &change.files {
+            totals[*file] += weight;
+            all[*file].heat += ONE * 64 / (age as u64 + 8).pow(2);
+            for other in change.files.iter().take_while(|_| targets.contains(file)) {
+                let (sum, count) = shared.entry((*file, *other)).or_default();
+                (*sum, *count) = (*sum + weight, *count + 1);
+            }
+        }
+    }
+    for ((target, file), (weight, count)) in shared {
+        let (signals, share) = (&mut all[file], root(weight, totals[target]).max(1));
+        if share > signals.co_change {
+            (signals.co_change, signals.partner) = (share, Some((target, count)));
+        }
+        raise(&mut signals.loyalty, root(weight, totals[file]));
+    }
+    for (signals, activity) in all.iter_mut().zip(rank::activity(snapshot)?) {
+        (signals.activity, signals.heat) = (activity, ONE * signals.heat / (signals.heat + ONE));
+    }
+    Ok(())
+}
+
+fn add_links(snapshot: &Snapshot, target: FileId, all: &mut [Signals]) -> Result<(), Error> {
+    let (users, used) = (snapshot.dependants(target)?, snapshot.dependencies(target)?);
+    let [incoming, outgoing] = [&users, &used].map(|links| links.iter().fold(24, |sum, it| sum + u64::from(it.weight)));
+    users.iter().for_each(|it| raise(&mut all[it.file].usage, root(it.weight.into(), incoming)));
+    let (mut shared, mut total) = (BTreeMap::<FileId, u64>::new(), ONE / 10);
+    for link in used {
+        raise(&mut all[link.file].dependency, root(link.weight.into(), outgoing));
+        let others = snapshot.dependants(link.file)?;
+        let rarity = ONE / others.len().max(1) as u64;
+        others.iter().for_each(|it| *shared.entry(it.file).or_default() += rarity);
+        total += rarity;
+    }
+    shared.into_iter().for_each(|(file, sum)| raise(&mut all[file].kinship, ONE * sum / total));
+    Ok(())
+}
+
+fn add_path(snapshot: &Snapshot, target: FileId, all: &mut [Signals]) -> Result<(), Error> {
+    let path = &snapshot.files()[target].path;
+    let (mut shared, mut total) = (BTreeMap::<FileId, u64>::new(), 1);
+    let terms = [kinds::folder(path), kinds::tested_stem(path)].into_iter().flat_map(words::terms);
+    for term in BTreeSet::from_iter(terms) {
+        let files = snapshot.postings(Field::Path, &term)?;
+        // A word that no other path has says nothing about the others.
+        let rarity = if files.len() > 1 { rank::log2(ONE * all.len() as u64 / files.len() as u64) } else { ONE };
+        files.iter().for_each(|it| *shared.entry(it.0).or_default() += rarity);
+        total += rarity;
+    }
+    shared.into_iter().for_each(|(file, sum)| raise(&mut all[file].path, ONE * sum / total));
+    Ok(())
+}

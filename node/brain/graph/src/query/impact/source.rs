@@ -1,0 +1,269 @@
+//! Decides whether a used name means a certain symbol. An equal name alone never does.
+//!
+//! | symbol | the user must see its file, and |
+//! |---|---|
+//! | at the top level | use the name bare, or behind the name of its module |
+//! | a member of a type | name the type or a function that makes it; a compound name needs only an import or one package |
+//! | a constructor, or a method such as `__len__` | use the type |
+
+use std::collections::BTreeSet;
+
+use redlatch_brain_model::{Extraction, Symbol, SymbolKind};
+
+use crate::kinds::{self, Language};
+use crate::snapshot::FileId;
+use crate::words::{fold, identifiers, is_compound};
+
+/// Qualifiers that mean the type around the use.
+const OWN_TYPE: [&str; 5] = ["self", "Self", "this", "cls", "static"];
+
+/// How a file sees another one.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Sight {
+    /// Only through a qualifier.
+    None,
+    /// It imports a package around the file, or the language has one global namespace.
+    Indirect,
+    /// It imports the file, or shares its package.
+    Direct,
+}
+
+/// One version of a file.
+pub(super) struct Source {
+    /// `None` for a deleted file.
+    pub(super) file: Option<FileId>,
+    pub(super) path: String,
+    pub(super) language: Option<Language>,
+    pub(super) extraction: Extraction,
+    lines: Vec<String>,
+    /// The folded names of its module and of the packages around it.
+    modules: BTreeSet<String>,
+    /// For each symbol, the symbol around it.
+    parents: Vec<Option<usize>>,
+    /// For each symbol that is a member, the name of its type.
+    owners: Vec<Option<String>>,
+}
+
+fn is_word(letter: char) -> bool {
+    letter.is_alphanumeric() || letter == '_'
+}
+
+fn last_word(text: &str) -> &str {
+    &text[text.trim_end_matches(is_word).len()..]
+}
+
+/// `B` for `impl<T> A<T> for b::B<T> where T: C {`.
+fn implemented(line: &str) -> Option<String> {
+    let head = line.trim_start().trim_start_matches("unsafe ").strip_prefix("impl")?;
+    let mut depth = 0;
+    let mut outside = head.starts_with([' ', '<']).then(|| head.replace("->", ""))?;
+    outside.retain(|it| {
+        depth += i32::from(it == '<') - i32::from(it == '>');
+        depth == 0
+    });
+    identifiers(outside.split('{').next()?).take_while(|it| *it != "where").last().map(str::to_owned)
+}
+
+impl Source {
+    /// `package` is the name by which other crates import the file's crate.
+    pub(super) fn new(file: Option<FileId>, path: &str, text: &str, extraction: Extraction, package: &str) -> Source {
+        let (symbols, mut parents) = (&extraction.symbols, Vec::<Option<usize>>::new());
+        for (at, symbol) in symbols.iter().enumerate() {
+            let is_around = |it: &Symbol| it.lines.last >= symbol.lines.last && it.kind != SymbolKind::Section;
+            let mut earlier = std::iter::successors(at.checked_sub(1), |it| parents[*it]);
+            parents.push(earlier.find(|it| is_around(&symbols[*it])));
+        }
+        let heads = text.lines().filter_map(|it| it.strip_prefix("namespace ").or(it.strip_prefix("package ")));
+        let modules = kinds::folder(path).split('/').chain([kinds::stem(path), package]);
+        let mut source = Source {
+            file,
+            path: path.to_owned(),
+            language: Language::of(path),
+            lines: text.lines().map(str::to_owned).collect(),
+            modules: modules.chain(heads.flat_map(identifiers)).filter(|it| !it.is_empty()).map(fold).collect(),
+            extraction,
+            parents,
+            owners: Vec::new(),
+        };
+        source.owners = (0..source.parents.len()).map(|it| source.owner(it)).collect();
+        source
+    }
+
+    pub(super) fn symbols(&self) -> &[Symbol] {
+        &self.extraction.symbols
+    }
+
+    fn line(&self, number: u32) -> &str {
+        self.lines.get((number as usize).wrapping_sub(1)).map_or("", String::as_str)
+    }
+
+    fn parent(&self, at: usize) -> Option<&Symbol> {
+        self.parents[at].map(|it| &self.symbols()[it])
+    }
+
+    /// Go, Rust and C++ define methods outside their type.
+    fn owner(&self, at: usize) -> Option<String> {
+        let symbol = &self.symbols()[at];
+        let is_ruby = self.language == Some(Language::Ruby);
+        let owns = |it: &&Symbol| it.kind != SymbolKind::Module || is_ruby;
+        let is_c_constant = self.language == Some(Language::C) && symbol.kind == SymbolKind::Constant;
+        if let Some(parent) = self.parent(at).filter(owns) {
+            return (!is_c_constant).then(|| parent.name.clone());
+        }
+        match self.language? {
+            Language::Go => {
+                let receiver = symbol.signature.strip_prefix("func (")?.split([')', '[']).next()?;
+                identifiers(receiver).last().map(str::to_owned)
+            }
+            Language::Rust => {
+                let indent = |line: &str| line.len() - line.trim_start().len();
+                let own = self.line(symbol.lines.first);
+                let above = (1..symbol.lines.first).rev().take_while(|_| indent(own) > 0).map(|it| self.line(it));
+                let mut outer = above.filter(|it| indent(it) < indent(own) && !matches!(it.trim(), "" | "{" | "where"));
+                implemented(own).or_else(|| implemented(outer.next()?))
+            }
+            Language::C => {
+                let before = symbol.signature.split_once(&format!("::{}(", symbol.name))?.0;
+                let generic = before.rsplit_once('<').filter(|_| before.ends_with('>'));
+                Some(last_word(generic.map_or(before, |it| it.0)).to_owned())
+            }
+            _ => None,
+        }
+    }
+
+    /// The smallest symbol around a line.
+    pub(super) fn around(&self, line: u32) -> Option<usize> {
+        let last = self.symbols().partition_point(|it| it.lines.first <= line).checked_sub(1);
+        std::iter::successors(last, |it| self.parents[*it]).find(|it| self.symbols()[*it].lines.contains(line))
+    }
+
+    /// The symbol whose name a caller writes: for a constructor, that is its type.
+    pub(super) fn called_as(&self, at: usize) -> usize {
+        let name = self.symbols()[at].name.as_str();
+        let is_implicit = match self.language {
+            Some(Language::Python) => name.starts_with("__") && name.ends_with("__"),
+            Some(Language::Php) => name.starts_with("__"),
+            Some(Language::Ruby) => name == "initialize",
+            _ => name == "constructor",
+        };
+        self.parents[at].filter(|_| is_implicit).unwrap_or(at)
+    }
+
+    /// Whether a symbol only groups others. Many files open such a module again.
+    pub(super) fn is_namespace(&self, at: usize) -> bool {
+        let symbol = &self.symbols()[at];
+        let is_method = |it: usize| self.parents[it] == Some(at) && self.symbols()[it].kind == SymbolKind::Function;
+        let is_mixin = || self.language == Some(Language::Ruby) && (at..self.parents.len()).any(is_method);
+        symbol.kind == SymbolKind::Module && !is_mixin()
+    }
+
+    fn lines_with(&self, name: &str) -> &[u32] {
+        let all = &self.extraction.references;
+        all.binary_search_by(|it| it.name.as_str().cmp(name)).map_or(&[], |at| &all[at].lines)
+    }
+
+    /// What precedes each `name` in a line: `None` for a bare name, and an empty text for an expression.
+    fn qualifiers<'a>(&'a self, line: u32, name: &'a str) -> impl Iterator<Item = Option<&'a str>> {
+        let text = self.line(line);
+        let sides = text.match_indices(name).map(move |(at, _)| (&text[..at], &text[at + name.len()..]));
+        sides.filter(|it| !it.0.ends_with(is_word) && !it.1.starts_with(is_word)).map(|(before, _)| {
+            let left = [".", "::", "->"].iter().find_map(|it| before.strip_suffix(it))?;
+            let is_global = before.ends_with("::") && !left.ends_with(|it| is_word(it) || it == '>');
+            (!left.ends_with('.') && !is_global).then(|| last_word(left.trim_end_matches(['?', '!', '&'])))
+        })
+    }
+
+    /// Whether this file sees the top-level `name` of `other` without an import of that very file.
+    fn sees(&self, other: &Source, name: &str) -> bool {
+        let imports_package = |target: &str| {
+            let named = target.strip_suffix(name).and_then(|it| it.strip_suffix('/'));
+            let module = named.unwrap_or(target).trim_end_matches(".js").trim_end_matches("/index");
+            let (first, last) = (module.split('/').next().unwrap_or_default(), module.rsplit(['/', ':']).next());
+            let is_around = |folder: String| folder.is_empty() || other.path.starts_with(&format!("{folder}/"));
+            let is_local = matches!(first, "." | ".." | "crate" | "super" | "self");
+            last.is_some_and(|it| other.modules.contains(&fold(it)))
+                || (named.is_some() && (is_local || other.modules.contains(&fold(first))))
+                || matches!(module, "crate" | "super")
+                || (is_local && kinds::join(kinds::folder(&self.path), module).is_some_and(is_around))
+        };
+        matches!(self.language, Some(Language::Ruby | Language::C))
+            || (self.has_packages() && kinds::folder(&self.path) == kinds::folder(&other.path))
+            || self.extraction.imports.iter().any(|it| imports_package(&it.target))
+    }
+
+    /// Whether the files of one package see each other without an import.
+    pub(super) fn has_packages(&self) -> bool {
+        matches!(self.language, Some(Language::Go | Language::Java | Language::CSharp | Language::Php))
+    }
+
+    /// The lines of this file that use the symbol `at` of `other`, which may be this file.
+    pub(super) fn uses(&self, other: &Source, at: usize, is_linked: bool) -> Vec<u32> {
+        let (symbol, owner) = (&other.symbols()[at], other.owners[at].as_deref());
+        let (name, is_same) = (symbol.name.as_str(), std::ptr::eq(self, other));
+        let lines = self.lines_with(name);
+        let is_static = other.language == Some(Language::C) && symbol.signature.starts_with("static ");
+        let is_local = other.parent(at).is_some_and(|it| it.kind == SymbolKind::Function && it.lines != symbol.lines);
+        let is_private = is_local || (is_static && !is_linked && kinds::extension(&other.path).starts_with('c'));
+        if lines.is_empty() || self.language != other.language || (is_private && !is_same) {
+            return Vec::new();
+        }
+        let sight = match is_linked {
+            true => Sight::Direct,
+            false if self.sees(other, owner.unwrap_or(name)) => Sight::Indirect,
+            false => Sight::None,
+        };
+        // In C, a file declares what another one defines.
+        let hides = |(it, own): (&Symbol, &Option<String>)| it.name == name && own.is_some() == owner.is_some();
+        let is_hidden =
+            !is_same && self.language != Some(Language::C) && self.symbols().iter().zip(&self.owners).any(hides);
+        let knows_owner = owner.is_some_and(|it| self.knows(other, it, sight));
+        let is_meant = |line: u32, qualifier: Option<&str>| match (owner, qualifier) {
+            (_, None) if is_hidden => false,
+            (None, None) => sight > Sight::None,
+            (None, Some(qualifier)) => self.is_module(other, at, qualifier, sight),
+            (Some(owner), Some(qualifier)) if !OWN_TYPE.contains(&qualifier) => {
+                let is_other_type = self.language == Some(Language::Rust) && qualifier.starts_with(char::is_uppercase);
+                (fold(qualifier) == fold(owner) && sight > Sight::None)
+                    || (knows_owner && (qualifier == owner || !is_other_type))
+                    || (is_linked && is_compound(name))
+            }
+            (Some(_), _) => {
+                let is_inside = self.around(line).is_some_and(|it| self.owners[it].as_deref() == owner);
+                !is_hidden && (is_same || knows_owner || is_inside || (is_linked && is_compound(name)))
+            }
+        };
+        lines.iter().copied().filter(|line| self.qualifiers(*line, name).any(|it| is_meant(*line, it))).collect()
+    }
+
+    /// Whether a qualifier can stand before the top-level symbol `at` of `other`.
+    fn is_module(&self, other: &Source, at: usize, qualifier: &str, sight: Sight) -> bool {
+        let symbol = &other.symbols()[at];
+        let is_alias = || {
+            let mut lines = self.extraction.imports.iter().map(|it| (self.line(it.line), kinds::file_name(&it.target)));
+            lines.any(|(line, last)| {
+                other.modules.contains(&fold(kinds::stem(last))) && identifiers(line).any(|it| it == qualifier)
+            })
+        };
+        // An extension function of Kotlin follows any value.
+        let is_extension = symbol.signature.contains(&format!(".{}(", symbol.name));
+        let needs_import = matches!(self.language, Some(Language::Go | Language::Python | Language::Script));
+        (other.modules.contains(&fold(qualifier)) && (sight > Sight::None || !needs_import))
+            || matches!(qualifier, "crate" | "super")
+            || other.parent(at).is_some_and(|it| it.name == qualifier)
+            || (sight == Sight::Direct && is_extension)
+            || is_alias()
+    }
+
+    /// Whether this file names the type `owner` of `other`, or a function or constant there that can give a value of it.
+    fn knows(&self, other: &Source, owner: &str, sight: Sight) -> bool {
+        let mut qualifiers = self.lines_with(owner).iter().flat_map(|it| self.qualifiers(*it, owner));
+        if sight == Sight::None {
+            return qualifiers.flatten().any(|it| it == "crate" || other.modules.contains(&fold(it)));
+        }
+        let reopens = self.language == Some(Language::Ruby) && self.symbols().iter().any(|it| it.name == owner);
+        let mut makers = other.lines_with(owner).iter().filter_map(|it| other.around(*it));
+        qualifiers.next().is_some()
+            || reopens
+            || makers.any(|it| other.owners[it].is_none() && !self.lines_with(&other.symbols()[it].name).is_empty())
+    }
+}
