@@ -59,6 +59,8 @@ fn rejects_a_change_that_reaches_a_guarded_file() {
         assert_approves(&judge(&harmless, &both).await);
         let unread = fixture.candidate(&[("money.py", "\0\0\0")]);
         assert_rejects(&judge(&both, &unread).await, "could not read money.py");
+        let unparsed = fixture.candidate(&[("money.swift", "func roundCents() {}\n")]);
+        assert_rejects(&judge(&unread, &unparsed).await, "money.swift (Swift)");
         assert_rejects(&judge(&[9; 20], &both).await, "has failed");
 
         // A new branch is compared with the default branch, or else with nothing.
