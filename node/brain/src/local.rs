@@ -69,7 +69,7 @@ pub(crate) fn widen_proof(
         proof.reason = format!("{}; for the file in the work tree, {}", proof.reason, own.reason);
     }
     let (mut hits, mut limits) = (own.hits, own.limits);
-    hits.retain(|hit| proof.hits.iter().all(|it| it.anchor.path != hit.anchor.path));
+    hits.retain(|hit| proof.hits.iter().all(|it| it.anchor.path != hit.anchor.path || it.kind != hit.kind));
     limits.retain(|it| !proof.limits.contains(it));
     proof.hits.append(&mut hits);
     proof.limits.append(&mut limits);
