@@ -142,6 +142,15 @@ impl Served {
             ("missions", Some("0 live, 0 ended")),
             ("release", Some("none")),
         ]);
+        let reads = || {
+            let metrics = page(self.addresses[1], "/metrics").expect("metrics").1;
+            metrics.lines().find(|it| it.contains(r#"wait_seconds_count{kind="read"}"#)).expect("a count").to_owned()
+        };
+        eventually("a poll needs no snapshot", STEP_TIMEOUT, || {
+            let before = reads();
+            self.ask("agent", &[], json!({"garden": {}})).says(0, &["stale_notes"]);
+            (reads() == before).then_some(())
+        });
         self.ask("agent", &[], json!({"fresh_notes": {"paths": ["*.md"]}})).says(0, &["sleeps at noon"]);
     }
 

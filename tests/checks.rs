@@ -155,7 +155,7 @@ impl Runner {
         let client = organism.organism_folder().join(format!("clients/{name}/client.toml"));
         let text = std::fs::read_to_string(&client).expect("a client");
         let mut config: toml::Table = text.parse().expect("TOML");
-        let kept = "genesis policy signing_key nodes sentinel tls";
+        let kept = "genesis policy signing_key nodes sentinel brain tls";
         config.retain(|key, _| kept.split(' ').any(|it| it == key));
         let (file, port) = (client.with_file_name("service.toml"), free_port());
         std::fs::write(&file, config.to_string() + section).expect("writable");

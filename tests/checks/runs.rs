@@ -1,6 +1,7 @@
 //! Missions that run by themselves, with scripted workers and reviewers in real sandboxes.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 
 use redlatch_fakes::model;
@@ -48,6 +49,30 @@ impl Crew {
         );
         let section = if name == "runner" { "" } else { &section };
         self.services.insert(name, Runner::start_with(&self.organism, name, name, section));
+    }
+
+    /// Starts the brain's service with a note on `check.sh`, and gives its address to the first worker.
+    fn start_brain_with_note(&mut self, word: &str) -> Process {
+        self.clone.json("operator", "admit brain --new brain");
+        self.organism.propose_and_approve(&["brain", "--repository", "demo", "--path", "**"]);
+        let folder = self.organism.organism_folder();
+        let [clients, diagnostics] = [(); 2].map(|()| SocketAddr::from(([127, 0, 0, 1], free_port())));
+        let mut brain = command(&binary("redlatch-brain"));
+        brain.args(["serve", "--config"]).arg(folder.join("clients/brain/brain.toml"));
+        brain.args([format!("--set=listen.clients={clients}"), format!("--set=listen.diagnostics={diagnostics}")]);
+        let mut brain = Process::start(&mut brain, &folder.join("logs/brain.log"));
+        for name in ["agent", "first"] {
+            let file = folder.join(format!("clients/{name}/client.toml"));
+            let old = std::fs::read_to_string(&file).expect("a client");
+            std::fs::write(file, format!("brain = '{clients}'\n{old}")).expect("writable");
+        }
+        self.kill("first");
+        self.start_service("first");
+        brain.wait_ready("the brain", diagnostics);
+        eventually("the note is stored", STEP_TIMEOUT, || {
+            (self.clone.run(&format!("brain note {word} --on check.sh")).code == Some(0)).then_some(())
+        });
+        brain
     }
 
     fn kill(&mut self, name: &str) {
@@ -199,10 +224,12 @@ fn runs_learn_from_findings_and_obey_their_terms_and_a_red() {
 
 #[test]
 fn a_cancelled_mission_ends_after_its_worker_has_cleaned_and_claimed_the_reset() {
-    let crew = Crew::start("runs-cancelled");
-    crew.script("first", &crew.hold("work"));
+    let mut crew = Crew::start("runs-cancelled");
+    let _brain = crew.start_brain_with_note("walrus");
+    crew.script("first", &format!("if told walrus; then echo has the note; fi; {}", crew.hold("work")));
     crew.begin("m1", "[[steps]]\nphase = 'reset'\nread = 'token'\nexpected = 'absent'");
-    crew.watch("m1", "holds work");
+    let watched = crew.watch("m1", "holds work");
+    assert!(watched.contains("has the note"), "{watched}");
     crew.clone.json("approver", "mission close m1 --outcome cancelled --reason unwanted --yes");
     crew.watch("m1", "run_cleaned");
     crew.wait_for("m1", "/next", "verify");

@@ -16,7 +16,7 @@ use redlatch_client::git::Git;
 use redlatch_link::exit::{ExitCode, Failure, chain};
 use redlatch_link::{file, world};
 
-use super::gardener::Gardener;
+use super::gardener::{Gardener, Inputs};
 use super::runtime::{Backend, Published};
 use super::stores::{SHARED, Stores, key_of};
 
@@ -152,6 +152,15 @@ impl Disk {
 
     pub(super) fn branch(&self, name: &str) -> Option<String> {
         self.branches.lock().unwrap_or_else(PoisonError::into_inner).get(name).cloned()
+    }
+
+    /// Like [`Disk::answer`], from the gardener's latest count of this generation. `None` if that count is outdated.
+    pub(super) fn repeat_counts(&self, question: &Question, generation: u64) -> Option<(Answer, u64)> {
+        let Question { repository: name, organism, min_revision, .. } = question;
+        let revision = self.stores.get(&key_of(name)).ok()?.revision().ok().filter(|it| it >= min_revision)?;
+        let patterns = organism.served.get(name)?.patterns().to_vec();
+        let inputs = Inputs { generation, patterns, revision, blocks: organism.blocks.clone() };
+        Some((self.gardener.repeat(name, &inputs)?, revision))
     }
 
     /// Returns the answer, and a revision of the records that it includes.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use redlatch_brain_memory::{Brain, Caller, Error};
 use redlatch_brain_model::garden::{Garden, Survey};
 use redlatch_brain_model::{Answer, Block, Request, Verdict};
-use redlatch_link::world;
+use redlatch_link::world::{self, Monotonic};
 
 use super::backend::{Disk, Question};
 use super::runtime::Runtime;
@@ -17,32 +17,48 @@ use super::watch::Asker;
 
 /// How often the gardener looks for new snapshots.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How long an answer is repeated. Afterwards a question retries a failed count, and an evicted brain fetches again.
+const REPEAT_TIME: Duration = Duration::from_secs(10 * 60);
 
 /// What the counts depend on.
-#[derive(Clone, Default)]
-struct Inputs {
-    /// The digest of the snapshot.
-    snapshot: String,
+#[derive(Clone, Default, PartialEq)]
+pub(super) struct Inputs {
+    /// The generation of the snapshot.
+    pub(super) generation: u64,
+    /// The served paths.
+    pub(super) patterns: Vec<String>,
     /// The revision of the records.
-    revision: u64,
-    blocks: Vec<Block>,
+    pub(super) revision: u64,
+    pub(super) blocks: Vec<Block>,
 }
 
-/// The counts that still hold for the `new` inputs.
-fn still_valid((old, garden): &(Inputs, Garden), new: &Inputs) -> Garden {
-    if old.snapshot != new.snapshot {
-        return Garden::default();
+struct Counted {
+    inputs: Inputs,
+    answer: Answer,
+    at: Monotonic,
+}
+
+impl Counted {
+    /// The counts that still hold for the `new` inputs.
+    fn still_valid(&self, new: &Inputs) -> Garden {
+        let old = &self.inputs;
+        let is_same_snapshot = old.generation == new.generation && old.patterns == new.patterns;
+        let garden = self.answer.garden.filter(|_| is_same_snapshot).unwrap_or_default();
+        Garden {
+            stale_notes: garden.stale_notes.filter(|_| old.revision == new.revision),
+            broken_citations: garden.broken_citations,
+            block_drift: garden.block_drift.filter(|_| old.blocks == new.blocks),
+        }
     }
-    Garden {
-        stale_notes: garden.stale_notes.filter(|_| old.revision == new.revision),
-        broken_citations: garden.broken_citations,
-        block_drift: garden.block_drift.filter(|_| old.blocks == new.blocks),
+
+    fn repeat(&self, inputs: &Inputs, now: Monotonic) -> Option<Answer> {
+        (self.inputs == *inputs && now.since(self.at) < REPEAT_TIME).then(|| self.answer.clone())
     }
 }
 
 #[derive(Default)]
 struct Slot {
-    latest: Mutex<(Inputs, Garden)>,
+    latest: Mutex<Option<Counted>>,
     /// One count of a repository runs at a time.
     counting: Mutex<()>,
 }
@@ -56,28 +72,35 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Gardener {
-    /// Counts what is outdated. While another call counts, it answers at once, and the outdated counts are unknown.
+    /// The latest answer, if it is recent and has these inputs. It needs no snapshot.
+    pub(super) fn repeat(&self, name: &str, inputs: &Inputs) -> Option<Answer> {
+        let slot = Arc::clone(locked(&self.0).get(name)?);
+        let latest = locked(&slot.latest);
+        latest.as_ref()?.repeat(inputs, Monotonic::now())
+    }
+
+    /// Counts what is outdated. While another call counts, it abstains at once.
     pub(super) fn answer(&self, brain: &Brain<'_>, revision: u64) -> Result<Answer, Error> {
         let slot = Arc::clone(locked(&self.0).entry(brain.name.to_owned()).or_default());
-        let inputs = Inputs { snapshot: brain.view.snapshot.digest(), revision, blocks: brain.organism.blocks.clone() };
-        let known = still_valid(&locked(&slot.latest), &inputs);
-        if known.counts().iter().all(|it| it.1.is_some()) {
-            return brain.garden(known, world::now_unix_ms());
-        }
         let turn = slot.counting.try_lock();
         if matches!(turn, Err(TryLockError::WouldBlock)) {
+            // A webhook would announce a part of the counts as news.
             let answer = brain.view.answer(Verdict::Abstain, "the brain is still counting: ask again");
-            return Ok(Answer { garden: Some(known), ..answer });
+            return Ok(Answer { garden: Some(Garden::default()), ..answer });
         }
+        let (patterns, blocks) = (brain.paths.patterns().to_vec(), brain.organism.blocks.clone());
+        let inputs = Inputs { generation: brain.view.generation, patterns, revision, blocks };
+        let known = locked(&slot.latest).as_ref().map(|it| it.still_valid(&inputs)).unwrap_or_default();
         let answer = brain.garden(known, world::now_unix_ms())?;
-        let garden = answer.garden.unwrap_or_default();
-        *locked(&slot.latest) = (inputs, garden);
-        tracing::info!(repository = brain.name, commit = answer.commit, counts = %garden, "the gardener has counted");
+        *locked(&slot.latest) = Some(Counted { inputs, answer: answer.clone(), at: Monotonic::now() });
+        if let Some(counts) = answer.garden.filter(|it| *it != known) {
+            tracing::info!(repository = brain.name, commit = answer.commit, %counts, "the gardener has counted");
+        }
         Ok(answer)
     }
 }
 
-/// Counts each published snapshot once, until the future is dropped. A caller's question retries a failed count.
+/// Counts each published snapshot once, until the future is dropped. After an early eviction, the next question counts.
 pub(super) async fn run(runtime: &Arc<Runtime<Disk>>, asker: &Asker) {
     let mut counted = BTreeMap::<String, u64>::new();
     loop {
@@ -112,13 +135,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_count_is_unknown_after_its_input_has_changed() {
-        let garden = Garden { stale_notes: Some(0), broken_citations: Some(0), block_drift: Some(0) };
-        let known = |new: Inputs| still_valid(&(Inputs::default(), garden), &new).counts().map(|it| it.1.is_some());
+    fn a_changed_input_outdates_its_counts_and_the_kept_answer() {
+        let garden = Some(Garden { stale_notes: Some(0), broken_citations: Some(0), block_drift: Some(0) });
+        let at = Monotonic::now();
+        let counted = Counted { inputs: Inputs::default(), answer: Answer { garden, ..Answer::default() }, at };
         let blocks = vec![Block { name: "app".to_owned(), paths: Vec::new() }];
-        assert_eq!(known(Inputs::default()), [true; 3]);
-        assert_eq!(known(Inputs { snapshot: "new".to_owned(), ..Inputs::default() }), [false; 3]);
-        assert_eq!(known(Inputs { revision: 1, ..Inputs::default() }), [false, true, true]);
-        assert_eq!(known(Inputs { blocks, ..Inputs::default() }), [true, true, false]);
+        for (new, known) in [
+            (Inputs::default(), [true; 3]),
+            (Inputs { generation: 1, ..Inputs::default() }, [false; 3]),
+            (Inputs { patterns: vec!["src".to_owned()], ..Inputs::default() }, [false; 3]),
+            (Inputs { revision: 1, ..Inputs::default() }, [false, true, true]),
+            (Inputs { blocks, ..Inputs::default() }, [true, true, false]),
+        ] {
+            assert_eq!(counted.still_valid(&new).counts().map(|it| it.1.is_some()), known);
+            assert_eq!(counted.repeat(&new, at).is_some(), known == [true; 3]);
+        }
+        assert_eq!(counted.repeat(&Inputs::default(), at.plus(REPEAT_TIME)), None);
     }
 }

@@ -7,6 +7,7 @@ use redlatch_brain_model::{Answer, Limit, LimitKind};
 use redlatch_link::PeerIdentity;
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::transport::{Routes, caller};
+use redlatch_link::world;
 use redlatch_proto::v1::brain_server::{Brain, BrainServer};
 use redlatch_proto::v1::{AskRequest, AskResponse, BrainFailure};
 use redlatch_service::diagnostics::{CounterName, Registry};
@@ -103,6 +104,14 @@ impl Listener {
         Routes::new().service(BrainServer::new(self).max_decoding_message_size(REQUEST_BYTES_MAX + 1_024))
     }
 
+    /// Each console polls the counts of all repositories. That must not load a brain, or displace one that agents use.
+    async fn repeat_counts(&self, question: Arc<Question>, landed: Option<&str>) -> Option<(Answer, u64)> {
+        let (runtime, status) = (Arc::clone(&self.runtime), self.runtime.status(&question.repository));
+        let generation = status.published.or(status.saved)?;
+        let repeated = world::blocking(move || runtime.backend().repeat_counts(&question, generation)).await;
+        repeated.filter(|it| limits(&it.0.commit, landed, &status).is_empty())
+    }
+
     async fn answer(&self, peer: &PeerIdentity, asked: AskRequest) -> Result<(Answer, u64), Unanswered> {
         let current = self.asker.current().await.ok_or_else(|| {
             let text = "no majority of the nodes confirms the served paths, so the brain shows nothing";
@@ -118,14 +127,19 @@ impl Listener {
             return Ok((jobs::answer(&self.runtime, name, &peer.name, request)?, 0));
         }
         let access = if is_write(&request) { Access::Write } else { Access::Read };
-        let question = Question {
+        let question = Arc::new(Question {
             repository: name.to_owned(),
             request,
             caller: Caller { subject: peer.name.to_string(), mission: None, is_remote: true },
             organism: current.facts.for_brain(name),
             min_revision: asked.min_revision,
-        };
+        });
         let landed = current.landed.get(name).cloned();
+        if matches!(question.request, redlatch_brain_model::Request::Garden(_))
+            && let Some(repeated) = self.repeat_counts(Arc::clone(&question), landed.as_deref()).await
+        {
+            return Ok(repeated);
+        }
         let answered = self.runtime.call(name, access, move |disk, published| {
             let (mut answer, revision) = disk.answer(published, &question)?;
             let commit = published.snapshot.snapshot.commit().to_string();
