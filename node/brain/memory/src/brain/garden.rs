@@ -3,13 +3,15 @@
 use redlatch_brain_model::garden::{FreshNotes, Garden};
 use redlatch_brain_model::record::{Kind, Record, State};
 use redlatch_brain_model::report::{Blocks, Documents};
-use redlatch_brain_model::{Answer, Block, Request, Seek, Verdict};
+use redlatch_brain_model::{Answer, Block, Outcome, Request, Seek, Verdict};
 
 use super::recall::truncated;
 use super::{Brain, Call, members};
 use crate::error::Error;
 use crate::organism::Caller;
 
+/// How the names of documents with citations end.
+const MARKDOWN: [&str; 3] = [".md", ".markdown", ".mdx"];
 /// The most drifts of one kind that an answer can list.
 const DRIFTS_MAX: u32 = 1_000;
 /// The most fresh notes in one answer.
@@ -39,9 +41,7 @@ impl Brain<'_> {
         };
         let garden = Garden {
             stale_notes: count(known.stale_notes, "notes", &|| Ok(call.notes_in(State::Stale)?.len().try_into().ok()))?,
-            broken_citations: count(known.broken_citations, "citations", &|| {
-                Ok(self.view.documents(&Documents::default())?.truth.map(|it| it.missing))
-            })?,
+            broken_citations: count(known.broken_citations, "citations", &|| call.count_citations())?,
             block_drift: count(known.block_drift, "drift", &|| call.count_drift())?,
         };
         Ok(Answer { garden: Some(garden), ..self.view.answer(Verdict::Verify, reason) })
@@ -49,6 +49,19 @@ impl Brain<'_> {
 }
 
 impl Call<'_> {
+    /// Zero would reassure wrongly if a document or the history is missing.
+    fn count_citations(&self) -> Result<Option<u32>, Error> {
+        let view = self.brain.view;
+        let count = view.documents(&Documents::default())?.truth.map(|it| it.missing);
+        let mut failed = view.snapshot.files().iter().filter(|it| it.outcome == Outcome::Failed);
+        let document = failed.find(|it| MARKDOWN.iter().any(|end| it.path.to_lowercase().ends_with(*end)));
+        match (count, document) {
+            (Some(0), Some(file)) => Err(Error::Invalid(format!("the brain cannot read {}", file.path))),
+            (Some(0), None) if view.snapshot.is_shallow() => Err(Error::Invalid("the clone lacks history".to_owned())),
+            _ => Ok(count),
+        }
+    }
+
     fn count_drift(&self) -> Result<Option<u32>, Error> {
         let organism = self.brain.organism;
         match (organism.blocks.is_empty(), organism.is_founded) {

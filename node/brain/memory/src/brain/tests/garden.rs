@@ -1,5 +1,7 @@
 //! Tests the gardener's counts, and the fresh notes for workers.
 
+use redlatch_brain_model::{Extraction, Extractor, Outcome};
+
 use super::*;
 
 fn counts(world: &World) -> [Option<u32>; 3] {
@@ -27,6 +29,29 @@ fn the_gardener_counts_only_what_every_caller_may_read() {
     assert_eq!(counts(&world), [Some(1), Some(0), Some(0)]);
     world.organism = Organism::default();
     assert_eq!(counts(&world)[2], None, "a clone without blocks cannot know their drift");
+}
+
+#[test]
+fn an_unread_document_or_a_shallow_clone_never_has_zero_broken_citations() {
+    struct Crashing;
+    impl Extractor for Crashing {
+        fn provider(&self, path: &str) -> &'static str {
+            InProcess.provider(path)
+        }
+        fn extract(&self, _: &str, _: &[u8]) -> std::io::Result<Extraction> {
+            Ok(Extraction::empty(Outcome::Failed, "it has crashed"))
+        }
+    }
+    let mut world = World::new();
+    let (commit, paths) = (world.repository.resolve("HEAD").unwrap(), &Paths::all());
+    let plan = Plan { commit, paths, previous: None, extractor: &Crashing, progress: &|_| ControlFlow::Continue(()) };
+    world.snapshot = ingest(&world.repository, &plan).unwrap().0;
+    assert_eq!(counts(&world)[1], None);
+
+    std::fs::write(world.folder.path().join(".git/shallow"), world.git(&["rev-parse", "HEAD"])).unwrap();
+    world.repository = Repository::open(world.folder.path()).unwrap();
+    world.commit(&[("plan.md", "# Plan\n")]);
+    assert_eq!(counts(&world)[1], None);
 }
 
 #[test]
