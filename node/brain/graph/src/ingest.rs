@@ -27,6 +27,7 @@ use crate::error::Error;
 use crate::git::{Entry, Mode, ObjectId, Repository};
 use crate::kinds;
 use crate::pages::{Page, Pages};
+use crate::query::calibration::{Base, Calibration};
 use crate::snapshot::{self, BUCKETS, Content, FIRST_FILE_PAGE, FIRST_INDEX_PAGE, File, Head, LINK_GROUP, Snapshot};
 use crate::words::Splitter;
 
@@ -92,7 +93,7 @@ pub struct Plan<'a> {
 pub struct Timing {
     /// Listing, parsing and indexing the files.
     pub files: Duration,
-    /// Reading the history.
+    /// Reading the history, and calibrating on it.
     pub history: Duration,
     /// Resolving the references.
     pub references: Duration,
@@ -110,6 +111,29 @@ pub fn threads() -> usize {
 /// # Errors
 /// [`Error::Cancelled`], [`Error::Corrupt`] for a damaged previous snapshot, and failures of git or the extractor.
 pub fn ingest(repository: &Repository, plan: &Plan<'_>) -> Result<(Snapshot, Timing), Error> {
+    let (snapshot, mut timing) = build(repository, plan)?;
+    let Some(base) = snapshot.head.base.filter(|_| inherited(plan, snapshot.head.base).is_none()) else {
+        return Ok((snapshot, timing));
+    };
+    let began = Instant::now();
+    // The caller can still cancel, but its count of files does not start again.
+    let progress = |_| (plan.progress)(Progress { done: timing.parsed, total: timing.parsed });
+    let earlier = Plan { commit: base.commit, previous: Some(&snapshot), progress: &progress, ..*plan };
+    let calibration = Calibration::measure(repository, &build(repository, &earlier)?.0)?;
+    let mut pages: Vec<_> = (0..snapshot.pages.count()).map(|it| snapshot.pages.copy(it)).collect::<Result<_, _>>()?;
+    pages[0] = Page::of(&Head { calibration, ..snapshot.head });
+    timing.history += began.elapsed();
+    Ok((Snapshot::of_pages(Pages::join(&pages)?)?, timing))
+}
+
+/// The calibration of the previous snapshot, if measuring at `base` would give the same.
+fn inherited(plan: &Plan<'_>, base: Option<Base>) -> Option<Calibration> {
+    let previous = plan.previous.filter(|it| it.head.base == base && it.patterns() == plan.paths.patterns())?;
+    previous.has_providers_of(plan.extractor).then_some(previous.head.calibration)
+}
+
+/// Like [`ingest`], but measures no calibration.
+fn build(repository: &Repository, plan: &Plan<'_>) -> Result<(Snapshot, Timing), Error> {
     let began = Instant::now();
     let mut entries = repository.entries(plan.commit)?;
     entries.retain(|it| plan.paths.permits(&it.path));
@@ -142,6 +166,8 @@ pub fn ingest(repository: &Repository, plan: &Plan<'_>) -> Result<(Snapshot, Tim
         is_shallow: past.is_shallow,
         providers,
         files,
+        base: past.base,
+        calibration: inherited(plan, past.base).unwrap_or_default(),
     };
     let mut pages = vec![Page::of(&head), past.commits, past.changes];
     pages.extend(index.into_iter().chain(file_pages).chain(links));

@@ -2,6 +2,7 @@
 //!
 //! Scores are integers and ties are ordered by path, so equal snapshots give equal answers on every machine.
 
+pub(crate) mod calibration;
 mod context;
 mod impact;
 mod rank;
@@ -9,6 +10,7 @@ mod seek;
 mod sentences;
 #[cfg(test)]
 mod tests;
+mod verdict;
 
 pub use impact::commits_of;
 pub use rank::Weights;

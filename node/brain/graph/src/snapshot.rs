@@ -2,7 +2,7 @@
 //!
 //! | pages | hold |
 //! |---|---|
-//! | 1 | the commit and its files |
+//! | 1 | the commit, its files and the calibration |
 //! | 2 | the latest commits: as git has them, and as queries need them |
 //! | `SEGMENTS` × `BUCKETS` | the word index |
 //! | 1 for each file | its [`Content`] |
@@ -11,6 +11,7 @@
 //! A file's path chooses its segment. So a commit that changes one file builds one segment again.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::OnceLock;
 
@@ -21,6 +22,7 @@ use crate::error::Error;
 use crate::git::ObjectId;
 use crate::kinds::Role;
 use crate::pages::Pages;
+use crate::query::calibration::{Base, Calibration};
 use crate::words;
 
 pub(crate) const SEGMENTS: usize = 32;
@@ -70,6 +72,11 @@ pub(crate) struct Head {
     pub(crate) providers: Vec<(String, String)>,
     #[n(4)]
     pub(crate) files: Vec<File>,
+    /// Where the calibration was measured. `None` if the history is too short.
+    #[n(5)]
+    pub(crate) base: Option<Base>,
+    #[n(6)]
+    pub(crate) calibration: Calibration,
 }
 
 /// What a provider has read from a blob. The lists have one item a line, so an ingest reads them without copying.
@@ -93,8 +100,11 @@ pub(crate) struct Content<'a> {
     pub(crate) extraction: &'a [u8],
 }
 
+/// For some terms, the files that have them, each with its count, sorted by file.
+pub(crate) type Postings = BTreeMap<(Field, String), Vec<(FileId, u32)>>;
+
 /// The parts of the word index.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Field {
     /// Terms of the text.
     Text,
@@ -129,6 +139,9 @@ pub struct Change {
     /// Those of its files that still exist.
     #[n(1)]
     pub files: Vec<FileId>,
+    /// The number of later commits, with merges and large ones.
+    #[n(2)]
+    pub(crate) position: usize,
 }
 
 /// A reference between two files.
@@ -264,26 +277,35 @@ impl Snapshot {
 
     /// The files that have a term, each with its count, sorted by file.
     pub(crate) fn postings(&self, field: Field, term: &str) -> Result<Vec<(FileId, u32)>, Error> {
-        let key = format!("{}{term}", field.prefix());
-        let mut found = Vec::new();
-        for (segment, files) in self.segments.iter().enumerate() {
-            let page = self.pages.read(FIRST_INDEX_PAGE + segment * BUCKETS + slot(&key, BUCKETS))?;
-            let mut bucket = Decoder::new(&page);
-            while bucket.position() < page.len() {
-                let (other, postings) = (bucket.bytes()?, bucket.bytes()?);
-                if other < key.as_bytes() {
-                    continue;
+        Ok(self.lookup([(field, term.to_owned())].into_iter())?.into_values().next().unwrap_or_default())
+    }
+
+    /// The postings of many terms. Reads each page at most once.
+    pub(crate) fn lookup(&self, terms: impl Iterator<Item = (Field, String)>) -> Result<Postings, Error> {
+        let mut all: Postings = terms.map(|it| (it, Vec::new())).collect();
+        let mut buckets = BTreeMap::<usize, BTreeMap<String, _>>::new();
+        for ((field, term), found) in &mut all {
+            let key = format!("{}{term}", field.prefix());
+            buckets.entry(slot(&key, BUCKETS)).or_default().insert(key, found);
+        }
+        for (bucket, mut wanted) in buckets {
+            for (segment, files) in self.segments.iter().enumerate() {
+                let page = self.pages.read(FIRST_INDEX_PAGE + segment * BUCKETS + bucket)?;
+                let (mut entries, mut entry) = (Decoder::new(&page), (&[][..], &[][..]));
+                for (key, found) in &mut wanted {
+                    while entry.0 < key.as_bytes() && entries.position() < page.len() {
+                        entry = (entries.bytes()?, entries.bytes()?);
+                    }
+                    let mut reader = Decoder::new(entry.1);
+                    while entry.0 == key.as_bytes() && reader.position() < entry.1.len() {
+                        let file = files.get(reader.u32()? as usize).ok_or(Error::Corrupt)?;
+                        found.push((*file, reader.u32()?));
+                    }
                 }
-                let mut reader = Decoder::new(postings);
-                while other == key.as_bytes() && reader.position() < postings.len() {
-                    let file = files.get(reader.u32()? as usize).ok_or(Error::Corrupt)?;
-                    found.push((*file, reader.u32()?));
-                }
-                break;
             }
         }
-        found.sort_unstable();
-        Ok(found)
+        all.values_mut().for_each(|it| it.sort_unstable());
+        Ok(all)
     }
 
     fn links(&self, file: FileId) -> Result<Links, Error> {
@@ -313,7 +335,7 @@ impl Snapshot {
 
     /// The files that have changed together with a file, each with the number of commits, sorted by file.
     pub fn co_changes(&self, file: FileId) -> Result<Vec<(FileId, u32)>, Error> {
-        let mut counts = std::collections::BTreeMap::new();
+        let mut counts = BTreeMap::new();
         for change in self.changes()?.iter().filter(|it| it.files.contains(&file)) {
             for other in change.files.iter().filter(|it| **it != file) {
                 *counts.entry(*other).or_default() += 1;

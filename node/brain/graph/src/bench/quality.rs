@@ -51,6 +51,9 @@ pub struct Sample {
     pub found: Vec<String>,
     /// The brain's verdict.
     pub verdict: Verdict,
+    /// The hit rate beside the verdict, in percent.
+    #[serde(default)]
+    pub printed_rate: Option<u32>,
     /// 0 to 1. Abstaining gives 1 if there is no right file, and else 0.
     pub score: f64,
     /// The score of BM25 alone, or for an impact that of co-change alone.
@@ -151,6 +154,7 @@ impl Exam<'_> {
             expected: expected.to_vec(),
             found,
             verdict: answer.verdict,
+            printed_rate: answer.hit_rate.and_then(|it| it.percent),
             score: is_right.into(),
             baseline: None,
             ripgrep: None,
@@ -211,6 +215,7 @@ impl Exam<'_> {
         let reached = (!is_test).then(|| self.view.reached_sources(file)).transpose()?;
         Ok(Some(Sample {
             question: Question::Impact,
+            printed_rate: None,
             score: if verdict == Verdict::Abstain { 0.0 } else { recall(&found) },
             baseline: Some(recall(&by_history)),
             reached: reached.map(|it| it as f64 / sources as f64),

@@ -73,7 +73,7 @@ pub struct Report {
 type Samples<'a> = [&'a Sample];
 type Measure = (&'static str, fn(&Samples<'_>) -> Option<Estimate>);
 
-const MEASURES: [Measure; 18] = [
+const MEASURES: [Measure; 20] = [
     ("seek: ripgrep", |all| share(asked(all, Question::Subject).filter_map(|it| Some(it.ripgrep? == 1.0)))),
     ("seek: BM25", |all| share(asked(all, Question::Subject).map(|it| it.baseline == Some(1.0)))),
     ("seek: brain", |all| share(asked(all, Question::Subject).map(is_hit))),
@@ -93,9 +93,9 @@ const MEASURES: [Measure; 18] = [
     ("abstains: unrelated subjects", |all| share(asked(all, Question::Unrelated).map(abstains))),
     ("act: of all questions", |all| share(seeks(all).map(|it| it.verdict == Verdict::Act))),
     ("wrong act: of all questions", wrong_acts),
-    ("wrong act: of the act answers", |all| {
-        share(seeks(all).filter(|it| it.verdict == Verdict::Act).map(is_wrong_act))
-    }),
+    ("wrong act: of the act answers", wrong_among_acts),
+    ("act: printed minus true hit rate", |all| bias(all, Verdict::Act)),
+    ("verify: printed minus true hit rate", |all| bias(all, Verdict::Verify)),
 ];
 
 fn asked<'a>(all: &'a Samples<'a>, question: Question) -> impl Iterator<Item = &'a Sample> {
@@ -130,6 +130,16 @@ fn wrong_acts(all: &Samples<'_>) -> Option<Estimate> {
     share(seeks(all).map(is_wrong_act))
 }
 
+fn wrong_among_acts(all: &Samples<'_>) -> Option<Estimate> {
+    share(seeks(all).filter(|it| it.verdict == Verdict::Act).map(is_wrong_act))
+}
+
+/// By how much the rate beside a verdict has promised more than the tasks then got.
+fn bias(all: &Samples<'_>, verdict: Verdict) -> Option<Estimate> {
+    let given = asked(all, Question::Subject).filter(|it| it.verdict == verdict);
+    mean(given.filter_map(|it| Some(f64::from(it.printed_rate?) / 100.0 - f64::from(it.is_shown))))
+}
+
 /// By how much the brain beats the baseline.
 fn lead(all: &Samples<'_>, question: Question) -> Option<Estimate> {
     mean(asked(all, question).filter_map(|it| Some(it.score - it.baseline?)))
@@ -162,6 +172,16 @@ impl Report {
                 reached(&all).map(|it| (it.to_string(), it.value <= 15.0)),
             ),
         ];
+        let abstained = |question| share(asked(&all, question).map(abstains));
+        let wrongly = abstained(Question::Subject).map(|it| (it.to_string(), it.value < 7.0));
+        let wrong = wrong_among_acts(&all).map(|it| (it.to_string(), it.value <= 3.0));
+        let hits = share(asked(&all, Question::Subject).map(is_hit));
+        gates.extend([
+            Gate::new("seek, top five", "at least 83", at_least(hits, 83.0)),
+            Gate::new("abstains on unrelated subjects", "at least 90", at_least(abstained(Question::Unrelated), 90.0)),
+            Gate::new("abstains wrongly", "below 7", wrongly),
+            Gate::new("wrong among the act answers", "at most 3", wrong),
+        ]);
         gates.extend(regressions(&all, earlier));
         Report { gates, rows, runs }
     }
@@ -184,6 +204,7 @@ fn regressions(all: &Samples<'_>, earlier: &[Run]) -> Vec<Gate> {
         gate("impact", &[Question::Impact], |it| it.score),
         gate("abstention", &seeks[1..], |it| it.score),
         gate("no wrong act", &seeks, |it| f64::from(!is_wrong_act(it))),
+        gate("acts", &seeks[..1], |it| f64::from(it.verdict == Verdict::Act)),
     ]
 }
 

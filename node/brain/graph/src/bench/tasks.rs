@@ -5,8 +5,8 @@ use crate::git::{ObjectId, Repository};
 use crate::kinds::Language;
 use crate::view::QUESTION_BYTES_MAX;
 
-const SOURCE_FILES_MAX: usize = 10;
-const SUBJECT_WORDS_MIN: usize = 3;
+pub(crate) const SOURCE_FILES_MAX: usize = 10;
+pub(crate) const SUBJECT_WORDS_MIN: usize = 3;
 /// How many commits one call of git compares.
 const BATCH: usize = 250;
 

@@ -89,6 +89,7 @@ fn run(name: &str, misses: usize) -> Run {
         expected: Vec::new(),
         found: Vec::new(),
         verdict: Verdict::Act,
+        printed_rate: Some(100),
         score: f64::from(number >= misses),
         baseline: Some(f64::from(number >= 10)),
         ripgrep: Some(0.0),
@@ -115,6 +116,18 @@ fn judges_the_pooled_samples_and_meets_no_gate_without_samples() {
     );
     assert_eq!(is_met(&report.gates, "median impact"), Some(false));
     assert!(["pooled", "| met", "| missed", "| not measured"].iter().all(|it| report.to_string().contains(it)));
+}
+
+#[test]
+fn judges_the_verdicts_and_compares_the_printed_rate_with_the_true_one() {
+    let mut now = run("a", 4);
+    now.samples[80..].iter_mut().for_each(|it| it.verdict = Verdict::Abstain);
+    now.samples[90..].iter_mut().for_each(|it| it.question = Question::Unrelated);
+    let report = Report::new(vec![now], &[run("a", 4)]);
+    let gates = ["seek, top five", "abstains on unrelated", "abstains wrongly", "wrong among", "acts minus"];
+    assert_eq!(gates.map(|it| is_met(&report.gates, it)), [true, true, false, false, false].map(Some));
+    let row = report.rows.iter().find(|it| it.measure == "act: printed minus true hit rate").unwrap();
+    assert_eq!(row.estimates[0].unwrap().value, 5.0);
 }
 
 #[test]

@@ -14,6 +14,7 @@ use crate::error::Error;
 use crate::git::{Difference, ObjectId, Repository};
 use crate::kinds::file_name;
 use crate::pages::Page;
+use crate::query::calibration::{Base, Calibration};
 use crate::snapshot::{COMMITS_PAGE, Change, File, FileId, Snapshot};
 use crate::words;
 
@@ -60,16 +61,17 @@ pub(super) struct History {
     pub(super) commits: Page<'static>,
     pub(super) changes: Page<'static>,
     pub(super) is_shallow: bool,
+    pub(super) base: Option<Base>,
 }
 
 /// A commit as `git rev-list` prints it.
-struct Listed {
-    id: ObjectId,
-    parents: Vec<ObjectId>,
-    subject: String,
+pub(crate) struct Listed {
+    pub(crate) id: ObjectId,
+    pub(crate) parents: Vec<ObjectId>,
+    pub(crate) subject: String,
 }
 
-fn list(repository: &Repository, start: ObjectId, count: usize) -> Result<Vec<Listed>, Error> {
+pub(crate) fn list(repository: &Repository, start: ObjectId, count: usize) -> Result<Vec<Listed>, Error> {
     // Uncommitted changes are no history.
     let start = repository.overlay(start).and_then(|it| it.base).unwrap_or(start);
     let (count, start) = (format!("--max-count={count}"), start.to_string());
@@ -133,11 +135,11 @@ pub(super) fn read(repository: &Repository, plan: &Plan<'_>, files: &[File]) -> 
             .unwrap_or_else(|| Commit { has_one_parent: false, ..commit(it, &[]) })
     });
     let commits: Vec<Commit> = newer.chain(older).take(COMMITS).collect();
-    Ok(History {
-        changes: Page::of(&changes(&commits, files)),
-        commits: Page::of(&commits),
-        is_shallow: lacks_trees || repository.is_shallow() && listed.iter().any(|it| it.parents.is_empty()),
-    })
+    let is_shallow = lacks_trees || repository.is_shallow() && listed.iter().any(|it| it.parents.is_empty());
+    let changes = changes(&commits, files);
+    let base = Calibration::window(&changes).iter().map(|it| it.position).min_by_key(|it| commits[*it].id);
+    let base = base.map(|at| Base { commit: commits[at].id, depth: is_shallow.then_some(commits.len() - at) });
+    Ok(History { changes: Page::of(&changes), commits: Page::of(&commits), is_shallow, base })
 }
 
 fn commit(listed: &Listed, differences: &[Difference]) -> Commit {
@@ -179,10 +181,10 @@ fn pairs<'a, K: Hash + Eq>(differences: &'a [Difference], key: impl Fn(&'a Diffe
 fn changes(commits: &[Commit], files: &[File]) -> Vec<Change> {
     let mut ids: FxHashMap<&str, FileId> = files.iter().enumerate().map(|(id, it)| (it.path.as_str(), id)).collect();
     let mut changes = Vec::new();
-    for commit in commits {
+    for (position, commit) in commits.iter().enumerate() {
         let files: BTreeSet<FileId> = commit.paths.iter().filter_map(|it| ids.get(it.as_str()).copied()).collect();
         if !files.is_empty() {
-            changes.push(Change { terms: commit.terms.clone(), files: Vec::from_iter(files) });
+            changes.push(Change { terms: commit.terms.clone(), files: Vec::from_iter(files), position });
         }
         for (old, new) in &commit.moves {
             if let Some(id) = ids.get(new.as_str()).copied() {

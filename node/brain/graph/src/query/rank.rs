@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::error::Error;
 use crate::kinds::{self, Role};
-use crate::snapshot::{Field, FileId, Snapshot};
+use crate::snapshot::{Change, Field, File, FileId, Postings, Snapshot};
 use crate::view::View;
 use crate::words;
 
@@ -15,8 +15,6 @@ pub(super) const ONE: u64 = 1_000;
 const TERMS_MAX: usize = 64;
 /// A commit counts half after this many later ones.
 const HALF_LIFE: u64 = 200;
-/// With fewer commits, the lack of a similar one says little against a question.
-const SHORT_HISTORY: usize = 100;
 /// How many of the best files pass a part of their score to their neighbours.
 const SEEDS: usize = 3;
 /// Words of questions that say nothing about the place.
@@ -57,15 +55,15 @@ impl Weights {
     /// The brain's own ranking, fitted on the benchmark's training repositories.
     pub const MIXED: Weights = Weights {
         seek: Signals {
-            words: 40,
-            coverage: 10,
-            path: 18,
-            file_name: 4,
-            names: 8,
-            defines: 22,
+            words: 46,
+            coverage: 7,
+            path: 23,
+            file_name: 2,
+            names: 5,
+            defines: 20,
             history: 32,
-            activity: 8,
-            neighbour: 4,
+            activity: 12,
+            neighbour: 2,
         },
         roles: [800, 700, 600, 300],
     };
@@ -127,7 +125,7 @@ pub(super) fn log2(number: u64) -> u64 {
 }
 
 /// The inverse document frequency of BM25.
-fn rarity(having: usize, all: usize) -> u64 {
+pub(super) fn rarity(having: usize, all: usize) -> u64 {
     log2(ONE * (2 * all as u64 + 2) / (2 * having as u64 + 1))
 }
 
@@ -150,13 +148,17 @@ fn normalize(all: &mut [Signals], signal: fn(&mut Signals) -> &mut u64) {
 
 /// How often and how lately each file has changed.
 pub(super) fn activity(snapshot: &Snapshot) -> Result<Vec<u64>, Error> {
-    let mut all = vec![0; snapshot.files().len()];
-    for (age, change) in snapshot.changes()?.iter().enumerate() {
+    Ok(activity_in(snapshot.files(), snapshot.changes()?))
+}
+
+fn activity_in(files: &[File], changes: &[Change]) -> Vec<u64> {
+    let mut all = vec![0; files.len()];
+    for (age, change) in changes.iter().enumerate() {
         change.files.iter().for_each(|file| all[*file] += recency(4 * age));
     }
     let most = log2(ONE + 4 * all.iter().max().unwrap_or(&0)).max(1);
     all.iter_mut().filter(|it| **it > 0).for_each(|it| *it = log2(ONE + 4 * *it) * ONE / most);
-    Ok(all)
+    all
 }
 
 /// A term of a question.
@@ -166,7 +168,10 @@ pub(super) struct Term {
     /// The files that have it in their text or path, ascending.
     pub(super) files: Vec<FileId>,
     pub(super) is_in_path: bool,
-    pub(super) is_in_history: bool,
+    /// The files that have it in their path, or in a name that they define.
+    pub(super) named: Vec<FileId>,
+    /// How many of the latest [`HALF_LIFE`] commits have it in their subject.
+    pub(super) recent_commits: usize,
 }
 
 /// A word of a question that may be the name of a symbol.
@@ -184,7 +189,9 @@ pub(super) struct Evidence {
     /// For each file.
     pub(super) signals: Vec<Signals>,
     /// The largest share of the question that is in the subject of one earlier commit.
-    precedent: u64,
+    pub(super) precedent: u64,
+    /// The number of earlier commits.
+    pub(super) commits: usize,
 }
 
 /// The distinct words of a question, without stop words and the numbers of issues.
@@ -197,27 +204,53 @@ fn content_words(question: &str) -> Vec<&str> {
     if kept.is_empty() { all } else { kept }
 }
 
-impl Evidence {
-    pub(super) fn gather(snapshot: &Snapshot, question: &str) -> Result<Evidence, Error> {
-        let signals = activity(snapshot)?.into_iter().map(|activity| Signals { activity, ..Signals::NONE }).collect();
-        let mut evidence = Evidence { terms: Vec::new(), names: Vec::new(), signals, precedent: 0 };
-        let words = super::sentences::words(snapshot, &content_words(question))?;
+/// The words of a question, and their distinct terms.
+pub(super) struct Question {
+    words: Vec<String>,
+    terms: Vec<String>,
+}
+
+impl Question {
+    pub(super) fn new(snapshot: &Snapshot, text: &str) -> Result<Question, Error> {
+        let words = super::sentences::words(snapshot, &content_words(text))?;
         let mut seen = BTreeSet::new();
         let terms = words.iter().flat_map(|it| words::terms(it)).filter(|it| seen.insert(it.clone()));
-        evidence.add_terms(snapshot, terms.take(TERMS_MAX))?;
-        evidence.add_names(snapshot, &words)?;
-        evidence.add_history(snapshot)?;
-        Ok(evidence)
+        Ok(Question { terms: terms.take(TERMS_MAX).collect(), words: words.into_iter().map(str::to_owned).collect() })
     }
 
-    fn add_terms(&mut self, snapshot: &Snapshot, terms: impl Iterator<Item = String>) -> Result<(), Error> {
-        let files = snapshot.files();
+    /// What the question needs from the word index.
+    pub(super) fn keys(&self) -> impl Iterator<Item = (Field, String)> {
+        let fields = |term: &String| [Field::Text, Field::Path, Field::Names].map(|it| (it, term.clone()));
+        self.terms.iter().flat_map(fields).chain(self.words.iter().map(|it| (Field::Defines, words::fold(it))))
+    }
+}
+
+impl Evidence {
+    pub(super) fn gather(snapshot: &Snapshot, question: &str) -> Result<Evidence, Error> {
+        let question = Question::new(snapshot, question)?;
+        Ok(Evidence::new(snapshot.files(), snapshot.changes()?, &snapshot.lookup(question.keys())?, &question))
+    }
+
+    /// `postings` must have each of [`Question::keys`].
+    pub(super) fn new(files: &[File], changes: &[Change], postings: &Postings, question: &Question) -> Evidence {
+        let signals =
+            activity_in(files, changes).into_iter().map(|activity| Signals { activity, ..Signals::NONE }).collect();
+        let mut evidence =
+            Evidence { terms: Vec::new(), names: Vec::new(), signals, precedent: 0, commits: changes.len() };
+        evidence.add_terms(files, postings, &question.terms);
+        evidence.add_names(postings, &question.words);
+        evidence.add_history(changes);
+        evidence
+    }
+
+    fn add_terms(&mut self, files: &[File], postings: &Postings, terms: &[String]) {
         let average = files.iter().map(|it| u64::from(it.length)).sum::<u64>() / files.len().max(1) as u64;
         let mut counts = vec![0_u32; files.len()];
         for text in terms {
-            let in_paths = snapshot.postings(Field::Path, &text)?;
+            let [in_text, in_paths, in_names] =
+                [Field::Text, Field::Path, Field::Names].map(|it| &postings[&(it, text.clone())]);
             let mut having = Vec::new();
-            for (file, count) in snapshot.postings(Field::Text, &text)?.iter().chain(&in_paths) {
+            for (file, count) in in_text.iter().chain(in_paths) {
                 having.extend((counts[*file] == 0).then_some(*file));
                 counts[*file] += count;
             }
@@ -230,15 +263,15 @@ impl Evidence {
             }
             let in_path = rarity(in_paths.len(), files.len());
             in_paths.iter().for_each(|(file, _)| self.signals[*file].path += in_path);
-            let in_names = snapshot.postings(Field::Names, &text)?;
             let in_name = rarity(in_names.len(), files.len());
             in_names.iter().for_each(|(file, count)| self.signals[*file].names += in_name * saturated(*count, ONE));
             self.terms.push(Term {
-                text,
+                text: text.clone(),
                 rarity: weight,
                 files: having,
                 is_in_path: !in_paths.is_empty(),
-                is_in_history: false,
+                named: in_paths.iter().chain(in_names).map(|it| it.0).collect(),
+                recent_commits: 0,
             });
         }
         let total = self.terms.iter().map(|it| it.rarity).sum::<u64>().max(1);
@@ -251,24 +284,21 @@ impl Evidence {
             let asked = parts.iter().filter(|part| self.terms.iter().any(|it| it.text == **part)).count();
             signals.file_name = ONE * (asked * asked) as u64 / (parts.len() * parts.len()).max(1) as u64;
         }
-        Ok(())
     }
 
-    fn add_names(&mut self, snapshot: &Snapshot, words: &[&str]) -> Result<(), Error> {
+    fn add_names(&mut self, postings: &Postings, words: &[String]) {
         for word in words {
             let is_certain = words::is_compound(word) || words.len() == 1;
-            let definitions = snapshot.definitions(word)?;
+            let definitions = Vec::from_iter(postings[&(Field::Defines, words::fold(word))].iter().map(|it| it.0));
             let share = if is_certain { 2 * ONE } else { ONE / 2 } / (definitions.len() as u64 + 1);
             for file in &definitions {
                 self.signals[*file].defines = (self.signals[*file].defines + share).min(ONE);
             }
-            self.names.push(Name { text: (*word).to_owned(), is_certain, definitions });
+            self.names.push(Name { text: word.clone(), is_certain, definitions });
         }
-        Ok(())
     }
 
-    fn add_history(&mut self, snapshot: &Snapshot) -> Result<(), Error> {
-        let changes = snapshot.changes()?;
+    fn add_history(&mut self, changes: &[Change]) {
         let mut having = vec![Vec::new(); self.terms.len()];
         for (age, change) in changes.iter().enumerate() {
             let asked = change.terms.split(' ').filter_map(|term| self.terms.iter().position(|it| it.text == term));
@@ -276,7 +306,7 @@ impl Evidence {
         }
         let (mut shared, mut total) = (vec![0; changes.len()], 1);
         for (term, ages) in self.terms.iter_mut().zip(&having) {
-            term.is_in_history = !ages.is_empty();
+            term.recent_commits = ages.partition_point(|age| (*age as u64) < HALF_LIFE);
             let weight = rarity(ages.len(), changes.len());
             ages.iter().for_each(|age| shared[*age] += weight);
             total += weight;
@@ -289,27 +319,6 @@ impl Evidence {
         }
         self.signals.iter_mut().for_each(|it| it.history = it.history.isqrt());
         normalize(&mut self.signals, |it| &mut it.history);
-        Ok(())
-    }
-
-    /// Whether the question is about this repository. The factors are fitted like [`Weights::MIXED`]. One of the `best`
-    /// files with every term is enough.
-    pub(super) fn is_sufficient(&self, snapshot: &Snapshot, best: &[FileId]) -> Result<bool, Error> {
-        let coverage = best.iter().map(|it| self.signals[*it].coverage).max().unwrap_or(0);
-        let precedent = (self.precedent * self.terms.len() as u64).min(12 * ONE);
-        let is_defined = self.names.iter().any(|it| it.is_certain && !it.definitions.is_empty());
-        let in_paths: u64 = self.terms.iter().filter(|it| it.is_in_path).map(|it| it.rarity).sum();
-        let in_paths = (in_paths * ONE / rarity(1, snapshot.files().len()).max(1)).min(3 * ONE);
-        let unknown = self.terms.iter().filter(|it| it.files.is_empty() && !it.is_in_history).count() as u64;
-        let is_young = snapshot.changes()?.len() < SHORT_HISTORY;
-        // A young repository lacks many ordinary words. There, half of them are enough if one names a symbol or a file.
-        let is_named = |it: &FileId| self.signals[*it].defines + self.signals[*it].file_name > 0;
-        if is_young && 2 * unknown <= self.terms.len() as u64 && best.first().is_some_and(is_named) {
-            return Ok(true);
-        }
-        let needed = if is_young { 18 } else { 27 };
-        let support = 27 * coverage + 14 * precedent + 24 * ONE * u64::from(is_defined) + 8 * in_paths;
-        Ok(!best.is_empty() && support >= (needed + 10 * unknown.min(3)) * ONE)
     }
 
     /// The files that fit the question, best first.

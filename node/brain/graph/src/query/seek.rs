@@ -4,14 +4,13 @@ use redlatch_brain_model::{
     Answer, Context, Hit, HitKind, Limit, LimitKind, North, Request, Seek, Symbol, SymbolKind, Verdict,
 };
 
-use super::rank::{Evidence, Name, ONE, Weights};
+use super::rank::{Evidence, ONE, Weights};
+use super::verdict::BEST_FILES;
 use crate::error::Error;
 use crate::snapshot::FileId;
 use crate::view::{Place, View, bounded, check_question, not_listed, some_of};
 use crate::words;
 
-/// The verdict looks at this many files, and `north` lists them.
-const BEST_FILES: u32 = 5;
 /// How many anchors `north` passes on to `context`.
 const NEXT_ANCHORS: usize = 3;
 /// Only the beginning of a larger file is searched for the best place.
@@ -30,9 +29,10 @@ impl View<'_> {
         let named = self.named_file(&request.words, &mut ranked)?;
         let (verdict, reason) = match named {
             Some(file) => (Verdict::Act, format!("the question names {}", self.path(file))),
-            None => self.judge(&evidence, &ranked)?,
+            None => self.judge(&evidence, &ranked),
         };
         let mut answer = self.answer(verdict, reason);
+        answer.hit_rate = Some(self.snapshot.head.calibration.hit_rate(verdict));
         for name in evidence.names.iter().filter(|it| it.is_certain && it.definitions.len() > 1) {
             let places: Vec<Place> = name.definitions.iter().copied().map(Place::whole).collect();
             answer.limits.push(Limit { kind: LimitKind::AmbiguousName, text: self.ambiguity(&name.text, &places) });
@@ -69,28 +69,21 @@ impl View<'_> {
         Ok(Some(file))
     }
 
-    fn judge(&self, evidence: &Evidence, ranked: &[(FileId, u32)]) -> Result<(Verdict, String), Error> {
-        let best: Vec<FileId> = ranked.iter().take(BEST_FILES as usize).map(|it| it.0).collect();
-        let is_unknown = |name: &Name| {
-            let whole = words::terms(&name.text).pop();
-            evidence.terms.iter().any(|it| Some(&it.text) == whole.as_ref() && it.files.is_empty())
+    fn judge(&self, evidence: &Evidence, ranked: &[(FileId, u32)]) -> (Verdict, String) {
+        let verdict = self.snapshot.head.calibration.thresholds().verdict(evidence.odds(ranked));
+        let unknown = some_of(evidence.names.iter().filter(|it| evidence.is_unknown(it)).map(|it| it.text.as_str()));
+        let unique = ranked.first().and_then(|it| Some((self.path(it.0), evidence.unique_name(it.0)?)));
+        let reason = match (verdict, unknown.is_empty(), unique) {
+            (Verdict::Abstain, true, _) => {
+                "no file has enough of these words: ask with fewer words, or with a name".to_owned()
+            }
+            (Verdict::Abstain, false, _) => format!("no file has {unknown}: ask with other words"),
+            (_, false, _) => format!("these files fit the words, but no file has {unknown}"),
+            (Verdict::Act, true, Some((path, name))) => format!("only {path} defines {}", name.text),
+            (Verdict::Act, true, None) => "these files fit the words closely".to_owned(),
+            (Verdict::Verify, true, _) => "these files fit the words: read them first".to_owned(),
         };
-        let unknown = some_of(evidence.names.iter().filter(|it| is_unknown(it)).map(|it| it.text.as_str()));
-        // Commits and the parts of a removed name still lead to files, but the name is in none of them.
-        let is_removed = evidence.names.iter().all(|it| it.is_certain && is_unknown(it));
-        if is_removed || !evidence.is_sufficient(self.snapshot, &best)? {
-            let reason = match unknown.is_empty() {
-                true => "no file has enough of these words: ask with fewer words, or with a name".to_owned(),
-                false => format!("no file has {unknown}: ask with other words"),
-            };
-            return Ok((Verdict::Abstain, reason));
-        }
-        let defined = evidence.names.iter().find(|it| it.is_certain && it.definitions == best[..1]);
-        Ok(match (defined, unknown.is_empty()) {
-            (Some(name), true) => (Verdict::Act, format!("only {} defines {}", self.path(best[0]), name.text)),
-            (None, true) => (Verdict::Verify, "these files fit the words: read them first".to_owned()),
-            (_, false) => (Verdict::Verify, format!("these files fit the words, but no file has {unknown}")),
-        })
+        (verdict, reason)
     }
 
     /// The symbol or section of a file that fits the question best, or else the whole file.

@@ -1,0 +1,109 @@
+//! Asks a later snapshot for the subjects of earlier commits, without what each commit has given away.
+//!
+//! A task sees only older commits, and only those words of its files that were there before it. It sees no file that it
+//! or a later task has added, and no changelog that quotes it. Other later edits stay visible.
+
+use std::collections::BTreeSet;
+
+use crate::bench::tasks::{SOURCE_FILES_MAX, SUBJECT_WORDS_MIN};
+use crate::error::Error;
+use crate::git::{Blob, ObjectId, Repository};
+use crate::ingest::history;
+use crate::kinds::Role;
+use crate::query::rank::{Evidence, Question, Weights};
+use crate::query::verdict::{BEST_FILES, Odds, SHORT_HISTORY};
+use crate::snapshot::{Change, Field, FileId, Postings, Snapshot};
+use crate::view::QUESTION_BYTES_MAX;
+use crate::words;
+
+const TASKS_MAX: usize = 200;
+
+struct Task<'a> {
+    question: Question,
+    /// The changes before the commit.
+    older: &'a [Change],
+    /// The files that the commit has changed, each with its earlier content unless it is new.
+    files: Vec<(FileId, Option<ObjectId>)>,
+}
+
+fn is_source(snapshot: &Snapshot, file: FileId) -> bool {
+    matches!(snapshot.files()[file].role, Role::Code | Role::Test)
+}
+
+/// The latest tasks, newest first. They come from the snapshot's changes, so they have only permitted paths.
+fn tasks<'a>(repository: &Repository, snapshot: &'a Snapshot) -> Result<Vec<Task<'a>>, Error> {
+    let (changes, commits) = (snapshot.changes()?, history::list(repository, snapshot.commit(), history::COMMITS)?);
+    let chosen = (0..changes.len().saturating_sub(SHORT_HISTORY)).filter_map(|age| {
+        let commit = commits.get(changes[age].position)?;
+        let sources = changes[age].files.iter().filter(|it| is_source(snapshot, **it)).count();
+        let is_task = (1..=SOURCE_FILES_MAX).contains(&sources)
+            && commit.subject.split_whitespace().count() >= SUBJECT_WORDS_MIN
+            && commit.subject.len() <= QUESTION_BYTES_MAX;
+        is_task.then_some(((age, &commit.subject), (*commit.parents.first()?, commit.id)))
+    });
+    let (subjects, pairs): (Vec<_>, Vec<_>) = chosen.take(TASKS_MAX).unzip();
+    let moves = history::moves(&history::stored(snapshot)?);
+    let find = |path: &String| snapshot.find(path).or_else(|| snapshot.find(moves.get(path)?));
+    let mut tasks = Vec::new();
+    for ((age, subject), differences) in subjects.into_iter().zip(repository.differences(&pairs)?) {
+        let kept = differences.iter().filter(|it| it.new.is_some());
+        let files = kept.filter_map(|it| Some((find(&it.path)?, it.old))).collect();
+        tasks.push(Task { question: Question::new(snapshot, subject)?, older: &changes[age + 1..], files });
+    }
+    Ok(tasks)
+}
+
+/// The odds of each task, and whether one of its best files was right. `None` if the clone lacks a file.
+pub(super) fn trials(repository: &Repository, snapshot: &Snapshot) -> Result<Option<Vec<(Odds, bool)>>, Error> {
+    let tasks = tasks(repository, snapshot)?;
+    let index = snapshot.lookup(tasks.iter().flat_map(|it| it.question.keys()))?;
+    let (mut trials, mut added) = (Vec::new(), BTreeSet::new());
+    for task in &tasks {
+        let mut postings: Postings = task.question.keys().map(|key| (key.clone(), index[&key].clone())).collect();
+        let quoting = quoting(snapshot, &postings);
+        let mut expected = Vec::new();
+        for &(file, old) in &task.files {
+            let Some(old) = old else {
+                // A file with older commits has only moved.
+                added.extend(task.older.iter().all(|it| !it.files.contains(&file)).then_some(file));
+                continue;
+            };
+            expected.extend(is_source(snapshot, file).then_some(file));
+            match repository.read(old)? {
+                Blob::Bytes(bytes) => rewind(&mut postings, file, &String::from_utf8_lossy(&bytes)),
+                Blob::TooLarge => rewind(&mut postings, file, ""),
+                Blob::Missing => return Ok(None),
+            }
+        }
+        if expected.is_empty() {
+            continue;
+        }
+        for files in postings.values_mut() {
+            files.retain(|(file, count)| *count > 0 && !added.contains(file) && !quoting.contains(file));
+        }
+        let mut evidence = Evidence::new(snapshot.files(), task.older, &postings, &task.question);
+        let ranked = evidence.rank(snapshot, &Weights::MIXED)?;
+        let is_hit = ranked.iter().take(BEST_FILES as usize).any(|it| expected.contains(&it.0));
+        trials.push((evidence.odds(&ranked), is_hit));
+    }
+    Ok(Some(trials))
+}
+
+/// The files besides source that have every term of a subject, as a later changelog does.
+fn quoting(snapshot: &Snapshot, postings: &Postings) -> BTreeSet<FileId> {
+    let in_text = postings.iter().filter(|it| it.0.0 == Field::Text);
+    let having = in_text.map(|it| it.1.iter().map(|it| it.0).filter(|it| !is_source(snapshot, *it)).collect());
+    having.reduce(|all: BTreeSet<FileId>, next| &all & &next).unwrap_or_default()
+}
+
+/// Lowers a file's counts to those of its `old` text. A search for the stems is much quicker than parsing it.
+fn rewind(postings: &mut Postings, file: FileId, old: &str) {
+    let old = words::fold(old);
+    for ((_, term), files) in postings.iter_mut().filter(|it| it.0.0 != Field::Path) {
+        if let Ok(at) = files.binary_search_by_key(&file, |it| it.0) {
+            // A stem is the beginning of its word, except that `retry` becomes `retri`.
+            let found = old.matches(term.strip_suffix('i').unwrap_or(term));
+            files[at].1 = (1..=files[at].1).zip(found).last().map_or(0, |it| it.0);
+        }
+    }
+}

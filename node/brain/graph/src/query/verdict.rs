@@ -1,0 +1,185 @@
+//! Turns evidence into a verdict. Two numbers describe a question, and a repository has a threshold for each.
+//!
+//! Both numbers are log odds in thousandths. Their factors are logistic regressions on the benchmark's training
+//! repositories.
+
+use std::ops::RangeInclusive;
+
+use minicbor::{Decode, Encode};
+use redlatch_brain_model::Verdict;
+
+use super::rank::{Evidence, Name, ONE, Term, log2, rarity};
+use crate::snapshot::FileId;
+use crate::words;
+
+/// The verdict looks at this many files, and `north` lists them.
+pub(super) const BEST_FILES: u32 = 5;
+/// With fewer commits, the lack of a similar one says little against a question.
+pub(super) const SHORT_HISTORY: usize = 100;
+/// A question with at most this many words looks something up, and describes no task.
+const LOOKUP_WORDS_MAX: usize = 2;
+/// The thresholds aim at these shares of a repository's own tasks.
+const ABSTAINED_PERCENT: usize = 5;
+const WRONG_ACTS_PERCENT: usize = 2;
+/// Subjects in a uniform style support each other. Without the upper end, they would shut out plain questions.
+const SUPPORT: RangeInclusive<i64> = -2_000..=-500;
+/// A few wrong answers decide this threshold, so chance must not move it far.
+const CONFIDENCE: RangeInclusive<i64> = 2_500..=3_200;
+/// Terms that most training repositories have in 0.4 % of their subjects. They do not tell repositories apart.
+const COMMON_TERMS: &str = "access action ad add after all allow api app argument array avoid base build bump cach \
+    call case chang changelog check ci class cleanup client close code comment compat config configur context \
+    convert core correct creat custom default depend deprec disabl doc document don duplic empti enabl encod ensur \
+    error event exampl except extens fail file fix format function generat get github group handl handler http ignor \
+    implement import improv initi instead intern issu json key level line link list log make match md merg messag \
+    method minor miss mode modul more move name need new no non not note null object onli optim option out packag \
+    paramet pars pass path provid re read readm refactor refer releas remov renam replac request requir return \
+    revert run server set setup simplifi skip some sourc start static string support tag templat test time type typo \
+    unus up updat use valu variabl version warn work";
+
+/// What the verdict depends on. The ends of `i64` stand for rules that no threshold overrides.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Odds {
+    /// That the question is about this repository.
+    support: i64,
+    /// That one of the best files is right.
+    confidence: i64,
+    /// Only the first file defines a name of the question, and every word is known.
+    is_unique: bool,
+}
+
+/// The least odds for an answer, and for `act`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(super) struct Thresholds {
+    #[n(0)]
+    support: i64,
+    /// Without a measurement, only a unique name gives `act`.
+    #[n(1)]
+    confidence: Option<i64>,
+}
+
+impl Thresholds {
+    pub(super) const UNMEASURED: Thresholds = Thresholds { support: -1_200, confidence: None };
+
+    /// Fits the thresholds to earlier tasks. Each comes with whether one of its best files was right.
+    pub(super) fn fit(trials: &[(Odds, bool)]) -> Thresholds {
+        let mut supports: Vec<i64> = trials.iter().map(|it| it.0.support).collect();
+        supports.sort_unstable();
+        let support = supports.get(trials.len() * ABSTAINED_PERCENT / 100).copied().unwrap_or_default();
+        let support = support.clamp(*SUPPORT.start(), *SUPPORT.end());
+        let with = |confidence| Thresholds { support, confidence: Some(confidence) };
+        let is_reliable = |thresholds: &Thresholds| {
+            let acts = trials.iter().filter(|it| thresholds.verdict(it.0) == Verdict::Act);
+            100 * acts.clone().filter(|it| !it.1).count() < WRONG_ACTS_PERCENT * acts.count()
+        };
+        CONFIDENCE.step_by(100).map(with).find(is_reliable).unwrap_or(with(*CONFIDENCE.end()))
+    }
+
+    pub(super) fn verdict(&self, odds: Odds) -> Verdict {
+        if odds.support < self.support {
+            Verdict::Abstain
+        } else if self.confidence.map_or(odds.is_unique, |least| odds.confidence >= least) {
+            Verdict::Act
+        } else {
+            Verdict::Verify
+        }
+    }
+}
+
+fn certainly(is_true: bool) -> i64 {
+    if is_true { i64::MAX } else { i64::MIN }
+}
+
+/// The square root of a count that is at least one, as a fixed-point number.
+fn root(count: usize) -> u64 {
+    (count.max(1) as u64 * ONE * ONE).isqrt()
+}
+
+impl Evidence {
+    /// Whether no file has this word.
+    pub(super) fn is_unknown(&self, name: &Name) -> bool {
+        let whole = words::terms(&name.text).pop();
+        self.terms.iter().any(|it| Some(&it.text) == whole.as_ref() && it.files.is_empty())
+    }
+
+    /// A name of the question that only this file defines.
+    pub(super) fn unique_name(&self, file: FileId) -> Option<&Name> {
+        self.names.iter().find(|it| it.is_certain && it.definitions == [file])
+    }
+
+    pub(super) fn odds(&self, ranked: &[(FileId, u32)]) -> Odds {
+        // Commits and the parts of a removed name still lead to files, but the name is in none of them.
+        let is_removed = self.names.iter().all(|it| it.is_certain && self.is_unknown(it));
+        let Some(&(first, score)) = ranked.first().filter(|_| !is_removed) else {
+            return Odds { support: i64::MIN, confidence: i64::MIN, is_unique: false };
+        };
+        let best: Vec<FileId> = ranked.iter().take(BEST_FILES as usize).map(|it| it.0).collect();
+        let coverage = best.iter().map(|it| self.signals[*it].coverage).max().unwrap_or(0);
+        let is_unique = self.unique_name(first).is_some() && !self.names.iter().any(|it| self.is_unknown(it));
+        let score = u64::from(score) / 100;
+        let support = self.support(&best, score, coverage);
+        let confidence = if self.names.len() <= LOOKUP_WORDS_MAX {
+            certainly(is_unique)
+        } else {
+            ((377 * score + 245 * self.signals[first].defines).cast_signed() + 61 * support.min(4_000)) / 100 - 3_760
+        };
+        let support = if coverage == ONE || is_unique {
+            i64::MAX
+        } else if self.commits < SHORT_HISTORY {
+            certainly(self.fits_young_repository(first, coverage))
+        } else {
+            support
+        };
+        Odds { support, confidence, is_unique }
+    }
+
+    /// About how many terms the question shares with the most similar earlier subject.
+    fn shared_terms(&self) -> u64 {
+        (self.precedent * self.terms.len() as u64).min(12 * ONE)
+    }
+
+    fn support(&self, best: &[FileId], score: u64, coverage: u64) -> i64 {
+        let count = self.terms.len();
+        let specific: Vec<&Term> =
+            self.terms.iter().filter(|term| COMMON_TERMS.split(' ').all(|it| it != term.text)).collect();
+        let pooled =
+            |value: fn(&Term) -> u64| specific.iter().copied().map(value).sum::<u64>() * ONE / root(specific.len());
+        let topical = pooled(|it| log2(ONE + ONE * it.recent_commits as u64));
+        let unknown = pooled(|it| ONE * u64::from(it.files.is_empty()));
+        let named_by = |file| self.terms.iter().filter(|it| it.named.contains(file)).map(|it| it.rarity).sum::<u64>();
+        let named = best.iter().map(named_by).max().unwrap_or(0) * ONE / log2(ONE * self.signals.len() as u64).max(ONE);
+        let covered = coverage * log2(ONE * count as u64) / ONE;
+        let gain =
+            85 * self.shared_terms() + 244 * score + 84 * covered + 69 * topical + 202 * named * ONE / root(count);
+        // Few subjects have more than 16 terms, so the fit says nothing against a longer question.
+        let loss = 150 * unknown + 123 * root(count.min(16));
+        (gain.cast_signed() - loss.cast_signed()) / 100 - 2_890
+    }
+
+    /// A young repository lacks many ordinary words. There, half of them are enough if one names a symbol or a file.
+    fn fits_young_repository(&self, first: FileId, coverage: u64) -> bool {
+        let unknown = self.terms.iter().filter(|it| it.files.is_empty() && it.recent_commits == 0).count() as u64;
+        let is_named = self.signals[first].defines + self.signals[first].file_name > 0;
+        let is_defined = self.names.iter().any(|it| it.is_certain && !it.definitions.is_empty());
+        let in_paths: u64 = self.terms.iter().filter(|it| it.is_in_path).map(|it| it.rarity).sum();
+        let in_paths = (in_paths * ONE / rarity(1, self.signals.len()).max(1)).min(3 * ONE);
+        let support = 27 * coverage + 14 * self.shared_terms() + 24 * ONE * u64::from(is_defined) + 8 * in_paths;
+        is_named && 2 * unknown <= self.terms.len() as u64 || support >= (18 + 10 * unknown.min(3)) * ONE
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn thresholds_follow_the_history_within_their_ranges() {
+        let fit = |least_support: i64, misses: i64| {
+            let odds = |it: i64| Odds { support: least_support + it, confidence: 2_400 + 10 * it, is_unique: false };
+            let fitted = Thresholds::fit(&Vec::from_iter((0..100).map(|it| (odds(it), it >= misses))));
+            (fitted.support, fitted.confidence.unwrap())
+        };
+        assert_eq!(fit(-1_000, 40), (-995, 2_800));
+        assert_eq!(fit(5_000, 0), (-500, 2_500));
+        assert_eq!(fit(-2_020, 100), (-2_000, 3_200));
+    }
+}
