@@ -92,7 +92,7 @@ impl<'a> Walk<'a> {
         }
         let source = self.read(path, text, extraction.clone())?;
         let removed = (0..source.symbols().len()).filter(|it| names.contains(&source.symbols()[*it].name));
-        let symbols = removed.filter(|it| !source.is_namespace(*it)).map(|it| source.called_as(it)).collect();
+        let symbols = removed.filter(|it| !source.is_namespace(*it) && source.called_as(*it) == *it).collect();
         self.next.push(Step { source, symbols, extent: Extent::Removed });
         Ok(())
     }

@@ -17,10 +17,14 @@ const FOLDER_STEMS: [&str; 6] = ["index", "mod", "__init__", "lib", "main", "tes
 /// What speaks for a file. With several targets, the strongest one counts.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Signals {
-    /// The share of the target's commits that have changed the file too. Alone, this is the benchmark's baseline.
+    /// The share of the target's commits that have changed the file too. This is the benchmark's baseline.
     pub(super) co_change: u64,
     /// The target with which the file has changed most often, and how often.
     pub(super) partner: Option<(FileId, usize)>,
+    /// Like `co_change`, but small commits count most.
+    close_change: u64,
+    /// Like `co_change`, but the target's last commits count most.
+    late_change: u64,
     /// The share of the file's commits that have changed the target too.
     loyalty: u64,
     /// The file has changed often.
@@ -39,7 +43,19 @@ pub(super) struct Signals {
     pub(super) is_twin: bool,
     /// The share of the target's path that is in the file's path. Rare words count more.
     path: u64,
-    is_in_folder: bool,
+    /// Code changes with a test more often than a test changes with another test.
+    roles: u64,
+    /// One of the two is a test, and the other one is code that it uses.
+    test_link: u64,
+}
+
+/// The commits that have changed two files, weighted in three ways.
+#[derive(Default)]
+struct Commits {
+    count: usize,
+    weight: u64,
+    close: u64,
+    late: u64,
 }
 
 fn raise(signal: &mut u64, value: u64) {
@@ -54,17 +70,10 @@ fn root(part: u64, whole: u64) -> u64 {
 impl Signals {
     /// The weights are fitted on the benchmark's training repositories.
     pub(super) fn score(&self, role: Role) -> u32 {
-        let sum = 24 * self.co_change
-            + 14 * self.loyalty
-            + 18 * self.activity
-            + 10 * self.heat
-            + 2 * self.reach
-            + 14 * self.usage
-            + 12 * self.dependency
-            + 10 * self.kinship
-            + 14 * ONE * u64::from(self.is_twin)
-            + 12 * self.path
-            + 5 * ONE * u64::from(self.is_in_folder);
+        let history = 20 * self.close_change + 12 * self.late_change + 24 * self.loyalty;
+        let links = self.reach + 7 * self.usage + 11 * self.dependency + 11 * self.kinship + 8 * self.test_link;
+        let paths = 16 * self.path + 9 * self.roles + ONE * u64::from(self.is_twin);
+        let sum = history + links + paths + 23 * self.activity + 9 * self.heat;
         let is_source = matches!(role, Role::Code | Role::Test);
         u32::try_from(if is_source { sum } else { sum * 2 / 3 }).unwrap_or(u32::MAX)
     }
@@ -75,9 +84,9 @@ impl Signals {
             (self.is_twin, "is named like a target"),
             (self.dependency > 0, "a target may use it"),
             (self.usage > 0, "has a name in common with a target"),
-            (self.is_in_folder, "is in the folder of a target"),
+            (self.path > ONE / 3, "has a path like that of a target"),
             (self.kinship > 0, "uses the same files as a target"),
-            (self.activity > ONE / 2, "has changed often lately"),
+            (self.activity + self.heat > ONE / 2, "has changed lately"),
         ];
         reasons.into_iter().find(|it| it.0).map(|it| it.1)
     }
@@ -100,10 +109,10 @@ pub(super) fn gather(
         add_links(snapshot, *target, &mut all)?;
         add_path(snapshot, *target, &mut all)?;
     }
-    let paths = || targets.iter().map(|it| snapshot.files()[*it].path.as_str());
-    let (folders, names) = (BTreeSet::from_iter(paths().map(kinds::folder)), BTreeSet::from_iter(paths().map(subject)));
+    let names = BTreeSet::from_iter(targets.iter().map(|it| subject(&snapshot.files()[*it].path)));
+    let has_code = targets.iter().any(|it| snapshot.files()[*it].role != Role::Test);
     for (file, signals) in snapshot.files().iter().zip(&mut all) {
-        signals.is_in_folder = folders.contains(kinds::folder(&file.path));
+        signals.roles = if file.role == Role::Test { ONE * u64::from(has_code) } else { ONE * 4 / 9 };
         signals.is_twin = names.contains(&subject(&file.path));
     }
     Ok(all)
@@ -116,28 +125,38 @@ fn subject(path: &str) -> String {
 }
 
 fn add_history(snapshot: &Snapshot, targets: &BTreeSet<FileId>, all: &mut [Signals]) -> Result<(), Error> {
-    let (mut totals, mut shared) = (vec![ONE / 2; all.len()], BTreeMap::<(FileId, FileId), (u64, usize)>::new());
+    let (mut totals, mut shared) = (vec![ONE / 2; all.len()], BTreeMap::<(FileId, FileId), Commits>::new());
     for (age, change) in snapshot.changes()?.iter().enumerate() {
         // A small commit says more about its files.
-        let weight = rank::recency(age) * 10 / (change.files.len() as u64 + 8);
+        let (size, recency) = (change.files.len() as u64, rank::recency(age));
+        let weight = recency * 10 / (size + 8);
         for file in &change.files {
             totals[*file] += weight;
-            all[*file].heat += ONE * 64 / (age as u64 + 8).pow(2);
-            for other in change.files.iter().take_while(|_| targets.contains(file)) {
-                let (sum, count) = shared.entry((*file, *other)).or_default();
-                (*sum, *count) = (*sum + weight, *count + 1);
+            all[*file].heat += ONE * 4 / (age as u64 + 2).pow(2);
+        }
+        for target in change.files.iter().filter(|it| targets.contains(it)) {
+            let later = shared.get(&(*target, *target)).map_or(0, |it| it.count as u64);
+            for file in &change.files {
+                let commits = shared.entry((*target, *file)).or_default();
+                commits.count += 1;
+                commits.weight += weight;
+                commits.close += recency * 2 / size.max(2);
+                commits.late += ONE * 40 / ((later + 2).pow(2) * (size + 8));
             }
         }
     }
-    for ((target, file), (weight, count)) in shared {
-        let (signals, share) = (&mut all[file], root(weight, totals[target]).max(1));
+    for (&(target, file), commits) in &shared {
+        let (signals, own) = (&mut all[file], &shared[&(target, target)]);
+        let share = root(commits.weight, totals[target]).max(1);
         if share > signals.co_change {
-            (signals.co_change, signals.partner) = (share, Some((target, count)));
+            (signals.co_change, signals.partner) = (share, Some((target, commits.count)));
         }
-        raise(&mut signals.loyalty, root(weight, totals[file]));
+        raise(&mut signals.close_change, root(commits.close, own.close + ONE / 2));
+        raise(&mut signals.late_change, root(commits.late, own.late + ONE / 2));
+        raise(&mut signals.loyalty, root(commits.weight, totals[file]));
     }
     for (signals, activity) in all.iter_mut().zip(rank::activity(snapshot)?) {
-        (signals.activity, signals.heat) = (activity, ONE * signals.heat / (signals.heat + ONE));
+        (signals.activity, signals.heat) = (activity, signals.heat.min(ONE));
     }
     Ok(())
 }
@@ -145,6 +164,10 @@ fn add_history(snapshot: &Snapshot, targets: &BTreeSet<FileId>, all: &mut [Signa
 fn add_links(snapshot: &Snapshot, target: FileId, all: &mut [Signals]) -> Result<(), Error> {
     let (users, used) = (snapshot.dependants(target)?, snapshot.dependencies(target)?);
     let [incoming, outgoing] = [&users, &used].map(|links| links.iter().fold(24, |sum, it| sum + u64::from(it.weight)));
+    let is_test = |file: FileId| snapshot.files()[file].role == Role::Test;
+    for link in users.iter().chain(&used).filter(|it| is_test(it.file) != is_test(target)) {
+        raise(&mut all[link.file].test_link, ONE * u64::from(link.weight) / (u64::from(link.weight) + 48));
+    }
     users.iter().for_each(|it| raise(&mut all[it.file].usage, root(it.weight.into(), incoming)));
     let (mut shared, mut total) = (BTreeMap::<FileId, u64>::new(), ONE / 10);
     for link in used {

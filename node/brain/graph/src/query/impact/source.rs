@@ -8,7 +8,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_brain_model::{Extraction, Symbol, SymbolKind};
+use redlatch_brain_model::{Extraction, Outcome, Symbol, SymbolKind};
 
 use crate::kinds::{self, Language};
 use crate::snapshot::FileId;
@@ -69,7 +69,10 @@ impl Source {
     pub(super) fn new(file: Option<FileId>, path: &str, text: &str, extraction: Extraction, package: &str) -> Source {
         let (symbols, mut parents) = (&extraction.symbols, Vec::<Option<usize>>::new());
         for (at, symbol) in symbols.iter().enumerate() {
-            let is_around = |it: &Symbol| it.lines.last >= symbol.lines.last && it.kind != SymbolKind::Section;
+            // Functions and constants on one line are neighbours.
+            let is_group = |it: &Symbol| matches!(it.kind, SymbolKind::Type | SymbolKind::Module);
+            let is_around =
+                |it: &Symbol| it.lines.last >= symbol.lines.last && (it.lines != symbol.lines || is_group(it));
             let mut earlier = std::iter::successors(at.checked_sub(1), |it| parents[*it]);
             parents.push(earlier.find(|it| is_around(&symbols[*it])));
         }
@@ -105,7 +108,7 @@ impl Source {
     fn owner(&self, at: usize) -> Option<String> {
         let symbol = &self.symbols()[at];
         let is_ruby = self.language == Some(Language::Ruby);
-        let owns = |it: &&Symbol| it.kind != SymbolKind::Module || is_ruby;
+        let owns = |it: &&Symbol| matches!(it.kind, SymbolKind::Type | SymbolKind::Constant) || is_ruby;
         let is_c_constant = self.language == Some(Language::C) && symbol.kind == SymbolKind::Constant;
         if let Some(parent) = self.parent(at).filter(owns) {
             return (!is_c_constant).then(|| parent.name.clone());
@@ -137,7 +140,7 @@ impl Source {
         std::iter::successors(last, |it| self.parents[*it]).find(|it| self.symbols()[*it].lines.contains(line))
     }
 
-    /// The symbol whose name a caller writes: for a constructor, that is its type.
+    /// The symbol whose name a caller writes: the type of a constructor, or the function around a local one.
     pub(super) fn called_as(&self, at: usize) -> usize {
         let name = self.symbols()[at].name.as_str();
         let is_implicit = match self.language {
@@ -146,7 +149,11 @@ impl Source {
             Some(Language::Ruby) => name == "initialize",
             _ => name == "constructor",
         };
-        self.parents[at].filter(|_| is_implicit).unwrap_or(at)
+        let outer = std::iter::successors(self.parents[at], |it| self.parents[*it]);
+        // A syntax error can make one function swallow the next ones.
+        let is_exact = self.extraction.outcome == Outcome::Ingested;
+        let function = outer.filter(|it| is_exact && self.symbols()[*it].kind == SymbolKind::Function).last();
+        function.or(self.parents[at].filter(|_| is_implicit)).unwrap_or(at)
     }
 
     /// Whether a symbol only groups others. Many files open such a module again.
@@ -202,9 +209,8 @@ impl Source {
         let (name, is_same) = (symbol.name.as_str(), std::ptr::eq(self, other));
         let lines = self.lines_with(name);
         let is_static = other.language == Some(Language::C) && symbol.signature.starts_with("static ");
-        let is_local = other.parent(at).is_some_and(|it| it.kind == SymbolKind::Function && it.lines != symbol.lines);
-        let is_private = is_local || (is_static && !is_linked && kinds::extension(&other.path).starts_with('c'));
-        if lines.is_empty() || self.language != other.language || (is_private && !is_same) {
+        let is_private = is_static && !is_linked && kinds::extension(&other.path).starts_with('c');
+        if lines.is_empty() || self.language != other.language || is_private {
             return Vec::new();
         }
         let sight = match is_linked {
@@ -219,6 +225,9 @@ impl Source {
         let knows_owner = owner.is_some_and(|it| self.knows(other, it, sight));
         let is_meant = |line: u32, qualifier: Option<&str>| match (owner, qualifier) {
             (_, None) if is_hidden => false,
+            (None, None) if self.language == Some(Language::Go) => {
+                kinds::folder(&self.path) == kinds::folder(&other.path)
+            }
             (None, None) => sight > Sight::None,
             (None, Some(qualifier)) => self.is_module(other, at, qualifier, sight),
             (Some(owner), Some(qualifier)) if !OWN_TYPE.contains(&qualifier) => {
