@@ -1,7 +1,5 @@
 //! Reads git objects with plumbing commands. Nothing of the repository runs, and nothing is fetched.
 
-pub(crate) mod work_tree;
-
 use std::ffi::OsStr;
 use std::fmt::{self, Write as _};
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -12,12 +10,30 @@ use std::sync::{Mutex, PoisonError};
 
 use minicbor::{Decode, Encode};
 use redlatch_brain_model::FILE_BYTES_MAX;
+use tempfile::TempDir;
 
 use crate::error::Error;
-use work_tree::Overlay;
 
 /// Variables by which a calling git hook would choose another repository or configuration.
 const FOREIGN_VARIABLES: [&str; 5] = ["GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_COMMON_DIR", "GIT_CONFIG"];
+
+const HEADS: [&str; 7] =
+    ["HEAD", "FETCH_HEAD", "ORIG_HEAD", "MERGE_HEAD", "REBASE_HEAD", "REVERT_HEAD", "CHERRY_PICK_HEAD"];
+
+/// Whether `spec` is a revision in every repository, such as `HEAD^`.
+pub(crate) fn is_head(spec: &str) -> bool {
+    spec.split(['~', '^', '@']).next().is_some_and(|it| HEADS.contains(&it))
+}
+
+/// The temporary commit of a work tree, and the folder with its objects.
+pub(crate) struct Overlay {
+    pub(crate) folder: TempDir,
+    pub(crate) commit: ObjectId,
+    /// `HEAD`, unless the branch has no commit yet.
+    pub(crate) base: Option<ObjectId>,
+    /// The files that differ from `base`.
+    pub(crate) paths: Vec<String>,
+}
 
 /// The id of a git object, with SHA-1 or SHA-256.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
@@ -99,7 +115,7 @@ pub struct Repository {
     work_tree: Option<PathBuf>,
     is_shallow: bool,
     reader: Mutex<Option<BlobReader>>,
-    overlay: Option<Overlay>,
+    pub(crate) overlay: Option<Overlay>,
 }
 
 impl Repository {
@@ -155,6 +171,18 @@ impl Repository {
         git.arg("--git-dir").arg(&self.git_dir);
         git.envs(self.overlay.iter().map(|it| ("GIT_OBJECT_DIRECTORY", it.folder.path())));
         git
+    }
+
+    /// The same repository, with a reader of its own and no overlay.
+    pub(crate) fn reopen(&self) -> Repository {
+        Repository {
+            git_dir: self.git_dir.clone(),
+            common_dir: self.common_dir.clone(),
+            work_tree: self.work_tree.clone(),
+            is_shallow: self.is_shallow,
+            reader: Mutex::default(),
+            overlay: None,
+        }
     }
 
     /// The uncommitted changes, if `commit` is their temporary commit.
@@ -256,7 +284,7 @@ impl Repository {
     }
 }
 
-fn finish(mut git: Command, arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, Error> {
+pub(crate) fn finish(mut git: Command, arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, Error> {
     let mut child = git
         .args(arguments)
         .stdin(Stdio::piped())

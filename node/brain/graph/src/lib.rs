@@ -26,14 +26,15 @@ mod spelling;
 mod testing;
 mod view;
 pub mod words;
+mod work_tree;
 mod xray;
 
 pub use cache::{Cache, Cached};
 pub use error::Error;
-pub use git::work_tree::{WORK_TREE, WorkTree, doubt};
 pub use git::{Blob, ObjectId, Repository, path_text};
 pub use ingest::{FILES_MAX, Paths, Plan, Progress, Timing, ingest, threads};
 pub use query::{Weights, commits_of};
 pub use snapshot::{Change, File, FileId, Link, Snapshot};
 pub use spelling::Folder;
 pub use view::{Place, QUESTION_BYTES_MAX, View, digest_of, lines_of, text_of};
+pub use work_tree::{WORK_TREE, WorkTree, doubt};

@@ -6,16 +6,8 @@ use std::path::Path;
 use redlatch_brain_model::Request;
 use redlatch_brain_model::record::{Kind, Query};
 
-use crate::git::{Repository, path_text};
+use crate::git::{Repository, is_head, path_text};
 use crate::{commits_of, kinds};
-
-const HEADS: [&str; 7] =
-    ["HEAD", "FETCH_HEAD", "ORIG_HEAD", "MERGE_HEAD", "REBASE_HEAD", "REVERT_HEAD", "CHERRY_PICK_HEAD"];
-
-/// Whether `spec` is a revision in every repository, such as `HEAD^`.
-pub(crate) fn is_head(spec: &str) -> bool {
-    spec.split(['~', '^', '@']).next().is_some_and(|it| HEADS.contains(&it))
-}
 
 /// What a path may name.
 #[derive(Clone, Copy, PartialEq)]

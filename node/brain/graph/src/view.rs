@@ -236,7 +236,7 @@ impl View<'_> {
         check_question(spec)?;
         let spec = spec.trim();
         let files = self.files_named(spec);
-        if !files.is_empty() || crate::spelling::is_head(spec) {
+        if !files.is_empty() || crate::git::is_head(spec) {
             return Ok(files.into_iter().map(Place::whole).collect());
         }
         let in_file = spec.split_once(':').map(|(path, part)| (self.files_named(path), part.trim_start_matches(':')));

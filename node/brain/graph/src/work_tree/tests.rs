@@ -113,6 +113,19 @@ fn reads_a_linked_sparse_work_tree_with_a_submodule_and_a_conflict() {
 }
 
 #[test]
+fn sees_changes_that_git_status_hides() {
+    let project = Project::new();
+    let top = project.path();
+    project.commit("Start", &["a b.py", "deleted.py", "skipped.py", ".env"].map(|it| (it, RETRY)));
+    project.git(&["update-index", "--assume-unchanged", "a b.py", "deleted.py", ".env"]);
+    project.git(&["update-index", "--skip-worktree", "skipped.py"]);
+    assert!(!read(top).is_dirty());
+    write(top, &["a b.py", "skipped.py", ".env"].map(|it| (it, CALLER)));
+    fs::remove_file(top.join("deleted.py")).unwrap();
+    assert_eq!(read(top).paths(), ["a b.py", "deleted.py", "skipped.py"]);
+}
+
+#[test]
 fn abstains_if_a_part_of_the_change_is_not_read() {
     let project = Project::new();
     let top = project.path();

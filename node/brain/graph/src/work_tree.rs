@@ -17,14 +17,13 @@ use std::io::{self, Write};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 
 use redlatch_brain_model::{Answer, FILE_BYTES_MAX, HitKind, Limit, LimitKind, Request, Verdict};
 use sha2::{Digest, Sha256};
 use tempfile::TempDir;
 
-use super::{Blob, ObjectId, Repository, finish, path_text};
 use crate::error::Error;
+use crate::git::{Blob, ObjectId, Overlay, Repository, finish, path_text};
 use crate::view::{counted, some_of};
 
 /// The end of a change that is not committed, as in `HEAD..WORKTREE`.
@@ -40,16 +39,6 @@ const INDEX_SETTINGS: [&str; 4] =
 /// Git's walks expect a commit to be younger than its parent.
 const AUTHOR: &str = "brain <brain@redlatch.invalid> 4000000000 +0000";
 
-/// The temporary commit, and the folder with its objects.
-pub(crate) struct Overlay {
-    pub(super) folder: TempDir,
-    pub(crate) commit: ObjectId,
-    /// `HEAD`, unless the branch has no commit yet.
-    pub(crate) base: Option<ObjectId>,
-    /// The files that differ from `base`.
-    pub(crate) paths: Vec<String>,
-}
-
 /// The files of a clone as they are now.
 pub struct WorkTree {
     repository: Repository,
@@ -62,15 +51,7 @@ impl WorkTree {
     /// Reads the work tree, without the untracked files in the brain's `own_folder`. A bare repository has no changes.
     /// After a failure it has the files of `HEAD`, and [`WorkTree::qualify`] says so.
     pub fn read(clone: &Repository, own_folder: &Path) -> WorkTree {
-        let repository = Repository {
-            git_dir: clone.git_dir.clone(),
-            common_dir: clone.common_dir.clone(),
-            work_tree: clone.work_tree.clone(),
-            is_shallow: clone.is_shallow,
-            reader: Mutex::default(),
-            overlay: None,
-        };
-        let mut tree = WorkTree { repository, gap: None, conflicts: Vec::new() };
+        let mut tree = WorkTree { repository: clone.reopen(), gap: None, conflicts: Vec::new() };
         if let Some(Err(error)) = clone.work_tree().map(|top| tree.add_changes(clone, top, own_folder)) {
             tree.gap = Some(format!("uncommitted changes are not read: {error}"));
         }
@@ -80,6 +61,7 @@ impl WorkTree {
     fn add_changes(&mut self, clone: &Repository, top: &Path, own_folder: &Path) -> Result<(), Error> {
         let scanner = Scanner { clone, top, no_filters: no_filters(clone)? };
         let mut status = scanner.status()?;
+        status.files.extend(scanner.unchecked_files()?);
         if let Ok(own) = own_folder.canonicalize() {
             status.untracked.retain(|it| !scanner.file(it).starts_with(&own));
         }
@@ -237,6 +219,22 @@ impl Scanner<'_> {
         Ok(status)
     }
 
+    /// The files that `git status` does not check, because they are marked `assume-unchanged` or `skip-worktree`.
+    fn unchecked_files(&self) -> Result<Vec<Vec<u8>>, Error> {
+        let mut files = Vec::new();
+        for record in self.run(None, &["ls-files", "-v", "--stage", "-z"], &[])?.split(|it| *it == 0) {
+            let fields = Vec::from_iter(record.splitn(5, u8::is_ascii_whitespace));
+            let [tag @ (b"h" | b"s" | b"S"), _, blob, _, path] = fields[..] else {
+                continue;
+            };
+            let is_outside_checkout = tag != b"h" && self.file(path).symlink_metadata().is_err();
+            if !is_outside_checkout && !may_be_secret(path) && !self.is_lfs_content(blob, path) {
+                files.push(path.to_vec());
+            }
+        }
+        Ok(files)
+    }
+
     /// Whether `blob` is the Git LFS pointer of this file. Without its filter, git takes such a file for changed.
     fn is_lfs_content(&self, blob: &[u8], path: &[u8]) -> bool {
         let Some(Ok(Blob::Bytes(pointer))) = ObjectId::parse(blob).map(|it| self.clone.read(it)) else {
@@ -283,7 +281,7 @@ impl Scanner<'_> {
     fn temporary_folder(&self) -> io::Result<TempDir> {
         let folder = tempfile::Builder::new().permissions(fs::Permissions::from_mode(0o700)).tempdir()?;
         fs::create_dir(folder.path().join("info"))?;
-        let objects = self.clone.common_dir.join("objects");
+        let objects = self.clone.common_dir().join("objects");
         fs::File::create_new(folder.path().join("info/alternates"))?.write_all(objects.as_os_str().as_bytes())?;
         Ok(folder)
     }
