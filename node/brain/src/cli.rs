@@ -193,7 +193,11 @@ fn run(source: &Source, common: &Common, command: Command) -> Done {
             );
         }
     };
-    let answer = ask_from_folder(source, common, request, is_program)?;
+    let mut answer = ask_from_folder(source, common, request, is_program)?;
+    // Verifiers of every release call the program in this way.
+    if is_program && source.local && source.at.is_some() && source.cache.is_some() {
+        caller::for_verifier(&mut answer);
+    }
     common.print(&Printed(&answer), |_| {
         [show::hits(&answer), records::show(&answer), analysis::text(&answer), show::verdict(&answer)].concat()
     })?;

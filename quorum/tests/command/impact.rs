@@ -57,6 +57,9 @@ fn rejects_a_change_that_reaches_a_guarded_file() {
         assert_rejects(&judge(&harmless, &risky).await, finding);
         let both = fixture.candidate(&[("pay.py", &PAY.replace("sum", "amount"))]);
         assert_approves(&judge(&harmless, &both).await);
+        let duck = fixture.candidate(&[("payroll.py", "def show(it):\n    return it.currency_sign()\n")]);
+        let by_name = fixture.candidate(&[("money.py", &money(0, '$'))]);
+        assert_rejects(&judge(&duck, &by_name).await, "reaches payroll.py");
         let unread = fixture.candidate(&[("money.py", "\0\0\0")]);
         assert_rejects(&judge(&both, &unread).await, "could not read money.py");
         let unparsed = fixture.candidate(&[("money.swift", "func roundCents() {}\n")]);

@@ -6,6 +6,16 @@ use redlatch_client::{ExitCode, Failure};
 
 use crate::local::{self, Checkout};
 
+const UNSEEN: &str = "the service sees only what has landed, and your clone lacks its commit: run `git fetch` and ask \
+                      again, or add --local";
+
+/// Lists the unconfirmed files among the hits. A verifier judges only hits, and prefers a false alarm to a missed file.
+pub(super) fn for_verifier(answer: &mut Answer) {
+    // An unconfirmed way to a listed file is the shorter one.
+    answer.hits.retain(|hit| answer.unconfirmed.iter().all(|it| it.anchor.path != hit.anchor.path));
+    answer.hits.append(&mut answer.unconfirmed);
+}
+
 /// Asks a question. `impact REVISION` is about that commit's change, unless a symbol has exactly this name.
 pub(super) fn with_revisions(
     folder: &Folder<'_>,
@@ -54,13 +64,11 @@ pub(super) fn with_own_files(
         other => other?,
     };
     match (is_ahead(clone.repository(), &served.commit), is_dirty) {
-        (None | Some(false), false) => {}
+        (Some(false), false) => {}
+        // Usually the clone is only behind, but a pushed commit need not have landed.
+        (None, false) if is_pushed(clone.repository()) => served.limits.push(lag(UNSEEN.to_owned())),
         // This may be a clone of another repository.
-        (None, true) => {
-            let text =
-                "the service does not see your uncommitted changes: run `git fetch` and ask again, or add --local";
-            redlatch_brain_graph::doubt(request, &mut served, text.to_owned());
-        }
+        (None, _) => redlatch_brain_graph::doubt(request, &mut served, UNSEEN.to_owned()),
         _ if matches!(request, Prove(_)) => return local::widen_proof(served, ask_clone),
         _ => {
             let mut own = ask_clone(request)?;
@@ -84,6 +92,11 @@ fn lag(text: String) -> Limit {
 fn is_ahead(clone: &Repository, landed: &str) -> Option<bool> {
     let landed = clone.resolve(landed).ok()?.to_string();
     Some(clone.run(&["merge-base", "--is-ancestor", "HEAD", &landed], &[]).is_err())
+}
+
+/// Whether a remote branch has `HEAD`.
+fn is_pushed(clone: &Repository) -> bool {
+    clone.run(&["rev-list", "-1", "HEAD", "--not", "--remotes", "--"], &[]).is_ok_and(|it| it.is_empty())
 }
 
 #[cfg(test)]
@@ -127,6 +140,21 @@ mod tests {
             let fitted = |it: Answer| with_own_files(&clone, &question, Ok(it), |it| ask(&clone, None, it)).unwrap();
             assert!(sees_caller(&fitted(served.clone())) && sees_caller(&ask(&clone, None, &question).unwrap()));
             assert_eq!(fitted(Answer { commit: "1".repeat(40), ..served }).verdict, Verdict::Abstain);
+        }
+    }
+
+    #[test]
+    fn warns_a_clean_clone_that_lacks_the_commit_of_the_service() {
+        let (folder, clone) = dirty_clone();
+        let question = request(json!({"impact": {"target": "app.py"}}));
+        for (script, verdict) in [
+            ("git add . && git commit -qm Call", Verdict::Abstain),
+            ("git update-ref refs/remotes/origin/topic HEAD", Verdict::Verify),
+        ] {
+            redlatch_fakes::git::script(folder.path(), script);
+            let served = Answer { verdict: Verdict::Verify, commit: "1".repeat(40), ..Answer::default() };
+            let answer = with_own_files(&clone, &question, Ok(served), |it| ask(&clone, None, it)).unwrap();
+            assert_eq!((answer.verdict, answer.limits), (verdict, vec![lag(UNSEEN.to_owned())]));
         }
     }
 

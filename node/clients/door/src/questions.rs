@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use redlatch_client::brain::model::job::Job;
-use redlatch_client::brain::model::{Answer, Request};
+use redlatch_client::brain::model::{Answer, Limit, LimitKind, Request};
 use redlatch_client::{ExitCode, Failure};
 use redlatch_link::world::{self, Monotonic};
 use tokio::sync::{Notify, watch};
@@ -19,6 +19,7 @@ pub(crate) const ID_PREFIX: char = 'q';
 const OPEN_MAX: usize = 64;
 /// How long the answer of a query waits for a repeat. Later the clone may have other commits.
 const KEPT: Duration = Duration::from_secs(60);
+const MAY_BE_STALE: &str = "your earlier call began this answer: if you have changed files since, ask again";
 
 type Outcome = Result<Answer, Failure>;
 type Ending = watch::Receiver<Option<(Monotonic, Outcome)>>;
@@ -40,6 +41,11 @@ impl Question {
 
     fn is_write(&self) -> bool {
         matches!(self.request, Request::Remember(_) | Request::Apply(_))
+    }
+
+    /// A repeat of a write must not have a second effect.
+    fn is_kept(&self) -> bool {
+        self.is_write() || self.ended().is_none_or(|at| at.elapsed() < KEPT)
     }
 
     fn answers(&self, request: &Request) -> bool {
@@ -83,6 +89,7 @@ impl Questions {
         wait: Duration,
         work: impl Future<Output = Outcome> + Send + 'static,
     ) -> Result<Option<Answer>, Failure> {
+        let is_repeat = self.open().iter().any(|it| it.answers(request) && !it.is_write() && it.is_kept());
         let mut ending = self.join(request, work)?;
         if world::timeout(wait, ending.wait_for(Option::is_some)).await.is_err() {
             return Ok(None);
@@ -90,7 +97,12 @@ impl Questions {
         self.open().retain(|it| !it.ending.same_channel(&ending));
         let ended = ending.borrow().clone();
         let lost = || Failure::new(ExitCode::Indeterminate, "the request has ended abnormally");
-        ended.ok_or_else(lost)?.1.map(Some)
+        let mut answer = ended.ok_or_else(lost)?.1?;
+        // A second run could be as slow as the first, so the agent would never get an answer.
+        if is_repeat {
+            answer.limits.insert(0, Limit { kind: LimitKind::Lag, text: MAY_BE_STALE.to_owned() });
+        }
+        Ok(Some(answer))
     }
 
     /// The id of the job that works on a request.
@@ -125,8 +137,7 @@ impl Questions {
 
     fn join(&self, request: &Request, work: impl Future<Output = Outcome> + Send + 'static) -> Result<Ending, Failure> {
         let mut open = self.open();
-        // A repeat of a write must not have a second effect.
-        open.retain(|it| it.is_write() || it.ended().is_none_or(|at| at.elapsed() < KEPT));
+        open.retain(Question::is_kept);
         if let Some(question) = open.iter().find(|it| it.answers(request)) {
             return Ok(question.ending.clone());
         }
@@ -193,9 +204,10 @@ mod tests {
         let first = questions.ask(&request, Duration::ZERO, slow).await;
         assert_eq!(first, Ok(None));
         end.send(answer(1)).expect("the work goes on");
-        for generation in [1, 2] {
-            let repeat = questions.ask(&request, LONG, ready(Ok(answer(2)))).await;
-            assert_eq!(repeat, Ok(Some(answer(generation))));
+        for (generation, may_be_stale) in [(1, true), (2, false)] {
+            let repeat = questions.ask(&request, LONG, ready(Ok(answer(2)))).await.unwrap().unwrap();
+            assert_eq!(repeat.generation, generation);
+            assert_eq!(repeat.limits.iter().any(|it| it.text == MAY_BE_STALE), may_be_stale);
         }
     }
 

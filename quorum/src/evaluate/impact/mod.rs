@@ -73,6 +73,7 @@ impl ImpactEvaluator {
         file::create_private_folder(&cache).map_err(|error| error.to_string())?;
         let options =
             [format!("--repo={}", clone.display()), format!("--at={new}"), format!("--cache={}", cache.display())];
+        // With these options, the hits include the files that only an equal name reaches.
         let command = ["--local", "-o", "json", "ask"].map(str::to_owned);
         let job = Job {
             arguments: options.into_iter().chain(command).collect(),

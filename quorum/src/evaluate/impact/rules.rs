@@ -1,7 +1,5 @@
 //! The operator's rules for what a change may reach.
 
-use std::collections::BTreeSet;
-
 use redlatch_brain_model::{Answer, Hit, HitKind, LimitKind, Verdict};
 use redlatch_types::pattern::Pattern;
 
@@ -21,11 +19,7 @@ impl Rules {
         if let Some(gap) = gap(commit, answer) {
             return Report::against(format!("the impact is unknown: {gap}"));
         }
-        let mut reached = Vec::from_iter(answer.hits.iter().filter(|it| self.is_reached(it)));
-        // A guard must not miss a file, so a match of names alone counts too.
-        let mut paths = BTreeSet::from_iter(reached.iter().map(|it| it.anchor.path.clone()));
-        reached
-            .extend(answer.unconfirmed.iter().filter(|it| self.is_reached(it) && paths.insert(it.anchor.path.clone())));
+        let reached = Vec::from_iter(answer.hits.iter().filter(|it| self.is_reached(it)));
         let mut against = Vec::new();
         for hit in &reached {
             let path = &hit.anchor.path;
@@ -122,14 +116,6 @@ mod tests {
         ] {
             let against = objections(&answer(&[(kind, "pay/a.py", hops)]));
             assert_eq!(against.len(), usize::from(is_rejected), "{kind:?} {hops:?}");
-        }
-    }
-
-    #[test]
-    fn rejects_a_guarded_file_that_only_a_name_reaches_and_names_it_once() {
-        let at = |hops| answer(&[(HitKind::Dependant, "pay/a.py", Some(hops))]);
-        for confirmed in [answer(&[]), at(2), at(3)] {
-            assert_eq!(objections(&Answer { unconfirmed: at(1).hits, ..confirmed }).len(), 1);
         }
     }
 

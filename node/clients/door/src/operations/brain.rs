@@ -134,7 +134,10 @@ fn next(request: &Request, answer: &Answer) -> Next {
     let text = match (request, answer.verdict) {
         (Request::Remember(_), _) => "The record is stored. Go on with your work.",
         (Request::Recall(_), _) => "Check a stale record against the code before you rely on it.",
-        (Request::Impact(_) | Request::Prove(_), Verdict::Abstain) => {
+        (Request::Prove(_), Verdict::Abstain) => {
+            "The brain does not know what uses this file. Search for its users, and run all tests. Then call `apply`."
+        }
+        (Request::Impact(_), Verdict::Abstain) => {
             "The brain does not know what this change reaches. Search for its users yourself, and run all tests."
         }
         (Request::Prove(_), _) => "Read the impact. Then give `apply` your patch and a message.",
