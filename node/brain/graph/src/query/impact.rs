@@ -31,8 +31,8 @@ use score::Signals;
 
 /// The most files that one answer lists, and that one change may have.
 const FILES_MAX: u32 = 1_000;
-/// A file that is only similar to a target is listed if it is among this many best source files.
-const SIMILAR_RANK_MAX: usize = 10;
+/// The score alone chooses this many source files. Only among them is a file listed that is merely similar to a target.
+const BEST_FILES: usize = 10;
 /// With fewer commits, the ranking cannot choose among similar files.
 const COMMITS_MIN: usize = 30;
 
@@ -120,9 +120,14 @@ impl View<'_> {
             self.snapshot.files()[file].role == Role::Test
                 && (related.reached.contains_key(&file) || related.signals[file].is_twin)
         };
-        let (listed, rest) = related.ranked.split_at(limit.min(related.ranked.len()));
+        // After the best files, the nearest users come first, so that a long history cannot push them out.
+        let mut chosen = related.ranked.clone();
+        let mut sources = chosen.iter().enumerate().filter(|(_, it)| Language::of(self.path(it.0)).is_some());
+        let best = sources.nth(BEST_FILES - 1).map_or(0, |it| it.0 + 1);
+        chosen[best..].sort_by_key(|it| related.reached.get(&it.0).map_or(u32::MAX, |it| it.hops));
+        let rest = chosen.split_off(limit.min(chosen.len()));
         let mut tests = Vec::new();
-        for (file, score) in listed {
+        for (file, score) in &rank::best_first(chosen) {
             let hits = if is_test(*file) { &mut tests } else { &mut answer.hits };
             hits.push(Hit { score: *score, ..self.related_hit(*file, related)? });
         }
@@ -198,7 +203,7 @@ impl View<'_> {
         let mut ranked = rank::best_first(others.map(|(file, it)| (file, it.score(role(file)))).collect());
         let is_source = |file: FileId| Language::of(self.path(file)).is_some();
         let (has_history, mut sources) = (self.snapshot.changes()?.len() >= COMMITS_MIN, 0);
-        let similar_max = if files.iter().any(|it| is_source(*it)) { SIMILAR_RANK_MAX } else { 0 };
+        let similar_max = if files.iter().any(|it| is_source(*it)) { BEST_FILES } else { 0 };
         ranked.retain(|&(file, _)| {
             let it = &signals[file];
             let is_similar = (has_history && it.likeness().is_some()) || (it.is_twin && role(file) == Role::Test);

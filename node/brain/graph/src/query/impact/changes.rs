@@ -101,7 +101,7 @@ fn compare<'a>(
         let mut gone: BTreeSet<String> = symbols.map(|it| it.name.clone()).collect();
         let Some(file) = view.snapshot.find(&difference.path) else {
             answer.hits.push(deleted(old_commit, &difference.path, &old.text));
-            change.gaps.note(&difference.path, &old.text, &old.extraction);
+            change.gaps.note_deleted(&difference.path, &old.text, &old.extraction);
             change.walk.start_removed(&difference.path, &old.text, &old.extraction, &gone)?;
             removed.append(&mut gone);
             continue;

@@ -78,6 +78,14 @@ impl Gaps {
         }
     }
 
+    /// Notes a deleted file. Without symbols, no name leads to the files that have imported it.
+    pub(super) fn note_deleted(&mut self, path: &str, text: &str, read: &Extraction) {
+        self.note(path, text, read);
+        if read.outcome == Outcome::Ingested && read.symbols.is_empty() {
+            self.partial.insert(format!("{path} (deleted, and defined no name)"));
+        }
+    }
+
     /// Notes a source file if its removed symbols may be unknown.
     pub(super) fn note_old_version(&mut self, path: &str, read: &Extraction) {
         if Language::of(path).is_some() && read.outcome != Outcome::Ingested {
@@ -92,7 +100,8 @@ impl Gaps {
         }
         let mut limit = |text| answer.limits.push(Limit { kind: LimitKind::UnreadFiles, text });
         if !self.partial.is_empty() {
-            limit(format!("only partly parsed, so users may be missing: {}", listed(&self.partial)));
+            limit(format!("only partly understood, so users may be missing: {}", listed(&self.partial)));
+            answer.reason += "; users may be missing";
         }
         if !self.data.is_empty() {
             limit(format!("the brain does not know which code reads {}", listed(&self.data)));

@@ -37,7 +37,8 @@ fn abstains_on_unparsed_code_and_names_the_language() {
         ("a.yaml", "a: 1", "(YAML)"),
     ];
     let project = project(&unparsed.map(|it| (it.0, it.1)));
-    project.commit("Add", &[("a.md", "# A"), ("b.toml", "b = 1"), ("b.py", "def b(): pass\ndef (")]);
+    project
+        .commit("Add", &[("a.md", "# A"), ("c.py", "import b"), ("b.toml", "b = 1"), ("b.py", "def b(): pass\ndef (")]);
     let impact = impacts(&project);
     for (path, _, language) in unparsed {
         let answer = impact(path);
@@ -48,10 +49,11 @@ fn abstains_on_unparsed_code_and_names_the_language() {
     for text in ["reads b.toml (TOML)", "missing: b.py (Python: syntax error", "cannot parse (Go, Swift)"] {
         assert_limit(&answer, text);
     }
-    project.git(&["rm", "--quiet", "a.swift"]);
+    project.git(&["rm", "--quiet", "a.swift", "c.py"]);
     project.commit("Change and delete", &[("a.nim", "proc b()")]);
     let answer = impacts(&project)("HEAD~..HEAD");
     assert!(answer.verdict == Verdict::Abstain && answer.reason.contains("a.nim (NIM), a.swift (Swift)"), "{answer:?}");
+    assert_limit(&answer, "c.py (deleted");
 }
 
 #[test]
@@ -137,4 +139,13 @@ fn begins_with_the_tests_and_ranks_a_companion_above_other_users() {
     let paths = Vec::from_iter(hits.iter().map(|it| it.anchor.path.as_str()));
     assert_eq!(paths, ["test_z.py", "test_tax.py", "tax.py", "b.py", "a.py"]);
     assert_eq!([hits[0].kind, hits[1].kind], [HitKind::Test, HitKind::CoChange]);
+}
+
+#[test]
+fn a_long_history_does_not_push_a_direct_user_out_of_the_list() {
+    let project = project(&[("user.py", "from a0 import rate\n")]);
+    let paths = Vec::from_iter((0..25).map(|it| format!("a{it}.py")));
+    project.commit("Add", &Vec::from_iter(paths.iter().map(|it| (it.as_str(), "def rate(): pass\n"))));
+    let answer = project.view(&project.snapshot()).impact(&Impact { target: "a0.py".to_owned(), limit: None });
+    assert_eq!(reached(&answer.unwrap().hits), "user.py");
 }
