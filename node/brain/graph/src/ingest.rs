@@ -10,6 +10,7 @@
 
 mod content;
 pub(crate) mod history;
+pub(crate) mod replay;
 mod resolve;
 #[cfg(test)]
 mod tests;
@@ -23,11 +24,11 @@ use std::time::{Duration, Instant};
 
 use redlatch_brain_model::{Extractor, Outcome};
 
+use crate::calibration::{Base, Calibration};
 use crate::error::Error;
 use crate::git::{Entry, Mode, ObjectId, Repository};
 use crate::kinds;
 use crate::pages::{Page, Pages};
-use crate::query::calibration::{Base, Calibration};
 use crate::snapshot::{self, BUCKETS, Content, FIRST_FILE_PAGE, FIRST_INDEX_PAGE, File, Head, LINK_GROUP, Snapshot};
 use crate::words::Splitter;
 
@@ -119,7 +120,7 @@ pub fn ingest(repository: &Repository, plan: &Plan<'_>) -> Result<(Snapshot, Tim
     // The caller can still cancel, but its count of files does not start again.
     let progress = |_| (plan.progress)(Progress { done: timing.parsed, total: timing.parsed });
     let earlier = Plan { commit: base.commit, previous: Some(&snapshot), progress: &progress, ..*plan };
-    let calibration = Calibration::measure(repository, &build(repository, &earlier)?.0)?;
+    let calibration = replay::calibrate(repository, &build(repository, &earlier)?.0)?;
     let mut pages: Vec<_> = (0..snapshot.pages.count()).map(|it| snapshot.pages.copy(it)).collect::<Result<_, _>>()?;
     pages[0] = Page::of(&Head { calibration, ..snapshot.head });
     timing.history += began.elapsed();

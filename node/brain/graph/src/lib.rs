@@ -13,6 +13,7 @@
 
 pub mod bench;
 mod cache;
+mod calibration;
 mod documents;
 mod error;
 mod git;
@@ -20,6 +21,7 @@ mod ingest;
 pub mod kinds;
 mod pages;
 mod query;
+mod rank;
 mod snapshot;
 mod spelling;
 #[cfg(test)]

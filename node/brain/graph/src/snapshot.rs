@@ -18,11 +18,11 @@ use std::sync::OnceLock;
 use minicbor::{Decode, Decoder, Encode};
 use redlatch_brain_model::{Extraction, Extractor, Outcome};
 
+use crate::calibration::{Base, Calibration};
 use crate::error::Error;
 use crate::git::ObjectId;
 use crate::kinds::Role;
 use crate::pages::Pages;
-use crate::query::calibration::{Base, Calibration};
 use crate::words;
 
 pub(crate) const SEGMENTS: usize = 32;

@@ -2,11 +2,10 @@
 
 use crate::error::Error;
 use crate::git::{ObjectId, Repository};
+use crate::ingest::replay::{SOURCE_FILES_MAX, SUBJECT_WORDS_MIN};
 use crate::kinds::Language;
 use crate::view::QUESTION_BYTES_MAX;
 
-pub(crate) const SOURCE_FILES_MAX: usize = 10;
-pub(crate) const SUBJECT_WORDS_MIN: usize = 3;
 /// How many commits one call of git compares.
 const BATCH: usize = 250;
 

@@ -10,11 +10,11 @@ use minicbor::{Decode, Encode};
 use rustc_hash::FxHashMap;
 
 use super::Plan;
+use crate::calibration::{Base, Calibration};
 use crate::error::Error;
 use crate::git::{Difference, ObjectId, Repository};
 use crate::kinds::file_name;
 use crate::pages::Page;
-use crate::query::calibration::{Base, Calibration};
 use crate::snapshot::{COMMITS_PAGE, Change, File, FileId, Snapshot};
 use crate::words;
 
@@ -137,7 +137,8 @@ pub(super) fn read(repository: &Repository, plan: &Plan<'_>, files: &[File]) -> 
     let commits: Vec<Commit> = newer.chain(older).take(COMMITS).collect();
     let is_shallow = lacks_trees || repository.is_shallow() && listed.iter().any(|it| it.parents.is_empty());
     let changes = changes(&commits, files);
-    let base = Calibration::window(&changes).iter().map(|it| it.position).min_by_key(|it| commits[*it].id);
+    let base =
+        changes[..Calibration::window(changes.len())].iter().map(|it| it.position).min_by_key(|it| commits[*it].id);
     let base = base.map(|at| Base { commit: commits[at].id, depth: is_shallow.then_some(commits.len() - at) });
     Ok(History { changes: Page::of(&changes), commits: Page::of(&commits), is_shallow, base })
 }

@@ -4,9 +4,8 @@ use redlatch_brain_model::{
     Answer, Context, Hit, HitKind, Limit, LimitKind, North, Request, Seek, Symbol, SymbolKind, Verdict,
 };
 
-use super::rank::{Evidence, ONE, Weights};
-use super::verdict::BEST_FILES;
 use crate::error::Error;
+use crate::rank::{BEST_FILES, Evidence, ONE, Weights};
 use crate::snapshot::FileId;
 use crate::view::{Place, View, bounded, check_question, not_listed, some_of};
 use crate::words;

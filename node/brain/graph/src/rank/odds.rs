@@ -1,30 +1,15 @@
-//! Turns evidence into a verdict. Two numbers describe a question, and a repository has a threshold for each.
+//! Reduces the evidence for a question to the two numbers that decide its verdict.
 //!
 //! Both numbers are log odds in thousandths. Their factors are logistic regressions on the benchmark's training
 //! repositories.
 
-use std::ops::RangeInclusive;
-
-use minicbor::{Decode, Encode};
-use redlatch_brain_model::Verdict;
-
-use super::rank::{Evidence, Name, ONE, Term, log2, rarity};
+use super::{BEST_FILES, Evidence, Name, ONE, Term, log2, rarity};
+use crate::calibration::{Odds, SHORT_HISTORY};
 use crate::snapshot::FileId;
 use crate::words;
 
-/// The verdict looks at this many files, and `north` lists them.
-pub(super) const BEST_FILES: u32 = 5;
-/// With fewer commits, the lack of a similar one says little against a question.
-pub(super) const SHORT_HISTORY: usize = 100;
 /// A question with at most this many words looks something up, and describes no task.
 const LOOKUP_WORDS_MAX: usize = 2;
-/// The thresholds aim at these shares of a repository's own tasks.
-const ABSTAINED_PERCENT: usize = 5;
-const WRONG_ACTS_PERCENT: usize = 2;
-/// Subjects in a uniform style support each other. Without the upper end, they would shut out plain questions.
-const SUPPORT: RangeInclusive<i64> = -2_000..=-500;
-/// A few wrong answers decide this threshold, so chance must not move it far.
-const CONFIDENCE: RangeInclusive<i64> = 2_500..=3_200;
 /// Terms that most training repositories have in 0.4 % of their subjects. They do not tell repositories apart.
 const COMMON_TERMS: &str = "access action ad add after all allow api app argument array avoid base build bump cach \
     call case chang changelog check ci class cleanup client close code comment compat config configur context \
@@ -35,55 +20,6 @@ const COMMON_TERMS: &str = "access action ad add after all allow api app argumen
     paramet pars pass path provid re read readm refactor refer releas remov renam replac request requir return \
     revert run server set setup simplifi skip some sourc start static string support tag templat test time type typo \
     unus up updat use valu variabl version warn work";
-
-/// What the verdict depends on. The ends of `i64` stand for rules that no threshold overrides.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Odds {
-    /// That the question is about this repository.
-    support: i64,
-    /// That one of the best files is right.
-    confidence: i64,
-    /// Only the first file defines a name of the question, and every word is known.
-    is_unique: bool,
-}
-
-/// The least odds for an answer, and for `act`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub(super) struct Thresholds {
-    #[n(0)]
-    support: i64,
-    /// Without a measurement, only a unique name gives `act`.
-    #[n(1)]
-    confidence: Option<i64>,
-}
-
-impl Thresholds {
-    pub(super) const UNMEASURED: Thresholds = Thresholds { support: -1_200, confidence: None };
-
-    /// Fits the thresholds to earlier tasks. Each comes with whether one of its best files was right.
-    pub(super) fn fit(trials: &[(Odds, bool)]) -> Thresholds {
-        let mut supports: Vec<i64> = trials.iter().map(|it| it.0.support).collect();
-        supports.sort_unstable();
-        let support = supports.get(trials.len() * ABSTAINED_PERCENT / 100).copied().unwrap_or_default();
-        let support = support.clamp(*SUPPORT.start(), *SUPPORT.end());
-        let with = |confidence| Thresholds { support, confidence: Some(confidence) };
-        let is_reliable = |thresholds: &Thresholds| {
-            let acts = trials.iter().filter(|it| thresholds.verdict(it.0) == Verdict::Act);
-            100 * acts.clone().filter(|it| !it.1).count() < WRONG_ACTS_PERCENT * acts.count()
-        };
-        CONFIDENCE.step_by(100).map(with).find(is_reliable).unwrap_or(with(*CONFIDENCE.end()))
-    }
-
-    pub(super) fn verdict(&self, odds: Odds) -> Verdict {
-        if odds.support < self.support {
-            Verdict::Abstain
-        } else if self.confidence.map_or(odds.is_unique, |least| odds.confidence >= least) {
-            Verdict::Act
-        } else {
-            Verdict::Verify
-        }
-    }
-}
 
 fn certainly(is_true: bool) -> i64 {
     if is_true { i64::MAX } else { i64::MIN }
@@ -96,17 +32,17 @@ fn root(count: usize) -> u64 {
 
 impl Evidence {
     /// Whether no file has this word.
-    pub(super) fn is_unknown(&self, name: &Name) -> bool {
+    pub(crate) fn is_unknown(&self, name: &Name) -> bool {
         let whole = words::terms(&name.text).pop();
         self.terms.iter().any(|it| Some(&it.text) == whole.as_ref() && it.files.is_empty())
     }
 
     /// A name of the question that only this file defines.
-    pub(super) fn unique_name(&self, file: FileId) -> Option<&Name> {
+    pub(crate) fn unique_name(&self, file: FileId) -> Option<&Name> {
         self.names.iter().find(|it| it.is_certain && it.definitions == [file])
     }
 
-    pub(super) fn odds(&self, ranked: &[(FileId, u32)]) -> Odds {
+    pub(crate) fn odds(&self, ranked: &[(FileId, u32)]) -> Odds {
         // Commits and the parts of a removed name still lead to files, but the name is in none of them.
         let is_removed = self.names.iter().all(|it| it.is_certain && self.is_unknown(it));
         let Some(&(first, score)) = ranked.first().filter(|_| !is_removed) else {
@@ -164,22 +100,5 @@ impl Evidence {
         let in_paths = (in_paths * ONE / rarity(1, self.signals.len()).max(1)).min(3 * ONE);
         let support = 27 * coverage + 14 * self.shared_terms() + 24 * ONE * u64::from(is_defined) + 8 * in_paths;
         is_named && 2 * unknown <= self.terms.len() as u64 || support >= (18 + 10 * unknown.min(3)) * ONE
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn thresholds_follow_the_history_within_their_ranges() {
-        let fit = |least_support: i64, misses: i64| {
-            let odds = |it: i64| Odds { support: least_support + it, confidence: 2_400 + 10 * it, is_unique: false };
-            let fitted = Thresholds::fit(&Vec::from_iter((0..100).map(|it| (odds(it), it >= misses))));
-            (fitted.support, fitted.confidence.unwrap())
-        };
-        assert_eq!(fit(-1_000, 40), (-995, 2_800));
-        assert_eq!(fit(5_000, 0), (-500, 2_500));
-        assert_eq!(fit(-2_020, 100), (-2_000, 3_200));
     }
 }

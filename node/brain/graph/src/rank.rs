@@ -1,5 +1,8 @@
 //! Ranks files for the words of a question. Each signal gives a file 0 to [`ONE`], and the weights mix the signals.
 
+mod odds;
+mod sentences;
+
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
@@ -10,7 +13,9 @@ use crate::view::View;
 use crate::words;
 
 /// The unit of fixed-point numbers.
-pub(super) const ONE: u64 = 1_000;
+pub(crate) const ONE: u64 = 1_000;
+/// The verdict looks at this many files, and `north` lists them.
+pub(crate) const BEST_FILES: u32 = 5;
 /// Later terms of a long question do not count.
 const TERMS_MAX: usize = 64;
 /// A commit counts half after this many later ones.
@@ -24,31 +29,31 @@ const STOP_WORDS: &str = "a about an and are as at be by can do does for from ha
 /// How much each signal counts. The benchmark's baselines are rankings with one signal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Weights {
-    pub(super) seek: Signals,
+    pub(crate) seek: Signals,
     /// What remains of the score of a test, a document, another file and a generated file.
-    pub(super) roles: [u64; 4],
+    pub(crate) roles: [u64; 4],
 }
 
 /// What speaks for a file as the answer to a question.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Signals {
+pub(crate) struct Signals {
     /// BM25 over text and path.
-    pub(super) words: u64,
+    pub(crate) words: u64,
     /// The share of the question that is in the file.
-    pub(super) coverage: u64,
-    pub(super) path: u64,
+    pub(crate) coverage: u64,
+    pub(crate) path: u64,
     /// The share of the file's name that is in the question.
-    pub(super) file_name: u64,
+    pub(crate) file_name: u64,
     /// BM25 over the names that the file defines.
-    pub(super) names: u64,
+    pub(crate) names: u64,
     /// The file defines a name of the question.
-    pub(super) defines: u64,
+    pub(crate) defines: u64,
     /// Commits with a similar subject have changed the file.
-    pub(super) history: u64,
+    pub(crate) history: u64,
     /// The file has changed often and lately.
-    pub(super) activity: u64,
+    pub(crate) activity: u64,
     /// One of the best files uses the file, or is used by it.
-    pub(super) neighbour: u64,
+    pub(crate) neighbour: u64,
 }
 
 impl Weights {
@@ -110,7 +115,7 @@ fn narrow(score: u64) -> u32 {
 }
 
 /// The binary logarithm of a fixed-point number that is at least one.
-pub(super) fn log2(number: u64) -> u64 {
+pub(crate) fn log2(number: u64) -> u64 {
     let mut rest = (u128::from(number.max(ONE)) << 32) / u128::from(ONE);
     let whole = rest.ilog2() - 32;
     rest >>= whole;
@@ -125,7 +130,7 @@ pub(super) fn log2(number: u64) -> u64 {
 }
 
 /// The inverse document frequency of BM25.
-pub(super) fn rarity(having: usize, all: usize) -> u64 {
+pub(crate) fn rarity(having: usize, all: usize) -> u64 {
     log2(ONE * (2 * all as u64 + 2) / (2 * having as u64 + 1))
 }
 
@@ -136,7 +141,7 @@ fn saturated(count: u32, length: u64) -> u64 {
 }
 
 /// The weight of a commit after `age` later ones.
-pub(super) fn recency(age: usize) -> u64 {
+pub(crate) fn recency(age: usize) -> u64 {
     ONE * HALF_LIFE / (HALF_LIFE + age as u64)
 }
 
@@ -147,7 +152,7 @@ fn normalize(all: &mut [Signals], signal: fn(&mut Signals) -> &mut u64) {
 }
 
 /// How often and how lately each file has changed.
-pub(super) fn activity(snapshot: &Snapshot) -> Result<Vec<u64>, Error> {
+pub(crate) fn activity(snapshot: &Snapshot) -> Result<Vec<u64>, Error> {
     Ok(activity_in(snapshot.files(), snapshot.changes()?))
 }
 
@@ -162,36 +167,36 @@ fn activity_in(files: &[File], changes: &[Change]) -> Vec<u64> {
 }
 
 /// A term of a question.
-pub(super) struct Term {
-    pub(super) text: String,
-    pub(super) rarity: u64,
+pub(crate) struct Term {
+    pub(crate) text: String,
+    pub(crate) rarity: u64,
     /// The files that have it in their text or path, ascending.
-    pub(super) files: Vec<FileId>,
-    pub(super) is_in_path: bool,
+    pub(crate) files: Vec<FileId>,
+    pub(crate) is_in_path: bool,
     /// The files that have it in their path, or in a name that they define.
-    pub(super) named: Vec<FileId>,
+    pub(crate) named: Vec<FileId>,
     /// How many of the latest [`HALF_LIFE`] commits have it in their subject.
-    pub(super) recent_commits: usize,
+    pub(crate) recent_commits: usize,
 }
 
 /// A word of a question that may be the name of a symbol.
-pub(super) struct Name {
-    pub(super) text: String,
+pub(crate) struct Name {
+    pub(crate) text: String,
     /// Whether it is surely a name: a compound, or the whole question.
-    pub(super) is_certain: bool,
-    pub(super) definitions: Vec<FileId>,
+    pub(crate) is_certain: bool,
+    pub(crate) definitions: Vec<FileId>,
 }
 
 /// What a snapshot knows about a question.
-pub(super) struct Evidence {
-    pub(super) terms: Vec<Term>,
-    pub(super) names: Vec<Name>,
+pub(crate) struct Evidence {
+    pub(crate) terms: Vec<Term>,
+    pub(crate) names: Vec<Name>,
     /// For each file.
-    pub(super) signals: Vec<Signals>,
+    pub(crate) signals: Vec<Signals>,
     /// The largest share of the question that is in the subject of one earlier commit.
-    pub(super) precedent: u64,
+    pub(crate) precedent: u64,
     /// The number of earlier commits.
-    pub(super) commits: usize,
+    pub(crate) commits: usize,
 }
 
 /// The distinct words of a question, without stop words and the numbers of issues.
@@ -205,34 +210,34 @@ fn content_words(question: &str) -> Vec<&str> {
 }
 
 /// The words of a question, and their distinct terms.
-pub(super) struct Question {
+pub(crate) struct Question {
     words: Vec<String>,
     terms: Vec<String>,
 }
 
 impl Question {
-    pub(super) fn new(snapshot: &Snapshot, text: &str) -> Result<Question, Error> {
-        let words = super::sentences::words(snapshot, &content_words(text))?;
+    pub(crate) fn new(snapshot: &Snapshot, text: &str) -> Result<Question, Error> {
+        let words = sentences::words(snapshot, &content_words(text))?;
         let mut seen = BTreeSet::new();
         let terms = words.iter().flat_map(|it| words::terms(it)).filter(|it| seen.insert(it.clone()));
         Ok(Question { terms: terms.take(TERMS_MAX).collect(), words: words.into_iter().map(str::to_owned).collect() })
     }
 
     /// What the question needs from the word index.
-    pub(super) fn keys(&self) -> impl Iterator<Item = (Field, String)> {
+    pub(crate) fn keys(&self) -> impl Iterator<Item = (Field, String)> {
         let fields = |term: &String| [Field::Text, Field::Path, Field::Names].map(|it| (it, term.clone()));
         self.terms.iter().flat_map(fields).chain(self.words.iter().map(|it| (Field::Defines, words::fold(it))))
     }
 }
 
 impl Evidence {
-    pub(super) fn gather(snapshot: &Snapshot, question: &str) -> Result<Evidence, Error> {
+    pub(crate) fn gather(snapshot: &Snapshot, question: &str) -> Result<Evidence, Error> {
         let question = Question::new(snapshot, question)?;
         Ok(Evidence::new(snapshot.files(), snapshot.changes()?, &snapshot.lookup(question.keys())?, &question))
     }
 
     /// `postings` must have each of [`Question::keys`].
-    pub(super) fn new(files: &[File], changes: &[Change], postings: &Postings, question: &Question) -> Evidence {
+    pub(crate) fn new(files: &[File], changes: &[Change], postings: &Postings, question: &Question) -> Evidence {
         let signals =
             activity_in(files, changes).into_iter().map(|activity| Signals { activity, ..Signals::NONE }).collect();
         let mut evidence =
@@ -322,7 +327,7 @@ impl Evidence {
     }
 
     /// The files that fit the question, best first.
-    pub(super) fn rank(&mut self, snapshot: &Snapshot, weights: &Weights) -> Result<Vec<(FileId, u32)>, Error> {
+    pub(crate) fn rank(&mut self, snapshot: &Snapshot, weights: &Weights) -> Result<Vec<(FileId, u32)>, Error> {
         for (seed, _) in self.order(snapshot, weights).into_iter().take(SEEDS) {
             for link in snapshot.dependencies(seed)?.into_iter().chain(snapshot.dependants(seed)?) {
                 self.signals[link.file].neighbour += u64::from(link.weight).isqrt();
@@ -352,7 +357,7 @@ impl Evidence {
     }
 }
 
-pub(super) fn best_first(mut ranked: Vec<(FileId, u32)>) -> Vec<(FileId, u32)> {
+pub(crate) fn best_first(mut ranked: Vec<(FileId, u32)>) -> Vec<(FileId, u32)> {
     ranked.retain(|it| it.1 > 0);
     ranked.sort_unstable_by_key(|it| (Reverse(it.1), it.0));
     ranked

@@ -3,19 +3,23 @@
 //! A task sees only older commits, and only those words of its files that were there before it. It sees no file that it
 //! or a later task has added, and no changelog that quotes it. Other later edits stay visible.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeSet;
 
-use crate::bench::tasks::{SOURCE_FILES_MAX, SUBJECT_WORDS_MIN};
+use super::history;
+use crate::calibration::{Calibration, SHORT_HISTORY};
 use crate::error::Error;
 use crate::git::{Blob, ObjectId, Repository};
-use crate::ingest::history;
 use crate::kinds::Role;
-use crate::query::rank::{Evidence, Question, Weights};
-use crate::query::verdict::{BEST_FILES, Odds, SHORT_HISTORY};
+use crate::rank::{BEST_FILES, Evidence, Question, Weights};
 use crate::snapshot::{Change, Field, FileId, Postings, Snapshot};
 use crate::view::QUESTION_BYTES_MAX;
 use crate::words;
 
+pub(crate) const SOURCE_FILES_MAX: usize = 10;
+pub(crate) const SUBJECT_WORDS_MIN: usize = 3;
 const TASKS_MAX: usize = 200;
 
 struct Task<'a> {
@@ -53,8 +57,8 @@ fn tasks<'a>(repository: &Repository, snapshot: &'a Snapshot) -> Result<Vec<Task
     Ok(tasks)
 }
 
-/// The odds of each task, and whether one of its best files was right. `None` if the clone lacks a file.
-pub(super) fn trials(repository: &Repository, snapshot: &Snapshot) -> Result<Option<Vec<(Odds, bool)>>, Error> {
+/// Measures on the snapshot of the base commit.
+pub(super) fn calibrate(repository: &Repository, snapshot: &Snapshot) -> Result<Calibration, Error> {
     let tasks = tasks(repository, snapshot)?;
     let index = snapshot.lookup(tasks.iter().flat_map(|it| it.question.keys()))?;
     let (mut trials, mut added) = (Vec::new(), BTreeSet::new());
@@ -72,7 +76,7 @@ pub(super) fn trials(repository: &Repository, snapshot: &Snapshot) -> Result<Opt
             match repository.read(old)? {
                 Blob::Bytes(bytes) => rewind(&mut postings, file, &String::from_utf8_lossy(&bytes)),
                 Blob::TooLarge => rewind(&mut postings, file, ""),
-                Blob::Missing => return Ok(None),
+                Blob::Missing => return Ok(Calibration::MissingFiles),
             }
         }
         if expected.is_empty() {
@@ -86,7 +90,7 @@ pub(super) fn trials(repository: &Repository, snapshot: &Snapshot) -> Result<Opt
         let is_hit = ranked.iter().take(BEST_FILES as usize).any(|it| expected.contains(&it.0));
         trials.push((evidence.odds(&ranked), is_hit));
     }
-    Ok(Some(trials))
+    Ok(Calibration::of(&trials))
 }
 
 /// The files besides source that have every term of a subject, as a later changelog does.

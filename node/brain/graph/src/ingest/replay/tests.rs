@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use redlatch_brain_model::{Answer, Seek};
+use redlatch_brain_model::{Answer, HitRate, Seek, Verdict};
 
 use super::*;
 use crate::testing::Project;

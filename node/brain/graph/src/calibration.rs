@@ -1,0 +1,184 @@
+//! Fits the thresholds of `seek` to a repository's history, and measures how often each verdict was right.
+//!
+//! ```text
+//!   latest commits ─▶ base commit ─▶ its snapshot ─▶ replay of earlier subjects ─▶ thresholds, hit rates
+//! ```
+//!
+//! The result depends on the base commit, and not on later ones. So most ingests copy it from the previous snapshot.
+
+use std::ops::RangeInclusive;
+
+use minicbor::{Decode, Encode};
+use redlatch_brain_model::{HitRate, Verdict};
+
+use crate::git::ObjectId;
+
+/// The base is the lowest id among this many commits, so it changes about twice in as many.
+const BASE_WINDOW: usize = 64;
+const TASKS_MIN: usize = 50;
+/// Fewer answers give no percentage.
+const ANSWERS_MIN: u32 = 10;
+/// With fewer commits, the lack of a similar one says little against a question.
+pub(crate) const SHORT_HISTORY: usize = 100;
+/// The thresholds aim at these shares of a repository's own tasks.
+const ABSTAINED_PERCENT: usize = 5;
+const WRONG_ACTS_PERCENT: usize = 2;
+/// Subjects in a uniform style support each other. Without the upper end, they would shut out plain questions.
+const SUPPORT: RangeInclusive<i64> = -2_000..=-500;
+/// A few wrong answers decide this threshold, so chance must not move it far.
+const CONFIDENCE: RangeInclusive<i64> = 2_500..=3_200;
+
+/// What the verdict depends on. The ends of `i64` stand for rules that no threshold overrides.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Odds {
+    /// That the question is about this repository.
+    pub(crate) support: i64,
+    /// That one of the best files is right.
+    pub(crate) confidence: i64,
+    /// Only the first file defines a name of the question, and every word is known.
+    pub(crate) is_unique: bool,
+}
+
+/// The least odds for an answer, and for `act`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Thresholds {
+    #[n(0)]
+    support: i64,
+    /// Without a measurement, only a unique name gives `act`.
+    #[n(1)]
+    confidence: Option<i64>,
+}
+
+impl Thresholds {
+    const UNMEASURED: Thresholds = Thresholds { support: -1_200, confidence: None };
+
+    /// Fits the thresholds to earlier tasks. Each comes with whether one of its best files was right.
+    fn fit(trials: &[(Odds, bool)]) -> Thresholds {
+        let mut supports: Vec<i64> = trials.iter().map(|it| it.0.support).collect();
+        supports.sort_unstable();
+        let support = supports.get(trials.len() * ABSTAINED_PERCENT / 100).copied().unwrap_or_default();
+        let support = support.clamp(*SUPPORT.start(), *SUPPORT.end());
+        let with = |confidence| Thresholds { support, confidence: Some(confidence) };
+        let is_reliable = |thresholds: &Thresholds| {
+            let acts = trials.iter().filter(|it| thresholds.verdict(it.0) == Verdict::Act);
+            100 * acts.clone().filter(|it| !it.1).count() < WRONG_ACTS_PERCENT * acts.count()
+        };
+        CONFIDENCE.step_by(100).map(with).find(is_reliable).unwrap_or(with(*CONFIDENCE.end()))
+    }
+
+    pub(crate) fn verdict(&self, odds: Odds) -> Verdict {
+        if odds.support < self.support {
+            Verdict::Abstain
+        } else if self.confidence.map_or(odds.is_unique, |least| odds.confidence >= least) {
+            Verdict::Act
+        } else {
+            Verdict::Verify
+        }
+    }
+}
+
+/// What the history says about the verdicts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) enum Calibration {
+    #[default]
+    #[n(0)]
+    ShortHistory,
+    #[n(1)]
+    MissingFiles,
+    #[n(2)]
+    Measured(#[n(0)] Measurement),
+}
+
+/// The fitted thresholds. Each verdict has the number of its answers, and of the hits among them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Measurement {
+    #[n(0)]
+    thresholds: Thresholds,
+    #[n(1)]
+    act: (u32, u32),
+    #[n(2)]
+    verify: (u32, u32),
+    #[n(3)]
+    abstain: (u32, u32),
+}
+
+impl Calibration {
+    /// Among how many of the latest `changes` the base commit is. 0 if the history is too short.
+    pub(crate) fn window(changes: usize) -> usize {
+        changes.saturating_sub(SHORT_HISTORY + TASKS_MIN).div_ceil(4).min(BASE_WINDOW)
+    }
+
+    /// Fits the thresholds to the replayed tasks, and counts the hits of each verdict.
+    pub(crate) fn of(trials: &[(Odds, bool)]) -> Calibration {
+        if trials.len() < TASKS_MIN {
+            return Calibration::ShortHistory;
+        }
+        let thresholds = Thresholds::fit(trials);
+        let [act, verify, abstain] = [Verdict::Act, Verdict::Verify, Verdict::Abstain].map(|verdict| {
+            let given = trials.iter().filter(|it| thresholds.verdict(it.0) == verdict);
+            given.fold((0, 0), |(answers, hits), it| (answers + 1, hits + u32::from(it.1)))
+        });
+        Calibration::Measured(Measurement { thresholds, act, verify, abstain })
+    }
+
+    pub(crate) fn thresholds(&self) -> Thresholds {
+        match self {
+            Calibration::Measured(it) => it.thresholds,
+            Calibration::ShortHistory | Calibration::MissingFiles => Thresholds::UNMEASURED,
+        }
+    }
+
+    pub(crate) fn hit_rate(&self, verdict: Verdict) -> HitRate {
+        let cause = match self {
+            Calibration::Measured(it) => return it.hit_rate(verdict),
+            Calibration::ShortHistory => "the history is too short",
+            Calibration::MissingFiles => "the clone lacks the files of earlier commits",
+        };
+        HitRate { text: format!("not measured, because {cause}"), ..HitRate::default() }
+    }
+}
+
+impl Measurement {
+    fn hit_rate(&self, verdict: Verdict) -> HitRate {
+        let tasks = self.act.0 + self.verify.0 + self.abstain.0;
+        let ((answers, hits), had) = match verdict {
+            Verdict::Act => (self.act, "had"),
+            Verdict::Verify => (self.verify, "had"),
+            Verdict::Abstain => (self.abstain, "would have had"),
+        };
+        let percent = (answers >= ANSWERS_MIN).then(|| 100 * hits / answers);
+        let given = format!("{answers} of {tasks} earlier commits got `{}`", verdict.word());
+        let text = match percent {
+            Some(percent) => format!("{percent} % ({given}, and {hits} {had} a changed file among the first five)"),
+            None => format!("not known, because only {given}"),
+        };
+        HitRate { tasks, answers, hits, percent, text }
+    }
+}
+
+/// What a calibration depends on, besides the permitted paths and the providers.
+#[derive(Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Base {
+    #[n(0)]
+    pub(crate) commit: ObjectId,
+    /// In a shallow clone, the number of commits from this one to the oldest.
+    #[n(1)]
+    pub(crate) depth: Option<usize>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn thresholds_follow_the_history_within_their_ranges() {
+        let fit = |least_support: i64, misses: i64| {
+            let odds = |it: i64| Odds { support: least_support + it, confidence: 2_400 + 10 * it, is_unique: false };
+            let fitted = Thresholds::fit(&Vec::from_iter((0..100).map(|it| (odds(it), it >= misses))));
+            (fitted.support, fitted.confidence.unwrap())
+        };
+        assert_eq!(fit(-1_000, 40), (-995, 2_800));
+        assert_eq!(fit(5_000, 0), (-500, 2_500));
+        assert_eq!(fit(-2_020, 100), (-2_000, 3_200));
+    }
+}
