@@ -170,24 +170,20 @@ impl Checkout {
             Some(tree) => (tree.repository(), tree.commit()),
             None => (&self.repository, self.repository.resolve(at.unwrap_or("HEAD"))),
         };
-        self.with_snapshot(
-            repository,
-            commit.map_err(Error::from)?,
-            extractor,
-            |Cached { snapshot, generation, .. }| {
-                let mut files = Vec::new();
-                for (id, file) in snapshot.files().iter().enumerate() {
-                    let (provider, reason) = (snapshot.provider(id)?, snapshot.extraction(id)?.reason);
-                    files.push(FileOutcome { path: file.path.clone(), provider, outcome: file.outcome, reason });
-                }
-                Ok(Files {
-                    commit: repository.committed(snapshot.commit()).to_string(),
-                    snapshot: snapshot.digest(),
-                    generation: *generation,
-                    files,
-                })
-            },
-        )
+        let commit = commit.map_err(Error::from)?;
+        self.with_snapshot(repository, commit, extractor, |Cached { snapshot, generation, .. }| {
+            let mut files = Vec::new();
+            for (id, file) in snapshot.files().iter().enumerate() {
+                let (provider, reason) = (snapshot.provider(id)?, snapshot.extraction(id)?.reason);
+                files.push(FileOutcome { path: file.path.clone(), provider, outcome: file.outcome, reason });
+            }
+            Ok(Files {
+                commit: repository.committed(snapshot.commit()).to_string(),
+                snapshot: snapshot.digest(),
+                generation: *generation,
+                files,
+            })
+        })
     }
 
     /// Calls `read` with the snapshot of a commit. If the stored one is damaged, calls it again with a new one.

@@ -13,7 +13,7 @@ use redlatch_brain_model::{HitRate, Verdict};
 
 use crate::git::ObjectId;
 
-/// The base is the lowest id among this many commits, so it changes about twice in as many.
+/// The base is the lowest id among this many commits, so it changes about once in 32 commits.
 const BASE_WINDOW: usize = 64;
 const TASKS_MIN: usize = 50;
 /// Fewer answers give no percentage.
@@ -28,12 +28,12 @@ const SUPPORT: RangeInclusive<i64> = -2_000..=-500;
 /// A few wrong answers decide this threshold, so chance must not move it far.
 const CONFIDENCE: RangeInclusive<i64> = 2_500..=3_200;
 
-/// What the verdict depends on. The ends of `i64` stand for rules that no threshold overrides.
+/// What the verdict depends on. `i64::MIN` and `i64::MAX` encode rules that no threshold overrides.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Odds {
-    /// That the question is about this repository.
+    /// The log odds that the question is about this repository.
     pub(crate) support: i64,
-    /// That one of the best files is right.
+    /// The log odds that one of the best files is right.
     pub(crate) confidence: i64,
     /// Only the first file defines a name of the question, and every word is known.
     pub(crate) is_unique: bool,
@@ -103,7 +103,7 @@ pub(crate) struct Measurement {
 }
 
 impl Calibration {
-    /// Among how many of the latest `changes` the base commit is. 0 if the history is too short.
+    /// How many of the latest `changes` are candidates for the base commit. 0 if the history is too short.
     pub(crate) fn window(changes: usize) -> usize {
         changes.saturating_sub(SHORT_HISTORY + TASKS_MIN).div_ceil(4).min(BASE_WINDOW)
     }

@@ -211,7 +211,7 @@ impl Repository {
     /// # Errors
     /// [`Error::Git`] if git ends with an error.
     pub fn run(&self, arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, Error> {
-        finish(self.git(), arguments, input)
+        output_of(self.git(), arguments, input)
     }
 
     /// Reads a blob.
@@ -284,7 +284,8 @@ impl Repository {
     }
 }
 
-pub(crate) fn finish(mut git: Command, arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, Error> {
+/// Runs a prepared git command, and returns its standard output.
+pub(crate) fn output_of(mut git: Command, arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, Error> {
     let mut child = git
         .args(arguments)
         .stdin(Stdio::piped())

@@ -1,4 +1,4 @@
-//! Tells apart what a caller types in a clone: paths from the current folder, revisions and symbols.
+//! Decides whether a caller in a clone means a path from the current folder, a revision or a symbol.
 
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;

@@ -23,7 +23,7 @@ use sha2::{Digest, Sha256};
 use tempfile::TempDir;
 
 use crate::error::Error;
-use crate::git::{Blob, ObjectId, Overlay, Repository, finish, path_text};
+use crate::git::{Blob, ObjectId, Overlay, Repository, output_of, path_text};
 use crate::view::{counted, some_of};
 
 /// The end of a change that is not committed, as in `HEAD..WORKTREE`.
@@ -184,7 +184,7 @@ impl Scanner<'_> {
             git.env("GIT_OBJECT_DIRECTORY", folder).env("GIT_INDEX_FILE", folder.join("index"));
             git.args(INDEX_SETTINGS.iter().flat_map(|it| ["-c", it]));
         }
-        finish(git, arguments, input)
+        output_of(git, arguments, input)
     }
 
     fn status(&self) -> Result<Status, Error> {

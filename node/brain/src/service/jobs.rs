@@ -1,4 +1,4 @@
-//! Answers requests about jobs. They wait for no snapshot and no writer, and their answers name no file.
+//! Answers requests about jobs. These requests wait for no snapshot and no writer, and the answers name no file.
 
 use redlatch_brain_model::job::{Job, Jobs};
 use redlatch_brain_model::{Answer, Verdict};

@@ -1,4 +1,4 @@
-//! The requests for ingests of one brain. Callers see each ticket as a job. It is pure.
+//! The requests for ingests of one brain. Callers see each ticket as a job. This module is pure.
 //!
 //! ```text
 //!   waiting ─ an ingest starts ─▶ running ─ the ingest ends ─▶ done, stale, late or failed

@@ -173,7 +173,7 @@ pub(crate) static CATALOG: LazyLock<[Operation; 23]> = LazyLock::new(|| {
             "impact",
             Asks,
             brain::impact,
-            "Lists what a change reaches: dependants, tests, documents, and files that usually change along.",
+            "Lists what a change reaches: dependants, tests, documents, and files that may change along.",
         ),
         Operation::new(
             "remember",

@@ -1,4 +1,4 @@
-//! Asks a later snapshot for the subjects of earlier commits, without what each commit has given away.
+//! Replays the subjects of earlier commits as questions on a later snapshot, and hides each commit's solution.
 //!
 //! A task sees only older commits, and only those words of its files that were there before it. It sees no file that it
 //! or a later task has added, and no changelog that quotes it. Other later edits stay visible.
@@ -64,7 +64,7 @@ pub(super) fn calibrate(repository: &Repository, snapshot: &Snapshot) -> Result<
     let (mut trials, mut added) = (Vec::new(), BTreeSet::new());
     for task in &tasks {
         let mut postings: Postings = task.question.keys().map(|key| (key.clone(), index[&key].clone())).collect();
-        let quoting = quoting(snapshot, &postings);
+        let quoting = quoting_documents(snapshot, &postings);
         let mut expected = Vec::new();
         for &(file, old) in &task.files {
             let Some(old) = old else {
@@ -94,7 +94,7 @@ pub(super) fn calibrate(repository: &Repository, snapshot: &Snapshot) -> Result<
 }
 
 /// The files besides source that have every term of a subject, as a later changelog does.
-fn quoting(snapshot: &Snapshot, postings: &Postings) -> BTreeSet<FileId> {
+fn quoting_documents(snapshot: &Snapshot, postings: &Postings) -> BTreeSet<FileId> {
     let in_text = postings.iter().filter(|it| it.0.0 == Field::Text);
     let having = in_text.map(|it| it.1.iter().map(|it| it.0).filter(|it| !is_source(snapshot, *it)).collect());
     having.reduce(|all: BTreeSet<FileId>, next| &all & &next).unwrap_or_default()

@@ -1,6 +1,6 @@
 //! The manifest's facts about the work: missions, releases, and each repository's commit, graph and stale parts.
 //!
-//! None of them changes the state of the organism. What has no answer in time is unknown.
+//! None of them changes the state of the organism. A fact is unknown if its source does not answer in time.
 
 use std::time::Duration;
 

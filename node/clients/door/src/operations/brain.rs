@@ -63,7 +63,7 @@ async fn ask(door: &Door, request: Request) -> Reply<Found> {
     let outcome = door.questions.ask(&request, wait, work).await;
     let mut reply = reply(&request, outcome);
     if let Some(id) = door.questions.id_of(&request).filter(|_| reply.state == State::Waiting) {
-        reply.next.text += &format!(" `jobs` knows this work by the id {id}.");
+        reply.next.text += &format!(" In `jobs`, this call has the id {id}.");
     }
     reply
 }
