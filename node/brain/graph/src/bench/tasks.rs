@@ -2,9 +2,8 @@
 
 use crate::error::Error;
 use crate::git::{ObjectId, Repository};
-use crate::ingest::replay::{SOURCE_FILES_MAX, SUBJECT_WORDS_MIN};
+use crate::ingest::replay::{SOURCE_FILES_MAX, SUBJECT_WORDS_MIN, is_question};
 use crate::kinds::Language;
-use crate::view::QUESTION_BYTES_MAX;
 
 /// How many commits one call of git compares.
 const BATCH: usize = 250;
@@ -46,9 +45,7 @@ pub fn newest(repository: &Repository, head: ObjectId, count: usize) -> Result<V
     let fields: Vec<&str> = log.split('\0').skip(1).collect();
     let commits = fields.chunks_exact(3).filter_map(|it| {
         let ((commit, parent), subject) = (it[0].split_once(' ')?, it[1]);
-        let is_question =
-            subject.split_whitespace().count() >= SUBJECT_WORDS_MIN && subject.len() <= QUESTION_BYTES_MAX;
-        is_question.then_some((ObjectId::parse(parent)?, ObjectId::parse(commit)?, subject))
+        is_question(subject).then_some((ObjectId::parse(parent)?, ObjectId::parse(commit)?, subject))
     });
     let mut tasks = Vec::new();
     for batch in Vec::from_iter(commits).chunks(BATCH) {

@@ -30,6 +30,12 @@ struct Task<'a> {
     files: Vec<(FileId, Option<ObjectId>)>,
 }
 
+/// Whether a subject says enough to be a task. In a script without blanks, two letters count as a word.
+pub(crate) fn is_question(subject: &str) -> bool {
+    let length = |part: &str| (part.matches(words::is_unspaced).count() / 2).max(1);
+    subject.len() <= QUESTION_BYTES_MAX && subject.split_whitespace().map(length).sum::<usize>() >= SUBJECT_WORDS_MIN
+}
+
 fn is_source(snapshot: &Snapshot, file: FileId) -> bool {
     matches!(snapshot.files()[file].role, Role::Code | Role::Test)
 }
@@ -40,9 +46,7 @@ fn tasks<'a>(repository: &Repository, snapshot: &'a Snapshot) -> Result<Vec<Task
     let chosen = (0..changes.len().saturating_sub(SHORT_HISTORY)).filter_map(|age| {
         let commit = commits.get(changes[age].position)?;
         let sources = changes[age].files.iter().filter(|it| is_source(snapshot, **it)).count();
-        let is_task = (1..=SOURCE_FILES_MAX).contains(&sources)
-            && commit.subject.split_whitespace().count() >= SUBJECT_WORDS_MIN
-            && commit.subject.len() <= QUESTION_BYTES_MAX;
+        let is_task = (1..=SOURCE_FILES_MAX).contains(&sources) && is_question(&commit.subject);
         is_task.then_some(((age, &commit.subject), (*commit.parents.first()?, commit.id)))
     });
     let (subjects, pairs): (Vec<_>, Vec<_>) = chosen.take(TASKS_MAX).unzip();

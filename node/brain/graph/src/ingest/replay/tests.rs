@@ -87,3 +87,9 @@ fn says_that_a_partial_clone_allows_no_measurement() {
     project.git(&["reset", "--quiet", "--hard", "origin/main"]);
     assert!(seek(&project, &project.snapshot(), "gear3").1.text.contains("the clone lacks"));
 }
+
+#[test]
+fn a_subject_without_blanks_can_be_a_task() {
+    assert!(is_question("Retry failed uploads") && is_question("修复上传失败"));
+    assert!(!is_question("Fix uploads") && !is_question("修复上传"));
+}
