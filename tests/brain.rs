@@ -154,6 +154,13 @@ impl Served {
         self.ask("agent", &[], json!({"fresh_notes": {"paths": ["*.md"]}})).says(0, &["sleeps at noon"]);
     }
 
+    fn admits_that_a_change_lacks_the_shared_notes(&self, commit: &str) {
+        let clone = format!("--repo={}", self.organism.bare().display());
+        let cache = format!("--cache={}", self.organism.path("clone-cache"));
+        let question = json!({"impact": {"target": format!("{commit}~..{commit}")}});
+        self.ask("agent", &[&clone, &cache], question).says(0, &["locks of the service are missing"]);
+    }
+
     fn shows_jobs_and_enforces_the_quota(&self) {
         let jobs = |who: &str, words: &[&str]| {
             let mut brain = command(&binary("redlatch-brain"));
@@ -164,7 +171,7 @@ impl Served {
         let id = started["jobs"][0]["id"].as_str().expect("an id");
         jobs("operator", &[id, "--cancel"]).says(REFUSED, &["does not belong to"]);
         eventually("the job ends", STEP_TIMEOUT, || jobs("agent", &[id]).out.contains("done").then_some(()));
-        jobs("agent", &["--local"]).says(USAGE, &["a clone has no jobs"]);
+        jobs("agent", &["--local"]).says(USAGE, &["a clone has no jobs", "--dir"]);
         self.ask("agent", &[], json!({"remember": {"text": "a".repeat(8_000)}})).says(REFUSED, &["quota_bytes"]);
     }
 
@@ -221,6 +228,7 @@ fn the_brain_follows_its_organism_and_no_landing_needs_it() {
     served.seek("agent", &["--min-revision", "2"]).says(UNAVAILABLE, &["revision 1"]);
 
     served.counts_without_a_question(&first);
+    served.admits_that_a_change_lacks_the_shared_notes(&first);
     served.shows_jobs_and_enforces_the_quota();
     served.keeps_a_second_repository_apart();
     eventually("the note is in the backup", STEP_TIMEOUT, || {

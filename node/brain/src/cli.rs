@@ -258,7 +258,8 @@ fn ask_from_folder(
 fn ask(source: &Source, common: &Common, request: Request) -> Result<Answer, Failure> {
     let ask_clone = |request: &Request, subject: Option<&str>, organism: Organism| {
         if matches!(request, Request::Jobs(_)) {
-            return Err(Failure::new(Usage, Jobs::NEEDS_SERVICE));
+            let hint = "name your organism with --dir or --config, and leave out --local and --at";
+            return Err(Failure::new(Usage, Jobs::NEEDS_SERVICE).hint(hint));
         }
         let clone = Checkout::open(&source.repo, source.cache.as_deref())?;
         clone.answer(request, &local::Asking { at: source.at.as_deref(), subject, organism, extractor: &parsers() })
@@ -278,10 +279,15 @@ fn ask(source: &Source, common: &Common, request: Request) -> Result<Answer, Fai
             answer
         }),
     };
-    // The service knows only landed commits.
-    let is_change = matches!(&request, Request::Impact(it) if commits_of(&it.target).is_some());
-    if client.config().brain.is_empty() || source.local || source.at.is_some() || is_change {
+    if client.config().brain.is_empty() || source.local || source.at.is_some() {
         return ask_with_facts(&request);
+    }
+    // The service knows only landed commits.
+    if matches!(&request, Request::Impact(it) if commits_of(&it.target).is_some()) {
+        let mut answer = ask_with_facts(&request)?;
+        let text = "the notes and locks of the service are missing: to see them, ask about a changed file".to_owned();
+        answer.limits.push(Limit { kind: LimitKind::Lag, text });
+        return Ok(answer);
     }
     let clone = Checkout::open(&source.repo, source.cache.as_deref()).ok();
     let (name, repository) = (source.repository.as_deref(), clone.as_ref().map(Checkout::repository));

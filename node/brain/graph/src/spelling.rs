@@ -7,7 +7,7 @@ use redlatch_brain_model::Request;
 use redlatch_brain_model::record::{Kind, Query};
 
 use crate::git::{Repository, is_head, path_text};
-use crate::{commits_of, kinds};
+use crate::{WORK_TREE, commits_of, kinds};
 
 /// What a path may name.
 #[derive(Clone, Copy, PartialEq)]
@@ -96,10 +96,13 @@ impl<'a> Folder<'a> {
         top.metadata(target).is_none_or(|it| it.is_dir()).then_some(if new.is_empty() { "HEAD" } else { new })
     }
 
-    /// The change of one commit as `OLD..NEW`, if `target` names a commit and no path.
+    /// The change of one commit as `OLD..NEW`, if `target` names a commit or the work tree, and no path.
     pub fn change_of(&self, target: &str) -> Option<String> {
         if target.contains(':') || target.contains("..") || self.metadata(target).is_some() {
             return None;
+        }
+        if target == WORK_TREE {
+            return Some(format!("HEAD..{WORK_TREE}"));
         }
         (is_head(target) || self.repository.resolve(target).is_ok()).then(|| {
             let parent = Some(format!("{target}~")).filter(|it| self.repository.resolve(it).is_ok());

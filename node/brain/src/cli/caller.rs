@@ -162,7 +162,9 @@ mod tests {
     fn tells_a_commit_from_the_work_tree_and_from_a_symbol() {
         let (folder, clone) = dirty_clone();
         let folder = Folder::new(clone.repository(), folder.path());
-        for (target, says) in [("HEAD", "WORKTREE"), ("HEAD..WORKTREE", "added"), ("main", "is also a commit")] {
+        for (target, says) in
+            [("HEAD", "WORKTREE"), ("HEAD..WORKTREE", "added"), ("WORKTREE", "added"), ("main", "is also a commit")]
+        {
             let question = request(json!({"impact": {"target": target}}));
             let answer = with_revisions(&folder, question, |it| ask(&clone, None, &it)).unwrap();
             assert!(format!("{answer:?}").contains(says) && sees_caller(&answer) == (target != "HEAD"), "{answer:?}");

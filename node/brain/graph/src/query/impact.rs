@@ -133,10 +133,17 @@ impl View<'_> {
         }
         tests.sort_by_key(|it| it.kind != HitKind::Test);
         answer.hits.splice(..0, tests);
-        let hint = match rest.iter().filter(|it| is_test(it.0)).count() {
+        let mut hint = match rest.iter().filter(|it| is_test(it.0)).count() {
             0 => "raise the limit".to_owned(),
             tests => format!("raise the limit to see {}", counted(tests, "more test")),
         };
+        let is_direct = |file: FileId| {
+            self.snapshot.files()[file].role == Role::Code && related.reached.get(&file).is_some_and(|it| it.hops == 1)
+        };
+        let direct = some_of(rest.iter().filter(|it| is_direct(it.0)).map(|it| self.path(it.0)));
+        if !direct.is_empty() {
+            hint = format!("{hint}; unlisted direct users: {direct}");
+        }
         answer.limits.extend(not_listed(rest.len(), "more file", &hint));
         Ok(())
     }

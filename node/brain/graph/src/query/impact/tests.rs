@@ -142,6 +142,14 @@ fn begins_with_the_tests_and_ranks_a_companion_above_other_users() {
 }
 
 #[test]
+fn a_short_list_names_the_direct_users_that_it_leaves_out() {
+    let user = "from tax import rate\n";
+    let project = project(&[("tax.py", "def rate(): pass\n"), ("a.py", user), ("b.py", user)]);
+    let answer = project.view(&project.snapshot()).impact(&Impact { target: "tax.py".to_owned(), limit: Some(1) });
+    assert_limit(&answer.unwrap(), "unlisted direct users: b.py");
+}
+
+#[test]
 fn a_long_history_does_not_push_a_direct_user_out_of_the_list() {
     let project = project(&[("user.py", "from a0 import rate\n")]);
     let paths = Vec::from_iter((0..25).map(|it| format!("a{it}.py")));
