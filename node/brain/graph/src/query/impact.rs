@@ -205,7 +205,11 @@ impl View<'_> {
                 unconfirmed.insert(file, found);
             }
         }
-        let signals = score::gather(self.snapshot, &files, &reached)?;
+        let mut signals = score::gather(self.snapshot, &files, &reached)?;
+        if targets.iter().all(|it| !it.is_whole) {
+            let direct = reached.iter().filter(|(file, it)| it.hops == 1 && role(**file) != Role::Document);
+            direct.for_each(|(file, _)| signals[*file].uses_symbol = true);
+        }
         let others = signals.iter().enumerate().filter(|it| !files.contains(&it.0));
         let mut ranked = rank::best_first(others.map(|(file, it)| (file, it.score(role(file)))).collect());
         let is_source = |file: FileId| Language::of(self.path(file)).is_some();

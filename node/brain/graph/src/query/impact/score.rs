@@ -33,6 +33,8 @@ pub(super) struct Signals {
     heat: u64,
     /// The file is reached. Falls with each hop.
     reach: u64,
+    /// Only some symbols have changed, and the file uses one. This says more than the history of whole files.
+    pub(super) uses_symbol: bool,
     /// The file's share of all uses of the target.
     usage: u64,
     /// The file's share of all that the target uses.
@@ -73,7 +75,8 @@ impl Signals {
         let history = 20 * self.close_change + 12 * self.late_change + 24 * self.loyalty;
         let links = self.reach + 7 * self.usage + 11 * self.dependency + 11 * self.kinship + 8 * self.test_link;
         let paths = 16 * self.path + 9 * self.roles + ONE * u64::from(self.is_twin);
-        let sum = history + links + paths + 23 * self.activity + 9 * self.heat;
+        let sum =
+            history + links + paths + 23 * self.activity + 9 * self.heat + 100 * ONE * u64::from(self.uses_symbol);
         let is_source = matches!(role, Role::Code | Role::Test);
         u32::try_from(if is_source { sum } else { sum * 2 / 3 }).unwrap_or(u32::MAX)
     }

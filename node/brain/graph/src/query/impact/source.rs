@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 use redlatch_brain_model::{Extraction, Outcome, Symbol, SymbolKind};
 
-use crate::kinds::{self, Language};
+use crate::kinds::{self, Language, Role};
 use crate::snapshot::FileId;
 use crate::words::{fold, identifiers, is_compound};
 
@@ -193,7 +193,9 @@ impl Source {
                 || matches!(module, "crate" | "super")
                 || (is_local && kinds::join(kinds::folder(&self.path), module).is_some_and(is_around))
         };
-        matches!(self.language, Some(Language::Ruby | Language::C))
+        let is_test = |it: &Source| Role::of(&it.path, "") == Role::Test;
+        // These languages have one global namespace, but a program does not load its tests.
+        (matches!(self.language, Some(Language::Ruby | Language::C)) && (is_test(self) || !is_test(other)))
             || (self.has_packages() && kinds::folder(&self.path) == kinds::folder(&other.path))
             || self.extraction.imports.iter().any(|it| imports_package(&it.target))
     }

@@ -156,4 +156,13 @@ fn a_long_history_does_not_push_a_direct_user_out_of_the_list() {
     project.commit("Add", &Vec::from_iter(paths.iter().map(|it| (it.as_str(), "def rate(): pass\n"))));
     let answer = project.view(&project.snapshot()).impact(&Impact { target: "a0.py".to_owned(), limit: None });
     assert_eq!(reached(&answer.unwrap().hits), "user.py");
+    assert_eq!(impacts(&project)("a0.py:rate").hits[1].anchor.path, "user.py", "a symbol's user comes first");
+}
+
+#[test]
+fn only_tests_see_a_global_helper_of_a_test() {
+    let user = "def run\n  request(1)\nend\n";
+    let project = project(&[("test/a.rb", "def request(it)\nend\n"), ("test/b.rb", user), ("lib/c.rb", user)]);
+    project.commit("Rename", &[("test/a.rb", "def ask(it)\nend\n")]);
+    assert_eq!(reached(&impacts(&project)("HEAD~..HEAD").hits), "test/b.rb");
 }
