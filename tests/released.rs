@@ -345,9 +345,6 @@ fn continues_upgrades_and_restores_the_organism_of_the_third_release() {
     assert_history();
 }
 
-/// The gates that the manual lists apart from its run. Never add one.
-const NOT_IN_THE_RUN: [&str; 6] = ["g0-static", "g7", "g8-agents", "g8-providers", "g8-units", "g8-systemd"];
-
 #[test]
 fn the_own_release_brief_has_every_gate_and_the_manual_shows_a_run_of_it() {
     let read = |path: &str| std::fs::read_to_string(repository().join(path)).expect(path);
@@ -366,12 +363,8 @@ fn the_own_release_brief_has_every_gate_and_the_manual_shows_a_run_of_it() {
             assert!(script.contains(&format!("gate_{function}()")), "{command}");
             state = "passed";
         }
-        let row = match NOT_IN_THE_RUN.contains(&gate.name.as_str()) {
-            true => format!("| `{}` |", gate.name),
-            false => format!("{} {state}", gate.name),
-        };
+        let row = format!("{} {state}", gate.name);
         assert!(page.contains(&row), "the page lacks {row}");
     }
-    assert!(NOT_IN_THE_RUN.iter().all(|name| gates.iter().any(|it| it.name.as_str() == *name)));
-    assert!(page.contains("g10 not claimed") && page.contains("This run lacks the six gates"));
+    assert!(page.contains("g10 not claimed"));
 }
