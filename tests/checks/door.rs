@@ -314,7 +314,7 @@ fn the_brain_can_be_missing_or_slow(organism: &Organism, clone: &Checkout) {
     Answer::of(command(Path::new("chmod")).args(["+x", &slow])).assert_exit(0, &[]);
     let waiting = mcp.until("seek", &words, r#""state":"waiting""#);
     assert_eq!(waiting["next"]["arguments"], words);
-    mcp.until("north", &json!({ "task": "never starts" }), "by the id q2");
+    mcp.until("north", &json!({ "task": "never starts" }), "has the id q2");
     mcp.until("jobs", &json!({}), r#""kind":"seek","state":"running""#);
     mcp.until("jobs", &json!({ "id": "q2", "cancel": true }), r#""state":"cancelled""#);
     std::fs::remove_file(hold).expect("a file");
