@@ -13,7 +13,7 @@
 //!
 //! The coordinator proposes a command only after it has read the previous step as applied, because
 //! each step needs a journal entry of its own. It keeps nothing else, so a new leader continues from
-//! the applied state (M1-I28). Repeated commands have no effect, so an old leader can do no harm. The
+//! the applied state. Repeated commands have no effect, so an old leader can do no harm. The
 //! coordinator needs no trust, because verifiers and journal check everything that it sends. While
 //! persons decide, it also asks the verifiers for their advice. Its memory ([`Progress`]) is for
 //! people only, and is deleted when this node stops leading.

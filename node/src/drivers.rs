@@ -1,4 +1,4 @@
-//! Background tasks that move work forward (M1-I28): pending REDs, time, and transactions that can
+//! Background tasks that move work forward: pending REDs, time, and transactions that can
 //! no longer commit. A RED is a signed stop. It is pending until the journal has latched it.
 //!
 //! ```text

@@ -1,4 +1,4 @@
-//! Verifies that an intent is frozen before the verifier votes on it (M1-I24). Frozen means that the journal contains
+//! Verifies that an intent is frozen before the verifier votes on it. Frozen means that the journal contains
 //! it and it cannot change any more.
 //!
 //! A node sends the freeze receipt and the intent's bytes. The receipt must satisfy the trust policy, its leaf must be

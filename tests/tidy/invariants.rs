@@ -1,12 +1,19 @@
-//! Checks that every invariant in docs/ARCHITECTURE.md has a test, and that every id in a test's
-//! name has a row there.
+//! Checks that every invariant in docs/invariants.md has a test, and that every id in a test's
+//! name has a row there. Other pages, comments and messages must say the rule in words.
 //!
 //! The name of a test contains the id in lower case: `m1_i24` for `M1-I24`.
 
 use crate::finding::{Finding, assert_no_findings};
 use crate::source::{self, Source};
 
-const TABLE: &str = "docs/ARCHITECTURE.md";
+const TABLE: &str = "docs/invariants.md";
+
+/// Tests whose tables name their planted faults, rules or examples by id.
+const TEST_TABLES: [&str; 3] =
+    ["raft/core/tests/explore/rules.rs", "raft/core/tests/planted.rs", "tests/tidy/invariants.rs"];
+
+/// Every signed kernel contains the digest of these bytes, so they cannot change.
+const SIGNED: &str = "b\"M1-I1..36, M1-L1..16\"";
 
 /// Returns line and id of each table row below a heading with the word *invariants*.
 fn rows(document: &str) -> Vec<(usize, String)> {
@@ -120,9 +127,39 @@ fn every_invariant_has_a_test_and_every_tested_id_a_row() {
         "Name the test after the invariant it checks (M1-I24: m1_i24_…), or add the row.",
     );
     assert!(
-        document.is_empty() || !rows(&document).is_empty(),
+        !rows(&document).is_empty(),
         "{TABLE} has no table of invariants: a heading with that word, ids in the first column"
     );
+}
+
+/// Whether a word has the form of an id, such as `M1-I24` or `KSP-G1`.
+fn is_id(word: &str) -> bool {
+    family(word).split_once('-').is_some_and(|(group, kind)| {
+        let known = group == "KSP" || family(group) == "M";
+        known && family(word) != word && !kind.is_empty() && kind.chars().all(|c| c.is_ascii_uppercase())
+    })
+}
+
+fn stray_ids(path: &str, text: &str) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (index, line) in text.replace(SIGNED, "").lines().enumerate() {
+        let words = line.split(|c: char| !c.is_ascii_alphanumeric() && c != '-');
+        findings.extend(words.filter(|word| is_id(word)).map(|id| Finding::new(path, index + 1, id)));
+    }
+    findings
+}
+
+#[test]
+fn ids_appear_only_on_their_page_and_in_test_names() {
+    let root = redlatch_tests::repository();
+    let mut findings = Vec::new();
+    for path in source::files() {
+        let written = [".rs", ".md", ".proto", ".toml", ".sh", ".yml"].iter().any(|end| path.ends_with(end));
+        if written && path != TABLE && !TEST_TABLES.contains(&path.as_str()) {
+            findings.extend(stray_ids(&path, &source::read(&root, &path)));
+        }
+    }
+    assert_no_findings(findings, "Say the rule in words: the reader does not know the id.");
 }
 
 mod bad_examples {
@@ -130,6 +167,12 @@ mod bad_examples {
     use crate::finding::places;
 
     const DOCUMENT: &str = "# A\n\n| M1-I1 | not here |\n\n## Invariants\n\n| ID | statement |\n|---|---|\n| M1-I24 | a |\n| `M1-I2` freeze | b |\n\n## Next\n\n| M1-I9 | c |\n";
+
+    #[test]
+    fn an_id_in_a_comment_or_a_message_is_found() {
+        let text = "// Once (M1-I13).\nfn m1_i13_once() {}\n// SHA-256, M1-2, M1-MAX\nfail(\"KSP-G1\");\n";
+        assert_eq!(places(&stray_ids("a.rs", text)), [("a.rs", 1), ("a.rs", 4)]);
+    }
 
     #[test]
     fn rows_are_read_below_their_heading_only() {

@@ -64,7 +64,7 @@ fn a_test_that_the_list_lacks_runs_only_in_the_long_tier() {
 #[test]
 fn the_first_tier_has_a_test_for_each_promise() {
     let root = redlatch_tests::repository();
-    let (page, list) = (source::read(&root, "docs/ARCHITECTURE.md"), source::read(&root, "tests/first-tier.txt"));
+    let (page, list) = (source::read(&root, "docs/invariants.md"), source::read(&root, "tests/first-tier.txt"));
     let section = page.split("\n## ").find(|it| it.starts_with("Promises")).unwrap();
     let promises: Vec<&str> = section.lines().filter_map(|it| Some(it.split_once(". ")?.1)).collect();
     assert!(!promises.is_empty());

@@ -29,7 +29,7 @@ pub fn is_json(bytes: &[u8]) -> bool {
     bytes.trim_ascii_start().starts_with(b"{")
 }
 
-/// The statement inside an envelope. Unknown members are ignored, as the specification requires.
+/// The statement inside an envelope. Unknown members are ignored, as in-toto requires.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Statement {

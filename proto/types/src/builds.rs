@@ -86,7 +86,7 @@ impl BootPolicy {
         }
     }
 
-    /// Whether it refuses a build. A missing list allows nothing (M1-I8), so only the root can end the policy.
+    /// Whether it refuses a build. A missing list allows nothing, so only the root can end the policy.
     pub fn refuses(self, listing: Listing) -> bool {
         self == BootPolicy::Refuse && listing != Listing::Listed
     }

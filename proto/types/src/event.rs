@@ -137,8 +137,7 @@ pub enum Event {
     /// The quorum has a new key.
     #[n(3)]
     QuorumKeyActivated(#[n(0)] KeyEpoch, #[n(1)] PublicKey, #[n(2)] Digest, #[n(3)] Vec<Envelope>),
-    /// The intent is frozen. From now on verifiers and sentinel may sign statements about it
-    /// (M1-I24).
+    /// The intent is frozen. From now on verifiers and sentinel may sign statements about it.
     #[n(4)]
     Frozen(#[n(0)] IntentDigest, #[n(1)] u64, #[n(2)] Box<SovereignActionIntentV1>, #[n(3)] Box<Origination>),
     /// An authority has decided, and the capability is issued.
@@ -165,7 +164,7 @@ pub enum Event {
     /// A latch came before the claim. The effect was not made, so there is nothing to undo.
     #[n(12)]
     EffectWithheld(#[n(0)] TransactionId, #[n(1)] MarkerNumber),
-    /// A RED is latched. From now on nothing positive happens in its scope (M1-L4).
+    /// A RED is latched. From now on nothing positive happens in its scope.
     #[n(13)]
     RedLatched(#[n(0)] Box<RedLatchReceiptV1>, #[n(1)] ChainPlace, #[n(2)] Ground, #[n(3)] Envelope),
     /// The missing predecessors of an early RED have arrived, so the watermark moves to it.
@@ -184,7 +183,7 @@ pub enum Event {
     /// A safety transaction is prepared. No effect is visible yet.
     #[n(17)]
     SafetyPrepared(#[n(0)] TransactionId, #[n(1)] Box<SafetyCapabilityV1>, #[n(2)] Envelope),
-    /// This transaction, and no other, has claimed the latch (M1-L10).
+    /// This transaction, and no other, has claimed the latch.
     #[n(18)]
     LatchCommitting(#[n(0)] LatchNumber, #[n(1)] TransactionId),
     /// The commit marker of a stop. It is in the same Raft entry as the claim of the latch.
@@ -327,7 +326,7 @@ pub struct Authorized {
     pub confirmations: Vec<Envelope>,
 }
 
-/// The evidence for a decision. Exactly one variant applies (M1-I25).
+/// The evidence for a decision. Exactly one variant applies.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum Basis {
     /// Votes.

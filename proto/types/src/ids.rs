@@ -68,7 +68,7 @@ macro_rules! number_id {
 digest_id! {
     /// An organism: SHA-256 of its genesis record's canonical bytes.
     OrganismId;
-    /// An intent: SHA-256 of the canonical intent bytes (M1-I23, M1-I24).
+    /// An intent: SHA-256 of the canonical intent bytes.
     IntentDigest;
     /// A capability: the one-shot permission that follows from a decision.
     CapabilityId;

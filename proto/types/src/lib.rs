@@ -9,8 +9,6 @@
 //! verifiers, sentinel, actuator, gate and the offline verifier all use these definitions. They
 //! therefore agree on what was signed.
 //!
-//! Ids in brackets, such as M1-I23, name invariants. docs/ARCHITECTURE.md lists them with their tests.
-//!
 //! This crate does not decide anything about state (`redlatch-journal` does), does not use the
 //! network (`redlatch-link` does) and knows no protobuf (`redlatch-proto` does).
 

@@ -6,10 +6,10 @@
 //!   intent that it is about, if any ┴─▶ mandate() ─▶ scopes to freeze · verbs · rollback plan of the intent
 //! ```
 //!
-//! The journal and the actuator call the same function and require equal results (M1-I31). If
+//! The journal and the actuator call the same function and require equal results. If
 //! something in the RED is unknown, unreadable or not bound in the intent, the mandate freezes
 //! everything. A reader that does not understand a RED must never stop less than the sentinel asked
-//! for. The verbs are a closed set of negative ones, so a mandate cannot permit anything (M1-I30).
+//! for. The verbs are a closed set of negative ones, so a mandate cannot permit anything.
 
 use std::fmt;
 
@@ -21,7 +21,7 @@ use crate::limits::ADMISSION_LEVEL;
 use crate::reach::Reach;
 use crate::records::{RedScope, RedVerdictV1, SovereignActionIntentV1};
 
-/// A verb that a safety transaction may carry out. There are no others (M1-I30).
+/// A verb that a safety transaction may carry out. There are no others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(index_only)]
 pub enum NegativeVerb {

@@ -33,7 +33,7 @@ pub struct BallotIntent<'a> {
 #[error("there is no valid GREEN of the sentinel about this intent")]
 pub struct NoGreen;
 
-/// M1-I22: checks that `green` is a GREEN of the sentinel in the roster, about exactly this intent,
+/// Checks that `green` is a GREEN of the sentinel in the roster, about exactly this intent,
 /// and not expired at `now` (state time in milliseconds).
 ///
 /// A verifier's state time may lag behind the journal's. So this check accepts a GREEN that was

@@ -1,4 +1,4 @@
-//! What approvals lack for a decision, and which verifiers may be down (M1-L1).
+//! What approvals lack for a decision, and which verifiers may be down.
 //!
 //! A decision needs a number of approvals, from a number of failure domains. A failure domain is a
 //! name for what can fail together, for example a data centre.

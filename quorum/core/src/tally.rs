@@ -1,5 +1,4 @@
-//! Counts votes: which ones count, how many approve, and from how many failure domains (M1-I12,
-//! M1-L1).
+//! Counts votes: which ones count, how many approve, and from how many failure domains.
 //!
 //! A seal is the digest of a signed vote. The seal sheet lists the seals that count, and a vote is
 //! opened when its verifier has revealed it. Votes are counted by vote key, so none counts twice.
@@ -100,7 +99,7 @@ pub enum TallyFault {
     InsufficientIndependence,
 }
 
-/// Whether this verifier may not vote, because it has a role in the intent (M1-I12).
+/// Whether this verifier may not vote, because it has a role in the intent.
 pub fn is_excluded(intent: &SovereignActionIntentV1, verifier: &VerifierId) -> bool {
     intent.involves(&SubjectId(verifier.0.clone()))
 }

@@ -205,7 +205,7 @@ impl OwnSeat {
     }
 }
 
-/// The content of a verified freeze receipt (M1-I24): the intent's bytes are durable since this
+/// The content of a verified freeze receipt: the intent's bytes are durable since this
 /// state time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FreezeProof {

@@ -93,7 +93,7 @@ fn check_envelope_fields(
     agree.then_some(()).ok_or(Refusal::CandidateMismatch)
 }
 
-/// Checks that the caller may send commands, and that this command is current (M1-I2). Recognises
+/// Checks that the caller may send commands, and that this command is current. Recognises
 /// repeats.
 pub(crate) fn check_client<'a, T: EnvelopeFields>(
     state: &'a Authority,
@@ -103,7 +103,7 @@ pub(crate) fn check_client<'a, T: EnvelopeFields>(
     let envelope = command.envelope.record();
     check_scope(governance, command.envelope.scope())?;
     let subject = governance.subject_by_key(command.envelope.key()).ok_or(Refusal::Unauthorized)?;
-    // M1-I26: the signing key says who the caller is. A name in the body must agree with it.
+    // The signing key says who the caller is. A name in the body must agree with it.
     let names_itself = envelope.actor_id == subject.subject_id
         && envelope.issuer == subject.subject_id
         && envelope.actor_kind == subject.actor_kind;

@@ -4,7 +4,7 @@
 //! and why. It stays until persons reset it.
 //!
 //! The fence judges a command at its position in the journal, and not at the time when it was
-//! proposed (M1-L4, M1-I14, M1-I34). [`crate::scope`] says what a stop covers.
+//! proposed. [`crate::scope`] says what a stop covers.
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;

@@ -99,6 +99,7 @@ fn kernel(terms: &Terms) -> SafetyKernelV1 {
         canonicalization_version: CANONICALIZATION_VERSION,
         pinned_external_root_key: terms.root,
         verified_boot_policy_digest: BootPolicy::Alarm.digest(),
+        // These bytes are part of every signed kernel, so they never change. See docs/invariants.md.
         immutable_invariants_digest: Digest::of(b"M1-I1..36, M1-L1..16"),
         minimum_verifier_seats: 4,
         minimum_quorum_threshold: 3,

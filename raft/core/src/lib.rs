@@ -31,8 +31,7 @@
 //!                 webauthn, planted
 //! ```
 //!
-//! Ids such as M1-I14 and M1-L4 name invariants in docs/ARCHITECTURE.md. Ids such as KSP-G1 name
-//! the rules in docs/internals/journal.md#rules-of-missions.
+//! docs/invariants.md lists what these rules guarantee, and the tests that check it.
 //!
 //! This crate does no I/O, has no clock and no randomness, and knows neither Raft nor gRPC. The
 //! archive of finished records is outside, and `decide` never reads it.

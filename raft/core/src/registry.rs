@@ -1,5 +1,4 @@
-//! The registry of actions: who decides an action, at which tier and risk, and which effects it has
-//! (M1-I3).
+//! The registry of actions: who decides an action, at which tier and risk, and which effects it has.
 //!
 //! ```text
 //!   (ingress, action, mode) ─▶ row ─▶ default variant, tier, risk, union of effects

@@ -1,5 +1,5 @@
 //! Records repeat fields of other records. Wherever the journal uses a record, it compares these
-//! fields with the originals (M1-L8, M1-I27).
+//! fields with the originals.
 //!
 //! A test is `pub(super)` if `planted.rs` runs it again with a planted bug, to prove that it fails
 //! then.

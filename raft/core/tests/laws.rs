@@ -1,6 +1,5 @@
 //! Invariants about the journal's records: which record decides what, and which record stays valid.
-//! The test names begin with the ids of the invariants (M1-I1 to M1-I36) and laws (M1-L1 to
-//! M1-L16).
+//! The test names begin with the ids in docs/invariants.md.
 //!
 //! A test is `pub(super)` if `planted.rs` runs it again with a planted bug, to prove that it fails
 //! then.

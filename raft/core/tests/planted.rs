@@ -479,9 +479,9 @@ const NO_BUG: &[(&str, &str)] = &[
     ("M1-I30", "the type of a verb has only the six values"),
 ];
 
-/// The ids in the table of docs/ARCHITECTURE.md.
+/// The ids in the tables of docs/invariants.md.
 fn rows() -> Vec<String> {
-    let document = include_str!("../../../docs/ARCHITECTURE.md");
+    let document = std::fs::read_to_string("../../docs/invariants.md").expect("tests run in the crate's folder");
     let cells = document.lines().filter_map(|line| {
         let cell = line.strip_prefix("| ")?.split(" |").next()?;
         (cell.starts_with("M1-I") || cell.starts_with("M1-L")).then(|| cell.to_owned())
@@ -500,16 +500,16 @@ fn every_invariant_has_a_row_and_a_planted_bug_or_a_reason() {
     let mut found = rows.clone();
     expected.sort();
     found.sort();
-    assert_eq!(found, expected, "each invariant must have one row in docs/ARCHITECTURE.md");
+    assert_eq!(found, expected, "each invariant must have one row in docs/invariants.md");
     for row in &rows {
         let planted = Bug::ALL.iter().any(|bug| breaks(*bug).contains(&&**row));
-        let exempt = NO_BUG.iter().any(|(name, _)| name == row) || LATER.contains(&&**row);
+        let exempt = NO_BUG.iter().any(|(name, _)| name == row) || OF_THE_BRAIN.contains(&&**row);
         assert!(planted != exempt, "{row}: needs a planted bug or a reason in NO_BUG, and not both");
     }
 }
 
-/// Invariants that later releases will implement.
-const LATER: [&str; 3] = ["M1-I4", "M1-I5", "M1-I9"];
+/// Invariants of the brain, which no bug in the journal can break.
+const OF_THE_BRAIN: [&str; 3] = ["M1-I4", "M1-I5", "M1-I9"];
 
 #[test]
 fn every_planted_bug_is_noticed_by_its_test() {

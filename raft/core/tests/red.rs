@@ -18,7 +18,7 @@ fn mandate_of(world: &World, latch: LatchNumber) -> Mandate {
     world.state.authority.latches[&latch].receipt.mandate.clone()
 }
 
-/// M1-I34: a RED and a step may arrive together. The one that is first in the journal wins, at
+/// A RED and a step may arrive together. The one that is first in the journal wins, at
 /// every step.
 #[test]
 pub(super) fn a_latch_stops_every_positive_step_that_comes_after_it() {

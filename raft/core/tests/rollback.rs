@@ -1,5 +1,5 @@
 //! Rollbacks: a stop orders them, and the executor answers. Until then the resource accepts no new
-//! effect (M1-I34).
+//! effect.
 //!
 //! A test is `pub(super)` if `planted.rs` runs it again with a planted bug, to prove that it fails
 //! then.

@@ -38,7 +38,7 @@ fn a_root_act_replaces_the_sentinel_and_freezes_everything() {
     assert_eq!(world.refused(command), Refusal::WrongOrganism);
 }
 
-/// M1-I32: a latch normally ends when the sentinel acknowledges it. An act that replaces the
+/// A latch normally ends when the sentinel acknowledges it. An act that replaces the
 /// sentinel also closes its outbox, so no party can acknowledge the old latches.
 #[test]
 fn a_replaced_sentinels_latch_ends_without_its_acknowledgement() {

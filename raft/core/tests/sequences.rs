@@ -194,9 +194,9 @@ fn check_history(world: &World) {
             Event::Committed(marker) => assert!(markers.insert(marker.marker)),
             Event::SafetyCommitted(marker) => assert!(markers.insert(marker.marker)),
             Event::Authorized(body) => {
-                assert!(decided.insert(body.decision.binding.intent_digest), "M1-I33");
+                assert!(decided.insert(body.decision.binding.intent_digest), "an intent is decided twice");
             }
-            Event::LatchCommitting(latch, _) => assert!(claimed.insert(*latch), "M1-I36"),
+            Event::LatchCommitting(latch, _) => assert!(claimed.insert(*latch), "a latch is claimed twice"),
             Event::EpochPublished(next) => {
                 assert!(next.autonomy_epoch > epoch);
                 epoch = next.autonomy_epoch;

@@ -1,4 +1,4 @@
-//! Attempts: carries out the stop of a proven latch (M1-I31, M1-I35, M1-I36).
+//! Attempts: carries out the stop of a proven latch.
 //!
 //! A *latch* is the journal's record of a RED, and its *mandate* is what the RED stops. The stop is
 //! a transaction of the journal in four commands. It ends with a *terminal* event. An *attempt* is
@@ -47,8 +47,7 @@ pub const RETRY_FIRST_MS: u64 = 100;
 /// Longest pause.
 pub const RETRY_MAX_MS: u64 = 5_000;
 
-/// A command that the actuator may send to the journal. The type allows only negative ones
-/// (M1-I30).
+/// A command that the actuator may send to the journal. The type allows only negative ones.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SafetyCommand {
     /// Store the attempt's bytes before the actuator signs them.
@@ -352,7 +351,7 @@ impl Attempts {
         out: &mut Vec<Effect>,
     ) {
         match refusal {
-            // The attempt has ended, but the latch has not (M1-I35).
+            // The attempt has ended, but the latch has not.
             Refusal::Expired | Refusal::EpochFenced => {
                 out.push(Effect::Ask(latch));
                 self.rebase(latch, draw, out);
@@ -493,7 +492,7 @@ impl Attempts {
         }
     }
 
-    /// Derives a new attempt for the same latch. Only the four fresh fields differ (M1-I31).
+    /// Derives a new attempt for the same latch. Only the four fresh fields differ.
     fn rebase(&mut self, latch: LatchNumber, draw: &mut dyn FnMut() -> Digest, out: &mut Vec<Effect>) {
         let Some(stop) = self.active_stops.get(&latch) else {
             return;

@@ -13,7 +13,7 @@
 //! transaction of the stop needs only the latch. The two can arrive in any order.
 //!
 //! The actuator can only send negative commands: [`attempts::SafetyCommand`] has four variants, and
-//! each carries out the mandate of a latch (M1-I30, M1-I31). The actuator obeys no node. It acts
+//! each carries out the mandate of a latch. The actuator obeys no node. It acts
 //! only on proven events and on the sentinel's signature, and in doubt it holds.
 //!
 //! [`attempts`], [`hold`] and [`verify_red`] are pure: no clock, no randomness, no I/O. They do not

@@ -82,7 +82,7 @@ fn the_stop_takes_four_commands_and_ends_with_the_proof() {
     assert!(actuator.submitted.is_empty());
 }
 
-/// The actuator signs nothing before the storage of its bytes is proven (M1-I24).
+/// The actuator signs nothing before the storage of its bytes is proven.
 #[test]
 fn signs_no_attempt_before_its_storage_is_proven() {
     let (mut world, _, latch, mut actuator) = setup_with_latch();
@@ -128,7 +128,7 @@ fn m1_i31_a_rebase_changes_only_the_fields_that_it_may() {
     assert_eq!(held.attempt.as_ref().unwrap().intent, first);
 }
 
-/// The actuator signs only attempts that follow from the latch (M1-I31).
+/// The actuator signs only attempts that follow from the latch.
 #[test]
 fn m1_i31_a_stored_attempt_that_does_not_follow_is_not_signed() {
     let (world, _, latch, mut actuator) = setup_with_latch();
@@ -159,7 +159,7 @@ fn m1_i31_a_stored_attempt_that_does_not_follow_is_not_signed() {
     assert_eq!(active_stop(&actuator).stage, Stage::Derived);
 }
 
-/// Expiry, a new epoch or another party's attempt end an attempt, and never the latch (M1-I35). No
+/// Expiry, a new epoch or another party's attempt end an attempt, and never the latch. No
 /// positive command passes meanwhile.
 #[test]
 fn m1_i35_no_expiry_spent_nonce_or_stale_epoch_ends_a_latch() {
@@ -341,8 +341,8 @@ fn starts_a_stop_only_if_the_latch_matches_its_red() {
     assert!(matches!(start_stop(&receipt, place, &forged, true), Err(LatchRefused::NotAuthentic(_))));
 }
 
-/// The root replaces sentinel and actuator during a stop. The new actuator completes the stop
-/// (M1-I35). It does so although another sentinel signed the RED, and another actuator's pin is in
+/// The root replaces sentinel and actuator during a stop. The new actuator completes the stop.
+/// It does so although another sentinel signed the RED, and another actuator's pin is in
 /// the attempt.
 #[test]
 fn a_new_actuator_completes_the_running_stop() {

@@ -266,7 +266,7 @@ fn run_step(net: &mut Net, step: Step, serial: u64) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 20, ..ProptestConfig::default() })]
 
-    /// Every RED is latched once (M1-I32). Exactly one marker ends each latch (M1-I35, M1-I36). The
+    /// Every RED is latched once. Exactly one marker ends each latch. The
     /// outbox closes, and HOLD covers every raised scope.
     #[test]
     fn m1_i32_every_red_comes_to_its_terminal_end(

@@ -10,7 +10,7 @@
 //!                              └── proven events of the journal, and time for retries
 //! ```
 //!
-//! This crate keeps two promises. A signed RED is never lost (M1-I32): it is stored before it is
+//! This crate keeps two promises. A signed RED is never lost: it is stored before it is
 //! sent, and sent until the journal has recorded it and the end of its stop. No GREEN is stated
 //! while another party remembers a longer or different outbox ([`outbox::Health`]).
 //!

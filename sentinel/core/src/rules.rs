@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A [`Limit`] can only withhold an intent, and a [`Tripwire`] can only call RED. So missing
-//! evidence stops nobody, and harm is never merely withheld. Empty lists allow nothing (M1-I8), and
+//! evidence stops nobody, and harm is never merely withheld. Empty lists allow nothing, and
 //! a tripwire without conditions never trips.
 //!
 //! Rules read no clock. Every time is *state time*, the journal's clock, and comes from a proof.
@@ -511,8 +511,7 @@ impl TripScope {
     }
 }
 
-/// Whether the intent's resource, or that of a part, is in `scope`. An empty prefix matches nothing
-/// (M1-I8).
+/// Whether the intent's resource, or that of a part, is in `scope`. An empty prefix matches nothing.
 fn is_in(scope: &ResourceScope, intent: &SovereignActionIntentV1) -> bool {
     resources(intent).any(|it| it.covered_by(scope))
 }

@@ -9,7 +9,7 @@ use crate::history::{BrainEvent, History};
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "brains_lose_nothing",
     statement: "a brain loads every acknowledged write and none of another brain, and after an eviction the generation that it last answered from; only its caller cancels a job",
-    reason: "M1-I5",
+    reason: "agents rely on a write that the brain has acknowledged",
     check,
 };
 

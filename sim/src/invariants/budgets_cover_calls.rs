@@ -11,7 +11,7 @@ use crate::history::History;
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "budgets_cover_calls",
     statement: "no reservation of a program takes its mission above the budget",
-    reason: "KSP-G13",
+    reason: "only a person may allow spending above the budget",
     check,
 };
 

@@ -11,7 +11,7 @@ use crate::journal::KeyRole;
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "callers_have_signed",
     statement: "the caller of a frozen intent has signed the request, which comes from neither recovery nor migration",
-    reason: "M1-I3, M1-I26",
+    reason: "otherwise a client acts with the authority of another",
     check,
 };
 

@@ -19,7 +19,7 @@ const APPROVALS_MIN: usize = 3;
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "decisions_rest_on_votes",
     statement: "three verifiers in three domains approve on one seal sheet, the leaf shows every vote, and the right party decides",
-    reason: "M1-L1, M1-L8, M1-L11, M1-L16, M1-I25",
+    reason: "no single verifier or node may decide, or hide a dissent",
     check,
 };
 

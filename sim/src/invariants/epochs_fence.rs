@@ -8,7 +8,7 @@ use crate::journal::Stop;
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "epochs_fence",
     statement: "no intent from an epoch that a stop has ended takes a positive step",
-    reason: "M1-I14",
+    reason: "a permission from before a stop must not outlive it",
     check,
 };
 

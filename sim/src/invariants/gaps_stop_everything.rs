@@ -10,7 +10,7 @@ use crate::journal::Stop;
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "gaps_stop_everything",
     statement: "a RED that does not follow its predecessor stops everything",
-    reason: "M1-I32",
+    reason: "the scope of a missing RED is unknown",
     check,
 };
 

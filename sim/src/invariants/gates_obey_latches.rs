@@ -13,7 +13,7 @@ const ANSWER_AGE_US_MAX: u64 = 4_000_000;
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "gates_obey_latches",
     statement: "the gate allows no push in a scope that was latched before the gate asked the nodes",
-    reason: "M1-I34",
+    reason: "a stop must reach the ref, and not only the journal",
     check,
 };
 

@@ -8,7 +8,7 @@ use crate::journal::{DecisionSeen, Journal, KeyRole};
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "green_before_decisions",
     statement: "every decision has the sentinel's GREEN for that intent, stated after its freeze",
-    reason: "M1-I22, M1-I24",
+    reason: "the sentinel must have judged exactly the bytes that are decided",
     check,
 };
 

@@ -18,7 +18,7 @@ use crate::history::History;
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "missions_need_proof",
     statement: "without proof a mission neither opens nor leaves a step or a blocking branch, and it succeeds only if no branch is open",
-    reason: "KSP-G2, KSP-G6, KSP-G7",
+    reason: "an agent's claim alone proves nothing",
     check,
 };
 

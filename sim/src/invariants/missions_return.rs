@@ -16,7 +16,7 @@ use crate::history::History;
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "missions_return",
     statement: "after a branch the work goes on exactly where it stopped, or starts again there if a ref has moved",
-    reason: "KSP-G5",
+    reason: "a detour must not skip or repeat planned work",
     check,
 };
 

@@ -70,8 +70,7 @@ pub struct Invariant {
     pub id: &'static str,
     /// What must hold.
     pub statement: &'static str,
-    /// Why it must hold: an id that `docs/ARCHITECTURE.md#invariants` explains, a section of the Raft paper, or
-    /// the reason in words.
+    /// Why it must hold: the reason in words, or a section of the Raft paper.
     pub reason: &'static str,
     /// Returns what contradicts the statement, if anything does.
     pub check: fn(&History) -> Result<(), String>,

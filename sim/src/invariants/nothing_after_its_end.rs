@@ -13,7 +13,7 @@ use crate::history::History;
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "nothing_after_its_end",
     statement: "no step uses a decision, capability, transaction or marker after its deadline",
-    reason: "M1-I14, M1-I28",
+    reason: "an old permission may rest on facts that have changed",
     check,
 };
 

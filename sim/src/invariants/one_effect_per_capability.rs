@@ -9,7 +9,7 @@ use crate::history::History;
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "one_effect_per_capability",
     statement: "an intent has one decision, a capability one transaction, and a marker one claim",
-    reason: "M1-I13, M1-I33",
+    reason: "one decision permits one action",
     check,
 };
 

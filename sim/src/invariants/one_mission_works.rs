@@ -11,7 +11,7 @@ use crate::history::History;
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "one_mission_works",
     statement: "one mission at most has the slot, and no other mission works",
-    reason: "KSP-G1",
+    reason: "two working missions could undo each other's work",
     check,
 };
 

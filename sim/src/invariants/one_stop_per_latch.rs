@@ -13,7 +13,7 @@ use crate::journal::{KeyRole, Stop};
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "one_stop_per_latch",
     statement: "a latch has one stop, which the actuator signs, which raises the epoch and which ends before its acknowledgement",
-    reason: "M1-I29, M1-I36, M1-L2, M1-L3, M1-L10",
+    reason: "a stop must neither wait for a decision nor take effect twice",
     check,
 };
 

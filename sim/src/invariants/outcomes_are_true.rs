@@ -15,7 +15,7 @@ use crate::journal::ReportedOutcome;
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "outcomes_are_true",
     statement: "what a gate reports about an effect is what happened to its ref, and no intent moves a ref twice",
-    reason: "M1-I34",
+    reason: "a stop can undo only the landings that the journal knows",
     check,
 };
 

@@ -13,7 +13,7 @@ use crate::journal::Journal;
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "promotions_are_measured",
     statement: "a grant rises only after two runners have measured enough different commits that persons decided, since the last error or demotion",
-    reason: "M1-I11",
+    reason: "an agent must earn its autonomy with its own record",
     check: |history| history.journal.check_steps_under_rule(check),
 };
 

@@ -14,7 +14,7 @@ use crate::history::{Fact, History};
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "red_never_lost",
     statement: "every signed RED is latched exactly once when the run has settled",
-    reason: "M1-I32",
+    reason: "the sender of a confirmed RED relies on the stop",
     check,
 };
 

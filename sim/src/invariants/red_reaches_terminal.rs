@@ -17,7 +17,7 @@ const COMPLETION_TIME_US_MAX: u64 = 30_000_000;
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "red_reaches_terminal",
     statement: "the stop of every accepted RED completes once, within 30 s after the faults have ended",
-    reason: "M1-I32, M1-I35",
+    reason: "a failed attempt must not leave a stop unfinished",
     check,
 };
 

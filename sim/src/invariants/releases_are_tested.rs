@@ -10,7 +10,7 @@ use crate::journal::Journal;
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "releases_are_tested",
     statement: "a promotion names a manifest whose files have passed every gate and that a reviewer has approved, and stable follows canary",
-    reason: "M1-I10",
+    reason: "users must get the bytes that were tested",
     check: |history| history.journal.check_steps_under_rule(check),
 };
 

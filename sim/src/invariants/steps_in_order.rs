@@ -8,7 +8,7 @@ use crate::history::History;
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "steps_in_order",
     statement: "every step of an intent follows the previous step, and an effect follows its own marker",
-    reason: "M1-I1, M1-I2, M1-I13",
+    reason: "each step checks conditions that the next one relies on",
     check,
 };
 

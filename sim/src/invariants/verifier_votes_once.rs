@@ -14,7 +14,7 @@ use crate::history::History;
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "verifier_votes_once",
     statement: "a verifier has one vote on an intent, across restarts",
-    reason: "M1-L1",
+    reason: "otherwise a coordinator asks again until the vote suits it",
     check,
 };
 

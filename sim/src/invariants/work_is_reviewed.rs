@@ -12,7 +12,7 @@ use crate::journal::Journal;
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "work_is_reviewed",
     statement: "a worker's commit lands once, and only after a confirmed reviewer has approved it in a run that is still open",
-    reason: "KSP-G2",
+    reason: "a worker must not judge its own work",
     check,
 };
 

@@ -1,4 +1,4 @@
-//! Answers every request. Only [`is_write`] requests change the store or the repository (M1-I9).
+//! Answers every request. Only [`is_write`] requests change the store or the repository.
 
 mod advice;
 mod apply;

@@ -1,4 +1,4 @@
-//! Keeps proof marks, and says why one is void (M1-I4).
+//! Keeps proof marks, and says why one is void.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};

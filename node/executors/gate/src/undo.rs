@@ -1,4 +1,4 @@
-//! Carries out rollback orders: moves refs back whose landing a stop (a RED) revokes (M1-I34).
+//! Carries out rollback orders: moves refs back whose landing a stop (a RED) revokes.
 //!
 //! ```text
 //!   ask every voter ─▶ orders that a majority reports ─▶ check the receipt of each order

@@ -1,6 +1,6 @@
 //! Serves the diagnostics endpoint: HTTP/1 for people and scrapers, gRPC health and reflection for tools.
 //!
-//! The endpoint has its own thread and its own runtime. So it answers even if all working threads are stuck (M1-I6).
+//! The endpoint has its own thread and its own runtime. So it answers even if all working threads are stuck.
 
 use std::net::SocketAddr;
 use std::pin::Pin;

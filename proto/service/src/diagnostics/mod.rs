@@ -6,7 +6,7 @@
 //!                  nothing ──────────────────▶ /livez, /healthz
 //! ```
 //!
-//! Liveness depends on nothing that a working thread could block (M1-I6): the endpoint has its own thread and answers
+//! Liveness depends on nothing that a working thread could block: the endpoint has its own thread and answers
 //! with a constant. Readiness is a set of named conditions, read without a lock. Diagnostics never change what the
 //! process does, and other machines cannot reach them.
 

@@ -123,7 +123,7 @@ pub struct SwapPayload {
     #[n(1)]
     pub old: Bytes,
     /// The resource's head after the effect. For a release, it is the digest of exactly the tested
-    /// artifact (M1-I10).
+    /// artifact.
     #[n(2)]
     pub new: Bytes,
 }
@@ -158,7 +158,7 @@ pub struct ModePayload {
 /// Payload of `grant_change`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum GrantPayload {
-    /// Give a grant, or raise one by one tier. Requires a dataset and a rollback (M1-I11).
+    /// Give a grant, or raise one by one tier. Requires a dataset and a rollback.
     #[n(1)]
     Promote(#[n(0)] PromotionPayload),
     /// Lower a grant to this tier.
@@ -176,7 +176,7 @@ pub enum GrantPayload {
 }
 
 /// A promotion. It is for one subject, action, risk, resource and budget, and never applies in
-/// general (M1-I17).
+/// general.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct PromotionPayload {
@@ -188,7 +188,7 @@ pub struct PromotionPayload {
     #[n(1)]
     pub replaces_optional: Option<GrantId>,
     /// Digest of the data on which the promotion gate passed. The data must be for the same action,
-    /// risk and resource (M1-L7).
+    /// risk and resource.
     #[n(2)]
     pub dataset_digest: Digest,
     /// Digest of the plan for withdrawing the promotion.
@@ -365,7 +365,7 @@ impl ResourceRef {
         }
     }
 
-    /// Whether `scope` covers the resource. An empty prefix covers nothing (M1-I8).
+    /// Whether `scope` covers the resource. An empty prefix covers nothing.
     pub fn covered_by(&self, scope: &ResourceScope) -> bool {
         let prefix = scope.ref_prefix.as_str();
         !prefix.is_empty() && scope.repository.as_str() == self.realm() && self.path().starts_with(prefix)

@@ -88,7 +88,7 @@ words! {
 }
 
 words! {
-    /// The one authority that decides (M1-I25).
+    /// The one authority that decides.
     AuthorityVariant {
         /// One human.
         1 Human "HUMAN",
@@ -100,7 +100,7 @@ words! {
 }
 
 words! {
-    /// How much a grant permits. A tier belongs to one grant and is never global (M1-I17).
+    /// How much a grant permits. A tier belongs to one grant and is never global.
     Tier {
         /// Observe.
         1 A0 "A0",
@@ -208,7 +208,7 @@ words! {
 }
 
 words! {
-    /// The label of a ratification: who accepted it (M1-L16).
+    /// The label of a ratification: who accepted it.
     RatificationLabel {
         /// A human accepted it.
         1 HumanRatified "HUMAN_RATIFIED",

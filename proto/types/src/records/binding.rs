@@ -1,5 +1,5 @@
 //! The common binding set: fields of an intent that every decision, capability and transaction
-//! repeats (M1-L8). An intent is a frozen request for one action.
+//! repeats. An intent is a frozen request for one action.
 
 use minicbor::{Decode, Encode};
 
@@ -9,7 +9,7 @@ use crate::bytes::Digest;
 use crate::ids::{AutonomyEpoch, ConstitutionEpoch, IntentDigest, SubjectId};
 
 /// Binds a record to its intent. Only [`CommonBindingSet::of`] creates the set, from the frozen
-/// intent. Checks compare the whole set, so no later record can replace a field (M1-I27).
+/// intent. Checks compare the whole set, so no later record can replace a field.
 /// [`SovereignActionIntentV1`] explains the fields.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]

@@ -162,7 +162,7 @@ impl ActionPayload {
     }
 
     /// The subjects that get a grant or a voice by one of these payloads. They neither propose
-    /// nor approve it (M1-L7).
+    /// nor approve it.
     pub fn beneficiaries(&self) -> Vec<&SubjectId> {
         if let Some(admit) = self.admit() {
             let has_grant = admit.grant_optional.is_some();

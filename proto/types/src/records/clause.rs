@@ -13,7 +13,7 @@ use crate::bytes::{Digest, PublicKey};
 use crate::codec::Canonical;
 use crate::ids::Name;
 
-/// One clause. An empty list allows nothing (M1-I8).
+/// One clause. An empty list allows nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct PolicyClauseV1 {

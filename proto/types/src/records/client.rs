@@ -113,7 +113,7 @@ impl CausalEnvelopeV1 {
 }
 
 /// A request for one action. The journal adds caller, authority, tier, epochs and digests itself,
-/// so that the client cannot lie about them (M1-I26), and freezes the result as an intent.
+/// so that the client cannot lie about them, and freezes the result as an intent.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct ProposalV1 {

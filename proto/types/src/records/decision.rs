@@ -74,7 +74,7 @@ pub struct AgentQuorumDecisionV1 {
     pub unopened_seals: Vec<SealLine>,
 }
 
-/// The final decision. Exactly one authority made it: the one that the intent required (M1-I25).
+/// The final decision. Exactly one authority made it: the one that the intent required.
 /// Built by the journal.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
@@ -103,7 +103,7 @@ pub struct AuthorityDecisionV1 {
     /// Digest of metrics, evidence, rollout and rollback.
     #[n(7)]
     pub metric_evidence_rollout_rollback_digest: Digest,
-    /// The label for what the decision ratifies (M1-L16).
+    /// The label for what the decision ratifies.
     #[n(8)]
     pub label: RatificationLabel,
     /// When the decision expires.

@@ -61,7 +61,7 @@ pub struct GateReceiptV1 {
     /// Name of the gate.
     #[n(0)]
     pub gate_id: Name,
-    /// Version of the gate's specification.
+    /// Version of the gate's definition.
     #[n(1)]
     pub spec_version: Text,
     /// Digest of harness and fixtures. Here it is the runner's own build.

@@ -31,8 +31,7 @@ words! {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct ClientIdentityV1 {
-    /// Name of the subject. The journal finds the caller by its key; a client never states it
-    /// (M1-I26).
+    /// Name of the subject. The journal finds the caller by its key; a client never states it.
     #[n(0)]
     pub subject_id: SubjectId,
     /// What kind of actor it is.
@@ -47,7 +46,7 @@ pub struct ClientIdentityV1 {
     /// Digest of the evidence from enrolment.
     #[n(4)]
     pub enrollment_evidence: Digest,
-    /// Repositories and other realms that it may act on. Empty means none (M1-I8).
+    /// Repositories and other realms that it may act on. Empty means none.
     #[n(5)]
     pub scopes: Vec<Name>,
     /// The subject that enrolled it.

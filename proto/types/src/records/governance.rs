@@ -46,13 +46,13 @@ pub struct SafetyKernelV1 {
     /// Digest of the text of the invariants that no version may break.
     #[n(5)]
     pub immutable_invariants_digest: Digest,
-    /// Minimum number of verifier seats: four (M1-L1).
+    /// Minimum number of verifier seats: four.
     #[n(6)]
     pub minimum_verifier_seats: u64,
-    /// Minimum number of approvals: three (M1-L1).
+    /// Minimum number of approvals: three.
     #[n(7)]
     pub minimum_quorum_threshold: u64,
-    /// Minimum number of failure domains: three (M1-L1).
+    /// Minimum number of failure domains: three.
     #[n(8)]
     pub minimum_failure_domains: u64,
     /// Always true: proposer and executor never vote.
@@ -76,8 +76,7 @@ pub struct SafetyKernelV1 {
     /// Always true: without the sentinel nothing positive happens.
     #[n(15)]
     pub required_sentinel_unavailable_fail_closed: bool,
-    /// How a person's key must be stored to decide anything. Empty means that no key is accepted
-    /// (M1-I8).
+    /// How a person's key must be stored to decide anything. Empty means that no key is accepted.
     #[n(16)]
     pub human_attestation_classes: Vec<AttestationClass>,
     /// Whether the constitution must have an evidence rule. FULL_AUTONOMY then also needs a tested release and a drill.
@@ -111,10 +110,10 @@ pub struct ConstitutionV1 {
     /// State time from which it is in force.
     #[n(2)]
     pub effective_at: u64,
-    /// State time at which it ends. Afterwards nothing autonomous happens (M1-L13).
+    /// State time at which it ends. Afterwards nothing autonomous happens.
     #[n(3)]
     pub expires_at_optional: Option<u64>,
-    /// Modes that may be activated. Empty means none (M1-I8).
+    /// Modes that may be activated. Empty means none.
     #[n(4)]
     pub allowed_autonomy_modes: Vec<Mode>,
     /// Objectives and non-goals, for people.
@@ -130,7 +129,7 @@ pub struct ConstitutionV1 {
     #[n(8)]
     pub amendment_rules: Vec<Text>,
     /// Digest of the decision that approved it under the previous constitution. [`Digest::ZERO`]
-    /// for the first one (M1-L12).
+    /// for the first one.
     #[n(9)]
     pub old_runtime_approval_digest: Digest,
     /// Digest of the kernel that it was written for.
@@ -139,7 +138,7 @@ pub struct ConstitutionV1 {
     /// Whether a quorum decision needs the group's signature in addition to the votes. This build always requires it.
     #[n(11)]
     pub quorum_signature_required: bool,
-    /// What a policy may decide alone, and which evidence it needs. Empty means nothing (M1-I8).
+    /// What a policy may decide alone, and which evidence it needs. Empty means nothing.
     #[n(12)]
     pub policy_clauses: Vec<PolicyClauseV1>,
     /// How many persons must approve a human decision. At least one.
@@ -149,7 +148,7 @@ pub struct ConstitutionV1 {
     #[n(14)]
     pub webauthn_rp_id: Text,
     /// Web origins in which a person may be asked with a key of the first relying party. Empty
-    /// means none (M1-I8).
+    /// means none.
     #[n(15)]
     pub webauthn_origins: Vec<Text>,
     /// More relying parties, each with a name of its own. Not encoded if empty, so that the bytes
@@ -182,7 +181,7 @@ pub struct ConstitutionV1 {
     /// The evidence rule. Only [`ActionPayload::EvidenceChange`] changes it.
     #[n(22)]
     pub evidence_optional: Option<Box<EvidenceRuleV1>>,
-    /// What the brain may serve, ascending by repository. Empty means nothing (M1-I8), and is not encoded.
+    /// What the brain may serve, ascending by repository. Empty means nothing, and is not encoded.
     #[n(23)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub served_paths: Vec<ServedPathsV1>,
@@ -322,7 +321,7 @@ pub struct VerifierSeat {
     pub failure_domain: FailureDomain,
 }
 
-/// The autonomy epoch: the one record that sets which mode and grants are in force (M1-I20).
+/// The autonomy epoch: the one record that sets which mode and grants are in force.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct AutonomyEpochV1 {
@@ -332,7 +331,7 @@ pub struct AutonomyEpochV1 {
     /// The mode in force.
     #[n(1)]
     pub active_mode: Mode,
-    /// The receipt that activated it (M1-I18).
+    /// The receipt that activated it.
     #[n(2)]
     pub activation_receipt_id: Digest,
     /// Digest of the grants in force.
@@ -368,7 +367,7 @@ words! {
     }
 }
 
-/// A grant: a limited permission for one subject (M1-I17).
+/// A grant: a limited permission for one subject.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct AutonomyGrantV1 {
@@ -384,7 +383,7 @@ pub struct AutonomyGrantV1 {
     /// Highest tier that the grant allows.
     #[n(3)]
     pub max_tier: Tier,
-    /// Action classes covered. Empty means none (M1-I8).
+    /// Action classes covered. Empty means none.
     #[n(4)]
     pub action_classes: Vec<ActionClass>,
     /// Risk classes covered. Empty means none.
@@ -411,7 +410,7 @@ pub struct AutonomyGrantV1 {
     /// Autonomy epoch in which the grant came into force.
     #[n(12)]
     pub autonomy_epoch: AutonomyEpoch,
-    /// Other subjects that may use the grant. Empty means none (M1-I8).
+    /// Other subjects that may use the grant. Empty means none.
     #[n(13)]
     pub delegate_subject_ids: Vec<SubjectId>,
     /// How many actions the grant may commit on one day (UTC). `None` means as many as `budget`.
@@ -457,13 +456,12 @@ pub struct ResourceScope {
     /// The exact realm: a repository, an environment, or `organism`.
     #[n(0)]
     pub repository: Name,
-    /// The beginning of the path. For a ref this is its full name. An empty prefix matches nothing
-    /// (M1-I8).
+    /// The beginning of the path. For a ref this is its full name. An empty prefix matches nothing.
     #[n(1)]
     pub ref_prefix: Text,
 }
 
-/// The receipt that activates a mode. Nothing else can activate one (M1-I18).
+/// The receipt that activates a mode. Nothing else can activate one.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct AutonomyActivationReceiptV1 {

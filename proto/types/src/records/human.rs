@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Approvals are counted by person. Two credentials of one person count once. A person cannot
-//! approve what one of their own subjects proposed (M1-I12, M1-I26).
+//! approve what one of their own subjects proposed.
 
 use std::fmt;
 
@@ -70,7 +70,7 @@ pub struct HumanKeyV1 {
     /// Digest of the evidence from enrolment.
     #[n(6)]
     pub enrollment_evidence: Digest,
-    /// Action classes that the key may decide. Empty means none (M1-I8).
+    /// Action classes that the key may decide. Empty means none.
     #[n(7)]
     pub scopes: Vec<super::base::ActionClass>,
     /// When it was enrolled.

@@ -1,4 +1,4 @@
-//! The intent: a request for one action, frozen before anyone decides on it (M1-I23).
+//! The intent: a request for one action, frozen before anyone decides on it.
 
 use minicbor::{Decode, Encode};
 
@@ -16,24 +16,23 @@ use crate::codec::Canonical;
 use crate::ids::{AutonomyEpoch, ConstitutionEpoch, EventId, GrantId, IntentDigest, MissionId, Name, SubjectId};
 
 /// An action with its proposer, the authority that must decide, and the state that it expects. If
-/// that state has changed, the journal refuses the action. A changed request needs a new intent
-/// (M1-I27, M1-L6).
+/// that state has changed, the journal refuses the action. A changed request needs a new intent.
 ///
 /// An intent does not contain its own digest, or any verdict, vote, decision, capability or
-/// transaction. So no digest depends on itself (M1-I23).
+/// transaction. So no digest depends on itself.
 ///
 /// A *block* is a part of a system's architecture. Its *boundary* is its extent, and its *contract*
 /// is what it promises. This release has no blocks of its own yet, so both versions must be 1.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct SovereignActionIntentV1 {
-    /// Version of the rule for canonical bytes (M1-I24).
+    /// Version of the rule for canonical bytes.
     #[n(0)]
     pub intent_canonicalization_version: u64,
     /// Always the journal, which builds the intent from a client's proposal.
     #[n(1)]
     pub issuer_subject_id: SubjectId,
-    /// The subject whose authority is used: the one that has the grant (M1-I26).
+    /// The subject whose authority is used: the one that has the grant.
     #[n(2)]
     pub decision_subject_id: SubjectId,
     /// The subject that signed the proposal or the landing request. The journal finds it by the signing key.
@@ -227,7 +226,7 @@ impl SovereignActionIntentV1 {
         }
     }
 
-    /// Whether `subject` has a role in this intent that excludes voting on it (M1-I12).
+    /// Whether `subject` has a role in this intent that excludes voting on it.
     pub fn involves(&self, subject: &SubjectId) -> bool {
         self.roles().any(|it| it == subject)
     }

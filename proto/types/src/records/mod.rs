@@ -1,13 +1,12 @@
 //! The records of redlatch, one file for each noun.
 //!
-//! Ids in brackets, such as M1-I23, name invariants in docs/ARCHITECTURE.md. These rules hold for all
-//! records:
+//! These rules hold for all records:
 //!
 //! - A record is a CBOR map with integer keys. A key never gets another meaning.
 //! - A record has no signature field. The signature is in the [`crate::Envelope`] around the
 //!   record. A record that the journal itself builds has no signature either: the receipt of its
 //!   leaf proves it.
-//! - A record never contains its own digest (M1-I23). [`crate::Digest::of`] computes it from the
+//! - A record never contains its own digest. [`crate::Digest::of`] computes it from the
 //!   canonical bytes.
 //! - Zero means *unspecified* and is refused. Enum numbers therefore start at 1.
 //! - Times are milliseconds of state time since the Unix epoch. If a field's name contains `clock`,

@@ -231,7 +231,7 @@ pub struct OutboxAckV1 {
 }
 
 /// A person's order to the sentinel to raise RED. Signed by an enrolled operator or person. The
-/// sentinel obeys every authentic order without further approval (M1-L4).
+/// sentinel obeys every authentic order without further approval.
 ///
 /// Unlike a RED, an order must be fully understood. If this build does not understand it, the
 /// sentinel refuses it at once, and the person can order a wider stop.

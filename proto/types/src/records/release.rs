@@ -1,4 +1,4 @@
-//! Releases. A manifest names every file of a candidate, and everything else names the manifest's digest (M1-I10).
+//! Releases. A manifest names every file of a candidate, and everything else names the manifest's digest.
 //!
 //! ```text
 //!   manifest ─▶ mission ─▶ gates and rehearsal ─▶ review ─▶ canary ─▶ stable

@@ -1,5 +1,5 @@
 //! Rollback orders: a stop can demand that committed effects be undone. The journal then issues one
-//! order for each effect (M1-I34).
+//! order for each effect.
 
 use std::cmp::Reverse;
 

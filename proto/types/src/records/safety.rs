@@ -118,7 +118,7 @@ pub struct SafetyActionIntentV1 {
     pub valid_while_latch_pending: bool,
 }
 
-/// The only values in which a repeated attempt may differ from the previous one (M1-I31).
+/// The only values in which a repeated attempt may differ from the previous one.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Rebase {
     /// Number of the attempt.
@@ -135,7 +135,7 @@ pub struct Rebase {
 
 impl SafetyActionIntentV1 {
     /// Derives the attempt from the latch and `rebase`. The journal and the actuator both call this
-    /// function and require exactly equal attempts (M1-I31).
+    /// function and require exactly equal attempts.
     pub fn derive(latch: &RedLatchReceiptV1, actuator_pin: Digest, rebase: Rebase) -> Self {
         SafetyActionIntentV1 {
             safety_intent_canonicalization_version: super::base::CANONICALIZATION_VERSION,
@@ -254,7 +254,7 @@ impl SafetyCapabilityV1 {
     }
 }
 
-/// The commit marker of a stop's safety transaction. Each latch has only one (M1-L10).
+/// The commit marker of a stop's safety transaction. Each latch has only one.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct SafetyMarkerV1 {
@@ -285,10 +285,10 @@ pub struct SafetyMarkerV1 {
     /// Committed transactions in scope whose effects must be rolled back, ascending.
     #[n(8)]
     pub compensates: Vec<TransactionId>,
-    /// Always SAFETY_KERNEL (M1-I29).
+    /// Always SAFETY_KERNEL.
     #[n(9)]
     pub transaction_variant: TransactionVariant,
-    /// Always true: a stop never needs a positive decision (M1-I2, M1-I29).
+    /// Always true: a stop never needs a positive decision.
     #[n(10)]
     pub positive_authority_decision_forbidden: bool,
     /// The actuator's capability. The transaction's id is derived from it.

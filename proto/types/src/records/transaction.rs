@@ -16,7 +16,7 @@ use crate::ids::{
 };
 
 words! {
-    /// The kind of a transaction. Each has exactly one (M1-I29).
+    /// The kind of a transaction. Each has exactly one.
     TransactionVariant {
         /// Needs a positive decision and a capability that can be used once.
         1 PositiveAuthority "POSITIVE_AUTHORITY",

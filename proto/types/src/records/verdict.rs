@@ -18,7 +18,7 @@ words! {
     }
 }
 
-/// The sentinel's signed verdict on a frozen intent. It never judges a decision (M1-L2).
+/// The sentinel's signed verdict on a frozen intent. It never judges a decision.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct SentinelVerdictV1 {

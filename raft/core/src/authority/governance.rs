@@ -39,7 +39,7 @@ pub struct Governance {
     /// The roster in force: nodes, verifiers, sentinel and actuator with their keys.
     #[n(6)]
     pub roster: RosterV1,
-    /// The protected epoch record. It alone says which mode is active (M1-I20).
+    /// The protected epoch record. It alone says which mode is active.
     #[n(7)]
     pub epoch: AutonomyEpochV1,
     /// Grants and how often each was used.

@@ -26,10 +26,10 @@ pub struct Missions {
     /// Confirmed missions that wait for the slot, the oldest first.
     #[n(2)]
     pub queue: Vec<MissionNumber>,
-    /// The one mission that works (KSP-G1).
+    /// The one mission that works.
     #[n(3)]
     pub slot: Option<MissionNumber>,
-    /// Of how many ended missions people can read the record (KSP-G11). Missions count in the order
+    /// Of how many ended missions people can read the record. Missions count in the order
     /// of their ends.
     #[n(4)]
     pub recorded: u64,
@@ -126,7 +126,7 @@ pub struct Mission {
     pub asked_at: Option<u64>,
 }
 
-/// An end without success that waits for the cleanup (KSP-G7).
+/// An end without success that waits for the cleanup.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct Closing {

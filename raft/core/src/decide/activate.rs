@@ -7,7 +7,7 @@
 //!
 //! Nothing becomes active merely because time passes. A latch or freeze that comes first stops the
 //! activation. The stop then publishes a new epoch, and the activation is void for good. Every
-//! activation raises the autonomy epoch, so everything issued earlier is void (M1-I14, M1-L12).
+//! activation raises the autonomy epoch, so everything issued earlier is void.
 
 use redlatch_types::event::{Accepted, Event, Ground};
 use redlatch_types::limits::{ADMISSION_LEVEL, KEY_ROTATION_WAIT_MS};
@@ -196,7 +196,7 @@ fn changes(
     marker: &CommitMarkerV1,
 ) -> Result<Vec<Event>, Refusal> {
     let now = state.clock.state_time;
-    // M1-L12: the constitution in force approved the next one, and the new record names that decision.
+    // The constitution in force approved the next one, and the new record names that decision.
     let amended = |next| {
         Event::ConstitutionAmended(Box::new(ConstitutionV1 {
             old_runtime_approval_digest: transaction.transaction.authority_decision_digest,

@@ -136,7 +136,7 @@ pub(super) fn scope_events(governance: &Governance, added: &RepositoryPayload, n
     subjects.map(widened).collect()
 }
 
-/// Checks a renewal. Like a promotion it needs data and a way back (M1-I11).
+/// Checks a renewal. Like a promotion it needs data and a way back.
 pub(super) fn check_renewal(
     state: &Authority,
     governance: &Governance,
@@ -170,7 +170,7 @@ pub(super) fn check_restoration(
     is_valid.then_some(()).ok_or(Refusal::KernelFloor)
 }
 
-/// The grant, if it belongs to the named subject, and that is not the proposer's person (M1-L7).
+/// The grant, if it belongs to the named subject, and that is not the proposer's person.
 fn grant_of_another<'a>(
     governance: &'a Governance,
     proposer: &ClientIdentityV1,

@@ -1,4 +1,4 @@
-//! Checks whether persons could still govern the organism after a change (M1-L13). If no person
+//! Checks whether persons could still govern the organism after a change. If no person
 //! could propose and approve an amendment or a reset, a mistake could never be corrected.
 //!
 //! The check runs for the genesis and for every change that could exclude the last persons: an
@@ -52,7 +52,7 @@ impl<'a> OrganismAfter<'a> {
     }
 
     /// Whether some subject could still propose these actions, and enough other persons could
-    /// approve them. The proposer does not approve, with any of their clients (M1-I12).
+    /// approve them. The proposer does not approve, with any of their clients.
     pub(super) fn can_be_governed(&self) -> bool {
         let governance = self.governance;
         let keys = governance.human_keys.values().map(|enrolled| &enrolled.key);

@@ -14,7 +14,7 @@ pub(super) fn check(
     governance: &Governance,
     intent: &SovereignActionIntentV1,
 ) -> Result<(), Refusal> {
-    // An action without effects is incomplete and refused (M1-I3).
+    // An action without effects is incomplete and refused.
     if intent.effects.is_empty() {
         return Err(Refusal::UnknownAction);
     }
@@ -44,7 +44,7 @@ fn check_one(
     }
 }
 
-/// Checks that the caller is enrolled for the resource's realm. An empty list allows none (M1-I8).
+/// Checks that the caller is enrolled for the resource's realm. An empty list allows none.
 fn check_caller_realm(governance: &Governance, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
     let caller = governance.enrolled(&intent.caller_subject_id).ok_or(Refusal::Unauthorized)?;
     let resource = intent.payload.resource();
@@ -52,7 +52,7 @@ fn check_caller_realm(governance: &Governance, intent: &SovereignActionIntentV1)
     require(has_realm, Refusal::Unauthorized, Bug::RealmUnchecked)
 }
 
-/// Checks that the resource still has the version and the head that the intent expects (M1-I27).
+/// Checks that the resource still has the version and the head that the intent expects.
 fn check_version_and_head(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
     ensure(governance(state)?.has_versions_of(intent), Refusal::StaleScope)?;
     let resource = state.resources.get(&intent.payload.resource().id());

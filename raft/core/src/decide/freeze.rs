@@ -171,7 +171,7 @@ fn applicable_grant<'a>(
         return human.then_some(None).ok_or(Refusal::Unauthorized);
     };
     let grant = &governance.grants.get(id).ok_or(Refusal::Unauthorized)?.grant;
-    // M1-I26: a subject that uses another subject's grant must be named in the grant, and the
+    // A subject that uses another subject's grant must be named in the grant, and the
     // proposal must name the grant.
     let may_use_grant = match &proposal.delegation_grant_digest_optional {
         None => grant.subject_id == caller.subject_id,
@@ -183,8 +183,7 @@ fn applicable_grant<'a>(
 }
 
 /// Checks the roles. The executor of an external effect is an enrolled gate of the realm, and not
-/// the proposer. A change inside the journal has no executor. A promotion names its target (M1-I12,
-/// M1-L7).
+/// the proposer. A change inside the journal has no executor. A promotion names its target.
 fn check_roles(governance: &Governance, caller: &ClientIdentityV1, proposal: &ProposalV1) -> Result<(), Refusal> {
     let target = proposal.promotion_target_subject_id_optional.as_ref();
     // `check_payload` also refuses a promotion that the promoted person proposes with another

@@ -131,7 +131,7 @@ fn check_swap(swap: &SwapPayload) -> Result<(), Refusal> {
     is_well_formed.then_some(()).ok_or(Refusal::UnlandableCandidate)
 }
 
-/// M1-I18: a mode needs an activation of its own and gate receipts, and the constitution must allow
+/// A mode needs an activation of its own and gate receipts, and the constitution must allow
 /// it.
 fn check_mode_change(governance: &Governance, mode: &ModePayload) -> Result<(), Refusal> {
     let allowed = governance.constitution.allowed_autonomy_modes.contains(&mode.mode)
@@ -166,7 +166,7 @@ fn check_grant_change(
 
 /// Checks a promotion. It raises a grant by one tier, for exactly the subject, actions and
 /// resources that the evidence covers. The promoted person does not propose it. It needs data and a
-/// way back (M1-I11, M1-I17, M1-L7).
+/// way back.
 fn check_promotion(
     state: &Authority,
     governance: &Governance,
@@ -208,7 +208,7 @@ fn check_promotion(
 }
 
 /// Whether both grants are for the same subject, mode, actions, risks, resources and delegates.
-/// Evidence for one combination proves nothing about another (M1-L7). A promotion may lower the
+/// Evidence for one combination proves nothing about another. A promotion may lower the
 /// budget, but never raise it.
 fn has_same_terms(old: &AutonomyGrantV1, new: &AutonomyGrantV1) -> bool {
     old.subject_id == new.subject_id
@@ -312,7 +312,7 @@ fn key_is_new(governance: &Governance, key: &PublicKey) -> bool {
 fn check_key_change(governance: &Governance, proposer: &ClientIdentityV1, change: &KeyPayload) -> Result<(), Refusal> {
     match change {
         KeyPayload::Enrol(key) => {
-            // No person enrols an approval key for themselves (M1-I12).
+            // No person enrols an approval key for themselves.
             if key.subject_id == *proposer.person() {
                 return Err(Refusal::SelfAuthorization);
             }

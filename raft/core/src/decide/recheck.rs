@@ -12,7 +12,7 @@ use crate::rules_digests::RulesDigests;
 use crate::{declined, evidence_rules};
 
 /// Refuses an intent if the governance has changed since the freeze, a party is no longer enrolled,
-/// or its grant has ended (M1-I27, M1-L13). Also refuses every intent while the stop path is not
+/// or its grant has ended. Also refuses every intent while the stop path is not
 /// proven.
 pub(super) fn check_still_authorised(state: &Authority, intent: &Intent) -> Result<(), Refusal> {
     let governance = governance(state)?;

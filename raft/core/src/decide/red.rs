@@ -122,7 +122,7 @@ fn latches_of_current_sentinel(state: &Authority) -> impl Iterator<Item = &Latch
     latches.filter(move |l| l.receipt.latch_epoch > before)
 }
 
-/// Compares an entry with the last one that was latched in order (M1-I32).
+/// Compares an entry with the last one that was latched in order.
 fn chain_position(state: &Authority, entry: &SentinelRedOutboxV1) -> ChainPosition {
     let outbox = &state.outbox;
     let number = entry.outbox_epoch;

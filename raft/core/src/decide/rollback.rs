@@ -1,5 +1,5 @@
 //! Rollbacks: a stop orders them in the entry of its marker, and the executor of each effect
-//! reports how its rollback ended (M1-I34).
+//! reports how its rollback ended.
 //!
 //! ```text
 //!   SafetyClaim ─▶ marker · RollbackOrdered for each effect ─▶ the resource is closed

@@ -1,10 +1,9 @@
 //! The transaction of a stop. A RED's latch holds the mandate: what to stop, and how. The
-//! transaction carries the mandate out. It is the only transaction without a positive decision
-//! (M1-I2).
+//! transaction carries the mandate out. It is the only transaction without a positive decision.
 //!
 //! The journal builds every attempt from the latch and compares it with the submitted one. So the
-//! actuator cannot widen or redirect the mandate (M1-I31). One attempt gets the marker, in the
-//! entry in which it claims the latch (M1-L10, M1-I36).
+//! actuator cannot widen or redirect the mandate. One attempt gets the marker, in the
+//! entry in which it claims the latch.
 
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::SAFETY_ATTEMPT_TTL_MS;
@@ -22,7 +21,7 @@ use crate::guard::{Decision, governance, require};
 use crate::planted::Bug;
 use crate::scope::Act;
 
-/// Stores the attempt's bytes before the actuator signs them (M1-I24).
+/// Stores the attempt's bytes before the actuator signs them.
 pub(super) fn store_intent(state: &Authority, attempt: &SafetyActionIntentV1) -> Decision {
     let governance = governance(state)?;
     let latch = pending_latch(state, attempt.latch_epoch)?;
@@ -62,7 +61,7 @@ fn pending_latch(state: &Authority, number: LatchNumber) -> Result<&Latch, Refus
 }
 
 /// Whether the attempt is still valid. It ends with its time or when the epoch changes. The latch
-/// stays (M1-I35).
+/// stays.
 fn is_attempt_valid(state: &Authority, attempt: &Attempt) -> bool {
     if Bug::AttemptNeverDies.planted() {
         return true;
@@ -97,8 +96,7 @@ pub(super) fn prepare(state: &Authority, capability: &Signed<SafetyCapabilityV1>
     ))
 }
 
-/// Claims the latch. The claim, the marker and the published epoch are in one entry, in this order
-/// (M1-L10).
+/// Claims the latch. The claim, the marker and the published epoch are in one entry, in this order.
 pub(super) fn claim(state: &Authority, id: &TransactionId) -> Decision {
     let governance = governance(state)?;
     // A claimed latch keeps the attempt that claimed it. Other attempts are refused when they are

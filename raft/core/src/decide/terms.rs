@@ -1,5 +1,5 @@
 //! The terms that every constitution must keep: the floors of the kernel. They hold for every
-//! proposer (M1-L1, M1-I21).
+//! proposer.
 
 use std::collections::BTreeSet;
 
@@ -107,7 +107,7 @@ fn protections_hold(protections: &[ProtectionV1]) -> bool {
 }
 
 /// Whether `next` may follow the constitution in force. It names that constitution, is the next
-/// epoch and keeps every floor. It still allows HUMAN_GATED and the active mode (M1-I16, M1-L12).
+/// epoch and keeps every floor. It still allows HUMAN_GATED and the active mode.
 pub(super) fn amendment_holds(governance: &Governance, next: &ConstitutionV1) -> bool {
     let current = &governance.constitution;
     next.constitution_epoch == current.constitution_epoch.next()

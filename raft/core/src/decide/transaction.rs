@@ -59,8 +59,7 @@ fn repeated_prepare(id: TransactionId, capability: &CapabilityId) -> Decision {
     }
 }
 
-/// Checks field by field that the capability belongs to this intent, decision and grant (M1-L8,
-/// M1-I13).
+/// Checks field by field that the capability belongs to this intent, decision and grant.
 fn check_permit(governance: &Governance, live: &Intent, digest: &IntentDigest, permit: &Permit) -> Result<(), Refusal> {
     let (capability, intent) = (&permit.capability, &live.intent);
     let grant = match &intent.applicable_grant_id {
@@ -82,7 +81,7 @@ fn check_permit(governance: &Governance, live: &Intent, digest: &IntentDigest, p
 }
 
 /// Checks what may have changed since the freeze: the resource and parties behind each effect, and
-/// whether the action is still lawful (M1-I27).
+/// whether the action is still lawful.
 fn check_expected(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
     let governance = governance(state)?;
     effects::check(state, governance, intent)?;
@@ -180,7 +179,7 @@ fn compose(
     }
 }
 
-/// Checks all conditions again at this position and writes the marker (M1-I34).
+/// Checks all conditions again at this position and writes the marker.
 pub(super) fn commit(state: &Authority, id: &TransactionId) -> Decision {
     let governance = governance(state)?;
     let transaction = state.transactions.get(id).ok_or(Refusal::UnknownTransaction)?;
@@ -201,7 +200,7 @@ pub(super) fn commit(state: &Authority, id: &TransactionId) -> Decision {
     Ok((vec![Event::Committed(Box::new(marker))], Accepted::Committed(number)))
 }
 
-/// Checks that everything that PREPARE stored is still true (M1-I14, M1-I27).
+/// Checks that everything that PREPARE stored is still true.
 fn revalidate(
     state: &Authority,
     governance: &Governance,

@@ -40,7 +40,7 @@ impl GateState {
 }
 
 impl Candidate {
-    /// Checks that an act is a first result for exactly this candidate, by a listed party (M1-I10).
+    /// Checks that an act is a first result for exactly this candidate, by a listed party.
     pub fn check(&self, signer: &SubjectId, act: &EvidenceActV1) -> Result<(), Refusal> {
         let (terms, digest) = (&self.manifest.terms, self.manifest.digest());
         let check_target =
@@ -120,7 +120,7 @@ impl Candidate {
     }
 
     /// Whether the final gate may be claimed: every gate has passed, including those that are not required, and the mode's
-    /// authority has ratified both promotions (M1-I19).
+    /// authority has ratified both promotions.
     pub fn claims_final_gate(&self) -> bool {
         let is_complete =
             self.manifest.terms.gates.iter().all(|it| self.gate(&it.name) == GateState::Passed) && self.is_released();

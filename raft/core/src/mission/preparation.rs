@@ -1,4 +1,4 @@
-//! Required workers prove that they are ready before their mission opens (KSP-PB4).
+//! Required workers prove that they are ready before their mission opens.
 //!
 //! The duty begins once the mission is confirmed and next for the free slot. So no setup runs unconfirmed, and the proof
 //! is fresh. The mission keeps its turn meanwhile, because later missions may build on it.

@@ -33,8 +33,8 @@ pub(crate) fn may_approve(governance: &Governance, intent: &SovereignActionInten
     intent.classes().all(|it| key.scopes.contains(&it)) && is_usable_key(governance, key)
 }
 
-/// Refuses an approver who proposed the action, called for it, or is its subject (M1-I12, M1-I26,
-/// M1-L7). All clients of a person count as that person.
+/// Refuses an approver who proposed the action, called for it, or is its subject.
+/// All clients of a person count as that person.
 pub(crate) fn check_approver(
     governance: &Governance,
     intent: &SovereignActionIntentV1,
@@ -62,7 +62,7 @@ pub(crate) fn able_persons<'a>(
 }
 
 /// The number of approvals that the constitution in force requires. An amendment has no say in its
-/// own decision (M1-I16).
+/// own decision.
 pub(crate) fn approvals_required(governance: &Governance, intent: &SovereignActionIntentV1) -> u64 {
     let mut required = governance.constitution.human_approvals_required;
     if let ActionPayload::ConstitutionAmend(amend) = &intent.payload

@@ -608,7 +608,7 @@ pub(super) fn term(name: &'static str, value: impl Display) -> Term {
     (name, value.to_string())
 }
 
-/// The items, or `nothing` for an empty list. An empty list allows nothing (M1-I8), so a person
+/// The items, or `nothing` for an empty list. An empty list allows nothing, so a person
 /// must read it that way.
 pub(super) fn list<T: Display>(items: &[T]) -> String {
     joined(items.iter().map(ToString::to_string))

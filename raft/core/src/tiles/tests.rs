@@ -22,7 +22,7 @@ fn paths_are_those_of_the_specification() {
     assert_eq!(path(Content::LongLeaves, 0, 1), "tile/large/000.p/1");
 }
 
-/// The example of the specification: a tree of 70,000 leaves.
+/// The example of C2SP tlog-tiles: a tree of 70,000 leaves.
 #[test]
 fn a_tree_has_the_tiles_of_the_specification() {
     let tiles: Vec<Tile> = hash_tiles(0, 70_000).collect();

@@ -1,5 +1,5 @@
 //! The outbox: the sentinel's signed REDs, in a hash chain without gaps. It never loses a RED, and
-//! sends each one until its stop is complete (M1-I32).
+//! sends each one until its stop is complete.
 //!
 //! The journal *latches* a RED: it records the RED, and freezes its scope. Later a *terminal* event
 //! records that the actuator has completed the stop.

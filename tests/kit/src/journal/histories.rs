@@ -199,7 +199,7 @@ pub fn assert_replays(world: &World) {
     assert_eq!(again.head(), world.state.head());
 }
 
-/// Checks M1-I34: no event permits a step of an intent whose scope was already frozen.
+/// Checks that no event permits a step of an intent whose scope was already frozen.
 pub fn assert_nothing_positive_in_a_stopped_scope(before: &redlatch_journal::authority::Authority, events: &[Event]) {
     for event in events {
         let intent = match event {

@@ -102,7 +102,7 @@ impl Artifacts {
         })
     }
 
-    /// Copies a file into a program's folder. Returns whether that copy is what the manifest names (M1-I10).
+    /// Copies a file into a program's folder. Returns whether that copy is what the manifest names.
     pub(crate) fn copy(&self, listed: &CallInputV1, folder: &Path) -> Result<bool, FileError> {
         let Some(source) = self.find(listed.digest) else {
             return Ok(false);

@@ -1,6 +1,6 @@
 //! Decides the next step of a rollback. A stop (a RED) can demand that a landing be undone. The
 //! journal then orders the gate to move the ref back. The gate reports the landing as undone only
-//! if the ref has its old commit again (M1-I34).
+//! if the ref has its old commit again.
 
 use redlatch_types::records::{OutcomeKind, RollbackOrderV1, RollbackPlan};
 

@@ -99,7 +99,7 @@ fn first_outcome(live: &Intent, is_same_decision: impl Fn(Digest) -> bool) -> Op
         IntentStage::Authorized(permit) if is_same_decision(permit.decision.decision_digest) => {
             Some(Ok((Vec::new(), Accepted::Authorized(permit.capability.id()))))
         }
-        // M1-I33: one intent has at most one positive decision.
+        // One intent has at most one positive decision.
         IntentStage::Authorized(_) if Bug::DecidedTwice.planted() => None,
         IntentStage::Authorized(_) | IntentStage::InTransaction(_) => Some(Err(Refusal::AlreadySpent)),
     }
@@ -125,7 +125,7 @@ fn check_common(
     fence(state, Act::Intent(live))?;
     one_step_per_entry(state, &digest)?;
     check_still_authorised(state, live)?;
-    // M1-I25: the intent froze this variant, and the mode in force allows it.
+    // The intent froze this variant, and the mode in force allows it.
     let frozen = live.intent.required_authority_variant == variant;
     let allowed = (frozen || Bug::VariantUnchecked.planted())
         && mode_allows(governance.epoch.active_mode, live.intent.action, variant);
@@ -138,7 +138,7 @@ fn check_common(
     check_green(state, governance, live, digest, green)
 }
 
-/// M1-I22: checks that the GREEN is valid, current, signed by the pinned sentinel, and about
+/// Checks that the GREEN is valid, current, signed by the pinned sentinel, and about
 /// exactly this intent.
 fn check_green(
     state: &Authority,
@@ -212,7 +212,7 @@ fn issue_capability(
     (vec![event], Accepted::Authorized(capability_id))
 }
 
-/// The capability of a final decision. It can be spent once (M1-I13).
+/// The capability of a final decision. It can be spent once.
 fn capability_of(
     decision: &AuthorityDecisionV1,
     intent: &SovereignActionIntentV1,

@@ -87,7 +87,7 @@ fn evidence_digest(receipt: &Signed<GateReceiptV1>) -> Digest {
 
 /// Checks that each gate that the clause requires has passed, on one of the clause's runners.
 fn check_clause(clause: &PolicyClauseV1, receipts: &[Signed<GateReceiptV1>]) -> Result<(), Refusal> {
-    // An empty list allows nothing (M1-I8).
+    // An empty list allows nothing.
     if clause.required_gates.is_empty() || clause.runners.is_empty() {
         return Err(Refusal::InsufficientQuorum);
     }

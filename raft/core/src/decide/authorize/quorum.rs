@@ -44,7 +44,7 @@ pub(super) fn decide(
     })
 }
 
-/// All votes, dissents included, so that no dissent is missing from the record (M1-L11).
+/// All votes, dissents included, so that no dissent is missing from the record.
 fn recorded_votes(votes: &[Signed<VoteV1>]) -> Vec<Envelope> {
     let is_recorded = |v: &&Signed<VoteV1>| v.record().verdict == VoteVerdict::Approve || !Bug::DissentHidden.planted();
     let votes = votes.iter().filter(is_recorded);
@@ -90,7 +90,7 @@ fn count_votes(
         // can vote after seeing another vote.
         let sealed = sheet.seal_of(&record.verifier_id) == Some(&vote.digest());
         require(sealed, Refusal::InsufficientQuorum, Bug::VotesOutsideTheSheet)?;
-        // M1-I12: proposer, executor and promotion target do not vote.
+        // Proposer, executor and promotion target do not vote.
         let voter: SubjectId = SubjectId(record.verifier_id.0.clone());
         if intent.involves(&voter) {
             return Err(Refusal::SelfAuthorization);
@@ -121,8 +121,7 @@ fn count_vote(governance: &Governance, vote: &Signed<VoteV1>) -> Result<CountedV
     })
 }
 
-/// Checks the constitution's threshold and failure domains, and the kernel's floors below them
-/// (M1-L1).
+/// Checks the constitution's threshold and failure domains, and the kernel's floors below them.
 fn check_floors(governance: &Governance, counted: &[CountedVote]) -> Result<(), Refusal> {
     let spec = &governance.constitution.independence_spec;
     let kernel = &governance.kernel;

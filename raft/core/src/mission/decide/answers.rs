@@ -1,6 +1,6 @@
 //! Answers of persons. An answer permits no action, so only a RED that names the person refuses a yes.
 //!
-//! A *founder* is a person whose key may decide `land` (KSP-G9). The brief can also name contacts.
+//! A *founder* is a person whose key may decide `land`. The brief can also name contacts.
 //! They confirm scope and acceptance, and decide nothing else.
 
 use redlatch_types::records::{
@@ -139,14 +139,14 @@ fn check_judge(live: &LiveMission<'_>, person: &SubjectId) -> Result<(), Refusal
     }
 }
 
-/// Lets the work go on although the active branch has no proof. The branch stays open (KSP-G4).
+/// Lets the work go on although the active branch has no proof. The branch stays open.
 fn unblock(live: &LiveMission<'_>, branch: u64) -> Result<MissionChange, Refusal> {
     let (position, _) = live.current()?;
     ensure(position.branch == Some(branch), Refusal::WrongState)?;
     Ok(MissionChange::BranchUnblocked(branch))
 }
 
-/// A founder can end a mission as failed, cancelled or superseded, also over an open branch (KSP-G6).
+/// A founder can end a mission as failed, cancelled or superseded, also over an open branch.
 fn check_end(
     live: &LiveMission<'_>,
     person: &SubjectId,

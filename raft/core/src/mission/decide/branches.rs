@@ -1,4 +1,4 @@
-//! Branches: what the work did not foresee (KSP-G3, KSP-G4). Only the last one on the path is
+//! Branches: what the work did not foresee. Only the last one on the path is
 //! active.
 
 use redlatch_types::limits::{MISSION_BRANCHES_MAX, MISSION_NESTED_BRANCHES_MAX};
@@ -41,8 +41,8 @@ pub(super) fn open(live: &LiveMission<'_>, branch: &BranchV1) -> Result<MissionC
     Ok(MissionChange::BranchOpened(Box::new(opened), heads))
 }
 
-/// Checks that the branch is complete. Questions to persons ask for consent, spending or judgement
-/// (KSP-G10), and only a person can answer them. A missing tool is no question to a person.
+/// Checks that the branch is complete. Questions to persons ask for consent, spending or judgement,
+/// and only a person can answer them. A missing tool is no question to a person.
 fn check(live: &LiveMission<'_>, branch: &BranchV1) -> Result<(), Refusal> {
     let contract = &branch.contract;
     let is_complete = contract.check(&live.mission.scope.places).is_ok();

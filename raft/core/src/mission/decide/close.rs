@@ -1,4 +1,4 @@
-//! The end of a mission. Nothing that it used in the journal remains (KSP-G7).
+//! The end of a mission. Nothing that it used in the journal remains.
 //!
 //! An end without success has two events if reset steps or checkouts remain. `Closing` ends the work at once, and
 //! `Closed` follows after the cleanup, or with a founder's waiver.
@@ -37,7 +37,7 @@ pub(super) fn cancel(live: &LiveMission<'_>) -> Result<MissionChange, Refusal> {
 }
 
 /// Ends a mission as failed. The agent of a stopped mission cannot, because the RED would then no longer stop it.
-/// Over a blocking branch the agent only asks a founder (KSP-G6).
+/// Over a blocking branch the agent only asks a founder.
 pub(super) fn give_up(live: &LiveMission<'_>, reason: &Text) -> Result<MissionChange, Refusal> {
     ensure(!reason.as_str().trim().is_empty(), Refusal::Incomplete)?;
     check_no_red(live)?;

@@ -35,7 +35,7 @@ use crate::guard::{Decision, ensure, require};
 use crate::planted::Bug;
 use crate::scope::Act;
 
-/// The realm of money, and the beginning of the names of its parts (KSP-G14).
+/// The realm of money, and the beginning of the names of its parts.
 const MONEY_REALM: &str = "money";
 
 /// A live mission at the head that a command expects.
@@ -74,14 +74,14 @@ impl<'a> LiveMission<'a> {
         position.zip(self.mission.current_contract()).ok_or(Refusal::WrongState)
     }
 
-    /// Refuses a repository, host or exporter that the scope does not list (KSP-G12).
+    /// Refuses a repository, host or exporter that the scope does not list.
     fn check_places(&self, places: &[Name]) -> Result<(), Refusal> {
         let listed = &self.mission.scope.places;
         let all_listed = places.iter().all(|place| listed.contains(place));
         require(all_listed, Refusal::Unauthorized, Bug::PlacesUnchecked)
     }
 
-    /// Refuses a verifier who also does the work or made the claim (KSP-G2). All clients
+    /// Refuses a verifier who also does the work or made the claim. All clients
     /// of one person count as one.
     fn check_not_claimant(&self, position: &Position, verifier: &SubjectId) -> Result<(), Refusal> {
         let claimant = position.claim.as_ref().map(|it| &it.by);
@@ -189,7 +189,7 @@ fn recorded(mission: MissionNumber, head: u64, change: MissionChange, basis: Mis
     (events, Accepted::Mission(mission, head))
 }
 
-/// Reserves an amount before a paid action (KSP-G13).
+/// Reserves an amount before a paid action.
 fn spend(live: &LiveMission<'_>, amount: u64) -> Result<MissionChange, Refusal> {
     ensure(live.has_slot() && amount > 0, Refusal::WrongState)?;
     if live.governance.feature_level >= CHECK_LEVEL {
@@ -271,7 +271,7 @@ pub(super) fn check_may_step(state: &Authority, number: MissionNumber, agent: &S
     one_step_per_entry(state, &step_key(number))
 }
 
-/// Refuses every effect on money. Neither a grant nor a person's decision lifts this (KSP-G14).
+/// Refuses every effect on money. Neither a grant nor a person's decision lifts this.
 pub(crate) fn check_money(governance: &Governance, payload: &ActionPayload) -> Result<(), Refusal> {
     let resource = payload.resource();
     let moves_money =

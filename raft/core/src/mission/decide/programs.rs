@@ -1,6 +1,6 @@
 //! What a service reports about its program: what it spends, which hosts it asks for, and that it has no verdict.
 //!
-//! A service reserves before its proxy forwards a call (KSP-G13). If the service crashes, the reservation stays spent.
+//! A service reserves before its proxy forwards a call. If the service crashes, the reservation stays spent.
 
 use redlatch_types::limits::MISSION_EVENTS_MAX;
 use redlatch_types::records::{DutyKind, MeterV1, RunChange};

@@ -1,4 +1,4 @@
-//! Claims of the agent, and the evidence of runners (KSP-G2). A claim alone proves nothing.
+//! Claims of the agent, and the evidence of runners. A claim alone proves nothing.
 
 use redlatch_types::limits::{CHECK_RECEIPT_BYTES_MAX, MISSION_EVENTS_MAX};
 use redlatch_types::records::{

@@ -1,4 +1,4 @@
-//! Records of ended missions, which people read outside the journal (KSP-G11). An operator exports
+//! Records of ended missions, which people read outside the journal. An operator exports
 //! them, and then confirms here that they exist.
 //!
 //! Missions count in the order of their ends. So the state keeps one number, however many missions
