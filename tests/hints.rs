@@ -22,7 +22,7 @@ fn a_used_up_grant_and_missing_evidence_have_hints_that_lead_to_a_landing() {
 
     organism.reconfigure("sentinel", |text| text.replacen("[rules]\n", "[rules]\nevidence_min = 2\n", 1));
     let refused = organism.land(&second, LAND_TIMEOUT_S);
-    refused.assert_exit(REFUSED, &["2 are needed", "pass each receipt"]);
+    refused.assert_exit(REFUSED, &["2 are needed", "pass each gate receipt"]);
     let author = organism.author("main");
     let receipts = [author.attest(&second), author.attest_as("lint", &second)];
     let evidence = ["--evidence", &receipts[0], &receipts[1]];

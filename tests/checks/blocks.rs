@@ -18,7 +18,7 @@ pub(super) fn a_block_adds_its_checks_and_shows_their_receipts(clone: &Checkout)
     change(
         clone,
         "ratify pay --path pay.* --check rules=sh<pay.rules --risk high",
-        "0 of 1 required receipts are fresh",
+        "0 of 1 required gate receipts are fresh",
     );
     assert_eq!(clone.json("agent", "block list")["blocks"][0]["risk"], "high");
     // The block's check would fail here, because its file is missing.
@@ -29,7 +29,7 @@ pub(super) fn a_block_adds_its_checks_and_shows_their_receipts(clone: &Checkout)
     clone.run("land").assert_exit(REFUSED, &["check pay/rules has failed"]);
     clone.commit("pay.rules", "echo right\n");
     clone.run("land").assert_exit(0, &["check pay/rules: passed"]);
-    wait_for_list(clone, "1 of 1 required receipts are fresh");
+    wait_for_list(clone, "1 of 1 required gate receipts are fresh");
 
     clone.commit("pay.rules", "echo later\n");
     let waiting = clone.landing("--waive pay/rules", "0 of 1 persons approve");

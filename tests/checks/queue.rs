@@ -247,7 +247,7 @@ fn a_stop_ends_the_requests_in_its_scope_and_the_others_go_on_after_its_rollback
     clone.json("operator", "admit second --new agent");
     let (second, _runner) = (Checkout::of(&organism, "second"), Runner::start(&organism, "runner", "runner"));
     clone.commit("undone", "");
-    clone.run("land --detach").assert_exit(UNAVAILABLE, &["no gate's service runs", "gate watch"]);
+    clone.run("land --detach").assert_exit(UNAVAILABLE, &["no git gate's service runs", "gate watch"]);
     let service = organism.watch();
     let undone = until(&clone, &detach(&clone, "", "undone", ""), "landed");
     let stopped = detach(&clone, "--rebase --waive test", "stopped", "");

@@ -56,7 +56,7 @@ pub struct DraftAct {
 pub struct SignAct {
     /// The draft to sign.
     pub file: PathBuf,
-    /// The root's signing key, or the file that refers to it in a token.
+    /// The root's signing key, or the file that refers to it in a PKCS #11 token.
     #[arg(long, value_name = "FILE")]
     pub key: PathBuf,
     /// File for the signed act; `-` is standard output.

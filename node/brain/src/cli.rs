@@ -56,7 +56,7 @@ struct Source {
     /// The commit to ask about [default: the work tree]. The clone answers, and not the service.
     #[arg(long, global = true, help_heading = HEADING, value_name = "COMMIT")]
     at: Option<String>,
-    /// Folder for the clone's snapshots and records [default: .git/redlatch/brain].
+    /// Folder for the brain's snapshots (its indexes) and records of this clone [default: .git/redlatch/brain].
     #[arg(long, global = true, help_heading = HEADING, value_name = "DIR")]
     cache: Option<PathBuf>,
     /// Ask the clone, although the configuration names a service.

@@ -155,7 +155,7 @@ impl Checkout {
             let mut answer = brain.answer(view, asking.subject, request, world::now_unix_ms())?;
             if let Some(error) = &cached.unsaved {
                 let text = format!(
-                    "cannot store the snapshot in {}, so the next question is slow too: {error}",
+                    "cannot store the brain's snapshot in {}, so the next question is slow too: {error}",
                     self.folder.display()
                 );
                 answer.limits.push(Limit { kind: LimitKind::DegradedPersistence, text });

@@ -53,10 +53,10 @@ pub enum KeyError {
     #[error("the key cannot be written in PKCS#8 PEM form")]
     Unprintable,
     /// The file begins like a reference to a token, but is invalid.
-    #[error("{} is not a valid reference to a key in a token", .0.display())]
+    #[error("{} is not a valid reference to a key in a PKCS #11 token", .0.display())]
     BadReference(PathBuf),
     /// The caller cannot use a token.
-    #[error("{} refers to a token: only the root, nodes, verifiers, sentinel and actuator can use one", .0.display())]
+    #[error("{} refers to a PKCS #11 token: only the root, nodes, verifiers, sentinel and actuator can use one", .0.display())]
     InToken(PathBuf),
     /// The key exists already, but not in the requested token.
     #[error("{} already has a key that is not in this token", .0.display())]

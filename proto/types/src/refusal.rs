@@ -125,13 +125,13 @@ refusals! {
         "Start a new ballot for a new intent.";
     27 StaleScope "stale_scope"
         "The boundary or contract version changed since the proposal."
-        "Run the gate again on the current scope.";
+        "Run the check again on the current scope.";
     28 UnlandableCandidate "unlandable_candidate"
         "The candidate is missing or cannot be landed."
         "Push the candidate and name its full id.";
     29 StaleHead "stale_head"
         "The resource is not at the expected head."
-        "Rebase on the current head and freeze again.";
+        "Rebase on the current head and freeze a new intent.";
     30 CandidateMismatch "candidate_mismatch"
         "The candidate's digest differs from the one that was frozen."
         "Propose exactly the candidate that should land.";

@@ -35,7 +35,7 @@ const DAYS_LIMIT: u64 = 3_650;
 #[derive(Args, Clone, Debug)]
 pub struct Options {
     /// Repository on which the party acts; may be repeated. Default: the only one, or all for a person or operator. With a
-    /// gate, NAME=URL adds a new repository.
+    /// git gate, NAME=URL adds a new repository.
     #[arg(long = "repository", value_name = "NAME[=URL]", value_parser = repository)]
     pub repositories: Vec<(Name, Option<Text>)>,
     /// Realm of an effector in which the party acts; may be repeated. With an effector, NAME=HOST:PORT adds its realm.
@@ -225,7 +225,7 @@ fn check_options(newcomer: &Newcomer, options: &Options) -> Result<(), Failure> 
         (!places.is_empty() && role.has_seat(), "--repository or --realm is not for a node or verifier"),
         (
             has_url && (role != PartyRole::Gate || places.len() > 1),
-            "a new repository needs a gate of its own: enrol one, and name only this repository",
+            "a new repository needs a git gate of its own: enrol one, and name only this repository",
         ),
         (!options.subjects.is_empty() && !has_url, "--for needs --repository NAME=URL, or --realm NAME=HOST:PORT"),
         (
@@ -389,11 +389,11 @@ impl Change<'_> {
             }
             if is_known && url.is_some() {
                 return Err(usage(format!("the name {name} is used"))
-                    .hint("choose another name; for one more gate of a repository, leave out the URL"));
+                    .hint("choose another name; for one more git gate of a repository, leave out the URL"));
             }
             if !known.contains(name) && url.is_none() {
                 return Err(usage(format!("the organism has no repository named {name}"))
-                    .hint(format!("it has {}; a gate with --repository NAME=URL adds one", listed())));
+                    .hint(format!("it has {}; a git gate with --repository NAME=URL adds one", listed())));
             }
         }
         let mut scopes: BTreeSet<Name> = named.iter().map(|(name, _)| name.clone()).collect();
@@ -404,7 +404,7 @@ impl Change<'_> {
                 false => self.rules.repositories_among(&known),
             };
             if kind == ActorKind::Gate || usual.len() > 1 && !governs(kind) {
-                return Err(usage("--repository is missing".to_owned()).hint(format!("name one of {}; a gate with --repository NAME=URL adds a new one, and an effector with --realm NAME=HOST:PORT", listed())));
+                return Err(usage("--repository is missing".to_owned()).hint(format!("name one of {}; a git gate with --repository NAME=URL adds a new one, and an effector with --realm NAME=HOST:PORT", listed())));
             }
             scopes.extend(usual);
         }
@@ -547,7 +547,7 @@ mod tests {
             (Node, "n4", "--replaces n9", "no node of the roster is named n9"),
             (Verifier, "v5", "", "takes the seat of one of the four"),
             (Agent, "sam", "--repository web", "no repository named web"),
-            (Agent, "sam", "--repository web=/srv/web.git", "needs a gate of its own"),
+            (Agent, "sam", "--repository web=/srv/web.git", "needs a git gate of its own"),
             (Gate, "second", "--repository shop --protect main", "need --repository NAME=URL"),
             (Gate, "second", "", "--repository is missing"),
             (Gate, "second", "--repository shop=/srv/other.git", "the name shop is used"),

@@ -192,7 +192,7 @@ fn install_gate(gated: &str, organism: &Path) -> Result<(), Failure> {
     let organism = organism.canonicalize().map_err(FileError::io("find", organism))?;
     let mut install = Command::new(binary("redlatch")?);
     install.env_remove("REDLATCH_CONFIG").arg("--dir").arg(organism).args(["gate", "install", "--repo", gated]);
-    let failed = |what: String| Failure::new(ExitCode::Error, format!("cannot install the gate: {what}"));
+    let failed = |what: String| Failure::new(ExitCode::Error, format!("cannot install the git gate: {what}"));
     let output = install.output().map_err(|error| failed(error.to_string()))?;
     output.status.success().then_some(()).ok_or_else(|| failed(String::from_utf8_lossy(&output.stderr).into_owned()))
 }

@@ -69,7 +69,7 @@ pub(super) struct Project {
     /// Make no copy: protect the repository on its forge, and start a relay for it.
     #[arg(long, requires_all = ["repo", "connect"])]
     pub(super) relay: bool,
-    /// File with the token with which relay and verifiers log in to the forge.
+    /// File with the access token with which relay and verifiers log in to the forge.
     #[arg(long, value_name = "FILE", requires = "relay")]
     token_file: Option<PathBuf>,
     /// PEM file with the authority that issued the forge's certificate. Default: the authorities of the system.

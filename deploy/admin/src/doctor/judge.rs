@@ -287,7 +287,7 @@ fn next_for(condition: &str) -> &'static str {
     match condition {
         "start" => "do what the text says; the findings about peers show which processes are missing",
         "quarantine" => "check the disk, then let the node rejoin: docs/runbook/lost-node.md",
-        "token" => "reconnect the token, or do what the text says: docs/operate/tokens.md",
+        "token" => "reconnect the PKCS #11 token, or do what the text says: docs/operate/tokens.md",
         "stop" => "wait until the process has stopped, then start it again",
         "peers" | "leader" | "nodes" | "actuator" | "stop_path" | "grounds" | "boot" => {
             "start the other processes, or repair the connections in the findings about peers"

@@ -245,7 +245,7 @@ fn add_keys(enrolment: &mut Enrolment, folder: &Path, token: Option<&TokenUri>) 
     for name in enrolment.role.key_names() {
         let path = folder.join(format!("{name}.key"));
         if has_token && token.is_none() && matches!(file::read_private(&path), Err(FileError::Missing { .. })) {
-            let text = format!("{} is missing, and the other keys are in a token", path.display());
+            let text = format!("{} is missing, and the other keys are in a PKCS #11 token", path.display());
             return Err(Failure::new(ExitCode::Usage, text).hint("repeat the command with --token"));
         }
         let key = open_or_create_key(&path, token, &format!("{} {name}", enrolment.party()), &mut world::rng())?;

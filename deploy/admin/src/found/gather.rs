@@ -42,7 +42,7 @@ pub struct Gather {
     /// Name of the organism, for people.
     #[arg(long, default_value = "production")]
     pub name: Name,
-    /// Repository whose branches a gate protects; may be repeated.
+    /// Repository whose branches a git gate protects; may be repeated.
     #[arg(long = "repository", value_name = "NAME")]
     pub repositories: Vec<Name>,
     /// Let agents act alone only after measured cases. Without this rule any file justifies a promotion.

@@ -88,12 +88,12 @@ pub async fn collect(
     Ok(Advised::new(collected)
         .and_if(
             has_no_head,
-            "no party has shown a signed head, so more leaves may be lost than this says: start a verifier, and check \
+            "no party has shown a signed head of the journal, so more leaves may be lost than this says: start a verifier, and check \
              [verifiers] in the configuration of this operator",
         )
         .and_if(
             has_lost,
-            "name what you know about the lost leaves: a receipt (--receipt FILE), a revoked subject (--revoked NAME), \
+            "name what you know about the lost leaves: a journal receipt (--receipt FILE), a revoked subject (--revoked NAME), \
              a revoked key (--revoked-key ID), an act of the root (--act FILE). A stopped node may have more in its \
              log (--store DATA-FOLDER, on its host)",
         )

@@ -27,8 +27,8 @@ pub struct Known {
     /// nothing.
     #[arg(long = "act", value_name = "FILE")]
     pub acts: Vec<PathBuf>,
-    /// A receipt of a lost leaf; may be repeated. It proves a revocation, a new key, another roster, an act of the
-    /// root, or only how long the journal was.
+    /// A journal receipt of a lost leaf; may be repeated. It proves a revocation, a new key, another roster, an act of
+    /// the root, or only how long the journal was.
     #[arg(long = "receipt", value_name = "FILE")]
     pub receipts: Vec<PathBuf>,
     /// A subject that was revoked, or whose key must not be used any more; may be repeated.

@@ -40,7 +40,7 @@ pub enum Error {
         source: io::Error,
     },
     /// A snapshot does not match its digests, or has another format.
-    #[error("the snapshot is damaged, or another version has written it")]
+    #[error("the brain's snapshot is damaged, or another version has written it")]
     Corrupt,
     /// The caller has cancelled the ingest.
     #[error("the ingest was cancelled")]

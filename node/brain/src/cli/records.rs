@@ -17,12 +17,12 @@ use serde_json::{Value, json};
 pub(crate) enum Records {
     /// Keep what you have learned. The note goes stale when an anchor changes.
     Note {
-        /// The claim, in Markdown.
+        /// What the record states, in Markdown.
         text: String,
         /// A path, PATH:SYMBOL or PATH:FIRST-LAST that the note is about. Repeat it for more.
         #[arg(long, value_name = "ANCHOR")]
         on: Vec<String>,
-        /// What supports the claim: a commit, a receipt, a test. Repeat it for more.
+        /// What supports the statement: a commit, a receipt, a test. Repeat it for more.
         #[arg(long, value_name = "TEXT")]
         evidence: Vec<String>,
         /// The note that this one supersedes. Without --on, its anchors are kept.

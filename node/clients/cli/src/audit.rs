@@ -18,7 +18,7 @@ pub(crate) struct AuditArguments {
     /// Accept this commit and its ancestors. Default: the commit before the first decided move.
     #[arg(long, value_name = "COMMIT")]
     since: Option<String>,
-    /// The repository's name in the organism. Default: the one that the receipts name.
+    /// The repository's name in the organism. Default: the one that the journal receipts name.
     #[arg(long, value_name = "NAME")]
     repository: Option<Name>,
     /// The clone.

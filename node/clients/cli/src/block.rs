@@ -11,7 +11,7 @@ use redlatch_types::records::RiskClass;
 /// Named parts of a repository.
 #[derive(Subcommand)]
 pub(crate) enum BlockCommand {
-    /// List the blocks, and how many of their receipts are fresh.
+    /// List the blocks, and how many of their gate receipts are fresh.
     List,
     /// Propose a block, or replace the block of this name. Persons decide.
     Ratify(Box<Ratify>),
@@ -42,13 +42,13 @@ pub(crate) struct Ratify {
     /// A check for landings that touch the block, such as "audit=make audit"; may be repeated.
     #[arg(long = "check", value_name = "NAME=COMMAND", required = true, value_parser = named_command)]
     checks: Vec<(Name, String)>,
-    /// The branch whose receipts are listed. The checks apply to all branches. Default: the default branch.
+    /// The branch whose gate receipts are listed. The checks apply to all branches. Default: the default branch.
     #[arg(long, value_name = "NAME")]
     branch: Option<String>,
     /// How long each command may run.
     #[arg(long, value_name = "SECONDS", default_value_t = CHECK_SECONDS)]
     time_limit: u64,
-    /// A runner whose receipts count; may be repeated. Default: all runners of the repository.
+    /// A runner whose gate receipts count; may be repeated. Default: all runners of the repository.
     #[arg(long = "runner", value_name = "NAME")]
     runners: Vec<String>,
     /// A file or folder that defines the checks; may be repeated. Default: as for `propose check`.

@@ -54,7 +54,7 @@ pub(crate) enum EffectCommand {
     Claim {
         /// Digest of the intent, or its first digits.
         intent: ShortId,
-        /// Succeed at most once, among all processes. Use it unless the changed system checks the token itself.
+        /// Succeed at most once, among all processes. Use it unless the changed system checks the fencing token itself.
         #[arg(long)]
         once: bool,
     },

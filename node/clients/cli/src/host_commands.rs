@@ -15,7 +15,7 @@ pub(crate) enum HostCommand {
     },
     /// Rebuild the store of this host's node from a backup, in a new history of the journal.
     Restore(admin::recover::Restore),
-    /// Protect a git repository with a gate; run a check on a commit and sign the result.
+    /// Protect a repository with a git gate; run a check on a commit and sign the result.
     Gate {
         #[command(subcommand)]
         command: redlatch_hooks::GateCommand,

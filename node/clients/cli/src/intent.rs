@@ -49,7 +49,7 @@ pub(crate) struct Freeze {
     /// The commit to land: a full id, or a name such as HEAD in the repository of the current folder.
     #[arg(long)]
     new: String,
-    /// Subject name of the gate that moves the branch. Not needed if the repository has only one gate.
+    /// Subject name of the git gate that moves the branch. Not needed if the repository has only one gate.
     #[arg(long)]
     executor: Option<SubjectId>,
     /// How long the intent is valid, in seconds of state time.

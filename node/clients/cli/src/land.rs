@@ -33,10 +33,11 @@ pub(crate) struct Land {
     /// Local repository that contains the commit.
     #[arg(long, value_name = "PATH", default_value = ".")]
     source: PathBuf,
-    /// Evidence for exactly this commit: gate receipts, or in-toto attestations in DSSE envelopes.
+    /// Evidence for exactly this commit: gate receipts (results that a runner has signed), or in-toto attestations in
+    /// DSSE envelopes.
     #[arg(long, value_name = "FILE", num_args = 1..)]
     evidence: Vec<PathBuf>,
-    /// Subject name of the gate that moves the branch. Not needed if the repository has only one gate.
+    /// Subject name of the git gate that moves the branch. Not needed if the repository has only one gate.
     #[arg(long, value_name = "NAME")]
     executor: Option<SubjectId>,
     /// Land for the current position of this mission, such as m7.
@@ -48,7 +49,7 @@ pub(crate) struct Land {
     /// Continue with this frozen intent instead of freezing a new one. The first digits are enough.
     #[arg(long, value_name = "DIGEST")]
     intent: Option<ShortId>,
-    /// How long to wait for COMMIT, and then for the gate, in seconds. Default: 120, or as long as the intent lives
+    /// How long to wait for COMMIT, and then for the git gate, in seconds. Default: 120, or as long as the intent lives
     /// (one hour) if persons decide.
     #[arg(long, value_name = "SECONDS")]
     wait: Option<u64>,

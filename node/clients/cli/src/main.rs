@@ -79,7 +79,7 @@ enum Command {
         #[command(subcommand)]
         command: admin::found::FoundCommand,
     },
-    /// Add an agent, runner, person, gate, node or verifier, from the file that `enrol` has written.
+    /// Add an agent, runner, person, git gate, node or verifier, from the file that `enrol` has written.
     Admit(admit::Admit),
     /// Install the configuration of this host's party from a signed bundle, or from the file of its admission.
     Install(found::Install),
@@ -116,9 +116,9 @@ enum Command {
     },
     /// Prove offline that each move of a branch was decided.
     ///
-    /// The exit code is 1 if a commit has no proof, or if a receipt is changed or missing.
+    /// The exit code is 1 if a commit has no proof, or if a journal receipt is changed or missing.
     Audit(audit::AuditArguments),
-    /// Fetch and verify receipts.
+    /// Fetch and verify journal receipts.
     Receipt {
         #[command(subcommand)]
         command: receipt::ReceiptCommand,
@@ -173,7 +173,7 @@ enum Command {
         #[command(subcommand)]
         command: effect::EffectCommand,
     },
-    /// Land a commit on a branch that a gate protects.
+    /// Land a commit on a branch that a git gate protects.
     Land(land::Land),
     /// Show the landing queue, take a request out, or ask for changes.
     Queue(queue::QueueArguments),

@@ -94,7 +94,7 @@ enum Kind {
         #[arg(long, conflicts_with = "paths")]
         remove: bool,
     },
-    /// Accept the present head of a ref that has moved without its gate. Run it in a clone.
+    /// Accept the present head of a ref that has moved without its git gate. Run it in a clone.
     Adopt(Adopt),
     /// List the builds that the parties should run. Any other build raises an alarm.
     Builds(Builds),
@@ -447,7 +447,7 @@ struct Builds {
     /// The same for redlatch-verifier.
     #[arg(long = "verifier", value_name = "BUILD", conflicts_with = "ReleaseOptions")]
     verifiers: Vec<propose::Build>,
-    /// The same for redlatch-runner, redlatch-brain, and redlatch as a gate or effector. These share one list.
+    /// The same for redlatch-runner, redlatch-brain, and redlatch as a git gate or effector. These share one list.
     #[arg(long = "service", value_name = "BUILD", conflicts_with = "ReleaseOptions")]
     services: Vec<propose::Build>,
     /// Drop the earlier builds of each role that you name.
@@ -508,7 +508,7 @@ struct NamedCheck {
     /// How long the command may run.
     #[arg(long, value_name = "SECONDS", default_value_t = CHECK_SECONDS)]
     time_limit: u64,
-    /// A runner whose receipts count; may be repeated. Default: all runners of the repository.
+    /// A runner whose gate receipts count; may be repeated. Default: all runners of the repository.
     #[arg(long = "runner", value_name = "NAME")]
     runners: Vec<String>,
     /// A file or folder that defines the check; may be repeated. Persons decide a landing that changes one. Replaces

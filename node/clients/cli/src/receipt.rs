@@ -22,7 +22,7 @@ pub(crate) const HISTORY_ONLY: &str =
 
 #[derive(Subcommand)]
 pub(crate) enum ReceiptCommand {
-    /// Print the receipt of a leaf, once a majority of the nodes has signed it.
+    /// Print the journal receipt of a leaf, once a majority of the nodes has signed it.
     Get {
         #[command(flatten)]
         leaf: Leaf,
@@ -30,7 +30,7 @@ pub(crate) enum ReceiptCommand {
         #[arg(long, value_name = "SECONDS", default_value_t = 10)]
         wait: u64,
     },
-    /// Verify a receipt offline. Exit code: 0 valid, 1 invalid, 2 usage error, 3 policy not met.
+    /// Verify a journal receipt offline. Exit code: 0 valid, 1 invalid, 2 usage error, 3 policy not met.
     Verify {
         /// The receipt file.
         receipt: PathBuf,

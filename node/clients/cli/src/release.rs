@@ -19,9 +19,10 @@ const SUGGESTED: [&str; 4] = ["approve", "mission", "release", "check"];
 
 #[derive(Subcommand)]
 pub(crate) enum ReleaseCommand {
-    /// Build a candidate once, and take it through its gates and review to canary and stable. Repeat it to continue.
+    /// Build a candidate once, and take it through its release gates and review to canary and stable. Repeat it to
+    /// continue.
     New(New),
-    /// Show which gates have passed, failed or not run.
+    /// Show which release gates have passed, failed or not run.
     Show {
         /// The release's mission, such as m7. Default: the latest release.
         #[arg(value_parser = parse_number)]
@@ -47,7 +48,7 @@ pub(crate) struct New {
     /// The version, such as 1.2.0.
     #[arg(id = "release_version", value_name = "VERSION")]
     version: String,
-    /// The brief: what to build, and which gates it must pass.
+    /// The brief: what to build, and which release gates it must pass.
     #[arg(long, value_name = "FILE", default_value = "release.toml")]
     brief: PathBuf,
     /// A landed commit of the current clone.
@@ -65,7 +66,7 @@ pub(crate) struct New {
 
 #[derive(Args)]
 pub(crate) struct Folder {
-    /// Write manifest, files and receipts into this folder, for `release verify`.
+    /// Write the release's manifest, files and journal receipts into this folder, for `release verify`.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
 }

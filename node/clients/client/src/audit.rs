@@ -146,7 +146,8 @@ fn commit_of(git: &Git, name: &str) -> Result<Option<String>, GitError> {
 
 /// The leaves that the clone proves. Adds the rejected receipts to the answer.
 async fn read_leaves(git: &Git, policy: &Policy, answer: &mut AuditedBranch) -> Result<Leaves, Failure> {
-    let commit = commit_of(git, RECEIPTS)?.ok_or_else(|| usage("this clone has no receipts").hint(fetch_hint()))?;
+    let commit =
+        commit_of(git, RECEIPTS)?.ok_or_else(|| usage("this clone has no journal receipts").hint(fetch_hint()))?;
     let listed = files::list(git, &commit).await.map_err(|error| match git.promisor() {
         Some(_) => usage("this partial clone lacks the files of the receipts").hint("clone again without --filter"),
         None => error.into(),

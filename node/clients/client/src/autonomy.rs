@@ -127,7 +127,7 @@ impl Client {
         let policy = self.rosters().policy(&read_policy(self.policy_file())?).map_err(unproven)?;
         let head = verify_for(&receipt, &policy, RequiredSigners::Nodes).map_err(unproven)?;
         let is_fresh = head.size >= size && head.origin.history >= self.history();
-        is_fresh.then_some(head).ok_or_else(|| unproven("a node has sent an old head"))
+        is_fresh.then_some(head).ok_or_else(|| unproven("a node has sent an old head of the journal"))
     }
 }
 

@@ -49,7 +49,7 @@ fn listed(block: &BlockV1, fresh: &[Vec<u8>]) -> ListedBlock {
         contract_version: block.contract_version.into(),
         resolution_hash: receipt.map(|it| it.scope.resolution_hash.to_string()),
         risk: block.risk_optional.map(|it| it.to_string()),
-        summary: format!("{count} of {} required receipts are fresh", checks.len()),
+        summary: format!("{count} of {} required gate receipts are fresh", checks.len()),
         checks,
     }
 }

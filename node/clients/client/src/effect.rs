@@ -153,7 +153,7 @@ impl Committed {
         match (payload.land(), payload.swap()) {
             (None, Some(swap)) => Ok(swap),
             (Some(_), _) => Err(refuse("an effector cannot claim a landing".to_owned())
-                .hint("its gate claims it when the branch is pushed: run redlatch land")),
+                .hint("its git gate claims it when the branch is pushed: run redlatch land")),
             (None, None) => {
                 let text = format!("{} has no external effect", payload.class());
                 Err(refuse(text).hint("there is nothing to do: the change is already in force"))

@@ -168,7 +168,7 @@ fn of_nodes(status: &Status) -> Vec<Problem> {
     let open = status.rollbacks.iter().filter(|it| it.state != OutcomeKind::Done.word());
     let rollbacks = open.map(|it| {
         stop(format!(
-            "the rollback of {} is not done: it needs its gate or effector, or redlatch gate reconcile",
+            "the rollback of {} is not done: it needs its git gate or effector, or redlatch gate reconcile",
             it.resource
         ))
     });

@@ -638,10 +638,10 @@ fn outcome_failure(branch: &GitRef, intent: IntentDigest, outcome: OutcomeKind) 
     let text = match outcome {
         OutcomeKind::Done => return None,
         OutcomeKind::Failed => {
-            format!("the gate reports that {reference} of {repository} is not at the commit")
+            format!("the git gate reports that {reference} of {repository} is not at the commit")
         }
         OutcomeKind::OutcomeUnknown => {
-            format!("the gate cannot tell whether the commit landed on {reference} of {repository}")
+            format!("the git gate cannot tell whether the commit landed on {reference} of {repository}")
         }
     };
     let hint = format!("look at the branch, then run redlatch intent show {intent}");

@@ -72,8 +72,8 @@ impl Listing {
                 ("forge", Vec::new(), format!("waits for approvals on the forge: it needs {count}"))
             }
             Step::Decision(_) => ("decision", Vec::new(), "waits for its decision".to_owned()),
-            Step::Move(_) => ("gate", names(&[gate]), "waits for the gate to move the ref".to_owned()),
-            _ => ("gate", names(&[gate]), "waits for the gate".to_owned()),
+            Step::Move(_) => ("gate", names(&[gate]), "waits for the git gate to move the ref".to_owned()),
+            _ => ("gate", names(&[gate]), "waits for the git gate".to_owned()),
         };
         if !self.is_carried_by(gate) {
             summary += &format!("; the service of {gate} does not run");

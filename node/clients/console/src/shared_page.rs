@@ -31,13 +31,13 @@ const CONNECTION_LIFETIME: Duration = Duration::from_secs(30);
 /// Options of `redlatch console watch`.
 #[derive(Args)]
 pub(crate) struct SharedPage {
-    /// Address to listen on. Beyond loopback, use a token and TLS.
+    /// Address to listen on. Beyond loopback, use an access token and TLS.
     #[arg(long, value_name = "ADDRESS")]
     listen: SocketAddr,
     /// Address of the page for people, for example https://ops.example.
     #[arg(long, value_name = "URL", value_parser = origin)]
     origin: String,
-    /// File with the token that readers type as their password. A missing file is created.
+    /// File with the access token that readers type as their password. A missing file is created.
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
     #[command(flatten)]

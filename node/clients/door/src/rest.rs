@@ -26,7 +26,7 @@ use routes::{Routes, STREAM_TIME};
 /// Options of `redlatch serve`.
 #[derive(Args)]
 pub struct Serve {
-    /// File with the token that callers must send. A missing file is created.
+    /// File with the access token that callers must send. A missing file is created.
     #[arg(long, value_name = "FILE", required_unless_present = "openapi")]
     token_file: Option<PathBuf>,
     /// Address to listen on. Beyond loopback it needs TLS.

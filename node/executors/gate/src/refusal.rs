@@ -62,13 +62,13 @@ refused! {
         "A push may update only one ref."
         "Push one ref at a time.";
     Delete "delete_refused"
-        "Protected refs are not deleted through this gate."
+        "Protected refs are not deleted through this git gate."
         "Land a commit in their place.";
     Tag "tag_refused"
         "Only a decision creates a protected tag, and it never moves."
         "Create it with `redlatch land --ref refs/tags/NAME --ask`.";
     RefNotAllowed "ref_refused"
-        "Only branches below refs/heads/, candidates and evidence pass this gate."
+        "Only branches below refs/heads/, candidates and evidence pass this git gate."
         "Land on a branch below refs/heads/.";
     RefLooksLikeObjectId "ref_named_like_id"
         "The name of the ref looks like an object id."
@@ -78,7 +78,7 @@ refused! {
         "Use `redlatch land`, or push with -o redlatch-intent=<digest> after COMMIT.";
     NotFastForward "force_refused"
         "The new commit is not a descendant of the old one."
-        "Rebase on the current head and freeze again.";
+        "Rebase on the current head and freeze a new intent.";
     Gitlink "gitlink_refused"
         "The commit contains submodules, whose content the verifiers have not checked."
         "Commit the files themselves, or have persons allow submodules: redlatch propose protect --submodules.";
@@ -113,16 +113,16 @@ refused! {
         "The journal has no COMMIT of this intent."
         "Wait for COMMIT: redlatch intent show <digest>.";
     NotProven "not_proven"
-        "No receipt of the COMMIT meets this gate's trust policy."
+        "No journal receipt of the COMMIT meets this gate's trust policy."
         "Wait until enough nodes and witnesses have cosigned, then push again.";
     OrderNotProven "order_not_proven"
-        "No receipt of the rollback order meets this gate's trust policy."
+        "No journal receipt of the rollback order meets this gate's trust policy."
         "Wait until enough nodes have cosigned; the gate tries again by itself.";
     IntentMismatch "candidate_mismatch"
         "The intent is for another update, repository or gate."
-        "Push exactly what was frozen: ref, old and new commit.";
+        "Push exactly what the frozen intent names: ref, old and new commit.";
     InvalidToken "no_token"
-        "The receipt has a marker number that no journal issues."
+        "The journal receipt has a marker number that no journal issues."
         "Do not trust the source of this receipt.";
     StaleToken "stale_token"
         "The gate has already accepted a later marker for this ref."
@@ -137,7 +137,7 @@ refused! {
         "The actuator holds this scope because of a RED."
         "Nothing lands in this scope until a reset: see redlatch red show.";
     UnlistedBuild "build_unlisted"
-        "The boot policy refuses the build of this gate or effector."
+        "The boot policy refuses the build of this git gate or effector."
         "Have its operator install a listed build, or list this one: redlatch propose builds --service.";
     StaleRoster "stale_roster"
         "The nodes use a newer roster, and none of them has proven it to this gate yet."

@@ -40,7 +40,7 @@ pub struct Attest {
     /// How long the command may run, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 1_800)]
     time_limit: u64,
-    /// File for the signed receipt; `-` is standard output.
+    /// File for the signed gate receipt; `-` is standard output.
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
     /// File for the full log; `-` is standard output. Default: beside the receipt, with the ending .log.

@@ -63,19 +63,20 @@ pub enum GateCommand {
     ProcReceive,
     /// Git hook: report which branches have moved.
     PostReceive,
-    /// Report the outcome of every open claim, and roll back what a stop has ordered.
+    /// Report the outcome of every open claim (a push that the git gate has announced), and roll back what a stop has
+    /// ordered.
     Reconcile {
         /// Path of the bare repository.
         #[arg(long, value_name = "PATH")]
         repo: PathBuf,
     },
-    /// Publish the receipts that `redlatch audit` needs. `watch` and `relay` do this by themselves.
+    /// Publish the journal receipts that `redlatch audit` needs. `watch` and `relay` do this by themselves.
     Receipts {
         /// Path of the bare repository.
         #[arg(long, value_name = "PATH")]
         repo: PathBuf,
     },
-    /// List the gate's open claims, and those that the journal has lost.
+    /// List the git gate's open claims, and those that the journal has lost.
     Claims,
     /// Run `reconcile` continuously, as a service on the repository's host.
     Watch {
@@ -89,17 +90,17 @@ pub enum GateCommand {
     Disconnect(Disconnect),
     /// Land what is committed on the forges, as a service.
     Relay {
-        /// Serve every connected gate in this folder, such as /etc/redlatch. Default: only the gate of --config.
+        /// Serve every connected git gate in this folder, such as /etc/redlatch. Default: only the gate of --config.
         #[arg(long, value_name = "DIR")]
         folder: Option<PathBuf>,
     },
-    /// Install the gate in a bare repository.
+    /// Install the git gate in a bare repository.
     Install {
         /// Path of the bare repository.
         #[arg(long, value_name = "PATH")]
         repo: PathBuf,
     },
-    /// Check the gate's configuration, its forge, and its installation if a repository is named.
+    /// Check the git gate's configuration, its forge, and its installation if a repository is named.
     Check {
         /// Path of the bare repository.
         #[arg(long, value_name = "PATH")]

@@ -40,10 +40,10 @@ const IF_DELETED: &str = "if the repository is deleted, delete forge.toml and fo
 pub struct Connect {
     /// The URL that git clones.
     url: String,
-    /// File with the token of an administrator of the repository. It is used now, and not kept.
+    /// File with the access token of an administrator of the repository. It is used now, and not kept.
     #[arg(long, value_name = "FILE")]
     admin_token_file: PathBuf,
-    /// File with the relay's own token. The relay reads it for each call, so you can replace it at any time.
+    /// File with the relay's own access token. The relay reads it for each call, so you can replace it at any time.
     #[arg(long, value_name = "FILE", required_unless_present = "token_command")]
     token_file: Option<PathBuf>,
     /// A command that prints the relay's token, such as one for a GitHub App. The relay runs it every five minutes.

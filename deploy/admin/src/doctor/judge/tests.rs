@@ -116,7 +116,7 @@ fn explains_why_a_process_is_not_ready() {
 fn names_the_reason_and_the_next_step_for_a_quarantine_and_a_failed_token() {
     for (line, what, next) in [
         ("quarantine: n1 is quarantined: damaged", "an operator: n1 is quarantined: damaged", "let the node rejoin"),
-        ("token: it is not connected", "its token: it is not connected", "reconnect the token"),
+        ("token: it is not connected", "its token: it is not connected", "reconnect the PKCS #11 token"),
     ] {
         let all = HostFacts { readiness: Some(Readiness::Page(format!("not ready\nunmet {line}\n"))), ..facts() };
         finds(&all, Severity::Broken, what);

@@ -40,14 +40,14 @@ pub struct Install {
     #[arg(long, value_name = "IP")]
     pub listen: Option<IpAddr>,
     /// A repository that a verifier judges, or a runner service or a brain uses, and the path or URL from which it fetches candidates; may be
-    /// repeated. For a gate, the repository that it protects.
+    /// repeated. For a git gate, the repository that it protects.
     #[arg(long, value_name = "NAME=PATH-OR-URL", value_parser = repository)]
     pub repository: Vec<Repository>,
     /// A verifier fetches added repositories only below this URL or folder; may be repeated. Default: beside each
     /// --repository. Other services use their login there.
     #[arg(long, value_name = "PREFIX")]
     pub fetch_from: Vec<String>,
-    /// File with the token for these places, if they use HTTPS.
+    /// File with the access token for these places, if they use HTTPS.
     #[arg(long, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
     /// File with the private key for these places, if they use ssh.
@@ -59,10 +59,10 @@ pub struct Install {
     /// PEM file with the authority that issued their certificates. Default: the authorities of the system.
     #[arg(long, value_name = "PEM")]
     pub authority: Option<PathBuf>,
-    /// Also install a gate in this bare repository.
+    /// Also install a git gate in this bare repository.
     #[arg(long, value_name = "PATH")]
     pub repo: Option<PathBuf>,
-    /// Also connect a gate to its repository on a forge, as `redlatch gate connect URL` does.
+    /// Also connect a git gate to its repository on a forge, as `redlatch gate connect URL` does.
     #[arg(long, value_name = "URL", requires = "connect_options",
         conflicts_with_all = ["repo", "token_file", "ssh_key", "authority"])]
     pub connect: Option<String>,
@@ -91,7 +91,7 @@ pub struct Install {
     #[arg(long, value_name = "FILE")]
     pub credential: Vec<PathBuf>,
     /// Give a sentinel or an actuator a firewall that follows the roster, and also accepts this IP address, range or host
-    /// name; may be repeated. Name all machines of people, gates, runners and effectors.
+    /// name; may be repeated. Name all machines of people, git gates, runners and effectors.
     #[arg(long, value_name = "ADDRESS", value_parser = super::allow::address)]
     pub allow: Vec<String>,
 }

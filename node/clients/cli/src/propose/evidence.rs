@@ -61,7 +61,7 @@ struct Rule {
     /// How long a higher mode waits after its proposal. At first: 1d.
     #[arg(long, value_name = "TIME", value_parser = duration)]
     mode_delay: Option<u64>,
-    /// Allow the release of this brief, with exactly its gates, runners and reviewers; may be repeated.
+    /// Allow the release of this brief, with exactly its release gates, runners and reviewers; may be repeated.
     #[arg(long = "release", value_name = "FILE")]
     releases: Vec<PathBuf>,
     /// Allow this release no more; may be repeated.

@@ -110,7 +110,7 @@ impl Client {
         for mut definition in definitions {
             let Ok(name) = rules.named_repository(&definition.repository) else {
                 let (name, repository) = (definition.name, definition.repository);
-                self.reporter().notice(format!("warning: {name}: no gate has a repository {repository:?} today"));
+                self.reporter().notice(format!("warning: {name}: no git gate has a repository {repository:?} today"));
                 continue;
             };
             let added = rules.repositories.iter().find(|it| it.name.as_str() == name);

@@ -107,13 +107,13 @@ impl FailureCause {
             }
             Self::CanarySpent => "redlatch autonomy says until when; run redlatch land again, and persons decide",
             Self::ReceiptsMissing => {
-                "redlatch constitution lists the required gates: run redlatch gate attest --gate-id NAME for each, and pass the receipts with --evidence"
+                "redlatch constitution lists the required gate receipts: run redlatch gate attest --gate-id NAME for each, and pass the receipts with --evidence"
             }
             Self::ResourceForbidden => {
                 "the sentinel's rules do not allow this resource: choose another one, or ask the sentinel's administrator to allow it"
             }
             Self::EvidenceMissing => {
-                "the sentinel needs more evidence: run redlatch gate attest, and pass each receipt with --evidence"
+                "the sentinel needs more evidence: run redlatch gate attest, and pass each gate receipt with --evidence"
             }
             Self::RateLimited => {
                 "the sentinel limits the rate of intents: wait for that time, then propose the action again"

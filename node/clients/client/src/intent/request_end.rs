@@ -37,10 +37,10 @@ pub(crate) fn freeze_failure(refusal: Refusal, for_mission: bool, has_authority:
             );
         }
         Refusal::Unauthorized if for_mission => {
-            "only the mission's agent lands for it (redlatch mission show), through a gate of this repository"
+            "only the mission's agent lands for it (redlatch mission show), through a git gate of this repository"
         }
         Refusal::Unauthorized | Refusal::SelfAuthorization => {
-            "--executor must name a gate of this repository: see redlatch governance"
+            "--executor must name a git gate of this repository: see redlatch governance"
         }
         Refusal::UnknownMission if !for_mission => {
             "only missions land on this branch: add --mission, with a mission from redlatch mission list"
@@ -80,11 +80,13 @@ pub fn describe_end(end: &RequestEndV1) -> String {
         }
         (RequestEnd::Stopped, _) => "a stop has ended the request".to_owned(),
         (RequestEnd::Revoked, _) => {
-            "the agent or its gate is revoked, or its forge account has a new mapping".to_owned()
+            "the agent or its git gate is revoked, or its forge account has a new mapping".to_owned()
         }
         (RequestEnd::Expired, _) => "the request has expired".to_owned(),
         (RequestEnd::Empty, _) => ALREADY_CONTAINED.to_owned(),
-        (RequestEnd::NotMoved, _) => "the landing is committed, but the gate has not reported it as done".to_owned(),
+        (RequestEnd::NotMoved, _) => {
+            "the landing is committed, but the git gate has not reported it as done".to_owned()
+        }
         _ => end.refusal_optional.map_or(end.cause.to_string(), |it| it.to_string()),
     }
 }

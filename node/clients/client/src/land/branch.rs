@@ -87,7 +87,7 @@ fn head(
                     redlatch gate reconcile on the repository's host",
                 ),
                 None => failure.caused_by(FailureCause::Drift).hint(format!(
-                    "check --repo; if the branch moved without its gate, persons can accept that: an operator runs \
+                    "check --repo; if the branch moved without its git gate, persons can accept that: an operator runs \
                     redlatch propose adopt {reference} in a clone"
                 )),
             })

@@ -19,7 +19,8 @@ use redlatch_types::{Canonical, Digest, Envelope, OrganismId};
 use crate::failure::Failure;
 
 /// Hint for a file that is neither kind of evidence.
-const EVIDENCE_HINT: &str = "pass a receipt from redlatch gate attest, or an in-toto attestation in a DSSE envelope";
+const EVIDENCE_HINT: &str =
+    "pass a gate receipt from redlatch gate attest, or an in-toto attestation in a DSSE envelope";
 
 /// A file that is valid evidence for the commit.
 pub(super) struct Evidence {
@@ -102,7 +103,7 @@ fn check_receipt(
         .open::<GateReceiptV1>()
         .map_err(|error| refuse(format!("the signature is missing or invalid: {error}")))?;
     if signed.scope().organism_id != organism {
-        return Err(refuse("the receipt was signed for another organism".into()));
+        return Err(refuse("the gate receipt was signed for another organism".into()));
     }
     let repository = &land.resource.repository;
     let runner = enrolled(subjects, signed.key(), &[ActorKind::Runner], repository);

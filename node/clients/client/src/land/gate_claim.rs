@@ -104,7 +104,7 @@ fn moved_without_gate(branch: &GitRef) -> Failure {
 
 fn claim_unknown(branch: &GitRef, error: &CallError) -> Failure {
     let text = format!(
-        "indeterminate: {} of {} moved, but no node can show whether its gate accepted the push: {error}",
+        "indeterminate: {} of {} moved, but no node can show whether its git gate accepted the push: {error}",
         branch.reference, branch.repository
     );
     Failure::new(ExitCode::Indeterminate, text).hint("look for effect_claimed in the output of redlatch journal tail")

@@ -65,7 +65,7 @@ pub(super) async fn carrier(
             world::sleep(RETRY_PAUSE).await;
         }
         gate.err().unwrap_or_else(|| {
-            Failure::new(ExitCode::Unavailable, format!("unavailable: {}", needs("but no gate's service runs")))
+            Failure::new(ExitCode::Unavailable, format!("unavailable: {}", needs("but no git gate's service runs")))
                 .hint("start redlatch gate watch or redlatch gate relay, or land without these options")
         })
     };

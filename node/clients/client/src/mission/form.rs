@@ -21,7 +21,7 @@ pub(super) fn check_landing(reference: &str) -> Result<(), Failure> {
     if is_branch && is_ref(reference) {
         return Ok(());
     }
-    let text = format!("no gate lands on {}", escape::value(reference));
+    let text = format!("no git gate lands on {}", escape::value(reference));
     Err(usage(&text).hint("name one branch, such as main or refs/heads/main"))
 }
 

@@ -94,7 +94,7 @@ fn address(contract: &ContractV1, sources: &Sources<'_>) -> Result<String, Failu
     );
     match gate_in(Path::new(&given)) {
         Some(gate) if gate.repository == place && gate.tls.organism == sources.organism => Ok(given),
-        Some(_) => refuse(&given, &format!("has the gate of another repository than {place}"), hint),
+        Some(_) => refuse(&given, &format!("has the git gate of another repository than {place}"), hint),
         None if contract.expected.as_str() == ABSENT => {
             let cause = format!("is not known to be {place} itself, so a missing ref there proves nothing");
             refuse(&given, &cause, hint)

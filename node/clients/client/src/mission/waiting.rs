@@ -158,7 +158,7 @@ impl Situation<'_> {
                 format!("{ahead}, as number {} in the queue", self.summary.queue)
             }
             ("land", _) | ("run", Some(RunPhase::MergeWait)) => match &self.details.missing {
-                Some(Missing::GateNotRun(gate)) => format!("a runner to run gate {gate}"),
+                Some(Missing::GateNotRun(gate)) => format!("a runner to run release gate {gate}"),
                 Some(Missing::ReviewNotRun) => format!("{one} to review the release"),
                 Some(_) => format!("{one} to end the release, which cannot be promoted"),
                 None => format!("{one} to make the {effect} of {position}"),

@@ -127,17 +127,17 @@ impl Builds {
     fn defer_services(&mut self, rules: &InForce) -> Option<&'static str> {
         if rules.feature_level < SERVICE_BUILDS_LEVEL {
             self.services.clear();
-            Some("gates, effectors, runners and brains get no list yet: repeat this after redlatch raise-level")
+            Some("git gates, effectors, runners and brains get no list yet: repeat this after redlatch raise-level")
         } else if self.only || !rules.roster.builds.services.is_empty() {
             None
         } else if BootPolicy::of(&rules.kernel) == BootPolicy::Refuse {
             // Services do not report their builds, so a first list could refuse all running ones.
             self.services.clear();
             Some(
-                "gates, effectors, runners and brains get no list yet: upgrade every party, and repeat this with --only",
+                "git gates, effectors, runners and brains get no list yet: upgrade every party, and repeat this with --only",
             )
         } else {
-            Some("gates, effectors, runners and brains will raise an alarm until they run this release")
+            Some("git gates, effectors, runners and brains will raise an alarm until they run this release")
         }
     }
 

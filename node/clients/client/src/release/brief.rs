@@ -86,7 +86,7 @@ impl Gate {
     fn record(&self) -> Result<ReleaseGateV1, Failure> {
         let command = self.command.as_deref().map(|it| check_passable(it).and_then(|()| one_line("command", it)));
         Ok(ReleaseGateV1 {
-            name: name("the name of a gate", &self.name)?,
+            name: name("the name of a release gate", &self.name)?,
             about: text("about", &self.about)?,
             metric_optional: self.metric()?,
             command_optional: command

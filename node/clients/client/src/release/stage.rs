@@ -131,7 +131,7 @@ fn of_results(candidate: &Candidate) -> Option<Stage> {
     let terms = &candidate.manifest.terms;
     Some(match candidate.check_passed().err()? {
         Missing::GateNotRun(gate) => Stage::Waiting(format!(
-            "waiting for gate {gate} ({} of {}) on {}",
+            "waiting for release gate {gate} ({} of {}) on {}",
             candidate.gates.len() + 1,
             terms.required().count(),
             join(&terms.runners)

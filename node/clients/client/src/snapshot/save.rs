@@ -318,7 +318,7 @@ async fn last_head(client: &Client, nodes: &Nodes) -> Result<Note, Failure> {
         join_all(nodes.members().map(|it| nodes.cluster(&it.name, timeout))).await
     });
     let mut size = 0;
-    let mut failure = CallError::NotYet("no head has the signatures of the witnesses".to_owned());
+    let mut failure = CallError::NotYet("no head of the journal has the signatures of the witnesses".to_owned());
     for answer in answers.await {
         match answer {
             Ok(answer) if answer.witnessed_size > size => {

@@ -6,7 +6,7 @@ use crate::in_force::InForce;
 
 /// Names the command, if the roster could list these builds and does not.
 pub(super) fn hint(rules: &InForce) -> Option<String> {
-    let text = "gates, effectors, runners and brains may run any build. List the executables redlatch, redlatch-runner \
+    let text = "git gates, effectors, runners and brains may run any build. List the executables redlatch, redlatch-runner \
                 and redlatch-brain: redlatch propose builds --service FILE --service FILE --service FILE";
     (rules.feature_level >= SERVICE_BUILDS_LEVEL && rules.roster.builds.services.is_empty()).then(|| text.to_owned())
 }

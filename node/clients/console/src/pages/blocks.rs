@@ -35,7 +35,7 @@ fn map(answer: Option<&Blocks>) -> Markup {
                 @if answer.blocks.is_empty() { p.empty { "There are no blocks. " code { "redlatch block ratify" } " proposes one." } }
                 @for block in &answer.blocks { (card(block)) }
             } @else {
-                p.warning { "No node has said which receipts are fresh." }
+                p.warning { "No node has said which gate receipts are fresh." }
             }
         }
     }
@@ -69,7 +69,7 @@ mod tests {
     fn shows_a_block_as_text_and_never_hides_a_missing_answer() {
         let answer = serde_json::json!({ "blocks": [{
             "repository": "app", "name": "pay", "branch": "main", "paths": ["<b>"], "boundary_version": "1", "contract_version": "1",
-            "checks": [{ "name": "audit", "command": "<i>" }], "summary": "0 of 1 required receipts are fresh",
+            "checks": [{ "name": "audit", "command": "<i>" }], "summary": "0 of 1 required gate receipts are fresh",
         }] });
         let page = map(Some(&serde_json::from_value(answer).unwrap())).into_string();
         for part in ["&lt;b&gt;", "&lt;i&gt;", "0 of 1 required", "missing or stale"] {

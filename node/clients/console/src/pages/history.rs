@@ -38,7 +38,7 @@ async fn search(context: &ConsoleContext, query: Query) -> Result<Response, Fail
         let top = html! {
             (form(&history.index, &search))
             (actions::gaps(context, &history))
-            p.quiet #found { (counted(found.clone().count(), "action")) ", as a node reports. Receipts are the proof." }
+            p.quiet #found { (counted(found.clone().count(), "action")) ", as a node reports. Journal receipts are the proof." }
         };
         let mut found = found.skip_while(|(place, _)| *place >= before);
         let shown = Vec::from_iter(found.by_ref().take(ROWS_MAX).map(|(_, it)| it.clone()));

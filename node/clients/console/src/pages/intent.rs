@@ -181,7 +181,7 @@ fn undoing(intent: &SovereignActionIntentV1) -> &'static str {
             "By hand, as the rollback plan below says. A stop with rollback freezes the channel."
         }
         RollbackPlan::MoveRefBack => {
-            "A stop with rollback moves the branch back. If it has moved since, it is frozen, and persons decide."
+            "A stop with rollback moves the branch back. If it has moved since, the branch is frozen, and persons decide."
         }
         RollbackPlan::Revert => {
             "A stop with rollback adds a commit with the old files. If they have changed since, the branch is frozen, and persons decide."

@@ -222,7 +222,7 @@ fn prospect(next: &NextStep, amount: u64, stall: Option<Stall>, is_release: bool
     html! {
         div #prospect {
             @match &*next.next {
-                "confirm" if is_release => p { strong { "If confirmed: " } "the gates and the review run. Each promotion needs a decision of its own." },
+                "confirm" if is_release => p { strong { "If confirmed: " } "the release gates and the review run. Each promotion needs a decision of its own." },
                 "confirm" => p { strong { "If confirmed: " } "the agent may work on exactly these steps." },
                 "judge" if amount > 0 => p { strong { "If yes: " } "the budget grows by " (amount) "." },
                 "judge" => p { strong { "If yes: " } (stall.map_or("the claim counts as proven, and the mission goes on", |it| runs::stall_words(it).1)) "." },

@@ -39,7 +39,7 @@ fn gates(report: &ReleaseReport) -> Markup {
     let results = report.gates.iter().chain([&report.review]);
     let rows = results.map(|it| result(it, &report.manifest));
     let last = [
-        html! { strong { (plain(&report.final_gate)) } span.about { "needs every gate, and both channels" } },
+        html! { strong { (plain(&report.final_gate)) } span.about { "needs every release gate, and both channels" } },
         match report.is_final_gate_claimed {
             true => badge(Tone::Good, "claimed"),
             false => badge(Tone::Plain, "not claimed"),

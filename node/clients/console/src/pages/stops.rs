@@ -104,7 +104,7 @@ pub(super) fn open_rollbacks(view: &LiveView) -> impl Iterator<Item = Markup> {
     open.map(|it| {
         html! {
             "The rollback on " code { (plain(&it.resource)) } " is not done: " (spaced(&it.state)) "."
-            @if it.state == "ordered" { " A gate with hooks needs " code { "redlatch gate watch" } " for it." }
+            @if it.state == "ordered" { " A git gate with hooks needs " code { "redlatch gate watch" } " for it." }
         }
     })
 }

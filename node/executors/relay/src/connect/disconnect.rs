@@ -15,7 +15,7 @@ use crate::forge;
 /// Options of `redlatch gate disconnect`.
 #[derive(Args, Clone)]
 pub struct Disconnect {
-    /// File with the token of an administrator of the repository. It is used now, and not kept.
+    /// File with the access token of an administrator of the repository. It is used now, and not kept.
     #[arg(long, value_name = "FILE")]
     admin_token_file: PathBuf,
     /// Do not ask.

@@ -17,7 +17,7 @@ pub(super) fn verdict(it: &MeasuredV1) -> Markup {
             @else {
                 (badge(Tone::Good, "meets the rule"))
                 @if !it.measurements.is_empty() { " Two runners have counted the cases, and agree." }
-                @if let Some(it) = &it.manifest_optional { " " (plain(&it.terms.name)) " " (plain(&it.version)) " has passed the gates that the rule requires." }
+                @if let Some(it) = &it.manifest_optional { " " (plain(&it.terms.name)) " " (plain(&it.version)) " has passed the release gates that the rule requires." }
             }
         }
     }
@@ -28,7 +28,7 @@ pub(super) fn add_to(content: &mut Content, measured: &MeasuredV1) {
     if !measured.has_rule {
         content.concerns.push(html! {
             strong { "Not measured." }
-            @if measured.manifest_optional.is_some() { " The proposer has chosen the gates, the runners and the reviewers." }
+            @if measured.manifest_optional.is_some() { " The proposer has chosen the release gates, the runners and the reviewers." }
             @else { " Nothing has checked the evidence that the proposer names." }
         });
     }
@@ -109,7 +109,7 @@ fn of_spec(old: &MetricSpecV1, new: &MetricSpecV1) -> impl Iterator<Item = &'sta
 fn of_release(old: &ReleaseTermsV1, new: &ReleaseTermsV1) -> impl Iterator<Item = &'static str> {
     let keeps_gates = old.required().all(|gate| new.required().any(|it| it == gate));
     those([
-        (!keeps_gates, "a required gate is dropped or changed"),
+        (!keeps_gates, "a required release gate is dropped or changed"),
         (
             old.gates
                 .iter()
