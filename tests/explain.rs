@@ -1,7 +1,7 @@
 //! Tests `redlatch intent show` on nine real processes: a landing, a refusal, a ballot with too few
 //! verifiers, and a landing that persons decide.
 //!
-//! The output must match the examples in docs/guides/intents.md.
+//! The output must match the examples in tests/explain.txt.
 
 use redlatch_tests::cluster::STEP_TIMEOUT;
 use redlatch_tests::organism::{LAND_TIMEOUT_S, Organism};
@@ -31,7 +31,7 @@ fn assert_shown_as_in(page: &str, opening: &str, organism: &Organism) {
     let (command, printed) = block.split_first().expect("the page shows it");
     assert!(command.starts_with("$ redlatch intent show "), "{command}");
     if let Some(difference) = excerpt::first_difference(printed, &shown.out) {
-        panic!("docs/guides/intents.md, {opening}:\n{difference}\n\n{}", shown.out);
+        panic!("tests/explain.txt, {opening}:\n{difference}\n\n{}", shown.out);
     }
 }
 
@@ -43,7 +43,7 @@ fn restart_with_file_limit(organism: &mut Organism, name: &'static str) {
 
 #[test]
 fn intent_show_explains_the_outcome_of_an_intent() {
-    let page = repository().join("docs/guides/intents.md");
+    let page = repository().join("tests/explain.txt");
     let page = std::fs::read_to_string(page).expect("readable");
     let mut organism = Organism::start("explain");
     restart_with_file_limit(&mut organism, "v4");
