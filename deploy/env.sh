@@ -1,6 +1,6 @@
 # Sets the target directory, the toolchain and the repository root for every script and Makefile recipe, which
-# source this file. It sets CARGO_TARGET_DIR, REDLATCH_ROOT, CXX, PATH, RUSTC_WRAPPER and RUSTUP_TOOLCHAIN, and defines
-# the functions that scripts share. It installs and builds nothing, and keeps the working directory.
+# source this file. It sets CARGO_TARGET_DIR, REDLATCH_ROOT, CXX, PATH, RUSTC_WRAPPER, RUSTUP_TOOLCHAIN and SOURCE_COMMIT,
+# and defines the functions that scripts share. It installs and builds nothing, and keeps the working directory.
 
 REDLATCH_ROOT="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)"
 # Do not export REDLATCH_ROOT: the product's processes read variables with this prefix as settings.
@@ -16,6 +16,12 @@ fi
 
 # A wrapper that the caller has chosen, such as sccache, stays.
 export RUSTC_WRAPPER="${RUSTC_WRAPPER:-$REDLATCH_ROOT/deploy/compiler/quick-tests}"
+
+# The commit that `--version` prints. In sources without git, the caller may name it.
+if [ -e "$REDLATCH_ROOT/.git" ]; then
+    SOURCE_COMMIT="$(git -C "$REDLATCH_ROOT" describe --always --dirty --abbrev=12 --exclude='*' 2>/dev/null || true)"
+    export SOURCE_COMMIT
+fi
 
 # Prints the compiler version that rust-toolchain.toml names.
 redlatch_pinned_rust() {

@@ -21,6 +21,7 @@
 //!   measured   the README's numbers are those of the recorded run
 //!   units      sample units fit the binaries and sample configurations
 //!   manifests  so do the container files and Kubernetes manifests
+//!   version    programs, changelog and collection name the same release
 //! ```
 //!
 //! Every rule is a function from text to findings. Its module also tests the rule on a bad example,
@@ -75,3 +76,5 @@ mod system_calls;
 mod topics;
 #[path = "tidy/units.rs"]
 mod units;
+#[path = "tidy/version.rs"]
+mod version;

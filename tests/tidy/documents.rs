@@ -154,14 +154,10 @@ fn no_relative_link_dangles() {
     assert_no_findings(findings, "Correct the path or the heading; links are relative to the document.");
 }
 
-/// Finds the pages to which neither the index nor the index of their own folder links.
+/// Finds the pages to which the index does not link. The site would lack them.
 fn unlisted(pages: &[String], read: &dyn Fn(&str) -> Option<String>) -> Vec<Finding> {
-    let links = |index: &str, page: &str| {
-        let text = read(index).unwrap_or_default();
-        let mut all = text.lines().flat_map(targets);
-        all.any(|target| resolve(index, target) == page)
-    };
-    let is_listed = |page: &str| page == INDEX || links(INDEX, page) || links(&resolve(page, "README.md"), page);
+    let index = read(INDEX).unwrap_or_default();
+    let is_listed = |page: &str| page == INDEX || index.lines().flat_map(targets).any(|it| resolve(INDEX, it) == page);
     let missing = pages.iter().filter(|page| !is_listed(page));
     missing.map(|page| Finding::new(page, 0, "is in no index")).collect()
 }
@@ -188,10 +184,7 @@ mod bad_examples {
 
     #[test]
     fn a_page_that_no_index_lists_is_found() {
-        let read = |path: &str| match path {
-            INDEX => Some("[a](a.md)".to_owned()),
-            _ => Some("[b](b.md)".to_owned()),
-        };
+        let read = |_: &str| Some("[a](a.md)\n[b](x/b.md)".to_owned());
         let pages = ["docs/a.md", "docs/x/b.md", "docs/x/c.md"].map(str::to_owned);
         assert_eq!(places(&unlisted(&pages, &read)), [("docs/x/c.md", 0)]);
     }

@@ -18,7 +18,7 @@ use redlatch_brain_model::job::Jobs;
 use redlatch_brain_model::{Answer, Context, Impact, Limit, LimitKind, North, Request, Seek};
 use redlatch_client::{Client, Failure, environment, escape};
 use redlatch_link::exit::ExitCode::{Error, Usage};
-use redlatch_link::{config, exit, text, world};
+use redlatch_link::{config, exit, text, version, world};
 use redlatch_terminal::{Common, Done, output};
 use serde::Serialize;
 
@@ -37,7 +37,7 @@ const EXAMPLES: &str = "Examples, in any clone:
 
 /// Find where things are, what a change reaches, and what others have learned.
 #[derive(Parser)]
-#[command(name = "redlatch-brain", bin_name = "redlatch brain", version, after_help = EXAMPLES)]
+#[command(name = "redlatch-brain", bin_name = "redlatch brain", version = version::text(), after_help = EXAMPLES)]
 struct Arguments {
     #[command(flatten)]
     source: Source,

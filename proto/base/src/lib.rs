@@ -38,6 +38,7 @@ pub mod short_id;
 pub mod text;
 pub mod transport;
 pub mod validity;
+pub mod version;
 pub mod waiting;
 pub mod world;
 

@@ -37,8 +37,8 @@ pub mod spelling;
 pub use redlatch_base::private_memory;
 pub use redlatch_base::{
     PeerIdentity, Role, build_id, certificate, client_type, config, exit, failpoint, file, flaw, identity, key_value,
-    keys, log_config, metric_name, party, platform, server_type, setup, short_id, text, transport, validity, waiting,
-    world,
+    keys, log_config, metric_name, party, platform, server_type, setup, short_id, text, transport, validity, version,
+    waiting, world,
 };
 #[cfg(all(feature = "service", not(madsim)))]
 pub use redlatch_service::shell;

@@ -28,7 +28,7 @@ use redlatch_base::flaw::Flaw;
 use redlatch_base::private_memory;
 use redlatch_base::transport::{Credentials, loopback_only};
 use redlatch_base::validity::Health;
-use redlatch_base::world;
+use redlatch_base::{version, world};
 use redlatch_types::pins::ReportedPins;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -198,10 +198,10 @@ pub fn run<S: Service>(arguments: impl IntoIterator<Item = OsString>) -> Result<
 
 fn command<S: Service>() -> clap::Command {
     let help = format!("Sets one key above file and environment, e.g. {}", S::EXAMPLE_SETTING);
-    let version = if failpoint::is_observed() {
-        concat!(env!("CARGO_PKG_VERSION"), " (test build: stops at failpoints)")
+    let version: &str = if failpoint::is_observed() {
+        format!("{} (test build: stops at failpoints)", version::text()).leak()
     } else {
-        env!("CARGO_PKG_VERSION")
+        version::text()
     };
     Arguments::command()
         .name(S::NAME)

@@ -4,7 +4,7 @@
 //! ```text
 //!   seed ─▶ draw ─▶ Script ─▶ scenarios::play          --record FILE writes it, --replay FILE reads it
 //!
-//!   redlatch-sim 0.1.0      the version that wrote the script
+//!   redlatch-sim 1.0.0      the version that wrote the script
 //!   story random            the scenario
 //!   seed 7                  keys, delays and what the agents do
 //!   nodes 3                 n1, n2 and n3

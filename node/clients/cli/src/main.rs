@@ -53,13 +53,13 @@ use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use redlatch_admin::{admit, dev, doctor, found};
 use redlatch_client::Failure;
-use redlatch_link::{exit, private_memory};
+use redlatch_link::{exit, private_memory, version};
 use redlatch_terminal::output::{asks_for_json, refuse};
 use redlatch_terminal::{CommandLine, Common, Done, output, pasted};
 
 /// Decide, record and stop actions that cannot be undone.
 #[derive(Parser)]
-#[command(name = "redlatch", version)]
+#[command(name = "redlatch", version = version::text())]
 struct Arguments {
     #[command(flatten)]
     common: Common,
@@ -290,6 +290,7 @@ fn command() -> clap::Command {
 }
 
 fn main() -> ExitCode {
+    version::set_commit(option_env!("SOURCE_COMMIT"));
     if let Err(error) = private_memory::protect() {
         return exit::Failure::from(error).report();
     }
