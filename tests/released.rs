@@ -346,25 +346,22 @@ fn continues_upgrades_and_restores_the_organism_of_the_third_release() {
 }
 
 #[test]
-fn the_own_release_brief_has_every_gate_and_the_manual_shows_a_run_of_it() {
+fn the_own_release_brief_has_every_gate_and_the_manual_names_those_that_never_run() {
     let read = |path: &str| std::fs::read_to_string(repository().join(path)).expect(path);
     let script = read("deploy/release/gate.sh");
     let page = read("docs/internals/releasing.md");
-    let page = Vec::from_iter(page.split_whitespace()).join(" ");
     let brief = repository().join("deploy/release/brief.toml");
     let gates = redlatch_client::release::gates_of(&brief).expect("a valid brief");
     let mut names = Vec::from_iter(gates.iter().filter_map(|it| it.name.as_str().split('-').next()));
     names.dedup();
     assert_eq!(names.join(" "), "g0 g1 g2 g3 g4 g5 g6 g7 g8 g9 rehearsal");
     for gate in &gates {
-        let mut state = "not run";
         if let Some(command) = &gate.command_optional {
             let function = command.as_str().split(' ').nth(1).expect("an argument");
             assert!(script.contains(&format!("gate_{function}()")), "{command}");
-            state = "passed";
         }
-        let row = format!("{} {state}", gate.name);
-        assert!(page.contains(&row), "the page lacks {row}");
+        let row = format!("| `{}` | never", gate.name);
+        assert_eq!(page.contains(&row), gate.command_optional.is_none(), "the page and the brief differ on {row}");
     }
-    assert!(page.contains("g10 not claimed"));
+    assert!(page.contains("`g10` is not claimed"));
 }
