@@ -15,36 +15,72 @@ use tonic::Status;
 
 use crate::disk::DiskSpace;
 
+/// Commands sent to this node: accepted, refused, or the reason why there is no answer. Labels: `outcome`.
 const SUBMITS: CounterName = CounterName::new("redlatch_node_submits_total");
+/// Refusals of the journal, by code. See docs/reference/refusals.md. Labels: `code`.
 const REFUSALS: CounterName = CounterName::new("redlatch_node_refusals_total");
+/// Changes of the leader after the first one.
 const LEADER_CHANGES: CounterName = CounterName::new("redlatch_raft_leader_changes_total");
+/// Times that this node has stopped answering a leader that leaves something out: red_kept, time_kept. See
+/// docs/internals/consensus.md#how-a-majority-deposes-a-leader. Labels: `cause`.
 const GRIEVANCES: CounterName = CounterName::new("redlatch_raft_grievances_total");
+/// Time from the arrival of a command to its answer.
 const SUBMIT_SECONDS: HistogramName = HistogramName::new("redlatch_node_submit_seconds");
+/// Only on the leader: time from the receipt of a freeze to the group's signature (decided), or to the end of the
+/// ballot without one (abstained). Labels: `outcome`.
 const DECISION_SECONDS: HistogramName = HistogramName::new("redlatch_node_decision_seconds");
+/// Index of the last entry in the log.
 const APPENDED: GaugeName = GaugeName::new("redlatch_journal_appended_index");
+/// Index of the last applied entry.
 const APPLIED: GaugeName = GaugeName::new("redlatch_journal_applied_index");
+/// Leaves of the journal.
 const LEAVES: GaugeName = GaugeName::new("redlatch_journal_tree_leaves");
+/// Leaves under the highest head that three witnesses have cosigned as well.
 const WITNESSED: GaugeName = GaugeName::new("redlatch_journal_witnessed_leaves");
+/// Leaves under the highest head that a majority has cosigned.
 const COSIGNED: GaugeName = GaugeName::new("redlatch_journal_cosigned_leaves");
+/// State time, in milliseconds since 1970.
 const STATE_TIME: GaugeName = GaugeName::new("redlatch_journal_state_time_milliseconds");
+/// Raft term.
 const TERM: GaugeName = GaugeName::new("redlatch_raft_term_number");
+/// 1 if this node leads.
 const IS_LEADER: GaugeName = GaugeName::new("redlatch_raft_is_leader");
+/// 1 if this node knows a leader.
 const HAS_LEADER: GaugeName = GaugeName::new("redlatch_raft_has_leader");
+/// 1 if this node votes and counts.
 const IS_VOTER: GaugeName = GaugeName::new("redlatch_raft_is_voter");
+/// Nodes of the roster without an address in this node's configuration.
 const UNADDRESSED: GaugeName = GaugeName::new("redlatch_raft_unaddressed_nodes_count");
+/// Waiting commands: red, safety, client. Labels: `class`.
 const WAITING: GaugeName = GaugeName::new("redlatch_raft_waiting_commands");
+/// Own clock minus state time at the last tick. Beyond 2000 the node cosigns nothing positive.
 const SKEW: GaugeName = GaugeName::new("redlatch_node_clock_skew_milliseconds");
+/// Latches that are not terminal.
 const LATCHED: GaugeName = GaugeName::new("redlatch_red_latched_count");
+/// REDs that this node knows and the journal has not latched.
 const HELD: GaugeName = GaugeName::new("redlatch_red_held_count");
+/// Times that entries applied by this node have raised the autonomy epoch: stop (of a latch), reset, change, root_act.
+/// Labels: `cause`.
 const BUMPS: CounterName = CounterName::new("redlatch_autonomy_epoch_bumps_total");
+/// Age of the last proof of the stop path, by this node's clock. Beyond 300000 nothing positive is decided. 0 if the
+/// path is not tested. See docs/internals/stop-path.md#the-proof-test.
 const PROOF_AGE: GaugeName = GaugeName::new("redlatch_stop_path_age_milliseconds");
+/// Rollbacks that are not done. Their resources are closed.
 const ROLLBACKS: GaugeName = GaugeName::new("redlatch_red_rollbacks_open_count");
+/// Autonomy epoch in force.
 const EPOCH: GaugeName = GaugeName::new("redlatch_autonomy_epoch_number");
+/// Space that the store takes.
 const STORE_USED: GaugeName = GaugeName::new("redlatch_store_used_bytes");
+/// Space from which on the node accepts only stops.
 const STORE_LIMIT: GaugeName = GaugeName::new("redlatch_store_limit_bytes");
+/// Leaves that are only in the node's archive folder. See docs/operate/monitoring.md#disk-space.
 const MOVED: GaugeName = GaugeName::new("redlatch_journal_moved_leaves");
+/// 0 if old leaves cannot be read or moved; 1 otherwise, also without an archive folder.
 const ARCHIVE: GaugeName = GaugeName::new("redlatch_archive_is_usable");
+/// Grants that need a renewal, also those that have ended. See docs/operate/second-month.md#renew-a-grant.
 const GRANTS: GaugeName = GaugeName::new("redlatch_grants_running_out_count");
+/// 1 if the build of this node is not in its list; the leader adds such verifiers. See
+/// docs/operate/upgrade.md#lists-of-builds.
 const BUILDS: GaugeName = GaugeName::new("redlatch_builds_unlisted_count");
 
 /// The node's metrics. Clones share them.

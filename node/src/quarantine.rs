@@ -36,6 +36,7 @@ use tonic::{Request, Response, Status};
 use crate::ingress::CLIENT_LISTENER_ROLES;
 use crate::start::StartFailure;
 
+/// Always 1. Labels: `cause`.
 const QUARANTINED: GaugeName = GaugeName::new("redlatch_node_is_quarantined");
 
 /// What is wrong with a store.

@@ -13,17 +13,30 @@ use redlatch_service::diagnostics::{
 use redlatch_types::records::{FindingsV1, VoteV1, VoteVerdict};
 use redlatch_types::{Canonical, KeyEpoch, Name};
 
+/// Votes cast, with any verdict.
 const BALLOTS: CounterName = CounterName::new("redlatch_verifier_ballots_cast_total");
+/// Votes opened. Labels: `verdict`.
 const VOTES: CounterName = CounterName::new("redlatch_verifier_votes_total");
+/// Findings of each evaluator, for opened votes. Labels: `evaluator`, `verdict`.
 const FINDINGS: CounterName = CounterName::new("redlatch_verifier_findings_total");
+/// Time from a coordinator's request to the answer: ballot (with the time of the evaluators), open, sign. Labels:
+/// `round`.
 const ROUND: HistogramName = HistogramName::new("redlatch_verifier_round_seconds");
+/// Time of an evaluator for one candidate, up to its deadline, for votes and advice. Labels: `evaluator`.
 const EVALUATION: HistogramName = HistogramName::new("redlatch_verifier_evaluation_seconds");
+/// Intents with a running ballot call.
 const EVALUATING: GaugeName = GaugeName::new("redlatch_verifier_evaluating_intents_count");
+/// Ballots in memory, at most 64.
 const SESSIONS: GaugeName = GaugeName::new("redlatch_verifier_open_sessions_count");
+/// Commitments issued. Issuing one uses it up. Each ballot, boot and higher term takes three.
 const BURNED: CounterName = CounterName::new("redlatch_verifier_burned_commitments_total");
+/// Signature shares released.
 const SHARES: CounterName = CounterName::new("redlatch_verifier_released_shares_total");
+/// Epoch of the quorum key in force on this verifier. At 0 it cannot sign.
 const KEY_EPOCH: GaugeName = GaugeName::new("redlatch_verifier_key_epoch_number");
+/// Leaves under the last head that this verifier has cosigned as a witness.
 const WITNESSED: GaugeName = GaugeName::new("redlatch_verifier_witnessed_leaves");
+/// Number of this boot.
 const GENERATION: GaugeName = GaugeName::new("redlatch_verifier_boot_generation_number");
 
 /// The rounds of a ballot, in order.

@@ -13,15 +13,26 @@ use redlatch_types::records::Verdict;
 
 use crate::delivery::DeliveryError;
 
+/// Answers about intents: GREEN, WITHHELD, or silent if there was no verdict. Labels: `kind`.
 const VERDICTS: CounterName = CounterName::new("redlatch_sentinel_verdicts_total");
+/// REDs raised: by rule, order, alarm (two heads that contradict each other) or signal. Labels: `cause`.
 const REDS: CounterName = CounterName::new("redlatch_sentinel_reds_total");
+/// Deliveries of REDs and acknowledgements to the actuator and to each node, followers included: answered, failed,
+/// late, not_trusted. Labels: `target`, `result`.
 const DELIVERIES: CounterName = CounterName::new("redlatch_sentinel_deliveries_total");
+/// Beats sent to the actuator. Labels: `result`.
 const BEATS: CounterName = CounterName::new("redlatch_sentinel_beats_total");
+/// Number of the last RED in the outbox.
 const HEAD: GaugeName = GaugeName::new("redlatch_sentinel_outbox_head_number");
+/// REDs whose stop is not complete or not acknowledged in the journal.
 const OPEN: GaugeName = GaugeName::new("redlatch_sentinel_outbox_unacknowledged_count");
+/// Time since this process first saw the oldest of these REDs, or 0.
 const OLDEST: GaugeName = GaugeName::new("redlatch_sentinel_outbox_oldest_age_milliseconds");
+/// Time since the actuator answered a beat. Beyond 1000, gates with a hold line deny.
 const BEAT_AGE: GaugeName = GaugeName::new("redlatch_sentinel_beat_age_milliseconds");
+/// Age of the last test pulse that reached the journal through the actuator. Before the first one, age of the process.
 const PROOF_AGE: GaugeName = GaugeName::new("redlatch_sentinel_stop_path_age_milliseconds");
+/// Writer generation of the outbox. Each start adds one.
 const GENERATION: GaugeName = GaugeName::new("redlatch_sentinel_writer_generation_number");
 
 /// After this long without an answered beat, the sentinel reports that the actuator does not answer.

@@ -62,6 +62,7 @@ pub(crate) struct Callers {
     pub role: String,
     /// Fingerprint of the bundle that has named `seats`.
     pub bundle: String,
+    /// The addresses that `install --allow` has named.
     pub allow: BTreeSet<String>,
     /// The ports on which `install` has seen an ssh server.
     pub ssh_ports: BTreeSet<u16>,

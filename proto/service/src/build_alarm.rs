@@ -5,6 +5,7 @@ use redlatch_types::records::RosterV1;
 
 use crate::diagnostics::{Diagnostics, Gauge, GaugeName};
 
+/// 1 if the build of this process is not in the roster's list. See docs/operate/upgrade.md#lists-of-builds.
 const UNLISTED: GaugeName = GaugeName::new("redlatch_builds_unlisted_count");
 
 /// Shows an unlisted build in the metrics of its service.

@@ -45,6 +45,7 @@ pub use preflight::HostResources;
 const READINESS_LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// How often the certificate's expiry is compared with the clock.
 const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// Settings that have no effect. See docs/operate/deployment.md#settings-without-effect.
 const FLAWS: GaugeName = GaugeName::new("redlatch_config_flaws_count");
 /// What `config check` prints if the configured key differs from the key in the genesis (the first roster). The key may
 /// belong to a later roster, or be wrong.

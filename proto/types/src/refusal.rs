@@ -2,7 +2,7 @@
 //!
 //! A refusal has a code and no free text, because the journal may store it and it must be equal on
 //! every replica. The table below also has the sentence for people and what they can do.
-//! A test compares `docs/reference/refusals.md` with this table.
+//! `make docs` generates `docs/reference/refusals.md` from this table.
 //!
 //! *Not leader*, *unavailable* and *indeterminate* are not refusals. They are answers of one
 //! process, and they do not mean that the command will never take effect.

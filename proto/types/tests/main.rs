@@ -1,5 +1,4 @@
-//! Tests of the records, the refusals and the signature check. They form one program, which is linked once.
+//! Tests of the records and the signature check. They form one program, which is linked once.
 
 mod records;
-mod refusal_page;
 mod signatures;

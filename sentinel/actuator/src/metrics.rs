@@ -11,16 +11,29 @@ use redlatch_types::{Digest, LatchNumber, OutboxEpoch};
 use crate::attempts::SafetyCommand;
 use crate::verify_red::NotAuthentic;
 
+/// REDs received and stored.
 const SEEN: CounterName = CounterName::new("redlatch_actuator_reds_seen_total");
+/// Outbox number of the last stored RED.
 const LAST: GaugeName = GaugeName::new("redlatch_actuator_last_red_number");
+/// Scopes in HOLD. *Everything* counts as one.
 const HELD: GaugeName = GaugeName::new("redlatch_actuator_hold_scopes_count");
+/// Beats received from the sentinel.
 const BEATS: CounterName = CounterName::new("redlatch_actuator_sentinel_beats_total");
+/// REDs, beats and pulses that arrived on the sentinel's listener and are not the sentinel's: wrong_key,
+/// wrong_organism, bad_signature. Labels: `reason`.
 const REFUSED: CounterName = CounterName::new("redlatch_actuator_refused_total");
+/// Permit beats sent to gates and operators.
 const PERMITS: CounterName = CounterName::new("redlatch_actuator_permit_beats_total");
+/// Latches whose stop is not complete.
 const WORKING: GaugeName = GaugeName::new("redlatch_actuator_latches_working_count");
+/// Safety attempts started.
 const BEGUN: CounterName = CounterName::new("redlatch_actuator_attempts_begun_total");
+/// Safety attempts ended: terminal, or rebased (another attempt replaced it). Labels: `result`.
 const ENDED: CounterName = CounterName::new("redlatch_actuator_attempts_ended_total");
+/// Safety commands sent to the nodes: accepted, the code of a refusal, or none. Labels: `command`, `answer`.
 const COMMANDS: CounterName = CounterName::new("redlatch_actuator_commands_total");
+/// Time from the proof of a latch to the proof that its stop is complete. Stops that an earlier process began are not
+/// counted.
 const TERMINAL: HistogramName = HistogramName::new("redlatch_actuator_latch_to_terminal_seconds");
 
 /// Histogram bounds for the duration of stops, in seconds. A stop takes a few round trips, or as

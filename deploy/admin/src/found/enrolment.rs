@@ -112,8 +112,11 @@ impl fmt::Display for PartyRole {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Enrolment {
+    /// Version of the file's format.
     pub version: u32,
+    /// Role of the party.
     pub role: PartyRole,
+    /// Name of the party.
     pub name: String,
     /// Host name or IP address at which the other parties reach a seat. Empty for subjects.
     #[serde(default)]

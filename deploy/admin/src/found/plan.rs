@@ -49,6 +49,7 @@ const COMMENTS: [(&str, &str); 12] = [
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Plan {
+    /// Version of the file's format.
     pub version: u32,
     /// Name of the organism, for people.
     pub organism: String,
@@ -64,6 +65,7 @@ pub(crate) struct Plan {
     pub(crate) relying_parties: BTreeMap<String, Vec<String>>,
     /// Allowed builds of each role, as SHA-256 in hexadecimal. A role without any allows every build.
     pub(crate) builds: BTreeMap<String, Vec<String>>,
+    /// The sentinel's first rules.
     pub sentinel: SentinelRules,
     /// An earlier plan lacks this key, and keeps its bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -107,6 +109,7 @@ pub(crate) struct SentinelRules {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Passkey {
+    /// The person who owns the passkey.
     pub(crate) person: String,
     /// The device, as its owner named it.
     pub(crate) device: String,

@@ -10,11 +10,18 @@ use redlatch_service::diagnostics::{
 
 use super::schedule::{Access, Kind, Status, Verdict};
 
+/// Loads, ingests and checkpoints: done, stale, late, failed or cancelled. Labels: `kind`, `result`.
 const JOBS: CounterName = CounterName::new("redlatch_brain_jobs_total");
+/// Brains in memory.
 const LOADED: GaugeName = GaugeName::new("redlatch_brain_loaded_count");
+/// Waiting and running writes.
 const WRITES: GaugeName = GaugeName::new("redlatch_brain_queued_writes_count");
+/// Brains in each troubled state. See docs/operate/brain.md#troubles. Labels: `state`.
 const TROUBLED: GaugeName = GaugeName::new("redlatch_brain_troubled_count");
+/// Time before the start: an ingest waits for a worker, a read for a snapshot, and a write also for earlier writes.
+/// Labels: `kind`.
 const WAITS: HistogramName = HistogramName::new("redlatch_brain_wait_seconds");
+/// Age of the oldest job that has not started, or 0. See docs/operate/brain.md#jobs.
 const OLDEST_WAIT: GaugeName = GaugeName::new("redlatch_brain_oldest_wait_milliseconds");
 const WAIT_BUCKETS: &[f64] = &[0.01, 0.1, 1.0, 5.0, 15.0, 60.0, 300.0, 900.0];
 

@@ -24,6 +24,7 @@ pub(super) const REQUEST_BYTES_MAX: usize = 7 << 20;
 /// When a caller may try a full queue again, in milliseconds.
 const QUEUE_RETRY_MS: u64 = 100;
 
+/// Requests: answered, refused, unavailable or failed. Labels: `result`.
 const CALLS: CounterName = CounterName::new("redlatch_brain_calls_total");
 
 #[derive(Clone)]

@@ -31,6 +31,7 @@ const BACKUP_INTERVAL: Duration = Duration::from_secs(10);
 /// Open calls of one subject.
 const CALLS_PER_CALLER_MAX: usize = 32;
 
+/// 1 if the last backup of the records has failed.
 const BACKUP_FAILING: GaugeName = GaugeName::new("redlatch_brain_failing_backups_count");
 
 /// Runs the command line that follows `serve`.

@@ -10,7 +10,8 @@ use redlatch_types::{
     TransactionId,
 };
 
-const PAGE: &str = include_str!("../../../../docs/reference/ids.md");
+/// Relative to the crate's folder, in which tests run.
+const PAGE: &str = "../../../docs/reference/ids.md";
 
 /// The types that accept only all digits of an id.
 const WHOLE_TYPES: [TypeId; 11] = [
@@ -35,8 +36,9 @@ fn arguments(command: &Command, path: &str) -> Vec<(String, Arg)> {
 }
 
 /// The part of the page below this heading.
-fn section(heading: &str) -> &'static str {
-    PAGE.split("\n## ").find(|it| it.starts_with(heading)).expect("a section")
+fn section(heading: &str) -> String {
+    let page = std::fs::read_to_string(PAGE).expect("the page is readable");
+    page.split("\n## ").find(|it| it.starts_with(heading)).expect("a section").to_owned()
 }
 
 #[test]

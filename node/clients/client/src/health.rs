@@ -25,6 +25,8 @@ use crate::reported;
 pub use landings::RELAY_UNREACHED;
 pub use parties::{Condition, Party, parties, span};
 
+/// Problems that `redlatch status` names: stopped, unavailable or degraded. A console that cannot read the organism
+/// counts one as unavailable. See docs/operate/monitoring.md#the-state-of-the-organism. Labels: `effect`.
 const PROBLEMS: GaugeName = GaugeName::new("redlatch_health_problems_count");
 const START: &str = "Start it, or run redlatch doctor on its host";
 const EXAMINE: &str = "Run redlatch doctor on their hosts";

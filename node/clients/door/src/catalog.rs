@@ -1,7 +1,7 @@
 //! The one list of operations. MCP tools, REST routes, OpenAPI and docs/reference/tools.md are made from it.
 
 #[cfg(test)]
-mod page;
+mod tests;
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;

@@ -47,6 +47,7 @@ impl Default for EffectorConfig {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct DefinitionsFile {
+    /// One table for each action.
     #[serde(default)]
     actions: BTreeMap<String, Definition>,
 }

@@ -16,32 +16,49 @@ const WORD_SIGNS: &str = "._-+/@:=,";
 /// The placeholders of an action that promotes a release.
 const RELEASE_WORDS: [&str; 5] = ["channel", "commit", "files", "manifest", "version"];
 
-/// One table `[actions.NAME]`. docs/guides/calls.md explains each key.
+/// One table `[actions.NAME]`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Definition {
+    /// One sentence for agents.
     #[serde(default)]
     pub(crate) about: String,
-    /// The path of its resource in the realm.
+    /// A path that begins with `calls/`. Grants and rules name it as `REALM:PATH`. One call runs on it at a time, and a
+    /// call that waits goes stale when another one ends there.
     pub(crate) resource: String,
+    /// The program and its words. No shell reads them. `{name}` fills one whole word. A word such as `./run.sh` is a
+    /// file beside the definition, and part of it.
     pub(crate) command: Vec<String>,
+    /// A command that runs after a failure or a crash. Exit code 0: the effect is there. 3: nothing has changed, and
+    /// nothing can. Any other: unknown.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) check: Vec<String>,
+    /// Names of files in the effector's folder of credentials. Each has mode 600, and becomes a variable of that name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) credentials: Vec<String>,
+    /// A file that the program leaves for later calls. It is not kept if the output was cut.
     pub(crate) keeps: Option<String>,
+    /// Whether every failure counts as `failed`, and none as an unknown outcome.
     #[serde(default)]
     pub(crate) changes_nothing: bool,
+    /// What a stop does to a running call. `interrupt` sends SIGINT, and SIGKILL after 30 seconds. An actuator that is
+    /// silent for 30 seconds counts as a RED.
     #[serde(default)]
     pub(crate) on_red: OnRed,
+    /// The effector interrupts the program after this time.
     #[serde(default = "usual_seconds")]
     pub(crate) seconds_max: u64,
-    /// With a tool, `command` starts its MCP server.
+    /// With a tool, `command` starts an MCP server. It gets one `tools/call` with the arguments, and each input as
+    /// text. `isError` is an unknown outcome.
     pub(crate) tool: Option<Tool>,
+    /// The arguments that a caller gives. No value for a program begins with `-`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) arguments: BTreeMap<String, Argument>,
+    /// The files that a caller gives.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) inputs: BTreeMap<String, Input>,
+    /// More variables. Otherwise a program has only `PATH`, `LANG`, `IDEMPOTENCY_KEY`, and its new folder as `HOME` and
+    /// `TMPDIR`. Persons read these values.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) environment: BTreeMap<String, String>,
 }
@@ -62,6 +79,7 @@ pub(crate) enum OnRed {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Tool {
+    /// Name of the MCP tool.
     pub(crate) name: String,
     /// SHA-256 of the tool's input schema.
     #[serde(default)]
@@ -71,10 +89,13 @@ pub(crate) struct Tool {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Argument {
+    /// What it accepts. A `word` has letters, digits and `._-+/@:=,`, a `text` is one line, and an `object` is JSON.
     #[serde(default, rename = "type")]
     kind: Kind,
+    /// The only values that it accepts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     one_of: Vec<String>,
+    /// Its value if the caller gives none, such as `"next"`, `3` or `false`.
     #[serde(default, deserialize_with = "as_text")]
     default: Option<String>,
 }
@@ -105,6 +126,7 @@ enum Kind {
 pub(crate) struct Input {
     /// Its name in the program's folder.
     pub(crate) file: String,
+    /// Its largest size.
     #[serde(default = "usual_bytes")]
     pub(crate) bytes_max: u64,
     /// The action whose earlier call has left this file. The caller then names that call, and sends no file.

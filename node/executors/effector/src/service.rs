@@ -31,6 +31,7 @@ const CALLS_MAX: usize = 8;
 /// How often the effector asks who is enrolled.
 const SUBJECTS_INTERVAL: Duration = Duration::from_secs(2);
 
+/// Committed calls without an outcome.
 const OPEN: GaugeName = GaugeName::new("redlatch_effector_open_calls_count");
 
 fn usage(text: String) -> Failure {

@@ -28,7 +28,9 @@ use super::logs;
 use super::probe::{Fault, probe};
 use super::repository::Repository;
 
+/// 1 if git asks the gate about a push and the gate can answer. 0 otherwise, and before the first check.
 const IS_ASKED: GaugeName = GaugeName::new("redlatch_gate_is_asked");
+/// Protected refs that have moved without the gate.
 const MOVED: GaugeName = GaugeName::new("redlatch_gate_moved_refs_count");
 /// Pause between two probes.
 const PROBE_INTERVAL: Duration = Duration::from_secs(60);

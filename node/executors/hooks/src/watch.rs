@@ -37,8 +37,11 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// One round of this many checks everything, even if no rollback is ordered.
 const FULL_ROUND_EVERY: u32 = 60;
 
+/// Checks for open work: settled, or failed and tried again. Labels: `result`.
 const ROUNDS: CounterName = CounterName::new("redlatch_gate_rounds_total");
+/// Claims of landings without an outcome.
 const CLAIMS: GaugeName = GaugeName::new("redlatch_gate_claims_open_count");
+/// Rollbacks in this repository that are not done.
 const ROLLBACKS: GaugeName = GaugeName::new("redlatch_gate_rollbacks_open_count");
 
 /// Metrics of the service.

@@ -46,8 +46,11 @@ const ARCHIVE_RETRY_PAUSE: Duration = Duration::from_secs(10 * 60);
 const COMMENTS_RESERVE_PERCENT: u64 = 20;
 const RULES_RESERVE_PERCENT: u64 = 5;
 
+/// Claims without an outcome, and rollbacks that are not done. Labels: `repository`.
 const UNSETTLED: GaugeName = GaugeName::new("redlatch_relay_unsettled_count");
+/// Protected refs that have moved without the relay. Labels: `repository`.
 const MOVED: GaugeName = GaugeName::new("redlatch_relay_moved_refs_count");
+/// 1 if the forge answers, and shows no weakness of the protection. Labels: `repository`.
 const PROTECTED: GaugeName = GaugeName::new("redlatch_relay_is_protected");
 
 /// One repository.

@@ -19,6 +19,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// How often the sentinel is asked whether it would accept a report.
 const PROBE_INTERVAL: Duration = Duration::from_secs(60);
 
+/// 1 while the runner cannot measure, or cannot report to the sentinel. See docs/operate/runner.md#measurements.
 const FAILING: GaugeName = GaugeName::new("redlatch_runner_is_measuring_failed");
 
 /// The measuring part of a runner.

@@ -26,7 +26,10 @@ const DISCONNECTED_MAX: Duration = Duration::from_secs(60);
 /// Most jobs that are skipped at a time.
 const SKIPPED_MAX: usize = 512;
 
+/// Jobs that have ended: passed, failed, cancelled by a stop or a change, or unreported and left to other runners.
+/// Labels: `end`.
 const JOBS: CounterName = CounterName::new("redlatch_runner_jobs_total");
+/// Jobs that run now.
 const RUNNING: GaugeName = GaugeName::new("redlatch_runner_running_count");
 
 /// Does the jobs of a runner.

@@ -4,7 +4,10 @@ use redlatch_base::validity::{Health, Validity};
 
 use super::{Condition, Counter, CounterName, Diagnostics, Gauge, GaugeName};
 
+/// When the process's TLS certificate expires, in milliseconds since 1970. See docs/operate/deployment.md#certificates.
 const EXPIRY: GaugeName = GaugeName::new("redlatch_tls_certificate_expiry_milliseconds");
+/// Reloads of the certificate: accepted, or refused. After a refused reload the old certificate stays in use. Labels:
+/// `result`.
 const RELOADS: CounterName = CounterName::new("redlatch_tls_certificate_reloads_total");
 
 /// The readiness condition `certificate`, and its metrics.

@@ -7,7 +7,9 @@ use redlatch_base::{keys, world};
 use crate::diagnostics::{Diagnostics, GaugeName};
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// 1 while the service's token does not sign. Absent without a token. See docs/operate/tokens.md.
 const FAULTS: GaugeName = GaugeName::new("redlatch_token_faults_count");
+/// Time of the token's last test signature, with its wait and its verification.
 const SIGNATURE: GaugeName = GaugeName::new("redlatch_token_signature_microseconds");
 
 /// Starts the task, if a key of this process is in a token.

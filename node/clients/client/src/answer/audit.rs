@@ -11,17 +11,22 @@ pub struct AuditedBranch {
     pub proven: bool,
     /// Name of the journal.
     pub origin: String,
+    /// Name of the repository.
     pub repository: Option<String>,
+    /// Full name of the ref.
     #[serde(rename = "ref")]
     pub reference: String,
     /// This commit and its ancestors are not audited.
     pub since: Option<String>,
+    /// The audited commit.
     pub head: String,
     /// The latest time of a valid receipt, in RFC 3339.
     pub seen_at: Option<String>,
     /// In the order of the journal.
     pub moves: Vec<AuditedMove>,
+    /// The commits that no receipt explains.
     pub unproven: Vec<AuditedCommit>,
+    /// What else the audit has found wrong.
     pub problems: Vec<String>,
     /// What no audit proves.
     pub limits: Vec<String>,
@@ -34,14 +39,19 @@ pub struct AuditedMove {
     pub kind: String,
     /// Empty if the branch did not exist.
     pub old: String,
+    /// The head after the change.
     pub new: String,
+    /// The commit marker: a number that grows with each COMMIT.
     pub marker: Decimal,
     /// For a rollback, the intent of the undone landing.
     pub intent: String,
+    /// Time of the COMMIT.
     pub committed_at: Option<String>,
+    /// The subject that has proposed the intent.
     pub proposer: Option<String>,
     /// The forge account that has asked.
     pub asker: Option<String>,
+    /// Number of the pull request.
     pub pull_request: Option<Decimal>,
     /// `verifiers`, `persons`, `policy` or `stop`.
     pub decided_by: String,
@@ -53,6 +63,7 @@ pub struct AuditedMove {
     pub review: Option<String>,
     /// How many verifiers have confirmed that the commit is that change.
     pub confirmations: Decimal,
+    /// The named checks of the landing.
     pub checks: Vec<AuditedCheck>,
     /// Digests of the evidence that no receipt explains.
     pub other_evidence: Vec<String>,
@@ -63,10 +74,13 @@ pub struct AuditedMove {
 /// A named check of a landing.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct AuditedCheck {
+    /// Name of the check.
     pub name: String,
     /// The runner's verdict, or `waived`.
     pub state: String,
+    /// Name of the runner.
     pub runner: Option<String>,
+    /// The command of the check.
     pub command: Option<String>,
     /// Whether the landing changes a defining path of the check.
     pub redefined: bool,
@@ -77,7 +91,9 @@ pub struct AuditedCheck {
 /// A commit, with the first line of its message.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct AuditedCommit {
+    /// Id of the commit.
     pub commit: String,
+    /// First line of its message.
     pub summary: String,
 }
 

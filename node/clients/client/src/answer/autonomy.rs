@@ -13,6 +13,7 @@ pub struct Autonomy {
     pub leaves: Decimal,
     /// `None` if nothing is measured.
     pub rule: Option<EvidenceRule>,
+    /// The record of each subject.
     pub standings: Vec<Standing>,
     /// What concerns all subjects, such as a stop or a missing runner.
     pub hints: Vec<String>,
@@ -21,26 +22,42 @@ pub struct Autonomy {
 /// The evidence rule in force.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct EvidenceRule {
+    /// The runners that measure.
     pub runners: Vec<String>,
+    /// The reviewers whose verdicts are measured.
     pub reviewers: Vec<String>,
+    /// Whether a reviewer's verdict stays sealed until persons have decided.
     pub hides_verdicts: bool,
+    /// What an agent must reach.
     pub agent: MetricSpec,
+    /// What a reviewer must reach.
     pub reviewer: MetricSpec,
+    /// How many actions a grant allows at first, after it has risen to A3 or above.
     pub canary_actions: Decimal,
+    /// How long these actions must stay without an error before the whole budget applies.
     pub canary_seconds: Decimal,
+    /// How long a change to a wider mode waits.
     pub mode_delay_seconds: Decimal,
+    /// The release that a wider mode needs.
     pub mode_release: Option<String>,
+    /// The products whose release gates the rule fixes.
     pub releases: Vec<String>,
 }
 
 /// The numbers that a subject must reach.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct MetricSpec {
+    /// Least number of cases.
     pub cases: Decimal,
+    /// Least number of approvals among them.
     pub approvals: Decimal,
+    /// Least number of cases with a high risk.
     pub high_risk: Decimal,
+    /// Highest upper bound of the error rate, in parts per million.
     pub error_bound_ppm: Decimal,
+    /// How long an action must stay unreversed before it counts.
     pub reversal_seconds: Decimal,
+    /// How long a measurement is valid.
     pub valid_seconds: Decimal,
     /// The same for people.
     pub summary: String,
@@ -49,24 +66,35 @@ pub struct MetricSpec {
 /// The numbers of one subject for one action on one set of resources.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Standing {
+    /// Name of the subject.
     pub subject: String,
     /// `agent` or `reviewer`.
     pub role: String,
-    /// Id, tier and mode of the grant, if there is one.
+    /// Id of the grant, if there is one.
     pub grant: Option<String>,
+    /// Tier of the grant.
     pub tier: Option<String>,
+    /// Mode of the grant.
     pub mode: Option<String>,
+    /// The class of the action, such as `land`.
     pub action: String,
+    /// The resources that these numbers cover.
     pub resources: String,
+    /// Number of cases.
     pub cases: Decimal,
+    /// Number of approvals among them.
     pub approvals: Decimal,
+    /// Number of errors among them.
     pub errors: Decimal,
+    /// Number of cases with a high risk.
     pub high_risk: Decimal,
-    /// Actions that are no cases yet.
+    /// Number of actions that do not count as cases yet.
     pub pending: Decimal,
-    /// The latest actions, also those that no person has decided, and their errors.
+    /// Number of the latest actions, also of those that no person has decided.
     pub recent: Decimal,
+    /// Number of errors among the latest actions.
     pub recent_errors: Decimal,
+    /// Upper bound of the error rate, in parts per million.
     pub upper_bound_ppm: Decimal,
     /// The same for people, such as `4.8703%`.
     pub upper_bound: String,
@@ -82,12 +110,14 @@ pub struct Standing {
     pub next: Option<String>,
 }
 
-/// `autonomy wrong`, for one action.
+/// `autonomy wrong`: one line for each landing of the commit.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Marked {
+    /// Digest of the intent.
     pub intent: String,
     /// The agent whose error it is.
     pub subject: String,
+    /// The requested change, in a few words.
     pub change: String,
     /// Whether the journal had the mark already.
     pub is_repeat: bool,

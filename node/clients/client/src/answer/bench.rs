@@ -11,21 +11,31 @@ use super::Decimal;
 pub struct Bench {
     /// What was measured, for example `append`.
     pub operation: String,
+    /// Number of concurrent clients.
     pub clients: u16,
     /// Planned operations per second. `None` if each client waited for its last answer.
     pub rate: Option<f64>,
+    /// Duration of the measurement.
     pub seconds: u32,
+    /// Duration of the warm-up before it.
     pub warmup_seconds: u32,
     /// Successful operations.
     pub operations: Decimal,
+    /// Successful operations per second.
     pub operations_per_second: f64,
     /// The same number as `operations`. `None` if something else than appends was measured.
     pub appends: Option<Decimal>,
+    /// The same number as `operations_per_second`, for appends only.
     pub appends_per_second: Option<f64>,
+    /// The median time.
     pub p50_ms: f64,
+    /// The 90th percentile.
     pub p90_ms: f64,
+    /// The 99th percentile. The same as `max_ms` with fewer than 100 operations.
     pub p99_ms: f64,
+    /// The 99.9th percentile. The same as `max_ms` with fewer than 1,000 operations.
     pub p999_ms: f64,
+    /// The longest time.
     pub max_ms: f64,
     /// Number of errors by code.
     pub errors: BTreeMap<String, Decimal>,
@@ -34,23 +44,35 @@ pub struct Bench {
 /// `bench decide`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct DecisionTimes {
+    /// Number of concurrent clients.
     pub clients: u16,
     /// Planned decisions per second. `None` if each client waited for its last decision.
     pub rate: Option<f64>,
+    /// Duration of the measurement.
     pub seconds: u32,
+    /// Duration of the warm-up before it.
     pub warmup_seconds: u32,
+    /// Number of decisions.
     pub decisions: Decimal,
+    /// Decisions per second.
     pub decisions_per_second: f64,
-    /// From the freeze to COMMIT, as the client sees it.
+    /// The median time from the freeze to COMMIT, as the client sees it.
     pub p50_ms: f64,
+    /// The 90th percentile.
     pub p90_ms: f64,
+    /// The 99th percentile.
     pub p99_ms: f64,
+    /// The longest time.
     pub max_ms: f64,
     /// Number of errors by code.
     pub errors: BTreeMap<String, Decimal>,
+    /// Time for the cryptography of one decision.
     pub cryptography_ms: f64,
+    /// Time for one disk sync of a verifier.
     pub verifier_sync_ms: f64,
+    /// Time for one journal entry.
     pub journal_entry_ms: f64,
+    /// Time for one round trip.
     pub round_trip_ms: f64,
     /// Cryptography, two syncs of a verifier and four journal entries.
     pub parts_ms: f64,
@@ -63,9 +85,13 @@ pub struct DecisionTimes {
 pub struct RecoveryTimes {
     /// From each kill to the next commit, ascending.
     pub times_ms: Vec<f64>,
+    /// The median time.
     pub p50_ms: f64,
+    /// The longest time.
     pub max_ms: f64,
+    /// The leader's lease.
     pub lease_ms: f64,
+    /// The longest election timeout.
     pub election_max_ms: f64,
     /// `max_ms` divided by the sum of `lease_ms` and `election_max_ms`.
     pub ratio: f64,
@@ -76,6 +102,7 @@ pub struct RecoveryTimes {
 pub struct GrowthReport {
     /// Clients that measured `p99_ms`.
     pub clients: u16,
+    /// One entry for each size.
     pub points: Vec<GrowthPoint>,
 }
 
@@ -90,22 +117,26 @@ pub struct GrowthPoint {
     pub memory_bytes: Decimal,
     /// Time from the start of a killed node until it is ready.
     pub restart_ms: f64,
-    /// `None` if the node has stored no snapshot yet.
+    /// Size of the Raft snapshot. `None` if the node has stored none yet.
     pub snapshot_bytes: Option<Decimal>,
+    /// Time to make that snapshot.
     pub snapshot_ms: Option<f64>,
     /// Time to fetch the receipt of the first leaf.
     pub proof_ms: f64,
+    /// Disk space for each action.
     pub disk_bytes_per_action: Decimal,
     /// Leaves of an export that `journal verify` has checked.
     pub verified_leaves: Decimal,
+    /// Leaves that `journal verify` has checked per second.
     pub verified_per_second: Decimal,
     /// The most memory that `journal verify` had in RAM.
     pub verify_memory_bytes: Decimal,
 }
 
-/// `bench repository`: redlatch compared with git.
+/// `bench repository`, `bench queue` and `bench growth --count`: measures with their targets.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct ComparedRows {
+    /// One row for each measure.
     pub rows: Vec<ComparedRow>,
 }
 
@@ -120,7 +151,9 @@ pub struct Comparison {
     pub profile: String,
     /// Name and version of the other system.
     pub beside: String,
+    /// Where it ran.
     pub machine: Machine,
+    /// One row for each measure.
     pub rows: Vec<ComparedRow>,
     /// The single runs from which the first rows are computed, in their order.
     pub runs: Vec<ComparedRun>,
@@ -129,8 +162,11 @@ pub struct Comparison {
 /// The machine on which everything ran.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Machine {
+    /// Its processor.
     pub processor: String,
+    /// Its memory.
     pub memory: String,
+    /// Its operating system.
     pub system: String,
     /// File system and device of the data folders.
     pub disk: String,
@@ -141,11 +177,13 @@ pub struct Machine {
 /// One measure with its target.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct ComparedRow {
+    /// What is measured.
     pub measure: String,
     /// Written after both values, for example ` ms`.
     pub unit: String,
-    /// `None` if another command measures this.
+    /// The measured value. `None` if another command measures this.
     pub measured: Option<f64>,
+    /// The value that it is compared with.
     pub reference: Option<f64>,
     /// What the value is compared with, for example `etcd`.
     pub reference_name: String,
@@ -156,7 +194,7 @@ pub struct ComparedRow {
     pub ratios: Vec<f64>,
     /// For example `≥ 0.9`. Empty if there is none.
     pub target: String,
-    /// `None` without a ratio or without a target.
+    /// Whether the ratio meets the target. `None` without a ratio or without a target.
     pub met: Option<bool>,
     /// The command that measures this, if it takes longer than all other rows together.
     pub command: String,
@@ -165,16 +203,23 @@ pub struct ComparedRow {
 /// One run of the load generator on one of the two systems.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct ComparedRun {
+    /// The measured system.
     pub system: String,
     /// Whether verifiers, sentinel and actuator worked meanwhile.
     pub all_awake: bool,
+    /// Number of concurrent clients.
     pub clients: u16,
+    /// Duration of the measurement.
     pub seconds: u32,
+    /// Successful operations.
     pub operations: Decimal,
+    /// Successful operations per second.
     pub operations_per_second: f64,
     /// Without the processor time of the clients.
     pub operations_per_cpu_second: f64,
+    /// The median time.
     pub p50_ms: f64,
+    /// The 99th percentile.
     pub p99_ms: f64,
     /// Number of errors by kind.
     pub errors: BTreeMap<String, Decimal>,

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 /// `effect actions`.
 #[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Actions {
+    /// The defined actions.
     pub actions: Vec<DefinedAction>,
     /// Why an effector has not answered, by realm.
     pub unanswered: BTreeMap<String, String>,
@@ -16,8 +17,11 @@ pub struct Actions {
 /// An action, as its effector describes it.
 #[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct DefinedAction {
+    /// Its name.
     pub action: String,
+    /// The effector's realm.
     pub realm: String,
+    /// What it does.
     pub about: String,
     /// As realm:path.
     pub resource: String,
@@ -30,6 +34,7 @@ pub struct DefinedAction {
 /// `effect call` and `effect wait`.
 #[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Called {
+    /// Digest of the intent.
     pub intent: String,
     /// The state of the intent, in one word.
     pub state: String,
@@ -37,6 +42,7 @@ pub struct Called {
     pub decided_by: String,
     /// The state in a sentence, or the effector's reason for the outcome.
     pub detail: String,
+    /// The program's exit code.
     pub exit_code: Option<u32>,
     /// SHA-256 of the whole output. The receipt of the outcome has it too.
     pub output_digest: Option<String>,
@@ -50,5 +56,6 @@ pub struct Called {
 /// `effect serve --check`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct CheckedActions {
+    /// The names of the actions.
     pub checked: Vec<String>,
 }

@@ -4,28 +4,42 @@ use serde::{Deserialize, Serialize};
 
 use super::Decimal;
 
-/// `chaos`.
+/// `chaos`: the report, which is also in `report.json`. Times count from the beginning of the run.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct ChaosReport {
     /// `held`, `broken`, or `incomplete` if the run was interrupted or nothing has landed.
     pub verdict: String,
+    /// The checked promises.
     pub promises: Vec<ChaosPromise>,
+    /// Id of the organism.
     pub organism: String,
+    /// When it ran.
     pub date: String,
+    /// The build that ran.
     pub build: String,
-    /// `None` if the user has injected the faults.
+    /// The seed of the faults. `None` if the user has injected them.
     pub seed: Option<Decimal>,
+    /// Number of nodes.
     pub nodes: u32,
+    /// Duration of the run.
     pub duration_ms: Decimal,
+    /// The races between REDs and actions.
     pub gaps: Vec<ChaosGap>,
+    /// The injected faults.
     pub faults: Vec<ChaosFault>,
     /// Each fault that this machine cannot inject, with the reason.
     pub not_injected: Vec<String>,
+    /// The raised REDs.
     pub reds: Vec<ChaosRed>,
+    /// The leaders that were seen.
     pub leaders: Vec<ChaosLeader>,
+    /// The attempts to land.
     pub landings: Vec<ChaosLanding>,
+    /// Number of approvals.
     pub approvals: Decimal,
+    /// Number of missions.
     pub missions: Decimal,
+    /// Number of backups.
     pub backups: Decimal,
     /// How many programs of guarded calls have started.
     #[serde(default)]
@@ -38,12 +52,15 @@ pub struct ChaosReport {
 /// One promise, and what the checker has found.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct ChaosPromise {
+    /// Its name.
     pub name: String,
+    /// The promise in a sentence.
     pub statement: String,
     /// `held`, `broken` or `not_tested`.
     pub state: String,
     /// How many cases were checked.
     pub checked: Decimal,
+    /// Where it was broken.
     pub findings: Vec<String>,
 }
 
@@ -63,11 +80,15 @@ pub struct ChaosGap {
 /// One fault.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct ChaosFault {
+    /// The kind of fault.
     pub kind: String,
+    /// The fault in words.
     pub description: String,
     /// `goes_on`, `returns` or `stops`: what landings must do.
     pub expected: String,
+    /// When it began.
     pub begun_at_ms: Decimal,
+    /// When it ended.
     pub ended_at_ms: Decimal,
     /// From the order of this fault's RED until the actuator holds it.
     pub hold_ms: Option<Decimal>,
@@ -75,13 +96,16 @@ pub struct ChaosFault {
     pub latch_ms: Option<Decimal>,
     /// From the end of the fault until the next landing.
     pub next_landing_ms: Option<Decimal>,
+    /// Number of elections.
     pub elections: Decimal,
 }
 
 /// One RED.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct ChaosRed {
+    /// When, counted from the beginning of the run.
     pub at_ms: Decimal,
+    /// What the RED stops.
     pub scope: String,
     /// The class of the action that it has raced: `land`, `external_effect` or `release_promote`.
     pub against: Option<String>,
@@ -89,23 +113,31 @@ pub struct ChaosRed {
     pub aimed_before: Option<String>,
     /// The gap in which it was latched. `None` if the action had ended.
     pub latched_before: Option<String>,
+    /// From its order until the actuator holds it.
     pub hold_ms: Option<Decimal>,
+    /// From its order until the latch.
     pub latch_ms: Option<Decimal>,
 }
 
 /// A node that was seen to lead.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct ChaosLeader {
+    /// When, counted from the beginning of the run.
     pub at_ms: Decimal,
+    /// Name of the node.
     pub node: String,
+    /// The Raft term.
     pub term: Decimal,
 }
 
 /// One attempt to land a commit.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct ChaosLanding {
+    /// When, counted from the beginning of the run.
     pub at_ms: Decimal,
+    /// How long it took.
     pub took_ms: Decimal,
+    /// The branch.
     pub branch: String,
     /// Why it has not landed. `None` if it has.
     pub failure: Option<String>,

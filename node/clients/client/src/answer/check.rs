@@ -7,9 +7,11 @@ use super::Decimal;
 /// `check show`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct CommitChecks {
+    /// Name of the repository.
     pub repository: String,
+    /// The commit. It is the built one, if the queue has checked that last.
     pub commit: String,
-    /// Oldest first.
+    /// The tries, oldest first.
     pub tries: Vec<CheckTry>,
     /// Whether the commit has more tries than are listed.
     pub is_cut: bool,
@@ -18,12 +20,15 @@ pub struct CommitChecks {
 /// One run of a named check.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct CheckTry {
+    /// Name of the check.
     pub check: String,
     /// Counts the tries of this check on this commit, from 1.
     pub number: Decimal,
     /// `waiting`, `running`, `passed`, `failed` or `nothing_checked`.
     pub state: String,
+    /// Name of the runner.
     pub runner: Option<String>,
+    /// What the runner has found.
     pub findings: Vec<String>,
     /// `None` until the try has ended.
     pub log_digest: Option<String>,
@@ -32,7 +37,8 @@ pub struct CheckTry {
 /// `check log`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct CheckLog {
+    /// SHA-256 of the log.
     pub log_digest: String,
-    /// Bytes that are not UTF-8 are replaced.
+    /// The log. Bytes that are not UTF-8 are replaced.
     pub log: String,
 }

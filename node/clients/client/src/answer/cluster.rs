@@ -10,24 +10,30 @@ use super::Decimal;
 /// `init --dev`: the new organism.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct CreatedOrganism {
+    /// The folder with its files.
     pub folder: String,
+    /// Id of the organism.
     pub organism: String,
     /// Name of the organism's journal.
     pub origin: String,
+    /// Whether it is a development organism.
     pub development: bool,
 }
 
 /// `dev`: all processes are ready.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Running {
+    /// Whether all processes are ready.
     pub ready: bool,
+    /// The folder of the organism.
     pub folder: String,
+    /// The nodes.
     pub nodes: Vec<Process>,
     /// Verifiers, actuator and sentinel.
     pub parties: Vec<Process>,
 }
 
-/// `console`: the page is served.
+/// `console`, `console watch` and `serve`: the server is listening.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Serving {
     /// The address to open. It contains the key of a person's own console.
@@ -37,9 +43,13 @@ pub struct Serving {
 /// A process started by `dev`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Process {
+    /// Its name.
     pub name: String,
+    /// Its role.
     pub role: String,
+    /// Its process id.
     pub pid: u32,
+    /// Path of its log.
     pub log: String,
     /// Listen addresses, by purpose.
     #[serde(flatten)]
@@ -73,6 +83,7 @@ impl State {
 /// What a problem means for the organism, the worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[expect(missing_docs, reason = "with descriptions, the JSON schema would no longer be a plain list of words")]
 pub enum Effect {
     Stopped,
     Unavailable,
@@ -93,11 +104,13 @@ impl Effect {
 /// A reason why the organism is not green, or needs attention.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Problem {
+    /// How bad it is.
     pub effect: Effect,
     /// `role/name`. Empty unless one party is the cause.
     pub party: String,
     /// Empty if it concerns all repositories.
     pub repository: String,
+    /// What is wrong.
     pub text: String,
     /// What to do.
     pub next: String,
@@ -106,9 +119,13 @@ pub struct Problem {
 /// `status`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Status {
+    /// Id of the organism.
     pub organism: String,
+    /// Name of the organism.
     pub organism_name: String,
+    /// Whether it is a development organism.
     pub development: bool,
+    /// The state of the whole organism.
     pub state: State,
     /// The reasons for `state`, and what else needs attention. The worst comes first.
     #[serde(default)]
@@ -119,14 +136,22 @@ pub struct Status {
     pub begun_by: Option<Decimal>,
     /// Age of the last backup on this machine. `None` if the configuration names no backup, or if there is none yet.
     pub backup_age_ms: Option<Decimal>,
-    /// The autonomy mode in force: who may decide which actions.
+    /// The autonomy mode in force: who may decide which actions. Empty if no node shows it; the epochs, `feature_level`
+    /// and the counts are then unknown and 0.
     pub mode: String,
+    /// The autonomy epoch.
     pub autonomy_epoch: Decimal,
+    /// Epoch of the verifiers' group key.
     pub quorum_key_epoch: Decimal,
+    /// Version of the roster.
     pub roster_epoch: Decimal,
+    /// Version of the constitution.
     pub constitution_epoch: Decimal,
+    /// The feature level in force.
     pub feature_level: Decimal,
+    /// Number of intents that have not ended.
     pub live_intents: Decimal,
+    /// Number of transactions that have not ended.
     pub live_transactions: Decimal,
     /// Age of the last successful test of the stop path, by the clock of the most up-to-date node. `None` if no test
     /// succeeded yet, or if the stop path is not tested.
@@ -135,7 +160,9 @@ pub struct Status {
     pub stop_path_proven: bool,
     /// Latches and freezes that stop something, for people.
     pub stops: BTreeSet<String>,
+    /// The rollbacks that stops have ordered.
     pub rollbacks: Vec<PendingRollback>,
+    /// What each node reports.
     pub nodes: Vec<Node>,
     /// The sentinel and the actuator.
     pub parties: Vec<Pinned>,
@@ -163,7 +190,9 @@ pub struct Status {
 pub struct UnlistedBuild {
     /// `node` or `verifier`.
     pub role: String,
+    /// Name of the party.
     pub name: String,
+    /// SHA-256 of its program.
     pub build_id: String,
     /// False if the roster has only the digest of a list, which may contain the build.
     pub is_certain: bool,
@@ -172,6 +201,7 @@ pub struct UnlistedBuild {
 /// Whether a verifier answers.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct AskedVerifier {
+    /// Name of the verifier.
     pub name: String,
     /// Why it does not answer. Empty if it does.
     pub note: String,
@@ -202,12 +232,15 @@ pub struct Pins {
 /// What a pinned party says it runs, and whether that matches the roster.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Pinned {
+    /// Name of the party.
     pub name: String,
+    /// What the roster pins.
     pub pins: Pins,
+    /// SHA-256 of its program.
     pub build_id: Option<String>,
     /// Digest of the policy that the party uses.
     pub policy: Option<String>,
-    /// `None` if the party did not answer.
+    /// Whether it runs what the roster pins. `None` if the party did not answer.
     pub as_pinned: Option<bool>,
     /// What differs from the pins, or why the party did not answer.
     pub note: String,
@@ -216,8 +249,11 @@ pub struct Pinned {
 /// A rollback that a stop has ordered. It is shown until people reset the stop.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PendingRollback {
+    /// Number of the latch.
     pub latch: Decimal,
+    /// Digest of the intent.
     pub intent: String,
+    /// The resource, as `REALM:PATH`.
     pub resource: String,
     /// `ordered`, `done`, `failed` or `outcome_unknown`.
     pub state: String,
@@ -226,45 +262,61 @@ pub struct PendingRollback {
 /// The status of a node, or why it did not answer.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Node {
+    /// Name of the node.
     pub name: String,
+    /// The address at which the tool has asked it.
     pub address: String,
+    /// Why the node did not answer, or why it is in quarantine.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unreachable: Option<String>,
     /// Whether the node has missed a recovery. Nothing that it shows counts.
     pub earlier_history: bool,
+    /// Its Raft role, or `quarantined`.
     pub role: String,
     /// The node's seat in its own latest roster.
     pub standing: String,
     /// The next membership change that Raft needs to match the roster, according to the leader.
     pub membership: String,
+    /// The leader that it knows.
     pub leader: String,
+    /// The Raft term.
     pub term: Decimal,
+    /// Index of the last entry in its log.
     pub last_log: Decimal,
+    /// Index of the last entry that it has applied.
     pub applied: Decimal,
+    /// Number of leaves in its journal.
     pub tree_size: Decimal,
     /// Number of leaves that a majority of the nodes has signed.
     pub cosigned_size: Decimal,
     /// Number of leaves that enough witnesses have signed too.
     pub witnessed_size: Decimal,
+    /// Whether receipts wait for witnesses.
     pub witnesses_missing: bool,
+    /// State time, in milliseconds since 1970.
     pub state_time_ms: Decimal,
+    /// Its clock minus state time. It may be negative, and grows between ticks.
     pub clock_skew_ms: Decimal<i64>,
+    /// Whether its clock is close enough to state time.
     pub clock_fit: bool,
     /// REDs that the node has received, but the journal has not latched yet.
     pub held_reds: Decimal,
     /// Why the node no longer signs the journal. Empty if it still does.
     pub degraded: String,
-    /// What to do about the node's disk or archive folder. Empty if nothing.
+    /// What to do about the node's disk or archive folder, and for which nodes a restored one waits. Empty if nothing.
     pub disk: String,
+    /// SHA-256 of its program.
     pub build_id: String,
-    /// Digest of the replicated state, and the number of leaves that it covers.
+    /// Digest of the replicated state.
     pub state_digest: String,
+    /// Number of leaves that this digest covers.
     pub state_digest_size: Decimal,
 }
 
 /// `found agree` and `found start`: who has agreed to the beginning of the journal.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct FoundingAnswer {
+    /// Id of the organism.
     pub organism: String,
     /// The fingerprint of the bundle.
     pub bundle: String,
@@ -279,7 +331,9 @@ pub struct FoundingAnswer {
 /// `node new`: the new node. No roster names it yet.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct NewNode {
+    /// Name of the node.
     pub node: String,
+    /// Raft number of the node.
     pub number: Decimal,
     /// Path of the node's configuration file.
     pub config: String,
@@ -288,17 +342,23 @@ pub struct NewNode {
 /// `node rejoin`: the node's return, as the journal recorded it.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct RejoinedNode {
+    /// Name of the node.
     pub node: String,
+    /// Raft number of the node.
     pub number: Decimal,
+    /// Its seat in the roster.
     pub seat: String,
+    /// Version of the roster.
     pub roster_epoch: Decimal,
 }
 
 /// What a gate has reported about its repository.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Drift {
+    /// Name of the repository.
     pub repository: String,
     /// `moved`, `weakened` or `unknown`.
     pub kind: String,
+    /// The difference in words.
     pub text: String,
 }

@@ -8,18 +8,25 @@ use crate::failure::Failure;
 /// What every command prints with `-o json` if it fails.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Failed {
+    /// The failure.
     pub error: FailureView,
 }
 
-/// A [`Failure`] for programs.
+/// A failure, for programs.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct FailureView {
-    /// The refusal code of the journal, or else the word for the exit code.
+    /// The refusal code of the journal, or else `error`, `usage`, `refused`, `unavailable` or `indeterminate`.
     pub code: String,
+    /// The exit code of the command.
     pub exit_code: u32,
+    /// What failed, for people.
     pub cause: String,
+    /// What to do, for people.
     pub hint: Option<String>,
+    /// The id under which the journal may have the request. For `red raise` it is the order id.
     pub event_id: Option<String>,
+    /// Whether the same command line may succeed later and cannot have a second effect. If an outage leaves it `false`,
+    /// the hint says how to repeat the command.
     pub retry_is_safe: bool,
 }
 

@@ -16,22 +16,28 @@ pub struct Enrolled {
 /// `found plan`: the plan, and what it lacks.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct FoundingPlan {
+    /// Path of the written file.
     pub file: String,
+    /// The enrolled parties.
     pub parties: Vec<EnrolledParty>,
     /// What must change before the plan can be signed.
     pub problems: Vec<String>,
+    /// Weaknesses that do not prevent the signature.
     pub warnings: Vec<String>,
     /// The parties with hosts of their own.
     pub hosts: Missing,
     /// The failure domains of the hosts.
     pub domains: Missing,
+    /// The persons who decide.
     pub persons: Missing,
 }
 
 /// A party in a founding plan.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct EnrolledParty {
+    /// Role and name, such as `node/n1`.
     pub party: String,
+    /// Fingerprint of its enrolment.
     pub fingerprint: String,
 }
 
@@ -61,6 +67,7 @@ impl Missing {
 /// `found sign`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct SignedFounding {
+    /// Id of the organism.
     pub organism: String,
     /// Public key of the root.
     pub root: String,

@@ -12,14 +12,23 @@ use super::Decimal;
 pub struct Governed {
     /// The autonomy mode in force: who may decide which actions.
     pub mode: String,
+    /// The autonomy epoch.
     pub autonomy_epoch: Decimal,
+    /// Version of the constitution.
     pub constitution_epoch: Decimal,
+    /// Version of the roster.
     pub roster_epoch: Decimal,
+    /// How many persons must approve.
     pub persons_required: Decimal,
+    /// The nodes of the roster.
     pub nodes: Vec<GovernedNode>,
+    /// The enrolled subjects.
     pub subjects: Vec<GovernedSubject>,
+    /// The grants.
     pub grants: Vec<GovernedGrant>,
+    /// The keys of persons.
     pub human_keys: Vec<GovernedKey>,
+    /// Why scopes are frozen.
     pub grounds: Vec<GovernedGround>,
     /// Who can decide about the organism.
     pub deciders: Vec<GovernedDecider>,
@@ -30,7 +39,9 @@ pub struct Governed {
 /// A repository that persons have added.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct GovernedRepository {
+    /// Name of the repository.
     pub repository: String,
+    /// Where the repository is.
     pub url: String,
 }
 
@@ -39,6 +50,7 @@ pub struct GovernedRepository {
 pub struct Admitted {
     /// Role and name, for example `agent/sam`.
     pub party: String,
+    /// When the admission ends.
     pub until: String,
     /// The public file for `install`.
     pub file: String,
@@ -53,6 +65,7 @@ pub struct Upgrade {
     pub feature_level: Decimal,
     /// The highest level of this tool.
     pub supported_level: Decimal,
+    /// What each party runs.
     pub parties: Vec<PartyBuild>,
     /// The roster's list of builds for nodes. Empty without a list.
     pub node_builds: Vec<String>,
@@ -63,6 +76,7 @@ pub struct Upgrade {
     pub service_builds: Vec<String>,
     /// What is in the way.
     pub obstacles: Vec<String>,
+    /// What to do next.
     pub next: String,
     /// The release with which parties and packages were compared.
     pub release: Option<ReleasedBuilds>,
@@ -73,14 +87,16 @@ pub struct Upgrade {
 pub struct ReleasedBuilds {
     /// Name of the journal that has released it.
     pub origin: String,
+    /// Version of the release.
     pub version: String,
     /// Digest of its manifest.
     pub manifest: String,
     /// Who has built it, for people.
     pub built_by: String,
+    /// The release gates that have not run.
     pub gates_not_run: Vec<String>,
-    /// The SHA-256 of each program, one for each architecture: `node`, `verifier`, `sentinel`, `actuator`, and the
-    /// [services](ReleasedBuilds::SERVICES).
+    /// The SHA-256 of each program, one for each architecture: `node`, `verifier`, `sentinel`, `actuator`, `tool`,
+    /// `runner` and `brain`.
     pub builds: BTreeMap<String, Vec<String>>,
     /// The SHA-256 of each package, by the name of its file.
     pub packages: BTreeMap<String, String>,
@@ -101,6 +117,7 @@ impl ReleasedBuilds {
 /// What a node, verifier, sentinel or actuator runs.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct PartyBuild {
+    /// Role and name, such as `node/n1`.
     pub party: String,
     /// Empty if the party does not say.
     pub build_id: String,
@@ -113,20 +130,26 @@ pub struct PartyBuild {
 /// `key status`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct KeyStatus {
-    /// 0 if there is no key.
+    /// Epoch of the verifiers' group key. 0 if there is no key.
     pub quorum_key_epoch: Decimal,
     /// Whether all four verifiers have confirmed that they hold a share of the key.
     pub confirmed: bool,
+    /// Version of the roster.
     pub roster_epoch: Decimal,
+    /// The verifiers of the roster.
     pub verifiers: Vec<SeatedVerifier>,
 }
 
 /// A verifier of the roster.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct SeatedVerifier {
+    /// Name of the verifier.
     pub verifier: String,
+    /// Its seat in the roster.
     pub seat: Decimal,
+    /// Its failure domain.
     pub domain: String,
+    /// The public key of its votes.
     pub vote_key: String,
     /// Whether the other three verifiers could decide without this one.
     pub may_be_down: bool,
@@ -135,18 +158,26 @@ pub struct SeatedVerifier {
 /// A node of the roster.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct GovernedNode {
+    /// Name of the node.
     pub node: String,
+    /// Raft number of the node.
     pub number: Decimal,
+    /// Its seat in the roster.
     pub seat: String,
 }
 
 /// An enrolled subject.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct GovernedSubject {
+    /// Name of the subject.
     pub subject: String,
+    /// The kind of subject.
     pub kind: String,
+    /// The resources that it may name.
     pub scopes: Vec<String>,
+    /// The person for whom it acts.
     pub person: Option<String>,
+    /// Whether it is revoked.
     pub revoked: bool,
     /// When its admission ends. `None` if it has a certificate of the authority.
     pub admitted_until: Option<String>,
@@ -155,15 +186,25 @@ pub struct GovernedSubject {
 /// A grant, and how many of its actions are used.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct GovernedGrant {
+    /// Id of the grant.
     pub grant: String,
+    /// Name of the subject.
     pub subject: String,
+    /// Tier of the grant.
     pub tier: String,
+    /// Mode of the grant.
     pub mode: String,
+    /// The classes of actions that it covers.
     pub actions: Vec<String>,
+    /// How many actions it allows.
     pub budget: Decimal,
+    /// How many of them are used.
     pub committed: Decimal,
+    /// When it expires.
     pub expires_at: String,
+    /// The resources that it covers.
     pub resources: Vec<String>,
+    /// How many actions it allows a day.
     pub daily_budget: Option<Decimal>,
     /// The tier that a restoration can give back.
     pub restorable_tier: Option<String>,
@@ -172,20 +213,26 @@ pub struct GovernedGrant {
 /// A person's key.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct GovernedKey {
+    /// Id of the key.
     pub key: String,
+    /// Name of the person.
     pub person: String,
     /// The device, as its owner named it.
     pub device: String,
+    /// The class of its authenticator.
     pub class: String,
     /// `device-bound`, `synced` or `file`.
     pub location: String,
+    /// Whether it is revoked.
     pub revoked: bool,
 }
 
 /// A person who can approve, or who is the only one who can propose.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct GovernedDecider {
+    /// Name of the person.
     pub person: String,
+    /// Whether the person can approve.
     pub can_approve: bool,
     /// Whether the others could still decide without this person.
     pub may_be_absent: bool,
@@ -198,29 +245,36 @@ pub struct GovernedDecider {
 /// A ground: a numbered reason why something is frozen until people reset it.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct GovernedGround {
+    /// Its number.
     pub ground: Decimal,
+    /// What has caused it.
     pub cause: String,
 }
 
 /// `root draft`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct DraftedAct {
+    /// Number of the act of the root.
     pub act: Decimal,
+    /// Path of the written file.
     pub file: String,
 }
 
 /// `root sign`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct SignedAct {
+    /// Number of the act of the root.
     pub act: Decimal,
     /// Public key of the root.
     pub by: String,
+    /// Path of the written file.
     pub file: String,
 }
 
 /// `root bring`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct AppliedAct {
+    /// Number of the act of the root.
     pub act: Decimal,
     /// Digest of the safety kernel, the rules that only the root can change.
     pub kernel: String,

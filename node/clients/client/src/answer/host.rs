@@ -7,10 +7,11 @@ use super::Decimal;
 /// `doctor`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Diagnosis {
+    /// The examined folder.
     pub folder: String,
     /// Whether nothing is wrong.
     pub healthy: bool,
-    /// The worst first.
+    /// What is wrong, the worst first.
     pub troubles: Vec<Trouble>,
     /// What works, but is unsafe. It does not change `healthy`.
     #[serde(default)]
@@ -45,10 +46,13 @@ impl Severity {
 /// One finding, with one next step.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Trouble {
+    /// How urgent it is.
     pub severity: Severity,
     /// The configuration or the peer that it is about.
     pub place: String,
+    /// What is wrong.
     pub what: String,
+    /// What to do.
     pub next: String,
 }
 
@@ -57,6 +61,7 @@ pub struct Trouble {
 pub struct AskedPeer {
     /// `role/name`.
     pub name: String,
+    /// The address at which the tool has asked it.
     pub address: String,
     /// Whether it answered, and both ends accepted each other's certificates.
     pub answered: bool,
@@ -69,15 +74,18 @@ pub struct AskedPeer {
 /// `certificate issue`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct IssuedCertificates {
+    /// The issued certificates.
     pub certificates: Vec<IssuedCertificate>,
 }
 
 /// A certificate for one party.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct IssuedCertificate {
+    /// Role and name, such as `node/n1`.
     pub party: String,
     /// Fingerprint of the party's enrolment. Its host must show the same one.
     pub fingerprint: String,
+    /// Path of the written file.
     pub file: String,
 }
 

@@ -7,9 +7,11 @@ use serde::{Deserialize, Serialize};
 pub struct InstalledParty {
     /// Role and name, for example `node/n1`.
     pub party: String,
+    /// Id of the organism.
     pub organism: String,
     /// Fingerprint of the bundle.
     pub fingerprint: String,
+    /// The folder with the party's files.
     pub folder: String,
     /// Files that this run has written, relative to the folder. Empty for a repeat.
     pub written: Vec<String>,
@@ -22,6 +24,7 @@ pub struct InstalledParty {
 /// `attach`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Attached {
+    /// The agent's host program.
     pub host: String,
     /// The files that were written or removed, below the project's root.
     pub changed: Vec<String>,

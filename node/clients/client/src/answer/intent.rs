@@ -13,14 +13,17 @@ use super::Decimal;
 pub struct Submitted {
     /// `frozen` or `withdrawn`.
     pub result: String,
+    /// Digest of the intent.
     #[serde(with = "super::as_text")]
     pub intent: IntentDigest,
+    /// The id under which the journal knows the request.
     #[serde(with = "super::as_text")]
     pub event_id: EventId,
     /// Position of the new leaf. `None` for a repeated command, which writes no leaf.
     pub position: Option<Decimal>,
-    /// Raft's term and index of the command. `None` if the command was not sent again.
+    /// Raft's term of the command. `None` if the command was not sent again.
     pub term: Option<Decimal>,
+    /// Raft's index of the command. `None` if the command was not sent again.
     pub index: Option<Decimal>,
 }
 
@@ -37,30 +40,41 @@ pub struct LiveIntents {
 /// An intent that is not over.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct LiveIntent {
+    /// Digest of the intent.
     pub intent: String,
     /// `frozen`, `authorized`, `prepared` or `committed`. `void` if it can never commit.
     pub stage: String,
     /// `HUMAN`, `POLICY` or `AGENT_QUORUM`.
     pub decided_by: String,
+    /// The class of the action, such as `land`.
     pub action: String,
+    /// The requested change, in a few words.
     pub change: String,
+    /// The resource, as `REALM:PATH`.
     pub resource: String,
+    /// The subject that has proposed the intent.
     pub proposer: String,
+    /// The risk class.
     pub risk: String,
+    /// The persons who have approved.
     pub approvers: Vec<String>,
     /// Number of persons who must approve; 0 if persons do not decide.
     pub required: u32,
+    /// The persons who have declined.
     pub decliners: Vec<String>,
+    /// When it expires.
     pub expires_at: String,
 }
 
-/// `propose`.
+/// `propose`, `node join`, `node promote`, `node remove`, `key dkg`, `key replace`, `block ratify` and `block archive`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Proposed {
+    /// Digest of the intent.
     #[serde(with = "super::as_text")]
     pub intent: IntentDigest,
     /// `HUMAN`, `POLICY` or `AGENT_QUORUM`.
     pub decided_by: String,
+    /// The id under which the journal knows the request.
     #[serde(with = "super::as_text")]
     pub event_id: EventId,
 }
@@ -68,20 +82,26 @@ pub struct Proposed {
 /// `approve`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Approved {
+    /// Digest of the intent.
     pub intent: String,
+    /// The person who approves.
     pub approver: String,
     /// Id of the journal's challenge, which the person has signed.
     pub challenge: String,
-    /// `committed`, or `in_force` for a change to the organism.
+    /// `committed`, `approved` for a review, or `in_force` for a change to the organism that has no delay.
     pub stage: String,
+    /// Position of the leaf in the journal.
     pub position: Decimal,
 }
 
 /// `decline`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Declined {
+    /// Digest of the intent.
     pub intent: String,
+    /// The person who declined last.
     pub person: String,
+    /// The person's reason.
     pub reason: String,
     /// Whether the intent has ended.
     pub ended: bool,
@@ -90,6 +110,7 @@ pub struct Declined {
 /// `authenticator`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct CreatedAuthenticator {
+    /// Name of the person.
     pub person: String,
     /// Id of the person's new key.
     pub key: String,
@@ -102,6 +123,7 @@ pub struct CreatedAuthenticator {
 /// `console enrol`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct EnrolledPasskeys {
+    /// Name of the person.
     pub person: String,
     /// Paths of the public records, for `propose key enrol`.
     pub records: Vec<String>,
@@ -110,55 +132,75 @@ pub struct EnrolledPasskeys {
 /// `key new`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct NewKey {
+    /// The public key.
     pub public_key: String,
+    /// Path of the written file.
     pub file: String,
 }
 
 /// `effect claim`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Claimed {
+    /// Digest of the intent.
     pub intent: String,
     /// The fencing token is the history followed by the marker.
     pub history: Decimal,
+    /// The commit marker: a number that grows with each COMMIT.
     pub marker: Decimal,
     /// The same for each repetition of the claim, so that the resource can recognize one. Random with `--once`.
     pub effect_key: String,
+    /// The resource, as `REALM:PATH`.
     pub resource: String,
+    /// The head before the change.
     pub old: String,
+    /// The head after the change.
     pub new: String,
 }
 
 /// `effect report`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Reported {
+    /// Id of the transaction.
     pub transaction: String,
+    /// How the effect has ended.
     pub outcome: String,
 }
 
 /// `raise-level`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Level {
+    /// The feature level in force.
     pub feature_level: Decimal,
 }
 
 /// `land`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Landed {
+    /// Digest of the intent.
     #[serde(with = "super::as_text")]
     pub intent: IntentDigest,
+    /// Id of the transaction.
     pub transaction: String,
+    /// The commit marker: a number that grows with each COMMIT.
     pub marker: Decimal,
+    /// Position of the leaf in the journal.
     pub position: Decimal,
+    /// Name of the repository.
     pub repository: String,
+    /// Full name of the ref.
     pub r#ref: String,
+    /// The head before the change.
     pub old: String,
+    /// The head after the change.
     pub new: String,
     /// `done`, `failed`, `outcome_unknown` or `not_reported_yet`.
     pub outcome: String,
+    /// Position of the leaf with the outcome.
     pub outcome_position: Option<Decimal>,
     /// Whether the landing has created a protected branch or tag.
     #[serde(default)]
     pub creates_protected_ref: bool,
+    /// Where the commit is now.
     #[serde(default)]
     pub location: Location,
 }
@@ -179,7 +221,9 @@ pub struct Location {
 /// `gate attest`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Attested {
+    /// The verdict of the gate receipt.
     pub verdict: String,
+    /// What the runner has found.
     pub findings: Vec<String>,
     /// `None` if the command was stopped or killed.
     pub exit_code: Option<u32>,
@@ -189,12 +233,14 @@ pub struct Attested {
     pub receipt: String,
     /// Path of the log file.
     pub log: String,
+    /// SHA-256 of the log.
     pub log_digest: String,
 }
 
-/// `gate reconcile`: the number of claims without an outcome.
+/// `gate reconcile`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct OpenClaims {
+    /// Number of claims without an outcome.
     pub open: u32,
     /// Rollbacks that a stop ordered and that are not done.
     pub not_undone: u32,
@@ -203,6 +249,7 @@ pub struct OpenClaims {
 /// `gate claims`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct GateClaims {
+    /// The open and the lost claims.
     pub claims: Vec<GateClaim>,
 }
 
@@ -211,12 +258,17 @@ pub struct GateClaims {
 pub struct GateClaim {
     /// Whether the journal has lost the claim. Otherwise the claim is open.
     pub lost: bool,
+    /// Full name of the ref.
     pub r#ref: String,
+    /// The head before the change.
     pub old: String,
+    /// The head after the change.
     pub new: String,
     /// The ref's commit when the gate noticed the loss.
     pub head: Option<String>,
+    /// Digest of the intent.
     pub intent: String,
+    /// The commit marker: a number that grows with each COMMIT.
     pub marker: Decimal,
 }
 
@@ -227,9 +279,11 @@ pub struct Installed {
     pub installed: String,
 }
 
-/// `gate check`: the subject of the gate, and its repository.
+/// `gate check`, `gate connect` and `gate disconnect`: the subject of the git gate, and its repository.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct GateIdentity {
+    /// Name of the subject.
     pub subject: String,
+    /// Name of the repository.
     pub repository: String,
 }

@@ -7,17 +7,23 @@ use super::Leaf;
 /// `intent show`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct IntentReport {
+    /// Digest of the intent.
     pub intent: String,
     /// The outcome in one word, as listed in docs/reference/output.md.
     pub state: String,
     /// The outcome in a sentence.
     pub summary: String,
+    /// The class of the action, such as `land`.
     pub action: String,
+    /// The resource, as `REALM:PATH`.
     pub resource: String,
     /// The requested change, in a few words.
     pub change: String,
+    /// The subject that has proposed the intent.
     pub proposer: String,
+    /// The subject that carries out the effect.
     pub executor: Option<String>,
+    /// The decision, or how far it has come.
     pub decision: Decision,
     /// What the verifiers advise the persons who decide. Not proven.
     pub advice: Vec<Advice>,
@@ -29,13 +35,16 @@ pub struct IntentReport {
     pub missing: Vec<String>,
     /// What the reader can do next, if anything.
     pub next: Option<String>,
+    /// The journal's leaves about the intent.
     pub leaves: Vec<IntentLeaf>,
 }
 
 /// A leaf about the intent, and whether a receipt proves it.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct IntentLeaf {
+    /// Whether a journal receipt proves the leaf.
     pub proven: bool,
+    /// The leaf.
     #[serde(flatten)]
     pub leaf: Leaf,
 }
@@ -47,7 +56,9 @@ pub struct Decision {
     pub decided_by: String,
     /// Whether a receipt proves the decision. Otherwise one node reported it.
     pub proven: bool,
+    /// The sentinel's verdict.
     pub sentinel: Sentinel,
+    /// The verifiers' votes.
     pub votes: Vec<Vote>,
     /// The verifiers whose shares form the group signature.
     pub signers: Vec<String>,
@@ -57,6 +68,7 @@ pub struct Decision {
     pub clauses: Vec<String>,
     /// Refusal code that currently prevents the decision.
     pub refusal: Option<String>,
+    /// Remarks for people.
     pub notes: Vec<String>,
 }
 
@@ -65,13 +77,16 @@ pub struct Decision {
 pub struct Sentinel {
     /// `GREEN` or `WITHHELD`. `None` until the sentinel answers.
     pub verdict: Option<String>,
+    /// The sentinel's reason.
     pub reason: String,
 }
 
 /// The vote of one verifier.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Vote {
+    /// Name of the verifier.
     pub verifier: String,
+    /// The verifier's failure domain.
     pub failure_domain: String,
     /// The state of the vote in one word, as listed in docs/reference/output.md.
     pub state: String,
@@ -79,23 +94,30 @@ pub struct Vote {
     pub verdict: Option<String>,
     /// Refusal code, if the verifier refused to vote.
     pub refusal: Option<String>,
+    /// What its evaluators have found.
     pub findings: Vec<Finding>,
 }
 
 /// What one verifier would vote on an intent that persons decide.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Advice {
+    /// Name of the verifier.
     pub verifier: String,
+    /// The verifier's failure domain.
     pub failure_domain: String,
     /// `APPROVE` or `REJECT`.
     pub verdict: String,
+    /// What its evaluators have found.
     pub findings: Vec<Finding>,
 }
 
 /// The findings of one evaluator.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Finding {
+    /// Name of the evaluator.
     pub evaluator: String,
+    /// Its verdict.
     pub verdict: String,
+    /// Its reasons.
     pub sentences: Vec<String>,
 }

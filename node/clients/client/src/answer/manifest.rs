@@ -5,14 +5,16 @@ use serde::{Deserialize, Serialize};
 
 use super::{Decimal, Problem};
 
-/// What is known about the organism, and how well.
+/// `manifest`: what is known about the organism, and how well.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Manifest {
     /// Always `OrganismManifestV1`.
     pub schema: String,
+    /// Id of the organism.
     pub organism_id: String,
     /// RFC 3339 in UTC.
     pub generated_at: String,
+    /// The facts.
     pub facts: Vec<Fact>,
     /// The agents that have an MCP or REST server running.
     pub present: Vec<Present>,
@@ -26,17 +28,20 @@ pub struct Manifest {
 /// One fact, as its source has reported it. Nothing proves it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Fact {
+    /// Its name.
     pub name: String,
     /// `fresh`, `stale` or `unknown`.
     pub freshness: String,
     /// Absent if it is unknown, like all later members but `source`.
     pub value: Option<String>,
+    /// Who has reported it.
     pub source: String,
     /// An epoch, or the size of the journal.
     #[schemars(with = "Option<String>")]
     pub revision: Option<Decimal>,
     /// SHA-256 of the record, or else of `value`.
     pub digest: Option<String>,
+    /// Age of the report.
     #[schemars(with = "Option<String>")]
     pub age_ms: Option<Decimal>,
 }
@@ -44,6 +49,7 @@ pub struct Fact {
 /// One connection of an agent.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Present {
+    /// Name of the subject.
     pub subject: String,
     /// Tells the connections of one subject apart.
     pub instance: String,
@@ -51,8 +57,10 @@ pub struct Present {
     pub ingress: String,
     /// What the agent says that it does.
     pub activity: String,
+    /// Age of its last sign of life.
     #[schemars(with = "String")]
     pub age_ms: Decimal,
+    /// How long that counts.
     #[schemars(with = "String")]
     pub time_to_live_ms: Decimal,
 }

@@ -5,12 +5,13 @@ use serde::{Deserialize, Serialize};
 
 use super::Decimal;
 
-/// Every command that changes a mission: `new`, `confirm`, `claim`, `verify`, `branch` and so on.
+/// `mission new` and every other command that changes a mission: `confirm`, `claim`, `verify`, `branch` and so on.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct MissionChanged {
+    /// The mission, such as `m7`.
     #[serde(with = "super::as_mission")]
     pub mission: MissionNumber,
-    /// What the command did, for example `claimed`.
+    /// What the command did, for example `claimed`. `closing` or `asked` if an end must wait.
     pub result: String,
     /// Number of the event in its mission.
     pub head: Decimal,
@@ -21,6 +22,7 @@ pub struct MissionChanged {
 /// `mission list`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct LiveMissions {
+    /// The missions that have not ended.
     pub missions: Vec<LiveMission>,
     /// How many missions have ended without a record for people.
     pub pending_records: Decimal,
@@ -29,13 +31,19 @@ pub struct LiveMissions {
 /// A mission that has not ended.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct LiveMission {
+    /// The mission, such as `m7`.
     pub mission: String,
+    /// What the mission is for.
     pub goal: String,
+    /// Name of the agent.
     pub agent: String,
+    /// Whether it holds the slot, which a mission needs to be open.
     pub has_slot: bool,
     /// Its place among the missions that wait for the slot. `None` if it does not wait.
     pub queue: Option<Decimal>,
+    /// Number of its steps.
     pub total_steps: Decimal,
+    /// Number of its proven steps.
     pub proven_steps: Decimal,
     /// What the mission waits for.
     pub next: String,
@@ -46,12 +54,16 @@ pub struct LiveMission {
 /// `mission next`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct NextStep {
+    /// The mission, such as `m7`.
     pub mission: String,
+    /// What the mission is for.
     pub goal: String,
-    /// What the mission waits for.
+    /// What the mission waits for: `ready`, `confirm`, `wait`, `prepare`, `unready`, `land`, `claim`, `verify`,
+    /// `judge`, `advance`, `resolve`, `panel`, `run`, `clean` or `complete`.
     pub next: String,
     /// Subjects who can do that. Empty if the journal does it.
     pub who: Vec<String>,
+    /// Code of the reason why it makes no step. `None` if nothing stops it.
     pub stopped_by: Option<String>,
     /// The current step or branch. `None` if there is none.
     pub contract: Option<MissionContract>,
@@ -72,6 +84,7 @@ pub struct NextStep {
     /// The panel's decision, and the last debriefs and findings about the current work.
     #[serde(default)]
     pub findings: Vec<MissionEvent>,
+    /// What the mission waits for.
     pub waiting: Option<MissionWait>,
 }
 
@@ -101,13 +114,21 @@ pub struct MissionContract {
     pub cause: Option<String>,
     /// `open` or `proven`. A branch can also be `blocking` or `parked`.
     pub state: String,
+    /// The phase of the mission to which it belongs.
     pub phase: String,
+    /// What must be true.
     pub claim: String,
+    /// How it is proven.
     pub method: String,
+    /// Repository or host of the target.
     pub place: String,
+    /// What the method runs, moves or reads.
     pub target: String,
+    /// The result that proves it.
     pub expected: String,
+    /// The runners that may verify it.
     pub verifiers: Vec<String>,
+    /// Whether it is proven.
     pub proven: bool,
     /// What a worker must do, what a panel is asked, or the notes of a carry-forward.
     pub task: Option<String>,
@@ -119,7 +140,9 @@ pub struct MissionContract {
 /// `mission show`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct MissionReport {
+    /// The mission, such as `m7`.
     pub mission: String,
+    /// What the mission is for.
     pub goal: String,
     /// `draft`, `queued`, `open`, or how the mission ended.
     pub state: String,
@@ -127,26 +150,33 @@ pub struct MissionReport {
     pub ended_at: Option<String>,
     /// Whether its record for people is `pending` or `written`. `None` if it has not ended.
     pub record: Option<String>,
+    /// Name of the agent.
     pub agent: String,
     /// The current step, then the branches that are open one inside the other. Empty if no work is going on.
     pub path: Vec<String>,
+    /// What it waits for, as in `mission next`.
     pub next: Option<String>,
+    /// Code of the reason why it makes no step. `None` if nothing stops it.
     pub stopped_by: Option<String>,
+    /// How much it may spend.
     pub budget: Decimal,
+    /// How much it has spent.
     pub spent: Decimal,
     /// What the mission may use.
     pub places: Vec<String>,
     /// The places that it has used.
     pub used: Vec<String>,
+    /// Its steps.
     pub steps: Vec<MissionContract>,
     /// All branches, also those that have ended.
     pub branches: Vec<MissionContract>,
+    /// What has happened to it.
     pub events: Vec<MissionEvent>,
     /// The last run. `None` before the first one.
     pub run: Option<MissionRun>,
     /// The approved notes of an earlier mission, after its name.
     pub received: Option<String>,
-    /// `None` after its end.
+    /// What it waits for. `None` after its end.
     pub waiting: Option<MissionWait>,
     /// `None` if no proxy has reported anything.
     pub usage: Option<MissionUsage>,
@@ -155,13 +185,17 @@ pub struct MissionReport {
 /// What the proxies have measured. The mission's `spent` includes `cost` and `reserved`.
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct MissionUsage {
+    /// Tokens sent to providers.
     pub input_tokens: Decimal,
+    /// Tokens received from providers.
     pub output_tokens: Decimal,
     /// The cost of the programs that have ended.
     pub cost: Decimal,
     /// The reservations of the programs that still run, or whose service has crashed.
     pub reserved: Decimal,
+    /// The hosts that programs have reached.
     pub contacted: Vec<String>,
+    /// The hosts that the proxies have refused.
     pub refused: Vec<String>,
     /// Whether a host is missing in these lists.
     pub is_cut: bool,
@@ -170,6 +204,7 @@ pub struct MissionUsage {
 /// `mission export`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct ExportedMissions {
+    /// The folder with the records.
     pub folder: String,
     /// The missions whose records this run has written.
     pub missions: Vec<String>,
@@ -182,29 +217,35 @@ pub struct ExportedMissions {
 /// An event of a mission.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct MissionEvent {
+    /// Number of the event in its mission.
     pub head: Decimal,
+    /// What has happened.
     pub change: String,
     /// Who caused it: a subject, or `journal`.
     pub by: String,
-    /// What they wrote about it. Empty if nothing.
+    /// What they wrote about it, or empty. The note of `run_ended` begins with the cause, such as `check_failed`.
     pub note: String,
 }
 
 /// One term of a step, as persons read it before they confirm.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct MissionTerm {
+    /// Name of the term.
     pub name: String,
+    /// Its value, for people.
     pub value: String,
 }
 
 /// One attempt of a worker at a landing.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct MissionRun {
+    /// The phase of the run.
     pub phase: String,
+    /// Number of the attempt.
     pub attempt: Decimal,
-    /// `None` in the phase `judging`.
+    /// Name of the worker. `None` in the phase `judging`.
     pub worker: Option<String>,
-    /// In the phase `judging`, the id of the panel.
+    /// Id of the execution. In the phase `judging`, the id of the panel.
     pub execution_id: String,
     /// `None` until the worker has delivered it.
     pub commit: Option<String>,
@@ -213,20 +254,27 @@ pub struct MissionRun {
 /// A part of what the program of a worker or reviewer has printed.
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct RunLog {
+    /// The worker or reviewer.
     pub by: String,
+    /// Id of the execution.
     pub execution_id: String,
+    /// The output as it was printed.
     pub text: String,
     /// The output for people: no colours, and sentences in place of an agent's JSON events.
     #[serde(default)]
     pub steps: Vec<String>,
 }
 
-/// One line of `mission watch`. Exactly one of the optional members is set.
+/// `mission watch`: one line for each update. Exactly one of the optional members is set.
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct MissionUpdate {
+    /// The mission, such as `m7`.
     pub mission: String,
+    /// A new event.
     pub event: Option<MissionEvent>,
+    /// New output of a program.
     pub log: Option<RunLog>,
+    /// What the mission waits for.
     pub waiting: Option<MissionWait>,
     /// How the mission has ended.
     pub outcome: Option<String>,

@@ -6,9 +6,7 @@
 //! its value. docs/reference/output.md describes the format.
 //!
 //! Only an [`Answer`] can be printed. The list at the end of this file names every answer, and the tests check each
-//! one.
-
-#![expect(missing_docs, reason = "docs/reference/output.md describes the members")]
+//! one. `make docs` copies the doc comments to the reference, so that of an answer begins with its commands.
 
 mod audit;
 mod autonomy;

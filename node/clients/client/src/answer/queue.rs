@@ -5,24 +5,32 @@ use serde::{Deserialize, Serialize};
 /// `queue`.
 #[derive(Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Queue {
+    /// The landing requests.
     pub entries: Vec<QueueEntry>,
     /// The gates whose service runs.
     pub carriers: Vec<String>,
 }
 
-/// `land --detach`, and the commands of `queue` about one request.
+/// `land --detach`, `queue show`, `queue remove` and `queue send-back`: one landing request.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct QueueEntry {
+    /// Id of the landing request.
     pub request: String,
+    /// Name of the agent.
     pub agent: String,
+    /// Name of the repository.
     pub repository: String,
+    /// Full name of the ref.
     pub r#ref: String,
     /// `exact`, `rebase`, `merge` or `squash`.
     pub method: String,
+    /// The requested commit.
     pub head: String,
     /// The last built commit.
     pub commit: Option<String>,
+    /// Digest of the intent.
     pub intent: Option<String>,
+    /// When it expires.
     pub expires_at: String,
     /// `gate`, `checks`, `behind`, `reserved`, `persons` or `decision`, or why the request has ended.
     pub state: String,

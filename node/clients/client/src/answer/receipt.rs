@@ -7,18 +7,22 @@ use super::{Decimal, EventView};
 /// `receipt get`: the text of the receipt file.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Proof {
+    /// The journal receipt.
     pub receipt: String,
 }
 
 /// `receipt verify`: a valid receipt.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Valid {
+    /// Always `true`.
     pub valid: bool,
     /// Always `history only`: a receipt does not show whether anything is stopped now.
     pub proves: String,
     /// Name of the journal.
     pub origin: String,
+    /// Position of the leaf in the journal.
     pub position: Decimal,
+    /// Number of leaves under the signed head.
     pub tree_size: Decimal,
     /// Root hash of the journal's tree.
     pub root: String,
@@ -26,14 +30,18 @@ pub struct Valid {
     pub seen_at: String,
     /// Whose signatures the policy required: `nodes` or `quorum`.
     pub group: String,
+    /// The event.
     #[serde(flatten)]
     pub event_view: EventView,
 }
 
-/// `receipt verify`: an invalid receipt, or one that does not meet the policy. The exit code says which.
+/// `receipt verify` and `release verify`, if the proof fails: it is invalid, or does not meet the policy. The exit code
+/// says which.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Invalid {
+    /// Always `false`.
     pub valid: bool,
+    /// Why it fails.
     pub reason: String,
 }
 
@@ -44,6 +52,7 @@ pub struct PolicyUpdated {
     pub policy: String,
     /// The history of the journal whose receipts the policy accepts.
     pub history: Decimal,
+    /// Version of the roster.
     pub roster_epoch: Decimal,
     /// Whether the policy in the file changed.
     pub changed: bool,
@@ -51,6 +60,8 @@ pub struct PolicyUpdated {
     pub nodes: String,
     /// The witness names, and how many of them must sign. Empty in a policy without witnesses.
     pub witnesses: String,
+    /// The signers that are new in the policy.
     pub added: Vec<String>,
+    /// The signers that have left it.
     pub removed: Vec<String>,
 }

@@ -28,6 +28,7 @@ pub struct Collected {
 pub struct RestoredStores {
     /// Number of the new history.
     pub history: Decimal,
+    /// Number of leaves.
     pub leaves: Decimal,
     /// Digest of the state with which every node begins.
     pub digest: String,

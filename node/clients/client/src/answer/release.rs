@@ -7,20 +7,25 @@ use super::Decimal;
 /// `release new` and `release show`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct ReleaseReport {
+    /// The mission, such as `m7`.
     pub mission: String,
     /// The state of the mission: `draft`, `queued`, `open`, or how it has ended. `verified` in an offline check.
     pub state: String,
+    /// The candidate.
     pub manifest: ReleaseManifest,
     /// The runners that have signed the build, or else the agent.
     #[serde(default)]
     pub built_by: Vec<String>,
+    /// Whether runners have built it.
     #[serde(default)]
     pub is_built_by_runners: bool,
-    /// In the order in which they run.
+    /// The release gates, in the order in which they run.
     pub gates: Vec<ReleaseResult>,
+    /// The result of the review.
     pub review: ReleaseResult,
     /// The channels that have got the candidate.
     pub channels: Vec<String>,
+    /// Name of the claim that every release gate has passed.
     pub final_gate: String,
     /// Whether every gate has passed, also those that are not required, and both channels have got the candidate.
     pub is_final_gate_claimed: bool,
@@ -46,10 +51,15 @@ impl ReleaseReport {
 pub struct ReleaseManifest {
     /// SHA-256 of the manifest's canonical bytes, which the journal has.
     pub digest: String,
+    /// Name of the product.
     pub name: String,
+    /// Version of the release.
     pub version: String,
+    /// Name of the repository.
     pub repository: String,
+    /// Id of the commit.
     pub commit: String,
+    /// Its files.
     pub files: Vec<ReleaseFile>,
 }
 
@@ -58,27 +68,36 @@ pub struct ReleaseManifest {
 pub struct ReleaseFile {
     /// `artifact`, `sbom`, `provenance` or `rollback_plan`.
     pub kind: String,
+    /// Name of the file.
     pub name: String,
+    /// Its size.
     pub bytes: Decimal,
+    /// Its SHA-256.
     pub sha256: String,
 }
 
 /// The result of a gate, or of the review.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct ReleaseResult {
+    /// Its name.
     pub name: String,
     /// `passed`, `failed` or `not_run`.
     pub state: String,
+    /// Whether the release needs it to pass.
     pub is_required: bool,
+    /// What it checks.
     pub about: String,
     /// The runner or reviewer.
     pub by: Option<String>,
+    /// What was found, with the answers to threats.
     pub findings: Vec<String>,
+    /// SHA-256 of the log.
     pub log_digest: Option<String>,
     /// What a gate has printed for its metric.
     pub value: Option<String>,
-    /// The provider and the model of the review, as its reviewer states them.
+    /// The provider of the review, as its reviewer states it.
     pub provider: Option<String>,
+    /// The model of the review, as its reviewer states it.
     pub model: Option<String>,
 }
 
@@ -93,10 +112,12 @@ impl ReleaseResult {
 /// `release verify`: a valid release.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct VerifiedRelease {
+    /// Always `true`.
     pub valid: bool,
     /// Name of the journal.
     pub origin: String,
     /// Whether an evidence rule has fixed the gates.
     pub has_rule: bool,
+    /// The release, with the state `verified`.
     pub release: ReleaseReport,
 }

@@ -7,8 +7,11 @@ use super::Decimal;
 /// `red raise`: the RED, which is now stored in the sentinel's outbox.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Raised {
+    /// Number of the RED in the sentinel's outbox.
     pub outbox_epoch: Decimal,
+    /// The id with which the order can be repeated.
     pub order_id: String,
+    /// What the RED stops.
     pub scope: String,
     /// A warning if the nodes do not know the name in the scope.
     pub note: Option<String>,
@@ -17,14 +20,18 @@ pub struct Raised {
 /// `red report`: the REDs that were raised for readings out of bounds.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Readings {
+    /// Their numbers.
     pub reds: Vec<Decimal>,
 }
 
 /// `red show`: the stop as seen by the sentinel, the journal and the actuator.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Stop {
+    /// What the sentinel reports.
     pub outbox: View<Outbox>,
+    /// What the journal reports.
     pub latches: View<Vec<Latch>>,
+    /// What the actuator reports.
     pub hold: View<Hold>,
     /// The pushes that a gate has claimed, and whose outcome it has not reported. Empty if no node answers.
     #[serde(default)]
@@ -35,7 +42,12 @@ pub struct Stop {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum View<T> {
-    Silent { error: String },
+    /// The source has not answered.
+    Silent {
+        /// Why it has not answered.
+        error: String,
+    },
+    /// The source's answer.
     Seen(T),
 }
 
@@ -64,6 +76,7 @@ pub struct Outbox {
     pub head: Decimal,
     /// Whether the outbox lets the sentinel say GREEN, for people.
     pub health: String,
+    /// The REDs that are not closed.
     pub open: Vec<OutboxEntry>,
     /// Signals and alarms that caused a RED without any intent, each with its RED.
     pub raised_for: Vec<Cause>,
@@ -72,7 +85,9 @@ pub struct Outbox {
 /// A signal or kind of alarm, and the RED that it caused.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Cause {
+    /// Name of the signal or alarm.
     pub name: String,
+    /// Number of the RED in the sentinel's outbox.
     pub outbox_epoch: Decimal,
 }
 
@@ -81,39 +96,56 @@ pub struct Cause {
 pub struct OutboxEntry {
     /// `None` if this build cannot read the entry. Such an entry stops everything.
     pub outbox_epoch: Option<Decimal>,
+    /// What the RED stops.
     pub scope: String,
+    /// Why it was raised.
     pub reason: String,
     /// `chained`, `latched`, `terminal` or `closed`. Before these, `unsigned` while the sentinel's token fails.
     pub progress: String,
+    /// Number of the latch.
     pub latch: Option<Decimal>,
 }
 
-/// A latch in the journal. The three `…_at` fields are positions.
+/// A latch in the journal.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Latch {
+    /// Number of the latch.
     pub latch: Decimal,
+    /// Number of the RED in the sentinel's outbox.
     pub outbox_epoch: Decimal,
+    /// What it stops.
     pub scopes: Vec<String>,
+    /// Why its RED was raised.
     pub reason: String,
-    /// `None` if the sentinel has raised the RED by itself, or has not named the officer.
+    /// The officer who has ordered the RED. `None` if the sentinel has raised it by itself, or has not named the
+    /// officer.
     pub ordered_by: Option<String>,
+    /// Position of the leaf that has latched it.
     pub latched_at: Decimal,
+    /// Position of the leaf that has completed the stop.
     pub terminal_at: Option<Decimal>,
+    /// Position of the sentinel's acknowledgement.
     pub acknowledged_at: Option<Decimal>,
+    /// The rollbacks that it has ordered.
     pub rollbacks: Vec<Rollback>,
 }
 
-/// A rollback that a latch ordered. The two `…_at` fields are positions.
+/// A rollback that a latch ordered.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Rollback {
+    /// Id of the transaction.
     pub transaction: String,
+    /// Digest of the intent.
     pub intent: String,
+    /// The resource, as `REALM:PATH`.
     pub resource: String,
     /// `ordered`, `done`, `failed` or `outcome_unknown`.
     pub state: String,
     /// The executor's explanation of the outcome.
     pub detail: String,
+    /// Position of the order in the journal.
     pub ordered_at: Decimal,
+    /// Position of the executor's answer.
     pub answered_at: Option<Decimal>,
 }
 

@@ -630,11 +630,3 @@ fn event_names_match_the_journal() {
     });
     assert_eq!(event_names.collect::<BTreeSet<String>>(), journal_names.map(str::to_owned).collect());
 }
-
-#[test]
-fn the_page_about_output_names_every_count() {
-    let page = include_str!("../../../../../docs/reference/output.md");
-    for name in COUNTS {
-        assert!(page.contains(&format!("`{name}`")), "{name} is not in docs/reference/output.md");
-    }
-}

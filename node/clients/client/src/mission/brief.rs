@@ -39,13 +39,21 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct BriefFile {
+    /// What the mission is for. Required.
     goal: String,
+    /// The agent that does the work. Default: the subject that proposes.
     agent: Option<String>,
+    /// Persons who also confirm scope and acceptance. They cannot start the mission.
     contacts: Vec<String>,
+    /// How much the mission may spend.
     budget: u64,
+    /// Repositories and hosts that the mission may use, besides those of its steps.
     places: Vec<String>,
+    /// The mission that this one replaces, such as `m7`.
     supersedes: Option<String>,
+    /// The steps. Each has one of `command`, `land`, `read` and `judge`, which says how it is proven, or has `work`.
     steps: Vec<StepFile>,
+    /// What the agent found out before the confirmation.
     readiness: ReadinessFile,
 }
 
@@ -53,32 +61,59 @@ pub(super) struct BriefFile {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct StepFile {
+    /// `readiness`, `work`, `acceptance` or `reset`. Default: `work`.
     phase: Option<String>,
+    /// What must be true, for people. A step with `judge` needs it. Default: made from the target.
     claim: Option<String>,
+    /// The step is proven if a runner runs this command on the claimed commit, and it passes.
     command: Option<String>,
+    /// The step is proven if a landing moves this branch.
     land: Option<String>,
+    /// The step is proven if a runner finds the expected text in this file, ref or URL.
     read: Option<String>,
+    /// The step is proven if a person says so. Names what the person must look at.
     judge: Option<String>,
+    /// The text that `read` must find, or `absent`.
     expected: Option<String>,
+    /// Repository or host of the target. Default: the host of a URL, or the agent's only repository.
     place: Option<String>,
+    /// The runners that may verify the step. Default: all runners of the place.
     verifiers: Vec<String>,
+    /// The task for a worker. Without `land`, the result lands on the repository's default branch; on `main`, with a
+    /// warning, if the client cannot read that.
     pub(super) work: Option<String>,
+    /// The first worker, then its fallbacks. Default: up to 8 ready workers of the repository, by priority.
     pub(super) workers: Vec<String>,
+    /// The reviewers. The first verdict counts. Default: up to 8 ready reviewers that act for no worker's person.
     pub(super) reviewers: Vec<String>,
+    /// The capabilities that the service in each seat must have. A plain list is short for those of the worker.
     #[serde(deserialize_with = "seats::read_needs")]
     pub(super) needs: ByRole<Vec<String>>,
+    /// What the service in each seat is told.
     pub(super) instructions: ByRole<String>,
+    /// A command that prepares the checkout.
     pub(super) setup: Option<String>,
+    /// Patterns of the files that may change. Default: `["**"]`.
     pub(super) paths: Option<Vec<String>>,
+    /// Number of runs before the journal calls a founder. Default: 5.
     pub(super) attempts: Option<u64>,
+    /// What each attempt reserves, besides measured calls. Default: 0 if a service has prices, or else an equal share
+    /// of the budget that other costs leave.
     pub(super) cost: Option<u64>,
+    /// Seconds for each program. Default: 1800.
     pub(super) time_limit: Option<u64>,
+    /// Seconds before the journal calls a founder. For any step after readiness.
     pub(super) deadline: Option<u64>,
+    /// 2 to 8 workers or reviewers that answer first. A plain name is short for a table with that name.
     #[serde(deserialize_with = "seats::read_panel")]
     pub(super) panel: Option<Vec<MemberFile>>,
+    /// Who chooses or combines the panel's answers. Default: another ready reviewer, or else a worker.
     pub(super) chair: Option<String>,
+    /// The panel's question on a step without work. Default: the claim.
     pub(super) ask: Option<String>,
+    /// What the programs may reach besides their providers. Needs feature level 10.
     pub(super) hosts: Vec<String>,
+    /// Whether providers may search the web and fetch pages. Needs feature level 10.
     pub(super) fetch_tools: bool,
 }
 
@@ -86,11 +121,17 @@ pub(super) struct StepFile {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct ReadinessFile {
+    /// Tools that are there.
     tools: Vec<String>,
+    /// Access that works.
     access: Vec<String>,
+    /// Expected spending.
     cost: u64,
+    /// What the agent does if a tool or an access fails.
     fallbacks: Vec<String>,
+    /// What only a person can consent to. The confirmation consents to it.
     consents: Vec<String>,
+    /// For how many days this holds. The mission must open in that time. Default: 7.
     days: Option<u64>,
 }
 

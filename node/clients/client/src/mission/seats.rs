@@ -15,9 +15,13 @@ use crate::failure::{Failure, usage};
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct ByRole<T: Default> {
+    /// For every worker.
     worker: T,
+    /// For every reviewer.
     reviewer: T,
+    /// For every member of the panel.
     member: T,
+    /// For the chair of the panel.
     chair: T,
 }
 
@@ -25,8 +29,11 @@ pub(super) struct ByRole<T: Default> {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct MemberFile {
+    /// The worker or reviewer in this seat. Default: a ready one with the needed capabilities.
     pub(super) name: Option<String>,
+    /// The capabilities that this member must have.
     pub(super) needs: Vec<String>,
+    /// What this member is told.
     instruction: String,
 }
 

@@ -32,14 +32,24 @@ struct Edited {
     /// State time in milliseconds after which no autonomous action is allowed. If absent, there is no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     expires_at: Option<u64>,
+    /// The modes that may be activated.
     allowed_autonomy_modes: Vec<String>,
+    /// How many persons must approve. At least one.
     human_approvals_required: u64,
+    /// How many verifiers must approve.
     quorum_threshold: u64,
+    /// In how many failure domains the approving verifiers must be.
     minimum_failure_domains: u64,
+    /// Whether a decision of the verifiers needs the group's signature besides the votes. This build always requires
+    /// it.
     quorum_signature_required: bool,
+    /// The first relying party of the persons' passkeys. It never changes.
     webauthn_rp_id: String,
+    /// The web origins in which a person may sign with a key of that relying party.
     webauthn_origins: Vec<String>,
+    /// Objectives and non-goals, for people.
     objectives_non_goals: Vec<String>,
+    /// How the constitution may be amended, for people.
     amendment_rules: Vec<String>,
     /// Refs on which only missions land, as realm:path-prefix.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -47,19 +57,25 @@ struct Edited {
     /// Resources whose effects only persons decide, as realm:path-prefix.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     reserved_resources: Vec<String>,
+    /// More relying parties.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     relying_parties: Vec<RelyingParty>,
     /// Repositories in which persons approve a change, and not one commit.
     #[serde(default)]
     change_approvals: Vec<String>,
+    /// What a policy may decide alone, and which evidence it needs.
     #[serde(default)]
     policy_clauses: Vec<Clause>,
+    /// The named checks that landings must pass.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     checks: Vec<Check>,
+    /// Which refs are protected, for the repositories in which not all are.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     protections: Vec<Protection>,
+    /// Which files the brain serves.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     served_paths: Vec<ServedPaths>,
+    /// Who may ask for a landing on a forge.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     forges: Vec<ForgeRules>,
 }
@@ -67,13 +83,17 @@ struct Edited {
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Clause {
+    /// Name of the clause.
     name: String,
+    /// The classes of actions that it may decide. None of them may change the organism.
     actions: Vec<String>,
+    /// The risk classes that it may decide.
     risks: Vec<String>,
-    /// As realm:path-prefix.
+    /// The resources that it covers, as realm:path-prefix.
     resources: Vec<String>,
+    /// The checks for which the candidate needs a gate receipt.
     required_gates: Vec<String>,
-    /// Public keys, hexadecimal.
+    /// The public keys of the runners whose receipts count, hexadecimal.
     runners: Vec<String>,
 }
 
@@ -81,7 +101,9 @@ struct Clause {
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RelyingParty {
+    /// Its WebAuthn id, which is a domain.
     rp_id: String,
+    /// The web origins in which a person may sign with its keys.
     origins: Vec<String>,
 }
 

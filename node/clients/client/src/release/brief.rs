@@ -20,38 +20,64 @@ use crate::mission::terms::{TIME_LIMIT_SECONDS, person_of, reviewers_and_hosts};
 
 const GUIDE: &str = "docs/guides/releases.md explains the brief";
 
-/// The file. docs/guides/releases.md explains each key.
+/// The file.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Brief {
+    /// Name of the product, and of the effector's action. Required.
     name: String,
+    /// The command that builds, in one line. It runs in a fresh checkout with `$REDLATCH_VERSION`; without `builders`,
+    /// with your account and variables. Without it, the files must be below the current folder already.
     pub(super) build: Option<String>,
+    /// How many runners build the release, and must get the same bytes. Default: the agent builds.
     builders: Option<u64>,
+    /// Paths of the released files. A file's name may have `*` and `?`. Required.
     pub(super) artifacts: Vec<String>,
+    /// Path of a CycloneDX or SPDX document. Required.
     pub(super) sbom: String,
+    /// Path of a text that says how to go back. Required.
     pub(super) rollback_plan: String,
+    /// The release gates, in the order in which they run. Required.
     gates: Vec<Gate>,
+    /// Up to 12 lines that the review must answer.
     threats: Vec<String>,
+    /// The release gate that rehearses upgrade and rollback. Default: `rehearsal`.
     rehearsal: Option<String>,
+    /// Name of the claim that every release gate has passed, and stable has the candidate. Default: `final`.
     final_gate: Option<String>,
+    /// The repository in which the commit must have landed. Default: the only one.
     repository: Option<String>,
+    /// The branch on which the commit must have landed. Default: the repository's default branch.
     branch: Option<String>,
+    /// The effector's realm. Default: the only one.
     realm: Option<String>,
+    /// The runners whose gate receipts count. Default: all of the repository.
     runners: Vec<String>,
+    /// One of these must approve, and none may object. Default: up to 8 that are ready.
     reviewers: Vec<String>,
+    /// The providers that see the code. With this key, named reviewers need not run yet. Default: what the reviewers
+    /// announce.
     hosts: Option<Vec<String>>,
+    /// Seconds for each release gate and for the review. Default: 1800.
     time_limit: Option<u64>,
+    /// Seconds for each channel before the journal calls a founder.
     pub(super) deadline: Option<u64>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct Gate {
+    /// Name of the release gate. Required.
     name: String,
+    /// What it checks, for people.
     about: String,
+    /// Its command, in one line. Without a command, the gate is `not_run`.
     command: Option<String>,
+    /// Name of a value that the command prints.
     metric: Option<String>,
+    /// The lowest value of the metric that passes.
     at_least: Option<f64>,
+    /// The highest value of the metric that passes.
     at_most: Option<f64>,
 }
 

@@ -56,6 +56,7 @@ pub(crate) enum Kind {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
 pub struct ForgeConfig {
+    /// The program that hosts the repository.
     pub(crate) kind: Kind,
     /// The URL for git.
     pub(crate) url: String,
@@ -63,9 +64,11 @@ pub struct ForgeConfig {
     pub(crate) api: String,
     /// Owner and name of the repository.
     pub(crate) project: String,
+    /// The file with the relay's token.
     pub(crate) token_file: PathBuf,
     /// A program that prints a token.
     pub(crate) token_command: String,
+    /// The file with the relay's private ssh key.
     pub(crate) ssh_key: PathBuf,
     /// The authority that issued the forge's certificate. Empty: those of the system.
     pub(crate) authority: PathBuf,
@@ -75,6 +78,7 @@ pub struct ForgeConfig {
     pub(crate) deploy_key_id: u64,
     /// The account of the token. An App has none.
     pub(crate) account: String,
+    /// The forge's id of that account.
     pub(crate) account_id: u64,
     /// Whether GitHub has kept the time of a ruleset's last change when `gate connect` changed its bypass list.
     #[serde(skip_serializing_if = "std::ops::Not::not")]

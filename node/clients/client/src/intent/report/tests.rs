@@ -348,7 +348,7 @@ fn next_variant(outcome: &IntentOutcome) -> Option<IntentOutcome> {
 
 #[test]
 fn the_page_about_output_lists_every_state() {
-    let page = include_str!("../../../../../../docs/reference/output.md");
+    let page = std::fs::read_to_string("../../../docs/reference/output.md").expect("tests run in the crate's folder");
     let first_cells: Vec<&str> = page.lines().filter_map(|it| it.split('|').nth(1)).collect();
     for outcome in std::iter::successors(Some(IntentOutcome::Undecided), next_variant) {
         let word = format!("`{}`", outcome.word());
