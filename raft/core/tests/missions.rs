@@ -1,7 +1,7 @@
 //! A mission from its brief to its end, and what stops it on the way.
 //!
 //! There is one file per family of rules. The name of a test begins with the id of its rule.
-//! `ksp_g1` to `ksp_g15` are those of the Knight Shield Protocol. A test is `pub(crate)` if
+//! `ksp_g1` to `ksp_g15` are explained in docs/invariants.md. A test is `pub(crate)` if
 //! `planted.rs` runs it again with a planted bug, to prove that it fails then.
 
 pub(super) mod branches;
