@@ -2,7 +2,7 @@
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help install build release test test-long interop macos demo chaos check fix sim explore fuzz bench package ship
+.PHONY: help install build release test test-long interop macos demo chaos docs check fix sim explore fuzz bench package ship
 
 ARGS ?=
 SEEDS ?=
@@ -47,6 +47,10 @@ chaos: ## races REDs against landings under faults, and writes a report (ARGS=".
 	@deploy/prerequisites.sh --chaos
 	@deploy/build.sh
 	@. deploy/env.sh; "$$CARGO_TARGET_DIR/debug/redlatch" chaos $(ARGS)
+
+docs: ## generates the reference, and builds the manual as a site with search and checked links
+	@deploy/prerequisites.sh
+	@deploy/docs.sh
 
 check: ## checks formatting and lints; a warning is an error, and no file changes
 	@deploy/check.sh

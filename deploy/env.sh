@@ -86,3 +86,12 @@ redlatch_not_checked() {
         exit 1
     fi
 }
+
+# Installs programs from conda-forge: redlatch_conda PREFIX ARGUMENT...
+redlatch_conda() {
+    if ! command -v micromamba >/dev/null 2>&1; then
+        echo "micromamba is missing: install it from https://mamba.readthedocs.io" >&2
+        exit 2
+    fi
+    micromamba create --quiet --yes --prefix "$1" --channel conda-forge "${@:2}"
+}

@@ -5,25 +5,16 @@ set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/env.sh"
 cd "$REDLATCH_ROOT"
 
-# conda PREFIX ARGUMENT...
-conda() {
-    if ! command -v micromamba >/dev/null 2>&1; then
-        echo "interop: micromamba is missing: install it from https://mamba.readthedocs.io" >&2
-        exit 2
-    fi
-    micromamba create --quiet --yes --prefix "$1" --channel conda-forge "${@:2}"
-}
-
 gitea=1.25.5
 programs="$CARGO_TARGET_DIR/interop/gitea-$gitea"
 if [ ! -x "$programs/bin/gitea" ]; then
     # Gitea uses the git of this system.
-    conda "$programs" --no-deps "gitea=$gitea"
+    redlatch_conda "$programs" --no-deps "gitea=$gitea"
 fi
 
 tofu=1.11.5
 opentofu="$CARGO_TARGET_DIR/interop/opentofu-$tofu"
-if [ ! -x "$opentofu/bin/tofu" ]; then conda "$opentofu" "opentofu=$tofu"; fi
+if [ ! -x "$opentofu/bin/tofu" ]; then redlatch_conda "$opentofu" "opentofu=$tofu"; fi
 
 of_pypi=(mcp==2.4.1 schemathesis==4.32.5 mypy==2.5.0 ruff==0.17.8)
 of_npm=(@modelcontextprotocol/sdk@1.32.3 typescript@7.1.2 @types/node@20.19.43 prettier@3.10.3
@@ -31,7 +22,7 @@ of_npm=(@modelcontextprotocol/sdk@1.32.3 typescript@7.1.2 @types/node@20.19.43 p
 export AGENT_CLIENTS="$CARGO_TARGET_DIR/interop/agents"
 if [ "$(cat "$AGENT_CLIENTS/installed" 2>/dev/null)" != "${of_pypi[*]} ${of_npm[*]}" ]; then
     rm -rf "$AGENT_CLIENTS"
-    conda "$AGENT_CLIENTS" python=3.12 pip
+    redlatch_conda "$AGENT_CLIENTS" python=3.12 pip
     "$AGENT_CLIENTS/bin/python" -m pip install --quiet --root-user-action ignore "${of_pypi[@]}"
     npm install --silent --no-audit --no-fund --ignore-scripts --prefix "$AGENT_CLIENTS" "${of_npm[@]}"
     echo "${of_pypi[*]} ${of_npm[*]}" >"$AGENT_CLIENTS/installed"
@@ -53,7 +44,7 @@ python_tool() {
     export "$1=$folder"
     if [ ! -x "$folder/bin/$2" ]; then
         rm -rf "$folder"
-        conda "$folder" python=3.12 pip
+        redlatch_conda "$folder" python=3.12 pip
         "$folder/bin/python" -m pip install --quiet --root-user-action ignore "$2==$3"
     fi
 }
@@ -106,7 +97,7 @@ run() {
 export -f run
 export logs
 tests=(tests/interop/*.sh)
-printf '%s\n' tests/interop/{servers,gitea,projects,console}.sh "${tests[@]}" | awk '!seen[$0]++' |
+printf '%s\n' tests/interop/{servers,manual,gitea,projects,console}.sh "${tests[@]}" | awk '!seen[$0]++' |
     xargs -P 3 -n 1 bash -c 'run "$0"'
 passed="$(grep -c ' passed after ' "$logs/results" || true)"
 failed=$((${#tests[@]} - passed))

@@ -1,6 +1,7 @@
 """Reads the steps of a page, and compares the output that it shows with real output.
 
 Each `sh` block is a step. A `text` block below it, before the next heading or step, shows what the step prints.
+A `console` block has both: the commands after `$`, and their output.
 Comments above a block, one to a line, tell the test what the prose tells the reader:
 
     <!-- test: after PAGE -->        first follow another page
@@ -18,6 +19,7 @@ These act where they stand:
     <!-- test: run COMMAND -->       what the reader does by hand, such as an edit
     <!-- test: wait -->              the latest block in the background ends by itself; `exit` and `text` apply
     <!-- test: stop -->              press Ctrl-C for the latest block in the background
+    <!-- test: end -->               the story ends here
 """
 
 import re
@@ -32,6 +34,7 @@ PART = re.compile(
     r"^ *<!-- test: (?P<word>\w+) ?(?P<value>[^\n]*?) -->$|^ *```(?P<language>\w*)[^\n]*\n(?P<block>.*?)^ *```$|^#",
     re.MULTILINE | re.DOTALL,
 )
+PROMPTED = re.compile(r"^\$ (.*\n)", re.MULTILINE)
 # What differs between runs: times, durations, ports and ids. All other numbers must match.
 VARYING = re.compile(
     r"\d{4}-\d\d-\d\d(?:[T ]\d\d:[\d:.]*\dZ?)?|\b\d\d:\d\d:\d\d\b"
@@ -58,6 +61,8 @@ def steps(page: Path) -> list[Step]:
     for part in PART.finditer(text):
         line = text.count("\n", 0, part.start()) + 1
         place, word, block = f"{page}:{line}", part["word"], textwrap.dedent(part["block"] or "")
+        if word == "end":
+            break
         if word == "after":
             found += steps(page.parent / part["value"])
         elif word in OPTIONS:
@@ -70,6 +75,9 @@ def steps(page: Path) -> list[Step]:
             found.append(printing)
         elif word:
             raise ValueError(f"{place}: unknown instruction {word}")
+        elif part["language"] == "console":
+            found.append(Step(place, "run", "".join(PROMPTED.findall(block)), options, PROMPTED.sub("", block)))
+            printing, options = None, {}
         elif part["language"] == "text":
             if printing is None or printing.action == "save":
                 raise ValueError(f"{place}: no command prints this block")

@@ -1,0 +1,27 @@
+#!/usr/bin/env bash
+# Follows the README's story, the tutorials and the guides, and compares what they show with the real output.
+# Needs `redlatch`, `gitea`, `chromium` and `node` in PATH, and in AGENT_CLIENTS what deploy/interop.sh installs.
+#
+#   tests/interop/manual.sh [--show] [PAGE]...      default: all of them
+set -euo pipefail
+here="$(realpath "$(dirname "${BASH_SOURCE[0]}")")"
+cd "$here/../.."
+scripts="$here/manual" python="$AGENT_CLIENTS/bin/python"
+work="$(mktemp -d)"
+trap 'rm -rf "$work"' EXIT
+
+"$python" -m ruff check --quiet --no-cache "$scripts"
+"$python" -m ruff format --check --quiet --no-cache --line-length 120 "$scripts"
+"$python" -m mypy --strict --no-error-summary --cache-dir "$AGENT_CLIENTS/mypy-manual" "$scripts"
+"$python" -B -m unittest discover --quiet --buffer --start-directory "$scripts"
+
+# The command `person` does what a page asks its reader to do in the browser.
+cp "$here/servers/person.mts" "$work" && ln -s "$AGENT_CLIENTS/node_modules" "$work"
+(cd "$work" && node_modules/.bin/tsc --skipLibCheck --module nodenext --target es2022 --types node person.mts)
+printf '#!/bin/sh\nexec node %q "$@"\n' "$work/person.mjs" | install /dev/stdin "$work/person"
+PATH="$work:$scripts:$PATH:$(dirname "$(command -v redlatch)")/examples"
+
+# One page at a time, because a console with passkeys has a fixed port. laptop.md needs a second computer.
+shopt -s extglob
+[ "$#" -gt 0 ] || set -- README.md docs/start/!(laptop).md docs/guides/*.md
+"$python" -B "$scripts/follow.py" "$@"
