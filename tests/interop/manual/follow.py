@@ -91,6 +91,8 @@ class Reader:
             text = f"cat > {step.options['save']} <<'END-OF-FILE'\n{text}END-OF-FILE"
         text = re.sub(r"(?<![\w$])[A-Z][A-Z-]+\b", lambda it: self.words.get(it[0], it[0]), text)
         text = text.replace("/tmp/", f"{self.folder}/")
+        # Other tests load the machine.
+        text = text.replace("redlatch dev ", f"redlatch dev --ready-within {TIMEOUT_SECONDS} ")
         keep = f"{{ export -p; printf 'cd %q\\n' \"$PWD\"; }} > {state}"
         keep = ":" if "background" in step.options else keep
         terminal = Terminal(f". {state}; set -a; keep() {{ {keep}; }}; trap keep EXIT\n{text}", self.folder)
@@ -125,13 +127,17 @@ class Reader:
 
 
 def watch(step: Step, terminal: Terminal) -> Terminal:
-    """Waits until a command that keeps running has printed what the page shows."""
+    """Waits until a command that keeps running has printed what the page shows. Its tasks report in any order."""
     if step.shown is None:
         raise Mismatch("the page must show what the reader waits for")
-    shown = f"{step.shown}…"
-    wait_until(lambda: terminal.has_ended() or difference(shown, terminal.output()) is None)
-    if line := difference(shown, terminal.output()):
-        raise Mismatch(f"ended without: {line}")
+    parts = re.split(r"^ *…$", step.shown, flags=re.MULTILINE)
+
+    def missing() -> list[str]:
+        return [line for part in parts if (line := difference(f"…\n{part}\n…", terminal.output()))]
+
+    wait_until(lambda: terminal.has_ended() or not missing())
+    if missing():
+        raise Mismatch(f"ended without: {missing()[0]}")
     return terminal
 
 
