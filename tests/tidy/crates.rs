@@ -11,7 +11,7 @@ use crate::source::{self, Source};
 
 /// The workspace's crates, each with those of our crates that it may depend on. The simulator and
 /// the test crate may use all of them, and no crate may use these two.
-const EDGES: [(&str, &[&str]); 39] = [
+const EDGES: [(&str, &[&str]); 40] = [
     ("redlatch-fakes", &["types", "proto", "base", "journal", "kit"]),
     ("redlatch-kit", &["types", "journal", "ballot", "watch"]),
     ("redlatch-types", &[]),
@@ -22,6 +22,7 @@ const EDGES: [(&str, &[&str]); 39] = [
     ("redlatch-cedar", &["types"]),
     ("redlatch-promises", &["types"]),
     ("redlatch-old-tests", &[]),
+    ("redlatch-reference", &[]),
     ("redlatch-journal", &["types"]),
     ("redlatch-ballot", &["types"]),
     ("redlatch-watch", &["types"]),

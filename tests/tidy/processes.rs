@@ -9,7 +9,8 @@ use crate::source;
 const TABLE: &str = "sim/src/invariants/mod.rs";
 const MANIFEST: &str = "sim/Cargo.toml";
 /// Binaries that end after their answer, or that exist only for tests.
-const TOOLS: [&str; 5] = ["redlatch", "redlatch-sim", "poison", "redlatch-failpoints", "redlatch-hostile"];
+const TOOLS: [&str; 6] =
+    ["redlatch", "redlatch-reference", "redlatch-sim", "poison", "redlatch-failpoints", "redlatch-hostile"];
 
 /// Returns the binaries that a manifest declares. Without a declaration, `main.rs` makes one with
 /// the package's name.

@@ -47,7 +47,7 @@ impl Source {
     /// Whether the file belongs to a shipped binary. Tests, benchmarks, fuzzers and the simulator
     /// do not.
     pub(crate) fn shipped(&self) -> bool {
-        let outside = ["tests/", "sim/src/", "sim/tests/"];
+        let outside = ["tests/", "sim/src/", "sim/tests/", "deploy/reference/"];
         let inside = outside.iter().any(|folder| self.path.starts_with(folder));
         let beside = ["/benches/", "/fuzz/", "/cross/"];
         !inside && !beside.iter().any(|folder| self.path.contains(folder))

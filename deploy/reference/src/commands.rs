@@ -1,0 +1,122 @@
+//! The page of commands and options, from the help that the programs print.
+
+use crate::Result;
+use crate::markdown::{described, link, opening, prose, table};
+use crate::programs::Programs;
+
+/// The seventh program, redlatch-brain, answers for `redlatch brain`.
+const PROGRAMS: [&str; 6] =
+    ["redlatch", "redlatch-node", "redlatch-verifier", "redlatch-sentinel", "redlatch-actuator", "redlatch-runner"];
+const INTRODUCTION: &str = "\
+People and agents use the tool `redlatch`. The other programs are services, and come at the end of this page.
+[`redlatch brain`](#redlatch-brain) starts the program `redlatch-brain`, which takes the same commands.
+
+Every command takes `--help`. The global options of `redlatch` are listed only once. [Output](output.md) explains the
+exit codes, and [JSON answers](json.md) lists what `-o json` prints.";
+const GLOBAL: &str = "Global options:";
+/// clap indents the description of an entry at least this far.
+const CONTINUATION: &str = "        ";
+
+/// The name of a command or an option, and its description.
+type Entry = [String; 2];
+
+pub(crate) fn page(programs: &Programs) -> Result<String> {
+    let help = |command: &str| match command {
+        "redlatch" => programs.output("redlatch help --all"),
+        _ => programs.output(&format!("{command} --help")),
+    };
+    let sections: Result<String> = PROGRAMS.iter().map(|it| section(it, &[], &help)).collect();
+    Ok(opening("Commands", "the help of the programs", INTRODUCTION) + &sections?)
+}
+
+/// Describes a command and all commands below it. `above` has the options that its parents have described.
+pub(crate) fn section(command: &str, above: &[Entry], help: &dyn Fn(&str) -> Result<String>) -> Result<String> {
+    let text = help(command)?;
+    let (about, rest) = text.split_once("Usage: ").ok_or_else(|| format!("{command} prints no usage"))?;
+    let (usage, rest) = rest.split_once("\n\n").unwrap_or((rest, ""));
+    let usage = Vec::from_iter(usage.lines().map(str::trim)).join("\n");
+    let (level, about) = ("#".repeat(command.split(' ').count().clamp(2, 3)), described(command, about)?);
+    let mut page = format!("\n{level} `{command}`\n\n{}.\n\n```text\n{usage}\n```\n", about.trim_end_matches('.'));
+    let (mut known, mut inherited, mut below) = (above.to_vec(), Vec::new(), Vec::new());
+    for (heading, body) in blocks(rest) {
+        let mut rows = Vec::new();
+        if body.trim_start().starts_with(['-', '<', '[']) {
+            for entry in entries(command, &body)? {
+                if heading == GLOBAL && above.iter().any(|it| it[0] == entry[0]) {
+                    continue;
+                } else if above.contains(&entry) {
+                    inherited.push(format!("`{}`", entry[0]));
+                } else {
+                    rows.push([format!("`{}`", entry[0]), entry[1].clone()]);
+                    known.push(entry);
+                }
+            }
+        } else if heading == "Commands:" || (command == "redlatch" && !body.trim().is_empty()) {
+            for [name, about] in entries(command, &body)? {
+                let path = format!("{command} {name}");
+                rows.push([link(&format!("`{name}`"), &path), about]);
+                below.push(path);
+            }
+        } else if body.trim().is_empty() {
+            page += &format!("\n{}\n", prose(heading));
+        } else {
+            page += &format!("\n{}\n\n```text\n{}\n```\n", prose(heading), body.trim_matches('\n'));
+        }
+        page += &table([heading.trim_end_matches(':'), "Meaning"], &rows);
+    }
+    if !inherited.is_empty() {
+        page += &format!("\nLike its parent command, it takes {}.\n", inherited.join(", "));
+    }
+    below.iter().try_fold(page, |page, it| Ok(page + &section(it, &known, help)?))
+}
+
+/// Each line without indentation, with the indented lines that follow it.
+fn blocks(text: &str) -> Vec<(&str, String)> {
+    let mut blocks: Vec<(&str, String)> = Vec::new();
+    for line in text.lines() {
+        match blocks.last_mut() {
+            Some((_, body)) if line.is_empty() || line.starts_with(' ') => *body += &format!("{line}\n"),
+            _ => blocks.push((line, String::new())),
+        }
+    }
+    blocks
+}
+
+/// The commands or options of one block, without those that print help.
+fn entries(command: &str, body: &str) -> Result<Vec<Entry>> {
+    let mut entries: Vec<(&str, String)> = Vec::new();
+    for line in body.lines().filter(|it| !it.trim().is_empty()) {
+        match entries.last_mut() {
+            Some((_, text)) if line.starts_with(CONTINUATION) => *text += &format!("\n{}", line.trim()),
+            _ => {
+                let (name, text) = line.trim().split_once("  ").unwrap_or((line.trim(), ""));
+                entries.push((name, text.to_owned()));
+            }
+        }
+    }
+    entries.retain(|(name, _)| *name != "-h, --help" && name.split(' ').next() != Some("help"));
+    let entry = |(name, text): (&str, String)| Ok([name.to_owned(), sentences(&format!("{command} {name}"), &text)?]);
+    entries.into_iter().map(entry).collect()
+}
+
+/// Turns clap's lists of values and its notes in brackets into sentences.
+fn sentences(name: &str, text: &str) -> Result<String> {
+    let (mut text, mut notes) = (text.trim(), String::new());
+    while let Some((before, note)) = text.strip_suffix(']').and_then(|it| it.rsplit_once('[')) {
+        let sentence = match note.split_once(": ") {
+            Some(("default", value)) if value.contains(' ') => format!(" Default: {}.", prose(value)),
+            Some(("default", value)) => format!(" Default: `{value}`."),
+            Some(("env", variable)) => format!(" Variable: `{}`.", variable.trim_end_matches('=')),
+            Some(("possible values", values)) => format!(" Values: `{}`.", values.replace(", ", "`, `")),
+            _ => break,
+        };
+        notes.insert_str(0, &sentence);
+        text = before.trim_end();
+    }
+    let (text, values) = text.split_once("Possible values:").unwrap_or((text, ""));
+    let values = values.split("\n- ").skip(1).map(|value| match value.split_once(':') {
+        Some((word, meaning)) => format!(" `{word}`: {}.", prose(meaning).trim_end_matches('.')),
+        None => format!(" `{value}`."),
+    });
+    Ok(format!("{}.{}{notes}", described(name, text)?.trim_end_matches('.'), String::from_iter(values)))
+}

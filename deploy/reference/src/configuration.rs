@@ -1,0 +1,218 @@
+//! The page of configuration keys, from the structs into which serde reads the files.
+//!
+//! Where later code fills in or demands a key, its doc comment ends with `Default: ….` or `Required.`
+
+use std::collections::{BTreeMap, VecDeque};
+
+use serde_json::Value;
+
+use crate::Result;
+use crate::defaults::Evaluator;
+use crate::markdown::{described, link, opening, table};
+use crate::model::{Definition, Type};
+use crate::sources::Sources;
+
+const INTRODUCTION: &str = "\
+All of these files are TOML. `redlatch dev` and `redlatch install` write working configurations, so you need this page
+only to change one. An unknown key is an error, and a relative path in a configuration counts from the file's folder.
+
+A service takes each key from its default, then from the file, then from a variable such as `REDLATCH_LISTEN__CLIENTS`,
+and then from `--set listen.clients=…`. The last one wins. Its command `config print` shows the result, and
+`config check` tests it.
+
+Where the column *default* is blank, the key is empty or absent unless you set it. A service does not start without the
+paths and addresses that it needs. `NAME` stands for a name that you choose. Tables with the same keys, such as `[tls]`
+in every file, or `[worker]` and `[reviewer]`, are described once.";
+
+/// Heading, struct, folder of the struct, and introduction of each file.
+const FILES: [(&str, &str, &str, &str); 15] = [
+    ("Client", "ClientConfig", "node/clients/client", "`client.toml` says as which subject `redlatch` acts."),
+    ("Node", "NodeConfig", "raft/model", "`node.toml` configures `redlatch-node`."),
+    ("Verifier", "VerifierConfig", "quorum/src", "`verifier.toml` configures `redlatch-verifier`."),
+    ("Sentinel", "SentinelConfig", "sentinel/src", "`sentinel.toml` configures `redlatch-sentinel`."),
+    ("Actuator", "ActuatorConfig", "sentinel/actuator", "`actuator.toml` configures `redlatch-actuator`."),
+    ("Runner", "RunnerConfig", "node/executors/runner", "`runner.toml` configures a runner, worker or reviewer."),
+    ("Brain", "BrainConfig", "node/brain", "`brain.toml` configures `redlatch-brain serve`."),
+    ("Git gate", "GateConfig", "node/executors/gate", "`gate.toml` configures hooks, a relay or an effector."),
+    ("Forge", "ForgeConfig", "node/executors/relay", "`redlatch gate connect` writes `forge.toml` beside `gate.toml`."),
+    ("Effector", "EffectorConfig", "node/executors/effector", "An effector has `effector.toml` beside `gate.toml`."),
+    (
+        "Action definitions",
+        "DefinitionsFile",
+        "node/executors/effector",
+        "These files define an effector's [guarded calls](../guides/calls.md).",
+    ),
+    (
+        "Mission brief",
+        "BriefFile",
+        "node/clients/client",
+        "`redlatch mission new` reads the plan of a [mission](../guides/missions.md).",
+    ),
+    (
+        "Release brief",
+        "Brief",
+        "node/clients/client",
+        "`redlatch release new` reads how to build and check a [release](../guides/releases.md).",
+    ),
+    (
+        "Constitution",
+        "Edited",
+        "node/clients/client",
+        "`redlatch constitution` prints this file, and `redlatch propose constitution` reads it.",
+    ),
+    ("Founding plan", "Plan", "deploy/admin", "`redlatch found plan` writes this file, and the root signs it."),
+];
+const UNDERSTOOD: [&str; 9] = [
+    "alias",
+    "default",
+    "deny_unknown_fields",
+    "deserialize_with",
+    "rename",
+    "rename_all",
+    "skip",
+    "skip_serializing_if",
+    "transparent",
+];
+
+/// A TOML table that waits for its section.
+struct Table<'a> {
+    heading: String,
+    /// Its key with a dot, or empty for the whole file.
+    prefix: String,
+    path: &'a str,
+    used_as: Type,
+    definition: Definition,
+}
+
+/// How the page shows the type of a key.
+#[derive(Default)]
+struct Kind {
+    text: String,
+    /// The value that a derived default gives.
+    zero: Value,
+    /// The enum, if the key takes its words.
+    words: Definition,
+}
+
+pub(crate) struct Writer<'a> {
+    sources: &'a Sources,
+    file: &'a str,
+    waiting: VecDeque<Table<'a>>,
+    /// A table that several keys share has one section.
+    headings: BTreeMap<(&'a str, Type), String>,
+}
+
+pub(crate) fn page(sources: &Sources) -> Result<String> {
+    let mut page = opening("Configuration", "the types that read the files", INTRODUCTION);
+    page +=
+        &table(["file", "purpose"], &FILES.map(|(heading, _, _, about)| [link(heading, heading), about.to_owned()]));
+    let mut writer = Writer::new(sources);
+    for (heading, name, folder, about) in FILES {
+        page += &format!("\n## {heading}\n\n{about}\n{}", writer.file(heading, name, folder)?);
+    }
+    Ok(page)
+}
+
+impl<'a> Writer<'a> {
+    pub(crate) fn new(sources: &'a Sources) -> Writer<'a> {
+        Writer { sources, file: "", waiting: VecDeque::new(), headings: BTreeMap::new() }
+    }
+
+    /// The keys of one file, and then its tables.
+    pub(crate) fn file(&mut self, heading: &'a str, name: &str, folder: &str) -> Result<String> {
+        self.file = heading;
+        let (path, definition) = self.sources.serde_type(name, folder)?;
+        let used_as = Type::named(name);
+        let mut text =
+            self.keys(&Table { heading: heading.into(), prefix: String::new(), path, used_as, definition })?;
+        while let Some(next) = self.waiting.pop_front() {
+            text += &format!("\n### {}\n{}", next.heading, self.keys(&next)?);
+        }
+        Ok(text)
+    }
+
+    fn keys(&mut self, Table { prefix, path, used_as, definition, .. }: &Table<'a>) -> Result<String> {
+        definition.check_attributes("serde", &UNDERSTOOD)?;
+        let evaluator = Evaluator::new(self.sources, path);
+        let defaults = definition.has("serde.default").then(|| evaluator.default_of(&definition.name)).transpose()?;
+        let mut rows = Vec::new();
+        for field in definition.fields.iter().filter(|it| !it.has("serde.skip")) {
+            let key = definition.spelling(field)?;
+            let kind = self.kind(field.of.inside(used_as), path, &format!("{prefix}{key}"), false)?;
+            let value = match (field.get("serde.default"), &defaults) {
+                (Some(""), _) => Some(Value::Null),
+                (Some(function), _) => Some(evaluator.result_of(function)?),
+                (None, Some(defaults)) => Some(defaults[&field.name].clone()),
+                (None, None) => (field.of.name == "Option").then_some(Value::Null),
+            };
+            let computed = value.map_or(Ok("required".to_owned()), |it| kind.show(&it))?;
+            let doc = described(&format!("{path}: {key}"), &field.doc)?.replace("`None`", "Absent");
+            let (meaning, default) = match (doc.strip_suffix(" Required."), doc.split_once(" Default: ")) {
+                (Some(meaning), _) => (meaning, "required"),
+                (_, Some((meaning, stated))) if computed.is_empty() => (meaning, stated.trim_end_matches('.')),
+                _ => (doc.as_str(), computed.as_str()),
+            };
+            let alias = field.get("serde.alias").map(|it| format!(" The older name `{it}` works too."));
+            let meaning = format!("{meaning}{}{}", kind.words.words()?.1, alias.unwrap_or_default());
+            rows.push([format!("`{key}`"), kind.text, default.to_owned(), meaning]);
+        }
+        Ok(table(["key", "type", "default", "meaning"], &rows))
+    }
+
+    fn kind(&mut self, of: &Type, near: &str, key: &str, is_listed: bool) -> Result<Kind> {
+        let plain = |text: &str, zero| Kind { text: text.to_owned(), zero, ..Kind::default() };
+        let around =
+            |words: &str, inner: Kind| Kind { text: format!("{words}{}", inner.text), zero: Value::Null, ..inner };
+        Ok(match of.parts() {
+            ("String", []) => plain("text", Value::Null),
+            ("PathBuf", []) => plain("path", Value::Null),
+            ("SocketAddr", []) => plain("address", Value::Null),
+            ("bool", []) => plain("boolean", false.into()),
+            ("u16" | "u32" | "u64" | "usize" | "i64", []) => plain("integer", 0.into()),
+            ("f64", []) => plain("number", 0.into()),
+            ("Option", [inner]) => around("", self.kind(inner, near, key, is_listed)?),
+            ("Vec" | "BTreeSet", [inner]) => around("list of ", self.kind(inner, near, key, true)?),
+            ("BTreeMap", [_, inner]) => around("name → ", self.kind(inner, near, &format!("{key}.NAME"), false)?),
+            (name, _) => match self.sources.serde_type(name, near)? {
+                (path, it) if it.has("serde.transparent") => self.kind(&it.fields[0].of, path, key, is_listed)?,
+                (_, words) if !words.variants.is_empty() => {
+                    words.check_attributes("serde", &["rename", "rename_all"])?;
+                    let zero = words.variants.iter().find(|it| it.has("default")).map(|it| it.name.clone()).into();
+                    Kind { text: words.words()?.0, zero, words }
+                }
+                (path, definition) => {
+                    let heading = self.headings.entry((path, of.clone())).or_insert_with(|| {
+                        let header = if is_listed { format!("[[{key}]]") } else { format!("[{key}]") };
+                        let (heading, prefix) = (format!("{}: `{header}`", self.file), format!("{key}."));
+                        self.waiting.push_back(Table {
+                            heading: heading.clone(),
+                            prefix,
+                            path,
+                            used_as: of.clone(),
+                            definition,
+                        });
+                        heading
+                    });
+                    plain(&link(if is_listed { "tables" } else { "table" }, heading), Value::Null)
+                }
+            },
+        })
+    }
+}
+
+impl Kind {
+    /// A default as TOML. A table shows its defaults in its own section.
+    fn show(&self, value: &Value) -> Result<String> {
+        let value = if value.is_null() { &self.zero } else { value };
+        if let Some(variant) = self.words.variants.iter().find(|it| *value == it.name) {
+            return Ok(format!("`\"{}\"`", self.words.spelling(variant)?));
+        }
+        Ok(match (value, value.as_u64().filter(|it| *it > 0).map(|it| (it, it.trailing_zeros()))) {
+            (Value::Null | Value::Object(_), _) => String::new(),
+            (Value::Array(list), _) => format!("`[{}]`", Vec::from_iter(list.iter().map(Value::to_string)).join(", ")),
+            (_, Some((bytes, 30..))) => format!("`{bytes}` ({} GiB)", bytes >> 30),
+            (_, Some((bytes, 20..))) => format!("`{bytes}` ({} MiB)", bytes >> 20),
+            _ => format!("`{value}`"),
+        })
+    }
+}

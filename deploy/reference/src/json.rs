@@ -1,0 +1,139 @@
+//! The page of JSON answers, from the types that the tool prints. The doc comment of an answer names its commands.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use syn::punctuated::Punctuated;
+use syn::{Ident, Token};
+
+use crate::Result;
+use crate::markdown::{described, link, opening, table};
+use crate::model::{Definition, Type};
+use crate::sources::Sources;
+
+const LIST: &str = "node/clients/client/src/answer/mod.rs";
+const INTRODUCTION: &str = "\
+With `-o json`, a command of `redlatch` prints one of these objects on one line. Find the command in the table, and
+follow the link to the members. The names of the objects are those of the [Rust library](../guides/library.md), and do
+not appear in the JSON.
+
+A *decimal* is an integer in a string, such as `\"4\"`: [Output](output.md#numbers-in-json) says why. The answers of
+`redlatch brain` have another form, and are not listed here.";
+const UNDERSTOOD: [&str; 9] =
+    ["content", "default", "flatten", "rename", "rename_all", "skip_serializing_if", "tag", "untagged", "with"];
+
+struct Writer<'a> {
+    sources: &'a Sources,
+    /// The types to which the page links.
+    linked: BTreeSet<String>,
+}
+
+pub(crate) fn page(sources: &Sources) -> Result<String> {
+    let answers = sources.file(LIST)?.call_of("answers")?;
+    let mut writer = Writer { sources, linked: BTreeSet::new() };
+    let mut index = Vec::new();
+    for answer in answers.parse_body_with(Punctuated::<Ident, Token![,]>::parse_terminated)? {
+        let name = answer.to_string();
+        let doc = meaning(&writer.definition(&name)?)?;
+        index.push([doc.split([':', '.']).next().unwrap_or_default().to_owned(), writer.link(&name)]);
+    }
+    index.sort_by_key(|[commands, _]| commands.replace('`', ""));
+    let mut sections = BTreeMap::new();
+    while let Some(name) = writer.linked.iter().find(|it| !sections.contains_key(*it)).cloned() {
+        let section = writer.section(&name).map_err(|error| format!("{name}: {error}"))?;
+        sections.insert(name, section);
+    }
+    let page = opening("JSON answers", "the types of the answers", INTRODUCTION);
+    Ok(page + &table(["command", "answer"], &index) + &String::from_iter(sections.into_values()))
+}
+
+fn meaning(definition: &Definition) -> Result<String> {
+    Ok(described(&definition.name, &definition.doc)?.replace("`None`", "`null`"))
+}
+
+impl Writer<'_> {
+    fn definition(&self, name: &str) -> Result<Definition> {
+        let (_, definition) = self.sources.serde_type(name, LIST)?;
+        definition.check_attributes("serde", &UNDERSTOOD)?;
+        Ok(definition)
+    }
+
+    fn link(&mut self, name: &str) -> String {
+        self.linked.insert(name.to_owned());
+        link(name, name)
+    }
+
+    fn section(&mut self, name: &str) -> Result<String> {
+        let definition = self.definition(name)?;
+        let about = meaning(&definition)?;
+        let lead = if about.starts_with('`') { "The answer of " } else { "" };
+        let mut text = format!("\n## {name}\n\n{lead}{about}\n{}", self.members(&definition)?);
+        if let Some(tag) = definition.get("serde.tag") {
+            let content = definition.get("serde.content").ok_or("the generator expects serde(content)")?;
+            text += &format!(
+                "\nThe member `{tag}` has one of the names below, and `{content}` has the members in its table.\n"
+            );
+            for variant in &definition.variants {
+                text += &format!("\n### {tag} `{}`\n\n{}\n", definition.spelling(variant)?, meaning(variant)?);
+                text += &self.members(variant)?;
+            }
+        }
+        Ok(text)
+    }
+
+    fn members(&mut self, owner: &Definition) -> Result<String> {
+        let mut rows = Vec::new();
+        for field in &owner.fields {
+            let mut about = meaning(field)?;
+            let kind = match (field.get("serde.with"), field.get("serde.skip_serializing_if"), field.of.parts()) {
+                (Some("super::as_text" | "super::as_mission"), None, _) => "text".to_owned(),
+                (None, Some("Option::is_none"), (_, [inner])) => self.kind(inner, &mut about)? + ", or left out",
+                (None, None, _) => self.kind(&field.of, &mut about)?,
+                _ => return Err(format!("the generator does not understand how {} is written", field.name).into()),
+            };
+            let name = if field.has("serde.flatten") {
+                "all members of".to_owned()
+            } else {
+                format!("`{}`", owner.spelling(field)?)
+            };
+            rows.push([name, kind, about]);
+        }
+        Ok(table(["member", "type", "meaning"], &rows))
+    }
+
+    /// The type in words. Adds the meanings of an enum's values to `about`.
+    fn kind(&mut self, of: &Type, about: &mut String) -> Result<String> {
+        Ok(match of.parts() {
+            ("String", []) => "text".to_owned(),
+            ("Decimal", _) => "decimal".to_owned(),
+            ("bool", []) => "boolean".to_owned(),
+            ("u16" | "u32" | "f64", []) => "number".to_owned(),
+            ("Option", [inner]) => self.kind(inner, about)? + " or `null`",
+            ("Vec" | "BTreeSet", [inner]) => format!("list of {}", self.kind(inner, about)?),
+            ("BTreeMap", [_, inner]) => format!("name → {}", self.kind(inner, about)?),
+            (name, _) => match self.definition(name)? {
+                it if it.variants.is_empty() || it.has("serde.tag") => self.link(name),
+                it if it.has("serde.untagged") => {
+                    let forms = it.variants.iter().rev().map(|variant| self.untagged(variant, of, about));
+                    forms.collect::<Result<Vec<_>>>()?.join(" or ")
+                }
+                it => {
+                    let (words, meanings) = it.words()?;
+                    *about += &meanings;
+                    words
+                }
+            },
+        })
+    }
+
+    fn untagged(&mut self, variant: &Definition, owner: &Type, about: &mut String) -> Result<String> {
+        let [field] = &variant.fields[..] else {
+            return Err(format!("the generator expects one field in {}", variant.name).into());
+        };
+        let kind = self.kind(field.of.inside(owner), about)?;
+        if field.name.is_empty() {
+            return Ok(kind);
+        }
+        *about += &format!(" `{}`: {}", field.name, meaning(field)?);
+        Ok(format!("{{`{}`: {kind}}}", field.name))
+    }
+}

@@ -1,0 +1,80 @@
+//! Generates the reference pages of the manual. `make docs` runs this program in the repository's root.
+//!
+//! ```text
+//!   the sources, read with syn ─▶ configuration, refusals, metrics, records, json ─┐
+//!   the built programs ─────────▶ commands, tools ─────────────────────────────────┴─▶ docs/reference
+//! ```
+//!
+//! It links no crate of the product, so it can describe private types, and it builds quickly. A missing description or
+//! a shape that it does not understand is an error, so a page never leaves something out in silence.
+
+mod commands;
+mod configuration;
+mod defaults;
+mod json;
+mod macros;
+mod markdown;
+mod metrics;
+mod model;
+mod programs;
+mod records;
+mod refusals;
+mod sources;
+mod tools;
+
+use std::fs;
+use std::path::Path;
+use std::process::ExitCode;
+
+use programs::Programs;
+use sources::Sources;
+
+type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
+
+fn main() -> ExitCode {
+    let arguments = Vec::from_iter(std::env::args().skip(1));
+    let outcome = match Vec::from_iter(arguments.iter().map(String::as_str))[..] {
+        ["--programs", folder] => run(folder, false),
+        ["--programs", folder, "--check"] | ["--check", "--programs", folder] => run(folder, true),
+        _ => Err("usage: redlatch-reference --programs DIR [--check]".into()),
+    };
+    outcome.unwrap_or_else(|error| {
+        eprintln!("error: {error}");
+        ExitCode::from(2)
+    })
+}
+
+fn run(folder: &str, only_checks: bool) -> Result<ExitCode> {
+    let (sources, programs) = (Sources::read()?, Programs(folder.into()));
+    let pages = [
+        ("commands", commands::page(&programs)),
+        ("configuration", configuration::page(&sources)),
+        ("json", json::page(&sources)),
+        ("metrics", metrics::page(&sources)),
+        ("records", records::page(&sources)),
+        ("refusals", refusals::page(&sources)),
+        ("tools", tools::page(&programs)),
+    ];
+    let mut code = ExitCode::SUCCESS;
+    for (name, page) in pages {
+        let path = Path::new("docs/reference").join(name).with_extension("md");
+        if let Err(error) = page.and_then(|page| update(&path, &page, only_checks)) {
+            eprintln!("error: {}: {error}", path.display());
+            code = ExitCode::FAILURE;
+        }
+    }
+    Ok(code)
+}
+
+fn update(path: &Path, page: &str, only_checks: bool) -> Result<()> {
+    if fs::read_to_string(path).is_ok_and(|written| written == page) {
+        Ok(())
+    } else if only_checks {
+        Err("the page differs from the code: run `make docs`, and commit the result".into())
+    } else {
+        Ok(fs::write(path, page)?)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,23 @@
+//! Runs the built programs.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use crate::Result;
+
+/// The folder with the programs.
+pub(crate) struct Programs(pub(crate) PathBuf);
+
+impl Programs {
+    /// What a command line prints. It gets neither the caller's variables nor a terminal, and wraps no line.
+    pub(crate) fn output(&self, line: &str) -> Result<String> {
+        let mut words = line.split(' ');
+        let program = self.0.join(words.next().unwrap_or_default());
+        let output = Command::new(&program).args(words).env_clear().env("COLUMNS", "10000").output();
+        let output = output.map_err(|error| format!("cannot run {}: {error}", program.display()))?;
+        if !output.status.success() {
+            return Err(format!("`{line}` has failed: {}", String::from_utf8_lossy(&output.stderr)).into());
+        }
+        Ok(String::from_utf8(output.stdout)?)
+    }
+}

@@ -1,0 +1,169 @@
+//! The page of CBOR records: every type of redlatch-types that has an encoding.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use syn::{Item, LitStr, Token};
+
+use crate::markdown::{described, link, opening, prose, table};
+use crate::model::{Definition, Type};
+use crate::sources::{File, Sources, entries};
+use crate::{Result, macros};
+
+const FOLDER: &str = "proto/types/src/";
+const INTRODUCTION: &str = "\
+These are the records that parties sign and that the journal stores. You need them only to read or verify a journal
+with a program of your own. Start at [Event](#event), which says what has happened, or at [RawCommand](#rawcommand),
+which asks for it. The private stores of the processes are not listed here.
+
+The encoding is deterministic CBOR (RFC 8949 §4.2), so every value has exactly one encoding, which can be hashed and
+signed. Lengths are definite, integers take their shortest form, and there are no floats. A decoder refuses any other
+encoding, a repeated key and an unknown key.
+
+- A *map* has the numbers of its fields as keys, in ascending order. An optional field without a value is left out.
+- An *array* has each field at the index of its number.
+- A *choice* is an array of two items: the number of the variant, and an array of its fields.
+- A *number* stands for one value of a list.
+
+A signed record travels in an [Envelope](#envelope). The Ed25519 signature covers
+`\"redlatch/v1/\" || type || 0x00 || organism id || organism epoch || sha256(body)`, so it is valid for no other kind of
+record and in no other organism.";
+
+/// The types with an encoder of their own.
+const BY_HAND: [(&str, &str); 4] = [
+    ("BoundedText", "a text string"),
+    ("Bytes", "a byte string"),
+    ("Frontier", "a map with the number of leaves at key 0, and a list of [Digest](#digest) at key 1"),
+    ("Name", "a text string"),
+];
+
+struct Writer {
+    names: BTreeSet<String>,
+    /// The type's name in the signed bytes, for each record that can be signed.
+    signed: BTreeMap<String, String>,
+}
+
+pub(crate) fn page(sources: &Sources) -> Result<String> {
+    let files = sources.0.iter().filter_map(|file| Some((file.path.strip_prefix(FOLDER)?, file)));
+    let files = files.map(|(name, file)| Ok((name, file, definitions(file)?))).collect::<Result<Vec<_>>>()?;
+    let signed = entries(sources.file(&format!("{FOLDER}records/mod.rs"))?.call_of("record")?, |input| {
+        let (record, _, name): (syn::Type, Token![=], LitStr) = (input.parse()?, input.parse()?, input.parse()?);
+        Ok((Type::read(&record).name, name.value()))
+    })?;
+    let names = files.iter().flat_map(|(_, _, types)| types).map(|it| it.name.clone()).collect();
+    let writer = Writer { names, signed: BTreeMap::from_iter(signed) };
+    let (mut index, mut sections) = (Vec::new(), String::new());
+    for (name, file, types) in files.iter().filter(|(_, _, types)| !types.is_empty()) {
+        let doc = Definition::new(None, &file.syntax()?.attrs)?.doc;
+        let about = described(name, doc.split("\n\n").next().unwrap_or_default())?;
+        sections += &format!("\n## `{name}`\n\n{about}\n");
+        index.push([link(&format!("`{name}`"), name), about]);
+        for definition in types {
+            sections += &writer.section(definition).map_err(|error| format!("{name}: {}: {error}", definition.name))?;
+        }
+    }
+    let sections = sections.replace(". `None`", ". Absent").replace("`None`", "absent");
+    Ok(opening("Records", &format!("`{FOLDER}`"), INTRODUCTION) + &table(["source", "records"], &index) + &sections)
+}
+
+fn definitions(file: &File) -> Result<Vec<Definition>> {
+    let is_encoded = |it: &Definition| {
+        it.has("derive.Encode") || BY_HAND.iter().any(|(name, _)| *name == it.name || *name == it.of.name)
+    };
+    let mut found = Vec::new();
+    for item in &file.syntax()?.items {
+        match item {
+            Item::Macro(it) => found.extend(macros::definitions(&it.mac)?),
+            _ => found.extend(Definition::of_item(item)?.filter(is_encoded)),
+        }
+    }
+    Ok(found)
+}
+
+fn number(member: &Definition) -> Result<String> {
+    Ok(member.get("n").ok_or_else(|| format!("{} has no number", member.name))?.to_owned())
+}
+
+impl Writer {
+    fn section(&self, it: &Definition) -> Result<String> {
+        it.check_attributes("cbor", &["index_only", "map", "skip_if", "transparent"])?;
+        let (form, members) = match (BY_HAND.iter().find(|(name, _)| *name == it.name), it.get("bytes")) {
+            (Some((_, form)), _) => ((*form).to_owned(), String::new()),
+            (_, Some(length)) => (format!("a byte string of {length} bytes"), String::new()),
+            _ if !it.of.name.is_empty() => (self.kind(&it.of)?, String::new()),
+            _ if it.has("cbor.index_only") => ("a number".to_owned(), self.variants(it)?),
+            _ if !it.variants.is_empty() => ("a choice".to_owned(), self.variants(it)?),
+            _ if it.has("cbor.transparent") => (self.kind(&it.fields[0].of)?, String::new()),
+            _ if it.has("cbor.map") => ("a map".to_owned(), self.fields(it)?),
+            _ => ("an array".to_owned(), self.fields(it)?),
+        };
+        let signed =
+            self.signed.get(&it.name).map(|name| format!(" Signed with the type `{name}`.")).unwrap_or_default();
+        Ok(format!("\n### {}\n\n{}\n\nEncoded as {form}.{signed}\n{members}", it.name, described(&it.name, &it.doc)?))
+    }
+
+    fn fields(&self, owner: &Definition) -> Result<String> {
+        let row = |it: &Definition| {
+            Ok([number(it)?, format!("`{}`", it.name), self.field_kind(it)?, described(&it.name, &it.doc)?])
+        };
+        Ok(table(["number", "field", "type", "meaning"], &owner.fields.iter().map(row).collect::<Result<Vec<_>>>()?))
+    }
+
+    /// Each variant has a row, and so has each of its named fields.
+    fn variants(&self, owner: &Definition) -> Result<String> {
+        let mut rows = Vec::new();
+        for variant in &owner.variants {
+            let (mut unnamed, mut named) = (Vec::new(), Vec::new());
+            if owner.has("cbor.map") || variant.has("cbor.map") {
+                unnamed.push("a map, in place of the array".to_owned());
+            }
+            for field in &variant.fields {
+                let (place, kind) = (number(field)?, self.field_kind(field)?);
+                match field.name.as_str() {
+                    "" => unnamed.push(format!("{place}: {kind} {}", prose(&field.doc)).trim_end().to_owned()),
+                    name => named.push([
+                        String::new(),
+                        String::new(),
+                        format!("{place}: `{name}`, {kind}"),
+                        described(name, &field.doc)?,
+                    ]),
+                }
+            }
+            let name = variant.get("word").unwrap_or(&variant.name);
+            rows.push([number(variant)?, format!("`{name}`"), unnamed.join("; "), described(name, &variant.doc)?]);
+            rows.append(&mut named);
+        }
+        if owner.has("cbor.index_only") {
+            let rows = Vec::from_iter(rows.into_iter().map(|[number, name, _, meaning]| [number, name, meaning]));
+            return Ok(table(["number", "value", "meaning"], &rows));
+        }
+        Ok(table(["number", "variant", "fields", "meaning"], &rows))
+    }
+
+    fn field_kind(&self, field: &Definition) -> Result<String> {
+        let note = match field.get("cbor.skip_if") {
+            None => "",
+            Some("is_false") => ", left out if false",
+            Some(test) if test.ends_with("::is_empty") => ", left out if empty",
+            Some(test) => return Err(format!("the generator does not understand {test}").into()),
+        };
+        Ok(self.kind(&field.of)? + note)
+    }
+
+    fn kind(&self, of: &Type) -> Result<String> {
+        Ok(match of.parts() {
+            (name @ ("u8" | "u16" | "u32" | "u64" | "i32" | "i64"), []) => name.to_owned(),
+            ("bool", []) => "boolean".to_owned(),
+            ("String", []) => "text".to_owned(),
+            ("Refusal", []) => "the number of a [refusal](refusals.md)".to_owned(),
+            ("Option", [inner]) => format!("optional {}", self.kind(inner)?),
+            ("Vec" | "[]", [inner]) => format!("list of {}", self.kind(inner)?),
+            ("BTreeSet", [inner]) => format!("ascending list of {}", self.kind(inner)?),
+            ("BTreeMap", [key, value]) => format!("map from {} to {}", self.kind(key)?, self.kind(value)?),
+            ("()", items) => {
+                format!("array ({})", items.iter().map(|it| self.kind(it)).collect::<Result<Vec<_>>>()?.join(", "))
+            }
+            (name, _) if self.names.contains(name) => link(name, name),
+            (name, _) => return Err(format!("the generator does not know the encoding of {name}").into()),
+        })
+    }
+}

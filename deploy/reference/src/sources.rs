@@ -1,0 +1,115 @@
+//! Finds items in the product's sources. Parsing all files would be slow, so a file is parsed when a page needs it.
+
+use std::cell::OnceCell;
+use std::collections::BTreeSet;
+use std::fs;
+
+use syn::parse::ParseStream;
+use syn::{Item, Macro};
+
+use crate::Result;
+use crate::model::Definition;
+
+const FOLDERS: [&str; 6] = ["deploy/admin", "node", "proto", "quorum", "raft", "sentinel"];
+const SKIPPED: [&str; 5] = ["benches", "cross", "fuzz", "target", "tests"];
+
+/// The files, in the order of their paths.
+pub(crate) struct Sources(pub(crate) Vec<File>);
+
+pub(crate) struct File {
+    pub(crate) path: String,
+    pub(crate) text: String,
+    /// The names of its top-level types, constants and functions.
+    names: BTreeSet<String>,
+    syntax: OnceCell<syn::Result<syn::File>>,
+}
+
+impl File {
+    pub(crate) fn new(path: String, text: String) -> File {
+        let names = text.lines().filter(|line| line.starts_with(char::is_lowercase)).filter_map(|line| {
+            let mut words = line.split([' ', '(', '<', ':']);
+            words.find(|it| ["struct", "enum", "const", "fn"].contains(it))?;
+            words.next().map(str::to_owned)
+        });
+        File { names: names.collect(), path, text, syntax: OnceCell::new() }
+    }
+
+    pub(crate) fn syntax(&self) -> Result<&syn::File> {
+        let syntax = self.syntax.get_or_init(|| syn::parse_file(&self.text));
+        syntax.as_ref().map_err(|error| format!("{}: {error}", self.path).into())
+    }
+
+    /// The call of a macro at the top level.
+    pub(crate) fn call_of(&self, name: &str) -> Result<&Macro> {
+        let call = self.syntax()?.items.iter().find_map(|item| match item {
+            Item::Macro(it) if it.mac.path.is_ident(name) => Some(&it.mac),
+            _ => None,
+        });
+        call.ok_or_else(|| format!("{} does not call {name}!", self.path).into())
+    }
+}
+
+impl Sources {
+    pub(crate) fn read() -> Result<Sources> {
+        let (mut folders, mut files) = (Vec::from(FOLDERS.map(str::to_owned)), Vec::new());
+        while let Some(folder) = folders.pop() {
+            let entries = fs::read_dir(&folder);
+            for entry in entries.map_err(|error| format!("{folder}: {error}; run this in the repository's root"))? {
+                let entry = entry?;
+                let name = entry.file_name().to_string_lossy().into_owned();
+                let path = format!("{folder}/{name}");
+                if entry.file_type()?.is_dir() && !SKIPPED.contains(&name.as_str()) {
+                    folders.push(path);
+                } else if name.ends_with(".rs") && name != "tests.rs" {
+                    files.push(File::new(path, fs::read_to_string(entry.path())?));
+                }
+            }
+        }
+        files.sort_by(|a, b| a.path.cmp(&b.path));
+        Ok(Sources(files))
+    }
+
+    pub(crate) fn file(&self, path: &str) -> Result<&File> {
+        self.0.iter().find(|it| it.path == path).ok_or_else(|| format!("there is no file {path}").into())
+    }
+
+    /// Finds an item in the files that define `name`. Imports are not followed: the file that shares the most folders
+    /// with `near` wins, and a tie is an error.
+    pub(crate) fn find<'a, T>(
+        &'a self,
+        name: &str,
+        near: &str,
+        select: impl Fn(&'a Item) -> Option<T>,
+    ) -> Result<(&'a str, T)> {
+        let closeness = |file: &File| file.path.split('/').zip(near.split('/')).take_while(|(a, b)| a == b).count();
+        let mut files = Vec::from_iter(self.0.iter().filter(|it| it.names.contains(name)));
+        files.sort_by_key(|it| closeness(it));
+        for equals in files.chunk_by(|a, b| closeness(a) == closeness(b)).rev() {
+            let mut found = Vec::new();
+            for file in equals {
+                found.extend(file.syntax()?.items.iter().find_map(&select).map(|it| (file.path.as_str(), it)));
+            }
+            match (found.pop(), found.pop()) {
+                (Some(only), None) => return Ok(only),
+                (Some((a, _)), Some((b, _))) => return Err(format!("{near}: {name} is in {a} and in {b}").into()),
+                (None, _) => {}
+            }
+        }
+        Err(format!("{near}: the generator does not know {name}").into())
+    }
+
+    /// Finds a type that serde reads, and the path of its file.
+    pub(crate) fn serde_type(&self, name: &str, near: &str) -> Result<(&str, Definition)> {
+        self.find(name, near, |item| match item {
+            Item::Struct(syn::ItemStruct { ident, .. }) | Item::Enum(syn::ItemEnum { ident, .. }) if ident == name => {
+                Definition::of_item(item).ok()?.filter(|it| it.has("derive.Deserialize"))
+            }
+            _ => None,
+        })
+    }
+}
+
+/// Parses the entries of a macro call that ends each with a semicolon.
+pub(crate) fn entries<T>(call: &Macro, entry: fn(ParseStream<'_>) -> syn::Result<T>) -> syn::Result<Vec<T>> {
+    call.parse_body_with(|input: ParseStream<'_>| Ok(Vec::from_iter(input.parse_terminated(entry, syn::Token![;])?)))
+}

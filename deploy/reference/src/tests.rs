@@ -1,0 +1,77 @@
+//! Tests of the generator on small sources and help texts.
+
+use super::*;
+use crate::sources::File;
+
+fn sources(files: &[(&str, &str)]) -> Sources {
+    Sources(files.iter().map(|(path, text)| File::new((*path).to_owned(), (*text).to_owned())).collect())
+}
+
+const CONFIG: &str = "#[derive(Deserialize)] #[serde(default)]\nstruct C {\n/// Size.\nsize: u64 }\n\
+    const UNIT: u64 = 1 << 20;\nimpl Default for C { fn default() -> C { C { size: 3 * UNIT } } }";
+
+fn keys(text: &str) -> Result<String> {
+    configuration::Writer::new(&sources(&[("a/c.rs", text)])).file("C", "C", "a")
+}
+
+#[test]
+fn a_key_has_its_type_default_and_comment() {
+    assert!(keys(CONFIG).unwrap().ends_with("| `size` | integer | `3145728` (3 MiB) | Size. |\n"));
+}
+
+#[test]
+fn a_missing_comment_and_an_unknown_shape_are_errors() {
+    for (from, to, expected) in [
+        ("/// Size.", "", "size has no description"),
+        ("size: u64", "size: Duration", "does not know Duration"),
+        ("size: u64", "#[serde(flatten)] size: u64", "serde(flatten)"),
+        ("3 * UNIT", "cores()", "default with cores"),
+    ] {
+        let message = keys(&CONFIG.replace(from, to)).unwrap_err().to_string();
+        assert!(message.contains(expected), "{message}");
+    }
+}
+
+#[test]
+fn the_nearest_type_wins_and_a_tie_is_an_error() {
+    let sources = sources(&[("a/c.rs", CONFIG), ("b/c.rs", CONFIG)]);
+    assert_eq!(sources.serde_type("C", "b/d.rs").unwrap().0, "b/c.rs");
+    assert!(sources.serde_type("C", "e/d.rs").is_err());
+}
+
+#[test]
+fn a_metric_outside_a_constant_or_a_section_is_an_error() {
+    let metric = "/// Calls. Labels: `end`.\nconst A: CounterName = CounterName::new(\"redlatch_a_b_total\");";
+    let page = |path, text| metrics::page(&sources(&[(path, text)]));
+    let local = format!("fn f() {{\n{metric} }}");
+    assert!(page("node/src/a.rs", metric).unwrap().contains("| `redlatch_a_b_total` | `end` | Calls. |"));
+    assert!(page("node/src/a.rs", &local).is_err());
+    assert!(page("new/a.rs", metric).is_err());
+}
+
+#[test]
+fn comments_lose_their_rustdoc_syntax() {
+    let text = markdown::prose("A [`crate::a::B`] of <T>\n or `<U>` (M1-I8). See docs/a.md#b.");
+    assert_eq!(text, "A `B` of &lt;T> or `<U>`. See [a](../a.md#b).");
+}
+
+#[test]
+fn help_is_followed_into_subcommands_and_global_options_appear_once() {
+    let help = |command: &str| {
+        let own = match command {
+            "x" => "Commands:\n  go    Go\n  help  Print help",
+            _ => "Options:\n      --to <A|B>\n          Where\n\n          [default: A]",
+        };
+        Ok(format!("About\n\nUsage: {command}\n\n{own}\n\nGlobal options:\n  -v  Say more\n"))
+    };
+    let page = commands::section("x", &[], &help).unwrap();
+    assert!(page.contains("| [`go`](#x-go) | Go. |"), "{page}");
+    assert!(page.contains("| `--to <A\\|B>` | Where. Default: `A`. |"), "{page}");
+    assert_eq!(page.matches("`-v`").count(), 1);
+}
+
+#[test]
+fn a_check_refuses_a_missing_page_and_names_the_remedy() {
+    let message = update(Path::new("missing/page.md"), "new", true).unwrap_err().to_string();
+    assert!(message.contains("make docs"), "{message}");
+}
