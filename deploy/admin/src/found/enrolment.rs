@@ -127,7 +127,7 @@ pub(crate) struct Enrolment {
     /// SHA-256 of the program that a seat runs, hexadecimal. Empty for subjects.
     #[serde(default)]
     pub build: String,
-    /// Public keys by purpose, hexadecimal: see [`PartyRole::key_names`].
+    /// Public keys by purpose, hexadecimal. The role decides which keys a party has.
     pub keys: BTreeMap<String, String>,
     /// The public TLS key (SubjectPublicKeyInfo), base64.
     pub(crate) tls_key: String,

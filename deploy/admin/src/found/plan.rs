@@ -67,7 +67,7 @@ pub(crate) struct Plan {
     pub(crate) builds: BTreeMap<String, Vec<String>>,
     /// The sentinel's first rules.
     pub sentinel: SentinelRules,
-    /// An earlier plan lacks this key, and keeps its bytes.
+    /// The first evidence rule. An earlier plan lacks this key, and keeps its bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) evidence_rule: Option<EvidenceRule>,
     /// The parties, in the order of their roles and names.
