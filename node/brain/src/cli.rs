@@ -30,6 +30,8 @@ const REQUEST_BYTES_MAX: u64 = 4 << 20;
 /// How long a question to a clone waits for the organism's blocks and missions.
 const FACTS_TIMEOUT: Duration = Duration::from_secs(3);
 const HEADING: &str = "Repository";
+/// Other commands have a default for `--dir`.
+const DIR_HELP: &str = "Folder of a development organism. Without it or --config, the answer comes from the clone alone";
 const EXAMPLES: &str = "Examples, in any clone:
   redlatch brain north \"retry failed uploads\"
   redlatch brain impact --worktree
@@ -38,6 +40,7 @@ const EXAMPLES: &str = "Examples, in any clone:
 /// Find where things are, what a change reaches, and what others have learned.
 #[derive(Parser)]
 #[command(name = "redlatch-brain", bin_name = "redlatch brain", version = version::text(), after_help = EXAMPLES)]
+#[command(mut_arg("dir", |it| it.help(DIR_HELP).long_help(None)))]
 struct Arguments {
     #[command(flatten)]
     source: Source,
