@@ -63,7 +63,8 @@ pub struct Check {
     /// Whether the checkout has the content of Git LFS files.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lfs: bool,
-    /// The result of the forge's CI that counts. The command must then be `ForgeCiV1::COMMAND`.
+    /// The result of the forge's CI that counts. The command must then be
+    /// `false # the CI of the forge runs this check`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ci: Option<Ci>,
 }
