@@ -20,11 +20,6 @@ fail() {
 json() { redlatch -o json "${@:2}" 2>/dev/null | jq -r "$1" || true; }
 decided() { redlatch -o json --as approver approve --yes "$(json .intent --as operator propose "$@")"; }
 
-stop_all() {
-    kill -- "${groups[@]}" 2>/dev/null || true
-    while kill -0 -- "${groups[@]}" 2>/dev/null; do sleep 0.1; done
-    rm -rf "$work"
-}
 trap stop_all EXIT
 
 hooks_refuse_the_forge() {

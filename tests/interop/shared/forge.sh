@@ -100,3 +100,8 @@ start() {
     groups+=("-$!")
     disown
 }
+stop_all() {
+    kill -- "${groups[@]}" 2>/dev/null || true
+    while kill -0 -- "${groups[@]}" 2>/dev/null; do sleep 0.1; done
+    rm -rf "$work"
+}
