@@ -86,7 +86,7 @@ impl<'a> Evaluator<'a> {
         list.iter().map(|it| self.value(it)).collect()
     }
 
-    fn value(&self, expression: &Expr) -> Result<Value> {
+    pub(crate) fn value(&self, expression: &Expr) -> Result<Value> {
         match expression {
             Expr::Lit(it) => match &it.lit {
                 Lit::Str(text) => Ok(text.value().into()),

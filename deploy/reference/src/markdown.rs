@@ -53,6 +53,11 @@ fn plain_word(word: &str) -> String {
     if bare.starts_with("--") {
         return word.replace(bare, &format!("`{bare}`"));
     }
+    // A star beside letters is emphasis, and any other is a wildcard.
+    let letters = bare.trim_matches('*');
+    if !letters.is_empty() && letters.chars().all(char::is_alphabetic) {
+        return word.to_owned();
+    }
     word.replace('\\', "\\\\").replace('<', "&lt;").replace('*', "\\*").replace('[', "\\[")
 }
 

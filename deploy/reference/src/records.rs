@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use syn::{Item, LitStr, Token};
 
+use crate::defaults::Evaluator;
 use crate::markdown::{described, link, opening, prose, table};
 use crate::model::{Definition, Type};
 use crate::sources::{File, Sources, entries};
@@ -13,7 +14,8 @@ const FOLDER: &str = "proto/types/src/";
 const INTRODUCTION: &str = "\
 These are the records that parties sign and that the journal stores. You need them only to read or verify a journal
 with a program of your own. Start at [Event](#event), which says what has happened, or at [RawCommand](#rawcommand),
-which asks for it. The private stores of the processes are not listed here.
+which asks for it. The [limits and feature levels](#limits-and-feature-levels) come last. The private stores of the
+processes are not listed here.
 
 The encoding is deterministic CBOR (RFC 8949 §4.2), so every value has exactly one encoding, which can be hashed and
 signed. Lengths are definite, integers take their shortest form, and there are no floats. A decoder refuses any other
@@ -61,8 +63,23 @@ pub(crate) fn page(sources: &Sources) -> Result<String> {
             sections += &writer.section(definition).map_err(|error| format!("{name}: {}: {error}", definition.name))?;
         }
     }
-    let sections = sections.replace(". `None`", ". Absent").replace("`None`", "absent");
+    let sections = sections.replace(". `None`", ". Absent").replace("`None`", "absent") + &limits(sources)?;
     Ok(opening("Records", &format!("`{FOLDER}`"), INTRODUCTION) + &table(["source", "records"], &index) + &sections)
+}
+
+/// The constants to which the comments of the records refer.
+fn limits(sources: &Sources) -> Result<String> {
+    let file = sources.file(&format!("{FOLDER}limits.rs"))?;
+    let mut rows = Vec::new();
+    for item in &file.syntax()?.items {
+        if let Item::Const(constant @ syn::ItemConst { vis: syn::Visibility::Public(_), .. }) = item {
+            let Definition { name, doc, .. } = Definition::new(Some(&constant.ident), &constant.attrs)?;
+            let value = Evaluator::new(sources, &file.path).value(&constant.expr)?;
+            rows.push([format!("`{name}`"), value.to_string(), described(&name, &doc)?]);
+        }
+    }
+    rows.sort();
+    Ok(format!("\n## Limits and feature levels\n{}", table(["name", "value", "meaning"], &rows)))
 }
 
 fn definitions(file: &File) -> Result<Vec<Definition>> {
