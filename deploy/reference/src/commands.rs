@@ -36,7 +36,8 @@ pub(crate) fn section(command: &str, above: &[Entry], help: &dyn Fn(&str) -> Res
     let (usage, rest) = rest.split_once("\n\n").unwrap_or((rest, ""));
     let usage = Vec::from_iter(usage.lines().map(str::trim)).join("\n");
     let (level, about) = ("#".repeat(command.split(' ').count().clamp(2, 3)), described(command, about)?);
-    let mut page = format!("\n{level} `{command}`\n\n{}.\n\n```text\n{usage}\n```\n", about.trim_end_matches('.'));
+    let mut page =
+        format!("\n{level} {}\n\n{}.\n\n```text\n{usage}\n```\n", title(command), about.trim_end_matches('.'));
     let (mut known, mut inherited, mut below) = (above.to_vec(), Vec::new(), Vec::new());
     for (heading, body) in blocks(rest) {
         let mut rows = Vec::new();
@@ -54,7 +55,7 @@ pub(crate) fn section(command: &str, above: &[Entry], help: &dyn Fn(&str) -> Res
         } else if heading == "Commands:" || (command == "redlatch" && !body.trim().is_empty()) {
             for [name, about] in entries(command, &body)? {
                 let path = format!("{command} {name}");
-                rows.push([link(&format!("`{name}`"), &path), about]);
+                rows.push([link(&format!("`{name}`"), &title(&path)), about]);
                 below.push(path);
             }
         } else if body.trim().is_empty() {
@@ -68,6 +69,11 @@ pub(crate) fn section(command: &str, above: &[Entry], help: &dyn Fn(&str) -> Res
         page += &format!("\nLike its parent command, it takes {}.\n", inherited.join(", "));
     }
     below.iter().try_fold(page, |page, it| Ok(page + &section(it, &known, help)?))
+}
+
+/// The heading of a command. Without the first word, `redlatch-node` would have the anchor of `redlatch node`.
+fn title(command: &str) -> String {
+    format!("{}`{command}`", if command.starts_with("redlatch-") { "Service " } else { "" })
 }
 
 /// Each line without indentation, with the indented lines that follow it.

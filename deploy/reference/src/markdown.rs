@@ -34,7 +34,7 @@ pub(crate) fn described(name: &str, text: &str) -> Result<String> {
 /// Turns a doc comment or a help text into one line of Markdown. Diagrams and examples in code blocks stay in the code.
 pub(crate) fn prose(text: &str) -> String {
     let line = Vec::from_iter(text.split("```").step_by(2).flat_map(str::split_whitespace)).join(" ");
-    let line = without_invariants(&without_rustdoc_links(&line));
+    let line = without_rustdoc_links(&line);
     let parts = line.split('`').enumerate().map(|(index, part)| match index % 2 {
         0 => Vec::from_iter(part.split(' ').map(plain_word)).join(" "),
         _ => part.to_owned(),
@@ -72,14 +72,4 @@ fn without_rustdoc_links(text: &str) -> String {
     }
     let rest = rest.strip_prefix('(').and_then(|it| it.split_once(')')).map_or(rest, |(_, after)| after);
     format!("{before}`{name}`{}", without_rustdoc_links(rest))
-}
-
-/// Removes the ids of invariants in brackets, which mean nothing to a reader of the manual.
-fn without_invariants(text: &str) -> String {
-    let mut parts = text.split(" (");
-    let first = parts.next().unwrap_or_default().to_owned();
-    parts.fold(first, |kept, part| match (part.as_bytes(), part.split_once(')')) {
-        ([b'M', b'0'..=b'9', b'-', ..], Some((_, rest))) => kept + rest,
-        _ => kept + " (" + part,
-    })
 }

@@ -51,7 +51,7 @@ fn a_metric_outside_a_constant_or_a_section_is_an_error() {
 
 #[test]
 fn comments_lose_their_rustdoc_syntax() {
-    let text = markdown::prose("A [`crate::a::B`] of <T>\n or `<U>` (M1-I8). See docs/a.md#b.");
+    let text = markdown::prose("A [`crate::a::B`] of <T>\n or `<U>`. See docs/a.md#b.");
     assert_eq!(text, "A `B` of &lt;T> or `<U>`. See [a](../a.md#b).");
 }
 
