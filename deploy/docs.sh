@@ -22,7 +22,8 @@ cp docs/book.toml "$book"
 # The site has the repository's layout and each file that a page links to, so the same links work in both.
 cp -r ./*.md docs "$book/src"
 grep -roP --include='*.md' '\]\(\K[^):#]+(?=[)#])' ./*.md docs | sed 's|[^/]*:||' |
-    xargs -d '\n' realpath --canonicalize-missing --relative-to=. | sort -u | xargs -d '\n' cp -r --parents -t "$book/src"
+    xargs -d '\n' realpath --canonicalize-missing --relative-to=. | grep -v '^docs/' | sort -u |
+    xargs -d '\n' cp -r --parents -t "$book/src"
 {
     sed 's/^## /# /; s|](|](docs/|; s|docs/\.\./||' docs/README.md
     printf '\n[All pages](docs/README.md)\n'
