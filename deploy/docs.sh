@@ -18,7 +18,7 @@ deploy/build.sh
 book="$(mktemp -d)"
 trap 'rm -rf "$book"' EXIT
 mkdir "$book/src"
-cp docs/book.toml "$book"
+cp docs/book.{toml,css} "$book"
 # The site has the repository's layout and each file that a page links to, so the same links work in both.
 cp -r ./*.md docs "$book/src"
 grep -roP --include='*.md' '\]\(\K[^):#]+(?=[)#])' ./*.md docs | sed 's|[^/]*:||' |
