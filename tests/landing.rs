@@ -35,7 +35,7 @@ fn assert_in_order(text: &str, words: &[&str]) {
 }
 
 #[test]
-fn the_demo_runs_to_its_end_and_matches_the_readme() {
+fn the_demo_runs_to_its_end() {
     let folder = StateFolder::new("demo");
     let answer = demo(&folder, &[]);
     assert_eq!(answer.code, Some(0), "{answer:#?}");
