@@ -26,7 +26,7 @@ pub struct EvidenceRule {
     pub runners: Vec<String>,
     /// The reviewers whose verdicts are measured.
     pub reviewers: Vec<String>,
-    /// Whether a reviewer's verdict stays sealed until persons have decided.
+    /// Whether the reviewers seal a verdict on each landing that persons decide. Otherwise they have no cases.
     pub hides_verdicts: bool,
     /// What an agent must reach.
     pub agent: MetricSpec,
@@ -51,7 +51,7 @@ pub struct MetricSpec {
     pub cases: Decimal,
     /// Least number of approvals among them.
     pub approvals: Decimal,
-    /// Least number of cases with a high risk.
+    /// Least number of cases that touch a block of high risk.
     pub high_risk: Decimal,
     /// Highest upper bound of the error rate, in parts per million.
     pub error_bound_ppm: Decimal,
@@ -86,7 +86,7 @@ pub struct Standing {
     pub approvals: Decimal,
     /// Number of errors among them.
     pub errors: Decimal,
-    /// Number of cases with a high risk.
+    /// Number of cases that touch a block of high risk.
     pub high_risk: Decimal,
     /// Number of actions that do not count as cases yet.
     pub pending: Decimal,

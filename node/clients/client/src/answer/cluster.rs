@@ -149,9 +149,9 @@ pub struct Status {
     pub constitution_epoch: Decimal,
     /// The feature level in force.
     pub feature_level: Decimal,
-    /// Number of intents that have not ended.
+    /// Number of live intents. A finished action counts for 24 more hours, so that a stop can undo it.
     pub live_intents: Decimal,
-    /// Number of transactions that have not ended.
+    /// Number of transactions of the live intents.
     pub live_transactions: Decimal,
     /// Age of the last successful test of the stop path, by the clock of the most up-to-date node. `None` if no test
     /// succeeded yet, or if the stop path is not tested.
@@ -253,7 +253,7 @@ pub struct PendingRollback {
     pub latch: Decimal,
     /// Digest of the intent.
     pub intent: String,
-    /// The resource, as `REALM:PATH`.
+    /// Realm and path of the resource, with a blank between them.
     pub resource: String,
     /// `ordered`, `done`, `failed` or `outcome_unknown`.
     pub state: String,
@@ -346,7 +346,7 @@ pub struct RejoinedNode {
     pub node: String,
     /// Raft number of the node.
     pub number: Decimal,
-    /// Its seat in the roster.
+    /// `voter` or `learner`.
     pub seat: String,
     /// Version of the roster.
     pub roster_epoch: Decimal,

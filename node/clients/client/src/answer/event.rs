@@ -66,7 +66,7 @@ pub enum EventView {
         action: String,
         /// Who decides: `HUMAN`, `POLICY` or `AGENT_QUORUM`.
         variant: String,
-        /// The resource, as `REALM:PATH`.
+        /// Realm and path of the resource, with a blank between them.
         resource: String,
         /// Name of the repository.
         repository: Option<String>,
@@ -257,7 +257,7 @@ pub enum EventView {
         subject: String,
         /// The refusal code.
         code: String,
-        /// The refused command.
+        /// Digest of the refused command.
         command: String,
     },
     /// The journal has recorded a digest of its state.
@@ -343,7 +343,7 @@ pub enum EventView {
     RootActed {
         /// Number of the act of the root.
         act: Decimal,
-        /// The ground that the act has left.
+        /// The ground that the act has left, or `none`.
         ground: String,
     },
     /// The feature level has risen.
@@ -375,7 +375,7 @@ pub enum EventView {
         undoes: String,
         /// The plan of the rollback.
         plan: String,
-        /// The resource, as `REALM:PATH`.
+        /// Realm and path of the resource, with a blank between them.
         resource: String,
     },
     /// The journal has counted a start of a verifier.
@@ -486,7 +486,7 @@ pub enum EventView {
     },
     /// Persons have accepted a head that did not land through redlatch.
     HeadAdopted {
-        /// The resource, as `REALM:PATH`.
+        /// Realm and path of the resource, with a blank between them.
         resource: String,
         /// The adopted head.
         head: String,

@@ -162,7 +162,7 @@ pub struct GovernedNode {
     pub node: String,
     /// Raft number of the node.
     pub number: Decimal,
-    /// Its seat in the roster.
+    /// `voter` or `learner`.
     pub seat: String,
 }
 
@@ -173,7 +173,7 @@ pub struct GovernedSubject {
     pub subject: String,
     /// The kind of subject.
     pub kind: String,
-    /// The resources that it may name.
+    /// The repositories and other realms in which it may act.
     pub scopes: Vec<String>,
     /// The person for whom it acts.
     pub person: Option<String>,

@@ -50,7 +50,7 @@ pub struct LiveIntent {
     pub action: String,
     /// The requested change, in a few words.
     pub change: String,
-    /// The resource, as `REALM:PATH`.
+    /// Realm and path of the resource, with a blank between them.
     pub resource: String,
     /// The subject that has proposed the intent.
     pub proposer: String,
@@ -149,7 +149,7 @@ pub struct Claimed {
     pub marker: Decimal,
     /// The same for each repetition of the claim, so that the resource can recognize one. Random with `--once`.
     pub effect_key: String,
-    /// The resource, as `REALM:PATH`.
+    /// Realm and path of the resource, with a blank between them.
     pub resource: String,
     /// The head before the change.
     pub old: String,
@@ -183,7 +183,7 @@ pub struct Landed {
     pub transaction: String,
     /// The commit marker: a number that grows with each COMMIT.
     pub marker: Decimal,
-    /// Position of the leaf in the journal.
+    /// Position of the COMMIT in the journal.
     pub position: Decimal,
     /// Name of the repository.
     pub repository: String,

@@ -15,7 +15,7 @@ pub struct IntentReport {
     pub summary: String,
     /// The class of the action, such as `land`.
     pub action: String,
-    /// The resource, as `REALM:PATH`.
+    /// Realm and path of the resource, with a blank between them.
     pub resource: String,
     /// The requested change, in a few words.
     pub change: String,

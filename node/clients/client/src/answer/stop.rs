@@ -137,7 +137,7 @@ pub struct Rollback {
     pub transaction: String,
     /// Digest of the intent.
     pub intent: String,
-    /// The resource, as `REALM:PATH`.
+    /// Realm and path of the resource, with a blank between them.
     pub resource: String,
     /// `ordered`, `done`, `failed` or `outcome_unknown`.
     pub state: String,
