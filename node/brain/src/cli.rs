@@ -31,7 +31,8 @@ const REQUEST_BYTES_MAX: u64 = 4 << 20;
 const FACTS_TIMEOUT: Duration = Duration::from_secs(3);
 const HEADING: &str = "Repository";
 /// Other commands have a default for `--dir`.
-const DIR_HELP: &str = "Folder of a development organism. Without it or --config, the answer comes from the clone alone";
+const DIR_HELP: &str =
+    "Folder of a development organism. Without it or --config, the answer comes from the clone alone";
 const EXAMPLES: &str = "Examples, in any clone:
   redlatch brain north \"retry failed uploads\"
   redlatch brain impact --worktree
