@@ -8,7 +8,7 @@ cd "$REDLATCH_ROOT"
 
 for tool in mdbook=0.5.2 lychee=0.23.0; do
     folder="$CARGO_TARGET_DIR/interop/${tool/=/-}"
-    PATH="$PATH:$folder/bin"
+    PATH="$folder/bin:$PATH"
     command -v "${tool%=*}" >/dev/null || redlatch_conda "$folder" "$tool"
 done
 

@@ -19,7 +19,7 @@ from pathlib import Path
 
 from page import Step, difference, steps
 
-TIMEOUT_SECONDS = int(os.environ.get("STEP_TIMEOUT", "300"))
+TIMEOUT_SECONDS = int(os.environ.get("STEP_TIMEOUT", "600"))
 POLL_SECONDS = 0.05
 REPEAT_SECONDS = 1
 ESCAPES = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]")

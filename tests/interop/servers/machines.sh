@@ -40,6 +40,8 @@ create_server() {
     echo "$1" >"$top/etc/hostname"
     echo "127.0.0.1 localhost $1" >"$top/etc/hosts"
     echo 'nameserver 10.77.0.40' >"$top/etc/resolv.conf"
+    # Each git command would read all public authorities.
+    rm "$top"/etc/ssl/certs/*
     cat "$work/ca.pem" >"$top/etc/ssl/certs/ca-certificates.crt"
     cp "$work/ssh.key.pub" "$top/etc/ssh/operator.pub"
     echo 'AuthorizedKeysFile /etc/ssh/operator.pub' >"$top/etc/ssh/sshd_config.d/operator.conf"

@@ -19,12 +19,12 @@ expect() {
     "${@:3}" >"$work/answer" 2>&1 || code=$?
     [ "$code" = "$1" ] && grep -qF -- "$2" "$work/answer" || fail "${*:3}: exit code $code, expected $1 and '$2'"
 }
-# Repeats a command until it prints these words.
+# Repeats a command until it prints these words. The pauses grow, because each try slows what it waits for.
 await() {
-    local until=$((SECONDS + 600))
+    local until=$((SECONDS + 600)) tenths=1
     until grep -qF -- "$1" <<<"$("${@:2}" 2>&1 | tee "$work/answer")"; do
         [ "$SECONDS" -lt "$until" ] || fail "${*:2} never prints '$1'"
-        sleep 0.2
+        sleep "0.$((tenths < 9 ? ++tenths : 9))"
     done
 }
 same() { [ "$1" = "$2" ] || fail "$3: $1 is not $2"; }
@@ -87,6 +87,8 @@ END
     api team POST user/repos '{"name":"demo","auto_init":true,"private":true}' >answer
     api team PUT ./collaborators/agent '{"permission":"write"}'
     export GIT_SSL_CAINFO="$work/ca.pem"
+    # Reading the system's authorities would take most of the time of each git command.
+    mkdir -p no-authorities && git config --global http.sslCAPath "$work/no-authorities"
     git config --global credential.helper "!printf 'username=agent\npassword=%s\n' $(cat agent.token) #"
     git config --global user.name agent && git config --global user.email agent@example.org
 }
