@@ -141,7 +141,7 @@ fn shows_what_persons_decide_and_warns_before_only_one_can() {
     let key = keys.find(|it| it["person"] == "deputy").expect("a key");
     let key = key["key"].as_str().expect("an id");
     let proposed = cluster.tool(&["propose", "key", "revoke", &key[..12]]);
-    let warning = "warning: after this change, nobody could decide without approver";
+    let warning = "warning: after this change, persons cannot decide without approver";
     proposed.assert_exit(0, &[warning]);
 }
 

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A [`Limit`] can only withhold an intent, and a [`Tripwire`] can only call RED. So missing
-//! evidence stops nobody, and harm is never merely withheld. Empty lists allow nothing, and
+//! evidence stops no agent, and harm is never merely withheld. Empty lists allow nothing, and
 //! a tripwire without conditions never trips.
 //!
 //! Rules read no clock. Every time is *state time*, the journal's clock, and comes from a proof.

@@ -190,7 +190,7 @@ fn deciders_text(deciders: &[GovernedDecider]) -> String {
     let headings = ["PERSON", "CAN APPROVE", "KEYS", "OTHERS CAN DECIDE ALONE"];
     let mut text = format!("\n{}", output::table(&headings, &rows));
     for it in deciders.iter().filter(|it| !it.may_be_absent) {
-        text += &format!("warning: without {}, nobody could decide: enrol a key of another person\n", it.person);
+        text += &format!("warning: without {}, persons cannot decide: enrol a key of another person\n", it.person);
     }
     for it in deciders.iter().filter(|it| it.needs_second_key) {
         text += &format!("warning: {} has one key; {SECOND_KEY}\n", it.person);
@@ -217,7 +217,7 @@ mod tests {
         assert!(shown.contains("warning: deputy has one key; a person with one key is locked out"), "{shown}");
         rules.human_keys.retain(|it| it.subject_id.as_str() == "approver");
         let shown = text(&Governed::from(&rules));
-        assert!(shown.contains("warning: without approver, nobody could decide"), "{shown}");
+        assert!(shown.contains("warning: without approver, persons cannot decide"), "{shown}");
         rules.human_keys.clear();
         let shown = text(&Governed::from(&rules));
         assert!(shown.contains("warning: no person can approve"), "{shown}");

@@ -60,7 +60,9 @@ pub(crate) fn notes(rules: &InForce, change: &ActionPayload) -> Vec<String> {
         )
     });
     let dependence = new_dependence(rules, change).map(|names| {
-        format!("warning: after this change, nobody could decide without {names}: first enrol a key of another person")
+        format!(
+            "warning: after this change, persons cannot decide without {names}: first enrol a key of another person"
+        )
     });
     let single_key = new_single_keys(rules, change)
         .into_iter()
@@ -230,7 +232,7 @@ mod tests {
         let alone = after(&rules, &change);
         assert_eq!(needed(&alone), ["approver"]);
         let notes = notes(&rules, &change);
-        assert!(notes[0].contains("nobody could decide without approver"), "{notes:?}");
+        assert!(notes[0].contains("persons cannot decide without approver"), "{notes:?}");
 
         let mut both = crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         both.constitution.human_approvals_required = 2;
@@ -249,7 +251,7 @@ mod tests {
         constitution.relying_parties.clear();
         let change = ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution }));
         let notes = notes(&rules, &change);
-        assert!(notes[0].contains("nobody could decide without approver"), "{notes:?}");
+        assert!(notes[0].contains("persons cannot decide without approver"), "{notes:?}");
     }
 
     #[test]

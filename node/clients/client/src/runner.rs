@@ -188,7 +188,7 @@ impl ProvenJob {
         });
         let finding = redefining.map(|it| {
             let it: String = it.chars().take(FINDING_CHARS_MAX).collect();
-            Text::lossy(&format!("{it} defines this check and has changed, so persons decide"))
+            Text::lossy(&format!("{it} defines this check and has changed, so persons decide after a pass"))
         });
         receipt.verdict_and_findings.findings.extend(finding);
         Ok((receipt, log, old_log.flatten()))

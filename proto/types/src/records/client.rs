@@ -117,7 +117,7 @@ impl CausalEnvelopeV1 {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct ProposalV1 {
-    /// For whom the action is, for people.
+    /// A label that tells people who the action is meant for.
     #[n(0)]
     pub audience: Name,
     /// The action.

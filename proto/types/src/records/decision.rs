@@ -138,7 +138,7 @@ pub struct AutonomyCapabilityV1 {
     /// The subject that gets a new grant, if the action is a promotion.
     #[n(4)]
     pub promotion_target_subject_id_optional: Option<SubjectId>,
-    /// For whom the action is, for people.
+    /// A label that tells people who the action is meant for.
     #[n(5)]
     pub audience: Name,
     /// Class of the action.

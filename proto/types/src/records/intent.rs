@@ -50,7 +50,7 @@ pub struct SovereignActionIntentV1 {
     /// The subject that gets a new grant, if the action is a promotion.
     #[n(7)]
     pub promotion_target_subject_id_optional: Option<SubjectId>,
-    /// For whom the action is, for people.
+    /// A label that tells people who the action is meant for.
     #[n(8)]
     pub audience: Name,
     /// Class of the action.

@@ -22,8 +22,12 @@ fn view_text<T>(view: &View<T>, who: &str, text: impl FnOnce(&T) -> String) -> S
 }
 
 fn outbox_text(outbox: &Outbox) -> String {
-    let head =
-        format!("outbox of the sentinel: {} REDs signed, {} open; {}\n", outbox.head, outbox.open.len(), outbox.health);
+    let head = format!(
+        "outbox of the sentinel: REDs signed: {}, with {} open; {}\n",
+        outbox.head,
+        outbox.open.len(),
+        outbox.health
+    );
     let rows: Vec<Vec<String>> = outbox
         .open
         .iter()

@@ -175,7 +175,7 @@ pub struct GovernedSubject {
     pub kind: String,
     /// The repositories and other realms in which it may act.
     pub scopes: Vec<String>,
-    /// The person for whom it acts.
+    /// The person that it acts for.
     pub person: Option<String>,
     /// Whether it is revoked.
     pub revoked: bool,
