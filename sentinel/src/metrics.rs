@@ -28,7 +28,7 @@ const HEAD: GaugeName = GaugeName::new("redlatch_sentinel_outbox_head_number");
 const OPEN: GaugeName = GaugeName::new("redlatch_sentinel_outbox_unacknowledged_count");
 /// Time since this process first saw the oldest of these REDs, or 0.
 const OLDEST: GaugeName = GaugeName::new("redlatch_sentinel_outbox_oldest_age_milliseconds");
-/// Time since the actuator answered a beat. Beyond 1000, gates with a hold line deny.
+/// Time since the actuator answered a beat. Beyond 1000, executors with a hold line deny.
 const BEAT_AGE: GaugeName = GaugeName::new("redlatch_sentinel_beat_age_milliseconds");
 /// Age of the last test pulse that reached the journal through the actuator. Before the first one, age of the process.
 const PROOF_AGE: GaugeName = GaugeName::new("redlatch_sentinel_stop_path_age_milliseconds");

@@ -45,7 +45,7 @@ pub(super) fn a_new_agent_finds_the_gated_copy_and_learns_that_it_has_no_grant(c
     clone.git("clone -q --bare . ../ungated.git");
     clone.git("remote add origin ../ungated.git");
     clone.commit("sam", "");
-    clone.run("land --ref topic --repo origin").assert_exit(1, &["no gate in front", "went to ../ungated.git"]);
+    clone.run("land --ref topic --repo origin").assert_exit(1, &["no git gate in front", "went to ../ungated.git"]);
 
     let detached = Answer::of(&mut clone.command("sam", "-o json land --ref topic --detach"));
     detached.assert_exit(0, &["warning: no grant reaches", "--ask"]);

@@ -272,7 +272,7 @@ fn a_stop_ends_the_requests_in_its_scope_and_the_others_go_on_after_its_rollback
     second.commit("alone", "");
     let landing = second.landing("--rebase --ask", "0 of 1 persons approve");
     clone.approve();
-    landing.assert_exit(0, &["pushed: the gate accepted it"]);
+    landing.assert_exit(0, &["pushed: the git gate accepted it"]);
 }
 
 #[test]

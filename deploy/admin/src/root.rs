@@ -120,7 +120,7 @@ fn effect_of_additions(act: &RootActV1) -> String {
     }
     format!(
         "this act will freeze everything, because the organism is below feature level {APPROVAL_LEVEL}; to avoid that, \
-         first run a build of that level in every process, also sentinel, actuator and gates, then run redlatch \
+         first run a build of that level in every process, also sentinel, actuator and executors, then run redlatch \
          raise-level and draft the act again; if the new builds need this act to start, the freeze is necessary"
     )
 }

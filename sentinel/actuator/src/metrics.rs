@@ -22,7 +22,7 @@ const BEATS: CounterName = CounterName::new("redlatch_actuator_sentinel_beats_to
 /// REDs, beats and pulses that arrived on the sentinel's listener and are not the sentinel's: wrong_key,
 /// wrong_organism, bad_signature. Labels: `reason`.
 const REFUSED: CounterName = CounterName::new("redlatch_actuator_refused_total");
-/// Permit beats sent to gates and operators.
+/// Permit beats sent to executors and operators.
 const PERMITS: CounterName = CounterName::new("redlatch_actuator_permit_beats_total");
 /// Latches whose stop is not complete.
 const WORKING: GaugeName = GaugeName::new("redlatch_actuator_latches_working_count");
@@ -92,7 +92,7 @@ impl ActuatorMetrics {
             last_red: gauge(LAST, "Outbox number of the last RED stored."),
             held_scopes: gauge(HELD, "Scopes that HOLD covers."),
             beats: counter(BEATS, "Beats received from the sentinel."),
-            permits: counter(PERMITS, "Permit beats sent to gates."),
+            permits: counter(PERMITS, "Permit beats sent to executors."),
             running_stops: gauge(WORKING, "Latches whose stop is not complete."),
             attempts: counter(BEGUN, "Safety attempts started."),
             stop_duration: registry.histogram(

@@ -89,7 +89,7 @@ async fn play(cluster: &mut DemoCluster, arguments: &DemoArguments) -> Result<()
     if arguments.worker {
         return worker::play(cluster).await;
     }
-    print_scene("start nine processes, each with its own keys, and protect a git repository with a gate")?;
+    print_scene("start nine processes, each with its own keys, and protect a git repository with a git gate")?;
     let strict = match arguments.mission {
         true => 0,
         false => arguments.strict,

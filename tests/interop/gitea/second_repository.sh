@@ -20,7 +20,7 @@ a_second_repository_joins() {
         --fingerprint "$("${admit[@]}" "${rules[@]}" 2>answer | jq -r .fingerprint)"
         --connect "$url" -- --forge gitea --yes --authority ca.pem --token-file relay.token)
     expect 2 'gate connect has failed' "${install[@]}" --admin-token-file agent.token
-    expect 0 'finds this gate' "${install[@]}" --admin-token-file team.token
+    expect 0 'finds this git gate' "${install[@]}" --admin-token-file team.token
 
     git clone --quiet "$url" web
     cd web

@@ -444,7 +444,7 @@ impl<'a> Installation<'a> {
             },
             PartyRole::Gate if self.is_renewal => "systemctl reload 'redlatch-gate@*' 'redlatch-relay*'".to_owned(),
             PartyRole::Gate if self.folder.join(configs::FORGE_FILE).exists() => {
-                "a running relay finds this gate by itself; if none runs: systemctl enable --now redlatch-relay"
+                "a running relay finds this git gate by itself; if none runs: systemctl enable --now redlatch-relay"
                     .to_owned()
             }
             PartyRole::Gate if self.arguments.repo.is_some() => {

@@ -26,7 +26,7 @@ const COMMENTS: [(&str, &str); 12] = [
     ),
     ("organism = ", "Name of the organism, for people."),
     ("approvals = ", "How many persons must approve a change. The proposer does not count."),
-    ("repositories = ", "Repositories whose branches gates protect."),
+    ("repositories = ", "Repositories whose branches git gates protect."),
     ("passkey_classes = ", "Passkeys that may approve: \"hardware\" stays on one device, \"platform\" may be synced."),
     ("certificate_days = ", "Days for which the certificates are valid."),
     ("[relying_parties]", "Sites for which the passkeys were made, each with the exact origins of its console."),

@@ -238,8 +238,8 @@ impl InForce {
         gated.retain(|it| name.is_empty() || it.as_str() == name);
         match gated[..] {
             [only] => Ok(only.to_string()),
-            _ => Err(Failure::new(ExitCode::Usage, "name a repository that has a gate with --repository")
-                .hint("redlatch governance lists the gates")),
+            _ => Err(Failure::new(ExitCode::Usage, "name a repository that has a git gate with --repository")
+                .hint("redlatch governance lists the git gates")),
         }
     }
 
@@ -256,8 +256,8 @@ impl InForce {
         let usage = |text: String| Failure::new(ExitCode::Usage, text);
         match (gates.next(), gates.next()) {
             (Some(gate), None) => Ok(gate.subject_id.clone()),
-            (None, _) => Err(usage(format!("no gate is enrolled for {realm}"))),
-            (Some(_), Some(_)) => Err(usage(format!("{realm} has several gates")).hint("name one with --executor")),
+            (None, _) => Err(usage(format!("no executor is enrolled for {realm}"))),
+            (Some(_), Some(_)) => Err(usage(format!("{realm} has several executors")).hint("name one with --executor")),
         }
     }
 

@@ -328,7 +328,7 @@ async fn land(mut client: Client, mut arguments: Land) -> Result<(Landed, Option
                 return Ok((*answer, failure.map(|it| client.with_event_id(it))));
             }
             Ok(Attempt::ServiceStopped) => {
-                client.report(Progress::ProposingAgain("the gate's service has stopped".to_owned()));
+                client.report(Progress::ProposingAgain("the git gate's service has stopped".to_owned()));
                 (arguments.wait, arguments.intent, arguments.event_id) = (wait, None, None);
                 continue;
             }

@@ -145,7 +145,7 @@ impl fmt::Display for Progress {
             Progress::Withdrawn(intent) => write!(f, "intent {intent} was withdrawn"),
             Progress::ProposingAgain(cause) => write!(f, "proposing the landing again: {cause}"),
             Progress::RetryingPush(cause) => write!(f, "retrying the push: {cause}"),
-            Progress::Pushed => f.write_str("pushed: the gate accepted it"),
+            Progress::Pushed => f.write_str("pushed: the git gate accepted it"),
             Progress::Approved { persons, required } => {
                 write!(f, "approval accepted: {persons} of {required} persons have approved")
             }

@@ -161,7 +161,7 @@ fn of_gate(failure: Failure, refusal_code: Option<&str>, reference: &str) -> Fai
     Failure {
         refusal: refusal_code.and_then(|it| it.parse().ok()),
         cause: (refusal_code == Some(Refused::NotCommitted.code())).then_some(FailureCause::CommitNotSeen),
-        text: format!("the gate of {reference}: {}", failure.text),
+        text: format!("the git gate of {reference}: {}", failure.text),
         ..failure
     }
 }
@@ -196,7 +196,7 @@ pub(crate) fn push_failure(messages: &str, reference: &str) -> Failure {
     }
     let has_line = |part| git::lines(messages).any(|line| line.contains(part));
     if has_line("does not support push options") {
-        let text = "the repository accepts no push options: there is no gate in front of it";
+        let text = "the repository accepts no push options: there is no git gate in front of it";
         return Failure::new(ExitCode::Error, text)
             .hint("check --repo, or on the repository's host, run redlatch gate install --repo PATH --config FILE");
     }
@@ -268,6 +268,6 @@ mod tests {
         let failure = push_failure(GONE, "refs/heads/main");
         assert!(failure.text.ends_with("does not appear to be a git repository"), "{}", failure.text);
         let colours = push_failure("remote: error: refused held: \u{1b}[2K\nremote: hint: \u{1b}c\n", "a");
-        assert_eq!(colours.to_string(), "error: the gate of a: refused held: \\u{1b}[2K\n hint: \\u{1b}c");
+        assert_eq!(colours.to_string(), "error: the git gate of a: refused held: \\u{1b}[2K\n hint: \\u{1b}c");
     }
 }

@@ -107,8 +107,8 @@ impl LoadedGate {
         if !self.subjects.is_revoked(own) {
             return Ok(());
         }
-        Err(gate_config_error(&format!("signing_key belongs to gate {own}, which is revoked"))
-            .hint("enrol a new gate for this repository and configure its key"))
+        Err(gate_config_error(&format!("signing_key belongs to executor {own}, which is revoked"))
+            .hint("enrol a new executor for this repository and configure its key"))
     }
 
     /// Opens and locks the gate's state. Waits at most `wait` for another hook.
@@ -156,7 +156,7 @@ impl LoadedGate {
             subjects = learn_subjects(&config, &genesis, &dialer, &mut rosters).await?;
         }
         let subject = own_subject(&subjects, &key, &repository)
-            .ok_or_else(|| gate_config_error("signing_key belongs to no gate enrolled for this repository"))?;
+            .ok_or_else(|| gate_config_error("signing_key belongs to no executor enrolled for this repository"))?;
         let identity = GateIdentity { organism, repository, subject };
         let roster = rosters.roster();
         let sentinel = Sentinel::new(&dialer, &config.sentinel, roster, &identity.repository)?;
@@ -265,7 +265,7 @@ async fn follow_rosters(
 fn no_known_roster(failure: Failure) -> Failure {
     Failure {
         text: format!(
-            "the trust policy fits no roster that this gate knows, and the nodes did not show later ones: {}",
+            "the trust policy fits no roster that this executor knows, and the nodes did not show later ones: {}",
             failure.text
         ),
         ..failure
@@ -281,8 +281,8 @@ async fn learn_subjects(
 ) -> Result<Subjects, Failure> {
     let unknown = |failure: Failure| Failure {
         text: format!(
-            "the genesis enrols no gate for this repository with this signing_key, \
-             and the nodes did not show later gates: {}",
+            "the genesis enrols no executor for this repository with this signing_key, \
+             and the nodes did not show later executors: {}",
             failure.text
         ),
         ..failure

@@ -123,7 +123,7 @@ pub async fn endpoint(address: Option<&str>, diagnostics: &Diagnostics) -> Resul
         return Ok(None);
     };
     let address = address.parse().map_err(|_| {
-        let text = format!("gate configuration: `diagnostics` must be IP:PORT, not {address:?}");
+        let text = format!("executor configuration: `diagnostics` must be IP:PORT, not {address:?}");
         Failure::new(ExitCode::Usage, text)
     })?;
     let diagnostics = diagnostics.clone();

@@ -48,7 +48,7 @@ pub(super) fn read(folder: &Path, genesis: &GenesisV1) -> Result<Subjects, Failu
     let unusable = |what: &str| {
         let text = format!("{} must not be used: {what}", path.display());
         Failure::new(ExitCode::Error, text)
-            .hint("move the file away; the gate then asks the nodes again, and needs answers from a majority")
+            .hint("move the file away; the executor then asks the nodes again, and needs answers from a majority")
     };
     let stored = StoredSubjectsV1::from_canonical(&bytes).map_err(|error| unusable(&error.to_string()))?;
     if stored.organism != genesis.organism_id() {

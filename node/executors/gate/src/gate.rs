@@ -154,7 +154,7 @@ impl Gate {
         match view.voters.keys().find(|name| !has_address(name)) {
             None => Ok(()),
             Some(missing) => Err(gate_config_error(&format!(
-                "`nodes.{missing}` is not set; the gate asks every voter of roster {}",
+                "`nodes.{missing}` is not set; the executor asks every voter of roster {}",
                 self.roster().roster_epoch
             ))),
         }
@@ -218,5 +218,5 @@ fn roster_view(parts: &GateParts, rosters: &RosterChain) -> Result<RosterView, F
 
 /// An error in the gate's configuration.
 pub fn gate_config_error(what: &str) -> Failure {
-    Failure::new(ExitCode::Usage, format!("gate configuration: {what}"))
+    Failure::new(ExitCode::Usage, format!("executor configuration: {what}"))
 }

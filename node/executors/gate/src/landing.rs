@@ -183,7 +183,7 @@ async fn abandon_claim(
         && let Some(outcome) = outcome_of(&open.old.0, &open.new.0, &head, Pusher::Gone)
         && let Err(report_error) = report_outcome(gate, state, open, (outcome, head), COMPARED).await
     {
-        gate.notify(&format!("the outcome is not reported yet, the gate will retry: {report_error}"));
+        gate.notify(&format!("the outcome is not reported yet, the executor will retry: {report_error}"));
     }
     error
 }
@@ -305,8 +305,8 @@ pub async fn settle_unstored(
         still_open += 1;
         let (reference, transaction, head) = (&open.reference, open.id(), hex::encode(head));
         gate.notify(&format!(
-            "the gate has lost its claim of {reference}, and the commit is not there. If no push is running, a person \
-             frees the ref: redlatch propose resolve {transaction} failed --head={head}"
+            "the git gate has lost its claim of {reference}, and the commit is not there. If no push is running, a \
+             person frees the ref: redlatch propose resolve {transaction} failed --head={head}"
         ));
     }
     Ok(still_open)

@@ -113,19 +113,19 @@ refused! {
         "The journal has no COMMIT of this intent."
         "Wait for COMMIT: redlatch intent show <digest>.";
     NotProven "not_proven"
-        "No journal receipt of the COMMIT meets this gate's trust policy."
+        "No journal receipt of the COMMIT meets this executor's trust policy."
         "Wait until enough nodes and witnesses have cosigned, then push again.";
     OrderNotProven "order_not_proven"
-        "No journal receipt of the rollback order meets this gate's trust policy."
-        "Wait until enough nodes have cosigned; the gate tries again by itself.";
+        "No journal receipt of the rollback order meets this executor's trust policy."
+        "Wait until enough nodes have cosigned; the executor tries again by itself.";
     IntentMismatch "candidate_mismatch"
-        "The intent is for another update, repository or gate."
+        "The intent is for another update, repository or executor."
         "Push exactly what the frozen intent names: ref, old and new commit.";
     InvalidToken "no_token"
         "The journal receipt has a marker number that no journal issues."
         "Do not trust the source of this receipt.";
     StaleToken "stale_token"
-        "The gate has already accepted a later marker for this ref."
+        "The executor has already accepted a later marker for this ref."
         "Freeze the action again on the current head.";
     EndedHistory "ended_history"
         "A recovery has begun a new history of the journal, and voided this permission."
@@ -141,7 +141,7 @@ refused! {
         "Have its operator install a listed build, or list this one: redlatch propose builds --service.";
     StaleRoster "stale_roster"
         "The nodes use a newer roster, and none of them has proven it to this gate yet."
-        "Push again; the gate follows the change as soon as enough nodes have signed it.";
+        "Push again; the git gate follows the change as soon as enough nodes have signed it.";
 }
 
 impl fmt::Display for Refused {
@@ -217,7 +217,7 @@ impl From<GateError> for Failure {
             GateError::Refused(refused) => Failure::new(ExitCode::Refused, text).hint(refused.hint()),
             GateError::Unavailable(_) => Failure::new(ExitCode::Unavailable, text).hint("nothing happened; push again"),
             GateError::Indeterminate(_) => Failure::new(ExitCode::Indeterminate, text)
-                .hint("push again with the same intent: the gate then finds out whether the journal has its claim"),
+                .hint("push again with the same intent: the git gate then finds out whether the journal has its claim"),
             GateError::Failed(failure) => failure,
         }
     }

@@ -47,7 +47,7 @@ impl Gate {
         let request =
             rollbacks::fetch_orders(&self.roster_view.nodes, voters, majority, subject, self.parts.bounds.freshness);
         let all = self.roster_view.voters.len();
-        request.await.map_err(|error| error.to_gate_error(all, "what the gate must undo"))
+        request.await.map_err(|error| error.to_gate_error(all, "what the executor must undo"))
     }
 
     /// Checks the receipt of a rollback order. Returns the history that contains the order.

@@ -127,7 +127,7 @@ impl Account {
             return Ok(());
         }
         let (major, minor) = VERSION_MIN;
-        let text = format!("a gate needs git {major}.{minor} or later; found {version_line:?}");
+        let text = format!("a git gate needs git {major}.{minor} or later; found {version_line:?}");
         Err(Failure::new(ExitCode::Error, text).hint(
             "install a newer git for the account that receives pushes: older versions ignore core.fsync, so a \
                  power failure could undo a landing",

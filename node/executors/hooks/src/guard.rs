@@ -28,9 +28,9 @@ use super::logs;
 use super::probe::{Fault, probe};
 use super::repository::Repository;
 
-/// 1 if git asks the gate about a push and the gate can answer. 0 otherwise, and before the first check.
+/// 1 if git asks the git gate about a push and the gate can answer. 0 otherwise, and before the first check.
 const IS_ASKED: GaugeName = GaugeName::new("redlatch_gate_is_asked");
-/// Protected refs that have moved without the gate.
+/// Protected refs that have moved without the git gate.
 const MOVED: GaugeName = GaugeName::new("redlatch_gate_moved_refs_count");
 /// Pause between two probes.
 const PROBE_INTERVAL: Duration = Duration::from_secs(60);
@@ -53,12 +53,12 @@ pub(super) struct Guard {
 
 impl Guard {
     pub(super) fn new(diagnostics: &Diagnostics) -> Guard {
-        let help = "Whether git asks the gate, and the gate can answer.";
+        let help = "Whether git asks the git gate, and the gate can answer.";
         let unknown = "git has not been probed yet";
         Guard {
             ready: diagnostics.readiness.condition("git", unknown),
             is_asked: diagnostics.metrics.gauge(IS_ASKED, help, &[]),
-            moved: diagnostics.metrics.gauge(MOVED, "Protected refs that have moved without the gate.", &[]),
+            moved: diagnostics.metrics.gauge(MOVED, "Protected refs that have moved without the git gate.", &[]),
             drift: Vec::new(),
             signalled: Vec::new(),
             unused: UnusedRefs::default(),
@@ -112,7 +112,7 @@ impl Guard {
         if failure != self.fault.as_ref() {
             match failure {
                 Some(failure) => note(&format!("redlatch: ALARM: {failure}")),
-                None => note("redlatch: git asks the gate again"),
+                None => note("redlatch: git asks the git gate again"),
             }
             self.fault = failure.cloned();
         }
@@ -124,7 +124,7 @@ impl Guard {
             None => None,
         };
         if let Some(why) = report_error.as_ref().filter(|_| report_error != self.report_error) {
-            note(&format!("redlatch: the sentinel did not accept this gate's signal: {why}"));
+            note(&format!("redlatch: the sentinel did not accept this git gate's signal: {why}"));
         }
         self.report_error = report_error;
     }
@@ -140,7 +140,8 @@ async fn compact_refs(repository: &Path) {
     });
     if let Err(error) = compacted.await {
         note(&format!(
-            "redlatch: cannot archive logs and pack refs, so pushes get slower: {error}. The gate retries in a minute"
+            "redlatch: cannot archive logs and pack refs, so pushes get slower: {error}. The git gate retries in \
+             a minute"
         ));
     }
 }

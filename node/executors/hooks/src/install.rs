@@ -119,7 +119,7 @@ fn setting(repository: &Path, key: &str) -> Result<String, GateError> {
 }
 
 fn differs(what: &str) -> GateError {
-    let text = format!("git setting {what} does not have the value that the gate needs");
+    let text = format!("git setting {what} does not have the value that the git gate needs");
     Failure::new(ExitCode::Error, text).hint("run redlatch gate install again").into()
 }
 

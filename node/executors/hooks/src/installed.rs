@@ -57,7 +57,7 @@ pub(super) enum HookSkipped {
 impl ProcessError for HookSkipped {
     fn hint(&self) -> Option<String> {
         let first = match self {
-            HookSkipped::Elsewhere { .. } => "remove that setting if it is not the gate's own, then ",
+            HookSkipped::Elsewhere { .. } => "remove that setting if it is not the git gate's own, then ",
             // `gate install` says what to do with a foreign hook, which may be that of a forge.
             HookSkipped::Missing(_) | HookSkipped::Foreign(_) => "",
             HookSkipped::NotExecutable { .. } => {

@@ -52,14 +52,14 @@ use crate::attest::Attest;
 
 pub use redlatch_executor::service;
 
-/// Commands of a gate. `--config` names the gate's own configuration.
+/// Commands of a git gate. `--config` names the gate's own configuration.
 #[derive(Subcommand)]
 pub enum GateCommand {
     /// Git hook: accept or refuse a push.
     PreReceive,
     /// Git hook: let refs move only while the answers for the push are fresh.
     ReferenceTransaction,
-    /// Git hook: refuse a push that the gate has not checked.
+    /// Git hook: refuse a push that the git gate has not checked.
     ProcReceive,
     /// Git hook: report which branches have moved.
     PostReceive,
@@ -188,7 +188,7 @@ fn print_identity(loaded: &LoadedGate, common: &Common) -> Result<(), Failure> {
 fn hook_config(common: &Common) -> Result<PathBuf, Failure> {
     let file = config(common)?;
     match relay::is_connected(&file) {
-        true => Err(Failure::new(ExitCode::Usage, "this gate is connected to a forge, so it has no hooks")
+        true => Err(Failure::new(ExitCode::Usage, "this git gate is connected to a forge, so it has no hooks")
             .hint("redlatch gate relay does its work; to go back to hooks, run redlatch gate disconnect")),
         false => Ok(file),
     }
@@ -207,8 +207,8 @@ pub fn gate_config(common: &Common, usual: &str) -> Result<PathBuf, Failure> {
         return Ok(file.clone());
     }
     let folder = common.dir.as_ref().ok_or_else(|| {
-        Failure::new(ExitCode::Usage, "no gate configuration")
-            .hint("pass --config PATH with the gate's configuration file")
+        Failure::new(ExitCode::Usage, "no executor configuration")
+            .hint("pass --config PATH with the executor's configuration file")
     })?;
     let of = |gate: &str| folder.join("clients").join(gate).join("gate.toml");
     let named = common.subject.as_ref().map(|it| of(it.as_str()));

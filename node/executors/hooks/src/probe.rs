@@ -53,12 +53,12 @@ pub(super) struct Fault {
 
 impl Fault {
     fn open(repository: &Path, why: Failure) -> Fault {
-        let what = "there is no gate in front of";
+        let what = "there is no git gate in front of";
         Fault::new(true, what, repository, why)
     }
 
     pub(super) fn closed(repository: &Path, why: Failure) -> Fault {
-        let what = "no push passes the gate of";
+        let what = "no push passes the git gate of";
         Fault::new(false, what, repository, why)
     }
 

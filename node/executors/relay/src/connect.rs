@@ -33,7 +33,8 @@ use undo::{Step, UndoLog};
 const FILE_BYTES_MAX: u64 = 16 * 1024;
 
 /// How a gate leaves a repository that no longer exists.
-const IF_DELETED: &str = "if the repository is deleted, delete forge.toml and forge-undo.json beside the gate's file";
+const IF_DELETED: &str =
+    "if the repository is deleted, delete forge.toml and forge-undo.json beside the git gate's file";
 
 /// Options of `redlatch gate connect`.
 #[derive(Args, Clone)]
@@ -164,7 +165,7 @@ impl Connection<'_> {
         access::identify(config, admin).await?;
         check_administrator(&repository)?;
         if !self.log.is_for(&repository) {
-            return Err(usage(format!("this gate is connected to another repository, {}", self.log.config.url))
+            return Err(usage(format!("this git gate is connected to another repository, {}", self.log.config.url))
                 .hint(format!("run redlatch gate disconnect first; {IF_DELETED}")));
         }
         (self.log.config, self.log.repository_id) = (config.clone(), repository["id"].clone());

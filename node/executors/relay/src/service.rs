@@ -107,7 +107,7 @@ pub async fn run_folder(folder: &Path) -> Result<(), Failure> {
 }
 
 fn unconnected() -> Failure {
-    Failure::new(ExitCode::Usage, "no gate with a forge was found").hint("run redlatch gate connect first")
+    Failure::new(ExitCode::Usage, "no git gate with a forge was found").hint("run redlatch gate connect first")
 }
 
 async fn serve(find: impl Fn() -> Vec<PathBuf>) -> Result<(), Failure> {
@@ -315,7 +315,7 @@ impl RepositoryContext {
         let (mut surveyed, mut seen) = (Monotonic::now(), Observation::default());
         loop {
             if !forge::is_connected(&self.config) {
-                note(&format!("redlatch: {}: the gate is disconnected", self.name));
+                note(&format!("redlatch: {}: the git gate is disconnected", self.name));
                 rounds.show(None);
                 is_protected.set(0_usize);
                 while !forge::is_connected(&self.config)

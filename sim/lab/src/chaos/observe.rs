@@ -52,7 +52,7 @@ pub(super) struct Observed {
     /// At the end, raise one RED on the agent, as the operator with this configuration. Persons must reset it.
     #[arg(long, value_name = "PATH", requires = "observe")]
     red_by: Option<PathBuf>,
-    /// The gate's freshness_ms.
+    /// The git gate's freshness_ms.
     #[arg(long, value_name = "MS", default_value_t = FRESHNESS_MS, requires = "observe")]
     freshness_ms: u64,
 }

@@ -290,7 +290,7 @@ impl Landing {
                 return Ok(Some(Step::Committed));
             }
             Event::EffectClaimed(id, ..) if Some(*id) == self.transaction => {
-                print_leaf(at, "CLAIM", "the gate is about to move the branch")?;
+                print_leaf(at, "CLAIM", "the git gate is about to move the branch")?;
             }
             Event::EffectReported(id, outcome, ..) if Some(*id) == self.transaction => {
                 self.outcome = Some((at, *outcome));

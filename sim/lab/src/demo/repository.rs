@@ -32,7 +32,7 @@ impl Push {
     /// Expects that the gate refused the push. A push can also fail because of git itself.
     pub(super) fn expect_refused(&self) -> Result<(), Failure> {
         let by_gate = !self.accepted && self.gate_answer.starts_with("refused ");
-        expect(by_gate, "the gate to refuse the push", &self.gate_answer)
+        expect(by_gate, "the git gate to refuse the push", &self.gate_answer)
     }
 }
 

@@ -10,7 +10,7 @@ use crate::found::enrolment::{self, PartyRole};
 use crate::found::init;
 
 const NO_FIREWALL: &str = "to create a firewall, repeat this command with --allow ADDRESS for each machine of people, \
-    gates, runners and effectors";
+    git gates, runners and effectors";
 const OTHER_BUNDLE: &str = "warning: the firewall has the addresses of an earlier bundle, and may block a RED: repeat \
     this command with --allow";
 const NO_UNITS: &str = "no unit serves this firewall: run redlatch firewall at each boot, and then every few seconds";

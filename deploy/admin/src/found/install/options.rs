@@ -116,8 +116,8 @@ impl Install {
         let shared = [
             ("--listen", self.listen.is_some(), listens, "a party that accepts calls"),
             ("--repository", count > 0, fetches || !role.has_seat(), "a party that uses a repository"),
-            ("a second --repository", count > 1, role != Gate, "a party that is not a gate"),
-            ("the URL in --repository", has_url, role != Gate, "other parties (a gate takes --repo or --connect)"),
+            ("a second --repository", count > 1, role != Gate, "a party that is not an executor"),
+            ("the URL in --repository", has_url, role != Gate, "other parties (a git gate takes --repo or --connect)"),
             (
                 "--fetch-from",
                 !self.fetch_from.is_empty(),
@@ -133,8 +133,8 @@ impl Install {
             ("--agree", self.agree, role == Person && !is_admitted, "a person of a founding"),
             ("--known-hosts", self.known_hosts.is_some(), ssh || self.connect.is_some(), SSH),
             ("--allow", !self.allow.is_empty(), matches!(role, Sentinel | Actuator), "a sentinel or an actuator"),
-            ("--repo", self.repo.is_some(), is_gate, "a gate"),
-            ("--connect", self.connect.is_some(), is_gate, "a gate"),
+            ("--repo", self.repo.is_some(), is_gate, "a git gate"),
+            ("--connect", self.connect.is_some(), is_gate, "a git gate"),
             ("--certificate", self.certificate.is_some(), is_admitted, "an admitted party"),
             ("--key-file", self.key_file.is_some(), has_provider, "--worker and --reviewer"),
             ("--action", !self.action.is_empty(), is_effector, "an effector"),

@@ -82,7 +82,7 @@ async fn every_command_reports_a_repository_on_a_noexec_volume() {
         assert!(text.contains(&format!("{word} ends with 1")), "{word}: {text}");
     }
     assert_eq!(text.matches("git may not execute hook").count(), 3, "{text}");
-    assert!(text.contains("has moved WITHOUT its gate"), "{text}");
+    assert!(text.contains("has moved WITHOUT its git gate"), "{text}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -96,7 +96,7 @@ async fn gate_check_reports_a_full_disk() {
              redlatch --config gate.toml gate check --repo volume/repo.git && exit 1 || true",
         )
         .ok();
-    assert!(text.contains("no push passes the gate of"), "{text}");
+    assert!(text.contains("no push passes the git gate of"), "{text}");
     assert!(text.contains("No space left on device"), "{text}");
 }
 
@@ -120,7 +120,7 @@ async fn reports_a_moved_repository_that_lost_its_first_release_gate() {
     fs::rename(bench.at("repo.git"), bench.at("moved.git")).expect("moved");
     let text = bench.gate("check", "moved.git").refused(REINSTALL_HINT);
     assert!(text.contains(&hooks), "{text}");
-    bench.gate("reconcile", "moved.git").refused("there is no gate in front of");
+    bench.gate("reconcile", "moved.git").refused("there is no git gate in front of");
     bench.gate("install", "moved.git").ok();
     bench.push_to("moved.git").refused("intent_missing");
 }
@@ -215,7 +215,7 @@ async fn reconcile_probes_an_empty_repository() {
         for hook in ["pre-receive", "reference-transaction"] {
             fs::remove_file(bench.at("new.git/hooks").join(hook)).expect("removed");
         }
-        bench.gate("reconcile", "new.git").refused("no push passes the gate of");
+        bench.gate("reconcile", "new.git").refused("no push passes the git gate of");
         fs::remove_dir_all(bench.at("new.git")).expect("removed");
     }
 }
@@ -237,6 +237,6 @@ async fn refuses_git_versions_before_2_36() {
             .args(["gate", verb, "--repo", &bench.path("repo.git")])
             .output();
         let ended = CommandResult::of(&output.expect("redlatch starts"));
-        ended.refused("a gate needs git 2.36 or later");
+        ended.refused("a git gate needs git 2.36 or later");
     }
 }

@@ -423,7 +423,7 @@ async fn refuses_a_repository_without_a_gate() {
     let land = |repo: &str| {
         redlatch(&["--config", &config, "land", "--repo", repo, "--source", &clone, "--ref", MAIN, "--commit", b])
     };
-    land(&repo).refused("no gate in front");
+    land(&repo).refused("no git gate in front");
     let result = land(&bench.path("nowhere.git"));
     assert_eq!(result.code, 2, "no retry helps: {}", result.text);
     result.refused("check --repo");

@@ -115,11 +115,11 @@ async fn a_gate_enrolled_after_genesis_works_until_it_is_revoked() {
     bench.configure(|text| text.replace("gate.key", "late.key"));
     let result = bench.check();
     assert_eq!(result.code, 2, "{}", result.text);
-    result.refused("no gate enrolled for this repository");
+    result.refused("no executor enrolled for this repository");
     bench.nodes_show(&[1, 2], None);
     let result = bench.check();
     assert_eq!(result.code, 4, "{}", result.text);
-    result.refused("the nodes did not show later gates");
+    result.refused("the nodes did not show later executors");
     bench.nodes_show(&[], None);
 
     let gate = ClientIdentityV1 { actor_kind: ActorKind::Gate, ..new_subject("late-gate", LATE_GATE_KEY) };

@@ -154,10 +154,10 @@ async fn gate_watch_raises_an_alarm_if_git_bypasses_the_gate() {
     }
 
     let mut watch = Watch::start(&bench, address);
-    watch.until("ALARM: error: there is no gate in front of");
+    watch.until("ALARM: error: there is no git gate in front of");
     assert!(watch.page("/metrics").contains("redlatch_gate_is_asked 0\n"));
     let ready = watch.page("/readyz");
-    assert!(ready.contains("503") && ready.contains("there is no gate"), "{ready}");
+    assert!(ready.contains("503") && ready.contains("there is no git gate"), "{ready}");
 
     bench.sentinel.until(2);
 
@@ -165,7 +165,7 @@ async fn gate_watch_raises_an_alarm_if_git_bypasses_the_gate() {
         fs::rename(hook.with_extension("away"), hook).expect("moved back");
     }
     watch.trigger_check();
-    watch.until("git asks the gate again");
+    watch.until("git asks the git gate again");
     assert!(watch.page("/metrics").contains("redlatch_gate_is_asked 1\n"));
     bench.sentinel.until(0);
 }

@@ -103,8 +103,8 @@ fn judge(feature_level: u64, listed: &BuildsV1, parties: Vec<PartyBuild>) -> Upg
         (Some(first), _) => format!("restart nothing else; run redlatch doctor on the host of {}", first.party),
         (None, Some(first)) => installation_step(first),
         (None, None) if feature_level < SERVED_LEVEL => String::from(
-            "install the new package on every gate and client, which this command cannot ask; save a backup; then run \
-             redlatch raise-level, after which no party can go back",
+            "install the new package on every executor and client, which this command cannot ask; save a backup; then \
+             run redlatch raise-level, after which no party can go back",
         ),
         (None, None) => "nothing: every party supports the level of this tool, and it is in force".to_owned(),
     };

@@ -96,7 +96,8 @@ fn is_let_through(last: Option<&Event>) -> bool {
 fn moved_without_gate(branch: &GitRef) -> Failure {
     let GitRef { repository, reference } = branch;
     let text = format!(
-        "{reference} of {repository} has moved WITHOUT its gate: git accepted the push, but the journal has no claim"
+        "{reference} of {repository} has moved WITHOUT its git gate: git accepted the push, but the journal has \
+         no claim"
     );
     Failure::new(ExitCode::Error, text)
         .hint("no stop can hold back pushes there: run redlatch gate check --repo PATH on the repository's host")

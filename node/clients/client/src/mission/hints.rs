@@ -149,7 +149,7 @@ fn of_proposal(refusal: Refusal, live: usize) -> Option<String> {
             "`agent` must name an enrolled subject, and workers and reviewers must be agents of the repository"
         }
         Refusal::SelfAuthorization => {
-            "`agent` cannot be a gate or a runner, and no reviewer or chair may judge its own work"
+            "`agent` cannot be an executor or a runner, and no reviewer or chair may judge its own work"
         }
         Refusal::CheckMissing => "persons have changed the checks meanwhile: run the command again",
         Refusal::FeatureLevel => "this organism has no missions yet: update all nodes, then run redlatch raise-level",
@@ -229,7 +229,7 @@ fn of_act(
             format!("{agent} must be enrolled, and only {}, a founder or an operator can assign {id}", state.agent)
         }
         (Refusal::SelfAuthorization, MissionActV1::Assign(agent)) => {
-            format!("{agent} is a gate or a runner, and cannot do the work: name an agent")
+            format!("{agent} is an executor or a runner, and cannot do the work: name an agent")
         }
         (Refusal::Unauthorized, MissionActV1::Claim(claim)) if is_agent => {
             let places = &state.scope.places;
@@ -314,7 +314,7 @@ fn of_limit(act: &MissionActV1, summary: &v1::LiveMission, state: &Mission) -> S
 
 fn open_effect(mission: MissionNumber) -> String {
     format!(
-        "the gate has not reported yet how an effect of {} ended, or its rollback: see redlatch red show, and run \
+        "the executor has not reported yet how an effect of {} ended, or its rollback: see redlatch red show, and run \
          the command again afterwards",
         mission.id()
     )

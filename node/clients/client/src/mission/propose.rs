@@ -316,7 +316,7 @@ pub(super) fn check_provers(
     let owner = person(agent);
     let text = match contract.method {
         ProofMethod::Landing if !serves_place(ActorKind::Gate) || rules.effector_address(place).is_some() => {
-            format!("no gate is enrolled for {place}, so nothing can land there")
+            format!("no git gate is enrolled for {place}, so nothing can land there")
         }
         ProofMethod::Command if !serves_place(ActorKind::Runner) => {
             format!("no runner is enrolled for {place}, so no command can run there")
@@ -467,7 +467,7 @@ mod tests {
             subject.person_optional = Some(name("deputy"));
         }
         for (method, cause) in [
-            (ProofMethod::Landing, "no gate is enrolled for example.org"),
+            (ProofMethod::Landing, "no git gate is enrolled for example.org"),
             (ProofMethod::Command, "no runner is enrolled for example.org"),
             (ProofMethod::Readback, "every verifier acts for deputy"),
             (ProofMethod::Judgement, "no person other than deputy"),

@@ -89,7 +89,7 @@ fn address(contract: &ContractV1, sources: &Sources<'_>) -> Result<String, Failu
         return Ok(configured);
     }
     let hint = format!(
-        "set {key} in the runner's configuration to the URL of {place}, or name the folder that its gate protects \
+        "set {key} in the runner's configuration to the URL of {place}, or name the folder that its git gate protects \
          with --repo"
     );
     match gate_in(Path::new(&given)) {

@@ -103,7 +103,7 @@ impl Gate {
         match &self.metric {
             Some(metric) => Ok(Some(GateMetricV1 { name: name("metric", metric)?, min_optional, max_optional })),
             None if self.at_least.or(self.at_most).is_some() => {
-                Err(usage(&format!("gate {}: {}", self.name, BadRelease::Metric)))
+                Err(usage(&format!("release gate {}: {}", self.name, BadRelease::Metric)))
             }
             None => Ok(None),
         }
@@ -117,7 +117,7 @@ impl Gate {
             metric_optional: self.metric()?,
             command_optional: command
                 .transpose()
-                .map_err(|it| Failure { text: format!("gate {}: {}", self.name, it.text), ..it })?,
+                .map_err(|it| Failure { text: format!("release gate {}: {}", self.name, it.text), ..it })?,
         })
     }
 }

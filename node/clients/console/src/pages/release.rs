@@ -14,7 +14,7 @@ pub(super) fn results(report: Option<&Result<ReleaseReport, Failure>>) -> Markup
     html! {
         @if let Some(report) = report {
             section #release {
-                h2 { "Gates and review" }
+                h2 { "Release gates and review" }
                 @match report {
                     Ok(it) => { (gates(it)) (files(&it.manifest)) p { "Built by " (plain(it.builders())) "." } }
                     Err(failure) => div data-unread { (problem(failure)) },

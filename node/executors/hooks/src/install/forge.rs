@@ -26,7 +26,7 @@ pub(super) fn refuse(repository: &Path) -> Result<(), Failure> {
     };
     let text = format!(
         "{forge} manages {}, and hooks cannot protect it: the forge's pages and API change branches without \
-         asking the gate, even during a RED",
+         asking the git gate, even during a RED",
         repository.display()
     );
     Err(Failure::new(ExitCode::Usage, text)

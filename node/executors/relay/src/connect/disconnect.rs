@@ -29,7 +29,7 @@ impl Disconnect {
         let mut log = UndoLog::beside(gate)?;
         if log.config.url.is_empty() {
             return Err(usage(format!("{} is missing, or not connected to a forge", gate.display()))
-                .hint("name the gate's file with --config, or a development organism with --dir")
+                .hint("name the git gate's file with --config, or a development organism with --dir")
                 .into());
         }
         let admin = administrator(&log.config, &self.admin_token_file)?;
