@@ -39,12 +39,12 @@ groups:
         for: 10s
         annotations:
           runbook_url: file:///usr/share/doc/redlatch/docs/runbook/lost-actuator.md
-          summary: "The actuator does not answer the sentinel's beats, so gates with a hold line refuse pushes"
+          summary: "The actuator does not answer the sentinel's beats, so executors with a hold line refuse pushes"
       - alert: RedlatchGateNotAsked
         expr: redlatch_gate_is_asked == 0
         for: 1m
         annotations:
-          summary: "Git does not ask the gate of a repository, or no push passes"
+          summary: "Git does not ask the git gate of a repository, or no push passes"
           description: >-
             Refs may move without the gate, even after a RED. The log of `redlatch gate watch` says why. docs/operate/gate.md
             lists the causes.
@@ -52,7 +52,7 @@ groups:
         expr: redlatch_gate_moved_refs_count > 0 or redlatch_relay_moved_refs_count > 0 or redlatch_relay_is_protected == 0
         for: 1m
         annotations:
-          summary: "A ref has moved without its gate, or a forge does not show its protection"
+          summary: "A ref has moved without its git gate, or a forge does not show its protection"
           description: "`redlatch status` says what has happened. docs/operate/gate.md says how to go on."
       - alert: RedlatchMeasuringFailed
         expr: redlatch_runner_is_measuring_failed == 1
