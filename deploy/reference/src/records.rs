@@ -171,7 +171,7 @@ impl Writer {
             (name @ ("u8" | "u16" | "u32" | "u64" | "i32" | "i64"), []) => name.to_owned(),
             ("bool", []) => "boolean".to_owned(),
             ("String", []) => "text".to_owned(),
-            ("Refusal", []) => "the number of a [refusal](refusals.md)".to_owned(),
+            ("Refusal", []) => "[refusal number](refusals.md)".to_owned(),
             ("Option", [inner]) => format!("optional {}", self.kind(inner)?),
             ("Vec" | "[]", [inner]) => format!("list of {}", self.kind(inner)?),
             ("BTreeSet", [inner]) => format!("ascending list of {}", self.kind(inner)?),

@@ -50,6 +50,19 @@ fn a_metric_outside_a_constant_or_a_section_is_an_error() {
 }
 
 #[test]
+fn lists_the_refusals_of_the_journal_of_executors_and_of_passkeys() {
+    let page = refusals::page(&sources(&[
+        ("proto/types/src/refusal.rs", r#"refusals! { 7 Late "late" "Too late." "Hurry."; }"#),
+        ("node/executors/gate/src/refusal.rs", r#"refused! { Many(usize) "many" "Too many." "Push one."; }"#),
+        ("raft/core/src/webauthn.rs", r#"refused! { Long "long" "Too long."; }"#),
+    ]));
+    let page = page.unwrap();
+    assert!(page.contains("| `late` | Too late. | Hurry. | 7 |\n"), "{page}");
+    assert!(page.contains("| `many` | Too many. | Push one. |\n"), "{page}");
+    assert!(page.contains("| `long` | Too long. |\n"), "{page}");
+}
+
+#[test]
 fn comments_lose_their_rustdoc_syntax() {
     let text = markdown::prose("A [`crate::a::B`] of <T>\n or `<U>`. See docs/a.md#b.");
     assert_eq!(text, "A `B` of &lt;T> or `<U>`. See [a](../a.md#b).");

@@ -177,7 +177,7 @@ pub struct Status {
     /// Where a repository differs from the journal, or may come to differ.
     #[serde(default)]
     pub drifts: Vec<Drift>,
-    /// The pushes that a gate has claimed, and whose outcome it has not reported.
+    /// The pushes that a git gate has claimed, and whose outcome it has not reported.
     #[serde(default)]
     pub unsettled: Vec<String>,
     /// The nodes and verifiers whose builds are not in the roster's lists.
@@ -352,7 +352,7 @@ pub struct RejoinedNode {
     pub roster_epoch: Decimal,
 }
 
-/// What a gate has reported about its repository.
+/// What a git gate has reported about its repository.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Drift {
     /// Name of the repository.

@@ -468,13 +468,13 @@ pub enum EventView {
     GateReported {
         /// Name of the repository.
         repository: String,
-        /// Whether the gate is a relay to a forge.
+        /// Whether the git gate is a relay to a forge.
         is_relay: bool,
-        /// The refs that have moved without the gate.
+        /// The refs that have moved without the git gate.
         moved: Vec<String>,
         /// How the protection is weakened, or empty.
         weakness: String,
-        /// Why the gate cannot tell, or empty.
+        /// Why the git gate cannot tell, or empty.
         unknown: String,
     },
     /// A landing request has changed.

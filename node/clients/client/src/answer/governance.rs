@@ -71,7 +71,7 @@ pub struct Upgrade {
     pub node_builds: Vec<String>,
     /// The same for verifiers.
     pub verifier_builds: Vec<String>,
-    /// The same for gates, effectors, runners and brains.
+    /// The same for git gates, effectors, runners and brains.
     #[serde(default)]
     pub service_builds: Vec<String>,
     /// What is in the way.
@@ -105,7 +105,7 @@ pub struct ReleasedBuilds {
 }
 
 impl ReleasedBuilds {
-    /// The programs that share the roster's list for services. Gates and effectors run the tool.
+    /// The programs that share the roster's list for services. Git gates and effectors run the tool.
     pub const SERVICES: [&'static str; 3] = ["tool", "runner", "brain"];
 
     /// The builds for one role.

@@ -253,7 +253,7 @@ pub struct GateClaims {
     pub claims: Vec<GateClaim>,
 }
 
-/// A claim in the gate's state.
+/// A claim in the git gate's state.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct GateClaim {
     /// Whether the journal has lost the claim. Otherwise the claim is open.
@@ -264,7 +264,7 @@ pub struct GateClaim {
     pub old: String,
     /// The head after the change.
     pub new: String,
-    /// The ref's commit when the gate noticed the loss.
+    /// The ref's commit when the git gate noticed the loss.
     pub head: Option<String>,
     /// Digest of the intent.
     pub intent: String,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 pub struct Queue {
     /// The landing requests.
     pub entries: Vec<QueueEntry>,
-    /// The gates whose service runs.
+    /// The git gates whose service runs.
     pub carriers: Vec<String>,
 }
 
@@ -34,7 +34,7 @@ pub struct QueueEntry {
     pub expires_at: String,
     /// `gate`, `checks`, `behind`, `reserved`, `persons` or `decision`, or why the request has ended.
     pub state: String,
-    /// The gate, checks, request or persons that it waits for.
+    /// The git gate, checks, request or persons that it waits for.
     pub waits_for: Vec<String>,
     /// The state in words, with all reasons and comments.
     pub summary: String,

@@ -27,7 +27,7 @@ pub struct ReleaseReport {
     pub channels: Vec<String>,
     /// Name of the claim that every release gate has passed.
     pub final_gate: String,
-    /// Whether every gate has passed, also those that are not required, and both channels have got the candidate.
+    /// Whether every release gate has passed, required or not, and both channels have got the candidate.
     pub is_final_gate_claimed: bool,
     /// What an open release waits for, in a sentence.
     pub next: Option<String>,
@@ -76,7 +76,7 @@ pub struct ReleaseFile {
     pub sha256: String,
 }
 
-/// The result of a gate, or of the review.
+/// The result of a release gate, or of the review.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct ReleaseResult {
     /// Its name.
@@ -93,7 +93,7 @@ pub struct ReleaseResult {
     pub findings: Vec<String>,
     /// SHA-256 of the log.
     pub log_digest: Option<String>,
-    /// What a gate has printed for its metric.
+    /// What a release gate has printed for its metric.
     pub value: Option<String>,
     /// The provider of the review, as its reviewer states it.
     pub provider: Option<String>,
@@ -116,7 +116,7 @@ pub struct VerifiedRelease {
     pub valid: bool,
     /// Name of the journal.
     pub origin: String,
-    /// Whether an evidence rule has fixed the gates.
+    /// Whether an evidence rule has fixed the release gates.
     pub has_rule: bool,
     /// The release, with the state `verified`.
     pub release: ReleaseReport,

@@ -33,7 +33,7 @@ pub struct Stop {
     pub latches: View<Vec<Latch>>,
     /// What the actuator reports.
     pub hold: View<Hold>,
-    /// The pushes that a gate has claimed, and whose outcome it has not reported. Empty if no node answers.
+    /// The pushes that a git gate has claimed, and whose outcome it has not reported. Empty if no node answers.
     #[serde(default)]
     pub unsettled: Vec<String>,
 }
