@@ -6,11 +6,8 @@ set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/env.sh"
 cd "$REDLATCH_ROOT"
 
-for tool in mdbook=0.5.2 lychee=0.23.0; do
-    folder="$CARGO_TARGET_DIR/interop/${tool/=/-}"
-    PATH="$folder/bin:$PATH"
-    command -v "${tool%=*}" >/dev/null || redlatch_conda "$folder" "$tool"
-done
+redlatch_need mdbook=0.5.2
+redlatch_need lychee=0.23.0
 
 deploy/build.sh
 "$CARGO_TARGET_DIR/debug/redlatch-reference" --programs "$CARGO_TARGET_DIR/debug" "$@"

@@ -1,18 +1,13 @@
 # Sets the target directory, the toolchain and the repository root for every script and Makefile recipe, which
-# source this file. It sets CARGO_TARGET_DIR, REDLATCH_ROOT, CXX, PATH, RUSTC_WRAPPER, RUSTUP_TOOLCHAIN and SOURCE_COMMIT,
+# source this file. It sets CARGO_TARGET_DIR, REDLATCH_ROOT, RUSTC_WRAPPER, RUSTUP_TOOLCHAIN and SOURCE_COMMIT,
 # and defines the functions that scripts share. It installs and builds nothing, and keeps the working directory.
 
 REDLATCH_ROOT="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)"
 # Do not export REDLATCH_ROOT: the product's processes read variables with this prefix as settings.
 
-# The real and the simulated world share one directory, so RocksDB is compiled only once.
-export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/redlatch/target}"
-
-# Compile RocksDB in groups, unless the caller has chosen a compiler. CXX holds a name and no path, because cargo compiles
-# RocksDB again whenever CXX changes, and all clones share the target directory.
-if [ -z "${CXX:-}" ]; then
-    export CXX=grouping-c++ PATH="$PATH:$REDLATCH_ROOT/deploy/compiler"
-fi
+# Cargo's own default. Checkouts must not share the folder: cargo compares only the times of files, so it would take
+# another checkout's later build for fresh.
+export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$REDLATCH_ROOT/target}"
 
 # A wrapper that the caller has chosen, such as sccache, stays.
 export RUSTC_WRAPPER="${RUSTC_WRAPPER:-$REDLATCH_ROOT/deploy/compiler/quick-tests}"
@@ -94,4 +89,11 @@ redlatch_conda() {
         exit 2
     fi
     micromamba create --quiet --yes --prefix "$1" --channel conda-forge "${@:2}"
+}
+
+# Puts a program into PATH. If it is missing, it comes from conda-forge: redlatch_need NAME=VERSION
+redlatch_need() {
+    local folder="$CARGO_TARGET_DIR/interop/${1/=/-}"
+    PATH="$folder/bin:$PATH"
+    command -v "${1%=*}" >/dev/null || redlatch_conda "$folder" "$1"
 }

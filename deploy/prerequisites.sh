@@ -5,9 +5,9 @@
 # and jq and openssl for `make interop`. With --interop it also checks for Go, Maven, Gradle, Ansible, a token and
 # a TPM in software, and what boots a Debian server.
 #
-# It also calls own-builds.sh. If nothing is missing, it prints nothing and exits with 0. If packages are missing, root
-# installs them with apt-get; other users get the command to run, and exit code 2. The script never installs Rust:
-# it names the version to install, and exits with 2.
+# If nothing is missing, it prints nothing and exits with 0. If packages are missing, root installs them with apt-get;
+# other users get the command to run, and exit code 2. The script never installs Rust: it names the version to install,
+# and exits with 2.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/env.sh"
 
@@ -125,7 +125,6 @@ if [ -n "$(missing_packages)" ]; then
     install_packages
 fi
 check_rust
-"$(dirname "${BASH_SOURCE[0]}")/own-builds.sh" "$REDLATCH_ROOT"
 if [ "$needs_tests" = true ] && [ "$(id -u)" -eq 0 ]; then
     # As root, sshd needs this folder. Only its service creates it.
     mkdir -p /run/sshd

@@ -10,7 +10,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-/// Returns the root of the checkout in which the test runs. No program contains that path, so a clone can reuse builds.
+/// Returns the root of the checkout in which the test runs.
 pub fn repository() -> PathBuf {
     let package = std::env::current_dir().expect("cargo runs a test in the folder of its package");
     let root = package.ancestors().find(|it| it.join("rust-toolchain.toml").is_file());
