@@ -2,7 +2,7 @@
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help install build release test test-long interop macos demo chaos docs check fix sim explore fuzz bench package ship
+.PHONY: help install build release test test-long test-all suites interop macos demo chaos docs check fix sim explore fuzz bench package ship
 
 ARGS ?=
 SEEDS ?=
@@ -22,16 +22,22 @@ release: ## builds the binaries that the packages contain, in the release profil
 	@deploy/prerequisites.sh
 	@deploy/build.sh release
 
-test: ## runs the small tests, one test on real processes for each promise and feature, and the simulated world
+test: ## runs the small tests, and tests on real processes for the main promises and released data
 	@deploy/prerequisites.sh --tests
 	@deploy/test.sh
 
-test-long: ## runs all tests that `make test` leaves out
-	@deploy/prerequisites.sh --interop
+test-long: ## runs the other tests on real processes
+	@deploy/prerequisites.sh --tests
 	@deploy/test.sh long
-	@deploy/interop.sh
 
-interop: ## runs only the long tests with outside programs
+test-all: ## runs all tests and lints
+	@deploy/test-all.sh
+
+suites: ## runs the scripts of tests/suites.txt (ARGS="--changed": only if their inputs have changed; ARGS="SCRIPT...")
+	@deploy/prerequisites.sh --interop
+	@deploy/interop.sh deploy/suites.sh $(ARGS)
+
+interop: ## runs only the scripts in tests/interop
 	@deploy/prerequisites.sh --interop
 	@deploy/interop.sh
 
@@ -48,12 +54,13 @@ chaos: ## races REDs against landings under faults, and writes a report (ARGS=".
 	@deploy/build.sh
 	@. deploy/env.sh; "$$CARGO_TARGET_DIR/debug/redlatch" chaos $(ARGS)
 
-docs: ## generates the reference, and builds the manual as a site with search and checked links
+docs: ## generates the reference, and builds the manual as a site with search and checked links (ARGS="--check")
 	@deploy/prerequisites.sh
-	@deploy/docs.sh
+	@deploy/docs.sh $(ARGS)
 
-check: ## checks formatting and lints; a warning is an error, and no file changes
-	@deploy/check.sh
+check: ## checks formatting, lints, dependencies and public items; no file changes (ARGS="STEP...": see deploy/check.sh)
+	@deploy/prerequisites.sh
+	@deploy/check.sh $(ARGS)
 
 fix: ## formats the code and applies clippy's automatic fixes
 	@. deploy/env.sh; cargo fmt --all

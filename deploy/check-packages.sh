@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Packages the binaries of the dev profile, unpacks the packages into an empty folder, and checks what an installed
-# system would have. It checks `make install` in another empty folder. It needs no network. `make test` runs this file.
+# system would have. It checks `make install` in another empty folder. It needs no network. `make suites` runs this file.
 #
 #   deploy/check-packages.sh [BINARIES [PACKAGES]]      two folders; with the second one, it checks those packages
 set -euo pipefail

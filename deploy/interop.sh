@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
-# Runs the tests in tests/interop, which need programs that the distribution lacks. It installs these programs
-# from conda-forge, PyPI and npm into the target directory, once. `make interop` runs this file.
+# Runs a command with the programs that the suites in tests/interop need, and that the distribution lacks. It installs
+# these programs from conda-forge, PyPI and npm into the target directory, once.
+#
+#   deploy/interop.sh [COMMAND [ARGUMENT]...]      default: all suites in tests/interop
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/env.sh"
 cd "$REDLATCH_ROOT"
@@ -82,24 +84,5 @@ fi
 
 deploy/build.sh
 export PATH="$CARGO_TARGET_DIR/debug:$programs/bin:$opentofu/bin:$PATH"
-logs="$(mktemp -d)"
-trap 'rm -rf "$logs"' EXIT
-
-# Runs one test, and then prints its output in one piece.
-run() {
-    local log="$logs/$(basename "$1")" began=$SECONDS result=passed
-    "$1" >"$log" 2>&1 || result=failed
-    echo "interop: $1 $result after $((SECONDS - began)) s" | tee -a "$logs/results" >>"$log"
-    cat "$log"
-}
-
-# The tests often wait, so three run at a time. The longest ones start first, so that none runs alone at the end.
-export -f run
-export logs
-tests=(tests/interop/*.sh)
-printf '%s\n' tests/interop/{servers,manual,gitea,projects,console}.sh "${tests[@]}" | awk '!seen[$0]++' |
-    xargs -P 3 -n 1 bash -c 'run "$0"'
-passed="$(grep -c ' passed after ' "$logs/results" || true)"
-failed=$((${#tests[@]} - passed))
-echo "interop: $passed passed, $failed failed"
-[ "$failed" -eq 0 ]
+[ "$#" -gt 0 ] || set -- deploy/suites.sh tests/interop/*.sh
+exec "$@"

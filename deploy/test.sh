@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Runs one of the two tiers of tests, with cargo-nextest if it is installed.
+# Runs the Rust tests of the real world, with cargo-nextest if it is installed.
 #
-#   deploy/test.sh         `make test`: all small tests, the tests on real processes that tests/first-tier.txt lists, the
-#                          documentation tests, the packages, and the simulated world on fixed seeds
-#   deploy/test.sh long    the other tests on real processes, and other implementations as judges
+#   deploy/test.sh         `make test`: all small tests, the tests on real processes that tests/first-tier.txt lists, and
+#                          the documentation tests
+#   deploy/test.sh long    `make test-long`: the other tests on real processes
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/env.sh"
 cd "$REDLATCH_ROOT"
@@ -16,8 +16,15 @@ fi
 
 # redlatch-sim exists only in the simulated world: deploy/sim.sh builds and tests it.
 real=(--workspace --exclude redlatch-sim)
-runner=(cargo test --tests --no-fail-fast)
-if cargo nextest --version >/dev/null 2>&1; then runner=(cargo nextest run); fi
+
+# Runs the tests that the arguments select. Nextest prints the time of each test on real processes.
+run() {
+    if cargo nextest --version >/dev/null 2>&1; then
+        cargo nextest run --status-level pass "${real[@]}" -- "$@" 2>&1 | sed -u '/^ *PASS /{/::processes /!d}'
+    else
+        cargo test --tests --no-fail-fast "${real[@]}" -- "$@"
+    fi
+}
 
 # Runs one phase, and prints its time.
 phase() {
@@ -40,16 +47,11 @@ fi
 mapfile -t long < <(comm -23 <(echo "$all") <(echo "$listed"))
 
 if [ "$tier" = long ]; then
-    phase "the long tests" "${runner[@]}" "${real[@]}" -- "${long[@]}"
-    phase "the other implementations" deploy/cross.sh
+    phase "the long tests" run "${long[@]}"
     exit
 fi
 
 skipped=()
 for name in "${long[@]}"; do skipped+=(--skip "$name"); done
-redlatch_start_idle deploy/sim.sh --build
-phase "the ordinary tests" "${runner[@]}" "${real[@]}" -- "${skipped[@]}"
+phase "the ordinary tests" run "${skipped[@]}"
 phase "the documentation tests" cargo test "${real[@]}" --doc --quiet
-phase "the packages" deploy/check-packages.sh
-phase "the rest of the simulated world's build" redlatch_finish_idle
-phase "the simulated world" deploy/sim.sh

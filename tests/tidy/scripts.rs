@@ -46,13 +46,13 @@ fn selection(tier: &str) -> String {
     let script = r#"
         cargo() { case "$*" in
             *--list*) { grep :: tests/first-tier.txt; echo other::test; } | sed 's/$/: test/' ;;
-            "nextest run"*) echo "$*" | sed 's/.* -- //' >&2 ;;
+            "nextest run"*) echo "$*" | sed 's/.* -- /selects /' ;;
         esac; }
-        for it in nice deploy/{build,sim,cross,check-packages}.sh; do eval "$it() { :; }"; done
+        deploy/build.sh() { :; }
         . deploy/test.sh"#;
-    let output = bash(&format!("{script} {tier}"), &["cat", "comm", "grep", "mktemp", "rm", "sed", "sort"], None);
+    let output = bash(&format!("{script} {tier}"), &["comm", "grep", "sed", "sort"], None);
     assert!(output.status.success(), "{output:?}");
-    String::from_utf8_lossy(&output.stderr).trim().to_owned()
+    String::from_utf8_lossy(&output.stdout).lines().filter_map(|it| it.strip_prefix("selects ")).collect()
 }
 
 #[test]
