@@ -1,11 +1,23 @@
 #!/usr/bin/env bash
-# Checks formatting and lints, for the real and the simulated world. A warning is an error. No file of the
-# repository changes.
+# Checks formatting, lints, dependencies and the library's promise. A warning is an error. No file of the repository
+# changes.
 #
-#   deploy/check.sh [fmt|clippy|clippy-sim]...      default: all three
+#   deploy/check.sh [STEP]...      default: all steps but `advisories`, whose result can change without a commit
+#
+#   fmt, clippy, clippy-sim    the Rust code, of the real and the simulated world
+#   scripts                    shell scripts and GitHub workflows
+#   dependencies               licences, bans and sources, by deny.toml
+#   public-items               the public items of the libraries, against the last release
+#   advisories                 known vulnerabilities of dependencies
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/env.sh"
 cd "$REDLATCH_ROOT"
+
+# Prints the shell scripts that are newer than release 1.0.0. The older ones were written without shellcheck.
+new_scripts() {
+    { git diff --name-only --find-renames --diff-filter=A 7d751239 && git ls-files --others --exclude-standard; } |
+        xargs -r -d '\n' awk 'FNR == 1 && (FILENAME ~ /\.sh$/ || /^#!.*[\/ ](ba)?sh$/) { print FILENAME } { nextfile }'
+}
 
 # An argument of clippy turns warnings into errors. RUSTFLAGS would do that too, but a change of RUSTFLAGS
 # recompiles every dependency.
@@ -25,17 +37,31 @@ check() {
             RUSTFLAGS="${RUSTFLAGS:+$RUSTFLAGS }--cfg madsim" \
                 cargo clippy --profile sim -p redlatch-sim -p redlatch-store --all-targets -- -D warnings
             ;;
+        scripts)
+            redlatch_need shellcheck=0.11.0
+            redlatch_need actionlint=1.7.12
+            new_scripts | xargs -d '\n' shellcheck --external-sources --source-path=SCRIPTDIR .ci/run
+            actionlint .github/workflows/*.yml
+            ;;
+        dependencies)
+            redlatch_need cargo-deny=0.19.0
+            # Its only warnings name second versions of crates, which our dependencies choose.
+            cargo-deny --locked check --allow duplicate licenses bans sources
+            ;;
+        public-items) deploy/public-items.sh ;;
+        advisories)
+            redlatch_need cargo-deny=0.19.0
+            cargo-deny --locked check advisories
+            ;;
         *)
-            echo "check: unknown step $1; steps: fmt, clippy, clippy-sim" >&2
+            echo "check: unknown step $1; steps: ${usual[*]} advisories" >&2
             exit 2
             ;;
     esac
 }
 
-steps=("$@")
-if [ "${#steps[@]}" -eq 0 ]; then
-    steps=(fmt clippy clippy-sim)
-fi
-for step in "${steps[@]}"; do
+usual=(fmt scripts dependencies clippy clippy-sim public-items)
+[ "$#" -gt 0 ] || set -- "${usual[@]}"
+for step in "$@"; do
     check "$step"
 done

@@ -43,7 +43,8 @@ gate_static() {
     # Only their owner can read some files of unpacked crates, and the sandbox may be another user. So cargo unpacks again.
     mkdir -p cargo/registry
     ln -s "${CARGO_HOME:?name the folder in which cargo has fetched the crates}"/registry/{cache,index} cargo/registry
-    PATH="$toolchains" CARGO_HOME="$work/cargo" CARGO_NET_OFFLINE=true ROCKSDB_LIB_DIR="$work" "$source/deploy/check.sh"
+    PATH="$toolchains" CARGO_HOME="$work/cargo" CARGO_NET_OFFLINE=true ROCKSDB_LIB_DIR="$work" \
+        "$source/deploy/check.sh" fmt clippy clippy-sim
 }
 
 # Runs a test of tests/interop. The runner's PATH must lead to the clients that deploy/interop.sh installs.
