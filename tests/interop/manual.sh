@@ -2,7 +2,7 @@
 # Follows the README's story, the tutorials and the guides, and compares what they show with the real output.
 # Needs `redlatch`, `gitea`, `chromium` and `node` in PATH, and in AGENT_CLIENTS what deploy/interop.sh installs.
 #
-#   tests/interop/manual.sh [--show] [PAGE]...      default: all of them
+#   tests/interop/manual.sh [--show] [PAGE]...      default: all of them, two at a time unless PAGES_AT_ONCE is set
 set -euo pipefail
 here="$(realpath "$(dirname "${BASH_SOURCE[0]}")")"
 cd "$here/../.."
@@ -21,7 +21,10 @@ cp "$here/servers/person.mts" "$work" && ln -s "$AGENT_CLIENTS/node_modules" "$w
 printf '#!/bin/sh\nexec node %q "$@"\n' "$work/person.mjs" | install /dev/stdin "$work/person"
 PATH="$work:$scripts:$PATH:$(dirname "$(command -v redlatch)")/examples"
 
-# One page at a time, because a console with passkeys has a fixed port. laptop.md needs a second computer.
+# laptop.md needs a second computer.
 shopt -s extglob
+follow=("$python" -B "$scripts/follow.py")
+if [ "${1-}" = --show ]; then follow+=(--show) && shift; fi
 [ "$#" -gt 0 ] || set -- README.md docs/start/!(laptop).md docs/guides/*.md
-"$python" -B "$scripts/follow.py" "$@"
+# A page often waits, so several run at once. Only people.md may use the console's fixed port.
+printf '%s\n' "$@" | xargs -P "${PAGES_AT_ONCE:-2}" -n 1 "${follow[@]}"
