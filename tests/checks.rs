@@ -8,7 +8,6 @@ mod forge_ci;
 mod heads;
 mod interrupted;
 mod names;
-mod old_tests;
 mod projects;
 mod queue;
 mod releases;
@@ -278,6 +277,11 @@ fn a_failure_names_its_test_and_counts_the_tries(clone: &Checkout) {
 
 fn a_receipt_for_another_command_does_not_count(clone: &Checkout) {
     clone.commit("other.test", "false\n");
+    // A check that does not pass has an answer and a failure, in one object.
+    let line = "-o json gate attest --repo . --commit HEAD --command false --out ../failed";
+    let failed = Answer::of(&mut clone.command("runner", line));
+    assert_eq!([&failed.json()["verdict"], &failed.failure()["code"]], ["failed", "error"]);
+
     clone.json("runner", "gate attest --repo . --commit HEAD --command ls --gate-id test --out ../receipt");
     clone.run("land --evidence ../receipt").assert_exit(REFUSED, &["FAILED other.test"]);
     clone.git("reset -q --hard HEAD~");

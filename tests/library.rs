@@ -1,4 +1,4 @@
-//! Tests the client library on real processes, and the failures that the tool prints as JSON.
+//! Tests the client library on real processes. docs/guides/library.md runs the example program.
 
 use std::path::Path;
 use std::sync::mpsc::channel;
@@ -19,13 +19,13 @@ use redlatch_proto::v1::leaf_at::At;
 use redlatch_tests::cluster::{Cluster, STEP_TIMEOUT};
 use redlatch_tests::organism::Organism;
 use redlatch_tests::process::{Answer, command};
-use redlatch_tests::{StateFolder, binary, eventually, repository};
+use redlatch_tests::{StateFolder, eventually, repository};
 use redlatch_types::event::Event;
 use redlatch_types::records::{
     ActionPayload, CausalEnvelopeV1, MissionActV1, MissionBasis, MissionCommandV1, SubjectPayload,
 };
 use redlatch_types::{Canonical, EventId, MissionNumber, SigningKey};
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::runtime::Runtime;
 
 /// The client of a subject, and the runtime for its calls.
@@ -47,53 +47,6 @@ fn freeze(branch: &str) -> Freeze {
         ttl: 3_600,
         event_id: None,
     }
-}
-
-/// The failure in an answer of the tool. It must say the same as the exit code and standard error.
-#[track_caller]
-fn failure(answer: &Answer) -> Value {
-    let error = answer.json()["error"].clone();
-    assert_eq!(error["exit_code"], json!(answer.code), "{answer:#?}");
-    let cause = error["cause"].as_str().expect("a cause");
-    assert!(answer.err.contains(&format!("error: {cause}")), "{answer:#?}");
-    error
-}
-
-#[test]
-fn the_example_lands_a_commit_and_a_stop_refuses_the_next_one() {
-    let organism = Organism::start("library");
-    let (author, folder) = (organism.author("example"), organism.organism_folder());
-    let work = organism.path("work/example");
-    let land = |commit: &str| {
-        let mut example = command(&binary("examples/land"));
-        example.arg(folder.join("clients/agent/client.toml")).arg(organism.bare());
-        example.args(["example", "HEAD", &author.attest(commit)]);
-        Answer::of(example.current_dir(&work))
-    };
-    let commit = author.commit("first");
-    let landed = land(&commit);
-    landed.assert_exit(0, &["committed       marker"]);
-    assert!(landed.out.starts_with(&format!("landed {commit}")), "{landed:#?}");
-    assert_eq!(author.head(), Some(commit.clone()));
-
-    // A check that does not pass has an answer and a failure, in one object.
-    let receipt = organism.path("failed.receipt");
-    let check = ["--repo", &work, "--commit", "HEAD", "--command", "false", "--out", &receipt];
-    let failed = author.tool(&[&["-o", "json", "gate", "attest"], &check[..]].concat());
-    assert_eq!(failed.json()["verdict"], "failed", "{failed:#?}");
-    assert_eq!(failure(&failed)["code"], "error");
-
-    let raise = ["red", "raise", "--scope", "everything", "--reason", "a test"];
-    organism.tool(&raise).assert_exit(0, &[]);
-    eventually("the RED is latched", STEP_TIMEOUT, || organism.last_leaf("red_latched"));
-    let second = author.commit("second");
-    land(&second).assert_exit(1, &["code: Refused", "refusal: Some("]);
-    let error = failure(&author.land(&second, 60));
-    let code = error["code"].as_str().expect("a code");
-    assert!(code.parse::<Refusal>().is_ok(), "{error}");
-    assert_eq!(error["retry_is_safe"], false);
-    assert!(error["hint"].is_string() && error["event_id"].is_string(), "{error}");
-    assert_eq!(author.head(), Some(commit));
 }
 
 #[test]
@@ -189,9 +142,9 @@ fn a_call_that_uses_up_its_deadline_leaves_the_next_call_its_own() {
     let late = runtime.block_on(client.intents()).expect_err("no node runs");
     assert_eq!(late.code, ExitCode::Unavailable);
     assert!(late.is_retry_safe());
-    let error = failure(&cluster.tool(&["--deadline", "1", "intent", "list"]));
+    let error = cluster.tool(&["--deadline", "1", "intent", "list"]).failure();
     assert_eq!((&error["code"], &error["retry_is_safe"]), (&json!("unavailable"), &json!(true)));
-    assert_eq!(failure(&cluster.tool(&["land", "--no-such-option"]))["code"], "usage");
+    assert_eq!(cluster.tool(&["land", "--no-such-option"]).failure()["code"], "usage");
     cluster.start_all();
     eventually("the same client gets an answer", STEP_TIMEOUT, || runtime.block_on(client.intents()).ok());
 }

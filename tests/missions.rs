@@ -1,4 +1,5 @@
-//! Tests a mission on nine real processes, from its brief to its end.
+//! Tests the refusals, hints and proofs of missions on nine real processes.
+//! docs/guides/missions.md takes a mission from its brief to its record.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
@@ -40,7 +41,7 @@ fn wait_for(organism: &Organism, mission: &str, next: &str) {
 }
 
 #[test]
-fn a_mission_advances_only_on_proof() {
+fn refuses_unproven_steps_and_gives_hints_that_work() {
     let organism = Organism::start("missions");
     let incomplete = organism.file("incomplete.toml", "[[steps]]\ncommand = 'ls'\n");
     let refused = organism.tool_as("agent", &[], &["mission", "new", &incomplete]);
@@ -52,38 +53,11 @@ fn a_mission_advances_only_on_proof() {
     let event = proposed["event_id"].as_str().expect("an id");
     let repeated = mission(&organism, "agent", &["new", &brief, "--event-id", event]);
     assert_eq!(repeated, proposed);
-    mission(&organism, "approver", &["confirm", "m1", "--yes"]);
-    wait_for(&organism, "m1", "land");
+    mission(&organism, "agent", &["close", "m1", "--draft"]);
 
     let author = organism.author("mission");
     let commit = author.commit("a");
-    let receipt = author.attest(&commit);
-    let land = |step: &str| {
-        let options = ["--evidence", &receipt, "--mission", "m1", "--step", step];
-        author.land_with(&[], &commit, LAND_TIMEOUT_S, &options)
-    };
-    land("2").assert_exit(REFUSED, &["step 2 is not the current position"]);
-    land("1").assert_exit(0, &[]);
-    wait_for(&organism, "m1", "claim");
-
-    mission(&organism, "agent", &["claim", "m1", "--commit", &commit]);
-    let early = organism.tool_as("agent", &[], &["mission", "close", "m1"]);
-    early.assert_exit(REFUSED, &["refused: not_proven"]);
-    let (repo, log) = (organism.path("work/mission"), organism.path("mission.log"));
-    let verify = ["verify", "m1", "--repo", &repo, "--commit", &commit, "--log", &log];
-    mission(&organism, "runner", &verify);
-    wait_for(&organism, "m1", "judge");
-    mission(&organism, "deputy", &["answer", "m1", "--yes"]);
-    wait_for(&organism, "m1", "complete");
-    mission(&organism, "agent", &["close", "m1", "--note", "the branch exists"]);
-
-    let shown = mission(&organism, "agent", &["show", "m1"]);
-    assert_eq!(shown["state"], "complete");
-    let steps = shown["steps"].as_array().expect("a list");
-    assert!(steps.iter().all(|it| it["proven"] == true), "{shown:#}");
-    let listed = mission(&organism, "agent", &["list"]);
-    assert_eq!(listed["missions"], serde_json::json!([]));
-    export_records(&organism);
+    author.land(&commit, LAND_TIMEOUT_S).assert_exit(0, &[]);
     prove_readiness(&organism, &commit);
     let user = User(&organism);
     user.follows_hints_about_an_open_mission();
@@ -95,29 +69,6 @@ fn a_mission_advances_only_on_proof() {
     user.proves_files();
     user.proves_pages();
     user.follows_hints_about_limits();
-}
-
-/// An operator exports the records twice. The second time there is nothing new.
-fn export_records(organism: &Organism) {
-    let record = || mission(organism, "agent", &["show", "m1"])["record"].clone();
-    assert_eq!(record(), "pending");
-    let folder = organism.path("records");
-    let export = || mission(organism, "operator", &["export", "--out", &folder]);
-    let read = |name: &str| std::fs::read_to_string(format!("{folder}/{name}")).expect("text");
-    let exported = export();
-    assert_eq!(exported["missions"], serde_json::json!(["m1"]));
-    assert_eq!(exported["confirmed"], "1");
-    assert_eq!(record(), "written");
-    let (text, lines) = (read("m1.md"), read("missions.jsonl"));
-    assert!(text.starts_with("# m1: a file on the branch\n"), "{text}");
-    let line: serde_json::Value = serde_json::from_str(&lines).expect("one line");
-    assert_eq!(line, mission(organism, "agent", &["show", "m1"]));
-    let events = line["events"].as_array().expect("a list").iter();
-    let proofs = events.filter(|it| it["change"] == "proven");
-    let authors: Vec<_> = proofs.map(|it| it["by"].clone()).collect();
-    assert_eq!(authors, ["runner", "deputy"]);
-    assert_eq!(export()["missions"], serde_json::json!([]));
-    assert_eq!((read("m1.md"), read("missions.jsonl")), (text, lines));
 }
 
 /// A tool must work before a person can confirm the next mission.
@@ -224,7 +175,8 @@ impl User<'_> {
         }
         let more = "branch m2 --cause budget --kind spending --amount N --judge TARGET --claim TEXT";
         self.follows(agent("spend m2 5 --for a"), "0 is left", agent(more));
-        self.ok("approver", "answer m2 --yes");
+        // Any founder can answer, not only the one who has confirmed the brief.
+        self.ok("deputy", "answer m2 --yes");
         wait_for(self.0, "m2", "land");
         self.ok("agent", "spend m2 5 --for a");
     }
@@ -298,7 +250,7 @@ impl User<'_> {
         self.fails("agent", &format!("claim {id}"), USAGE, &["--commit HEAD"]);
         self.ok("agent", &format!("claim {id} --commit HEAD"));
         self.fails("operator", &verify, REFUSED, &["verified by: runner"]);
-        let elsewhere = format!("{verify} --repo {}", self.0.path("records"));
+        let elsewhere = format!("{verify} --repo {}", self.0.path("organism"));
         self.fails("runner", &elsewhere, USAGE, &["--repo"]);
         let rewritten = "{ grep b a || true; }";
         self.fails("runner", &verify, FAILED, &["inside a pipe", rewritten]);

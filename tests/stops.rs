@@ -11,7 +11,7 @@ use redlatch_tests::process::{Process, command};
 use redlatch_tests::{binary, eventually};
 use redlatch_types::event::Event;
 use redlatch_types::records::{RedScope, SentinelLine};
-use redlatch_types::{Canonical, LatchNumber};
+use redlatch_types::{Canonical, LatchNumber, Refusal};
 
 /// All steps from the order to the closed outbox entry, each with the kind of process that fails
 /// there.
@@ -151,7 +151,10 @@ fn an_officer_can_stop_without_nodes_and_restarts_keep_the_stop() {
     organism.start_all();
     organism.wait_until_stops_end("with all nodes");
     let late = organism.commit("late");
-    assert_ne!(organism.land(&late, 5).code, Some(0));
+    let error = organism.land(&late, 60).failure();
+    assert!(error["code"].as_str().is_some_and(|it| it.parse::<Refusal>().is_ok()), "{error}");
+    assert_eq!(error["retry_is_safe"], false);
+    assert!(error["hint"].is_string() && error["event_id"].is_string(), "{error}");
     assert_eq!(organism.head(), None);
 
     let [sentinel, actuator, nodes] = [&["sentinel"][..], &["actuator"], &nodes];

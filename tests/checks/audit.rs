@@ -1,4 +1,5 @@
-//! `redlatch audit` behind a gate with hooks: the service publishes receipts, and an auditor checks a clone.
+//! `redlatch audit` behind a gate with hooks: rollbacks, adoptions, damaged receipts and a misleading clone.
+//! docs/guides/audit.md audits a plain landing and a commit without a decision.
 
 use std::path::Path;
 
@@ -40,15 +41,13 @@ fn bypass(organism: &Organism, clone: &Checkout, spec: &str) {
 }
 
 #[test]
-fn an_audit_proves_decided_moves_and_names_what_has_no_proof() {
+fn an_audit_follows_rollbacks_and_adoptions_and_notices_damaged_receipts() {
     let (mut organism, clone) = checked_organism("audit", &[]);
-    audit(&clone, "").assert_exit(2, &["git fetch origin +refs/redlatch/receipts:refs/redlatch/receipts"]);
     let (_runner, service) = (Runner::start(&organism, "runner", "runner"), organism.watch());
     let undone = clone.commit("undone", "");
     let landed = clone.json("agent", "land --wait 600 --rebase");
     let moves = until_proven(&clone, "landing landing");
     assert!(moves[1]["deciders"].as_array().is_some_and(|it| it.len() >= 3), "{moves:#?}");
-    audit(&clone, "").assert_exit(0, &["verifiers: ", "test passed on runner", "a later stop", "up to date"]);
 
     let intent = landed["intent"].as_str().expect("a digest");
     clone.json("operator", &format!("red raise --scope intent:{intent} --verb rollback --reason test"));
@@ -57,7 +56,6 @@ fn an_audit_proves_decided_moves_and_names_what_has_no_proof() {
     organism.propose_and_approve(&["reset", "--cause", "test"]);
     bypass(&organism, &clone, "main:main");
     fetch(&clone);
-    audit(&clone, "").assert_exit(1, &["NO PROOF"]);
     assert_eq!(audit(&clone, "-o json").json()["unproven"], json!([{ "commit": undone, "summary": "undone" }]));
     clone.json("operator", "propose adopt main");
     clone.approve();

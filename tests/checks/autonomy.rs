@@ -1,4 +1,5 @@
-//! An agent earns A3 from its cases, lands alone, and loses the tier after reverts. Real runners measure it.
+//! The limits of earned autonomy, measured by real runners: too few cases, a delayed mode, a used canary, a tolerated
+//! error and a restoration. docs/guides/autonomy.md follows one promotion and one demotion.
 
 use redlatch_journal::evidence::Ledger;
 

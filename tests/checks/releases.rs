@@ -1,4 +1,5 @@
-//! A release with a real runner, reviewer and effector, and the shipped action.
+//! Releases that fail or are damaged, with a real runner, reviewer and effector, and the shipped action.
+//! docs/guides/releases.md follows a release in which nothing goes wrong.
 
 use std::fs;
 

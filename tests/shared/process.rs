@@ -88,6 +88,19 @@ impl Answer {
     pub fn json(&self) -> serde_json::Value {
         serde_json::from_str(&self.out).unwrap_or_else(|error| panic!("{error}: {self:#?}"))
     }
+
+    /// Returns the failure that the tool has printed as JSON.
+    ///
+    /// # Panics
+    /// With the whole answer, if the failure differs from the exit code or from standard error.
+    #[track_caller]
+    pub fn failure(&self) -> serde_json::Value {
+        let error = self.json()["error"].clone();
+        assert_eq!(error["exit_code"], serde_json::json!(self.code), "{self:#?}");
+        let cause = error["cause"].as_str().expect("a cause");
+        assert!(self.err.contains(&format!("error: {cause}")), "{self:#?}");
+        error
+    }
 }
 
 /// A running process. Dropping this value kills it.
