@@ -8,6 +8,7 @@ mod forge_ci;
 mod heads;
 mod interrupted;
 mod names;
+mod old_tests;
 mod projects;
 mod queue;
 mod releases;
