@@ -6,7 +6,7 @@
 //!   crates     dependencies, pure crates, refused packages, lints      (from Cargo's output)
 //!   topics     the top-level modules of a crate import each other in no circle
 //!   compiler   the groups of RocksDB's files contain each file once
-//!   file_times a fresh clone reuses only what the last run has built from the same files
+//!   ci         CI tests the checkout's files, and leaves out only suites that have passed with them
 //!   scripts    installation and test tiers are complete; a check that cannot run fails in CI
 //!   sources    opening comments, words banned in cores, one signature check, nonces
 //!   laptops    only the platform module names a system; service modules come from their own crate
@@ -18,7 +18,6 @@
 //!   documents, readme, invariants, metrics    documents agree with code and tests
 //!   system_calls    calls to the operating system stay in their listed files
 //!   error_texts     no decision searches the text of an error; listed files classify foreign texts
-//!   measured   the README's numbers are those of the recorded run
 //!   units      sample units fit the binaries and sample configurations
 //!   manifests  so do the container files and Kubernetes manifests
 //!   version    programs, changelog and collection name the same release
@@ -30,6 +29,8 @@
 //!
 //! This suite does not judge style and does not repeat clippy's checks.
 
+#[path = "tidy/ci.rs"]
+mod ci;
 #[path = "tidy/commands.rs"]
 mod commands;
 #[path = "tidy/compiler.rs"]
@@ -40,8 +41,6 @@ mod crates;
 mod documents;
 #[path = "tidy/error_texts.rs"]
 mod error_texts;
-#[path = "tidy/file_times.rs"]
-mod file_times;
 #[path = "tidy/finding.rs"]
 mod finding;
 #[path = "tidy/invariants.rs"]
@@ -52,8 +51,6 @@ mod laptops;
 mod leftovers;
 #[path = "tidy/manifests.rs"]
 mod manifests;
-#[path = "tidy/measured.rs"]
-mod measured;
 #[path = "tidy/metrics.rs"]
 mod metrics;
 #[path = "tidy/mutants.rs"]

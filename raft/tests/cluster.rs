@@ -7,7 +7,6 @@ mod cluster {
     mod appends;
     mod installation;
     mod membership;
-    mod planted;
     mod promises;
     mod recovery;
     mod unsynced;

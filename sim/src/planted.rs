@@ -1,6 +1,5 @@
 //! Planted faults: defects that a run switches on on purpose. Each row names the scenario that provokes the
-//! defect and the invariant that must find it. `docs/internals/mutants.md` shows this table, and a test compares the
-//! two.
+//! defect and the invariant that must find it. `make docs` writes this table into `docs/internals/mutants.md`.
 //!
 //! ```text
 //!   a disk breaks a promise     in crate::disk for nodes, in this file for other processes
@@ -338,15 +337,6 @@ pub fn find(name: &str) -> Option<&'static Planted> {
     ALL.iter().chain(const { &STALLING }).find(|it| it.name == name)
 }
 
-/// The table as `docs/internals/mutants.md` shows it.
-pub fn table() -> String {
-    let mut table = String::from("| fault | scenario | found by |\n|---|---|---|\n");
-    for it in ALL {
-        table += &format!("| {} (`{}`) | `{}` | `{}` |\n", it.what, it.name, it.scenario, it.invariant);
-    }
-    table
-}
-
 impl Plant {
     /// The promise that the disks of nodes break.
     pub fn disk_bug(self) -> DiskBug {
@@ -411,13 +401,6 @@ mod tests {
         let names: BTreeSet<&str> = ALL.iter().map(|it| it.name).collect();
         assert_eq!(names.len(), ALL.len());
         assert!(ALL.iter().all(|it| scenarios::find(it.scenario).is_some()));
-    }
-
-    #[test]
-    fn the_document_shows_this_table() {
-        let document = include_str!("../../docs/internals/mutants.md");
-        let table = table();
-        assert!(document.contains(&table), "docs/internals/mutants.md lacks:\n{table}");
     }
 
     #[test]

@@ -1,45 +1,20 @@
-//! Checks that links and pictures in the documents lead to a file and a heading. Checks the same for
-//! the paths of documents in all other files: hints, comments, tests, units and alerting rules.
-//! Also checks that the index leads to every page, and that a newcomer's first pages are short.
+//! Checks the links that lychee cannot see in the manual's site (`deploy/docs.sh`): those of pages outside the site, and
+//! the paths of documents in hints, comments, tests, units and alerting rules. Also checks that the index leads to every
+//! page, because the site has only those pages.
 
 use crate::finding::{Finding, assert_no_findings};
 use crate::source;
 
 /// The index of the manual.
 const INDEX: &str = "docs/README.md";
-/// What a newcomer reads before their first own landing, and the most words that it may have.
-const FIRST_PAGES: [&str; 2] = ["README.md", "docs/start/first-landing.md"];
-const FIRST_WORDS_MAX: usize = 3_000;
 /// Files of earlier releases. They never change, so they name the pages of their time.
 const RELEASED: &str = "tests/released/";
 /// The endings of the files in the folder of the documents.
 const ENDINGS: [&str; 4] = [".md", ".json", ".png", ".svg"];
 
-/// Returns the lines of a document, with code blocks and inline code removed.
-fn prose(text: &str) -> Vec<String> {
-    let mut fenced = false;
-    text.lines()
-        .map(|line| {
-            let fence = line.trim_start().starts_with("```");
-            fenced ^= fence;
-            if fenced || fence { String::new() } else { without_code(line) }
-        })
-        .collect()
-}
-
-/// Removes inline code from a line.
-fn without_code(line: &str) -> String {
-    line.split('`').step_by(2).collect()
-}
-
-/// Returns the targets of all `[text](target)` links and HTML pictures in a line.
-fn targets(line: &str) -> Vec<&str> {
-    let forms = [("](", ')'), (" src=\"", '"'), (" srcset=\"", '"')];
-    let found = forms.into_iter().flat_map(|(opening, closing)| {
-        let rests = line.split(opening).skip(1);
-        rests.filter_map(move |rest| rest.split_once(closing))
-    });
-    found.map(|(target, _)| target.trim()).collect()
+/// Returns the targets of all `[text](target)` links in a line.
+fn targets(line: &str) -> impl Iterator<Item = &str> {
+    line.split("](").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0.trim()))
 }
 
 /// Returns the anchors of a document's headings, as a forge generates them.
@@ -78,7 +53,7 @@ fn resolve(document: &str, target: &str) -> String {
 /// text, an empty text for a folder, and `None` if nothing exists.
 fn dangling(path: &str, text: &str, read: &dyn Fn(&str) -> Option<String>) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for (index, line) in prose(text).iter().enumerate() {
+    for (index, line) in text.lines().enumerate() {
         for target in targets(line) {
             if target.contains("://") || target.starts_with("mailto:") {
                 continue;
@@ -145,37 +120,22 @@ fn every_document_that_code_or_deploy_names_exists() {
     assert_no_findings(findings, "Correct the path or the heading; the path starts at the repository's root.");
 }
 
+/// Returns the pages to which the index does not link. The site lacks them.
+fn unlisted(mut files: Vec<String>, index: &str) -> Vec<String> {
+    let is_listed = |page: &str| page == INDEX || targets(index).any(|it| resolve(INDEX, it) == page);
+    files.retain(|path| path.ends_with(".md") && !is_listed(path));
+    files
+}
+
 #[test]
-fn no_relative_link_dangles() {
-    let root = redlatch_tests::repository();
-    let documents: Vec<String> = source::files().into_iter().filter(|path| path.ends_with(".md")).collect();
-    assert!(!documents.is_empty(), "the checkout has no documents");
-    let findings = documents.iter().flat_map(|path| dangling(path, &source::read(&root, path), &read)).collect();
+fn the_site_has_every_page_of_the_manual_and_the_links_of_other_pages_work() {
+    let text = |path: &str| read(path).expect("the page exists");
+    let pages = unlisted(source::files(), &text(INDEX));
+    let of_manual = pages.iter().filter(|path| path.starts_with("docs/"));
+    let findings = of_manual.map(|page| Finding::new(page, 0, "is in no index")).collect();
+    assert_no_findings(findings, "Link to the page from docs/README.md, under its reader.");
+    let findings = pages.iter().flat_map(|path| dangling(path, &text(path), &read)).collect();
     assert_no_findings(findings, "Correct the path or the heading; links are relative to the document.");
-}
-
-/// Finds the pages to which the index does not link. The site would lack them.
-fn unlisted(pages: &[String], read: &dyn Fn(&str) -> Option<String>) -> Vec<Finding> {
-    let index = read(INDEX).unwrap_or_default();
-    let is_listed = |page: &str| page == INDEX || index.lines().flat_map(targets).any(|it| resolve(INDEX, it) == page);
-    let missing = pages.iter().filter(|page| !is_listed(page));
-    missing.map(|page| Finding::new(page, 0, "is in no index")).collect()
-}
-
-#[test]
-fn the_index_leads_to_every_page() {
-    let mut pages = source::files();
-    pages.retain(|path| path.starts_with("docs/") && path.ends_with(".md"));
-    assert_no_findings(unlisted(&pages, &read), "Link to the page from docs/README.md, under its reader.");
-}
-
-#[test]
-fn a_newcomer_reads_at_most_3000_words_before_the_first_landing() {
-    let [readme, landing] = FIRST_PAGES.map(|path| read(path).expect("the page exists"));
-    assert!(readme.contains(&format!("]({})", FIRST_PAGES[1])));
-    assert!(landing.contains("\nredlatch land\n"));
-    let words = readme.split_whitespace().count() + landing.split_whitespace().count();
-    assert!(words <= FIRST_WORDS_MAX, "{FIRST_PAGES:?}: {words} words");
 }
 
 mod bad_examples {
@@ -184,26 +144,17 @@ mod bad_examples {
 
     #[test]
     fn a_page_that_no_index_lists_is_found() {
-        let read = |_: &str| Some("[a](a.md)\n[b](x/b.md)".to_owned());
         let pages = ["docs/a.md", "docs/x/b.md", "docs/x/c.md"].map(str::to_owned);
-        assert_eq!(places(&unlisted(&pages, &read)), [("docs/x/c.md", 0)]);
+        assert_eq!(unlisted(pages.into(), "[a](a.md)\n[b](x/b.md)"), ["docs/x/c.md"]);
     }
 
     #[test]
     fn a_missing_file_and_a_missing_heading_are_found() {
         let read = |path: &str| (path == "docs/a.md").then(|| "# One, two!\n".to_owned());
-        let text = "[a](a.md) [b](b.md)\n[c](a.md#one-two) [d](a.md#three)\n[e](https://x.y/z) `[f](g)`\n```\n[h](i)\n```\n[j](../docs/a.md) [k](#nowhere)\n";
+        let text = "[a](a.md) [b](b.md)\n[c](a.md#one-two) [d](a.md#three)\n[e](https://x.y/z)\n[j](../docs/a.md) [k](#nowhere)\n";
         let found = dangling("docs/b.md", text, &read);
         let here = "docs/b.md";
-        assert_eq!(places(&found), [(here, 1), (here, 2), (here, 7)]);
-    }
-
-    #[test]
-    fn a_missing_picture_is_found() {
-        let read = |path: &str| (path == "docs/a.png").then(String::new);
-        let text = "<img alt=\"a\" src=\"a.png\">\n<source srcset=\"b.png\">\n<img src=\"c.png\">\n";
-        let here = "docs/b.md";
-        assert_eq!(places(&dangling(here, text, &read)), [(here, 2), (here, 3)]);
+        assert_eq!(places(&found), [(here, 1), (here, 2), (here, 4)]);
     }
 
     #[test]

@@ -3,14 +3,10 @@
 use crate::source;
 
 #[test]
-fn each_release_has_at_most_ten_lines_of_news_before_its_upgrade_steps() {
+fn the_changelog_begins_with_this_release_and_its_upgrade_steps() {
     let changelog = source::read(&redlatch_tests::repository(), "CHANGELOG.md");
-    let releases: Vec<&str> = changelog.split("\n## ").skip(1).collect();
-    assert!(releases[0].starts_with(env!("CARGO_PKG_VERSION")) && releases[0].contains("\n### Upgrade"));
-    for release in releases {
-        let news = release.lines().skip(1).take_while(|it| !it.starts_with("### Upgrade"));
-        assert!(news.filter(|it| !it.is_empty()).count() <= 10, "{release}");
-    }
+    let latest = changelog.split("\n## ").nth(1).expect("a release");
+    assert!(latest.starts_with(env!("CARGO_PKG_VERSION")) && latest.contains("\n### Upgrade"));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 //! ```text
 //!   the sources, read with syn ─▶ configuration, refusals, metrics, records, json ─┐
 //!   the built programs ─────────▶ commands, tools ─────────────────────────────────┴─▶ docs/reference
+//!   measurements, planted faults, the release brief ─▶ inserts ─▶ tables in other pages
 //! ```
 //!
 //! It links no crate of the product, so it can describe private types, and it builds quickly. A missing description or
@@ -11,9 +12,11 @@
 mod commands;
 mod configuration;
 mod defaults;
+mod inserts;
 mod json;
 mod macros;
 mod markdown;
+mod measured;
 mod metrics;
 mod model;
 mod programs;
@@ -56,12 +59,18 @@ fn run(folder: &str, only_checks: bool) -> Result<ExitCode> {
         ("tools", tools::page(&programs)),
     ];
     let mut code = ExitCode::SUCCESS;
-    for (name, page) in pages {
-        let path = Path::new("docs/reference").join(name).with_extension("md");
-        if let Err(error) = page.and_then(|page| update(&path, &page, only_checks)) {
-            eprintln!("error: {}: {error}", path.display());
+    let mut write = |path: &str, page: Result<String>| {
+        if let Err(error) = page.and_then(|page| update(Path::new(path), &page, only_checks)) {
+            eprintln!("error: {path}: {error}");
             code = ExitCode::FAILURE;
         }
+    };
+    for (name, page) in pages {
+        write(&format!("docs/reference/{name}.md"), page);
+    }
+    for (path, name, source, generate) in inserts::ALL {
+        let text = generate(&inserts::read(source)?);
+        write(path, text.and_then(|text| inserts::replace(&inserts::read(path)?, name, &text)));
     }
     Ok(code)
 }

@@ -153,7 +153,7 @@ fn median(mut times: Vec<Duration>) -> Duration {
     times.get(times.len() / 2).copied().unwrap_or_default()
 }
 
-/// A number with about three digits. tests/tidy/measured.rs writes the documents' numbers the same way.
+/// A number with about three digits. `make docs` writes the documents' numbers the same way.
 fn number(value: f64) -> String {
     match value {
         100.0.. => format!("{value:.0}"),

@@ -1,0 +1,89 @@
+//! The tables of speed, from the last record of `deploy/bench.sh --record`.
+
+use serde_json::{Value, json};
+
+use crate::Result;
+use crate::markdown::table;
+
+pub(crate) const RECORD: &str = "docs/measured/beside-etcd.json";
+const HEAD: [&str; 6] = ["measure", "measured", "compared with", "ratio", "target", "met"];
+/// The measures that the README shows.
+const HEADLINES: [&str; 3] = [
+    "landing with a ready receipt, p50",
+    "appends per second, 64 clients",
+    "RED signed to latched at a node, saturated, p50",
+];
+
+/// The table of all measures.
+pub(crate) fn all(record: &str) -> Result<String> {
+    Ok(table(HEAD, &rows(record)?))
+}
+
+/// The table of the README.
+pub(crate) fn headlines(record: &str) -> Result<String> {
+    let rows = rows(record)?;
+    let find = |name| rows.iter().find(|it| it[0] == name).cloned().ok_or(format!("the record lacks {name}"));
+    Ok(table(HEAD, &HEADLINES.into_iter().map(find).collect::<std::result::Result<Vec<_>, _>>()?))
+}
+
+/// The sentence that names the day, the commit and the machine.
+pub(crate) fn circumstances(record: &str) -> Result<String> {
+    let record: Value = serde_json::from_str(record)?;
+    let text = |path: &str| record.pointer(path).and_then(Value::as_str).ok_or(format!("the record lacks {path}"));
+    let machine = |name: &str| text(&format!("/result/machine/{name}"));
+    Ok(format!(
+        "Measured on {} at commit {}, {} profile, beside {}:\n{}, {}, {}, {},\nload {:.1} before it began.",
+        text("/result/date")?,
+        text("/commit")?,
+        text("/result/profile")?,
+        text("/result/beside")?,
+        machine("processor")?,
+        machine("memory")?,
+        machine("disk")?,
+        machine("system")?,
+        record["result"]["machine"]["load_before"].as_f64().ok_or("the record lacks the load")?,
+    ))
+}
+
+fn rows(record: &str) -> Result<Vec<[String; 6]>> {
+    let result = &serde_json::from_str::<Value>(record)?["result"];
+    let list = |name: &str| result[name].as_array().ok_or(format!("the record lacks {name}"));
+    if list("runs")?.iter().any(|run| run["errors"] != json!({})) {
+        return Err("a recorded run had errors: measure again with `make bench ARGS=--record`".into());
+    }
+    list("rows")?.iter().map(|row| cells(row).ok_or_else(|| format!("invalid row: {row}").into())).collect()
+}
+
+fn cells(row: &Value) -> Option<[String; 6]> {
+    let text = |name: &str| row[name].as_str();
+    let value = |name: &str| Some(number(row[name].as_f64()?) + text("unit")?);
+    let measured = match text("command")? {
+        "" => value("measured")?,
+        command => format!("see `{command}`"),
+    };
+    let reference = match value("reference") {
+        Some(reference) => format!("{reference} ({})", text("reference_name")?),
+        None => String::new(),
+    };
+    let range = match row["ratios"].as_array().map(Vec::as_slice) {
+        Some([lowest, _, highest]) => format!(" ({:.2} to {:.2})", lowest.as_f64()?, highest.as_f64()?),
+        _ => String::new(),
+    };
+    let ratio = row["ratio"].as_f64().map(|it| format!("{it:.2}{range}")).unwrap_or_default();
+    let met = match row["met"].as_bool() {
+        Some(true) if range.is_empty() => "in one run",
+        Some(true) => "yes",
+        Some(false) => "no",
+        None => "",
+    };
+    Some([text("measure")?, &measured, &reference, &ratio, text("target")?, met].map(str::to_owned))
+}
+
+/// Formats a number as `redlatch bench` does for people.
+fn number(value: f64) -> String {
+    match value {
+        100.0.. => format!("{value:.0}"),
+        10.0.. => format!("{value:.1}"),
+        _ => format!("{value:.2}"),
+    }
+}
