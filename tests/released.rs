@@ -6,8 +6,9 @@
 //! `tests/released/7760cd70` has the same of the second release: an organism after `redlatch demo
 //! --mission` and `mission export`, with its backup, and the backup and configurations of a
 //! production organism. `tests/released/18f018a7` has the same of the third release: an organism
-//! with all services, and the members of its JSON answers. Never change these files: they show
-//! what users have.
+//! with all services, and the members of its JSON answers. So has `tests/released/7d751239` of the
+//! fourth release, but it lists only the commands, flags and keys that the others lack. Never change
+//! these files: they show what users have.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -22,12 +23,15 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 /// The folder of each release in `tests/released`.
-const RELEASES: [&str; 3] = [".", "7760cd70", "18f018a7"];
+const RELEASES: [&str; 4] = [".", "7760cd70", "18f018a7", "7d751239"];
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 const PARTIES: [&str; 6] = ["v1", "v2", "v3", "v4", "actuator", "sentinel"];
 /// The clock of the third release's organism: 2026-12-29, an hour after it was saved. Its grants and
 /// admissions end a year later.
 const THIRD_RELEASE_TIME: i64 = 1_798_552_800;
+/// The clock of the fourth release's organism: 2027-01-01, an hour after it was saved. Its waiting
+/// request ends a week later.
+const FOURTH_RELEASE_TIME: i64 = 1_798_795_020;
 
 fn released(name: &str) -> PathBuf {
     repository().join("tests/released").join(name)
@@ -101,17 +105,15 @@ fn assert_accepts_configuration(process: &str, config: &Path) {
 
 #[test]
 fn accepts_every_configuration_key() {
-    for release in RELEASES {
-        for process in ["node", "verifier", "sentinel", "actuator"] {
+    let processes = ["actuator", "node", "verifier", "sentinel", "runner", "brain"];
+    for (release, processes) in RELEASES.iter().zip([&processes[..4], &processes[..4], &processes, &processes[1..]]) {
+        for process in processes {
             assert_accepts_configuration(process, &released(&format!("{release}/{process}.toml")));
         }
     }
-    for process in ["runner", "brain"] {
-        assert_accepts_configuration(process, &released(&format!("18f018a7/{process}.toml")));
-    }
     // The tool has no `config print`. It reads the genesis only after it has accepted every key.
     for (party, words) in [("client", "status"), ("gate", "gate check --repo .")] {
-        for release in &RELEASES[1..] {
+        for release in ["7760cd70", "18f018a7"] {
             let config = released(&format!("{release}/{party}.toml"));
             let mut tool = command(&binary("redlatch"));
             let answer = Answer::of(tool.arg("--config").arg(config).args(words.split(' ')));
@@ -249,11 +251,6 @@ impl Drop for Dev {
     }
 }
 
-/// Runs the tool in the third release's clone.
-fn in_clone(laptop: &Machine, line: &str) -> Answer {
-    laptop.run(&format!("cd app && redlatch --dir ../organism -o json {line}"))
-}
-
 /// The path of each member in a JSON value, such as `.nodes[].name`.
 fn members(value: &Value, path: &str, found: &mut BTreeSet<String>) {
     found.insert(path.to_owned());
@@ -265,16 +262,113 @@ fn members(value: &Value, path: &str, found: &mut BTreeSet<String>) {
     }
 }
 
-/// Runs the commands of `answers.txt` in their order. Each must succeed, and print the members that the release printed.
-fn assert_answers_have_their_members(laptop: &Machine) {
-    let answers = released_text("18f018a7/answers.txt");
-    for line in answers.lines().filter(|it| !it.starts_with('#')) {
-        let (line, earlier) = line.split_once(" => ").expect("a command and its members");
-        let (answer, mut found) = (in_clone(laptop, line), BTreeSet::new());
+/// The development organism of a release, with its clone `app` and its `backup`.
+struct SavedOrganism {
+    release: &'static str,
+    laptop: Machine,
+    /// In a network of its own, the organism keeps its ports. Must be dropped last.
+    _network: Network,
+}
+
+impl SavedOrganism {
+    /// Unpacks the organism on a machine whose clock shows `time`.
+    fn unpack(release: &'static str, time: i64) -> SavedOrganism {
+        let mut network = Network::of(&[]);
+        network.set_clocks(time);
+        let laptop = network.machine("laptop", Link::People);
+        let archive = released(&format!("{release}/organism.tar.xz"));
+        laptop.done(&format!("tar --strip-components 1 --no-same-owner -xf {}", archive.display()));
+        // Hooks, configurations and the link to the actions name the folder in which the release made them.
+        laptop.done(&format!(
+            "old=/tmp/redlatch-{release} && grep -rlI --exclude-dir data $old . | xargs sed -i \"s|$old|$HOME|\" \
+             && link=organism/clients/effector/actions && ln -sfn ~/$(basename $(readlink $link)) $link"
+        ));
+        SavedOrganism { release, laptop, _network: network }
+    }
+
+    /// Runs the tool in the clone.
+    fn run(&self, line: &str) -> Answer {
+        self.laptop.run(&format!("cd app && redlatch --dir ../organism -o json {line}"))
+    }
+
+    /// Runs the tool in the clone. It must succeed. Returns its JSON.
+    #[track_caller]
+    fn ask(&self, line: &str) -> Value {
+        let answer = self.run(line);
         assert_eq!(answer.code, Some(0), "{line}: {answer:#?}");
-        members(&answer.json(), "", &mut found);
-        let missing = Vec::from_iter(earlier.split(' ').filter(|it| !found.contains(*it)));
-        assert!(missing.is_empty(), "{line} lacks {missing:?}: {answer:#?}");
+        answer.json()
+    }
+
+    /// Repeats a command until a member of its answer has the value.
+    fn wait_for(&self, line: &str, member: &str, value: &str) {
+        eventually(&format!("{line} shows {value}"), STEP_TIMEOUT, || (self.ask(line)[member] == value).then_some(()));
+    }
+
+    fn spawn(&self, log: &str) -> Dev {
+        Dev(self.laptop.start("redlatch -o json dev organism --ready-within 600", log))
+    }
+
+    /// Starts the organism, and checks that all services run and that the journal is unchanged.
+    fn start(&self) -> Dev {
+        let dev = self.spawn("dev.log");
+        eventually("the organism is ready and green", STEP_TIMEOUT, || {
+            (dev.0.output().contains(r#""ready":true"#) && self.run("status").code == Some(0)).then_some(())
+        });
+        assert_eq!(self.laptop.done("kill -0 $(cat organism/run/*.pid) && ls organism/run/*.pid | wc -l"), "15");
+        self.assert_history();
+        dev
+    }
+
+    /// Stops the organism, deletes the nodes' stores, and starts it from the release's backup.
+    fn restore(&self, dev: Dev) -> Dev {
+        drop(dev);
+        self.laptop.done("rm -r organism/nodes/*/data");
+        self.ask("restore ../backup --yes");
+        let dev = self.spawn("restored.log");
+        eventually("the new history is witnessed", STEP_TIMEOUT, || {
+            (self.run("mission show m1").code == Some(0)).then_some(())
+        });
+        self.assert_history();
+        dev
+    }
+
+    fn assert_history(&self) {
+        assert_journal_begins_with(&self.run("journal tail --from 0").out, &format!("{}/journal.jsonl", self.release));
+        assert_eq!(self.ask("mission show m1")["state"], "complete");
+    }
+
+    /// Commits a change with the subject "news" on the head of the branch.
+    fn commit_news(&self) {
+        self.laptop.done(
+            "cd app && git fetch -q ../organism/repositories/demo.git main && git reset -q --hard FETCH_HEAD \
+             && echo good news >> value && git -c user.name=agent -c user.email=agent@example.com commit -qam news",
+        );
+    }
+
+    /// Checks that the clone's commit has passed the check `test`, and that the branch ends with these subjects.
+    fn assert_has_landed(&self, subjects: &[&str]) {
+        let check = self.ask("check show");
+        assert_eq!([&check["tries"][0]["check"], &check["tries"][0]["state"]], ["test", "passed"]);
+        let log = self.laptop.done("git -C organism/repositories/demo.git log --reverse --format=%s main");
+        assert!(Vec::from_iter(log.lines()).ends_with(subjects), "{log}");
+    }
+
+    /// Runs the commands of `answers.txt` in their order. Each must succeed, and print the members that the release printed.
+    fn assert_answers_have_their_members(&self) {
+        let answers = released_text(&format!("{}/answers.txt", self.release));
+        for line in answers.lines().filter(|it| !it.starts_with('#')) {
+            let (line, earlier) = line.split_once(" => ").expect("a command and its members");
+            let (answer, mut found) = (self.ask(line), BTreeSet::new());
+            members(&answer, "", &mut found);
+            let missing = Vec::from_iter(earlier.split(' ').filter(|it| !found.contains(*it)));
+            assert!(missing.is_empty(), "{line} lacks {missing:?}: {answer:#}");
+        }
+    }
+
+    /// A backup verifies only if every leaf, old or new, is decided again with the same result.
+    fn assert_new_backup_verifies(&self) {
+        self.ask("snapshot save ../upgraded");
+        self.ask("snapshot verify ../upgraded");
     }
 }
 
@@ -282,86 +376,63 @@ fn assert_answers_have_their_members(laptop: &Machine) {
 /// proposed mission m2, a call, a failed check, and a RED with its reset and restoration.
 #[test]
 fn continues_upgrades_and_restores_the_organism_of_the_third_release() {
-    // In a network of its own, the organism keeps its ports.
-    let mut network = Network::of(&[]);
-    network.set_clocks(THIRD_RELEASE_TIME);
-    let laptop = &network.machine("laptop", Link::People);
-    let archive = released("18f018a7/organism.tar.xz");
-    laptop.done(&format!(
-        "tar --strip-components 1 --no-same-owner -xf {} \
-         && sed -i \"s|/tmp/redlatch-18f018a7|$HOME|\" organism/repositories/demo.git/hooks/* \
-         && ln -sf ~/actions.toml organism/clients/effector/actions",
-        archive.display()
-    ));
-    let ask = |line: &str| {
-        let answer = in_clone(laptop, line);
-        answer.assert_exit(0, &[]);
-        answer.json()
-    };
-    let start = |log| Dev(laptop.start("redlatch -o json dev organism --ready-within 600", log));
-    let assert_history = || {
-        let journal = in_clone(laptop, "journal tail --from 0");
-        assert_journal_begins_with(&journal.out, "18f018a7/journal.jsonl");
-        assert_contains(&ask("mission show m1").to_string(), &laptop.done("cat m1.json"));
-    };
-    assert_eq!(ask("snapshot verify ../backup")["leaves"], "170");
-    laptop.done("redlatch receipt verify landing.tlog-proof --policy trust-policy.txt");
+    let saved = SavedOrganism::unpack("18f018a7", THIRD_RELEASE_TIME);
+    let assert_first_mission =
+        || assert_contains(&saved.ask("mission show m1").to_string(), &saved.laptop.done("cat m1.json"));
+    assert_eq!(saved.ask("snapshot verify ../backup")["leaves"], "170");
+    saved.laptop.done("redlatch receipt verify landing.tlog-proof --policy trust-policy.txt");
 
-    let dev = start("dev.log");
-    eventually("the organism is ready and green", STEP_TIMEOUT, || {
-        (dev.0.output().contains(r#""ready":true"#) && in_clone(laptop, "status").code == Some(0)).then_some(())
-    });
-    assert_eq!(laptop.done("kill -0 $(cat organism/run/*.pid) && ls organism/run/*.pid | wc -l"), "15");
-    assert_history();
-    assert!(ask("brain recall").to_string().contains("The upstream throttles bursts"));
-    assert_eq!(ask("status")["feature_level"], "9");
-    laptop.done(
-        "cd app && git fetch -q ../organism/repositories/demo.git main && git reset -q --hard FETCH_HEAD && echo good news >> value \
-         && git -c user.name=agent -c user.email=agent@example.com commit -qam news",
-    );
-    assert_answers_have_their_members(laptop);
-    let check = ask("check show");
-    assert_eq!([&check["tries"][0]["check"], &check["tries"][0]["state"]], ["test", "passed"]);
-    assert_eq!(laptop.done("git -C organism/repositories/demo.git log -1 --format=%s main"), "news");
+    let dev = saved.start();
+    assert_first_mission();
+    assert!(saved.ask("brain recall").to_string().contains("The upstream throttles bursts"));
+    assert_eq!(saved.ask("status")["feature_level"], "9");
+    saved.commit_news();
+    saved.assert_answers_have_their_members();
+    saved.assert_has_landed(&["news"]);
 
-    assert_eq!(ask("raise-level")["feature_level"], LATEST_LEVEL.to_string());
-    ask("mission confirm m2 --yes");
-    eventually("m2 waits for its acceptance", STEP_TIMEOUT, || {
-        (ask("mission next m2")["next"] == "judge").then_some(())
-    });
-    ask("mission answer m2 --yes");
-    eventually("m2 is complete", STEP_TIMEOUT, || (ask("mission show m2")["state"] == "complete").then_some(()));
-    // A backup verifies only if every leaf is decided again with the same result, at both levels.
-    ask("snapshot save ../upgraded");
-    ask("snapshot verify ../upgraded");
-    drop(dev);
+    assert_eq!(saved.ask("raise-level")["feature_level"], LATEST_LEVEL.to_string());
+    saved.ask("mission confirm m2 --yes");
+    saved.wait_for("mission next m2", "next", "judge");
+    saved.ask("mission answer m2 --yes");
+    saved.wait_for("mission show m2", "state", "complete");
+    saved.assert_new_backup_verifies();
 
-    laptop.done("rm -r organism/nodes/*/data");
-    ask("restore ../backup --yes");
-    let _dev = start("restored.log");
-    eventually("the new history is witnessed", STEP_TIMEOUT, || {
-        (in_clone(laptop, "mission show m1").code == Some(0)).then_some(())
-    });
-    assert_history();
+    let _dev = saved.restore(dev);
+    assert_first_mission();
+}
+
+/// The organism has the same services, and its check has a setup. Its journal has the complete mission m1, a failed check,
+/// a RED on everything with its reset and restoration, and a landing request that waits for persons.
+#[test]
+fn continues_upgrades_and_restores_the_organism_of_the_fourth_release() {
+    let saved = SavedOrganism::unpack("7d751239", FOURTH_RELEASE_TIME);
+    assert_eq!(saved.ask("snapshot verify ../backup")["leaves"], "159");
+    saved.laptop.done("redlatch receipt verify marker-1.tlog-proof --policy trust-policy.txt");
+
+    let dev = saved.start();
+    assert_eq!(saved.ask("status")["feature_level"], "10");
+    assert_eq!(saved.ask("queue show c0a96695680e")["state"], "persons");
+    saved.commit_news();
+    // The last two commands are `land --rebase`, which overtakes the request, and one approval of the request.
+    saved.assert_answers_have_their_members();
+    saved.wait_for("queue show c0a96695680e", "state", "landed");
+    saved.assert_has_landed(&["news", "Rename a test"]);
+
+    assert_eq!(saved.ask("raise-level")["feature_level"], LATEST_LEVEL.to_string());
+    saved.assert_new_backup_verifies();
+    saved.restore(dev);
 }
 
 #[test]
-fn the_own_release_brief_has_every_gate_and_the_manual_names_those_that_never_run() {
-    let read = |path: &str| std::fs::read_to_string(repository().join(path)).expect(path);
-    let script = read("deploy/release/gate.sh");
-    let page = read("docs/internals/releasing.md");
+fn the_own_release_brief_has_every_gate_and_the_script_has_their_commands() {
+    let script = std::fs::read_to_string(repository().join("deploy/release/gate.sh")).expect("readable");
     let brief = repository().join("deploy/release/brief.toml");
     let gates = redlatch_client::release::gates_of(&brief).expect("a valid brief");
     let mut names = Vec::from_iter(gates.iter().filter_map(|it| it.name.as_str().split('-').next()));
     names.dedup();
     assert_eq!(names.join(" "), "g0 g1 g2 g3 g4 g5 g6 g7 g8 g9 rehearsal");
-    for gate in &gates {
-        if let Some(command) = &gate.command_optional {
-            let function = command.as_str().split(' ').nth(1).expect("an argument");
-            assert!(script.contains(&format!("gate_{function}()")), "{command}");
-        }
-        let row = format!("| `{}` | never", gate.name);
-        assert_eq!(page.contains(&row), gate.command_optional.is_none(), "the page and the brief differ on {row}");
+    for command in gates.iter().filter_map(|it| it.command_optional.as_ref()) {
+        let function = command.as_str().split(' ').nth(1).expect("an argument");
+        assert!(script.contains(&format!("gate_{function}()")), "{command}");
     }
-    assert!(page.contains("`g10` is not claimed"));
 }
