@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-const FILES: usize = 30;
+const FILES: usize = 70;
 
 #[test]
 fn the_groups_contain_each_file_once() {

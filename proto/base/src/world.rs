@@ -20,6 +20,7 @@ mod slow_disk;
 use std::future::Future;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use rand_chacha::ChaCha20Rng;
 #[cfg(madsim)]
 pub use skewed_clock::{monotonic, set_clock, wait};
@@ -79,6 +80,8 @@ where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
+    // Without the box, the compiler would repeat tokio's task code for each type of future.
+    let future: BoxFuture<'static, F::Output> = Box::pin(future);
     tokio::spawn(future)
 }
 
@@ -116,6 +119,18 @@ pub async fn blocking<R: Send + 'static>(work: impl FnOnce() -> R + Send + 'stat
         value
     }
     #[cfg(not(madsim))]
+    {
+        let value = on_blocking_thread(Box::new(move || Box::new(work()))).await;
+        *value.downcast().expect("the value comes from the work, so it has that type")
+    }
+}
+
+#[cfg(not(madsim))]
+type AnyValue = Box<dyn std::any::Any + Send>;
+
+/// Runs work on one of tokio's threads. The types are erased, so that tokio's task code is compiled only once.
+#[cfg(not(madsim))]
+async fn on_blocking_thread(work: Box<dyn FnOnce() -> AnyValue + Send>) -> AnyValue {
     match tokio::task::spawn_blocking(work).await {
         Ok(value) => value,
         Err(error) => match error.try_into_panic() {
