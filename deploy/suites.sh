@@ -43,7 +43,8 @@ run() {
     local log="$work/${1//\//-}" record="$records/${1//\//-}" began=$SECONDS result=passed
     rm -f "$record"
     "$1" >"$log" 2>&1 || result=failed
-    if [ "$result" = passed ] && ! grep -q 'NOT checked' "$log"; then echo "$2" >"$record"; fi
+    if [ "$result" = passed ] && grep -q 'NOT checked' "$log"; then result="was NOT checked"; fi
+    if [ "$result" = passed ]; then echo "$2" >"$record"; fi
     echo "suites: $1 $result after $((SECONDS - began)) s" | tee -a "$work/results" >>"$log"
     cat "$log"
 }
@@ -76,6 +77,8 @@ if [ "${#queue[@]}" -gt 0 ]; then
     printf '%s\0' "${queue[@]}" | xargs -0 -P 3 -n 2 bash -c 'run "$@"' run
 fi
 passed="$(grep -c ' passed after ' "$work/results" || true)"
-failed=$((${#queue[@]} / 2 - passed))
+unchecked="$(grep -c ' NOT checked after ' "$work/results" || true)"
+failed=$((${#queue[@]} / 2 - passed - unchecked))
+[ "$unchecked" -eq 0 ] || echo "suites: $unchecked NOT checked"
 echo "suites: $passed passed, $failed failed"
 [ "$failed" -eq 0 ]

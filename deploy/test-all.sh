@@ -62,7 +62,7 @@ closing() {
         echo "== failed in step: $current (exit code $status)"
     fi
     echo "== closing lines of the tests"
-    grep -E '^ *(Summary|FAIL|TIMEOUT|SIGABRT|SIGSEGV|LEAK-FAIL) |^(test|simulated suite|suites|macos): ' "$log" || true
+    grep -E '^ *(Summary|FAIL|TIMEOUT|SIGABRT|SIGSEGV|LEAK-FAIL) |^(test|test result|simulated suite|suites|macos): ' "$log" || true
     rm -f "$log" "$FORGE_CALLS"
 }
 trap closing EXIT

@@ -2,7 +2,7 @@
 //!
 //! The compiler writes a dep-info file next to each binary. It lists every source file of the
 //! binary. A binary is fresh if all of these files lie in *this* checkout and none changed after
-//! the build. So two checkouts that share a target directory cannot test each other's binaries.
+//! the build. So a test never runs an old binary, or that of another checkout.
 //!
 //! This module does not build anything: `make test` does that first.
 

@@ -85,3 +85,10 @@ fn the_fixed_tree_gets_exactly_the_checkouts_files_and_keeps_the_times_of_equal_
     assert_eq!(checkout.run(&format!("cd ../second; .ci/run {view}")), checkout.run(&format!("cd ../second; {view}")));
     assert_eq!(checkout.run(".ci/run sh -c 'exit 7' || echo $?"), "7\n");
 }
+
+#[test]
+fn a_run_from_a_git_hook_leaves_the_callers_repository_alone() {
+    let checkout = Checkout::new();
+    let view = "git symbolic-ref HEAD; git status --short; cat .git/config";
+    assert_eq!(checkout.run(view), checkout.run(&format!("GIT_DIR=$PWD/.git .ci/run test -f src/a; {view}")));
+}
