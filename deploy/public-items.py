@@ -108,6 +108,8 @@ class Facts:
         if kind == "function":
             shape["inputs"] = [type_ for _, type_ in content["sig"]["inputs"]]
             shape["output"] = content["sig"]["output"]
+            if content["header"]["is_const"]:
+                self.lines.add(f"{name} can be called in constants")
             if name.startswith(PROMISED_CRATES[:2]):
                 self.passed |= mentions(self.show(crate, owner, shape["inputs"])) - {owner}
                 # A caller who implements a trait also builds the results of its methods.
