@@ -19,7 +19,7 @@ cp docs/book.{toml,css} "$book"
 # The site has the repository's layout and each file that a page links to, so the same links work in both.
 cp -r ./*.md docs "$book/src"
 grep -roP --include='*.md' '\]\(\K[^):#]+(?=[)#])' ./*.md docs | sed 's|[^/]*:||' |
-    xargs -d '\n' realpath --canonicalize-missing --relative-to=. | grep -v '^docs/' | sort -u |
+    xargs -d '\n' realpath --canonicalize-missing --relative-to=. | grep -Ev '^(docs/|[^/]*\.md$)' | sort -u |
     xargs -d '\n' cp -r --parents -t "$book/src"
 {
     sed 's/^## /# /; s|](|](docs/|; s|docs/\.\./||' docs/README.md
