@@ -73,4 +73,6 @@ step quick-lints deploy/check.sh fmt scripts dependencies
 step test deploy/test.sh
 step docs deploy/docs.sh --check
 step test-long-and-lints long_tests_and_lints
+# The simulator uses every core, so it would starve the real processes of a suite.
+step sim deploy/sim.sh
 step suites deploy/interop.sh deploy/suites.sh "$@"

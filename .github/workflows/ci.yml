@@ -25,7 +25,7 @@ jobs:
         # A change gets what .ci/run checks, in parallel. The daily run and a manual one get everything.
         target: >-
           ${{ fromJSON((github.event_name == 'pull_request' || github.event_name == 'push')
-            && '["test", "test-long", "suites ARGS=--changed", "docs ARGS=--check", "check", "macos"]'
+            && '["test", "test-long", "sim", "suites ARGS=--changed", "docs ARGS=--check", "check", "macos"]'
             || '["test-all", "check ARGS=advisories"]') }}
     runs-on: ubuntu-latest
     timeout-minutes: 240
