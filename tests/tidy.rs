@@ -57,6 +57,8 @@ mod metrics;
 mod mutants;
 #[path = "tidy/processes.rs"]
 mod processes;
+#[path = "tidy/public_items.rs"]
+mod public_items;
 #[path = "tidy/readme.rs"]
 mod readme;
 #[path = "tidy/scripts.rs"]
