@@ -30,7 +30,8 @@ pub fn command(binary: &Path) -> Command {
             command.env_remove(name);
         }
     }
-    command.stdin(Stdio::null());
+    // Cargo sets this path for tests. Every git that the product starts would search it for its libraries.
+    command.env_remove("LD_LIBRARY_PATH").stdin(Stdio::null());
     command
 }
 
