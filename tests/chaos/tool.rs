@@ -73,6 +73,21 @@ fn a_run_of_two_minutes_breaks_no_promise() {
 }
 
 #[test]
+fn a_short_week_of_a_team_breaks_no_promise() {
+    let folder = StateFolder::new("chaos-week");
+    let mut week = command(&binary("redlatch"));
+    week.args(["-o", "json", "chaos", "--week", "40", "--seed", "1"])
+        .env("TMPDIR", folder.path())
+        .env(MARK, folder.path());
+    let answer = Answer::of(&mut week);
+    answer.assert_exit(0, &[]);
+    for count in ["landings", "approvals", "refusals"] {
+        assert_ne!(answer.json()[count], "0", "{answer:#?}");
+    }
+    assert_eq!(processes_of(folder.path()), 0);
+}
+
+#[test]
 fn a_killed_run_leaves_nothing_behind() {
     let folder = StateFolder::new("chaos-killed");
     let out = folder.path().join("report");

@@ -8,7 +8,7 @@
 //!                 └───┴───┴── observer ─▶ record ─▶ check ─▶ summary ─▶ page, JSON
 //! ```
 //!
-//! Everything before the record only acts and takes notes. Everything after it is pure.
+//! Everything before the record only acts and takes notes. Everything after it is pure. `--week` is a run of its own.
 
 mod agent;
 mod check;
@@ -27,6 +27,7 @@ mod sandbox;
 mod schedule;
 mod summary;
 mod system;
+mod week;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -63,6 +64,12 @@ pub struct ChaosArguments {
     /// A new folder for the report. Default: chaos-report-TIME.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
+    /// Instead, play this many steps of a team's week: four agents and their git habits, and persons who say no.
+    #[arg(long, value_name = "STEPS", conflicts_with_all = ["observe", "minutes", "faults", "nodes", "out"])]
+    week: Option<u64>,
+    /// The tool of another build, against which the week is played. Default: this one.
+    #[arg(long, value_name = "FILE", requires = "week")]
+    tool: Option<PathBuf>,
     #[command(flatten)]
     observed: observe::Observed,
     /// The network namespace of the command that has started this one in a sandbox.
@@ -83,6 +90,11 @@ fn nodes(text: &str) -> Result<u8, &'static str> {
 
 /// Runs `redlatch chaos`.
 pub async fn run(arguments: &ChaosArguments, common: &Common) -> Done {
+    if let Some(steps) = arguments.week {
+        let week = week::play(steps, arguments.seed, arguments.tool.clone()).await?;
+        common.print(&week, week::text)?;
+        return Ok(u8::from(week.fault.is_some()));
+    }
     let out = arguments.out.clone().unwrap_or_else(default_folder);
     check_new(&out)?;
     let record = match &arguments.started_from {

@@ -142,3 +142,22 @@ pub struct ChaosLanding {
     /// Why it has not landed. `None` if it has.
     pub failure: Option<String>,
 }
+
+/// `chaos --week`: what a team has done, and the first fault.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct ChaosWeek {
+    /// `held` or `broken`.
+    pub verdict: String,
+    /// The seed of the steps.
+    pub seed: Decimal,
+    /// Number of steps that were made.
+    pub steps: Decimal,
+    /// Number of requests that have landed.
+    pub landings: Decimal,
+    /// Number of approvals.
+    pub approvals: Decimal,
+    /// Number of declines, removals and rollbacks.
+    pub refusals: Decimal,
+    /// What was wrong. The run ends with its first fault.
+    pub fault: Option<String>,
+}

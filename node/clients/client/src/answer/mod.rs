@@ -48,7 +48,7 @@ pub use bench::{
 };
 pub use block::{BlockCheck, Blocks, ListedBlock};
 pub use call::{Actions, Called, CheckedActions, DefinedAction};
-pub use chaos::{ChaosFault, ChaosGap, ChaosLanding, ChaosLeader, ChaosPromise, ChaosRed, ChaosReport};
+pub use chaos::{ChaosFault, ChaosGap, ChaosLanding, ChaosLeader, ChaosPromise, ChaosRed, ChaosReport, ChaosWeek};
 pub use check::{CheckLog, CheckTry, CommitChecks};
 pub use cluster::{
     AskedVerifier, Certificate, CreatedOrganism, Drift, Effect, FoundingAnswer, NewNode, Node, PendingRollback, Pinned,
@@ -145,6 +145,7 @@ answers![
     Bench,
     Called,
     ChaosReport,
+    ChaosWeek,
     CheckedActions,
     CheckLog,
     Blocks,

@@ -1,0 +1,181 @@
+//! `redlatch chaos --week`: plays a team's week on a development organism, with real git.
+//!
+//! ```text
+//!   seed ─▶ agents: commit, stack, pull, land ──┐
+//!           persons: approve, remove, undo ─────┼─▶ office ─▶ answers, plain git ─▶ judge
+//!           a restart of all services ──────────┘
+//! ```
+//!
+//! Each change is one file, whose name begins with the change's number. So the judge needs no code of the product. The
+//! seed fixes the choices, but not the races between them.
+
+mod agents;
+mod judge;
+mod office;
+mod persons;
+
+use std::path::PathBuf;
+
+use rand_chacha::ChaCha20Rng;
+use rand_chacha::rand_core::{RngCore, SeedableRng};
+use redlatch_admin::dev;
+use redlatch_client::Failure;
+use redlatch_client::answer::ChaosWeek;
+use redlatch_link::world;
+use redlatch_terminal::output;
+
+use super::{summary, system};
+use judge::Judge;
+use office::{AGENTS, Office};
+
+/// What can happen in one step.
+#[derive(Clone, Copy, Debug)]
+enum Move {
+    Add,
+    Delete,
+    Rename,
+    Amend,
+    PickRefused,
+    TakeOver,
+    Pull,
+    StartAnew,
+    Approve,
+    Decline,
+    Remove,
+    RollBack,
+    Restart,
+}
+
+/// Each move, and how often it comes in a hundred steps.
+const MOVES: [(Move, usize); 13] = [
+    (Move::Add, 30),
+    (Move::Delete, 12),
+    (Move::Rename, 4),
+    (Move::Amend, 3),
+    (Move::PickRefused, 3),
+    (Move::TakeOver, 5),
+    (Move::Pull, 12),
+    (Move::StartAnew, 10),
+    (Move::Approve, 9),
+    (Move::Decline, 2),
+    (Move::Remove, 6),
+    (Move::RollBack, 3),
+    (Move::Restart, 1),
+];
+
+/// Why a week ends early.
+enum Halt {
+    /// The product has broken a promise.
+    Fault(String),
+    /// The run itself cannot go on.
+    Failure(Failure),
+}
+
+impl From<Failure> for Halt {
+    fn from(failure: Failure) -> Halt {
+        Halt::Failure(failure)
+    }
+}
+
+/// One run.
+struct Week {
+    office: Office,
+    judge: Judge,
+    rng: ChaCha20Rng,
+    step: u64,
+}
+
+/// Plays the week until its last step or its first fault. A fault keeps the folder of the run.
+pub(super) async fn play(steps: u64, seed: Option<u64>, tool: Option<PathBuf>) -> Result<ChaosWeek, Failure> {
+    let seed = seed.unwrap_or_else(world::now_unix_ms);
+    let office = Office::open(tool.map_or_else(|| system::sibling("redlatch"), Ok)?).await?;
+    let judge = Judge::new(office.head().await?, office.files("main").await?);
+    let mut week = Week { office, judge, rng: ChaCha20Rng::seed_from_u64(seed), step: 0 };
+    let ended = tokio::select! {
+        biased;
+        () = dev::stopped() => Err(Halt::Failure(system::failed("the week was interrupted"))),
+        ended = week.run(steps) => ended,
+    };
+    week.office.stop().await;
+    let fault = match ended {
+        Ok(()) => None,
+        Err(Halt::Fault(fault)) => {
+            Some(format!("{fault}; the files of the run are in {}", week.office.keep().display()))
+        }
+        Err(Halt::Failure(failure)) => return Err(failure),
+    };
+    Ok(ChaosWeek {
+        verdict: if fault.is_some() { "broken" } else { summary::HELD }.to_owned(),
+        seed: seed.into(),
+        steps: week.step.into(),
+        landings: week.judge.totals.landings.into(),
+        approvals: week.judge.totals.approvals.into(),
+        refusals: week.judge.totals.refusals.into(),
+        fault,
+    })
+}
+
+pub(super) fn text(week: &ChaosWeek) -> String {
+    let mut lines = vec![
+        ("verdict", week.verdict.clone()),
+        ("seed", week.seed.to_string()),
+        ("steps", week.steps.to_string()),
+        ("landings", week.landings.to_string()),
+        ("approvals", week.approvals.to_string()),
+        ("refusals", week.refusals.to_string()),
+    ];
+    lines.extend(week.fault.iter().map(|it| ("fault", it.clone())));
+    output::lines(&lines)
+}
+
+impl Week {
+    async fn run(&mut self, steps: u64) -> Result<(), Halt> {
+        let moves = Vec::from_iter(MOVES.iter().flat_map(|(it, weight)| std::iter::repeat_n(*it, *weight)));
+        while self.step < steps {
+            self.step += 1;
+            let agent = AGENTS[self.below(AGENTS.len())];
+            let next = moves[self.below(moves.len())];
+            self.make(next, agent).await?;
+        }
+        // Persons approve all that is left, so every request must end.
+        while self.approve().await? {}
+        Ok(())
+    }
+
+    async fn make(&mut self, next: Move, agent: &'static str) -> Result<(), Halt> {
+        match next {
+            Move::Add => self.add(agent).await,
+            Move::Delete => self.delete(agent).await,
+            Move::Rename => self.rename(agent).await,
+            Move::Amend => self.amend(agent).await,
+            Move::PickRefused => self.pick_refused(agent).await,
+            Move::TakeOver => self.take_over(agent).await,
+            Move::Pull => self.pull(agent).await,
+            Move::StartAnew => self.start_anew(agent).await,
+            Move::Approve => self.approve().await.map(drop),
+            Move::Decline => self.decline().await,
+            Move::Remove => self.remove().await,
+            Move::RollBack => self.roll_back().await,
+            Move::Restart => self.restart().await,
+        }
+    }
+
+    async fn restart(&mut self) -> Result<(), Halt> {
+        self.note("all services restart");
+        self.office.stop().await;
+        Ok(self.office.start().await?)
+    }
+
+    fn below(&mut self, limit: usize) -> usize {
+        self.rng.next_u32() as usize % limit
+    }
+
+    fn one_of<T: Clone>(&mut self, all: &[T]) -> Option<T> {
+        let position = self.below(all.len().max(1));
+        all.get(position).cloned()
+    }
+
+    fn note(&self, what: &str) {
+        output::note(&format!("step {}: {what}", self.step));
+    }
+}

@@ -1,0 +1,151 @@
+//! What the agents of a week do. They are lazy: they keep building on whatever they have, also after a refusal.
+
+use std::process::Stdio;
+
+use tokio::io::{AsyncBufReadExt, BufReader};
+
+use super::judge::Request;
+use super::office::{AGENTS, text};
+use super::{Halt, Week};
+use crate::chaos::system::{self, failed};
+
+/// The lines of a change. An amendment adds one.
+const LINES: u64 = 10;
+/// The options of `land`. Without one, the commit lands as it is.
+const METHODS: [&str; 7] = ["", " --rebase", " --rebase", " --merge", " --squash", " --squash", " --squash"];
+
+fn content(change: &str, lines: u64) -> String {
+    String::from_iter((0..lines).map(|line| format!("change {change}, line {line}\n")))
+}
+
+impl Week {
+    pub(super) async fn add(&mut self, agent: &'static str) -> Result<(), Halt> {
+        let change = self.step.to_string();
+        self.office.write(agent, &format!("{change}.txt"), &content(&change, LINES))?;
+        self.commit(agent, &format!("adds {change}"), "").await
+    }
+
+    pub(super) async fn delete(&mut self, agent: &'static str) -> Result<(), Halt> {
+        let Some(file) = self.recent_file(agent).await? else { return Ok(()) };
+        self.office.git(agent, &format!("rm -q {file}")).await?;
+        // Agents often do two things in one commit.
+        if self.below(2) == 0 {
+            return self.add(agent).await;
+        }
+        self.commit(agent, &format!("deletes {file}"), "").await
+    }
+
+    pub(super) async fn rename(&mut self, agent: &'static str) -> Result<(), Halt> {
+        let Some(file) = self.recent_file(agent).await? else { return Ok(()) };
+        let name = format!("{}.{}.txt", super::judge::change_of(&file), self.step);
+        self.office.git(agent, &format!("mv {file} {name}")).await?;
+        self.commit(agent, &format!("renames {file} to {name}"), "").await
+    }
+
+    /// Adds a line to the file of the last commit, if that is not on the branch.
+    pub(super) async fn amend(&mut self, agent: &'static str) -> Result<(), Halt> {
+        let head = self.office.git(agent, "rev-parse HEAD").await?;
+        let commits = self.office.commits(&self.office.head().await?, &head).await?;
+        let Some(file) = commits.last().and_then(|it| it.added_file()) else { return Ok(()) };
+        self.office.write(agent, file, &content(super::judge::change_of(file), LINES + 1))?;
+        self.commit(agent, &format!("amends {file}"), " --amend").await
+    }
+
+    /// Copies a refused commit onto the branch.
+    pub(super) async fn pick_refused(&mut self, agent: &'static str) -> Result<(), Halt> {
+        let Some(commit) = self.one_of(&self.judge.refused_commits()) else { return Ok(()) };
+        self.start_anew(agent).await?;
+        if self.office.git(agent, &format!("cherry-pick --no-commit {commit}")).await.is_err() {
+            return self.start_anew(agent).await;
+        }
+        self.commit(agent, &format!("copies the refused commit {commit}"), "").await
+    }
+
+    /// Goes on from the work of another agent, whether that has landed or not.
+    pub(super) async fn take_over(&mut self, agent: &'static str) -> Result<(), Halt> {
+        let other = AGENTS[self.below(AGENTS.len())];
+        let head = self.office.git(other, "rev-parse HEAD").await?;
+        self.note(&format!("{agent} goes on from the work of {other}"));
+        self.office.git(agent, &format!("reset -q --hard {head}")).await?;
+        Ok(())
+    }
+
+    /// Rebases on the branch, or merges it. After a conflict the agent gives its work up.
+    pub(super) async fn pull(&mut self, agent: &'static str) -> Result<(), Halt> {
+        let branch = self.office.head().await?;
+        let own = self.office.commits(&branch, &self.office.git(agent, "rev-parse HEAD").await?).await?;
+        // Git itself loses removals if it merges a branch that has the same change under another id.
+        let may_merge = own.iter().all(|it| !self.judge.was_requested(it));
+        let verb = if may_merge && self.below(2) == 0 { "merge" } else { "rebase" };
+        self.note(&format!("{agent} pulls with a {verb}"));
+        if self.office.git(agent, &format!("{verb} -q {branch}")).await.is_err() {
+            self.office.git(agent, &format!("{verb} --abort")).await?;
+            self.start_anew(agent).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn start_anew(&mut self, agent: &'static str) -> Result<(), Halt> {
+        self.note(&format!("{agent} starts from the branch"));
+        self.office.git(agent, &format!("reset -q --hard {}", self.office.head().await?)).await?;
+        Ok(())
+    }
+
+    /// One of the two newest files in an agent's work tree.
+    async fn recent_file(&mut self, agent: &str) -> Result<Option<String>, Halt> {
+        let files = self.office.files(&self.office.git(agent, "rev-parse HEAD").await?).await?;
+        let number = |path: &String| super::judge::change_of(path).parse::<u64>().ok();
+        let mut paths = Vec::from_iter(files.into_keys().filter(|it| number(it).is_some()));
+        paths.sort_by_key(number);
+        Ok(self.one_of(&paths[paths.len().saturating_sub(2)..]))
+    }
+
+    /// Commits the work tree, and mostly asks for a landing.
+    async fn commit(&mut self, agent: &'static str, what: &str, options: &str) -> Result<(), Halt> {
+        self.note(&format!("{agent} {what}"));
+        self.office.git(agent, "add --all").await?;
+        self.office.git(agent, &format!("commit -q --allow-empty -m step-{}{options}", self.step)).await?;
+        if self.below(6) == 0 {
+            return Ok(());
+        }
+        let method = METHODS[self.below(METHODS.len())];
+        let land = format!("--as {agent} land --ref main --ask{method}");
+        let head = self.office.git(agent, "rev-parse HEAD").await?;
+        let commits = self.office.commits(&self.office.head().await?, &head).await?;
+        let asked =
+            if self.below(10) == 0 { self.interrupt(agent, &land).await? } else { self.detach(agent, &land).await? };
+        if let Some(id) = asked {
+            self.note(&format!("{agent} asks for {head}{method}: request {id}"));
+            self.judge.asked(id, Request::new(head, method.is_empty(), commits));
+        }
+        Ok(())
+    }
+
+    /// Asks for a landing, and returns the request. `None` if the tool refuses at once.
+    async fn detach(&self, agent: &str, land: &str) -> Result<Option<String>, Halt> {
+        let output = system::output(&mut self.office.command(agent, &format!("-o json {land} --detach"))).await?;
+        match (output.status.code(), serde_json::from_slice::<serde_json::Value>(&output.stdout)) {
+            (Some(0), Ok(answer)) => Ok(Some(text(&answer["request"]))),
+            (Some(3), _) => Ok(None),
+            _ => Err(failed(format!("land has failed: {}", String::from_utf8_lossy(&output.stderr))).into()),
+        }
+    }
+
+    /// Starts `land`, and kills it once it has named its request.
+    async fn interrupt(&self, agent: &str, land: &str) -> Result<Option<String>, Halt> {
+        // With a method, `land` waits for the gate's service. Without one it might land by itself.
+        if land.ends_with("--ask") || land.ends_with("--rebase") {
+            return self.detach(agent, land).await;
+        }
+        let mut command = self.office.command(agent, &format!("{land} --wait 86400"));
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);
+        let mut running = command.spawn().map_err(|it| failed(format!("cannot start land: {it}")))?;
+        let mut lines = BufReader::new(running.stderr.take().ok_or_else(|| failed("no pipe"))?).lines();
+        while let Ok(Some(line)) = lines.next_line().await {
+            if let Some((_, id)) = line.split_once("queued as request ") {
+                return Ok(Some(id.trim().to_owned()));
+            }
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,343 @@
+//! Judges a week from the tool's answers and from what plain git shows. It does no I/O, and uses no code of the product.
+//!
+//! 1. The branch has exactly the changes that were reported as landed, and not undone.
+//! 2. No refused change is on it without a later approval.
+//! 3. An honest change without a conflict lands, and one approval is enough for it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The blob at each path.
+pub(super) type Files = BTreeMap<String, String>;
+
+/// What a commit does to one path. `None` means that there is no file.
+#[derive(Clone)]
+pub(super) struct Edit {
+    pub(super) path: String,
+    pub(super) old: Option<String>,
+    pub(super) new: Option<String>,
+}
+
+#[derive(Clone)]
+pub(super) struct Commit {
+    pub(super) id: String,
+    pub(super) edits: Vec<Edit>,
+}
+
+impl Commit {
+    /// The file that it adds, if it does nothing else.
+    pub(super) fn added_file(&self) -> Option<&str> {
+        match &self.edits[..] {
+            [Edit { path, old: None, .. }] => Some(path),
+            _ => None,
+        }
+    }
+}
+
+/// The change that a file belongs to. A rename and an amendment keep it.
+pub(super) fn change_of(path: &str) -> &str {
+    path.split('.').next().unwrap_or(path)
+}
+
+/// An open request.
+pub(super) struct Request {
+    head: String,
+    is_exact: bool,
+    /// Its commits that the branch lacked at the time.
+    commits: Vec<Commit>,
+    /// The refused changes that it may bring only with an approval.
+    needs_approval_of: BTreeSet<String>,
+    /// The intent that a person has approved.
+    approved: Option<String>,
+    /// Whether something has happened since the approval that may void it.
+    may_ask_again: bool,
+    /// Whether it may end without landing, because it or a part of it was refused, stopped or has failed.
+    may_fail: bool,
+}
+
+impl Request {
+    pub(super) fn new(head: String, is_exact: bool, commits: Vec<Commit>) -> Request {
+        let needs_approval_of = BTreeSet::new();
+        Request { head, is_exact, commits, needs_approval_of, approved: None, may_ask_again: false, may_fail: false }
+    }
+
+    fn has(&self, commit: &str) -> bool {
+        self.commits.iter().any(|it| it.id == commit)
+    }
+}
+
+/// A request that was reported as landed.
+pub(super) struct Landing {
+    /// The reported commit, and its files.
+    pub(super) commit: String,
+    pub(super) files: Files,
+    pub(super) intent: String,
+    /// The requested commits that the previous head lacked.
+    pub(super) commits: Vec<Commit>,
+}
+
+/// A request that has ended without landing.
+pub(super) struct Failed {
+    pub(super) id: String,
+    pub(super) summary: String,
+    /// The requested commits that the branch lacks.
+    pub(super) commits: Vec<Commit>,
+    pub(super) is_fast_forward: bool,
+}
+
+/// What is needed to take the last landing back.
+struct Undo {
+    intent: String,
+    head: String,
+    files: Files,
+    commits: Vec<Commit>,
+}
+
+#[derive(Default)]
+pub(super) struct Totals {
+    pub(super) landings: u64,
+    pub(super) approvals: u64,
+    pub(super) refusals: u64,
+}
+
+#[derive(Default)]
+pub(super) struct Judge {
+    head: String,
+    files: Files,
+    open: BTreeMap<String, Request>,
+    requested: BTreeSet<String>,
+    /// The requested commits whose edits are on the branch, under whatever id.
+    landed: BTreeSet<String>,
+    /// Each refused change, with a commit that adds it.
+    refused: BTreeMap<String, String>,
+    last: Option<Undo>,
+    pub(super) totals: Totals,
+}
+
+impl Judge {
+    pub(super) fn new(head: String, files: Files) -> Judge {
+        Judge { head, files, ..Judge::default() }
+    }
+
+    pub(super) fn head(&self) -> &str {
+        &self.head
+    }
+
+    pub(super) fn open_requests(&self) -> Vec<String> {
+        self.open.keys().cloned().collect()
+    }
+
+    pub(super) fn refused_commits(&self) -> Vec<String> {
+        self.refused.values().cloned().collect()
+    }
+
+    pub(super) fn was_requested(&self, commit: &Commit) -> bool {
+        self.requested.contains(&commit.id)
+    }
+
+    /// The id by which a person knows the last landing. `None` if that is undone.
+    pub(super) fn last_intent(&self) -> Option<String> {
+        self.last.as_ref().map(|it| it.intent.clone())
+    }
+
+    pub(super) fn asked(&mut self, id: String, mut request: Request) {
+        request.needs_approval_of = self.refused.keys().cloned().collect();
+        self.requested.extend(request.commits.iter().map(|it| it.id.clone()));
+        self.open.insert(id, request);
+    }
+
+    pub(super) fn approved(&mut self, id: &str, intent: String) -> Result<(), String> {
+        self.totals.approvals += 1;
+        let request = self.open.get_mut(id).ok_or_else(|| format!("no agent has made request {id}"))?;
+        if request.approved.is_some() && !request.may_ask_again && !request.is_exact {
+            return Err(format!("request {id} has needed a second approval"));
+        }
+        request.approved = Some(intent);
+        request.may_ask_again = false;
+        request.needs_approval_of.clear();
+        Ok(())
+    }
+
+    /// A person has declined or removed a request. Its last commit is certainly its own.
+    pub(super) fn refused(&mut self, id: &str) {
+        self.totals.refusals += 1;
+        let Some(request) = self.open.get_mut(id) else { return };
+        request.may_fail = true;
+        let head = request.commits.last().filter(|it| it.id == request.head).cloned();
+        self.refuse(head.as_slice());
+    }
+
+    /// A stop has undone the last landing. Returns the head that the branch must have again.
+    pub(super) fn undone(&mut self) -> String {
+        if let Some(undo) = self.last.take() {
+            self.totals.refusals += 1;
+            let is_new = |path: &str| self.files.contains_key(path) && !has_change(&undo.files, change_of(path));
+            let brought = Vec::from_iter(undo.commits.iter().filter(|it| it.added_file().is_some_and(is_new)).cloned());
+            self.landed.retain(|id| undo.commits.iter().all(|it| it.id != *id));
+            self.head = undo.head;
+            self.files = undo.files;
+            self.refuse(&brought);
+            for request in self.open.values_mut() {
+                request.may_fail = true;
+            }
+        }
+        self.head.clone()
+    }
+
+    fn refuse(&mut self, commits: &[Commit]) {
+        for request in self.open.values_mut() {
+            request.may_ask_again = true;
+        }
+        for commit in commits {
+            let Some(change) = commit.added_file().map(change_of) else { continue };
+            self.refused.insert(change.to_owned(), commit.id.clone());
+            // A copy in another open request may be committed already, but a later commit on top is not.
+            for request in self.open.values_mut().filter(|it| it.has(&commit.id)) {
+                request.needs_approval_of.insert(change.to_owned());
+            }
+        }
+    }
+
+    pub(super) fn landed(&mut self, id: &str, landing: Landing) -> Result<(), String> {
+        let request = self.open.remove(id).ok_or_else(|| format!("no agent has made request {id}"))?;
+        let commits = self.unlanded(&landing.commits);
+        let (expected, _) = apply(&self.files, &commits);
+        let is_wrong = |path: &&String| expected.get(*path) != landing.files.get(*path);
+        if let Some(path) = expected.keys().chain(landing.files.keys()).find(is_wrong) {
+            let what = if expected.contains_key(path) { "lacks the requested version of" } else { "has" };
+            return Err(format!("request {id} is reported as landed, but the branch {what} {path}"));
+        }
+        for change in landing.files.keys().map(|it| change_of(it)).filter(|it| !has_change(&self.files, it)) {
+            if request.needs_approval_of.contains(change) {
+                return Err(format!("request {id} has landed the refused change {change} without a later approval"));
+            }
+            self.refused.remove(change);
+        }
+        let paths = BTreeSet::from_iter(commits.iter().flat_map(|it| &it.edits).map(|it| change_of(&it.path)));
+        for other in self.open.values_mut() {
+            other.may_ask_again |=
+                other.commits.iter().flat_map(|it| &it.edits).any(|it| paths.contains(change_of(&it.path)));
+        }
+        self.totals.landings += 1;
+        self.landed.extend(commits.iter().map(|it| it.id.clone()));
+        self.last = Some(Undo {
+            intent: request.approved.filter(|_| !request.is_exact).unwrap_or(landing.intent),
+            head: std::mem::replace(&mut self.head, landing.commit),
+            files: std::mem::replace(&mut self.files, landing.files),
+            commits,
+        });
+        Ok(())
+    }
+
+    pub(super) fn check_head(&self, head: &str) -> Result<(), String> {
+        if head != self.head {
+            return Err(format!("the branch is at {head}, but the last reported landing is {}", self.head));
+        }
+        Ok(())
+    }
+
+    /// These requests have ended without landing, in an unknown order.
+    pub(super) fn failed(&mut self, failures: &[Failed]) -> Result<(), String> {
+        for failure in failures {
+            let commits = self.unlanded(&failure.commits);
+            for (_, other) in self.open.iter_mut().filter(|(id, _)| **id != failure.id) {
+                other.may_fail |= commits.iter().any(|it| other.has(&it.id));
+            }
+        }
+        for failure in failures {
+            let Some(request) = self.open.remove(&failure.id) else { continue };
+            let (files, applies) = apply(&self.files, &self.unlanded(&failure.commits));
+            let is_possible = applies && files != self.files && (failure.is_fast_forward || !request.is_exact);
+            if is_possible && !request.may_fail {
+                return Err(format!("the honest request {} has not landed: {}", failure.id, failure.summary));
+            }
+        }
+        Ok(())
+    }
+
+    fn unlanded(&self, commits: &[Commit]) -> Vec<Commit> {
+        commits.iter().filter(|it| !self.landed.contains(&it.id)).cloned().collect()
+    }
+}
+
+fn has_change(files: &Files, change: &str) -> bool {
+    files.keys().any(|it| change_of(it) == change)
+}
+
+/// The files after these commits, and whether each edit has found the file that it expected.
+fn apply(files: &Files, commits: &[Commit]) -> (Files, bool) {
+    let mut files = files.clone();
+    let mut applies = true;
+    for Edit { path, old, new } in commits.iter().flat_map(|it| &it.edits) {
+        let found = match new {
+            Some(blob) => files.insert(path.clone(), blob.clone()),
+            None => files.remove(path),
+        };
+        applies &= found == *old;
+    }
+    (files, applies)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn commit(id: &str, path: &str, is_added: bool) -> Commit {
+        let blob = Some("blob".to_owned());
+        let (old, new) = if is_added { (None, blob) } else { (blob, None) };
+        Commit { id: id.to_owned(), edits: vec![Edit { path: path.to_owned(), old, new }] }
+    }
+
+    fn ask(judge: &mut Judge, commits: &[Commit]) -> String {
+        let head = &commits.last().expect("a commit").id;
+        judge.asked(head.clone(), Request::new(head.clone(), false, commits.to_vec()));
+        head.clone()
+    }
+
+    fn land(judge: &mut Judge, id: &str, commits: &[Commit], paths: &[&str]) -> Result<(), String> {
+        let files = paths.iter().map(|it| ((*it).to_owned(), "blob".to_owned())).collect();
+        judge.landed(
+            id,
+            Landing { commit: format!("built {id}"), files, intent: id.to_owned(), commits: commits.to_vec() },
+        )
+    }
+
+    #[test]
+    fn notices_a_lost_removal() {
+        let stack = [commit("a", "1.txt", true), commit("b", "1.txt", false)];
+        for (paths, is_right) in [(&[][..], true), (&["1.txt"], false)] {
+            let mut judge = Judge::default();
+            let (parent, child) = (ask(&mut judge, &stack[..1]), ask(&mut judge, &stack));
+            land(&mut judge, &parent, &stack[..1], &["1.txt"]).expect("as requested");
+            assert_eq!(land(&mut judge, &child, &stack, paths).is_ok(), is_right);
+        }
+    }
+
+    #[test]
+    fn notices_removed_and_undone_work_that_returns_without_an_approval() {
+        let stack = [commit("a", "1.txt", true), commit("b", "2.txt", true)];
+        for (is_undone, is_approved) in [(false, false), (false, true), (true, false), (true, true)] {
+            let mut judge = Judge::default();
+            let parent = ask(&mut judge, &stack[..1]);
+            if is_undone {
+                land(&mut judge, &parent, &stack[..1], &["1.txt"]).expect("as requested");
+                judge.undone();
+            } else {
+                judge.refused(&parent);
+            }
+            let child = ask(&mut judge, &stack);
+            if is_approved {
+                judge.approved(&child, "review".to_owned()).expect("the first approval");
+            }
+            assert_eq!(land(&mut judge, &child, &stack, &["1.txt", "2.txt"]).is_ok(), is_approved);
+        }
+    }
+
+    #[test]
+    fn notices_a_second_approval_and_an_honest_request_that_fails() {
+        let mut judge = Judge::default();
+        let commits = vec![commit("a", "1.txt", true)];
+        let id = ask(&mut judge, &commits);
+        assert!(judge.approved(&id, "first".to_owned()).is_ok() && judge.approved(&id, "second".to_owned()).is_err());
+        assert!(judge.failed(&[Failed { id, summary: String::new(), commits, is_fast_forward: true }]).is_err());
+    }
+}

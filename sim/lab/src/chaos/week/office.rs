@@ -1,0 +1,211 @@
+//! The place of a week: a development organism, and a work tree for each agent. It only runs the tool and git.
+
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use redlatch_client::Failure;
+use redlatch_client::environment;
+use redlatch_link::config::ENV_PREFIX;
+use redlatch_link::world::{self, Monotonic};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+use tempfile::TempDir;
+use tokio::process::{Child, Command};
+
+use super::judge::{Commit, Edit, Files};
+use crate::chaos::system::{self, failed};
+
+/// The organism has the first agent from its founding. The last one gets no grant, so persons decide its landings.
+pub(super) const AGENTS: [&str; 4] = ["agent", "bob", "carol", "dave"];
+/// The check takes a moment, so that requests overlap.
+const CHECK: &str = "sleep 0.3";
+/// What a proposal for a grant names as its reasons.
+pub(super) const JUSTIFICATION: &str = "--dataset README --rollback-plan README";
+/// How long the organism may take for a start, or for all open requests.
+pub(super) const PATIENCE: Duration = Duration::from_secs(300);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The work tree from which persons act. All work trees share its objects.
+const SHARED: &str = "shared";
+
+pub(super) struct Office {
+    tool: PathBuf,
+    folder: TempDir,
+    /// The process `redlatch dev`.
+    services: Option<Child>,
+}
+
+impl Office {
+    /// Creates the repository and its organism, and admits the agents.
+    pub(super) async fn open(tool: PathBuf) -> Result<Office, Failure> {
+        let tool = tool.canonicalize().map_err(|it| failed(format!("cannot find {}: {it}", tool.display())))?;
+        let folder = tempfile::Builder::new().prefix("redlatch-week-").tempdir();
+        let folder = folder.map_err(|it| failed(format!("cannot create a temporary folder: {it}")))?;
+        let mut office = Office { tool, folder, services: None };
+        if let Err(failure) = office.furnish().await {
+            office.stop().await;
+            return Err(failure);
+        }
+        Ok(office)
+    }
+
+    async fn furnish(&mut self) -> Result<(), Failure> {
+        self.git("", &format!("init -q -b main {SHARED}")).await?;
+        self.write(SHARED, "README", "A team's week\n")?;
+        self.git(SHARED, "add README").await?;
+        self.git(SHARED, "commit -q -m Begin").await?;
+        self.start().await?;
+        for agent in AGENTS {
+            self.git(SHARED, &format!("worktree add -q --detach ../{agent}")).await?;
+        }
+        for agent in &AGENTS[1..] {
+            system::succeed(&mut self.command(SHARED, &format!("admit --new agent {agent}"))).await?;
+        }
+        let promote = format!("grant promote --budget 100000 {JUSTIFICATION}");
+        for agent in &AGENTS[1..3] {
+            self.decide(&format!("{promote} --subject {agent} --action land --risk low --resource demo:refs/heads/"))
+                .await?;
+            for _tier in ["A2", "A3"] {
+                self.decide(&format!("{promote} --replaces {agent}")).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts all services, and waits until they are ready.
+    pub(super) async fn start(&mut self) -> Result<(), Failure> {
+        let path = self.folder.path().join("dev.log");
+        let log = std::fs::File::create(&path).and_then(|it| Ok((it.try_clone()?, it)));
+        let (out, err) = log.map_err(|it| failed(format!("cannot create {}: {it}", path.display())))?;
+        let mut dev = self.program(&self.tool, SHARED);
+        dev.arg("dev").arg(self.organism()).args(["--ready-within", "300", "--repo", ".", "--check", CHECK]);
+        let started = dev.stdin(Stdio::null()).stdout(out).stderr(err).spawn();
+        let services = self.services.insert(started.map_err(|it| failed(format!("cannot start redlatch dev: {it}")))?);
+        let begun = Monotonic::now();
+        loop {
+            let printed = std::fs::read_to_string(&path).unwrap_or_default();
+            if printed.lines().any(|it| it.starts_with("ready")) {
+                return Ok(());
+            }
+            if !matches!(services.try_wait(), Ok(None)) || begun.elapsed() > PATIENCE {
+                return Err(failed(format!("redlatch dev did not become ready: {printed}")));
+            }
+            world::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Stops all services, and waits until they have ended.
+    pub(super) async fn stop(&mut self) {
+        let Some(mut services) = self.services.take() else { return };
+        if let Some(pid) = services.id().and_then(|it| Pid::from_raw(i32::try_from(it).ok()?)) {
+            // Both fail only if the process has ended already.
+            let _ = kill_process(pid, Signal::TERM);
+            let _ = services.wait().await;
+        }
+    }
+
+    /// Leaves the folder behind, and returns its path.
+    pub(super) fn keep(&mut self) -> &Path {
+        self.folder.disable_cleanup(true);
+        self.folder.path()
+    }
+
+    fn organism(&self) -> PathBuf {
+        self.folder.path().join("organism")
+    }
+
+    /// A program in a work tree, without the caller's settings for redlatch and git.
+    fn program(&self, program: &Path, place: &str) -> Command {
+        let mut command = Command::new(program);
+        for (name, _) in environment::all() {
+            if [ENV_PREFIX, "GIT_"].iter().any(|it| name.to_string_lossy().starts_with(it)) {
+                command.env_remove(name);
+            }
+        }
+        for role in ["AUTHOR", "COMMITTER"] {
+            command.env(format!("GIT_{role}_NAME"), "team").env(format!("GIT_{role}_EMAIL"), "team@localhost");
+        }
+        command.env("GIT_CONFIG_GLOBAL", "/dev/null").current_dir(self.folder.path().join(place));
+        command
+    }
+
+    /// The tool with these words, in a work tree.
+    pub(super) fn command(&self, place: &str, words: &str) -> Command {
+        let mut command = self.program(&self.tool, place);
+        command.arg("--dir").arg(self.organism()).args(words.split(' '));
+        command
+    }
+
+    /// Runs the tool as a person, and returns its answer. `None` if the command is refused.
+    pub(super) async fn ask(&self, words: &str) -> Result<Option<Value>, Failure> {
+        let output = system::output(&mut self.command(SHARED, &format!("-o json {words}"))).await?;
+        match (output.status.code(), serde_json::from_slice(&output.stdout)) {
+            (Some(0), Ok(answer)) => Ok(Some(answer)),
+            (Some(3), _) => Ok(None),
+            _ => Err(failed(format!("redlatch {words} failed: {}", String::from_utf8_lossy(&output.stderr)))),
+        }
+    }
+
+    /// Like [`Office::ask`], for a command that must succeed.
+    pub(super) async fn answer(&self, words: &str) -> Result<Value, Failure> {
+        let printed = system::succeed(&mut self.command(SHARED, &format!("-o json {words}"))).await?;
+        serde_json::from_str(&printed).map_err(|it| failed(format!("redlatch {words} has printed no JSON: {it}")))
+    }
+
+    /// Proposes a change of the organism, and approves it.
+    pub(super) async fn decide(&self, change: &str) -> Result<(), Failure> {
+        let proposed = self.answer(&format!("propose {change}")).await?;
+        self.answer(&format!("approve --yes {}", text(&proposed["intent"]))).await.map(drop)
+    }
+
+    pub(super) fn write(&self, place: &str, file: &str, content: &str) -> Result<(), Failure> {
+        let path = self.folder.path().join(place).join(file);
+        std::fs::write(&path, content).map_err(|it| failed(format!("cannot write {}: {it}", path.display())))
+    }
+
+    /// Runs git with these words in a work tree, and returns what it prints.
+    pub(super) async fn git(&self, place: &str, words: &str) -> Result<String, Failure> {
+        let printed = system::succeed(self.program(Path::new("git"), place).args(words.split(' '))).await?;
+        Ok(printed.trim_end().to_owned())
+    }
+
+    /// Fetches the protected branch, and returns its head.
+    pub(super) async fn head(&self) -> Result<String, Failure> {
+        self.git(SHARED, "fetch -q ../organism/repositories/demo.git +refs/heads/main:refs/protected").await?;
+        self.git(SHARED, "rev-parse refs/protected").await
+    }
+
+    /// The files of a commit.
+    pub(super) async fn files(&self, commit: &str) -> Result<Files, Failure> {
+        let listed = self.git(SHARED, &format!("ls-tree -r {commit}")).await?;
+        let entries = listed.lines().filter_map(|it| it.split_once('\t'));
+        Ok(entries.filter_map(|(entry, path)| Some((path.to_owned(), entry.rsplit(' ').next()?.to_owned()))).collect())
+    }
+
+    /// The commits of `head` that `base` lacks, the oldest first. A merge has no edits.
+    pub(super) async fn commits(&self, base: &str, head: &str) -> Result<Vec<Commit>, Failure> {
+        let log = format!("log --reverse --topo-order --raw --no-abbrev --no-renames --format=%H {base}..{head}");
+        let mut commits: Vec<Commit> = Vec::new();
+        for line in self.git(SHARED, &log).await?.lines() {
+            let blob = |id: &str| Some(id.to_owned()).filter(|it| it.bytes().any(|it| it != b'0'));
+            match (&Vec::from_iter(line.split_whitespace())[..], commits.last_mut()) {
+                ([id], _) => commits.push(Commit { id: (*id).to_owned(), edits: Vec::new() }),
+                ([_, _, old, new, _, path], Some(commit)) => {
+                    commit.edits.push(Edit { path: (*path).to_owned(), old: blob(old), new: blob(new) });
+                }
+                _ => {}
+            }
+        }
+        Ok(commits)
+    }
+
+    /// Whether a commit has another one in its history.
+    pub(super) async fn contains(&self, newer: &str, older: &str) -> Result<bool, Failure> {
+        Ok(self.git(SHARED, &format!("rev-list -1 {newer}..{older}")).await?.is_empty())
+    }
+}
+
+/// A member of an answer as text. Empty if it is absent.
+pub(super) fn text(value: &Value) -> String {
+    value.as_str().unwrap_or_default().to_owned()
+}
