@@ -157,7 +157,12 @@ impl Requests {
             }
             QueueChange::Dropped(intent) => self.intent(intent)?.is_dropped = true,
             QueueChange::Ended(end) => self.by_id.get_mut(&id)?.end = Some((position, (**end).clone())),
-            QueueChange::Repeated(_) | QueueChange::OnForge(_) => {}
+            QueueChange::Repeated(_)
+            | QueueChange::OnForge(_)
+            | QueueChange::Listed(_)
+            | QueueChange::Stacked(_)
+            | QueueChange::ReviewKept(_)
+            | QueueChange::MovedToFront => {}
         }
         Some(())
     }

@@ -1,5 +1,6 @@
 //! Tells persons how the checks and the earlier intents of a commit have ended. Otherwise an agent
-//! could ask them about a commit that has failed, or that verifiers or other persons have rejected.
+//! could ask them about a commit that has failed, or that verifiers or other persons have rejected. Also
+//! tells them why the work that it repeats was refused.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +8,10 @@ use redlatch_journal::IndexKey;
 use redlatch_journal::authority::IntentStage;
 use redlatch_raft::engine::{Engine, StorageFault};
 use redlatch_types::event::Event;
-use redlatch_types::records::{AuthorityVariant, Text, VoteVerdict, WithdrawalV1};
+use redlatch_types::records::{
+    AuthorityVariant, DeclineRelation, EarlierDeclineV1, PositiveAuthorityTransactionV1, RedVerdictV1,
+    SentinelRedOutboxV1, Text, VoteVerdict, WithdrawalV1,
+};
 use redlatch_types::{Canonical, Digest, IntentDigest, Name};
 use tonic::Status;
 
@@ -19,15 +23,70 @@ const INTENTS_MAX: usize = 32;
 
 /// One line for each earlier intent without a decision, if persons have to decide this landing.
 pub(super) fn notes<E: Engine>(context: &NodeContext<E>, intent: &IntentDigest) -> Result<Vec<String>, Status> {
-    let candidate = context.raft.read(|state| {
+    let landing = context.raft.read(|state| {
         let live = state.authority.intents.get(intent)?;
         let is_for_persons = live.intent.required_authority_variant == AuthorityVariant::Human
             && live.intent.approved_review().is_none();
         let land = live.intent.payload.land()?;
-        (is_for_persons && live.stage == IntentStage::Frozen).then(|| land.candidate_digest())
+        (is_for_persons && live.stage == IntentStage::Frozen)
+            .then(|| (land.candidate_digest(), live.intent.declined_optional.clone()))
     });
-    let notes = candidate.map(|it| of_candidate(context, it, intent)).transpose();
-    Ok(notes.map_err(|fault| answer::storage_status(&fault))?.unwrap_or_default())
+    let Some((candidate, refused)) = landing else {
+        return Ok(Vec::new());
+    };
+    let notes = || {
+        let mut notes = of_candidate(context, candidate, intent)?;
+        if let Some(refused) = refused
+            && let Some(reason) = reason_of(context, &refused)?
+        {
+            notes.push(Text::lossy(&format!("earlier: the refused work was {reason}")).to_string());
+        }
+        Ok(notes)
+    };
+    notes().map_err(|fault| answer::storage_status(&fault))
+}
+
+/// Who has refused the work that a landing repeats, and why. `None` if another note says it, or if it is unknown.
+fn reason_of<E: Engine>(context: &NodeContext<E>, refused: &EarlierDeclineV1) -> Result<Option<String>, StorageFault> {
+    let Some(intent) = refused.decliner_optional.as_ref().map(|it| it.intent_digest) else {
+        return Ok(None);
+    };
+    match refused.relation {
+        DeclineRelation::Removed => {
+            let Some(Event::Queue(it, _)) = found(context, &IndexKey::RequestEnded(intent.0))? else {
+                return Ok(None);
+            };
+            Ok(it
+                .end()
+                .and_then(|it| it.remarks.last())
+                .map(|(person, reason)| format!("removed by {person}: {reason}")))
+        }
+        DeclineRelation::Undone => Ok(reason_of_rollback(context, intent)?.map(|it| format!("undone by a stop: {it}"))),
+        DeclineRelation::Tree | DeclineRelation::Ancestor | DeclineRelation::Lines => {
+            end_of(context, intent, AuthorityVariant::Human)
+        }
+        _ => Ok(None),
+    }
+}
+
+/// The reason of the RED that has ordered the rollback of an intent.
+fn reason_of_rollback<E: Engine>(context: &NodeContext<E>, intent: IntentDigest) -> Result<Option<Text>, StorageFault> {
+    let Some(Event::Authorized(decision)) = found(context, &IndexKey::Authorized(intent))? else {
+        return Ok(None);
+    };
+    let landing = PositiveAuthorityTransactionV1::id_of(&decision.capability_id);
+    let Some(Event::RollbackOrdered(order)) = found(context, &IndexKey::Rollback(landing))? else {
+        return Ok(None);
+    };
+    let Some(Event::RedLatched(.., red)) = found(context, &IndexKey::Latch(order.latch_epoch))? else {
+        return Ok(None);
+    };
+    let record = SentinelRedOutboxV1::from_canonical(&red.body.0).ok();
+    Ok(record.and_then(|it| RedVerdictV1::from_canonical(&it.red_verdict.0).ok()).map(|it| it.reason))
+}
+
+fn found<E: Engine>(context: &NodeContext<E>, key: &IndexKey) -> Result<Option<Event>, StorageFault> {
+    event(context, context.raft.find(&key.to_bytes())?)
 }
 
 fn of_candidate<E: Engine>(

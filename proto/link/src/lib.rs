@@ -9,6 +9,7 @@
 //! - [`accuse`] reports two histories.
 //! - [`founding`] agrees to the beginning of a journal.
 //! - [`attestation`] reads what build systems sign, for agents and verifiers.
+//! - [`rebuild`] builds the commit of a landing request, and [`changed_lines`] lists what a commit changes.
 //! - [`fetch_checks`] says how git checks a fetch.
 //! - `model` asks a language model, for verifiers and reviewers. It needs the feature `outside-http`.
 //! - [`prefix`] checks the resource prefixes that people type, and [`spelling`] their patterns and refs.
@@ -22,6 +23,7 @@
 
 pub mod accuse;
 pub mod attestation;
+pub mod changed_lines;
 pub mod fetch_checks;
 pub mod follow;
 pub mod founding;

@@ -70,33 +70,69 @@ impl<'a> Rebuild<'a> {
     /// Builds the commit, and stores its objects.
     ///
     /// # Errors
-    /// [`BuildError`] if the change does not apply, or if git fails.
+    /// [`BuildError`] if the change does not apply, if its base is not on the branch, or if git fails.
     pub async fn commit(&self) -> Result<Bytes, BuildError> {
-        let (base, onto, head) = (&hex::encode(&self.request.base.0), &self.onto, &self.head);
-        let commit = match self.request.method {
-            LandingMethod::Exact if base == onto => head.clone(),
-            LandingMethod::Exact => return Err(BuildError::Conflict(format!("the branch has moved to {onto}"))),
-            _ if !self.contains(head, base).await? || !self.contains(onto, base).await? => {
-                return Err(BuildError::Conflict(format!("the change is based on {base}, which is not on the branch")));
-            }
-            // The branch has not moved, and the head contains it. Git need not be asked again.
-            LandingMethod::Merge | LandingMethod::Rebase if base == onto && head != onto => head.clone(),
-            _ if self.contains(onto, head).await? => return Err(BuildError::Empty),
-            LandingMethod::Squash => self.squash().await?,
-            _ if self.contains(head, onto).await? => head.clone(),
-            LandingMethod::Merge => self.merge(self.merged_tree(onto, head).await?).await?,
-            LandingMethod::Rebase => self.rebase().await?,
-        };
-        hex::decode(commit).map(Bytes).map_err(|it| BuildError::Git(it.to_string()))
+        self.commit_after(&self.request.base).await
     }
 
-    /// Checks that a candidate is the built commit.
+    /// Like [`Rebuild::commit`], for a request whose base has landed as this commit.
+    ///
+    /// # Errors
+    /// [`BuildError`] if the change does not apply, if that commit is not on the branch, or if git fails.
+    pub async fn commit_after(&self, landed: &Bytes) -> Result<Bytes, BuildError> {
+        let landed = hex::encode(&landed.0);
+        if self.request.method != LandingMethod::Exact && !self.contains(&self.onto, &landed).await? {
+            return Err(not_on_branch(&landed));
+        }
+        self.build().await
+    }
+
+    /// Checks that a candidate is the built commit. The base need not be on the branch, because the candidate has only
+    /// the change above it.
     ///
     /// # Errors
     /// [`BuildError::OtherCommit`], or any error of [`Rebuild::commit`].
     pub async fn check(&self, candidate: &Bytes) -> Result<(), BuildError> {
-        let built = self.commit().await?;
+        let built = self.build().await?;
         (built == *candidate).then_some(()).ok_or_else(|| BuildError::OtherCommit(hex::encode(built.0)))
+    }
+
+    async fn build(&self) -> Result<Bytes, BuildError> {
+        let (base, onto, head) = (&hex::encode(&self.request.base.0), &self.onto, &self.head);
+        let commit = match self.request.method {
+            LandingMethod::Exact if base == onto || self.is_fast_forward().await? => head.clone(),
+            LandingMethod::Exact => return Err(BuildError::Conflict(format!("the branch has moved to {onto}"))),
+            _ if !self.contains(head, base).await? => return Err(not_on_branch(base)),
+            _ if !self.contains(onto, base).await? => self.apply(&self.graft(base).await?).await?,
+            // The branch has not moved, and the head contains it. Git need not be asked again.
+            LandingMethod::Merge | LandingMethod::Rebase if base == onto && head != onto => head.clone(),
+            LandingMethod::Merge | LandingMethod::Rebase if self.is_fast_forward().await? => head.clone(),
+            _ => self.apply(onto).await?,
+        };
+        hex::decode(commit).map(Bytes).map_err(|it| BuildError::Git(it.to_string()))
+    }
+
+    /// Whether the head is ahead of a branch that existed at the time of the request.
+    async fn is_fast_forward(&self) -> Result<bool, BuildError> {
+        let has_branch = !self.request.base.0.is_empty() && !self.onto.is_empty();
+        Ok(has_branch && self.head != self.onto && self.contains(&self.head, &self.onto).await?)
+    }
+
+    /// A commit with the files of the branch, and `base` as a second parent. Git then takes the change up to `base` for
+    /// merged, and applies only the commits above it. This commit never lands.
+    async fn graft(&self, base: &str) -> Result<String, BuildError> {
+        let tree = self.read(&self.onto).await?.tree;
+        self.write(&self.own(tree, ""), &[&self.onto, base]).await
+    }
+
+    /// Puts the commits that `below` lacks on the branch. `below` is the head of the branch, or its graft.
+    async fn apply(&self, below: &str) -> Result<String, BuildError> {
+        match self.request.method {
+            _ if self.contains(below, &self.head).await? => Err(BuildError::Empty),
+            LandingMethod::Squash => self.squash(below).await,
+            LandingMethod::Merge => self.merge(self.merged_tree(below, &self.head).await?).await,
+            LandingMethod::Rebase | LandingMethod::Exact => self.rebase(below).await,
+        }
     }
 
     /// The digest that persons sign: old and new object and mode of each touched path, the messages of the commits, and
@@ -125,25 +161,27 @@ impl<'a> Rebuild<'a> {
     }
 
     /// A rebase leaves out merges, and commits that the branch seems to have. So its result is compared with a merge.
-    async fn rebase(&self) -> Result<String, BuildError> {
-        let has_merges = !self.list(&["--merges", &format!("{}..{}", self.onto, self.head)]).await?.is_empty();
-        let rebased = match (self.merged_tree(&self.onto, &self.head).await, self.pick_all().await) {
+    async fn rebase(&self, below: &str) -> Result<String, BuildError> {
+        let has_merges = self.has_merges(below).await?;
+        let rebased = match (self.merged_tree(below, &self.head).await, self.pick_all(below).await) {
             (Err(error @ BuildError::Git(_)), _) | (_, Err(error @ BuildError::Git(_))) => return Err(error),
             (Ok(merged), Ok((commit, tree))) if merged == tree => commit,
             (merged, _) if has_merges => return self.merge(merged?).await,
-            (Ok(_), Ok(_)) => {
-                return Err(BuildError::Conflict("a rebase and a merge give different results".to_owned()));
-            }
+            (Ok(_), Ok(_)) => return Err(ambiguous()),
             // The merge alone conflicts if later commits change a commit that has landed under another id.
             (_, rebased) => rebased?.0,
         };
         Some(rebased).filter(|it| *it != self.onto).ok_or(BuildError::Empty)
     }
 
+    async fn has_merges(&self, below: &str) -> Result<bool, BuildError> {
+        Ok(!self.list(&["--merges", &format!("{below}..{}", self.head)]).await?.is_empty())
+    }
+
     /// Applies each commit of the change. Returns the last commit and its tree.
-    async fn pick_all(&self) -> Result<(String, String), BuildError> {
+    async fn pick_all(&self, below: &str) -> Result<(String, String), BuildError> {
         let (mut last, mut tree) = (self.onto.clone(), self.read(&self.onto).await?.tree);
-        for id in self.own_commits().await? {
+        for id in self.own_commits(below).await? {
             let commit = self.read(&id).await?;
             let parent = commit.parent.clone().ok_or_else(|| BuildError::Conflict(format!("{id} has no parent")))?;
             // A sibling with the present files makes the parent the base of the merge. Git 2.38 has no option for that.
@@ -165,13 +203,16 @@ impl<'a> Rebuild<'a> {
         self.write(&self.own(tree, &message), &[&self.onto, &self.head]).await
     }
 
-    async fn squash(&self) -> Result<String, BuildError> {
-        let tree = self.merged_tree(&self.onto, &self.head).await?;
+    async fn squash(&self, below: &str) -> Result<String, BuildError> {
+        let tree = self.merged_tree(below, &self.head).await?;
+        if self.loses_a_commit(below, &tree).await? {
+            return Err(ambiguous());
+        }
         if tree == self.read(&self.onto).await?.tree {
             return Err(BuildError::Empty);
         }
         let mut commits = Vec::new();
-        for id in self.own_commits().await? {
+        for id in self.own_commits(below).await? {
             commits.push(self.read(&id).await?);
         }
         let head = self.read(&self.head).await?;
@@ -182,9 +223,24 @@ impl<'a> Rebuild<'a> {
         self.write(&squashed, &[&self.onto]).await
     }
 
+    /// Whether a merged tree differs from the result of the single commits. That happens if a commit takes back an
+    /// earlier one that has landed under another id, and the request does not name that parent.
+    async fn loses_a_commit(&self, below: &str, merged: &str) -> Result<bool, BuildError> {
+        let has_moved = self.onto != hex::encode(&self.request.base.0);
+        let commits = format!("{below}..{}", self.head);
+        if !has_moved || self.list(&[&commits]).await?.len() < 2 || self.has_merges(below).await? {
+            return Ok(false);
+        }
+        match self.pick_all(below).await {
+            Ok((_, picked)) => Ok(picked != merged),
+            Err(error @ BuildError::Git(_)) => Err(error),
+            Err(_) => Ok(false),
+        }
+    }
+
     /// The commits that `git rebase` would apply.
-    async fn own_commits(&self) -> Result<Vec<String>, BuildError> {
-        self.list(&["--no-merges", "--cherry-pick", "--right-only", &format!("{}...{}", self.onto, self.head)]).await
+    async fn own_commits(&self, below: &str) -> Result<Vec<String>, BuildError> {
+        self.list(&["--no-merges", "--cherry-pick", "--right-only", &format!("{below}...{}", self.head)]).await
     }
 
     /// Lists commits, the oldest first.
@@ -255,6 +311,14 @@ impl<'a> Rebuild<'a> {
         let (has_worked, output) = self.ask(arguments, input).await?;
         has_worked.then_some(output).ok_or_else(|| BuildError::Git(format!("git {} has failed", arguments.join(" "))))
     }
+}
+
+fn not_on_branch(base: &str) -> BuildError {
+    BuildError::Conflict(format!("the change is based on {base}, which is not on the branch"))
+}
+
+fn ambiguous() -> BuildError {
+    BuildError::Conflict("a rebase and a merge give different results".to_owned())
 }
 
 /// All messages, and a trailer for each author but the first.

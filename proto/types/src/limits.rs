@@ -78,8 +78,11 @@ pub const CHECK_LEVEL: u64 = 9;
 pub const SCOPE_LEVEL: u64 = 10;
 /// From this feature level on, the roster can list the builds of gates, effectors, runners and brains.
 pub const SERVICE_BUILDS_LEVEL: u64 = 10;
+/// From this feature level on, a landing request knows its parent, removed and undone work counts as refused, and an
+/// approval outlasts an outage.
+pub const TEAM_LEVEL: u64 = 11;
 /// The highest feature level whose records this build can read.
-pub const LATEST_LEVEL: u64 = SCOPE_LEVEL;
+pub const LATEST_LEVEL: u64 = TEAM_LEVEL;
 /// Lifetime of an admission.
 pub const ADMISSION_TTL_MS_MAX: u64 = 3_650 * DAY_MS;
 /// Bytes of the public file in an admission.
@@ -285,6 +288,10 @@ pub const REQUEST_PUSH_RETRIES_MAX: u32 = 3;
 pub const REQUEST_REMARKS_MAX: usize = 32;
 /// Entries of one ref that are built on top of each other.
 pub const QUEUE_AHEAD_MAX: usize = 16;
+/// Changed lines that one landing can list.
+pub const CHANGED_LINES_MAX: usize = 8_192;
+/// Changed files that one landing can list.
+pub const CHANGED_FILES_MAX: usize = 2_048;
 /// How long after COMMIT a gate may claim the landing of a request.
 pub const QUEUE_EFFECT_DEADLINE_MS: u64 = HOUR_MS;
 

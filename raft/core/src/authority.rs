@@ -23,8 +23,8 @@ use minicbor::{Decode, Encode};
 use redlatch_types::event::{Accepted, Ground, GroundCause};
 use redlatch_types::limits::{APPROVAL_LEVEL, PROOF_LEVEL};
 use redlatch_types::records::{
-    AuthorityDecisionV1, AutonomyCapabilityV1, CommitMarkerV1, GateReportV1, GitRef, HumanApprovalV1, OutcomeKind,
-    OwnerChallengeV1, PositiveAuthorityTransactionV1, RedLatchReceiptV1, ResourceRef, RollbackOrderV1,
+    AuthorityDecisionV1, AutonomyCapabilityV1, ChangedLinesV1, CommitMarkerV1, GateReportV1, GitRef, HumanApprovalV1,
+    OutcomeKind, OwnerChallengeV1, PositiveAuthorityTransactionV1, RedLatchReceiptV1, ResourceRef, RollbackOrderV1,
     SafetyActionIntentV1, SovereignActionIntentV1, Text,
 };
 use redlatch_types::{
@@ -41,7 +41,7 @@ use declined::Declined;
 use evidence::Evidence;
 use intent_index::{IntentIndex, is_open};
 use missions::Missions;
-use queue::Entry;
+use queue::{Entry, RequestFacts, Rewritten};
 
 /// The replicated state that decisions depend on.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Encode, Decode)]
@@ -129,7 +129,7 @@ pub struct Authority {
     #[n(23)]
     #[cbor(skip_if = "BTreeMap::is_empty")]
     pub trusted_since: BTreeMap<SubjectId, u64>,
-    /// The landings that persons have declined. Not encoded if empty, as it is below feature level 10.
+    /// The work that persons have refused. Not encoded if empty, as it is below feature level 10.
     #[n(24)]
     #[cbor(skip_if = "Declined::is_empty")]
     pub declined: Declined,
@@ -137,6 +137,14 @@ pub struct Authority {
     #[n(25)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub queue: Vec<Entry>,
+    /// More about the open requests, by id. Not encoded if empty, as it is below feature level 11.
+    #[n(26)]
+    #[cbor(skip_if = "BTreeMap::is_empty")]
+    pub request_facts: BTreeMap<Digest, RequestFacts>,
+    /// The latest requests that have landed as other commits, the oldest first. Not encoded if empty.
+    #[n(27)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub rewritten: Vec<Rewritten>,
     /// Finds the unfinished intents. It follows from the other fields.
     #[cbor(skip)]
     pub(crate) intent_index: IntentIndex,
@@ -184,6 +192,9 @@ pub struct Intent {
     #[n(3)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub deciders: Vec<SubjectId>,
+    /// The lines that a landing changes, in case persons refuse it or a stop undoes it. `None` below feature level 11.
+    #[n(4)]
+    pub lines: Option<ChangedLinesV1>,
 }
 
 /// The steps of an intent. Each step needs an entry of its own.

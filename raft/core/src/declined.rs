@@ -3,19 +3,26 @@
 //! One decline is enough, however its intent ends. The state keeps the commit and the tree of each declined landing, and
 //! a mission marks its step. The state forgets no decline: older ones move into a Bloom filter of a fixed size. That
 //! filter can err in only one way, which is to ask persons about other work too.
+//!
+//! From [`TEAM_LEVEL`] on, a person's removal from the queue and a stop's rollback are such a "no" too. The state also
+//! keeps the changed lines, so it recognises the work under other ids.
 
-use redlatch_types::limits::SCOPE_LEVEL;
+use redlatch_types::event::Origination;
+use redlatch_types::limits::{SCOPE_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{
-    AuthorityVariant, ContentsV1, DeclineRelation, DeclinerV1, EarlierDeclineV1, LandPayload, ProposalV1,
-    SovereignActionIntentV1,
+    AuthorityVariant, ChangedLinesV1, ContentsV1, DeclineRelation, DeclinerV1, EarlierDeclineV1, LandPayload,
+    ProposalV1, SovereignActionIntentV1,
 };
-use redlatch_types::{Bytes, IntentDigest, MissionId, Refusal, SubjectId};
+use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, MissionId, Refusal, SubjectId};
 
 use crate::authority::Authority;
 use crate::authority::declined::DeclinedLanding;
-pub use crate::authority::declined::{Declined, RECENT_MAX};
+pub use crate::authority::declined::{Declined, LINES_MAX, RECENT_MAX};
 use crate::guard::{ensure, require};
 use crate::planted::Bug;
+
+/// The name in the place of a person, if a stop has undone the work.
+const STOPPER: &str = "sentinel";
 
 /// Why persons must decide a landing. `None` if no decline concerns it.
 fn earlier_decline(
@@ -29,7 +36,11 @@ fn earlier_decline(
         (!Bug::DeclinedStepLands.planted())
             .then(|| EarlierDeclineV1 { relation: DeclineRelation::Step, decliner_optional: Some(decliner.clone()) })
     };
-    of_step().or_else(|| state.declined.of_landing(land, contents))
+    let of_work = || match state.feature_level() >= TEAM_LEVEL {
+        true => state.declined.of_work(land, contents),
+        false => state.declined.of_landing(land, contents),
+    };
+    of_step().or_else(of_work)
 }
 
 /// Checks the form of a proposal's contents. Returns the decline because of which persons decide it.
@@ -38,13 +49,16 @@ pub(crate) fn check_proposal(state: &Authority, proposal: &ProposalV1) -> Result
     let Some(land) = proposal.payload.land() else {
         return ensure(contents.is_none(), Refusal::NotSupported).map(|()| None);
     };
-    contents.map_or(Ok(()), |it| check_contents(it, &land.new))?;
+    contents.map_or(Ok(()), |it| check_contents(state, it, &land.new))?;
     Ok(earlier_decline(state, land, contents, proposal.mission_id_optional.as_ref()))
 }
 
 /// Checks the form of what a commit brings.
-pub(crate) fn check_contents(contents: &ContentsV1, commit: &Bytes) -> Result<(), Refusal> {
-    let ancestors = contents.ancestors_optional.as_deref().unwrap_or_default();
+pub(crate) fn check_contents(state: &Authority, contents: &ContentsV1, commit: &Bytes) -> Result<(), Refusal> {
+    // Malformed lines, and all lines below their level, count as an id of the wrong length.
+    let has_lines = state.feature_level() >= TEAM_LEVEL && contents.lines().is_some();
+    let ancestors = if has_lines { contents.ancestor_ids() } else { contents.ancestors_optional.as_deref() };
+    let ancestors = ancestors.unwrap_or_default();
     ensure(ancestors.len() <= 2 * ContentsV1::ANCESTORS_MAX, Refusal::LimitExceeded)?;
     let mut ids = ancestors.iter().chain([&contents.tree]).chain(&contents.rebased_from_optional);
     ensure(ids.all(|it| it.0.len() == commit.0.len()), Refusal::UnlandableCandidate)
@@ -78,7 +92,8 @@ pub(crate) fn check_intent(state: &Authority, intent: &SovereignActionIntentV1) 
 /// Records that a person has declined an intent, if it is a landing.
 pub(crate) fn remember(state: &mut Authority, digest: IntentDigest, person: &SubjectId) -> Option<()> {
     (state.feature_level() >= SCOPE_LEVEL).then_some(())?;
-    let intent = &state.intents.get(&digest)?.intent;
+    let live = state.intents.get(&digest)?;
+    let intent = &live.intent;
     let land = intent.payload.land()?;
     let decliner = DeclinerV1 { person: person.clone(), intent_digest: digest };
     let contents = intent.contents_optional.iter();
@@ -90,8 +105,70 @@ pub(crate) fn remember(state: &mut Authority, digest: IntentDigest, person: &Sub
         repository: land.resource.repository.clone(),
         objects: [&land.new].into_iter().chain(listed).chain(requested).cloned().collect(),
         decliner: decliner.clone(),
+        cause: None,
+        lines: live.lines.clone(),
     });
     let number = intent.mission_id_optional.as_ref()?.number()?;
     state.missions.as_mut()?.live.get_mut(&number)?.decline_step(decliner);
+    Some(())
+}
+
+/// The lines that a new intent changes, as its gate or its proposer has listed them.
+pub(crate) fn lines_of_intent(
+    state: &Authority,
+    intent: &SovereignActionIntentV1,
+    origin: &Origination,
+) -> Option<ChangedLinesV1> {
+    if state.feature_level() < TEAM_LEVEL || intent.payload.land().is_none() {
+        return None;
+    }
+    match &intent.request_optional {
+        Some(it) => state.request(&it.request_id)?.contents()?.lines(),
+        None => ProposalV1::from_canonical(&origin.payload.0).ok()?.contents_optional?.lines(),
+    }
+}
+
+/// Records that a person has taken an open request out of the queue.
+pub(crate) fn remember_removal(state: &mut Authority, id: Digest, person: &SubjectId) -> Option<()> {
+    if state.feature_level() < TEAM_LEVEL || Bug::RemovedWorkLands.planted() {
+        return None;
+    }
+    let entry = state.request(&id)?;
+    let own = state.request_facts.get(&id).and_then(|it| it.own.as_ref());
+    let built = entry.landing().map(|it| it.new).filter(|it| *it != entry.request.land.new);
+    state.declined.insert(DeclinedLanding {
+        repository: entry.request.land.resource.repository.clone(),
+        objects: [entry.request.land.new.clone()].into_iter().chain(built).collect(),
+        decliner: DeclinerV1 { person: person.clone(), intent_digest: IntentDigest(id) },
+        cause: Some(DeclineRelation::Removed),
+        lines: own.and_then(ContentsV1::lines),
+    });
+    Some(())
+}
+
+/// Records that a stop has ordered the rollback of an intent, if it is a landing.
+pub(crate) fn remember_rollback(state: &mut Authority, digest: IntentDigest) -> Option<()> {
+    if state.feature_level() < TEAM_LEVEL || Bug::UndoneWorkLands.planted() {
+        return None;
+    }
+    let live = state.intents.get(&digest)?;
+    let land = live.intent.payload.land()?;
+    let requested = live.intent.request_optional.iter().map(|it| &it.head).filter(|it| **it != land.new);
+    state.declined.insert(DeclinedLanding {
+        repository: land.resource.repository.clone(),
+        objects: [&land.new].into_iter().chain(requested).cloned().collect(),
+        decliner: DeclinerV1 { person: STOPPER.parse().ok()?, intent_digest: digest },
+        cause: Some(DeclineRelation::Undone),
+        lines: live.lines.clone(),
+    });
+    Some(())
+}
+
+/// Ends the warning about a full memory, once a landing has taken effect that persons have approved with it.
+pub(crate) fn landed(state: &mut Authority, digest: &IntentDigest) -> Option<()> {
+    let intent = &state.intents.get(digest)?.intent;
+    if intent.declined_optional.as_ref()?.relation == DeclineRelation::Forgotten {
+        state.declined.forgotten.remove(&intent.payload.land()?.resource.repository);
+    }
     Some(())
 }

@@ -117,6 +117,7 @@ fn frozen(state: &mut Authority, digest: &IntentDigest, intent: &SovereignAction
         frozen_at: state.clock.state_time,
         stage: IntentStage::Frozen,
         deciders: Vec::new(),
+        lines: declined::lines_of_intent(state, intent, origin),
     };
     state.intents.insert(*digest, live);
     intent_index::update(state, digest);
@@ -525,6 +526,7 @@ fn effect_reported(state: &mut Authority, id: &TransactionId, outcome: OutcomeKi
     }
     if outcome == OutcomeKind::Done {
         checks::landed(state, &intent);
+        declined::landed(state, &intent);
         heads::landed(state, id);
     }
     release(state, id);

@@ -244,7 +244,14 @@ fn of_request(event: &QueueEventV1, by: Option<&Origination>) -> Vec<IndexKey> {
     let own = match event.change {
         QueueChange::Requested(_) => Some(IndexKey::Requested(event.request_id)),
         QueueChange::Ended(_) => Some(IndexKey::RequestEnded(event.request_id)),
-        QueueChange::Built(..) | QueueChange::Dropped(_) | QueueChange::Repeated(_) | QueueChange::OnForge(_) => None,
+        QueueChange::Built(..)
+        | QueueChange::Dropped(_)
+        | QueueChange::Repeated(_)
+        | QueueChange::OnForge(_)
+        | QueueChange::Listed(_)
+        | QueueChange::Stacked(_)
+        | QueueChange::ReviewKept(_)
+        | QueueChange::MovedToFront => None,
     };
     event.ended_intents.iter().copied().map(IndexKey::Ended).chain(own).chain(by.map(origin)).collect()
 }

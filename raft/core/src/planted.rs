@@ -408,5 +408,17 @@ redlatch_types::planted_bugs! {
         ChangeUnconfirmed,
         /// A review is decided like another intent.
         ReviewIsDecided,
+        /// Work that a person has taken out of the queue lands without persons.
+        RemovedWorkLands,
+        /// Work that a stop has undone lands without persons.
+        UndoneWorkLands,
+        /// Refused work lands without persons under other ids.
+        RefusedLinesLand,
+        /// A request goes on although its parent has ended without landing.
+        ChildOutlivesParent,
+        /// An approval survives every change of the organism.
+        AnyChangeIsHarmless,
+        /// A decline ends a request whose landing is committed.
+        CommittedReviewIsAnswered,
     }
 }

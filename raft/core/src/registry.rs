@@ -102,7 +102,7 @@ pub const FEATURE_LEVEL: u64 = redlatch_types::limits::LATEST_LEVEL;
 /// The feature level at which this build starts an organism. Its nodes serve every action of this
 /// level, from the client's call to the effect. A lower value than [`FEATURE_LEVEL`] means that the
 /// journal supports more than the services.
-pub const SERVED_LEVEL: u64 = redlatch_types::limits::SCOPE_LEVEL;
+pub const SERVED_LEVEL: u64 = redlatch_types::limits::TEAM_LEVEL;
 
 /// Whether a mode allows a variant to decide an action. Otherwise the command is refused with
 /// `wrong_variant`.

@@ -218,9 +218,11 @@ fn main_act<'a>(state: &'a Authority, command: &'a Command) -> Option<Act<'a>> {
 fn act_in_queue<'a>(state: &'a Authority, act: &'a QueueActV1, caller: &'a SubjectId) -> Option<Act<'a>> {
     match act {
         QueueActV1::Request(request) => Some(Act::Request(request.agent(caller), request, None)),
-        QueueActV1::Build(id, _) | QueueActV1::Advance(id) | QueueActV1::Forge(id, _) => {
-            state.request(id).map(|it| Act::Request(&it.agent, &it.request, None))
-        }
+        QueueActV1::Build(id, _)
+        | QueueActV1::Advance(id)
+        | QueueActV1::Forge(id, _)
+        | QueueActV1::List(id, ..)
+        | QueueActV1::Front(id) => state.request(id).map(|it| Act::Request(&it.agent, &it.request, None)),
         QueueActV1::Retry(..) | QueueActV1::End(..) => None,
     }
 }

@@ -257,7 +257,7 @@ fn release_bug_noticed_by(bug: Bug) -> fn() {
 
 /// The same for the bugs in the landing queue. A bug without a test of its own gets a test that passes.
 fn queue_bug_noticed_by(bug: Bug) -> fn() {
-    use super::queue::{delegation, ends, order, reviews};
+    use super::queue::{delegation, ends, lasting, order, refusals, reviews, stacks};
     match bug {
         Bug::RequestOutlivesStop => ends::a_red_ends_the_requests_in_its_scope_at_each_step_and_no_reset_restores_them,
         Bug::AnySubjectCarries => delegation::only_the_named_gate_carries_a_request_and_another_gate_blocks_nothing,
@@ -269,6 +269,11 @@ fn queue_bug_noticed_by(bug: Bug) -> fn() {
         Bug::ApprovalOutlivesEpoch => reviews::the_stop_of_another_agent_voids_an_approval,
         Bug::ChangeUnconfirmed => reviews::three_verifiers_must_confirm_the_final_intent,
         Bug::ReviewIsDecided => reviews::a_review_is_never_decided,
+        Bug::RemovedWorkLands | Bug::RefusedLinesLand => refusals::persons_decide_removed_work_under_any_id,
+        Bug::UndoneWorkLands => refusals::persons_decide_undone_work_that_another_agent_brings,
+        Bug::ChildOutlivesParent => stacks::a_child_ends_unless_its_parent_lands,
+        Bug::AnyChangeIsHarmless => lasting::an_approval_survives_only_harmless_changes,
+        Bug::CommittedReviewIsAnswered => lasting::no_answer_and_no_withdrawal_ends_a_committed_request,
         _ => || (),
     }
 }
@@ -467,6 +472,12 @@ fn breaks(bug: Bug) -> &'static [&'static str] {
         | Bug::ApprovalOutlivesEpoch
         | Bug::ChangeUnconfirmed
         | Bug::ReviewIsDecided
+        | Bug::RemovedWorkLands
+        | Bug::UndoneWorkLands
+        | Bug::RefusedLinesLand
+        | Bug::ChildOutlivesParent
+        | Bug::AnyChangeIsHarmless
+        | Bug::CommittedReviewIsAnswered
         | Bug::StopPathUntested => &[],
     }
 }

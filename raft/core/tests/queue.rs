@@ -1,13 +1,16 @@
-//! Feature level 10: the landing queue. The modules follow its rules in docs/ARCHITECTURE.md.
+//! Feature levels 10 and 11: the landing queue. The modules follow its rules in docs/ARCHITECTURE.md.
 //!
 //! A test is `pub(crate)` if `planted.rs` runs it again with a planted bug.
 
 pub(super) mod delegation;
 pub(super) mod ends;
 mod forges;
+pub(super) mod lasting;
 pub(super) mod order;
 pub(super) mod parties;
+pub(super) mod refusals;
 pub(super) mod reviews;
+pub(super) mod stacks;
 
 use redlatch_journal::queue::Step;
 use redlatch_journal::replay::{LeafFault, decide_again};
@@ -58,5 +61,39 @@ fn below_its_level_the_queue_leaves_no_leaf() {
     ] {
         let outcome = world.apply(command);
         assert_eq!((outcome.reply, outcome.events), (Err(Refusal::FeatureLevel), Vec::new()));
+    }
+}
+
+#[test]
+fn below_level_11_its_acts_leave_no_leaf_and_lines_are_refused() {
+    let mut world = World::with_queue();
+    let request = world.ask("agent", 2);
+    let contents = contents_of(BASE + 2, 2, 0);
+    for (subject, act) in
+        [("gate", QueueActV1::List(request, None, contents.clone())), ("alice", QueueActV1::Front(request))]
+    {
+        let command = world.queue_command(subject, &act);
+        let outcome = world.apply(command);
+        assert_eq!((outcome.reply, outcome.events), (Err(Refusal::FeatureLevel), Vec::new()));
+    }
+    let with_lines = |it: &mut BuildV1| it.result = BuildResult::Commit(object(BASE + 2), contents, Digest::ZERO);
+    assert_eq!(world.build(request, with_lines), Err(Refusal::UnlandableCandidate));
+    assert_eq!(world.end_request("alice", request, RequestEnd::Withdrawn), Err(Refusal::Unauthorized));
+    world.end_request("alice", request, RequestEnd::Removed).unwrap();
+    let again = world.ask("agent", 2);
+    assert!(!world.carry_to(again, "landed").contains("persons"));
+}
+
+#[test]
+fn a_request_stays_open_while_the_level_rises() {
+    for phase in ["build", "checks", "persons", "authorize", "claim", "outcome"] {
+        let mut world = World::with_queue();
+        let request = world.ask(UNGRANTED, 2);
+        let before = world.carry_to(request, phase);
+        world.raise_level(TEAM_LEVEL);
+        let after = world.carry_to(request, "landed");
+        assert_eq!(format!("{before} {after}").matches("persons").count(), 1, "{phase}");
+        assert_eq!(world.main_head(), BASE + 2);
+        assert_replays(&world);
     }
 }

@@ -272,7 +272,11 @@ pub fn void_reason<'a>(
 pub fn is_void(authority: &Authority, live: &Intent) -> bool {
     let resource = authority.resources.get(&live.intent.payload.resource().id());
     let version = resource.map_or(0, |it| it.store_version);
-    let reason = |it: &Governance| void_reason(&live.intent, &it.epoch, authority.grounds.values(), version);
+    let is_kept = authority.keeps_review(&live.intent);
+    let reason = |it: &Governance| {
+        let reason = void_reason(&live.intent, &it.epoch, authority.grounds.values(), version);
+        reason.filter(|it| !(is_kept && *it == Refusal::EpochFenced))
+    };
     let is_stopped = || live.intent.action.is_operational() && authority.stop_of(Act::Intent(live)).is_some();
     !matches!(live.stage, IntentStage::InTransaction(_))
         && (authority.governance.as_ref().and_then(reason).is_some() || is_stopped())

@@ -34,6 +34,10 @@ use super::survivors::Answers;
 use super::tail::{Tail, contradiction};
 use crate::Advised;
 
+/// What persons must know after a recovery with lost leaves.
+pub(super) const REFUSALS_MAY_BE_LOST: &str = "tell the persons that refusals may be missing: work that was declined, removed \
+                                               or undone in the lost leaves can land without them";
+
 /// Options of `redlatch recover collect`.
 #[derive(Args, Default)]
 pub struct Collect {
@@ -97,6 +101,7 @@ pub async fn collect(
              a revoked key (--revoked-key ID), an act of the root (--act FILE). A stopped node may have more in its \
              log (--store DATA-FOLDER, on its host)",
         )
+        .and_if(has_lost, REFUSALS_MAY_BE_LOST)
         .and("next: redlatch recover draft BACKUP --reason TEXT --out DRAFT"))
 }
 

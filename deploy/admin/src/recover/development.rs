@@ -67,6 +67,7 @@ pub(crate) async fn sign_act(
     let collected = backup.collect(answers, &rosters, &Known::default())?;
     if collected.lost.0 > 0 {
         reporter.notice(format!("{} leaves are lost", collected.lost));
+        reporter.notice(super::collect::REFUSALS_MAY_BE_LOST);
     }
     let (state, mut findings) = backup.into_kept()?;
     let changes = Changes::with_reason("restored from a backup");

@@ -24,13 +24,21 @@ enum QueueCommand {
         /// Id of the request. The first digits are enough.
         request: ShortId,
     },
-    /// Take a request out of the queue. An agent can remove only its own.
+    /// Take a request out of the queue. Persons then decide the same work. An agent can remove only its own.
     Remove {
         /// Id of the request. The first digits are enough.
         request: ShortId,
         /// Why. The agent reads it.
         #[arg(long, value_name = "TEXT", default_value = NOT_WANTED)]
         reason: String,
+        /// The work itself is fine, so it can land without persons if the agent asks again.
+        #[arg(long)]
+        may_ask_again: bool,
+    },
+    /// Move a request to the front of the queue.
+    Front {
+        /// Id of the request. The first digits are enough.
+        request: ShortId,
     },
     /// Ask the agent of a request for changes. One person is enough.
     SendBack {
@@ -53,8 +61,14 @@ pub(crate) async fn run(arguments: QueueArguments, common: &Common) -> Done {
             return common.print(&queue, |it| table(&it.entries) + &ended);
         }
         Some(QueueCommand::Show { request }) => client.landing_request(client.find_request(&request).await?).await,
-        Some(QueueCommand::Remove { request, reason }) => {
+        Some(QueueCommand::Remove { request, reason, may_ask_again: false }) => {
             client.remove_request(client.find_request(&request).await?, &reason).await
+        }
+        Some(QueueCommand::Remove { request, reason, may_ask_again: true }) => {
+            client.withdraw_request(client.find_request(&request).await?, &reason).await
+        }
+        Some(QueueCommand::Front { request }) => {
+            client.move_request_to_front(client.find_request(&request).await?).await
         }
         Some(QueueCommand::SendBack { request, comments }) => {
             client.send_back(client.find_request(&request).await?, &comments).await

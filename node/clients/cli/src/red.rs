@@ -79,7 +79,8 @@ async fn raise(arguments: Raise, common: &Common) -> Done {
     if common.output == Format::Table {
         output::write_text(&text(&answer))?;
     }
-    answer.note = client.scope_warning(&request.scope).await;
+    // The rollback of a review has the scope of its landing.
+    answer.note = client.scope_warning(&answer.scope.parse().unwrap_or(request.scope)).await;
     match (common.output, &answer.note) {
         (Format::Json, _) => drop(output::print(Format::Json, &answer, text)?),
         (Format::Table, Some(note)) => output::note(note),

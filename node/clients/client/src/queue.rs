@@ -15,10 +15,10 @@ use redlatch_link::world;
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::limits::REQUEST_REMARKS_MAX;
+use redlatch_types::limits::{REQUEST_REMARKS_MAX, TEAM_LEVEL};
 use redlatch_types::records::{LandingRequestV1, QueueActV1, QueueChange, RequestEnd, RequestEndV1, Text};
 use redlatch_types::time::rfc3339;
-use redlatch_types::{Canonical, Digest, Refusal, SubjectId};
+use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, SubjectId};
 
 pub use crate::intent::request_end::describe_end;
 pub use carry::{Carrier, GatedRepository, RefMover};
@@ -142,7 +142,8 @@ impl Client {
         client.ended_request(id, &end).await
     }
 
-    /// Takes a request out of the queue, as its agent, a person or an operator.
+    /// Takes a request out of the queue, as its agent, a person or an operator. From feature level 11 on, a removal by
+    /// another subject is a "no": persons decide the same work from then on.
     ///
     /// # Errors
     /// [`Failure`] if the request has ended or is committed, or if it belongs to another agent.
@@ -151,6 +152,36 @@ impl Client {
             == self.for_call().await?.signer().await?.0.subject.subject_id.as_str();
         self.end_request(id, if is_own { RequestEnd::Withdrawn } else { RequestEnd::Removed }, &[reason.to_owned()])
             .await
+    }
+
+    /// Like [`Client::remove_request`], but the agent may ask again.
+    ///
+    /// # Errors
+    /// [`Failure`] if the request has ended or is committed, or if it belongs to another agent.
+    pub async fn withdraw_request(&self, id: Digest, reason: &str) -> Result<QueueEntry, Failure> {
+        if self.for_call().await?.in_force().await?.feature_level < TEAM_LEVEL {
+            return self.remove_request(id, reason).await;
+        }
+        self.end_request(id, RequestEnd::Withdrawn, &[reason.to_owned()]).await
+    }
+
+    /// Moves a request to the front of the queue. It still waits for its parent, and for a landing that has begun.
+    ///
+    /// # Errors
+    /// [`Failure`] if the request has ended, or if the subject is no person or operator.
+    pub async fn move_request_to_front(&self, id: Digest) -> Result<QueueEntry, Failure> {
+        let client = self.for_call().await?;
+        let (signer, in_force) = client.signer().await?;
+        if in_force.feature_level < TEAM_LEVEL {
+            let text = format!("moving a request needs feature level {TEAM_LEVEL}");
+            return Err(usage(&text).hint("an operator runs redlatch raise-level"));
+        }
+        match client.act_on_queue(&signer, &QueueActV1::Front(id)).await? {
+            Ok(_) => self.landing_request(id).await,
+            Err(it @ Refusal::UnknownIntent) => Err(refused(it).hint("redlatch queue show says how it has ended")),
+            Err(it @ Refusal::Unauthorized) => Err(refused(it).hint("ask a person or an operator")),
+            Err(other) => Err(refused(other)),
+        }
     }
 
     /// Asks the agent of a request for changes. A comment on a line begins with `PATH:LINE: `. Persons decide the same
@@ -217,6 +248,17 @@ impl Client {
             return Ok((request.agent(&by.subject_id).clone(), *request));
         }
         Err(unreadable())
+    }
+
+    /// The last intent of a request that has ended or is open. `None` if it has none, or if no node answers.
+    pub(crate) async fn last_intent_of(&self, id: Digest) -> Option<IntentDigest> {
+        if let Some(end) = self.request_end(id).await.ok()? {
+            return end.intent_optional;
+        }
+        match self.listing("", false).await.ok()?.find(id) {
+            Some((entry, _)) => entry.intents().next(),
+            None => self.request_end(id).await.ok()??.intent_optional,
+        }
     }
 
     /// The end of a request, if the node that answers has it.

@@ -30,8 +30,8 @@ use redlatch_proto::v1::leaf_at::At;
 use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_types::event::Event;
 use redlatch_types::mandate::NegativeVerb;
-use redlatch_types::records::{RaiseOrderV1, RedScope, Text};
-use redlatch_types::{Canonical, Digest, Envelope, EventId};
+use redlatch_types::records::{RaiseOrderV1, RedScope, SovereignActionIntentV1, Text};
+use redlatch_types::{Canonical, Digest, Envelope, EventId, IntentDigest};
 use tonic::Status;
 
 pub use own::OwnStop;
@@ -42,6 +42,8 @@ use crate::failure::Failure;
 
 /// Pause before an order is sent again.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
+/// How long a rollback waits to learn which landing a review has led to.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 type Sentinel = client_type!(SentinelClient);
 
@@ -94,11 +96,12 @@ async fn raise(client: &Client, arguments: &Raise) -> Result<Raised, Failure> {
             .hint("describe the reason for the people who will read it"));
     }
     let order_id = arguments.order_id.unwrap_or_else(random);
+    let undone = intent_to_undo(client, arguments).await?;
     let order = RaiseOrderV1 {
         order_id,
-        scope: arguments.scope.clone(),
+        scope: undone.as_ref().map_or_else(|| arguments.scope.clone(), |it| RedScope::Intent(it.digest())),
         verbs: arguments.verbs.clone(),
-        rollback_candidate_plan_digest_optional: rollback_plan(client, arguments).await?,
+        rollback_candidate_plan_digest_optional: undone.map(|it| it.rollback.digest(&it.payload)),
         reason: Text::lossy(&arguments.reason),
     };
     let repeat = format!("run it again with --order-id {order_id}: this cannot raise a second RED");
@@ -133,8 +136,8 @@ pub async fn submit_order(client: &Client, order: &RaiseOrderV1) -> Result<u64, 
     Ok(raised.outbox_epoch)
 }
 
-/// Digest of the intent's rollback plan, if rollback is requested. No other plan can be rolled back.
-async fn rollback_plan(client: &Client, arguments: &Raise) -> Result<Option<Digest>, Failure> {
+/// The intent whose rollback is requested. The id of a review names the landing that has used its approval.
+async fn intent_to_undo(client: &Client, arguments: &Raise) -> Result<Option<SovereignActionIntentV1>, Failure> {
     if !arguments.verbs.contains(&NegativeVerb::Rollback) {
         return Ok(None);
     }
@@ -142,13 +145,24 @@ async fn rollback_plan(client: &Client, arguments: &Raise) -> Result<Option<Dige
         return Err(Failure::new(ExitCode::Usage, "the verb rollback needs --scope intent:DIGEST")
             .hint("each intent has its own rollback plan"));
     };
+    let named = frozen_intent(client, intent).await?;
+    let Some(request) = named.request_optional.as_ref().filter(|_| named.is_review()) else {
+        return Ok(Some(named));
+    };
+    // A stop must not wait for a leader. Without an answer, the order names the review.
+    let last = world::timeout(REQUEST_TIMEOUT, client.last_intent_of(request.request_id)).await;
+    match last.ok().flatten().filter(|it| *it != intent) {
+        Some(landing) => frozen_intent(client, landing).await.map(Some),
+        None => Ok(Some(named)),
+    }
+}
+
+async fn frozen_intent(client: &Client, intent: IntentDigest) -> Result<SovereignActionIntentV1, Failure> {
     let at = At::IndexKey(IndexKey::Frozen(intent).to_bytes());
     let leaf = client.ask(async |left| client.nodes.leaf(at, left).await);
     let (_, leaf) = leaf.await?;
     match Event::from_canonical(&leaf) {
-        Ok(Event::Frozen(_, _, frozen, _)) if frozen.digest() == intent => {
-            Ok(Some(frozen.rollback.digest(&frozen.payload)))
-        }
+        Ok(Event::Frozen(_, _, frozen, _)) if frozen.digest() == intent => Ok(*frozen),
         _ => Err(Failure::new(ExitCode::Error, "unexpected leaf from a node instead of the intent's freeze")),
     }
 }

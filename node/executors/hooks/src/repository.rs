@@ -272,14 +272,14 @@ impl Repository {
         Ok(0o600 | mode & 0o666)
     }
 
-    /// Checks that a landing brings only the commits and trees that its intent lists.
+    /// Checks that a landing brings only the commits, trees and lines that its intent lists.
     ///
     /// # Errors
     /// [`GateError`] if it brings others, or if git cannot tell.
     pub(crate) fn check_contents(&self, new: &ObjectId, listed: &ListedContents) -> Result<(), GateError> {
         let base = ObjectId::of_bytes(&listed.base.0).map(|(id, _)| id);
         let base = base.or_else(|| self.default_head());
-        match listed.contents.covers(&self.git.contents(new, base.as_ref())?) {
+        match self.git.brings_only(new, base.as_ref(), &listed.contents)? {
             true => Ok(()),
             false => Err(Refused::OtherContents.into()),
         }

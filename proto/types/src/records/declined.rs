@@ -1,4 +1,4 @@
-//! What a landing brings, and how it relates to a landing that a person has declined.
+//! What a landing brings, and how it relates to work that persons have refused.
 
 use std::fmt;
 
@@ -6,7 +6,12 @@ use minicbor::{Decode, Encode};
 
 use super::base::words;
 use crate::bytes::Bytes;
+use crate::codec::Canonical;
 use crate::ids::{IntentDigest, SubjectId};
+use crate::limits::{CHANGED_FILES_MAX, CHANGED_LINES_MAX};
+
+/// Marks the element of a list of ancestors that holds the changed lines. It is longer than any id.
+const LINES_TAG: &[u8] = b"redlatch/v1/changed-lines-of-a-landing\0";
 
 /// The git objects that a landing brings. The journal cannot read git, so the proposer lists them. The gate compares the
 /// list with the repository before it moves a ref without persons.
@@ -17,7 +22,8 @@ pub struct ContentsV1 {
     #[n(0)]
     pub tree: Bytes,
     /// The ids of the candidate's ancestors that are new to the branch, and of their trees. `None` if the proposer
-    /// cannot list them all.
+    /// cannot list them all. From feature level 11 on, the last element can be a tag followed by an encoded
+    /// `ChangedLinesV1`.
     #[n(1)]
     pub ancestors_optional: Option<Vec<Bytes>>,
     /// The commit that the proposer has rebased to make the candidate. A decline of the landing also binds that one.
@@ -34,10 +40,71 @@ impl ContentsV1 {
         let lists = self.ancestors_optional.as_ref().zip(actual.ancestors_optional.as_ref());
         self.tree == actual.tree && lists.is_some_and(|(stated, actual)| actual.iter().all(|it| stated.contains(it)))
     }
+
+    /// The listed ancestors: each commit and then its tree, the newest commit first.
+    pub fn ancestor_ids(&self) -> Option<&[Bytes]> {
+        let listed = self.ancestors_optional.as_deref()?;
+        Some(match listed.split_last() {
+            Some((last, ids)) if last.0.starts_with(LINES_TAG) => ids,
+            _ => listed,
+        })
+    }
+
+    /// The changed lines. `None` if the list lacks them, or if they are malformed.
+    pub fn lines(&self) -> Option<ChangedLinesV1> {
+        let encoded = self.ancestors_optional.as_ref()?.last()?.0.strip_prefix(LINES_TAG)?;
+        ChangedLinesV1::from_canonical(encoded).ok().filter(ChangedLinesV1::is_within_limits)
+    }
+
+    /// Adds the changed lines, if both they and the ancestors are known. They are no member of their own, because
+    /// released programs build this record.
+    #[must_use]
+    pub fn with_lines(mut self, lines: Option<&ChangedLinesV1>) -> ContentsV1 {
+        if let Some((ancestors, lines)) = self.ancestors_optional.as_mut().zip(lines) {
+            ancestors.push(Bytes([LINES_TAG, &lines.to_canonical()].concat()));
+        }
+        self
+    }
+}
+
+/// Fingerprints of the lines that a landing adds and removes. Unlike ids, they survive a rebase and a cherry-pick.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct ChangedLinesV1 {
+    /// The changed files, in git's order.
+    #[n(0)]
+    pub files: Vec<FileLinesV1>,
+}
+
+/// The changed lines of one file. A fingerprint is the first four bytes of a SHA-256 digest.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct FileLinesV1 {
+    /// Fingerprint of the path.
+    #[n(0)]
+    pub path: u32,
+    /// Fingerprints of the lines that the new version has more often than the old one, ascending.
+    #[n(1)]
+    pub added: Vec<u32>,
+    /// Fingerprints of the lines that the old version has more often than the new one, ascending.
+    #[n(2)]
+    pub removed: Vec<u32>,
+}
+
+impl ChangedLinesV1 {
+    /// The number of added and removed lines.
+    pub fn count(&self) -> usize {
+        self.files.iter().map(|it| it.added.len() + it.removed.len()).sum()
+    }
+
+    /// Whether a landing may list this many files and lines.
+    pub fn is_within_limits(&self) -> bool {
+        self.files.len() <= CHANGED_FILES_MAX && self.count() <= CHANGED_LINES_MAX
+    }
 }
 
 words! {
-    /// How a landing relates to a declined one.
+    /// How a landing relates to refused work.
     DeclineRelation {
         /// It has the same commit.
         1 Commit "commit",
@@ -49,6 +116,16 @@ words! {
         4 Step "step",
         /// It does not list all that it brings, so the journal cannot compare.
         5 Unknown "unknown",
+        /// It changes mostly the same lines in a file.
+        6 Lines "lines",
+        /// It brings work that a person has taken out of the queue.
+        7 Removed "removed",
+        /// It brings work that a stop has undone.
+        8 Undone "undone",
+        /// It does not list all its commits and lines, so the journal cannot compare.
+        9 Unlisted "unlisted",
+        /// The journal's memory is full, and has dropped the lines of older refusals.
+        10 Forgotten "forgotten",
     }
 }
 
@@ -56,10 +133,10 @@ words! {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct DeclinerV1 {
-    /// The person.
+    /// The person. For undone work it is `sentinel`.
     #[n(0)]
     pub person: SubjectId,
-    /// The declined intent.
+    /// The declined or undone intent, or the id of the removed request.
     #[n(1)]
     pub intent_digest: IntentDigest,
 }
@@ -76,15 +153,30 @@ pub struct EarlierDeclineV1 {
     pub decliner_optional: Option<DeclinerV1>,
 }
 
+const UNLISTED: &str = "this repository has refused work, and this landing cannot be compared with it: the landing is \
+                        too large, or does not list its commits and lines";
+const FORGOTTEN: &str = "the memory of refused work is full. If you approve, the oldest refusals in this repository are \
+                         recognised only by their commits, and no longer by their lines";
+
 /// Persons sign this sentence as a part of an intent's text, so it must never change.
 impl fmt::Display for EarlierDeclineV1 {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let what = match self.relation {
-            DeclineRelation::Commit => "this commit",
-            DeclineRelation::Tree => "a commit with the same files",
-            DeclineRelation::Ancestor => "work that an earlier commit of this landing contains",
-            DeclineRelation::Step => "an earlier attempt at this step",
-            DeclineRelation::Unknown => "a landing in this repository",
+        let what = match (self.relation, &self.decliner_optional) {
+            (DeclineRelation::Commit, _) => "this commit",
+            (DeclineRelation::Tree, _) => "a commit with the same files",
+            (DeclineRelation::Ancestor, _) => "work that an earlier commit of this landing contains",
+            (DeclineRelation::Step, _) => "an earlier attempt at this step",
+            (DeclineRelation::Unknown, _) => "a landing in this repository",
+            (DeclineRelation::Lines, _) => "a change with mostly the same lines",
+            (DeclineRelation::Removed, Some(DeclinerV1 { person, intent_digest: id })) => {
+                return write!(f, "{person} has taken work of this landing out of the queue (request {id})");
+            }
+            (DeclineRelation::Undone, Some(it)) => {
+                return write!(f, "a stop has undone work of this landing (intent {})", it.intent_digest);
+            }
+            (DeclineRelation::Removed | DeclineRelation::Undone, None) => "work of this landing",
+            (DeclineRelation::Unlisted, _) => return f.write_str(UNLISTED),
+            (DeclineRelation::Forgotten, _) => return f.write_str(FORGOTTEN),
         };
         match &self.decliner_optional {
             Some(it) => write!(f, "{} has declined {what} (intent {})", it.person, it.intent_digest)?,

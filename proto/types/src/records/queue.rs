@@ -16,7 +16,7 @@ use super::declined::ContentsV1;
 use super::forge::AskerV1;
 use super::refs::PullRequestV1;
 use crate::bytes::{Bytes, Digest};
-use crate::ids::{IntentDigest, MissionId, Name, SubjectId};
+use crate::ids::{AutonomyEpoch, IntentDigest, MissionId, Name, SubjectId};
 use crate::refusal::Refusal;
 use crate::sign::Envelope;
 
@@ -121,7 +121,7 @@ pub struct RequestedV1 {
     /// The method.
     #[n(1)]
     pub method: LandingMethod,
-    /// The commit at which the change leaves the branch.
+    /// The commit at which the change leaves the branch, or its parent.
     #[n(2)]
     pub base: Bytes,
     /// The head of the change.
@@ -136,6 +136,21 @@ pub struct RequestedV1 {
     /// The forge account that has asked.
     #[n(6)]
     pub asker_optional: Option<AskerV1>,
+}
+
+/// The request on whose commits another request builds.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct ParentV1 {
+    /// Its id.
+    #[n(0)]
+    pub request_id: Digest,
+    /// Its newest commit that the child contains. The child's own commits begin above that one.
+    #[n(1)]
+    pub commit: Bytes,
+    /// The commit as which it has landed. `None` while it is open.
+    #[n(2)]
+    pub landed_as_optional: Option<Bytes>,
 }
 
 /// What the relay has seen on the forge, before a request joins the line.
@@ -213,7 +228,7 @@ words! {
     RequestEnd {
         /// The ref has moved to its commit.
         1 Landed "landed",
-        /// Its agent has withdrawn it.
+        /// Its agent has withdrawn it, or a person who lets the agent ask again.
         2 Withdrawn "withdrawn",
         /// A person or an operator has taken it out.
         3 Removed "removed",
@@ -280,6 +295,12 @@ pub enum QueueActV1 {
     /// The relay reports what it has seen on the forge.
     #[n(6)]
     Forge(#[n(0)] Digest, #[n(1)] OnForgeV1),
+    /// The gate lists the commits and lines of a request, above this commit of its parent.
+    #[n(7)]
+    List(#[n(0)] Digest, #[n(1)] Option<Bytes>, #[n(2)] ContentsV1),
+    /// A person moves a request to the front.
+    #[n(8)]
+    Front(#[n(0)] Digest),
 }
 
 /// A change of one request.
@@ -319,6 +340,18 @@ pub enum QueueChange {
     /// The relay has seen this on the forge.
     #[n(6)]
     OnForge(#[n(0)] OnForgeV1),
+    /// These are its own commits and lines.
+    #[n(7)]
+    Listed(#[n(0)] ContentsV1),
+    /// It builds on this request.
+    #[n(8)]
+    Stacked(#[n(0)] ParentV1),
+    /// Its approved review also holds in this epoch.
+    #[n(9)]
+    ReviewKept(#[n(0)] AutonomyEpoch),
+    /// A person has moved it to the front.
+    #[n(10)]
+    MovedToFront,
 }
 
 impl QueueEventV1 {

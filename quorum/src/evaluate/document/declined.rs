@@ -6,7 +6,11 @@ use serde_json::Value;
 use super::{hex, list, name, optional, text};
 
 pub(super) fn contents(it: &ContentsV1) -> Value {
-    fields!(ContentsV1 { tree: hex, ancestors_optional: optional(list(hex)), rebased_from_optional: optional(hex) })(it)
+    // The fingerprints of lines would tell an evaluator nothing.
+    let ids = &ContentsV1 { ancestors_optional: it.ancestor_ids().map(<[_]>::to_vec), ..it.clone() };
+    fields!(ContentsV1 { tree: hex, ancestors_optional: optional(list(hex)), rebased_from_optional: optional(hex) })(
+        ids,
+    )
 }
 
 pub(super) fn earlier(it: &EarlierDeclineV1) -> Value {

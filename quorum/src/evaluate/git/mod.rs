@@ -28,8 +28,9 @@ pub(crate) mod tests;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use redlatch_link::changed_lines;
 use redlatch_types::Name;
-use redlatch_types::records::ActionClass;
+use redlatch_types::records::{ActionClass, LandPayload};
 
 use super::{Case, Evaluator, Report};
 pub(super) use base::Patch;
@@ -99,7 +100,20 @@ impl GitEvaluator {
             entries.for_each(|it| *it = walk::PathState::File(0));
         }
         self.quarantine.keep(objects);
-        Ok(self.rules.judge(old.as_ref(), &new, &change))
+        let mut report = self.rules.judge(old.as_ref(), &new, &change);
+        if report.against.is_empty() && !self.has_listed_lines(case, land, new.format()).await? {
+            report.against.push("the commit changes other lines than its proposal lists".to_owned());
+        }
+        Ok(report)
+    }
+
+    /// Whether the proposer has listed the true lines. The journal has compared that list with refused work.
+    async fn has_listed_lines(&self, case: &Case, land: &LandPayload, format: ObjectFormat) -> Result<bool, String> {
+        let Some(listed) = case.intent().contents_optional.as_ref().and_then(|it| it.lines()) else {
+            return Ok(true);
+        };
+        let git = self.quarantine.git(format).await.map_err(|it| it.to_string())?;
+        Ok(changed_lines::between(&git, &land.old, &land.new).await? == Some(listed))
     }
 }
 

@@ -3,6 +3,7 @@
 mod blocks;
 mod early;
 mod flaws;
+mod lines;
 mod old_tests;
 
 use std::collections::BTreeSet;

@@ -1,22 +1,27 @@
-//! What the state keeps about declined landings: the latest ones in full, and older ones in a Bloom filter.
+//! What the state keeps about refused work: the latest refusals in full, and the ids of older ones in a Bloom filter.
 //! [`crate::declined`] has their rules.
+
+mod lines;
 
 use std::collections::BTreeSet;
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{
-    ContentsV1, DeclineRelation, DeclinerV1, EarlierDeclineV1, LandPayload, candidate_digest,
+    ChangedLinesV1, ContentsV1, DeclineRelation, DeclinerV1, EarlierDeclineV1, LandPayload, candidate_digest,
 };
 use redlatch_types::{Bytes, Digest, Name};
 
 use crate::planted::Bug;
+use lines::LineIndex;
 
 /// How many declined landings the state keeps with their person and intent.
 pub const RECENT_MAX: usize = 256;
+/// How many changed lines the state keeps of these landings together.
+pub const LINES_MAX: usize = 32_768;
 /// Size of the filter. With 5,000 landings in it, about one in 100,000 other ids matches.
 const FILTER_BYTES: usize = 32 * 1_024;
 
-/// The landings that persons have declined.
+/// The landings that persons have declined or removed, or that a stop has undone.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct Declined {
@@ -29,6 +34,10 @@ pub struct Declined {
     /// The repositories of all declined landings.
     #[n(2)]
     pub(crate) repositories: BTreeSet<Name>,
+    /// The repositories whose oldest refusals have lost their lines, until persons accept that. Not encoded if empty.
+    #[n(3)]
+    #[cbor(skip_if = "BTreeSet::is_empty")]
+    pub(crate) forgotten: BTreeSet<Name>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
@@ -41,6 +50,36 @@ pub(crate) struct DeclinedLanding {
     pub(crate) objects: Vec<Bytes>,
     #[n(2)]
     pub(crate) decliner: DeclinerV1,
+    /// Whether it was removed or undone. `None` for a decline.
+    #[n(3)]
+    pub(crate) cause: Option<DeclineRelation>,
+    /// The changed lines. `None` if they are unknown, as they are below feature level 11.
+    #[n(4)]
+    pub(crate) lines: Option<ChangedLinesV1>,
+}
+
+impl DeclinedLanding {
+    /// What a landing shares with this one.
+    fn relation_to(
+        &self,
+        commit: &Bytes,
+        contents: Option<&ContentsV1>,
+        lines: Option<&LineIndex>,
+    ) -> Option<DeclineRelation> {
+        let ancestors = contents.and_then(ContentsV1::ancestor_ids).unwrap_or_default();
+        let relation = if self.objects.contains(commit) {
+            DeclineRelation::Commit
+        } else if contents.is_some_and(|it| self.objects.contains(&it.tree)) {
+            DeclineRelation::Tree
+        } else if self.objects.iter().any(|it| ancestors.contains(it)) {
+            DeclineRelation::Ancestor
+        } else if lines?.repeats(self.lines.as_ref()?) && !Bug::RefusedLinesLand.planted() {
+            DeclineRelation::Lines
+        } else {
+            return None;
+        };
+        Some(self.cause.unwrap_or(relation))
+    }
 }
 
 /// The bits of the filter that represent a commit or tree: the index of a byte, and a mask.
@@ -61,13 +100,32 @@ impl Declined {
         self.repositories.insert(landing.repository.clone());
         self.recent.retain(|it| it.repository != landing.repository || it.objects != landing.objects);
         self.recent.push(landing);
-        if self.recent.len() > RECENT_MAX {
-            let oldest = self.recent.remove(0);
-            self.filter.0.resize(FILTER_BYTES, 0);
-            for (index, mask) in oldest.objects.iter().flat_map(|it| bits(&oldest.repository, it)) {
-                self.filter.0[index] |= mask;
-            }
+        if !self.is_fuller_than(RECENT_MAX, LINES_MAX) {
+            return;
         }
+        // Persons must accept each loss of lines. So a quarter goes at once, and they are rarely asked.
+        let has_lost_lines = self.forget_oldest() || self.is_fuller_than(RECENT_MAX, LINES_MAX);
+        while has_lost_lines && self.is_fuller_than(RECENT_MAX * 3 / 4, LINES_MAX * 3 / 4) {
+            self.forget_oldest();
+        }
+    }
+
+    fn is_fuller_than(&self, landings: usize, lines: usize) -> bool {
+        let kept = self.recent.iter().flat_map(|it| &it.lines).map(ChangedLinesV1::count);
+        self.recent.len() > landings || kept.sum::<usize>() > lines
+    }
+
+    /// Moves the ids of the oldest landing into the filter. Returns whether its lines are lost.
+    fn forget_oldest(&mut self) -> bool {
+        let oldest = self.recent.remove(0);
+        self.filter.0.resize(FILTER_BYTES, 0);
+        for (index, mask) in oldest.objects.iter().flat_map(|it| bits(&oldest.repository, it)) {
+            self.filter.0[index] |= mask;
+        }
+        if oldest.lines.is_some() {
+            self.forgotten.insert(oldest.repository);
+        }
+        oldest.lines.is_some()
     }
 
     /// The latest decline of one of these objects.
@@ -86,7 +144,7 @@ impl Declined {
     pub(crate) fn of_landing(&self, land: &LandPayload, contents: Option<&ContentsV1>) -> Option<EarlierDeclineV1> {
         let repository = self.repositories.get(&land.resource.repository)?;
         let find = |object, relation| self.find(repository, std::slice::from_ref(object), relation);
-        let of_ancestors = || match contents.and_then(|it| it.ancestors_optional.as_ref()) {
+        let of_ancestors = || match contents.and_then(ContentsV1::ancestor_ids) {
             Some(ancestors) => self.find(repository, ancestors, DeclineRelation::Ancestor),
             None => {
                 let latest = self.recent.iter().rfind(|it| it.repository == *repository);
@@ -100,6 +158,27 @@ impl Declined {
             .or_else(|| find(&contents?.tree, DeclineRelation::Tree))
             .or_else(of_ancestors)
             .filter(|_| !Bug::DeclinedWorkLands.planted())
+    }
+
+    /// Like [`Declined::of_landing`], by the rules of feature level 11: lines count too, and the latest refusal wins.
+    pub(crate) fn of_work(&self, land: &LandPayload, contents: Option<&ContentsV1>) -> Option<EarlierDeclineV1> {
+        let repository = self.repositories.get(&land.resource.repository)?;
+        let refusals = || self.recent.iter().rev().filter(|it| it.repository == *repository);
+        let lines = contents.and_then(ContentsV1::lines).map(|it| LineIndex::of(&it));
+        let latest = refusals().find_map(|it| {
+            let relation = it.relation_to(&land.new, contents, lines.as_ref())?;
+            Some(EarlierDeclineV1 { relation, decliner_optional: Some(it.decliner.clone()) })
+        });
+        let unnamed = |relation| Some(EarlierDeclineV1 { relation, decliner_optional: None });
+        // A new ref has no old commit, so it has no changed lines.
+        let lacks_lines = lines.is_none() && !land.old.0.is_empty() && refusals().any(|it| it.lines.is_some());
+        match latest.or_else(|| self.of_landing(land, contents)) {
+            Some(it) if it.relation == DeclineRelation::Unknown => unnamed(DeclineRelation::Unlisted),
+            Some(it) => Some(it),
+            None if self.forgotten.contains(repository) => unnamed(DeclineRelation::Forgotten),
+            None if lacks_lines => unnamed(DeclineRelation::Unlisted),
+            None => None,
+        }
     }
 }
 
@@ -122,6 +201,8 @@ mod tests {
                     person: "alice".parse().expect("a name"),
                     intent_digest: IntentDigest(Digest::ZERO),
                 },
+                cause: None,
+                lines: None,
             });
         }
         assert!(declined.to_canonical().len() < 2 * FILTER_BYTES);

@@ -2,9 +2,10 @@
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{
-    BuildResult, BuildV1, LandPayload, LandingRequestV1, OnForgeV1, PullRequestV1, RequestedV1, ReviewedV1,
+    BuildResult, BuildV1, ContentsV1, GitRef, LandPayload, LandingRequestV1, OnForgeV1, ParentV1, PullRequestV1,
+    RequestedV1, ReviewedV1,
 };
-use redlatch_types::{AutonomyEpoch, Digest, IntentDigest, PublicKey, SubjectId};
+use redlatch_types::{AutonomyEpoch, Bytes, Digest, IntentDigest, PublicKey, SubjectId};
 
 /// An open landing request.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
@@ -63,8 +64,41 @@ pub struct Built {
     pub epoch: AutonomyEpoch,
 }
 
+/// What the state keeps about an open request from feature level 11 on. [`Entry`] is released, so it cannot grow.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct RequestFacts {
+    /// Its own commits and lines. `None` until the gate has listed them.
+    #[n(0)]
+    pub own: Option<ContentsV1>,
+    /// The request on whose commits it builds.
+    #[n(1)]
+    pub parent: Option<ParentV1>,
+    /// Its review and the epoch in which that holds, if the review has survived a change of the organism.
+    #[n(2)]
+    pub kept_review: Option<(IntentDigest, AutonomyEpoch)>,
+}
+
+/// A request that has landed as a rebase or a squash. The branch has its change, but not its commits.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct Rewritten {
+    /// Its id.
+    #[n(0)]
+    pub request_id: Digest,
+    /// The branch.
+    #[n(1)]
+    pub branch: GitRef,
+    /// Its own commits.
+    #[n(2)]
+    pub commits: Vec<Bytes>,
+    /// The commit that has landed.
+    #[n(3)]
+    pub landed_as: Bytes,
+}
+
 impl Entry {
-    /// The request as checks and intents name it.
+    /// The request as checks and intents name it, unless it has a parent.
     pub fn requested(&self) -> RequestedV1 {
         RequestedV1 {
             request_id: self.id,
@@ -89,6 +123,14 @@ impl Entry {
             return None;
         };
         Some(LandPayload { resource: self.request.land.resource.clone(), old: onto.clone(), new: commit.clone() })
+    }
+
+    /// What the last build brings, if that has made a commit.
+    pub(crate) fn contents(&self) -> Option<&ContentsV1> {
+        match &self.built.as_ref()?.build.result {
+            BuildResult::Commit(_, contents, _) => Some(contents),
+            BuildResult::Conflict(_) | BuildResult::Empty => None,
+        }
     }
 
     /// The intent that can commit, and then the review.

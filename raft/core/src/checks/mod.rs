@@ -12,7 +12,7 @@ mod blocks;
 mod decide;
 
 use redlatch_types::event::{Accepted, Origination};
-use redlatch_types::limits::{CHECK_TTL_MS, CHECKS_KEPT_PER_SUBJECT_MAX};
+use redlatch_types::limits::{CHECK_TTL_MS, CHECKS_KEPT_PER_SUBJECT_MAX, TEAM_LEVEL};
 use redlatch_types::records::{
     ActorKind, BaseV1, CheckJobV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1, GitRef, LandPayload,
 };
@@ -61,7 +61,11 @@ impl Authority {
     pub fn open_check<'a>(&'a self, job: &'a CheckJob) -> Option<&'a CheckV1> {
         let (governance, request) = (self.governance.as_ref()?, &job.request);
         // A later request can use a result about the agent's own commit. It would build another commit than this one.
-        let is_own_commit = job.queued.as_ref().is_none_or(|(_, it)| it.head == request.land.new);
+        // From `TEAM_LEVEL` on, that request must be open, or else a test that hangs would keep its runner.
+        let is_wanted = || {
+            governance.feature_level < TEAM_LEVEL || self.queue.iter().any(|it| it.request.land.new == request.land.new)
+        };
+        let is_own_commit = job.queued.as_ref().is_none_or(|(_, it)| it.head == request.land.new && is_wanted());
         let is_open = job.result.is_none()
             && governance.enrolled(&job.requester).is_some()
             && (self.is_queued(job) || is_own_commit && self.knows_base(&request.land, request.base_optional.as_ref()));

@@ -16,18 +16,18 @@ use redlatch_types::records::{
     CommitMarkerV1, ConstitutionV1, GrantPayload, HumanKeyV1, KeyPayload, RedScope, ResetPayload, RestoredGrant,
     SafetyState, SovereignActionIntentV1, SubjectPayload, Tier, grants_digest,
 };
-use redlatch_types::{Canonical, Digest, GrantId, KeyEpoch, Refusal, TransactionId};
+use redlatch_types::{Canonical, Digest, GrantId, IntentDigest, KeyEpoch, Refusal, TransactionId};
 
 use super::payload::check_payload;
 use super::recheck::check_still_authorised;
 use super::{bundled, effects, roster, terms};
 use crate::authority::{Authority, EffectStage, Governance, Intent, IntentStage, Transaction, TransactionStage};
-use crate::evidence_rules;
 use crate::evolve::evolve;
 use crate::fence::{fence, one_step_per_entry};
 use crate::guard::{Decision, governance, require};
 use crate::planted::Bug;
 use crate::scope::Act;
+use crate::{evidence_rules, queue};
 
 /// Puts a committed change into force.
 pub(super) fn activate(state: &Authority, id: &TransactionId) -> Decision {
@@ -135,20 +135,24 @@ fn activation_events(
     let activated = Event::Activated(marker.transaction_id, marker.marker, Box::new(receipt));
     let mut events = vec![activated];
     events.extend(changes);
+    let kept = queue::kept_reviews(state, &live.intent.payload, epoch.autonomy_epoch);
+    let (reviews, keeping): (Vec<_>, Vec<_>) = kept.into_iter().unzip();
     events.push(Event::EpochPublished(Box::new(epoch)));
-    events.extend(voided(state, governance, marker));
+    events.extend(voided(state, governance, marker, &reviews));
+    events.extend(keeping);
     Ok(events)
 }
 
 /// Ends the intents that wait for a decision or for PREPARE, because their epoch is over. A stop
-/// has voided those of earlier epochs.
-fn voided(state: &Authority, governance: &Governance, marker: &CommitMarkerV1) -> Vec<Event> {
+/// has voided those of earlier epochs. The `kept` reviews stay.
+fn voided(state: &Authority, governance: &Governance, marker: &CommitMarkerV1, kept: &[IntentDigest]) -> Vec<Event> {
     if governance.feature_level < ADMISSION_LEVEL {
         return Vec::new();
     }
-    let waiting = state.unfinished_intents().filter(|(_, it)| {
+    let waiting = state.unfinished_intents().filter(|(digest, it)| {
         !matches!(it.stage, IntentStage::InTransaction(_))
-            && it.intent.autonomy_epoch == governance.epoch.autonomy_epoch
+            && (it.intent.autonomy_epoch == governance.epoch.autonomy_epoch || state.keeps_review(&it.intent))
+            && !kept.contains(digest)
     });
     waiting.map(|(digest, _)| Event::Voided(*digest, marker.transaction_id)).collect()
 }

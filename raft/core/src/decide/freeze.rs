@@ -85,7 +85,7 @@ pub(super) fn compose(
         contents_optional: declined::contents_of_intent(state, proposal, classified.variant),
         declined_optional: earlier_decline.map(Box::new),
         measured_optional: evidence_rules::check_proposal(state, proposal, classified.variant)?,
-        request_optional: entry.map(|it| Box::new(it.requested())),
+        request_optional: entry.map(|it| Box::new(state.requested(it))),
         change_optional: change.filter(|_| classified.variant == AuthorityVariant::Human).map(Box::new),
         ..IntentParts::of(state, governance, subject, (proposal, event_id), &classified, grant).build()
     };

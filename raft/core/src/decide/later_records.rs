@@ -7,13 +7,13 @@
 use redlatch_types::Refusal;
 use redlatch_types::limits::{
     BRAIN_LEVEL, CALL_LEVEL, CHECK_LEVEL, CLOSING_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, FOUNDED_RULE_LEVEL, QUEUE_LEVEL,
-    RELEASE_BUILD_LEVEL, RUN_LEVEL, SCOPE_LEVEL, SERVICE_BUILDS_LEVEL, USAGE_LEVEL,
+    RELEASE_BUILD_LEVEL, RUN_LEVEL, SCOPE_LEVEL, SERVICE_BUILDS_LEVEL, TEAM_LEVEL, USAGE_LEVEL,
 };
 use redlatch_types::records::{
     ActionPayload, ActorKind, AutonomyGrantV1, BlockPayload, CheckV1, ClientIdentityV1, ConstitutionV1, ContractV1,
     EvidenceActV1, EvidenceRuleV1, GateReceiptV1, GenesisV1, GrantPayload, HumanKeyV1, KeyPayload, MissionActV1,
-    MissionDecision, ProposalV1, RollbackPlan, RootActV1, RosterPayload, RosterV1, RunActV1, RunEnd, RunnerEvidence,
-    SubjectPayload,
+    MissionDecision, ProposalV1, QueueActV1, RollbackPlan, RootActV1, RosterPayload, RosterV1, RunActV1, RunEnd,
+    RunnerEvidence, SubjectPayload,
 };
 
 use crate::admit::Command;
@@ -67,6 +67,7 @@ fn first_level(command: &Command) -> Option<u64> {
         Command::Mission(_) | Command::VerifyMission(_) | Command::AnswerMission(_) => Some(MISSION_LEVEL),
         Command::RequestCheck(_) | Command::ReportCheck(_) => Some(CHECK_LEVEL),
         Command::ReportGate(_) => Some(FORGE_LEVEL),
+        Command::Queue(it) if matches!(it.payload, QueueActV1::List(..) | QueueActV1::Front(_)) => Some(TEAM_LEVEL),
         Command::Queue(_) => Some(QUEUE_LEVEL),
         Command::AuthorizeHuman(it) if !it.confirmations.is_empty() => Some(QUEUE_LEVEL),
         Command::Evidence(_) => Some(EVIDENCE_LEVEL),

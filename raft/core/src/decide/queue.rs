@@ -3,12 +3,13 @@
 use redlatch_types::event::{Accepted, Event, Origination};
 use redlatch_types::limits::{
     CHECK_LISTED_MAX, REQUEST_REMARKS_MAX, REQUEST_TTL_MS_MAX, REQUESTS_OPEN_MAX, REQUESTS_OPEN_PER_SUBJECT_MAX,
+    TEAM_LEVEL,
 };
 use redlatch_types::records::{
-    ActorKind, BuildResult, BuildV1, ClientIdentityV1, LandingMethod, LandingRequestV1, OnForgeV1, QueueActV1,
-    QueueChange, QueueEventV1, RequestEnd, SovereignActionIntentV1, Text,
+    ActorKind, BuildResult, BuildV1, ClientIdentityV1, ContentsV1, LandingMethod, LandingRequestV1, OnForgeV1,
+    QueueActV1, QueueChange, QueueEventV1, RequestEnd, Text,
 };
-use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, SubjectId};
+use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, Refusal, SubjectId};
 
 use super::freeze;
 use crate::admit::ClientCommand;
@@ -42,6 +43,8 @@ pub(super) fn act(state: &Authority, command: &ClientCommand<QueueActV1>) -> Dec
     match &command.payload {
         QueueActV1::Request(request) => call.request(command.envelope.digest(), request),
         QueueActV1::Build(id, build) => call.build(id, build),
+        QueueActV1::List(id, above, contents) => call.list(id, above.as_ref(), contents),
+        QueueActV1::Front(id) => call.move_to_front(id),
         QueueActV1::Advance(id) => call.advance(id),
         QueueActV1::Forge(id, seen) => call.note_forge(id, seen),
         QueueActV1::Retry(id, intent) => call.retry(id, *intent),
@@ -137,8 +140,27 @@ impl<'a> Call<'a> {
         self.change(*id, QueueChange::OnForge(seen.clone()))
     }
 
+    /// Records the commits of a request. If some belong to another request, it records that parent first.
+    fn list(self, id: &Digest, above: Option<&Bytes>, contents: &ContentsV1) -> Decision {
+        let (entry, step) = self.carried(id)?;
+        ensure(step == Step::List(above.cloned()), Refusal::WrongState)?;
+        declined::check_contents(self.state, contents, &entry.request.land.new)?;
+        let parent = self.state.find_parent(entry, contents).filter(|_| above.is_none());
+        self.change(*id, parent.map_or_else(|| QueueChange::Listed(contents.clone()), QueueChange::Stacked))
+    }
+
+    fn is_person(&self) -> bool {
+        matches!(self.caller.actor_kind, ActorKind::Human | ActorKind::Operator)
+    }
+
+    fn move_to_front(self, id: &Digest) -> Decision {
+        self.state.request(id).ok_or(Refusal::UnknownIntent)?;
+        ensure(self.is_person(), Refusal::Unauthorized)?;
+        self.change(*id, QueueChange::MovedToFront)
+    }
+
     fn build(self, id: &Digest, build: &BuildV1) -> Decision {
-        let (entry, Step::Build(onto, is_ahead)) = self.carried(id)? else {
+        let (entry, Step::Build(onto, is_ahead) | Step::BuildChild(onto, is_ahead, _)) = self.carried(id)? else {
             return Err(Refusal::WrongState);
         };
         let land = &entry.request.land;
@@ -146,11 +168,12 @@ impl<'a> Call<'a> {
         ensure([0, land.new.0.len()].contains(&build.onto.0.len()), Refusal::UnlandableCandidate)?;
         if let BuildResult::Commit(commit, contents, _) = &build.result {
             let is_requested = match entry.request.method == LandingMethod::Exact {
-                true => build.onto == land.old && *commit == land.new,
+                true if queue::is_pinned(self.state, entry) => build.onto == land.old && *commit == land.new,
+                true => !build.onto.0.is_empty() && *commit == land.new,
                 false => !build.onto.0.is_empty() && commit.0.len() == land.new.0.len(),
             };
             require(is_requested, Refusal::CandidateMismatch, Bug::GateSwapsTheCommit)?;
-            declined::check_contents(contents, commit)?;
+            declined::check_contents(self.state, contents, commit)?;
             // Otherwise a gate could hide that persons have declined the head.
             let lists_head = *commit == land.new || contents.ancestors_optional.iter().all(|it| it.contains(&land.new));
             ensure(lists_head, Refusal::CandidateMismatch)?;
@@ -163,7 +186,7 @@ impl<'a> Call<'a> {
         match step {
             Step::RequestCheck(definition) => {
                 let request = queue::check_request(entry, entry.landing().ok_or(Refusal::WrongState)?, definition);
-                let job = checks::job(self.governance, &request, Some(entry.requested()))?;
+                let job = checks::job(self.governance, &request, Some(state.requested(entry)))?;
                 Ok((vec![Event::CheckRequested(job, self.origin)], Accepted::CheckRequested(request.job_id())))
             }
             Step::Freeze(receipts) => self.freeze(entry, &receipts),
@@ -171,6 +194,8 @@ impl<'a> Call<'a> {
             Step::End(end) => self.record(queue::ended(state, entry, *end)),
             // A second service of this gate was faster.
             Step::Build(..)
+            | Step::BuildChild(..)
+            | Step::List(_)
             | Step::Checks(_)
             | Step::Behind(_)
             | Step::Reserved
@@ -192,7 +217,9 @@ impl<'a> Call<'a> {
             }
         };
         let review = intent.approved_review().map(|it| it.intent_digest);
-        match review.filter(|it| state.intents.get(it).is_none_or(|it| warns_of_more(&intent, &it.intent))) {
+        match review
+            .filter(|it| state.intents.get(it).is_none_or(|it| queue::warns_of_more(state, &intent, &it.intent)))
+        {
             Some(review) => self.record(queue::dropped(state, entry, review)),
             None => freeze::record(state, intent, self.origin),
         }
@@ -208,12 +235,13 @@ impl<'a> Call<'a> {
     fn end(self, id: &Digest, (cause, refusal): (RequestEnd, Option<Refusal>), remarks: &[Text]) -> Decision {
         let (state, caller) = (self.state, self.caller);
         let entry = state.request(id).ok_or(Refusal::UnknownIntent)?;
-        let is_person = matches!(caller.actor_kind, ActorKind::Human | ActorKind::Operator);
+        let is_person = self.is_person();
         // A relay passes on that a pull request has withdrawn its landing.
         let is_gate = caller.subject_id == entry.request.executor_subject_id
             && (cause == RequestEnd::Refused || cause == RequestEnd::Withdrawn && entry.pull_request().is_some());
         let may_end = is_gate
             || cause == RequestEnd::Withdrawn && caller.subject_id == entry.agent
+            || cause == RequestEnd::Withdrawn && is_person && state.feature_level() >= TEAM_LEVEL
             || [RequestEnd::Removed, RequestEnd::SentBack].contains(&cause) && is_person;
         ensure(may_end && (is_gate || refusal.is_none()), Refusal::Unauthorized)?;
         ensure((1..=REQUEST_REMARKS_MAX).contains(&remarks.len()), Refusal::LimitExceeded)?;
@@ -221,27 +249,13 @@ impl<'a> Call<'a> {
         let has_intent = entry.intents().next().is_some_and(|it| state.intents.contains_key(&it));
         ensure(cause != RequestEnd::SentBack || has_intent, Refusal::TooEarly)?;
         // After COMMIT only the gate can say that it will not move the ref.
-        let can_end = match entry.intent.and_then(|it| state.effect_of(it)) {
-            None | Some((EffectStage::Failed(_) | EffectStage::Withheld(_), _)) => true,
-            Some((effect, _)) => is_gate && *effect == EffectStage::Unclaimed,
-        };
-        ensure(can_end, Refusal::WrongState)?;
+        let is_unclaimed = matches!(entry.intent.and_then(|it| state.effect_of(it)), Some((EffectStage::Unclaimed, _)));
+        ensure(!state.is_committed(entry) || is_gate && is_unclaimed, Refusal::WrongState)?;
         let mut end = queue::end(entry, cause, refusal);
         let author = if is_person { caller.person() } else { &caller.subject_id };
         end.remarks.extend(remarks.iter().map(|it| (author.clone(), it.clone())));
         self.record(queue::ended(state, entry, end))
     }
-}
-
-/// Whether an intent has a warning that persons have not read in the review.
-fn warns_of_more(intent: &SovereignActionIntentV1, review: &SovereignActionIntentV1) -> bool {
-    let decliner = |it: &SovereignActionIntentV1| it.declined_optional.as_ref().map(|it| it.decliner_optional.clone());
-    let reasons = |it: &SovereignActionIntentV1| {
-        Vec::from_iter(it.weakened_checks.iter().map(|(name, it)| (name.clone(), it.reasons())))
-    };
-    decliner(intent).is_some_and(|it| Some(it) != decliner(review))
-        || intent.redefined_checks.iter().any(|it| !review.redefined_checks.contains(it))
-        || reasons(intent).iter().any(|it| !reasons(review).contains(it))
 }
 
 fn check_form(request: &LandingRequestV1) -> Result<(), Refusal> {

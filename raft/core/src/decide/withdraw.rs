@@ -22,7 +22,7 @@ pub(super) fn withdraw(state: &Authority, command: &ClientCommand<WithdrawalV1>)
     if intent.intent.proposer_subject_id != subject.subject_id {
         return Err(Refusal::Unauthorized);
     }
-    if !is_open(state, &intent.stage) {
+    if !is_open(state, &intent.stage) || state.is_in_use(digest) {
         return Err(Refusal::WrongState);
     }
     let event = Event::Withdrawn(digest, origination(command, &subject.subject_id));

@@ -6,8 +6,8 @@ use redlatch_types::records::{RedLatchReceiptV1, RedScope, RollbackOrderV1, Safe
 use redlatch_types::{Digest, Envelope, GroundNumber, LatchNumber, OutboxEpoch, TransactionId};
 
 use crate::authority::{Attempt, Authority, Latch, LatchState, OutboxWatermark, Rollback};
-use crate::heads;
 use crate::planted::Bug;
+use crate::{declined, heads, queue};
 
 pub(super) fn chained(outbox: &mut OutboxWatermark, number: OutboxEpoch, root: Digest) {
     outbox.number = number;
@@ -39,6 +39,8 @@ pub(super) fn rollback_ordered(state: &mut Authority, order: &RollbackOrderV1) {
     let ordered = Rollback { order: order.clone(), answer: None };
     state.rollbacks.insert(order.transaction_id, ordered);
     heads::rollback_ordered(state, order);
+    declined::remember_rollback(state, order.intent_digest);
+    queue::rollback_ordered(state, order);
 }
 
 pub(super) fn stop_finished(state: &mut Authority, number: LatchNumber, id: TransactionId) {

@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 
 use redlatch_types::event::{Accepted, Origination};
+use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{
-    AuthorityVariant, LandingRequestV1, OnForgeV1, QueueChange, QueueEventV1, ReviewedV1, SovereignActionIntentV1,
+    AuthorityVariant, LandingRequestV1, OnForgeV1, QueueChange, QueueEventV1, RequestEnd, ReviewedV1,
+    SovereignActionIntentV1,
 };
 use redlatch_types::{Digest, IntentDigest, SubjectId};
 
-use super::{Built, Entry};
+use super::{Built, Entry, stack};
 use crate::authority::{Authority, EffectStage};
 use crate::declined;
 use crate::updates::{end_intent, store_first_outcome};
@@ -30,10 +32,27 @@ pub(crate) fn changed(state: &mut Authority, event: &QueueEventV1, origin: Optio
             state.queue.push(entry);
         }
         QueueChange::Dropped(intent) => drop_intent(state, id, *intent)?,
-        QueueChange::Ended(_) => {
+        QueueChange::Listed(own) => state.request_facts.entry(id).or_default().own = Some(own.clone()),
+        QueueChange::Stacked(parent) => {
+            entry_mut(state, id)?.built = None;
+            state.request_facts.entry(id).or_default().parent = Some(parent.clone());
+        }
+        QueueChange::ReviewKept(epoch) => {
+            let review = state.request(&id)?.review.as_ref()?.intent_digest;
+            state.request_facts.entry(id).or_default().kept_review = Some((review, *epoch));
+        }
+        QueueChange::MovedToFront => {
+            let entry = take(state, id)?;
+            state.queue.insert(0, entry);
+        }
+        QueueChange::Ended(end) => {
             if let Some((intent, person)) = event.sent_back() {
                 declined::remember(state, intent, person);
             }
+            if let Some((person, _)) = end.remarks.last().filter(|_| end.cause == RequestEnd::Removed) {
+                declined::remember_removal(state, id, person);
+            }
+            stack::ending(state, id, end.cause);
             take(state, id);
         }
     }
@@ -61,8 +80,11 @@ pub(crate) fn answered(state: &mut Authority, intent: IntentDigest) -> Option<()
     Some(())
 }
 
-/// Spends the approval of a change.
+/// Spends the approval of a change. From [`TEAM_LEVEL`] on, the end of its request does that.
 pub(crate) fn committed(state: &mut Authority, intent: &IntentDigest) -> Option<()> {
+    if state.feature_level() >= TEAM_LEVEL {
+        return None;
+    }
     let review = state.intents.get(intent)?.intent.approved_review()?.intent_digest;
     end_intent(state, &review);
     Some(())

@@ -2,23 +2,31 @@
 //!
 //! - `plan` gives each request its next step.
 //! - `proposal` composes what a request proposes.
+//! - `stack` finds the parent of a request.
+//! - `review` says how long an approval lasts.
 //! - `evolve` applies the events.
 //! - This file finds the requests that end without a command.
 
 mod evolve;
 mod plan;
 mod proposal;
+mod review;
+mod stack;
 
 use redlatch_types::event::Event;
-use redlatch_types::limits::REQUEST_PUSH_RETRIES_MAX;
-use redlatch_types::records::{LandingRequestV1, QueueChange, QueueEventV1, RequestEnd, RequestEndV1};
+use redlatch_types::limits::{REQUEST_PUSH_RETRIES_MAX, TEAM_LEVEL};
+use redlatch_types::records::{LandingRequestV1, QueueChange, QueueEventV1, RequestEnd, RequestEndV1, Text};
 use redlatch_types::{IntentDigest, Refusal};
 
 pub(crate) use evolve::{answered, changed, committed, intent_frozen};
 pub use plan::Step;
+pub(crate) use plan::is_pinned;
 pub(crate) use proposal::{approves_change, check_request, proposal};
+pub(crate) use review::{kept_reviews, warns_of_more};
+pub use stack::REWRITTEN_COMMITS_MAX;
+pub(crate) use stack::rollback_ordered;
 
-pub use crate::authority::queue::{Built, Entry};
+pub use crate::authority::queue::{Built, Entry, RequestFacts, Rewritten};
 
 use crate::authority::intent_index::is_open;
 use crate::authority::{Authority, EffectStage, Governance, IntentStage, TransactionStage};
@@ -83,12 +91,12 @@ pub(crate) fn ended(state: &Authority, entry: &Entry, end: RequestEndV1) -> Queu
 
 /// The event after which a request goes on without one of its intents.
 pub(crate) fn dropped(state: &Authority, entry: &Entry, intent: IntentDigest) -> QueueEventV1 {
-    let ended_intents =
-        Vec::from_iter(Some(intent).filter(|it| state.is_uncommitted(it)).or(spent_review(state, entry)));
+    let spent = spent_review(state, entry).filter(|_| state.feature_level() < TEAM_LEVEL);
+    let ended_intents = Vec::from_iter(Some(intent).filter(|it| state.is_uncommitted(it)).or(spent));
     QueueEventV1 { request_id: entry.id, change: QueueChange::Dropped(intent), ended_intents }
 }
 
-/// The review that COMMIT has ended without a leaf.
+/// The review that a committed intent has used. Below [`TEAM_LEVEL`], COMMIT has ended it without a leaf.
 fn spent_review(state: &Authority, entry: &Entry) -> Option<IntentDigest> {
     state.effect_of(entry.intent?)?;
     entry.review.as_ref().map(|it| it.intent_digest)
@@ -114,9 +122,18 @@ pub(crate) fn has_decided_asker(governance: &Governance, request: &LandingReques
 /// The next request that ends without a command.
 pub(crate) fn due(state: &Authority) -> Option<Event> {
     state.queue.iter().find_map(|entry| {
-        let (cause, refusal) = cause_of_end(state, entry)?;
-        Some(Event::Queue(Box::new(ended(state, entry, end(entry, cause, refusal))), None))
+        let own_end = cause_of_end(state, entry).map(|(cause, refusal)| end(entry, cause, refusal));
+        let end = own_end.or_else(|| end_with_parent(state, entry))?;
+        Some(Event::Queue(Box::new(ended(state, entry, end)), None))
     })
+}
+
+/// The end of a request whose parent is not on the branch, and never will be.
+fn end_with_parent(state: &Authority, entry: &Entry) -> Option<RequestEndV1> {
+    let parent = state.lost_parent(entry).filter(|_| !state.is_committed(entry))?;
+    let reason = format!("it builds on request {}, which has not landed or was undone", parent.request_id);
+    let remarks = vec![(entry.request.executor_subject_id.clone(), Text::lossy(&reason))];
+    Some(RequestEndV1 { remarks, ..end(entry, RequestEnd::Refused, None) })
 }
 
 fn cause_of_end(state: &Authority, entry: &Entry) -> Option<(RequestEnd, Option<Refusal>)> {
@@ -128,6 +145,7 @@ fn cause_of_end(state: &Authority, entry: &Entry) -> Option<(RequestEnd, Option<
             return Some((RequestEnd::NotMoved, None));
         }
         Some((EffectStage::Claimed(..), _)) => return None,
+        Some((EffectStage::Unclaimed, _)) if state.has_lapsed(entry) => None,
         Some((EffectStage::Unclaimed, deadline)) => entry.intent.filter(|it| state.is_current(*it)).map(|_| deadline),
         Some((EffectStage::Withheld(_), _)) | None => None,
     };

@@ -10,10 +10,10 @@
 use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
-use redlatch_types::limits::{QUEUE_AHEAD_MAX, REQUEST_INTENTS_MAX};
+use redlatch_types::limits::{QUEUE_AHEAD_MAX, REQUEST_INTENTS_MAX, TEAM_LEVEL};
 use redlatch_types::records::{
     AuthorityVariant, BlockScopeV1, BuildResult, ChangeApprovalV1, CheckV1, GitRef, LandPayload, LandingMethod,
-    RequestEnd, RequestEndV1, ResourceRef,
+    ParentV1, RequestEnd, RequestEndV1, ResourceRef,
 };
 use redlatch_types::{Bytes, Digest, Envelope, IntentDigest, Name, Refusal, SubjectId};
 
@@ -65,6 +65,12 @@ pub enum Step {
     /// The relay opens the pull request of a mission, and waits for this many approvals on the forge.
     #[n(12)]
     Forge(#[n(0)] u32),
+    /// The gate lists the request's commits and lines, above this commit of its parent.
+    #[n(13)]
+    List(#[n(0)] Option<Bytes>),
+    /// Like [`Step::Build`], for only the commits above this parent, which has landed.
+    #[n(14)]
+    BuildChild(#[n(0)] Option<Bytes>, #[n(1)] bool, #[n(2)] ParentV1),
 }
 
 impl Authority {
@@ -92,6 +98,15 @@ impl Authority {
         }
         plan
     }
+}
+
+/// Whether a request lands only on the head that it names. From [`TEAM_LEVEL`] on, any fast-forward will do for a plain
+/// exact request. Evidence and a mission's verdicts are about one base.
+pub(crate) fn is_pinned(state: &Authority, entry: &Entry) -> bool {
+    let request = &entry.request;
+    let is_plain =
+        !request.land.old.0.is_empty() && request.evidence.is_empty() && request.mission_id_optional.is_none();
+    request.method == LandingMethod::Exact && (state.feature_level() < TEAM_LEVEL || !is_plain)
 }
 
 /// An earlier request with the same commit that still needs its check jobs. Otherwise the two would replace each
@@ -151,11 +166,14 @@ impl Planner<'_> {
             }
             return step;
         }
+        if let Some(step) = self.step_in_stack() {
+            return step;
+        }
         match entry.review.as_ref().map(|it| it.intent_digest) {
-            Some(review) if !state.is_current(review) && !Bug::ApprovalOutlivesEpoch.planted() => Step::Drop(review),
+            Some(review) if !state.holds(review) && !Bug::ApprovalOutlivesEpoch.planted() => Step::Drop(review),
             Some(review) if !state.is_approved(review) => self.persons(review),
             _ if state.has_open_rollback(&ResourceRef::GitRef(request.land.resource.clone())) => Step::Reserved,
-            _ if self.is_exact() && !state.knows_base(&request.land, request.base_optional.as_ref()) => {
+            _ if is_pinned(state, entry) && !state.knows_base(&request.land, request.base_optional.as_ref()) => {
                 self.refuse(Refusal::StaleHead)
             }
             _ if self.governance.is_free(&request.land.resource) => self.refuse(Refusal::NotSupported),
@@ -167,6 +185,15 @@ impl Planner<'_> {
             }
             Some(_) | None => self.step_in(line, false),
         }
+    }
+
+    /// An entry is outside the line until its commits are known, and its parent has landed.
+    fn step_in_stack(&self) -> Option<Step> {
+        let parent = self.state.parent_of(&self.entry.id);
+        if self.state.is_unlisted(self.entry) {
+            return Some(Step::List(parent.map(|it| it.commit.clone())));
+        }
+        Some(Step::Behind(self.state.request(&parent?.request_id)?.id))
     }
 
     /// An entry that waits for its forge is outside the line. No pull request can create a ref.
@@ -203,6 +230,7 @@ impl Planner<'_> {
         match state.effect_of(digest) {
             Some((EffectStage::Withheld(_) | EffectStage::Failed(_), _)) => Step::Drop(digest),
             Some((EffectStage::Unclaimed, _)) | None if !state.is_current(digest) => Step::Drop(digest),
+            Some(_) if state.has_lapsed(self.entry) => Step::Drop(digest),
             Some(_) => Step::Move(digest),
             None if resource.is_some_and(|it| it.store_version != intent.expected_store_version)
                 || declined::check_intent(state, intent).is_err()
@@ -245,13 +273,19 @@ impl Planner<'_> {
         let Some(built) = self.entry.built.as_ref().filter(fits) else {
             let is_ahead = line.last.is_some();
             line.push(self.entry, false);
-            return Step::Build(onto, is_ahead);
+            return match self.state.parent_of(&self.entry.id).filter(|_| !self.is_exact()) {
+                Some(parent) => Step::BuildChild(onto, is_ahead, parent.clone()),
+                None => Step::Build(onto, is_ahead),
+            };
         };
         match &built.build.result {
             BuildResult::Commit(_, _, change) => match self.review_of_another_change(change) {
                 Some(review) => line.wait_or(Step::Drop(review)),
                 None => self.step_of_commit(line),
             },
+            BuildResult::Conflict(_) if self.is_exact() && !is_pinned(self.state, self.entry) => {
+                self.blame(line, self.end(RequestEnd::Refused, Refusal::StaleHead))
+            }
             BuildResult::Conflict(reason) => {
                 let remarks = vec![(self.entry.request.executor_subject_id.clone(), reason.clone())];
                 self.blame(line, RequestEndV1 { remarks, ..self.end(RequestEnd::Conflict, Refusal::StaleHead) })
@@ -302,7 +336,7 @@ impl Planner<'_> {
         if entry.request.waived_checks.contains(&check.name) {
             return;
         }
-        let own = entry.requested();
+        let own = state.requested(entry);
         // Only the runner of a job for this change has built the commit again.
         let is_usable = |job: &&CheckJob| {
             self.is_exact()

@@ -2,7 +2,7 @@
 
 use redlatch_types::limits::QUEUE_EFFECT_DEADLINE_MS;
 use redlatch_types::records::{
-    ActionPayload, AuthorityVariant, BuildResult, CheckRequestV1, LandPayload, LandingMethod, ProposalV1, RollbackPlan,
+    ActionPayload, AuthorityVariant, CheckRequestV1, LandPayload, LandingMethod, ProposalV1, RollbackPlan,
 };
 use redlatch_types::{Digest, GrantId};
 
@@ -39,10 +39,6 @@ pub(crate) fn proposal(state: &Authority, governance: &Governance, entry: &Entry
     let mut evidence = [&request.evidence, receipts].concat();
     evidence.sort();
     evidence.dedup();
-    let contents_optional = entry.built.as_ref().and_then(|it| match &it.build.result {
-        BuildResult::Commit(_, contents, _) => Some(Box::new(contents.clone())),
-        BuildResult::Conflict(_) | BuildResult::Empty => None,
-    });
     let (expected_boundary_version, expected_contract_version) = governance.constitution.versions_for(&payload);
     let decider = decider(state, governance, entry);
     ProposalV1 {
@@ -53,7 +49,7 @@ pub(crate) fn proposal(state: &Authority, governance: &Governance, entry: &Entry
         expected_boundary_version,
         expected_contract_version,
         evidence,
-        contents_optional,
+        contents_optional: entry.contents().cloned().map(Box::new),
         mission_id_optional: request.mission_id_optional.clone(),
         ingress: request.ingress,
         base_optional: request.base_optional.clone(),

@@ -258,3 +258,93 @@ fn the_exploration_finds_planted_bugs_in_the_queue() {
         assert_eq!(broken.downcast_ref(), Some(&rule), "{}", bug.name());
     }
 }
+
+/// Tries every order of the steps of a parent, its child and a copy of the parent, while a person may remove one of them.
+fn explore_stack() -> usize {
+    let mut world = World::with_team();
+    let changes = [2, 2 + 4, 3];
+    let requests = [("agent", 0), ("worker", 1), ("fallback", 2)].map(|(agent, it)| world.ask(agent, changes[it]));
+    let mut shapes = HashSet::new();
+    let mut waiting = VecDeque::from([(world.state.authority.clone(), StackPast::default())]);
+    while let Some((state, past)) = waiting.pop_front() {
+        let mut has_progress = false;
+        for (entry, is_removal) in state.queue.iter().flat_map(|it| [(it, false), (it, true)]) {
+            if is_removal && (past.has_removal || entry.id == requests[2]) {
+                continue;
+            }
+            let (mut later, mut is_accepted) = (past.clone(), false);
+            let step = |it: &mut World| {
+                is_accepted = match is_removal {
+                    true => it.end_request("alice", entry.id, RequestEnd::Removed).is_ok(),
+                    false => it.carry(entry.id).is_ok(),
+                };
+            };
+            let next = checked_step(&mut world, &state, step, |before, event| later.take(before, event, requests));
+            has_progress |= is_accepted && !is_removal;
+            let facts = next.request_facts.clone();
+            if is_accepted && shapes.insert((shape(&world, &Past::default()), facts, later.clone())) {
+                waiting.push_back((next, later));
+            }
+        }
+        assert!(has_progress || state.queue.is_empty(), "the queue is stuck");
+    }
+    shapes.len()
+}
+
+/// What the leaves have said about a parent, its child and its copy.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+struct StackPast {
+    has_removal: bool,
+    is_parent_listed: bool,
+    is_parent_removed: bool,
+    has_parent_landed: bool,
+    is_child_stacked: bool,
+}
+
+impl StackPast {
+    fn take(&mut self, before: &Authority, event: &Event, [parent, child, copy]: [Digest; 3]) {
+        match event {
+            Event::Queue(it, _) => {
+                let cause = it.end().map(|it| it.cause);
+                self.has_removal |= cause == Some(RequestEnd::Removed);
+                self.is_child_stacked |= it.request_id == child && matches!(it.change, QueueChange::Stacked(_));
+                if it.request_id == parent {
+                    self.is_parent_listed |= matches!(it.change, QueueChange::Listed(_));
+                    self.is_parent_removed |= cause == Some(RequestEnd::Removed);
+                    self.has_parent_landed |= cause == Some(RequestEnd::Landed);
+                }
+            }
+            Event::Committed(marker) => {
+                let intent = &before.intents[&marker.intent_digest].intent;
+                let request = request_of(intent);
+                assert!(
+                    request != child || !self.is_child_stacked || self.has_parent_landed,
+                    "a child lands without its parent"
+                );
+                let is_refused =
+                    self.is_parent_removed && (request == child || request == copy && self.is_parent_listed);
+                assert!(
+                    !is_refused || intent.required_authority_variant == AuthorityVariant::Human,
+                    "removed work lands alone"
+                );
+            }
+            _ => {}
+        }
+    }
+}
+
+#[test]
+fn every_order_of_a_stack_keeps_a_removal() {
+    let states = explore_stack();
+    println!("explored: a parent, its child and its copy\n  {states} unique states");
+    assert!(states >= 200, "only {states} states");
+    for (bug, rule) in [
+        (Bug::ChildOutlivesParent, "a child lands without its parent"),
+        (Bug::RemovedWorkLands, "removed work lands alone"),
+        (Bug::RefusedLinesLand, "removed work lands alone"),
+    ] {
+        let _planted = bug.plant();
+        let broken = catch_unwind(explore_stack).expect_err(bug.name());
+        assert_eq!(broken.downcast_ref(), Some(&rule), "{}", bug.name());
+    }
+}

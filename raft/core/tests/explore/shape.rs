@@ -78,6 +78,8 @@ impl Shape {
             declined: _,
             // The same for landing requests. `queue.rs` explores them.
             queue: _,
+            request_facts: _,
+            rewritten: _,
             // It follows from the intents and transactions.
             intent_index: _,
         } = state;

@@ -1,6 +1,9 @@
 //! What agents, gate, runner, persons and nodes do for a landing request.
 //!
 //! Commits and changes are numbers, and a build adds them. So the head of `main` shows which changes have landed.
+//!
+//! From level 11 on, each bit of a change is a commit that adds one file, and a higher bit lies on top of a lower one.
+//! So change 6 is a child of change 2. The lowest bit adds no file, so change 3 is a copy of change 2 with another id.
 
 use redlatch_journal::authority::{EffectStage, IntentStage, TransactionStage};
 use redlatch_journal::queue::Entry;
@@ -22,6 +25,17 @@ pub(crate) fn object(commit: u8) -> Bytes {
 
 pub(crate) fn main_ref() -> GitRef {
     GitRef { repository: id("repo"), reference: Text::lossy(MAIN) }
+}
+
+/// What `commit` brings, if it has the commits of `change` without those of `parent`.
+pub(crate) fn contents_of(commit: u8, change: u8, parent: u8) -> ContentsV1 {
+    let bits = || (0..8).rev().map(|it| 1u8 << it).filter(|it| change & !parent & it != 0);
+    let heads = bits().map(|bit| BASE + (change & (bit | (bit - 1)))).filter(|it| *it != commit);
+    let ancestors = heads.flat_map(|it| [object(it), object(!it)]).collect();
+    let file = |bit: u8| FileLinesV1 { path: bit.into(), added: vec![bit.into()], removed: Vec::new() };
+    let lines = ChangedLinesV1 { files: bits().filter(|it| *it > 1).map(file).collect() };
+    ContentsV1 { tree: object(!commit), ancestors_optional: Some(ancestors), rebased_from_optional: None }
+        .with_lines(Some(&lines))
 }
 
 pub(crate) fn conflict(build: &mut BuildV1) {
@@ -49,6 +63,13 @@ impl World {
         let proposal = world.checked(world.proposal("agent", MAIN, NO_COMMIT, BASE), |_| {});
         let intent = world.freeze_as("agent", &proposal).unwrap();
         world.finish_landing(intent);
+        world
+    }
+
+    /// The same at feature level 11.
+    pub(crate) fn with_team() -> World {
+        let mut world = World::with_queue();
+        world.raise_level(TEAM_LEVEL);
         world
     }
 
@@ -124,7 +145,8 @@ impl World {
     pub(crate) fn phase(&self, request: Digest) -> String {
         let word = match self.step_of(request) {
             None => return self.end_of(request).cause.to_string(),
-            Some(Step::Build(..)) => "build",
+            Some(Step::List(_)) => "list",
+            Some(Step::Build(..) | Step::BuildChild(..)) => "build",
             Some(Step::RequestCheck(_)) => "request_check",
             Some(Step::Checks(_)) => "checks",
             Some(Step::Behind(_)) => "behind",
@@ -159,14 +181,17 @@ impl World {
 
     /// The build that is due, after `alter` has changed it.
     pub(crate) fn build_act(&self, request: Digest, alter: impl FnOnce(&mut BuildV1)) -> QueueActV1 {
-        let Some(Step::Build(onto, _)) = self.step_of(request) else { panic!("no build is due") };
-        let (onto, head) = (onto.unwrap_or(object(BASE)), &self.entry(request).request.land.new);
-        let commit = onto.0[0] + (head.0[0] - BASE);
-        let contents = ContentsV1 {
-            tree: object(!commit),
-            ancestors_optional: Some(vec![head.clone()]),
-            rebased_from_optional: None,
+        let (onto, base) = match self.step_of(request) {
+            Some(Step::Build(onto, _)) => (onto, BASE),
+            Some(Step::BuildChild(onto, _, parent)) => (onto, parent.commit.0[0]),
+            other => panic!("no build is due: {other:?}"),
         };
+        let (onto, head) = (onto.unwrap_or(object(BASE)), &self.entry(request).request.land.new);
+        let commit = onto.0[0] + (head.0[0] - base);
+        let mut contents = contents_of(commit, head.0[0] - BASE, base - BASE);
+        if self.governance().feature_level < TEAM_LEVEL {
+            contents.ancestors_optional = Some(vec![head.clone()]);
+        }
         let mut build = BuildV1 { onto, result: BuildResult::Commit(object(commit), contents, Digest::of(&head.0)) };
         alter(&mut build);
         QueueActV1::Build(request, build)
@@ -230,7 +255,12 @@ impl World {
     pub(crate) fn carry(&mut self, request: Digest) -> Result<Accepted, Refusal> {
         let command = match self.step_of(request).ok_or(Refusal::UnknownIntent)? {
             Step::Behind(_) | Step::Reserved | Step::Forge(_) => return Err(Refusal::NotDue),
-            Step::Build(..) => return self.build(request, |_| {}),
+            Step::List(above) => {
+                let head = self.entry(request).request.land.new.0[0];
+                let parent = above.as_ref().map_or(0, |it| it.0[0] - BASE);
+                self.queue_command("gate", &QueueActV1::List(request, above, contents_of(head, head - BASE, parent)))
+            }
+            Step::Build(..) | Step::BuildChild(..) => return self.build(request, |_| {}),
             Step::Checks(_) => return self.run_check(request, |_| {}),
             Step::Persons(intent, _) => self.approval_of_alice(intent),
             Step::Decision(it) | Step::Move(it) => {

@@ -11,7 +11,7 @@ pub struct Queue {
     pub carriers: Vec<String>,
 }
 
-/// `land --detach`, `queue show`, `queue remove` and `queue send-back`: one landing request.
+/// `land --detach`, `queue show`, `queue remove`, `queue front` and `queue send-back`: one landing request.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct QueueEntry {
     /// Id of the landing request.

@@ -10,7 +10,7 @@ use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_proto::v1::support_request::Support;
 use redlatch_types::event::Accepted;
-use redlatch_types::limits::{INTENT_TTL_MS_MAX, SCOPE_LEVEL};
+use redlatch_types::limits::{INTENT_TTL_MS_MAX, SCOPE_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{ActionPayload, AuthorityVariant, ContentsV1, ProposalV1};
 use redlatch_types::{IntentDigest, MissionNumber, Refusal};
 
@@ -229,10 +229,15 @@ impl<'a> Proposer<'a> {
             // Without this commit the list is only longer.
             let _ = rebase::fetch(git, remote, &base.to_string(), base, *format);
         }
-        Ok(match &self.plan.rebased_from {
-            Some(original) => git.rebased_contents(commit, original, base.as_ref())?,
+        let contents = match &self.plan.rebased_from {
+            Some(original) => git.rebased_contents(commit, original, base.as_ref(), None)?,
             None => git.contents(commit, base.as_ref())?,
-        })
+        };
+        if self.in_force.feature_level < TEAM_LEVEL {
+            return Ok(contents);
+        }
+        // A partial clone may lack the files. Without lines, persons decide if the repository has refused work.
+        Ok(contents.with_lines(git.changed_lines(&land.old, &land.new).ok().flatten().as_ref()))
     }
 
     async fn freeze(&self, request: &Request, store_version: u64) -> Result<IntentDigest, Failure> {

@@ -1,7 +1,9 @@
-//! Lists the commits and trees that a landing brings. The proposer tells the journal, and the gate lists them again.
+//! Lists the commits, trees and lines that a landing brings. The proposer tells the journal, and the gate lists them again.
 
+use futures::FutureExt;
+use redlatch_link::changed_lines;
 use redlatch_types::Bytes;
-use redlatch_types::records::ContentsV1;
+use redlatch_types::records::{ChangedLinesV1, ContentsV1};
 
 use crate::git::{Git, GitError, ObjectId};
 
@@ -12,11 +14,16 @@ fn id(text: &str) -> Result<Bytes, GitError> {
 impl Git {
     /// What `commit` brings that the history of `base` does not have. If this repository lacks `base`, all ancestors count.
     pub fn contents(&self, commit: &ObjectId, base: Option<&ObjectId>) -> Result<ContentsV1, GitError> {
+        self.contents_above(commit, base.as_slice())
+    }
+
+    /// Like [`Git::contents`], without the histories of several commits.
+    pub(crate) fn contents_above(&self, commit: &ObjectId, bases: &[&ObjectId]) -> Result<ContentsV1, GitError> {
         let name = commit.to_string();
         let limit = format!("--max-count={}", ContentsV1::ANCESTORS_MAX + 2);
-        let excluded = base.map(|it| format!("^{it}"));
+        let excluded = Vec::from_iter(bases.iter().map(|it| format!("^{it}")));
         let mut arguments = vec!["rev-list", "--ignore-missing", "--format=%H %T %P", &limit, &name];
-        arguments.extend(excluded.as_deref());
+        arguments.extend(excluded.iter().map(String::as_str));
         let listed = self.line(&arguments)?;
         let (mut tree, mut ancestors, mut has_root) = (None, Vec::new(), false);
         for line in listed.lines().filter(|it| !it.starts_with("commit ")) {
@@ -40,14 +47,17 @@ impl Git {
         Ok(ContentsV1 { tree, ancestors_optional: (!is_cut).then_some(ancestors), rebased_from_optional: None })
     }
 
-    /// Like [`Git::contents`], for a commit that is a rebase of `original`. What the original brings counts too.
+    /// Like [`Git::contents`], for a commit that is a rebase of `original`. What the original brings counts too,
+    /// apart from the history of its `parent`, which has landed under other ids.
     pub(crate) fn rebased_contents(
         &self,
         commit: &ObjectId,
         original: &ObjectId,
         base: Option<&ObjectId>,
+        parent: Option<&ObjectId>,
     ) -> Result<ContentsV1, GitError> {
-        let (own, first) = (self.contents(commit, base)?, self.contents(original, base)?);
+        let own = self.contents(commit, base)?;
+        let first = self.contents_above(original, &Vec::from_iter(base.into_iter().chain(parent)))?;
         let original = Bytes(original.bytes().to_vec());
         let lists = own.ancestors_optional.zip(first.ancestors_optional);
         let all = lists.map(|(own, earlier)| [own, earlier, vec![original.clone(), first.tree]].concat());
@@ -56,6 +66,35 @@ impl Git {
             ancestors_optional: all.filter(|it| it.len() <= 2 * ContentsV1::ANCESTORS_MAX),
             rebased_from_optional: Some(original),
         })
+    }
+
+    /// The changed lines from `old` to `new`. `None` for a new ref, or if the change is too large to list.
+    pub(crate) fn changed_lines(&self, old: &Bytes, new: &Bytes) -> Result<Option<ChangedLinesV1>, GitError> {
+        if old.0.is_empty() {
+            return Ok(None);
+        }
+        // Each call of git blocks, so the future never waits.
+        let listed = changed_lines::between(self, old, new).now_or_never().ok_or(GitError::Unreadable("diff-tree"))?;
+        listed.map_err(|stderr| GitError::Failed { command: "diff-tree".to_owned(), stderr })
+    }
+
+    /// Whether `commit` brings only the listed commits and trees, and changes exactly the listed lines.
+    ///
+    /// # Errors
+    /// [`GitError`] if git cannot tell.
+    pub fn brings_only(
+        &self,
+        commit: &ObjectId,
+        base: Option<&ObjectId>,
+        listed: &ContentsV1,
+    ) -> Result<bool, GitError> {
+        if let Some(lines) = listed.lines() {
+            let old = Bytes(base.map(|it| it.bytes().to_vec()).unwrap_or_default());
+            if self.changed_lines(&old, &Bytes(commit.bytes().to_vec()))? != Some(lines) {
+                return Ok(false);
+            }
+        }
+        Ok(listed.covers(&self.contents(commit, base)?))
     }
 }
 
@@ -80,7 +119,7 @@ mod tests {
         assert_eq!(whole.ancestors_optional, Some(expected));
         assert_eq!(of_middle.ancestors_optional, Some(Vec::new()));
 
-        let rebased = git.rebased_contents(&middle, &tip, Some(&base)).expect("git runs");
+        let rebased = git.rebased_contents(&middle, &tip, Some(&base), None).expect("git runs");
         let original = Bytes(tip.bytes().to_vec());
         assert!(rebased.ancestors_optional.is_some_and(|it| it.contains(&original) && it.contains(&whole.tree)));
         assert_eq!(rebased.rebased_from_optional, Some(original));

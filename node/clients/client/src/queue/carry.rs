@@ -16,9 +16,9 @@ use redlatch_link::rebuild::{BuildError, Rebuild};
 use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_proto::v1::support_request::Support;
-use redlatch_types::limits::{QUEUE_LEVEL, REQUEST_REMARKS_MAX};
+use redlatch_types::limits::{QUEUE_LEVEL, REQUEST_REMARKS_MAX, TEAM_LEVEL};
 use redlatch_types::records::{
-    AuthorityVariant, BuildResult, BuildV1, LandPayload, LandingMethod, QueueActV1, RequestEnd, Text,
+    AuthorityVariant, BuildResult, BuildV1, LandPayload, LandingMethod, ParentV1, QueueActV1, RequestEnd, Text,
 };
 use redlatch_types::{Bytes, Digest, IntentDigest, Name, Refusal};
 
@@ -189,8 +189,8 @@ impl Carrier {
                 Carried { client, signer, rules, gated, entry }.try_step(tries).await?;
             }
             // A request can wait for its forge for days, and each look costs calls.
-            let waits_for_forge =
-                gated.forge.is_some() && matches!(step, Step::Forge(_) | Step::Build(..) | Step::Freeze(_));
+            let waits_for_forge = gated.forge.is_some()
+                && matches!(step, Step::Forge(_) | Step::Build(..) | Step::BuildChild(..) | Step::Freeze(_));
             let longest = if waits_for_forge { FORGE_PAUSE_MAX } else { RETRY_PAUSE };
             tries.next = Monotonic::now().plus((tries.since.elapsed() / 4).clamp(RETRY_PAUSE, longest));
         }
@@ -225,7 +225,9 @@ impl Carried<'_> {
         }
         match &tries.step {
             Step::Forge(_) => Ok(None),
-            Step::Build(onto, _) => self.build(onto.clone()).await.map(|it| Some(QueueActV1::Build(self.entry.id, it))),
+            Step::List(above) => self.list(above.as_ref()).map(Some),
+            Step::Build(onto, _) => self.build(onto.clone(), None).await.map(Some),
+            Step::BuildChild(onto, _, parent) => self.build(onto.clone(), Some(parent)).await.map(Some),
             Step::Decision(intent) => self.follow_decision(*intent, tries.since.elapsed()).await,
             Step::Move(intent) => self.move_ref(*intent).map(|()| None),
             _ => Ok(Some(QueueActV1::Advance(self.entry.id))),
@@ -261,38 +263,66 @@ impl Carried<'_> {
         QueueActV1::End(self.entry.id, RequestEnd::Refused, failure.refusal, remarks)
     }
 
-    async fn build(&self, onto: Option<Bytes>) -> Result<BuildV1, Failure> {
-        let (gated, git, request) = (self.gated, &self.gated.git, &self.entry.request);
-        let onto = onto.map_or_else(|| gated.head(&request.land.resource.reference), Ok)?;
-        let head = gated.commit(&request.land.new)?.ok_or(GitError::Unreadable("an id"))?;
+    /// Lists what the request brings above its base, and above this commit of its parent.
+    fn list(&self, above: Option<&Bytes>) -> Result<QueueActV1, Failure> {
+        let (git, land) = (&self.gated.git, &self.entry.request.land);
+        let head = self.gated.commit(&land.new)?.ok_or(GitError::Unreadable("an id"))?;
+        let mut bases = Vec::new();
+        for base in [&land.old].into_iter().chain(above) {
+            bases.extend(self.gated.commit(base)?);
+        }
+        let lines = git.changed_lines(above.unwrap_or(&land.old), &land.new)?;
+        let own = git.contents_above(&head, &Vec::from_iter(&bases))?.with_lines(lines.as_ref());
+        Ok(QueueActV1::List(self.entry.id, above.cloned(), own))
+    }
+
+    async fn build(&self, onto: Option<Bytes>, parent: Option<&ParentV1>) -> Result<QueueActV1, Failure> {
+        let (git, request) = (&self.gated.git, &self.entry.request);
+        let onto = onto.map_or_else(|| self.gated.head(&request.land.resource.reference), Ok)?;
+        let head = self.gated.commit(&request.land.new)?.ok_or(GitError::Unreadable("an id"))?;
         // A new branch without a base is compared with the default branch, as the hooks do.
         let base = match &request.base_optional {
-            Some(base) => gated.commit(&base.head)?,
-            None if onto.0.is_empty() => gated.commit(&gated.head(&Text::lossy("HEAD"))?)?,
-            None => gated.commit(&onto)?,
+            Some(base) => self.gated.commit(&base.head)?,
+            None if onto.0.is_empty() => self.gated.commit(&self.gated.head(&Text::lossy("HEAD"))?)?,
+            None => self.gated.commit(&onto)?,
         };
-        let requested = self.entry.requested();
-        let rebuild = Rebuild::new(git, &requested, &onto);
-        let checks = Vec::from_iter(self.rules.constitution.possible_checks_of(&request.land.resource));
-        let built = match rebuild.commit().await {
-            Ok(commit) if request.method == LandingMethod::Exact => Ok((commit, Digest::ZERO)),
-            Ok(commit) => rebuild.change_digest(&commit, &checks).await.map(|change| (commit, change)),
-            Err(error) => Err(error),
-        };
-        let result = match built {
-            Ok((commit, change)) if commit == request.land.new => {
-                BuildResult::Commit(commit, git.contents(&head, base.as_ref())?, change)
-            }
+        let result = match self.rebuild(&onto, parent).await {
             Ok((commit, change)) => {
-                let (id, _) = ObjectId::of_bytes(&commit.0).ok_or(GitError::Unreadable("hash-object"))?;
-                gated.publish(&id)?;
-                BuildResult::Commit(commit, git.rebased_contents(&id, &head, base.as_ref())?, change)
+                let mut contents = if commit == request.land.new {
+                    git.contents(&head, base.as_ref())?
+                } else {
+                    let (id, _) = ObjectId::of_bytes(&commit.0).ok_or(GitError::Unreadable("hash-object"))?;
+                    let parent = parent.and_then(|it| ObjectId::of_bytes(&it.commit.0)).map(|(id, _)| id);
+                    self.gated.publish(&id)?;
+                    git.rebased_contents(&id, &head, base.as_ref(), parent.as_ref())?
+                };
+                if self.rules.feature_level >= TEAM_LEVEL {
+                    contents = contents.with_lines(git.changed_lines(&onto, &commit)?.as_ref());
+                }
+                BuildResult::Commit(commit, contents, change)
             }
             Err(BuildError::Conflict(reason)) => BuildResult::Conflict(Text::lossy(&reason)),
             Err(BuildError::Empty) => BuildResult::Empty,
             Err(error) => return Err(Failure::new(ExitCode::Error, error.to_string())),
         };
-        Ok(BuildV1 { onto, result })
+        Ok(QueueActV1::Build(self.entry.id, BuildV1 { onto, result }))
+    }
+
+    /// The commit of the request on top of `onto`, and the digest of its change.
+    async fn rebuild(&self, onto: &Bytes, parent: Option<&ParentV1>) -> Result<(Bytes, Digest), BuildError> {
+        let mut requested = self.entry.requested();
+        if let Some(parent) = parent {
+            requested.base.clone_from(&parent.commit);
+        }
+        let landed = parent.and_then(|it| it.landed_as_optional.as_ref()).unwrap_or(&requested.base);
+        let rebuild = Rebuild::new(&self.gated.git, &requested, onto);
+        let commit = rebuild.commit_after(landed).await?;
+        if requested.method == LandingMethod::Exact {
+            return Ok((commit, Digest::ZERO));
+        }
+        let checks = Vec::from_iter(self.rules.constitution.possible_checks_of(&self.entry.request.land.resource));
+        let change = rebuild.change_digest(&commit, &checks).await?;
+        Ok((commit, change))
     }
 
     /// The journal does not record a rejection, so the service asks the leader.

@@ -4,8 +4,9 @@ use std::fs;
 
 use redlatch_link::rebuild::{BuildError, Rebuild};
 use redlatch_types::Bytes;
+use redlatch_types::limits::CHANGED_LINES_MAX;
 use redlatch_types::records::LandingMethod::{self, Exact, Merge, Rebase, Squash};
-use redlatch_types::records::{CheckTermsV1, CheckV1, RequestedV1};
+use redlatch_types::records::{ChangedLinesV1, CheckTermsV1, CheckV1, RequestedV1};
 
 use super::*;
 use crate::git::{Git, ObjectFormat};
@@ -132,6 +133,69 @@ async fn a_rebase_skips_landed_commits_and_keeps_the_work_in_a_merge() {
     it.run(&["merge", "-q", "--no-commit", &hex::encode(&side.0)]);
     let built = it.build(Rebase, &it.write("in-merge", "m"), &branch).await.expect("no conflict");
     assert_eq!(it.files(&built), "Makefile a b c in-merge other");
+}
+
+#[tokio::test]
+async fn a_child_of_a_squashed_parent_lands_only_its_own_commits() {
+    let it = History::new(ObjectFormat::Sha1);
+    let parent = it.commit(&it.commit(&it.root, "debug.env", "private"), "feature", "first");
+    let squashed = it.build(Squash, &parent, &it.root).await.expect("no conflict");
+    let onto = it.commit(&squashed, "feature", "second");
+    it.commit(&parent, "notes", "text");
+    it.run(&["rm", "-q", "debug.env"]);
+    let head = it.write("notes", "more text");
+    for method in [Rebase, Merge, Squash] {
+        let request = RequestedV1 { base: parent.clone(), ..it.request(method, &head) };
+        let rebuild = Rebuild::new(&it.git, &request, &onto);
+        let built = rebuild.commit_after(&squashed).await.expect("no conflict");
+        assert_eq!(it.files(&built), "Makefile a feature notes");
+        assert_eq!(it.run(&["show", &format!("{}:feature", hex::encode(&built.0))]), "second");
+        assert_eq!(rebuild.check(&built).await, Ok(()));
+        let after_rollback = Rebuild::new(&it.git, &request, &it.root).commit_after(&squashed).await;
+        assert!(matches!(after_rollback, Err(BuildError::Conflict(_))), "{after_rollback:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_squash_that_does_not_know_its_parent_is_refused_if_it_would_lose_a_removal() {
+    let it = History::new(ObjectFormat::Sha1);
+    let parent = it.commit(&it.root, "debug.env", "private");
+    it.run(&["rm", "-q", "debug.env"]);
+    let head = it.write("notes", "text");
+    let squashed = it.build(Squash, &parent, &it.root).await.expect("no conflict");
+    assert!(matches!(it.build(Squash, &head, &squashed).await, Err(BuildError::Conflict(_))));
+}
+
+#[tokio::test]
+async fn an_exact_commit_is_built_on_any_head_that_it_contains() {
+    let it = History::new(ObjectFormat::Sha1);
+    let parent = it.commit(&it.root, "b", "");
+    let head = it.write("c", "");
+    assert_eq!(it.build(Exact, &head, &parent).await, Ok(head.clone()));
+    assert!(matches!(it.build(Exact, &head, &head).await, Err(BuildError::Conflict(_))));
+}
+
+#[test]
+fn changed_lines_do_not_depend_on_the_base_on_blanks_or_on_line_ends() {
+    let it = History::new(ObjectFormat::Sha1);
+    let lines =
+        |old: &Bytes, file: &str, text: &str| it.git.changed_lines(old, &it.commit(old, file, text)).expect("git runs");
+    let edit = lines(&it.root, "a", "1\ntwo\n3\n4\n5\n").expect("few lines");
+    assert_eq!(Vec::from_iter(edit.files.iter().map(|it| (it.added.len(), it.removed.len()))), [(1, 1)]);
+    let later = it.commit(&it.root, "a", "0\n1\n2\n3\n");
+    assert_eq!(lines(&later, "a", "0\r\n1\r\n  two\r\n}\r\n3").as_ref(), Some(&edit));
+    assert_eq!(lines(&it.root, "picture", "one\ntwo\n\0").map(|it| it.count()), Some(1));
+    let many = String::from_iter((0..=CHANGED_LINES_MAX).map(|it| format!("{it}\n")));
+    assert_eq!(lines(&it.root, "many", &many), None);
+
+    it.commit(&it.root, "a", "1\ntwo\n3\n4\n5\n");
+    let (commit, base) =
+        (it.git.named_commit("HEAD").expect("a commit").0, it.git.named_commit("HEAD~").expect("a commit").0);
+    let listed = it.git.contents(&commit, Some(&base)).expect("git runs");
+    for (lines, is_true) in [(&edit, true), (&ChangedLinesV1::default(), false)] {
+        let listed = listed.clone().with_lines(Some(lines));
+        assert_eq!(it.git.brings_only(&commit, Some(&base), &listed).expect("git runs"), is_true);
+    }
 }
 
 #[tokio::test]

@@ -43,8 +43,8 @@ impl PullRequests for QueuedPulls {
             let demand = &Demand::of(&rules.forge_rules_of(&entry.request.land.resource.repository), author);
             match step {
                 Step::Forge(_) => self.admit(entry, rules, demand).await,
-                Step::Build(..) if entry.built.is_some() => Ok(None),
-                Step::Build(..) | Step::Freeze(_) => {
+                Step::Build(..) | Step::BuildChild(..) if entry.built.is_some() => Ok(None),
+                Step::Build(..) | Step::BuildChild(..) | Step::Freeze(_) => {
                     Ok(self.api.objection_to(entry, demand).await?.map(|it| it.end_of(entry.id)))
                 }
                 _ => Ok(None),

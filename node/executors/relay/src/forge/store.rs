@@ -167,7 +167,7 @@ impl Store {
         world::timeout(FETCH_WAIT, fetch).await.map_err(|_| busy())?
     }
 
-    /// Whether a landing brings only the commits and trees that its intent lists.
+    /// Whether a landing brings only the commits, trees and lines that its intent lists.
     fn brings_only(&self, new: &ObjectId, listed: &ListedContents) -> Result<bool, GateError> {
         let mut base = Some(listed.base.0.clone()).filter(|it| !it.is_empty());
         if base.is_none() {
@@ -175,7 +175,7 @@ impl Store {
             base = git::listed_refs(&self.remote(ANSWER_TIMEOUT)?.run(&arguments)?).remove("HEAD");
         }
         let base = base.map(|it| self.commit(&it)).transpose()?.map(|(id, _)| id);
-        Ok(listed.contents.covers(&self.git.contents(new, base.as_ref())?))
+        Ok(self.git.brings_only(new, base.as_ref(), &listed.contents)?)
     }
 
     fn tree(&self, commit: &[u8]) -> Result<String, GateError> {

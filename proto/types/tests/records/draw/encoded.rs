@@ -76,6 +76,9 @@ structs! {
     }
     BaseV1 { reference, head }
     ContentsV1 { tree, ancestors_optional, rebased_from_optional }
+    ChangedLinesV1 { files }
+    FileLinesV1 { path, added, removed }
+    ParentV1 { request_id, commit, landed_as_optional }
     DeclinerV1 { person, intent_digest }
     EarlierDeclineV1 { relation, decliner_optional }
     CheckRequestV1 { land, base_optional, definition_digest, pull_request_optional }
@@ -499,8 +502,13 @@ enums! {
     ForgeCiV1 { GiteaStatus(_, _), GithubStatus(_, _), GithubCheckRun(_, _), GithubWorkflow(_), }
     BuildResult { Commit(_, _, _), Conflict(_), Empty, }
     ChangeApprovalV1 { Review(_, _), Approved(_, _), }
-    QueueActV1 { Request(_), Build(_, _), Advance(_), Retry(_, _), End(_, _, _, _), Forge(_, _), }
-    QueueChange { Requested(_), Built(_, _), Dropped(_), Ended(_), Repeated(_), OnForge(_), }
+    QueueActV1 {
+        Request(_), Build(_, _), Advance(_), Retry(_, _), End(_, _, _, _), Forge(_, _), List(_, _, _), Front(_),
+    }
+    QueueChange {
+        Requested(_), Built(_, _), Dropped(_), Ended(_), Repeated(_), OnForge(_), Listed(_), Stacked(_), ReviewKept(_),
+        MovedToFront,
+    }
     Basis { Quorum(_), Human(_, _), Policy(_, _), }
     MissionActV1 {
         New(_), Ready(_), Claim(_), Branch(_), Enter(_), Park(_), Spend(_, _), Assign(_),

@@ -38,7 +38,10 @@ pub(in crate::decide) fn open_challenge(state: &Authority, command: &ClientComma
     let governance = governance(state)?;
     let request = &command.payload;
     let live = state.intents.get(&request.intent_digest).ok_or(Refusal::UnknownIntent)?;
-    if live.stage != IntentStage::Frozen || live.intent.approved_review().is_some() {
+    if live.stage != IntentStage::Frozen
+        || live.intent.approved_review().is_some()
+        || state.is_in_use(request.intent_digest)
+    {
         return Err(Refusal::AlreadySpent);
     }
     if live.intent.required_authority_variant != redlatch_types::records::AuthorityVariant::Human {
@@ -212,7 +215,7 @@ pub(super) fn check_answer(
     let challenge = state.challenges.get(&assertion.record().challenge_id).ok_or(Refusal::UnknownChallenge)?;
     let digest = challenge.binding.intent_digest;
     let live = state.intents.get(&digest).ok_or(Refusal::UnknownIntent)?;
-    if live.stage != IntentStage::Frozen {
+    if live.stage != IntentStage::Frozen || state.is_in_use(digest) {
         return Err(Refusal::AlreadySpent);
     }
     let person = check(state, governance, live, digest, assertion, decline_reason)?;

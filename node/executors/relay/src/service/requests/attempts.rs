@@ -158,7 +158,13 @@ impl Attempts {
                 (attempt.intent, attempt.transaction) = (None, None);
             }
             QueueChange::Ended(end) => self.change(|it| it.is_of(id))?.end = Some(*end),
-            QueueChange::Built(..) | QueueChange::Repeated(_) | QueueChange::OnForge(_) => {}
+            QueueChange::Built(..)
+            | QueueChange::Repeated(_)
+            | QueueChange::OnForge(_)
+            | QueueChange::Listed(_)
+            | QueueChange::Stacked(_)
+            | QueueChange::ReviewKept(_)
+            | QueueChange::MovedToFront => {}
         }
         None
     }

@@ -1,0 +1,148 @@
+//! Lists the lines that differ between two commits. Proposers, gates and verifiers all use this code, and must agree.
+//!
+//! It counts the lines of both versions of each file, and runs no diff. So no version or setting of git changes the result.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use redlatch_types::limits::CHANGED_FILES_MAX;
+use redlatch_types::records::{ChangedLinesV1, FileLinesV1};
+use redlatch_types::{Bytes, Digest};
+
+use crate::rebuild::Objects;
+
+/// A larger file counts as one line, like a binary file.
+const FILE_BYTES_MAX: u64 = 4 << 20;
+/// Most bytes that are read for one landing.
+const READ_BYTES_MAX: u64 = 64 << 20;
+/// The mode of a submodule's entry. Its commit is in another repository.
+const SUBMODULE: &str = "160000";
+
+/// One changed path, as `git diff-tree --raw` prints it.
+struct Change<'a> {
+    path: &'a [u8],
+    new_mode: &'a str,
+    /// The blobs. `None` if that version has no file at the path.
+    old: Option<&'a str>,
+    new: Option<&'a str>,
+    /// The new object of any kind, or zeros.
+    new_id: &'a str,
+}
+
+impl<'a> Change<'a> {
+    fn parse(header: &'a [u8], path: &'a [u8]) -> Option<Change<'a>> {
+        let words = Vec::from_iter(str::from_utf8(header).ok()?.strip_prefix(':')?.split(' '));
+        let [old_mode, new_mode, old, new, _] = words[..] else {
+            return None;
+        };
+        let blob = |mode: &str, id: &'a str| Some(id).filter(|_| mode != SUBMODULE && mode != "000000");
+        Some(Change { path, new_mode, old: blob(old_mode, old), new: blob(new_mode, new), new_id: new })
+    }
+}
+
+/// The changed lines from `old` to `new`. `None` if there are too many, or if the repository lacks a file.
+///
+/// # Errors
+/// Git's reason, if it fails.
+pub async fn between(objects: &dyn Objects, old: &Bytes, new: &Bytes) -> Result<Option<ChangedLinesV1>, String> {
+    let [old, new] = [old, new].map(|it| hex::encode(&it.0));
+    let diff = ["diff-tree", "-r", "-z", "--raw", "--no-renames", "--ignore-submodules=none", &old, &new];
+    let listed = run(objects, &diff, b"").await?;
+    let fields = Vec::from_iter(listed.split(|it| *it == 0));
+    if fields.len() / 2 > CHANGED_FILES_MAX {
+        return Ok(None);
+    }
+    let changes: Option<Vec<_>> = fields.chunks_exact(2).map(|it| Change::parse(it[0], it[1])).collect();
+    let mut changes = changes.ok_or("cannot parse the output of git diff-tree")?;
+    skip_moved_blobs(&mut changes);
+    let blobs = BTreeSet::from_iter(changes.iter().flat_map(|it| [it.old, it.new]).flatten());
+    let Some(texts) = read_texts(objects, &blobs).await? else {
+        return Ok(None);
+    };
+    let lines = ChangedLinesV1 { files: changes.iter().map(|it| compare(it, &texts)).collect() };
+    Ok(Some(lines).filter(ChangedLinesV1::is_within_limits))
+}
+
+/// A file that has only moved changes no line.
+fn skip_moved_blobs(changes: &mut [Change<'_>]) {
+    let deleted = BTreeSet::from_iter(changes.iter().filter(|it| it.new.is_none()).filter_map(|it| it.old));
+    let created = BTreeSet::from_iter(changes.iter().filter(|it| it.old.is_none()).filter_map(|it| it.new));
+    for change in changes {
+        match (change.old, change.new) {
+            (Some(blob), None) if created.contains(blob) => change.old = None,
+            (None, Some(blob)) if deleted.contains(blob) => change.new = None,
+            _ => {}
+        }
+    }
+}
+
+/// The content of each blob that is a text of a usual size. `None` if a blob is missing, or if all are too large.
+async fn read_texts<'a>(
+    objects: &dyn Objects,
+    blobs: &BTreeSet<&'a str>,
+) -> Result<Option<BTreeMap<&'a str, Vec<u8>>>, String> {
+    if blobs.is_empty() {
+        return Ok(Some(BTreeMap::new()));
+    }
+    let input = |ids: &mut dyn Iterator<Item = &'a str>| String::from_iter(ids.flat_map(|it| [it, "\n"]));
+    let listed = input(&mut blobs.iter().copied());
+    let sizes = run(objects, &["cat-file", "--batch-check=%(objectsize)"], listed.as_bytes()).await?;
+    let sizes: Option<Vec<u64>> = String::from_utf8_lossy(&sizes).lines().map(|it| it.parse().ok()).collect();
+    let Some(sizes) = sizes.filter(|it| it.len() == blobs.len()) else {
+        return Ok(None);
+    };
+    let small = Vec::from_iter(blobs.iter().copied().zip(sizes).filter(|(_, size)| *size <= FILE_BYTES_MAX));
+    if small.iter().map(|(_, size)| size).sum::<u64>() > READ_BYTES_MAX {
+        return Ok(None);
+    }
+    let listed = input(&mut small.iter().map(|(id, _)| *id));
+    // With this format, git prints a line feed before and after each content.
+    let output = run(objects, &["cat-file", "--batch="], listed.as_bytes()).await?;
+    let mut rest = &output[..];
+    let mut texts = BTreeMap::new();
+    for (id, size) in small {
+        let framed = usize::try_from(size + 2).ok().and_then(|it| rest.split_off(..it));
+        let [b'\n', content @ .., b'\n'] = framed.unwrap_or_default() else {
+            return Err("cannot parse the output of git cat-file".to_owned());
+        };
+        if !content.contains(&0) {
+            texts.insert(id, content.to_vec());
+        }
+    }
+    Ok(Some(texts))
+}
+
+/// The changed lines of one path. Blanks around a line do not count, and neither do lines of punctuation, such as `}`.
+fn compare(change: &Change<'_>, texts: &BTreeMap<&str, Vec<u8>>) -> FileLinesV1 {
+    let mut surplus: BTreeMap<&[u8], i64> = BTreeMap::new();
+    for (blob, sign) in [(change.new, 1), (change.old, -1)] {
+        let Some(blob) = blob else { continue };
+        let text = texts.get(blob).map_or(blob.as_bytes(), Vec::as_slice);
+        let lines = text.split(|it| *it == b'\n').map(<[u8]>::trim_ascii);
+        for line in lines.filter(|it| it.iter().any(|it| it.is_ascii_alphanumeric() || !it.is_ascii())) {
+            *surplus.entry(line).or_default() += sign;
+        }
+    }
+    let with_sign = |sign: i64| {
+        let lines = surplus.iter().filter(|(_, count)| count.signum() == sign);
+        Vec::from_iter(BTreeSet::from_iter(lines.map(|(line, _)| fingerprint(&[line]))))
+    };
+    let mut file = FileLinesV1 { path: fingerprint(&[change.path]), added: with_sign(1), removed: with_sign(-1) };
+    // A move, a new mode or another order of lines is recognised by its exact result.
+    if file.added.is_empty() && file.removed.is_empty() {
+        file.added.push(fingerprint(&[change.path, change.new_mode.as_bytes(), change.new_id.as_bytes()]));
+    }
+    file
+}
+
+fn fingerprint(parts: &[&[u8]]) -> u32 {
+    let Digest([a, b, c, d, ..]) = Digest::of_parts(parts);
+    u32::from_be_bytes([a, b, c, d])
+}
+
+async fn run(objects: &dyn Objects, arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, String> {
+    let output = objects.git(arguments, input).await?;
+    if !output.status.success() {
+        return Err(String::from_utf8_lossy(&output.stderr).lines().take(1).collect());
+    }
+    Ok(output.stdout)
+}

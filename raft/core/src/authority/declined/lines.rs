@@ -1,0 +1,107 @@
+//! Decides whether a landing repeats refused work, from the changed lines alone.
+//!
+//! Each refused file is compared with each file of the landing. An added line weighs twice as much as a removed one.
+//! Otherwise any other edit of the same line would count as a repeat.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use redlatch_types::records::{ChangedLinesV1, FileLinesV1};
+
+/// The share of a refused file's weight that repeats it under the same path.
+const SAME_PATH_PERCENT: usize = 50;
+/// The same under another path. It is higher, because many files share a licence header and imports.
+const OTHER_PATH_PERCENT: usize = 80;
+/// Fewer lines than this repeat a file under another path only if they are the whole change of that path.
+const OTHER_PATH_LINES_MIN: usize = 3;
+
+/// A fingerprint, and its weight.
+type Line = (u32, usize);
+
+fn lines_of(file: &FileLinesV1) -> BTreeSet<Line> {
+    let added = file.added.iter().map(|it| (*it, 2));
+    added.chain(file.removed.iter().map(|it| (*it, 1))).collect()
+}
+
+/// The changed lines of a landing.
+pub(super) struct LineIndex {
+    /// The path of each file, and its number of changed lines.
+    files: Vec<(u32, usize)>,
+    /// The positions of the files that have each line.
+    places: BTreeMap<Line, Vec<usize>>,
+}
+
+/// What one file of the landing shares with a refused file.
+#[derive(Default)]
+struct Shared {
+    lines: usize,
+    weight: usize,
+}
+
+impl LineIndex {
+    pub(super) fn of(landing: &ChangedLinesV1) -> LineIndex {
+        let mut index = LineIndex { files: Vec::new(), places: BTreeMap::new() };
+        for (position, file) in landing.files.iter().enumerate() {
+            let lines = lines_of(file);
+            index.files.push((file.path, lines.len()));
+            for line in lines {
+                index.places.entry(line).or_default().push(position);
+            }
+        }
+        index
+    }
+
+    /// Whether the landing repeats the change of any refused file.
+    pub(super) fn repeats(&self, refused: &ChangedLinesV1) -> bool {
+        refused.files.iter().any(|it| self.repeats_file(it))
+    }
+
+    fn repeats_file(&self, refused: &FileLinesV1) -> bool {
+        let lines = lines_of(refused);
+        let weight: usize = lines.iter().map(|(_, weight)| weight).sum();
+        let mut shared: BTreeMap<usize, Shared> = BTreeMap::new();
+        for line @ (_, weight) in &lines {
+            for position in self.places.get(line).into_iter().flatten() {
+                let with_file = shared.entry(*position).or_default();
+                with_file.lines += 1;
+                with_file.weight += weight;
+            }
+        }
+        shared.into_iter().any(|(position, shared)| {
+            let (path, length) = self.files[position];
+            let percent = 100 * shared.weight / weight;
+            if path == refused.path {
+                return percent >= SAME_PATH_PERCENT;
+            }
+            percent >= OTHER_PATH_PERCENT && (shared.lines >= OTHER_PATH_LINES_MIN || shared.lines == length)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn change(path: u32, added: &[u32], removed: &[u32]) -> ChangedLinesV1 {
+        ChangedLinesV1 { files: vec![FileLinesV1 { path, added: added.to_vec(), removed: removed.to_vec() }] }
+    }
+
+    #[test]
+    fn recognises_amended_and_renamed_work_and_no_other_edit_of_the_same_file() {
+        let five = change(1, &[1, 2, 3, 4, 5], &[]);
+        let edit = change(1, &[1], &[9]);
+        for (what, refused, landing, repeats) in [
+            ("inside more work", &five, change(1, &[1, 2, 3, 4, 5, 6, 7, 8], &[9]), true),
+            ("with two lines amended", &five, change(1, &[1, 2, 3, 6, 7], &[]), true),
+            ("renamed, with one line amended", &five, change(2, &[1, 2, 3, 4, 6], &[]), true),
+            ("other lines of the file", &five, change(1, &[1, 6, 7], &[]), false),
+            ("the same header in another file", &five, change(2, &[1, 2, 3, 6, 7], &[]), false),
+            ("its removal", &five, change(1, &[], &[1, 2, 3, 4, 5]), false),
+            ("the same edit", &edit, change(1, &[1, 2], &[9]), true),
+            ("the same edit after a rename", &edit, change(2, &[1], &[9]), true),
+            ("another edit of that line", &edit, change(1, &[2], &[9]), false),
+            ("the same lines within another file's change", &edit, change(2, &[1, 2], &[9]), false),
+        ] {
+            assert_eq!(LineIndex::of(&landing).repeats(refused), repeats, "{what}");
+        }
+    }
+}

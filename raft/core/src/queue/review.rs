@@ -1,0 +1,105 @@
+//! How long an approved review lasts. From [`TEAM_LEVEL`] on, only the end of its request spends it.
+
+use redlatch_types::event::Event;
+use redlatch_types::limits::TEAM_LEVEL;
+use redlatch_types::records::{
+    ActionPayload, ActorKind, GrantPayload, OldTestsV1, QueueChange, QueueEventV1, SovereignActionIntentV1,
+    SubjectPayload,
+};
+use redlatch_types::{AutonomyEpoch, IntentDigest, Name};
+
+use super::Entry;
+use crate::authority::{Authority, EffectStage};
+use crate::planted::Bug;
+
+impl Authority {
+    /// Whether a review from an earlier epoch holds in the epoch in force.
+    pub fn keeps_review(&self, review: &SovereignActionIntentV1) -> bool {
+        let facts = review.request_optional.as_ref().and_then(|it| self.request_facts.get(&it.request_id));
+        let kept = facts.and_then(|it| it.kept_review).zip(self.governance.as_ref());
+        kept.is_some_and(|(kept, governance)| kept == (review.digest(), governance.epoch.autonomy_epoch))
+    }
+
+    /// Whether a review is live, and holds in the epoch in force.
+    pub(super) fn holds(&self, review: IntentDigest) -> bool {
+        self.is_current(review) || self.intents.get(&review).is_some_and(|it| self.keeps_review(&it.intent))
+    }
+
+    /// Whether a committed landing uses this review, and can still move its ref. An answer would come too late.
+    pub(crate) fn is_in_use(&self, review: IntentDigest) -> bool {
+        let entry = self.queue.iter().find(|it| it.review.as_ref().is_some_and(|it| it.intent_digest == review));
+        entry.is_some_and(|it| self.is_committed(it)) && !Bug::CommittedReviewIsAnswered.planted()
+    }
+
+    /// Whether the gate has claimed the landing of a request, or still can.
+    pub(crate) fn is_committed(&self, entry: &Entry) -> bool {
+        match entry.intent.and_then(|it| self.effect_of(it)) {
+            None | Some((EffectStage::Failed(_) | EffectStage::Withheld(_), _)) => false,
+            Some(_) => !self.has_lapsed(entry),
+        }
+    }
+
+    /// Whether the gate has missed the time to claim a landing. From [`TEAM_LEVEL`] on, the request goes on.
+    pub(super) fn has_lapsed(&self, entry: &Entry) -> bool {
+        let effect = entry.intent.and_then(|it| self.effect_of(it));
+        self.feature_level() >= TEAM_LEVEL
+            && matches!(effect, Some((EffectStage::Unclaimed, deadline)) if self.clock.state_time >= deadline)
+    }
+}
+
+/// Whether a change of the organism leaves untouched all that persons have weighed: checks, rules, keys and persons.
+fn is_harmless(change: &ActionPayload) -> bool {
+    if let ActionPayload::GrantChange(it) = change {
+        return matches!(**it, GrantPayload::Promote(_) | GrantPayload::Renew(_));
+    }
+    matches!(change, ActionPayload::SubjectChange(it) if match &**it {
+        SubjectPayload::Enrol(subject) => subject.actor_kind == ActorKind::Agent,
+        SubjectPayload::Admit(it) => it.subject.actor_kind == ActorKind::Agent && it.human_keys.is_empty(),
+        SubjectPayload::Rotate(_)
+        | SubjectPayload::Rescope(..)
+        | SubjectPayload::Readmit(..)
+        | SubjectPayload::AddRepository(_)
+        | SubjectPayload::Revoke(_) => false,
+    })
+}
+
+/// The approved reviews that survive a change of the organism, each with the event that carries it into the next epoch.
+pub(crate) fn kept_reviews(
+    state: &Authority,
+    change: &ActionPayload,
+    next: AutonomyEpoch,
+) -> Vec<(IntentDigest, Event)> {
+    if state.feature_level() < TEAM_LEVEL || !is_harmless(change) && !Bug::AnyChangeIsHarmless.planted() {
+        return Vec::new();
+    }
+    let kept = |entry: &Entry| {
+        let review = entry.review.as_ref()?.intent_digest;
+        let event =
+            QueueEventV1 { request_id: entry.id, change: QueueChange::ReviewKept(next), ended_intents: Vec::new() };
+        (state.holds(review) && state.is_approved(review)).then(|| (review, Event::Queue(Box::new(event), None)))
+    };
+    state.queue.iter().filter_map(kept).collect()
+}
+
+/// Whether an intent has a warning that persons have not read in the review.
+pub(crate) fn warns_of_more(
+    state: &Authority,
+    intent: &SovereignActionIntentV1,
+    review: &SovereignActionIntentV1,
+) -> bool {
+    let decliner = |it: &SovereignActionIntentV1| it.declined_optional.as_ref().map(|it| it.decliner_optional.clone());
+    let is_structured = state.feature_level() >= TEAM_LEVEL;
+    let has_read = |name: &Name, tests: &OldTestsV1| {
+        let mut read = review.weakened_checks.iter().filter(|(it, _)| it == name);
+        read.any(|(_, read)| if is_structured { is_within(tests, read) } else { tests.reasons() == read.reasons() })
+    };
+    decliner(intent).is_some_and(|it| Some(it) != decliner(review))
+        || intent.redefined_checks.iter().any(|it| !review.redefined_checks.contains(it))
+        || intent.weakened_checks.iter().any(|(name, tests)| !has_read(name, tests))
+}
+
+/// Whether a statement about old tests has no other finding than an earlier one. Its log differs on each head.
+fn is_within(tests: &OldTestsV1, earlier: &OldTestsV1) -> bool {
+    (tests.failure_optional.is_none() || tests.failure_optional == earlier.failure_optional)
+        && (tests.change_optional.is_none() || tests.change_optional == earlier.change_optional)
+}

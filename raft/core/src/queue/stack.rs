@@ -1,0 +1,141 @@
+//! Stacked requests: from [`TEAM_LEVEL`] on, a request knows its own commits and its parent.
+//!
+//! ```text
+//!   branch ◀─ parent's commits ◀─ own commits        the child waits, and ends unless the parent lands
+//!      ▲
+//!      └── the parent as it has landed ◀─ own commits, built again
+//! ```
+
+use std::collections::BTreeMap;
+
+use redlatch_types::limits::TEAM_LEVEL;
+use redlatch_types::records::{
+    ContentsV1, LandingMethod, ParentV1, RequestEnd, RequestedV1, ResourceRef, RollbackOrderV1,
+};
+use redlatch_types::{Bytes, Digest};
+
+use super::Entry;
+use crate::authority::Authority;
+use crate::authority::queue::Rewritten;
+use crate::planted::Bug;
+
+/// How many commits of rebased and squashed requests the state keeps.
+pub const REWRITTEN_COMMITS_MAX: usize = 4_096;
+
+/// The listed commits below a head, the newest first.
+fn commits_in(contents: &ContentsV1) -> impl Iterator<Item = &Bytes> {
+    contents.ancestor_ids().unwrap_or_default().iter().step_by(2)
+}
+
+impl Authority {
+    /// The parent of an open request.
+    pub fn parent_of(&self, id: &Digest) -> Option<&ParentV1> {
+        self.request_facts.get(id)?.parent.as_ref()
+    }
+
+    /// A request as checks and intents name it. Its change begins above its parent.
+    pub fn requested(&self, entry: &Entry) -> RequestedV1 {
+        match self.parent_of(&entry.id).filter(|_| entry.request.method != LandingMethod::Exact) {
+            Some(parent) => RequestedV1 { base: parent.commit.clone(), ..entry.requested() },
+            None => entry.requested(),
+        }
+    }
+
+    /// Whether the gate must list the commits of a request. A new ref has no commit at which they would begin.
+    pub(super) fn is_unlisted(&self, entry: &Entry) -> bool {
+        self.feature_level() >= TEAM_LEVEL
+            && !entry.request.land.old.0.is_empty()
+            && self.request_facts.get(&entry.id).is_none_or(|it| it.own.is_none())
+    }
+
+    /// The parent of a request, if that has ended without landing, or if a stop has undone its landing.
+    pub(super) fn lost_parent(&self, entry: &Entry) -> Option<&ParentV1> {
+        let parent = self.parent_of(&entry.id).filter(|_| !Bug::ChildOutlivesParent.planted())?;
+        (parent.landed_as_optional.is_none() && self.request(&parent.request_id).is_none()).then_some(parent)
+    }
+
+    /// The head of a request, and its other own commits as far as they are listed.
+    fn own_commits<'a>(&'a self, entry: &'a Entry) -> impl Iterator<Item = &'a Bytes> {
+        let own = self.request_facts.get(&entry.id).and_then(|it| it.own.as_ref());
+        [&entry.request.land.new].into_iter().chain(own.into_iter().flat_map(commits_in))
+    }
+
+    /// Whether a request waits for another one, directly or through its parents.
+    fn descends_from(&self, id: Digest, ancestor: Digest) -> bool {
+        let chain = std::iter::successors(Some(id), |it| Some(self.parent_of(it)?.request_id));
+        chain.take(self.queue.len()).any(|it| it == ancestor)
+    }
+
+    /// The open or rewritten request that has the newest of these commits.
+    pub(crate) fn find_parent(&self, entry: &Entry, contents: &ContentsV1) -> Option<ParentV1> {
+        let land = &entry.request.land;
+        let commits = Vec::from_iter([&land.new].into_iter().chain(commits_in(contents)));
+        let depths = BTreeMap::from_iter(commits.iter().enumerate().map(|(depth, it)| (*it, depth)));
+        let landed = self.rewritten.iter().rev().filter(|it| it.branch == land.resource).filter_map(|it| {
+            let depth = it.commits.iter().filter_map(|it| depths.get(it)).min()?;
+            Some((*depth, it.request_id, Some(&it.landed_as)))
+        });
+        let others = self.queue.iter().filter(|it| it.request.land.resource == land.resource);
+        let open = others.filter(|it| !self.descends_from(it.id, entry.id)).filter_map(|it| {
+            // A request that contains this whole change is no parent.
+            let depth = self.own_commits(it).filter_map(|it| depths.get(it)).min().filter(|it| **it > 0)?;
+            Some((*depth, it.id, None))
+        });
+        let (depth, request_id, landed_as) = landed.chain(open).min_by_key(|(depth, ..)| *depth)?;
+        Some(ParentV1 { request_id, commit: commits[depth].clone(), landed_as_optional: landed_as.cloned() })
+    }
+}
+
+/// Tells the other requests about the end of one. Call this while the request is in the queue.
+pub(super) fn ending(state: &mut Authority, id: Digest, cause: RequestEnd) -> Option<()> {
+    if state.feature_level() < TEAM_LEVEL {
+        return None;
+    }
+    let entry = state.request(&id)?.clone();
+    let landed_as = entry.landing().map(|it| it.new).filter(|_| cause == RequestEnd::Landed);
+    let commits = Vec::from_iter(state.own_commits(&entry).cloned());
+    let is_rewritten = entry.request.method != LandingMethod::Merge
+        && landed_as.as_ref().is_some_and(|it| *it != entry.request.land.new);
+    let mut to_list_again = Vec::new();
+    for other in state.queue.iter().filter(|it| it.request.land.resource == entry.request.land.resource) {
+        let is_child = state.parent_of(&other.id).is_some_and(|it| it.request_id == id);
+        let shares_commits = || state.own_commits(other).any(|it| commits.contains(it));
+        if is_child && cause == RequestEnd::Empty || !is_child && is_rewritten && shares_commits() {
+            to_list_again.push(other.id);
+        }
+    }
+    for (other, facts) in &mut state.request_facts {
+        if to_list_again.contains(other) {
+            facts.own = None;
+            facts.parent = None;
+        } else if let Some(parent) = facts.parent.as_mut().filter(|it| it.request_id == id) {
+            parent.landed_as_optional.clone_from(&landed_as);
+        }
+    }
+    state.request_facts.remove(&id);
+    if is_rewritten {
+        let branch = entry.request.land.resource;
+        remember(state, Rewritten { request_id: id, branch, commits, landed_as: landed_as? });
+    }
+    Some(())
+}
+
+fn remember(state: &mut Authority, rewritten: Rewritten) {
+    state.rewritten.push(rewritten);
+    while state.rewritten.iter().map(|it| it.commits.len()).sum::<usize>() > REWRITTEN_COMMITS_MAX {
+        state.rewritten.remove(0);
+    }
+}
+
+/// Forgets that a request has landed, when a stop orders its rollback. So its children end.
+pub(crate) fn rollback_ordered(state: &mut Authority, order: &RollbackOrderV1) {
+    let ResourceRef::GitRef(branch) = &order.resource else {
+        return;
+    };
+    state.rewritten.retain(|it| it.branch != *branch || it.landed_as != order.new);
+    for entry in state.queue.iter().filter(|it| it.request.land.resource == *branch) {
+        if let Some(parent) = state.request_facts.get_mut(&entry.id).and_then(|it| it.parent.as_mut()) {
+            parent.landed_as_optional.take_if(|it| *it == order.new);
+        }
+    }
+}

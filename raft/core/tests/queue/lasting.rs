@@ -1,0 +1,119 @@
+//! Feature level 11: an approval lasts until its change has landed.
+
+use super::*;
+
+/// A request in this phase after its approval.
+fn approved_in(phase: &str) -> (World, Digest) {
+    let mut world = World::with_team();
+    let request = world.ask(UNGRANTED, 2);
+    world.carry_to(request, "persons");
+    world.carry(request).unwrap();
+    world.carry_to(request, phase);
+    (world, request)
+}
+
+fn asks_again(world: &mut World, request: Digest) -> bool {
+    let phases = world.carry_to(request, "landed");
+    assert_eq!(world.main_head(), BASE + 2);
+    assert_eq!(world.state.authority.open_intents_of(&id(UNGRANTED)), 0);
+    assert_replays(world);
+    phases.contains("persons")
+}
+
+#[test]
+pub(crate) fn an_approval_survives_only_harmless_changes() {
+    let new = |actor_kind| enrol(ClientIdentityV1 { actor_kind, ..new_subject("new", NEW_KEY) });
+    for phase in ["freeze", "authorize", "commit", "claim"] {
+        for (is_agent, is_followed) in [(true, false), (false, false), (true, true)] {
+            let (mut world, request) = approved_in(phase);
+            let late = world.entry(request).intent.and_then(|it| world.after_decision(it));
+            world.make_change(new(if is_agent { ActorKind::Agent } else { ActorKind::Runner }));
+            if is_followed {
+                world.make_change(revoke(&world, "worker"));
+            }
+            assert!(late.is_none_or(|it| world.apply(it.1).reply.is_err()), "no permission survives an epoch");
+            assert_eq!(asks_again(&mut world, request), !is_agent || is_followed, "{phase}");
+        }
+    }
+}
+
+#[test]
+fn a_stop_elsewhere_voids_a_kept_approval() {
+    let (mut world, request) = approved_in("freeze");
+    world.make_change(enrol(new_subject("new", NEW_KEY)));
+    let latch = world.latch(Outbox::new().red(&world, &id("subject:worker")));
+    world.stop(latch);
+    assert!(asks_again(&mut world, request));
+}
+
+#[test]
+fn an_approval_survives_a_dead_gate_and_the_old_intent_is_never_claimed() {
+    let (mut world, request) = approved_in("claim");
+    let (_, claim) = world.after_decision(world.intent_of(request)).unwrap();
+    world.pass_seconds(QUEUE_EFFECT_DEADLINE_MS / 1_000 - 1);
+    assert_eq!(world.phase(request), "claim");
+    world.pass_seconds(1);
+    assert_eq!(world.phase(request), "drop");
+    assert!(world.apply(claim).reply.is_err());
+    assert!(!asks_again(&mut world, request));
+}
+
+#[test]
+fn an_approval_survives_a_push_that_has_certainly_failed() {
+    for (outcome, goes_on) in [(OutcomeKind::Failed, true), (OutcomeKind::OutcomeUnknown, false)] {
+        let (mut world, request) = approved_in("outcome");
+        let Some(Event::EffectClaimed(transaction, marker, ..)) = world.events.last().cloned() else {
+            panic!("no claim")
+        };
+        world.ok(world.outcome(transaction, marker, outcome, BASE));
+        if goes_on {
+            assert!(!asks_again(&mut world, request));
+        } else {
+            assert_eq!(world.phase(request), "not_moved");
+            assert_eq!(world.state.authority.open_intents_of(&id(UNGRANTED)), 0);
+        }
+    }
+}
+
+#[test]
+pub(crate) fn no_answer_and_no_withdrawal_ends_a_committed_request() {
+    let (mut world, request) = approved_in("commit");
+    let review = world.entry(request).review.clone().unwrap().intent_digest;
+    let mut bob = bob();
+    let challenge = world.challenge(review, &bob);
+    world.carry_to(request, "claim");
+    let decline = world.decline(challenge, &mut bob, "too late");
+    assert_eq!(world.refused(RawCommand::RecordDecline(Box::new(decline))), Refusal::AlreadySpent);
+    let payload = WithdrawalV1 { intent_digest: review, reason: Text::default() }.to_canonical();
+    let record = world.envelope_record(UNGRANTED, &payload);
+    let withdrawal = RawCommand::Withdraw(Envelope::seal(world.scope(), &key(OTHER_AGENT), &record), Bytes(payload));
+    assert_eq!(world.refused(withdrawal), Refusal::WrongState);
+    assert!(!asks_again(&mut world, request));
+}
+
+/// The run with the base's tests has failed in this test, with this log.
+fn weakened(receipt: &mut GateReceiptV1, test: &str, log: &str) {
+    receipt.check_optional.as_mut().unwrap().old_tests_optional = Some(Box::new(OldTestsV1 {
+        paths_digest: digest("paths"),
+        log_digest_optional: Some(digest(log)),
+        failure_optional: Some(TestFinding::lossy(test)),
+        change_optional: None,
+    }));
+}
+
+#[test]
+fn another_log_is_no_new_warning_but_another_failed_test_is() {
+    let same: fn(&mut GateReceiptV1) = |it| weakened(it, "test_price", "0.2 s");
+    for (second_run, is_new) in [(same, false), (|it| weakened(it, "test_tax", "0.2 s"), true)] {
+        let mut world = World::with_team();
+        world.make_change(world.amendment(|it| it.checks[0].terms.test_paths = vec![Text::lossy("tests/**")]));
+        let (request, other) = (world.ask(UNGRANTED, 2), world.ask("agent", 4));
+        world.carry_to(request, "checks");
+        world.run_check(request, |it| weakened(it, "test_price", "0.1 s")).unwrap();
+        world.carry_to(request, "persons");
+        world.carry_to(other, "landed");
+        world.carry_to(request, "checks");
+        world.run_check(request, second_run).unwrap();
+        assert_eq!(world.carry_to(request, "landed").contains("persons"), is_new);
+    }
+}
