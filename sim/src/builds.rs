@@ -1,10 +1,13 @@
 //! Simulated commits of the landing queue. The gate's service builds them, and each verifier builds them again.
 //!
 //! The first three bytes of an id stand for the tree: how its check ends, how often a shared file was edited, and
-//! whether it has a file that two changes cannot both add.
+//! whether it has a file that two changes cannot both add. From feature level 11 on, the last two bytes say which copy of
+//! its change a commit is, and how many commits of its stack lie below it.
 
 use futures::future::BoxFuture;
-use redlatch_types::records::{BuildResult, ChangeApprovalV1, ContentsV1, LandingMethod, RequestedV1, Text};
+use redlatch_types::records::{
+    BuildResult, ChangeApprovalV1, ChangedLinesV1, ContentsV1, FileLinesV1, LandingMethod, RequestedV1, Text,
+};
 use redlatch_types::{Bytes, Digest, Name};
 use redlatch_verifier::evaluate::{Case, Evaluator, Report};
 
@@ -39,6 +42,26 @@ impl Change {
 
 fn id(tree: [u8; 3], salt: Digest) -> Bytes {
     Bytes([&tree, &salt.0[..17]].concat())
+}
+
+/// A commit in a stack, above `depth` others. All copies of a stack change the same lines.
+pub(crate) fn stacked(stack: u8, copy: u8, depth: u8) -> Bytes {
+    Bytes([&[0; 3][..], &[stack; 15], &[copy, depth]].concat())
+}
+
+/// The commits and lines of a stack up to `head`, above the commit of a parent.
+pub(crate) fn own_work(head: &Bytes, parent: Option<&Bytes>) -> ContentsV1 {
+    let [.., stack, copy, top] = head.0[..] else { unreachable!("an id has 20 bytes") };
+    let bottom = parent.map_or(0, |it| it.0[19] + 1);
+    // Each commit stands for its own tree too.
+    let ancestors = (bottom..top).rev().flat_map(|it| std::iter::repeat_n(stacked(stack, copy, it), 2)).collect();
+    let file = |depth| {
+        let path = u32::from_be_bytes([0, 0, stack, depth]);
+        FileLinesV1 { path, added: vec![path], removed: Vec::new() }
+    };
+    let lines = ChangedLinesV1 { files: (bottom..=top).map(file).collect() };
+    ContentsV1 { tree: head.clone(), ancestors_optional: Some(ancestors), rebased_from_optional: None }
+        .with_lines(Some(&lines))
 }
 
 /// The report of a built commit.

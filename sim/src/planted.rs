@@ -294,6 +294,12 @@ planted! {
         "queue" => "approvals_bind_changes";
     Journal(Journal::ReviewIsDecided) "review-is-decided": "a review is decided like another intent",
         "queue" => "approvals_bind_changes";
+    Journal(Journal::ChildOutlivesParent) "child-outlives-parent": "a request goes on after the removal of its parent",
+        "queue_stacks" => "refusals_stay";
+    Journal(Journal::RemovedWorkLands) "removed-work-lands": "the journal forgets a removal from the queue",
+        "queue_stacks" => "refusals_stay";
+    Journal(Journal::RefusedLinesLand) "refused-lines-land": "a copy of removed work lands without persons",
+        "queue_stacks" => "refusals_stay";
     Sentinel(Sentinel::StandingForgotten) "standing-forgotten": "the sentinel does not sign its REDs again after a recovery",
         "nodes_lost" => "reds_outlive_the_journal";
     Node(Node::AnyHistoryJoins) "any-history-joins": "nodes accept a node with the store of a lost history",

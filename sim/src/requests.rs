@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::event::{Event, Origination};
 use redlatch_types::records::{
-    ActionClass, ChangeConfirmationV1, GitRef, LandingRequestV1, OutcomeKind, QueueChange, RedScope, RequestEnd,
-    RequestEndV1, SovereignActionIntentV1,
+    ActionClass, ChangeConfirmationV1, ChangedLinesV1, GitRef, LandingRequestV1, OutcomeKind, QueueChange, RedScope,
+    RequestEnd, RequestEndV1, SovereignActionIntentV1,
 };
 use redlatch_types::{Bytes, Digest, IntentDigest, PublicKey, SubjectId, TransactionId};
 
@@ -16,6 +16,8 @@ pub struct Request {
     pub agent: SubjectId,
     /// What the agent has signed.
     pub record: LandingRequestV1,
+    /// Position of its first leaf.
+    pub requested_at: u64,
     /// The subjects that have built it, or have frozen an intent for it.
     pub carriers: BTreeSet<SubjectId>,
     /// The commit below its last build.
@@ -26,6 +28,10 @@ pub struct Request {
     pub stopped_at: Option<u64>,
     /// Its end, with the position.
     pub end: Option<(u64, RequestEndV1)>,
+    /// The request on which it builds.
+    pub parent: Option<Digest>,
+    /// Its own lines, as the gate has listed them.
+    pub lines: Option<ChangedLinesV1>,
     /// Its intents and reviews.
     pub intents: BTreeMap<IntentDigest, Intent>,
 }
@@ -142,11 +148,14 @@ impl Requests {
                 self.by_id.entry(id).or_insert(Request {
                     agent: record.agent(&origin?.subject_id).clone(),
                     record: (**record).clone(),
+                    requested_at: position,
                     carriers: BTreeSet::new(),
                     base: None,
                     has_landed_base: false,
                     stopped_at: None,
                     end: None,
+                    parent: None,
+                    lines: None,
                     intents: BTreeMap::new(),
                 });
             }
@@ -157,10 +166,10 @@ impl Requests {
             }
             QueueChange::Dropped(intent) => self.intent(intent)?.is_dropped = true,
             QueueChange::Ended(end) => self.by_id.get_mut(&id)?.end = Some((position, (**end).clone())),
+            QueueChange::Listed(own) => self.by_id.get_mut(&id)?.lines = own.lines(),
+            QueueChange::Stacked(parent) => self.by_id.get_mut(&id)?.parent = Some(parent.request_id),
             QueueChange::Repeated(_)
             | QueueChange::OnForge(_)
-            | QueueChange::Listed(_)
-            | QueueChange::Stacked(_)
             | QueueChange::ReviewKept(_)
             | QueueChange::MovedToFront => {}
         }

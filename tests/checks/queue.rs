@@ -184,12 +184,9 @@ fn each_request_lands_once_although_every_party_is_killed_at_each_step() {
         if paused.is_empty() {
             approve(&clone, &request);
         }
-        // A push that dies after its claim has spent the approval.
         eventually("the request lands", STEP_TIMEOUT, || {
             let state = clone.json("operator", &format!("queue show {request}"))["state"].clone();
-            if step == "gate" && state == "persons" {
-                approve(&clone, &request);
-            }
+            assert!(step != "gate" || state != "persons", "the approval must outlast the gate");
             (state == "landed").then_some(())
         });
         assert_eq!(landed(&organism, &clone), "check.sh");

@@ -48,6 +48,7 @@ mod receipts_never_contradict;
 mod red_never_lost;
 mod red_reaches_terminal;
 mod reds_outlive_the_journal;
+mod refusals_stay;
 mod refused_never_happens;
 mod releases_are_tested;
 mod requests_land_once;
@@ -77,7 +78,7 @@ pub struct Invariant {
 }
 
 /// All invariants.
-pub const ALL: [Invariant; 55] = [
+pub const ALL: [Invariant; 56] = [
     election_safety::INVARIANT,
     vote_monotone::INVARIANT,
     committed_immutable::INVARIANT,
@@ -133,6 +134,7 @@ pub const ALL: [Invariant; 55] = [
     requests_land_once::INVARIANT,
     bases_have_landed::INVARIANT,
     approvals_bind_changes::INVARIANT,
+    refusals_stay::INVARIANT,
 ];
 
 /// The invariants that watch each process, in a world with that process.

@@ -97,7 +97,7 @@ use std::time::Duration;
 use futures::future::LocalBoxFuture;
 use redlatch_types::limits::{
     ADMISSION_LEVEL, APPROVAL_LEVEL, CALL_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, MISSION_LEVEL, PROOF_LEVEL, QUEUE_LEVEL,
-    SCOPE_LEVEL, USAGE_LEVEL,
+    SCOPE_LEVEL, TEAM_LEVEL, USAGE_LEVEL,
 };
 
 use crate::liveness::settle;
@@ -142,6 +142,7 @@ const CHECKS: &str = "checks";
 /// The scenarios with landing requests.
 const QUEUE: &str = "queue";
 const QUEUE_FAULTS: &str = "queue_faults";
+const QUEUE_STACKS: &str = "queue_stacks";
 /// The scenario with workers and a block.
 const RUNS: &str = "runs";
 /// The scenario with an evidence rule.
@@ -180,13 +181,14 @@ impl Scenario {
             CALLS => CALL_LEVEL,
             CHECKS | ALL_WORKLOADS | IDLE => SCOPE_LEVEL,
             QUEUE | QUEUE_FAULTS => QUEUE_LEVEL,
+            QUEUE_STACKS => TEAM_LEVEL,
             _ => PROOF_LEVEL - 1,
         }
     }
 }
 
 /// All scenarios.
-pub const ALL: [Scenario; 56] = [
+pub const ALL: [Scenario; 57] = [
     Scenario { name: "calm", nodes: 3, run: |world, _| Box::pin(calm(world)) },
     Scenario { name: "leader_killed", nodes: 3, run: |world, it| Box::pin(leaders::killed(world, it)) },
     Scenario { name: "split_votes", nodes: 3, run: |world, it| Box::pin(leaders::split_votes(world, it)) },
@@ -289,6 +291,7 @@ pub const ALL: [Scenario; 56] = [
     Scenario { name: CHECKS, nodes: 3, run: |world, _| Box::pin(checks::checks(world)) },
     Scenario { name: QUEUE, nodes: 3, run: |world, _| Box::pin(queue::in_order(world)) },
     Scenario { name: QUEUE_FAULTS, nodes: 3, run: |world, _| Box::pin(queue::under_faults(world)) },
+    Scenario { name: QUEUE_STACKS, nodes: 3, run: |world, _| Box::pin(queue::in_stacks(world)) },
     Scenario { name: RUNS, nodes: 3, run: |world, _| Box::pin(runs::runs(world)) },
     Scenario { name: EVIDENCE, nodes: 3, run: |world, _| Box::pin(evidence::evidence(world)) },
     Scenario { name: ALL_WORKLOADS, nodes: 3, run: |world, _| Box::pin(all_workloads::under_reds(world)) },

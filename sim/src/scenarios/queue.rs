@@ -1,16 +1,18 @@
-//! Two services of the gate carry landing requests: first with failures, conflicts and reviews, then under faults.
+//! Two services of the gate carry landing requests: first with failures, conflicts and reviews, then under faults,
+//! and then in stacks.
 
 use std::time::Duration;
 
 use redlatch_link::world::JoinHandle;
-use redlatch_types::Digest;
 use redlatch_types::records::RedScope;
-use redlatch_types::records::RequestEnd::{self, CheckFailed, Conflict, Landed, NotMoved, Stopped};
+use redlatch_types::records::RequestEnd::{self, CheckFailed, Conflict, Landed, NotMoved, Refused, Removed, Stopped};
+use redlatch_types::{Bytes, Digest};
 
 use super::checks::{STEP_TIMEOUT, start_runner, start_with_check};
 use super::organism::{FREE_AGENT, final_counts, raise, run_outside, subject, wait_for_complete_stops};
 use super::{expect, first_leader};
 use crate::builds::Change::{self, AddsFile, Broken, EditsFile, Separate};
+use crate::builds::stacked;
 use crate::faults::Fault;
 use crate::goals::Goal;
 use crate::liveness::settle;
@@ -100,6 +102,29 @@ pub(super) async fn under_faults(world: &mut World) -> Result<Counts, Failure> {
     queue.finish().await
 }
 
+/// A removal ends a stack, and its copy goes to the person. Other stacks land across an outage.
+pub(super) async fn in_stacks(world: &mut World) -> Result<Counts, Failure> {
+    let mut rng = world.seed.rng("scenario");
+    let mut queue = Queue::start(world).await?;
+    queue.runners.drain(..).for_each(|it| it.abort());
+    let [parent, child] = queue.request_stack(1).await?;
+    let (load, mut own_rng) = (queue.load.clone(), queue.world.seed.rng("removal"));
+    let removed = run_outside(queue.world, async move { load.remove_request(parent, &mut own_rng).await.is_ok() });
+    queue.world.until("the removal is answered", STEP_TIMEOUT, |_| removed()).await?;
+    queue.replace_runners().await?;
+    queue.expect_ends(&[parent], &[Removed]).await?;
+    queue.expect_ends(&[child], &[Refused]).await?;
+    let copy = queue.request_commit(3, stacked(1, 1, 0)).await?;
+    queue.expect_ends(&[copy], &[Landed]).await?;
+
+    let ids = queue.request_stack(2).await?;
+    let outages = [Outage::KillGate, Outage::KillLeader, Outage::IsolateGate];
+    queue.interrupt(rng.one_of(&outages).expect("there are outages")).await?;
+    queue.expect_ends(&ids, &[Landed]).await?;
+    queue.expect_approvals(1).await?;
+    queue.finish().await
+}
+
 impl<'a> Queue<'a> {
     /// Starts all parties, and lands the first commit of the branch.
     async fn start(world: &'a mut World) -> Result<Queue<'a>, Failure> {
@@ -154,6 +179,25 @@ impl<'a> Queue<'a> {
         let answer = run_outside(self.world, async move { load.request_landing(agent, change).await });
         let answer = self.world.until("a request is answered", STEP_TIMEOUT, |_| answer()).await?;
         answer.map_err(|it| Failure::Unexpected(format!("a request is refused: {it}")))
+    }
+
+    async fn request_commit(&mut self, agent: u64, head: Bytes) -> Result<Digest, Failure> {
+        let (load, mut rng) = (self.load.clone(), self.world.seed.rng(&format!("request for {:?}", head.0)));
+        let answer = run_outside(self.world, async move { load.request_commit(agent, Some(head), &mut rng).await });
+        let answer = self.world.until("a request is answered", STEP_TIMEOUT, |_| answer()).await?;
+        answer.map_err(|it| Failure::Unexpected(format!("a request is refused: {it}")))
+    }
+
+    /// Two agents ask for a commit and its child. Returns when the gate has listed both.
+    async fn request_stack(&mut self, stack: u8) -> Result<[Digest; 2], Failure> {
+        let parent = self.request_commit(1, stacked(stack, 0, 0)).await?;
+        let child = self.request_commit(2, stacked(stack, 0, 1)).await?;
+        let are_listed = |world: &World| {
+            let requests = &world.stage.history().journal.requests.by_id;
+            let is_listed = |id| requests.get(id).is_some_and(|it| it.lines.is_some());
+            (is_listed(&parent) && is_listed(&child)).then_some([parent, child])
+        };
+        self.world.until("a stack is listed", STEP_TIMEOUT, are_listed).await
     }
 
     async fn request<const N: usize>(&mut self, changes: [(u64, Change); N]) -> Result<[Digest; N], Failure> {

@@ -13,16 +13,16 @@ use redlatch_link::world::{Monotonic, sleep};
 use redlatch_proto::v1::QueueRequest;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
-use redlatch_types::limits::HOUR_MS;
+use redlatch_types::limits::{HOUR_MS, TEAM_LEVEL};
 use redlatch_types::records::{
-    ActorKind, BuildV1, GitRef, LandPayload, LandingMethod, LandingRequestV1, QueueActV1, Text,
+    ActorKind, BuildResult, BuildV1, GitRef, LandPayload, LandingMethod, LandingRequestV1, QueueActV1, RequestEnd, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, Refusal};
 
 use super::Workload;
 use super::checks::CHECKED;
 use super::people::{RETRY_PAUSE, STEP_DEADLINE};
-use crate::builds::{Change, build, built};
+use crate::builds::{Change, build, built, own_work};
 use crate::organism::{GATE, PERSON, REPOSITORY, agent_name, parse_name};
 use crate::seed::Rng;
 
@@ -47,9 +47,20 @@ impl Workload {
     /// An agent asks for the landing of a change. Without a change, it asks for the exact first commit of the branch.
     pub(crate) async fn request_landing(&self, agent: u64, change: Option<Change>) -> Result<Digest, Refusal> {
         let rng = &mut self.rng(&format!("request at {}", self.stage.now_us()));
+        let head = change.map(|it| it.commit(rng.digest()));
+        self.request_commit(agent, head, rng).await
+    }
+
+    /// Like [`Workload::request_landing`], for this head.
+    pub(crate) async fn request_commit(
+        &self,
+        agent: u64,
+        head: Option<Bytes>,
+        rng: &mut Rng,
+    ) -> Result<Digest, Refusal> {
         let root = Change::Separate.commit(Digest::of(b"root"));
-        let (old, new, method) = match change {
-            Some(change) => (root, change.commit(rng.digest()), LandingMethod::Rebase),
+        let (old, new, method) = match head {
+            Some(head) => (root, head, LandingMethod::Rebase),
             None => (Bytes::default(), root, LandingMethod::Exact),
         };
         let resource = GitRef { repository: parse_name(REPOSITORY), reference: Text::lossy(&format!("{CHECKED}main")) };
@@ -62,6 +73,11 @@ impl Workload {
         }
     }
 
+    /// The person takes a request out of the queue.
+    pub(crate) async fn remove_request(&self, id: Digest, rng: &mut Rng) -> Result<Accepted, Refusal> {
+        self.act_on_queue(PERSON, QueueActV1::End(id, RequestEnd::Removed, None, vec![Text::lossy("no")]), rng).await
+    }
+
     /// Runs a service of the gate until its host is killed.
     pub(crate) async fn carry_requests(self, name: &str) {
         let rng = &mut self.rng(&format!("{name} since {}", self.stage.now_us()));
@@ -72,7 +88,14 @@ impl Workload {
                 let mut waited = |intent| first_seen.entry(intent).or_insert_with(Monotonic::now).elapsed();
                 let is_exact = entry.request.method == LandingMethod::Exact;
                 let act = match step {
-                    Step::Build(onto, _) => self.build_entry(&entry, onto.unwrap_or_default(), rng).await,
+                    Step::List(above) => {
+                        let own = own_work(&entry.request.land.new, above.as_ref());
+                        QueueActV1::List(entry.id, above, own)
+                    }
+                    Step::Build(onto, _) => self.build_entry(&entry, onto.unwrap_or_default(), None, rng).await,
+                    Step::BuildChild(onto, _, parent) => {
+                        self.build_entry(&entry, onto.unwrap_or_default(), Some(&parent.commit), rng).await
+                    }
                     Step::RequestCheck(_) | Step::Freeze(_) | Step::Drop(_) | Step::End(_) => {
                         QueueActV1::Advance(entry.id)
                     }
@@ -91,10 +114,16 @@ impl Workload {
     }
 
     /// The true build. Before that of an exact request, the gate reports another commit, and the agent builds too.
-    async fn build_entry(&self, entry: &Entry, onto: Bytes, rng: &mut Rng) -> QueueActV1 {
+    async fn build_entry(&self, entry: &Entry, onto: Bytes, parent: Option<&Bytes>, rng: &mut Rng) -> QueueActV1 {
         let report = |result| QueueActV1::Build(entry.id, BuildV1 { onto: onto.clone(), result });
         let request = entry.requested();
-        let act = report(build(&request, &onto));
+        let mut result = build(&request, &onto);
+        if self.stage.organism.genesis.feature_level >= TEAM_LEVEL
+            && let BuildResult::Commit(_, contents, _) = &mut result
+        {
+            *contents = contents.clone().with_lines(own_work(&request.head, parent).lines().as_ref());
+        }
+        let act = report(result);
         if request.method == LandingMethod::Exact {
             let swapped = built(&request, Change::Separate.commit(rng.digest()), Digest::ZERO);
             let _ = self.act_on_queue(GATE, report(swapped), rng).await;
@@ -129,7 +158,11 @@ impl Workload {
     }
 
     async fn act_on_queue(&self, name: &str, act: QueueActV1, rng: &mut Rng) -> Result<Accepted, Refusal> {
-        let (role, kind) = if name == GATE { (Role::Gate, ActorKind::Gate) } else { (Role::Client, ActorKind::Agent) };
+        let (role, kind) = match name {
+            GATE => (Role::Gate, ActorKind::Gate),
+            PERSON => (Role::Client, ActorKind::Human),
+            _ => (Role::Client, ActorKind::Agent),
+        };
         let (organism, payload) = (&self.stage.organism, act.to_canonical());
         let sign = |now, key| organism.originate_as(name, kind, now, key, &payload);
         self.submit_by(role, name, |now, key| RawCommand::Queue(sign(now, key), Bytes(payload.clone())), rng).await

@@ -171,6 +171,9 @@ planted! {
     approval_outlives_epoch;
     change_unconfirmed;
     review_is_decided;
+    child_outlives_parent;
+    removed_work_lands;
+    refused_lines_land;
     standing_forgotten;
     any_history_joins;
 }

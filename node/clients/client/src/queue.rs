@@ -250,6 +250,15 @@ impl Client {
         Err(unreadable())
     }
 
+    /// Whether an open request has this intent, and is not about to drop it.
+    pub(crate) async fn goes_on_with(&self, intent: IntentDigest) -> bool {
+        let listing = self.listing("", false).await.unwrap_or_default();
+        listing
+            .entries
+            .iter()
+            .any(|(entry, step)| entry.intents().any(|it| it == intent) && *step != Step::Drop(intent))
+    }
+
     /// The last intent of a request that has ended or is open. `None` if it has none, or if no node answers.
     pub(crate) async fn last_intent_of(&self, id: Digest) -> Option<IntentDigest> {
         if let Some(end) = self.request_end(id).await.ok()? {

@@ -163,15 +163,15 @@ impl Declined {
     /// Like [`Declined::of_landing`], by the rules of feature level 11: lines count too, and the latest refusal wins.
     pub(crate) fn of_work(&self, land: &LandPayload, contents: Option<&ContentsV1>) -> Option<EarlierDeclineV1> {
         let repository = self.repositories.get(&land.resource.repository)?;
-        let refusals = || self.recent.iter().rev().filter(|it| it.repository == *repository);
+        let mut refusals = self.recent.iter().rev().filter(|it| it.repository == *repository);
         let lines = contents.and_then(ContentsV1::lines).map(|it| LineIndex::of(&it));
-        let latest = refusals().find_map(|it| {
+        let latest = refusals.find_map(|it| {
             let relation = it.relation_to(&land.new, contents, lines.as_ref())?;
             Some(EarlierDeclineV1 { relation, decliner_optional: Some(it.decliner.clone()) })
         });
         let unnamed = |relation| Some(EarlierDeclineV1 { relation, decliner_optional: None });
         // A new ref has no old commit, so it has no changed lines.
-        let lacks_lines = lines.is_none() && !land.old.0.is_empty() && refusals().any(|it| it.lines.is_some());
+        let lacks_lines = lines.is_none() && !land.old.0.is_empty();
         match latest.or_else(|| self.of_landing(land, contents)) {
             Some(it) if it.relation == DeclineRelation::Unknown => unnamed(DeclineRelation::Unlisted),
             Some(it) => Some(it),

@@ -68,7 +68,7 @@ pub struct Built {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct RequestFacts {
-    /// Its own commits and lines. `None` until the gate has listed them.
+    /// Its own commits and lines, or the newest of very many commits. `None` until the gate has listed them.
     #[n(0)]
     pub own: Option<ContentsV1>,
     /// The request on whose commits it builds.

@@ -77,7 +77,8 @@ pub(crate) fn end(entry: &Entry, cause: RequestEnd, refusal: Option<Refusal>) ->
 pub(crate) fn ended(state: &Authority, entry: &Entry, end: RequestEndV1) -> QueueEventV1 {
     let spent = spent_review(state, entry);
     // A gate that refuses a committed landing must not claim it afterwards, with another service.
-    let is_refused = matches!(end.cause, RequestEnd::Refused | RequestEnd::Withdrawn)
+    let is_refused = (matches!(end.cause, RequestEnd::Refused | RequestEnd::Withdrawn)
+        || end.cause == RequestEnd::Stopped && escapes_stop(state, entry))
         && matches!(entry.intent.and_then(|it| state.effect_of(it)), None | Some((EffectStage::Unclaimed, _)));
     QueueEventV1 {
         request_id: entry.id,
@@ -87,6 +88,13 @@ pub(crate) fn ended(state: &Authority, entry: &Entry, end: RequestEndV1) -> Queu
             .filter(|it| is_refused || state.is_uncommitted(it) || Some(*it) == spent)
             .collect(),
     }
+}
+
+/// Whether a stop that ends a request leaves its intent free. From [`TEAM_LEVEL`] on, a RED can name the review of a
+/// committed landing.
+fn escapes_stop(state: &Authority, entry: &Entry) -> bool {
+    let live = entry.intent.and_then(|it| state.intents.get(&it));
+    state.feature_level() >= TEAM_LEVEL && live.is_some_and(|it| state.stop_of(Act::Intent(it)).is_none())
 }
 
 /// The event after which a request goes on without one of its intents.
@@ -131,7 +139,10 @@ pub(crate) fn due(state: &Authority) -> Option<Event> {
 /// The end of a request whose parent is not on the branch, and never will be.
 fn end_with_parent(state: &Authority, entry: &Entry) -> Option<RequestEndV1> {
     let parent = state.lost_parent(entry).filter(|_| !state.is_committed(entry))?;
-    let reason = format!("it builds on request {}, which has not landed or was undone", parent.request_id);
+    let reason = format!(
+        "it builds on request {}, which has not landed or was undone; a new request brings the commits of both",
+        parent.request_id
+    );
     let remarks = vec![(entry.request.executor_subject_id.clone(), Text::lossy(&reason))];
     Some(RequestEndV1 { remarks, ..end(entry, RequestEnd::Refused, None) })
 }

@@ -3,8 +3,8 @@
 use redlatch_types::event::Event;
 use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, GrantPayload, OldTestsV1, QueueChange, QueueEventV1, SovereignActionIntentV1,
-    SubjectPayload,
+    ActionPayload, ActorKind, DeclineRelation, GrantPayload, OldTestsV1, QueueChange, QueueEventV1,
+    SovereignActionIntentV1, SubjectPayload,
 };
 use redlatch_types::{AutonomyEpoch, IntentDigest, Name};
 
@@ -93,7 +93,11 @@ pub(crate) fn warns_of_more(
         let mut read = review.weakened_checks.iter().filter(|(it, _)| it == name);
         read.any(|(_, read)| if is_structured { is_within(tests, read) } else { tests.reasons() == read.reasons() })
     };
+    let is_forgetting = |it: &SovereignActionIntentV1| {
+        it.declined_optional.as_ref().is_some_and(|it| it.relation == DeclineRelation::Forgotten)
+    };
     decliner(intent).is_some_and(|it| Some(it) != decliner(review))
+        || is_forgetting(intent) && !is_forgetting(review)
         || intent.redefined_checks.iter().any(|it| !review.redefined_checks.contains(it))
         || intent.weakened_checks.iter().any(|(name, tests)| !has_read(name, tests))
 }

@@ -92,7 +92,9 @@ pub(super) fn ending(state: &mut Authority, id: Digest, cause: RequestEnd) -> Op
         return None;
     }
     let entry = state.request(&id)?.clone();
-    let landed_as = entry.landing().map(|it| it.new).filter(|_| cause == RequestEnd::Landed);
+    // A stop can order the rollback while the gate still moves the ref.
+    let is_undone = state.rollbacks.values().any(|it| Some(it.order.intent_digest) == entry.intent);
+    let landed_as = entry.landing().map(|it| it.new).filter(|_| cause == RequestEnd::Landed && !is_undone);
     let commits = Vec::from_iter(state.own_commits(&entry).cloned());
     let is_rewritten = entry.request.method != LandingMethod::Merge
         && landed_as.as_ref().is_some_and(|it| *it != entry.request.land.new);

@@ -47,6 +47,17 @@ fn a_stop_elsewhere_voids_a_kept_approval() {
 }
 
 #[test]
+fn a_red_on_the_review_of_a_committed_landing_prevents_its_claim() {
+    let (mut world, request) = approved_in("claim");
+    let (_, claim) = world.after_decision(world.intent_of(request)).unwrap();
+    let review = world.entry(request).review.clone().unwrap().intent_digest;
+    world.latch(Outbox::new().red(&world, &RedScope::Intent(review)));
+    assert_eq!(world.phase(request), "stopped");
+    assert!(world.apply(claim).reply.is_err());
+    assert_replays(&world);
+}
+
+#[test]
 fn an_approval_survives_a_dead_gate_and_the_old_intent_is_never_claimed() {
     let (mut world, request) = approved_in("claim");
     let (_, claim) = world.after_decision(world.intent_of(request)).unwrap();

@@ -97,7 +97,8 @@ fn a_removal_stops_a_copy_that_is_decided_but_not_committed() {
 #[test]
 fn persons_decide_a_landing_without_lines_once_its_repository_has_refused_work() {
     let mut world = World::with_team();
-    remove(&mut world, 2);
+    let unlisted = world.ask("agent", 2);
+    world.end_request("alice", unlisted, RequestEnd::Removed).unwrap();
     let request = world.ask("worker", 4);
     world.carry_to(request, "build");
     let without_lines = |build: &mut BuildV1| {

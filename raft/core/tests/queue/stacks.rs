@@ -75,13 +75,17 @@ pub(crate) fn a_child_ends_unless_its_parent_lands() {
 
 #[test]
 fn a_child_ends_when_a_stop_undoes_its_parent() {
-    let (mut world, parent, child) = stack();
-    world.carry_to(parent, "landed");
-    let source = world.end_of(parent).intent_optional.unwrap();
-    stop_and_undo(&mut world, &mut Outbox::new(), &RedScope::Intent(source), source);
-    assert_eq!(world.phase(child), "refused");
-    assert!(world.state.authority.rewritten.is_empty());
-    assert_replays(&world);
+    for phase in ["outcome", "landed"] {
+        let (mut world, parent, child) = stack();
+        world.carry_to(parent, "claim");
+        let source = world.intent_of(parent);
+        world.carry_to(parent, phase);
+        stop_and_undo(&mut world, &mut Outbox::new(), &RedScope::Intent(source), source);
+        world.carry_to(parent, "landed");
+        assert_eq!(world.phase(child), "refused", "{phase}");
+        assert!(world.state.authority.rewritten.is_empty());
+        assert_replays(&world);
+    }
 }
 
 #[test]

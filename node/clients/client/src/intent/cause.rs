@@ -11,6 +11,7 @@ use redlatch_ballot::tally::Floors;
 use redlatch_journal::IndexKey;
 use redlatch_journal::summary;
 use redlatch_link::exit::ExitCode;
+use redlatch_link::world;
 use redlatch_model::view::void_reason;
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
@@ -58,6 +59,8 @@ pub(crate) struct Cause {
 pub(crate) struct Surroundings {
     pub(super) rules: InForce,
     pub(super) resource: v1::ResourceResponse,
+    /// Whether the intent is a review that has survived a change of the organism.
+    pub(super) is_kept_review: bool,
 }
 
 impl Surroundings {
@@ -70,7 +73,11 @@ impl Surroundings {
     ) -> Option<Surroundings> {
         let resource = intent.payload.resource().id();
         let (rules, resource) = join(client.nodes.governance(timeout), client.nodes.resource(resource, timeout)).await;
-        Some(Surroundings { rules: InForce::read(&rules.ok()?).ok()?, resource: resource.ok()? })
+        let rules = InForce::read(&rules.ok()?).ok()?;
+        let is_kept_review = intent.is_review()
+            && intent.autonomy_epoch < rules.epoch.autonomy_epoch
+            && world::timeout(timeout, client.goes_on_with(intent.digest())).await.unwrap_or(false);
+        Some(Surroundings { rules, resource: resource.ok()?, is_kept_review })
     }
 
     /// What the verifiers' decision needs. `None` for other decisions, and if the rules have changed since the freeze.
@@ -84,7 +91,8 @@ impl Surroundings {
     /// The change since the freeze that has voided the intent.
     pub(super) fn void_reason(&self, intent: &SovereignActionIntentV1) -> Option<Refusal> {
         let (rules, version) = (&self.rules, self.resource.store_version);
-        void_reason(intent, &rules.epoch, rules.grounds.iter(), version)
+        let reason = void_reason(intent, &rules.epoch, rules.grounds.iter(), version);
+        reason.filter(|it| !(self.is_kept_review && *it == Refusal::EpochFenced))
     }
 
     /// Why an intent that is not committed never will be, at state time `now`.

@@ -108,10 +108,6 @@ pub(crate) fn end_failure(end: &RequestEndV1) -> Failure {
         (RequestEnd::Removed, _) => {
             failure.hint("if the change is still wanted, run redlatch land again; persons may decide it")
         }
-        // Only the end of a parent has no refusal and no intent.
-        (RequestEnd::Refused, None) if end.intent_optional.is_none() => failure.hint(
-            "run redlatch land again to land all commits below yours too, or drop them first with git rebase --onto",
-        ),
         (_, Some(refusal)) => Failure { refusal: Some(refusal), ..failure }.hint(refusal.hint()),
         (_, None) => failure.hint("run redlatch land again if the change is still wanted"),
     }

@@ -18,7 +18,17 @@ impl Git {
     }
 
     /// Like [`Git::contents`], without the histories of several commits.
-    pub(crate) fn contents_above(&self, commit: &ObjectId, bases: &[&ObjectId]) -> Result<ContentsV1, GitError> {
+    fn contents_above(&self, commit: &ObjectId, bases: &[&ObjectId]) -> Result<ContentsV1, GitError> {
+        let (newest, is_cut) = self.newest_contents(commit, bases)?;
+        Ok(ContentsV1 { ancestors_optional: newest.ancestors_optional.filter(|_| !is_cut), ..newest })
+    }
+
+    /// Lists as many of the newest ancestors as fit. Also returns whether some are missing.
+    pub(crate) fn newest_contents(
+        &self,
+        commit: &ObjectId,
+        bases: &[&ObjectId],
+    ) -> Result<(ContentsV1, bool), GitError> {
         let name = commit.to_string();
         let limit = format!("--max-count={}", ContentsV1::ANCESTORS_MAX + 2);
         let excluded = Vec::from_iter(bases.iter().map(|it| format!("^{it}")));
@@ -44,7 +54,8 @@ impl Git {
         };
         // A shallow clone shows its oldest commits without their parents.
         let is_cut = ancestors.len() > 2 * ContentsV1::ANCESTORS_MAX || has_root && self.is_shallow();
-        Ok(ContentsV1 { tree, ancestors_optional: (!is_cut).then_some(ancestors), rebased_from_optional: None })
+        ancestors.truncate(2 * ContentsV1::ANCESTORS_MAX);
+        Ok((ContentsV1 { tree, ancestors_optional: Some(ancestors), rebased_from_optional: None }, is_cut))
     }
 
     /// Like [`Git::contents`], for a commit that is a rebase of `original`. What the original brings counts too,

@@ -272,8 +272,9 @@ impl Carried<'_> {
             bases.extend(self.gated.commit(base)?);
         }
         let lines = git.changed_lines(above.unwrap_or(&land.old), &land.new)?;
-        let own = git.contents_above(&head, &Vec::from_iter(&bases))?.with_lines(lines.as_ref());
-        Ok(QueueActV1::List(self.entry.id, above.cloned(), own))
+        // Squashed commits pile up on an agent's branch. The parent is among the newest ones.
+        let (own, _) = git.newest_contents(&head, &Vec::from_iter(&bases))?;
+        Ok(QueueActV1::List(self.entry.id, above.cloned(), own.with_lines(lines.as_ref())))
     }
 
     async fn build(&self, onto: Option<Bytes>, parent: Option<&ParentV1>) -> Result<QueueActV1, Failure> {

@@ -13,10 +13,12 @@ use redlatch_types::event::{Event, Ground};
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{
     AbortReason, ActionClass, ActionPayload, EffectOutcomeV1, EvidenceActV1, MissionActV1, MissionBasis, MissionChange,
-    MissionDisposition, MissionEventV1, OutcomeKind, QueueEventV1, RedVerdictV1, RequestEnd, ReviewV1, ReviewVerdict,
-    RunActV1, SovereignActionIntentV1, WithdrawalV1,
+    MissionDisposition, MissionEventV1, OutcomeKind, QueueChange, QueueEventV1, RedVerdictV1, RequestEnd, ReviewV1,
+    ReviewVerdict, RunActV1, SovereignActionIntentV1, WithdrawalV1,
 };
-use redlatch_types::{Bytes, Canonical, IntentDigest, LatchNumber, MissionNumber, Refusal, SubjectId, TransactionId};
+use redlatch_types::{
+    Bytes, Canonical, Digest, IntentDigest, LatchNumber, MissionNumber, Refusal, SubjectId, TransactionId,
+};
 
 use crate::html::list;
 
@@ -152,6 +154,9 @@ pub(crate) struct Action {
     pub(crate) spent_by: Option<IntentDigest>,
     #[n(18)]
     pub(crate) run_verdict: Option<Box<RunVerdict>>,
+    /// The landing request of a review, and when the review expires.
+    #[n(19)]
+    pub(crate) review_of: Option<(Digest, u64)>,
 }
 
 /// What the reviewer of a run has answered. It is never sealed.
@@ -188,6 +193,11 @@ impl Action {
             is_review: intent.is_review(),
             approved_in: intent.approved_review().map(|it| it.intent_digest),
             spent_by: None,
+            review_of: intent
+                .request_optional
+                .as_ref()
+                .filter(|_| intent.is_review())
+                .map(|it| (it.request_id, intent.expires_at)),
             run_verdict: None,
         }
     }
@@ -418,6 +428,7 @@ impl Index {
     }
 
     fn apply_to_request(&mut self, position: u64, event: &QueueEventV1) {
+        self.reopen_review(event);
         let outcome = event.end().map_or(Outcome::Replaced, |it| Outcome::of_request(it.cause));
         let reason = event.end().map(describe_end).unwrap_or_default().replace("\n  ", "; ");
         for intent in &event.ended_intents {
@@ -429,6 +440,24 @@ impl Index {
                 action.receipt = position;
             }
         }
+    }
+
+    /// From feature level 11 on, a review outlasts a harmless change of the organism, and a landing that has not happened.
+    fn reopen_review(&mut self, event: &QueueEventV1) -> Option<()> {
+        if !matches!(event.change, QueueChange::ReviewKept(_) | QueueChange::Dropped(_)) {
+            return None;
+        }
+        let review = self.actions.iter_mut().rfind(|it| it.review_of.is_some_and(|(id, _)| id == event.request_id))?;
+        let goes_on = match event.change {
+            QueueChange::Dropped(landing) => review.spent_by == Some(landing),
+            _ => review.outcome == Outcome::Voided,
+        };
+        if goes_on && !event.ended_intents.contains(&review.intent) {
+            review.outcome = Outcome::Open;
+            review.spent_by = None;
+            self.deadlines.insert(review.intent, review.review_of?.1);
+        }
+        Some(())
     }
 
     /// COMMIT ends the review of a landing without another leaf. `None` if the intent has no review.

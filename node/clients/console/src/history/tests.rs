@@ -184,3 +184,20 @@ fn a_spent_review_is_neither_stopped_nor_a_second_landing() {
     let spent = &index(&world).actions[0];
     assert!(spent.spent_by == Some(landing) && !spent.may_have_landed());
 }
+
+#[test]
+fn a_review_that_is_kept_stays_open_in_the_next_epoch() {
+    let mut world = World::new();
+    world.freeze_landing(MAIN, 0, 1);
+    let mut index = index(&world);
+    index.actions[0].review_of = Some((Digest::ZERO, u64::MAX));
+    let epoch = world.governance().epoch.clone();
+    let change = QueueChange::ReviewKept(epoch.autonomy_epoch);
+    let kept = QueueEventV1 { request_id: Digest::ZERO, change, ended_intents: Vec::new() };
+    for (event, outcome) in
+        [(Event::EpochPublished(Box::new(epoch)), Outcome::Voided), (Event::Queue(Box::new(kept), None), Outcome::Open)]
+    {
+        index.apply(99, &event);
+        assert_eq!(index.actions[0].outcome, outcome);
+    }
+}

@@ -7,6 +7,7 @@ use std::time::Duration;
 use redlatch_client::Failure;
 use redlatch_client::environment;
 use redlatch_link::config::ENV_PREFIX;
+use redlatch_link::file::{self, Access};
 use redlatch_link::world::{self, Monotonic};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -158,9 +159,9 @@ impl Office {
         self.answer(&format!("approve --yes {}", text(&proposed["intent"]))).await.map(drop)
     }
 
-    pub(super) fn write(&self, place: &str, file: &str, content: &str) -> Result<(), Failure> {
-        let path = self.folder.path().join(place).join(file);
-        std::fs::write(&path, content).map_err(|it| failed(format!("cannot write {}: {it}", path.display())))
+    pub(super) fn write(&self, place: &str, name: &str, content: &str) -> Result<(), Failure> {
+        let path = self.folder.path().join(place).join(name);
+        Ok(file::replace_file(&path, content.as_bytes(), Access::Public)?)
     }
 
     /// Runs git with these words in a work tree, and returns what it prints.

@@ -233,6 +233,7 @@ fn report_now(world: &World, digest: IntentDigest, progress: v1::ProgressRespons
     let stage = view::live_stage(authority, &digest).expect("live");
     let progress = v1::ProgressResponse { stage: stage.into(), ..progress };
     let surroundings = Surroundings {
+        is_kept_review: false,
         rules: crate::in_force::InForce::read(&rules).expect("readable"),
         resource: v1::ResourceResponse::default(),
     };
