@@ -9,6 +9,7 @@ use redlatch_tests::process::Answer;
 use redlatch_tests::{eventually, excerpt, repository};
 
 const REFUSED: i32 = 3;
+const UNAVAILABLE: i32 = 4;
 /// With this wait, a landing is not proposed again after an outage of verifiers.
 const ONE_BALLOT_S: u32 = 30;
 /// The setting with which a verifier rejects larger files.
@@ -60,7 +61,7 @@ fn intent_show_explains_the_outcome_of_an_intent() {
     organism.stop("v3");
     organism.stop("v4");
     let third = organism.commit("small");
-    organism.land(&third, ONE_BALLOT_S).assert_exit(REFUSED, &["refused: insufficient_quorum"]);
+    organism.land(&third, ONE_BALLOT_S).assert_exit(UNAVAILABLE, &["unavailable: insufficient_quorum"]);
     assert_shown_as_in(&page, "Too few verifiers", &organism);
 
     organism.spawn_with("v4", &[STRICT]);

@@ -10,6 +10,7 @@ use redlatch_types::SigningKey;
 use serde_json::json;
 
 const REFUSED: i32 = 3;
+const UNAVAILABLE: i32 = 4;
 const TEST_RESULT: &str = "https://in-toto.io/attestation/test-result/v0.1";
 /// Timeout of a landing without the sentinel, in seconds. Longer than a running sentinel is ever
 /// silent.
@@ -152,7 +153,9 @@ fn lands_without_one_verifier_but_not_without_two_or_the_sentinel() {
 
     organism.stop("v3");
     let second = organism.commit("second");
-    organism.land(&second, ONE_BALLOT_S).assert_exit(REFUSED, &["refused: insufficient_quorum", "offline: v3, v4"]);
+    organism
+        .land(&second, ONE_BALLOT_S)
+        .assert_exit(UNAVAILABLE, &["unavailable: insufficient_quorum", "offline: v3, v4"]);
     assert_eq!(organism.head(), Some(first.clone()));
 
     organism.start_again("v3");

@@ -21,7 +21,7 @@ use crate::metrics::NodeMetrics;
 use crate::pending_reds::PendingReds;
 use crate::precedence::Precedence;
 use crate::presence::{LastCalls, Presence};
-use crate::service::StateDigestCache;
+use crate::service::{StateDigestCache, StepErrors};
 
 /// Most client commands whose signatures are checked at once. More would not be faster, and every
 /// one that is ready to run delays a RED.
@@ -59,6 +59,8 @@ pub(crate) struct NodeContext<E: Engine> {
     pub(crate) last_calls: LastCalls,
     /// The gates that carry landing requests.
     pub(crate) carriers: LastCalls,
+    /// Why their last tries have failed.
+    pub(crate) step_errors: StepErrors,
     /// Clients for verifiers and sentinel. Set by `NodeProcess::coordinate`.
     pub(crate) parties: OnceLock<Arc<PartyClients>>,
     /// Whether too few witnesses have cosigned the last head that this node sent them.

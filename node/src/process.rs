@@ -171,6 +171,7 @@ impl<E: Engine> NodeProcess<E> {
             precedence: Default::default(),
             last_calls: Default::default(),
             carriers: Default::default(),
+            step_errors: Default::default(),
             parties: OnceLock::new(),
             witnesses_missing: AtomicBool::new(false),
             allows_quarantine: AtomicBool::new(false),

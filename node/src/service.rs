@@ -36,6 +36,7 @@ use tonic::{Request, Response, Status};
 pub(crate) use crate::context::NodeContext;
 use access::Access;
 pub(crate) use cluster::StateDigestCache;
+pub(crate) use queue::StepErrors;
 
 /// The service.
 pub(crate) struct AuthorityService<E: Engine>(Arc<NodeContext<E>>);

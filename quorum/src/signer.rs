@@ -295,9 +295,10 @@ impl<S: Store> Signer<S> {
             return Ok(answer);
         }
         let case = self.case(&frozen, nonce).await?;
-        let metrics = &self.metrics;
-        let findings = self.panel.evaluate(&case, &self.verifier_id, metrics);
-        let findings = findings.await;
+        let Some(findings) = self.panel.evaluate(&case, &self.verifier_id, &self.metrics).await else {
+            self.active_evaluations.end(&frozen);
+            return Err(VoteError::Unavailable("an evaluator has run out of time"));
+        };
         let evaluation = Evaluation { verdict: findings.verdict(), findings_digest: findings.digest() };
         // The log must not contain the verdict before the sheet is fixed.
         tracing::info!({ INTENT_ID } = %digest, "voting");

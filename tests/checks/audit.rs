@@ -10,7 +10,7 @@ use redlatch_types::receipt::Receipt;
 
 use super::*;
 
-fn audit(clone: &Checkout, options: &str) -> Answer {
+pub(super) fn audit(clone: &Checkout, options: &str) -> Answer {
     audit_with(clone, &format!("origin/main {options}"), &clone.organism.join("trust-policy.txt"))
 }
 
@@ -20,7 +20,7 @@ fn audit_with(clone: &Checkout, arguments: &str, policy: &Path) -> Answer {
     Answer { err: format!("{}{}", answer.out, answer.err), ..answer }
 }
 
-fn fetch(clone: &Checkout) {
+pub(super) fn fetch(clone: &Checkout) {
     clone.git("fetch -q origin +refs/redlatch/rec*:refs/redlatch/rec* +main:refs/remotes/origin/main");
 }
 

@@ -273,6 +273,69 @@ fn a_stop_ends_the_requests_in_its_scope_and_the_others_go_on_after_its_rollback
 }
 
 #[test]
+fn a_buried_landing_is_reverted_with_one_command_and_the_audit_fails_until_then() {
+    let (organism, clone) = checked_organism("queue-revert", &[]);
+    let (_runner, _service) = (Runner::start(&organism, "runner", "runner"), organism.watch());
+    let harmful = text(&until(&clone, &detach(&clone, "--rebase", "harmful", "1"), "landed")["intent"]);
+    until(&clone, &detach(&clone, "--rebase", "later", "2"), "landed");
+    clone.json("operator", &format!("red raise --scope intent:{harmful} --verb rollback --reason drill"));
+    let rollback = || clone.json("operator", "red show")["latches"][0]["rollbacks"][0].clone();
+    let command =
+        eventually("the failed rollback", STEP_TIMEOUT, || rollback()["revert_command"].as_str().map(str::to_owned));
+    organism.wait_until_stops_end("after the RED");
+    organism.propose_and_approve(&["reset", "--cause", "drill"]);
+    let audit_says = |code, words: &str| {
+        eventually(words, STEP_TIMEOUT, || {
+            audit::fetch(&clone);
+            let answer = audit::audit(&clone, "");
+            (answer.code == Some(code) && answer.err.contains(words)).then_some(())
+        })
+    };
+    audit_says(1, &command);
+
+    let revert = text(&clone.json("agent", &format!("{} --detach", &command["redlatch ".len()..]))["request"]);
+    let review = text(&until(&clone, &revert, "persons")["intent"]);
+    try_to_approve(&clone, &review).assert_exit(0, &["This landing closes the order"]);
+    until(&clone, &revert, "landed");
+    let files = git(&organism.bare(), &["ls-tree", "--name-only", "main"]);
+    assert!(files.contains("later") && !files.contains("harmful"), "{files}");
+    assert_eq!(rollback()["revert_command"], Value::Null);
+    audit_says(0, "by persons with intent");
+}
+
+#[test]
+fn a_request_shows_its_last_error_and_lands_behind_a_slow_hook() {
+    let (organism, clone) = checked_organism("queue-hook", &[]);
+    let (_runner, _service) = (Runner::start(&organism, "runner", "runner"), organism.watch());
+    let ready = organism.path("signals/ready");
+    // The hook first reports an outage, and then lets the gate's answers expire.
+    let hook = format!(
+        "#!/bin/sh\n[ \"$1\" = refs/heads/main ] || exit 0\n\
+         [ -e {ready} ] || {{ echo 'error: unavailable the archive is down' >&2; exit 1; }}\n\
+         for pass in redlatch-passes/*; do printf 1 >\"$pass\"; done\n"
+    );
+    let path = organism.bare().join("hooks/update");
+    std::fs::write(&path, hook).expect("writable");
+    std::fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(0o755)).expect("executable");
+    let request = detach(&clone, "--rebase", "slow", "");
+    eventually("the last error", STEP_TIMEOUT, || {
+        let summary = text(&until(&clone, &request, "gate")["summary"]);
+        (summary.contains("last error: ") && summary.contains("the archive is down")).then_some(())
+    });
+    release(&organism, "ready");
+    until(&clone, &request, "landed");
+}
+
+#[test]
+fn a_setup_that_fails_on_the_base_too_is_an_outage() {
+    let (organism, clone) = checked_organism("queue-setup", &[]);
+    organism.propose_and_approve(&["check", "test", "--command", "sh check.sh", "--setup", "echo no registry; exit 1"]);
+    let (_runner, _service) = (Runner::start(&organism, "runner", "runner"), organism.watch());
+    clone.commit("notes", "");
+    clone.run("land --wait 600").assert_exit(UNAVAILABLE, &["the setup fails on its base too", "no registry"]);
+}
+
+#[test]
 fn two_services_of_one_gate_land_each_request_once() {
     let (organism, clone) = checked_organism("queue-twice", &[]);
     let (_runner, first) = (Runner::start(&organism, "runner", "runner"), organism.watch());

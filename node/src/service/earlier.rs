@@ -62,6 +62,7 @@ fn reason_of<E: Engine>(context: &NodeContext<E>, refused: &EarlierDeclineV1) ->
                 .map(|(person, reason)| format!("removed by {person}: {reason}")))
         }
         DeclineRelation::Undone => Ok(reason_of_rollback(context, intent)?.map(|it| format!("undone by a stop: {it}"))),
+        DeclineRelation::NotUndone => Ok(reason_of_rollback(context, intent)?.map(|it| format!("stopped: {it}"))),
         DeclineRelation::Tree | DeclineRelation::Ancestor | DeclineRelation::Lines => {
             end_of(context, intent, AuthorityVariant::Human)
         }

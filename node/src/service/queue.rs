@@ -1,13 +1,17 @@
-//! The leader's answer about the landing queue. Only its memory knows which gates carry requests.
+//! The leader's answer about the landing queue. Only its memory knows which gates carry requests, and their errors.
 
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use redlatch_journal::queue::Entry;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_link::{PeerIdentity, Role};
 use redlatch_model::gates;
 use redlatch_proto::v1;
 use redlatch_raft::engine::Engine;
 use redlatch_types::Digest;
+use redlatch_types::records::Text;
 use tonic::Status;
 
 use super::NodeContext;
@@ -18,6 +22,37 @@ const SILENCE_MAX: Duration = Duration::from_secs(5);
 /// How long a call waits for a change. A little later, its client would ask a second node.
 const CHANGE_WAIT: Duration = Duration::from_millis(200);
 
+/// The last error of each open request, as its gate has reported it.
+#[derive(Default)]
+pub(crate) struct StepErrors(Mutex<BTreeMap<Digest, Text>>);
+
+impl StepErrors {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Digest, Text>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Replaces the errors of a gate's requests in one repository, and forgets those of ended requests.
+    fn replace(&self, open: &[Entry], gate: &str, repository: &str, reported: &[v1::StepError]) {
+        let is_own = |it: &&Entry| {
+            it.request.executor_subject_id.as_str() == gate
+                && it.request.land.resource.repository.as_str() == repository
+        };
+        let mut errors = self.lock();
+        errors.retain(|id, _| open.iter().any(|it| it.id == *id && !is_own(&it)));
+        for entry in open.iter().filter(is_own) {
+            let error = reported.iter().find(|it| it.request_id == entry.id.0);
+            errors.extend(error.map(|it| (entry.id, Text::lossy(&it.text))));
+        }
+    }
+
+    fn list(&self) -> Vec<v1::StepError> {
+        self.lock()
+            .iter()
+            .map(|(id, text)| v1::StepError { request_id: id.0.to_vec(), text: text.to_string() })
+            .collect()
+    }
+}
+
 pub(super) async fn queue<E: Engine>(
     context: &NodeContext<E>,
     caller: &PeerIdentity,
@@ -26,6 +61,10 @@ pub(super) async fn queue<E: Engine>(
     check_leads(context)?;
     if request.is_carrying && caller.role == Role::Gate {
         context.carriers.note(caller);
+        if let Some(v1::StepErrors { errors }) = &request.errors {
+            let known = &context.step_errors;
+            context.raft.read(|state| known.replace(&state.authority.queue, &caller.name, &request.repository, errors));
+        }
     }
     let (mut applied_positions, until) = (context.raft.watch_applied_position(), Monotonic::now().plus(CHANGE_WAIT));
     loop {
@@ -44,7 +83,8 @@ pub(super) async fn queue<E: Engine>(
             || left.is_zero()
             || !matches!(world::timeout(left, applied).await, Ok(Ok(())))
         {
-            return Ok(v1::QueueResponse { entries, carriers: context.carriers.names_within(SILENCE_MAX), version });
+            let carriers = context.carriers.names_within(SILENCE_MAX);
+            return Ok(v1::QueueResponse { entries, carriers, version, errors: context.step_errors.list() });
         }
     }
 }

@@ -6,8 +6,8 @@
 //!   own ballots ───┘              └▶ none: one finding that rejects ──────────┘
 //! ```
 //!
-//! A finding is the verdict of one evaluator, with its reasons. An evaluator that fails, hangs or panics rejects,
-//! and the finding says why. No evaluator asks a node, another verifier or the proposer for an opinion.
+//! A finding is the verdict of one evaluator, with its reasons. An evaluator that fails or panics rejects,
+//! and the finding says why. One that hangs gives no verdict. No evaluator asks a node, another verifier or the proposer for an opinion.
 //!
 //! Each evaluator has its own folder with its settings. [`config`] assigns evaluators to action classes. The simulation
 //! uses the panel with evaluators of its own, because it has no files, processes or networks.
@@ -80,6 +80,11 @@ pub trait Evaluator: Send + Sync + 'static {
 
     /// The time that this evaluator gets, if it differs from that of the others.
     fn deadline(&self) -> Option<Duration> {
+        None
+    }
+
+    /// The time after which this evaluator gives up by itself. An objection that comes this late is no verdict.
+    fn gives_up_after(&self) -> Option<Duration> {
         None
     }
 

@@ -1,16 +1,17 @@
 //! Runs the evaluators that are configured for a class of actions, all at the same time.
 //!
 //! An evaluator is a check of this verifier, for example a Cedar policy or a program. The verifier approves an intent
-//! only if every evaluator does.
+//! only if every evaluator does. If one runs out of time and none rejects, the verifier does not vote.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
 use redlatch_link::world::{self, Monotonic};
-use redlatch_types::records::{ActionClass, FindingV1, FindingsV1, LandingMethod, Text};
-use redlatch_types::{Name, VerifierId};
+use redlatch_service::logs::INTENT_ID;
+use redlatch_types::records::{ActionClass, FindingV1, FindingsV1, LandingMethod, Text, VoteVerdict};
+use redlatch_types::{Canonical, Digest, Name, VerifierId};
 use tokio::sync::Semaphore;
 
 use super::{Case, Evaluator, Report, Upcoming};
@@ -22,6 +23,22 @@ const CONCURRENT_INTENTS_MAX: usize = 16;
 const PREFETCHES_MAX: usize = 8;
 /// How long a failed early fetch keeps its slot. This limits the useless fetches that a dishonest node can cause.
 const PREFETCH_FAILURE_PAUSE: Duration = Duration::from_secs(60);
+/// How many rejected commits of landing requests a verifier remembers.
+const REJECTIONS_MAX: usize = 256;
+
+/// The findings against the latest rejected commits, the oldest first. [`retry_key`] names each commit.
+type Rejections = VecDeque<(Digest, Vec<FindingV1>)>;
+
+/// Why an evaluator does not approve, the weakest reason first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Objection {
+    /// The verifier does not vote.
+    Timeout,
+    /// The verifier rejects this intent.
+    Fault,
+    /// The verifier rejects this intent, and each later one with the same [`retry_key`].
+    Verdict,
+}
 
 /// All evaluators of a verifier.
 #[derive(Clone)]
@@ -36,6 +53,7 @@ pub struct Panel {
     /// For changes of the organism, so that a reset never waits behind slow evaluations of landings.
     governance_slots: Arc<Semaphore>,
     prefetch_slots: Arc<Semaphore>,
+    rejections: Arc<Mutex<Rejections>>,
 }
 
 impl Panel {
@@ -49,6 +67,7 @@ impl Panel {
             slots: Arc::new(Semaphore::new(CONCURRENT_INTENTS_MAX)),
             governance_slots: Arc::new(Semaphore::new(CONCURRENT_INTENTS_MAX)),
             prefetch_slots: Arc::new(Semaphore::new(PREFETCHES_MAX)),
+            rejections: Arc::default(),
         }
     }
 
@@ -114,20 +133,47 @@ impl Panel {
         self.classes.get(&class).unwrap_or(&self.evaluators)
     }
 
-    /// Runs the evaluators of the intent's class.
+    fn rejections(&self) -> MutexGuard<'_, Rejections> {
+        self.rejections.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Runs the evaluators of the intent's class. Returns `None` if only a timeout prevents the approval.
+    ///
+    /// The queue repeats a ballot that lacks votes. A rejection stays, so that a repeat gives the commit no second chance.
     pub(crate) async fn evaluate(
         &self,
         case: &Arc<Case>,
         verifier_id: &VerifierId,
         metrics: &VerifierMetrics,
-    ) -> FindingsV1 {
+    ) -> Option<FindingsV1> {
+        let key = retry_key(case);
+        if let Some((_, findings)) = self.rejections().iter().find(|(it, _)| Some(*it) == key) {
+            let findings = findings.clone();
+            return Some(FindingsV1 {
+                intent_digest: case.frozen.digest(),
+                verifier_id: verifier_id.clone(),
+                findings,
+            });
+        }
         let class = case.intent().action;
         let evaluators = self.evaluators_of(class);
-        let mut made = self.run(evaluators, case, verifier_id, metrics).await;
+        let (mut made, objections) = self.run(evaluators, case, verifier_id, metrics).await;
         if evaluators.is_empty() {
             made.findings.push(no_evaluator(class));
         }
-        made
+        let strongest = objections.into_iter().max();
+        if strongest == Some(Objection::Timeout) {
+            tracing::warn!({ INTENT_ID } = %made.intent_digest, "not voting, because an evaluator has run out of time");
+            return None;
+        }
+        if let Some(key) = key.filter(|_| strongest == Some(Objection::Verdict)) {
+            let mut rejections = self.rejections();
+            rejections.push_back((key, made.findings.clone()));
+            if rejections.len() > REJECTIONS_MAX {
+                rejections.pop_front();
+            }
+        }
+        Some(made)
     }
 
     /// The only repositories whose landings this panel can approve. `None` if it can approve those of all.
@@ -155,7 +201,7 @@ impl Panel {
         let class = case.intent().action;
         let judging = self.evaluators_of(class).iter();
         let judging: Vec<_> = judging.filter(|it| it.judges(class)).cloned().collect();
-        self.run(&judging, case, verifier_id, metrics).await
+        self.run(&judging, case, verifier_id, metrics).await.0
     }
 
     /// Finds out whether an intent lands the approved change. A fault is no finding, so an outage voids no approval.
@@ -167,14 +213,15 @@ impl Panel {
         Ok(FindingsV1 { intent_digest: case.frozen.digest(), verifier_id: verifier_id.clone(), findings })
     }
 
-    /// Runs these evaluators, once fewer than [`CONCURRENT_INTENTS_MAX`] intents are evaluated.
+    /// Runs these evaluators, once fewer than [`CONCURRENT_INTENTS_MAX`] intents are evaluated. Also returns the kind
+    /// of each finding that rejects.
     async fn run(
         &self,
         evaluators: &[Arc<dyn Evaluator>],
         case: &Arc<Case>,
         verifier_id: &VerifierId,
         metrics: &VerifierMetrics,
-    ) -> FindingsV1 {
+    ) -> (FindingsV1, Vec<Objection>) {
         // This wait has no deadline of its own. It ends, because each evaluation ahead of it has one. The semaphore is
         // never closed.
         let slots = match case.intent().action.is_operational() {
@@ -188,17 +235,28 @@ impl Panel {
             let evaluation = run_evaluator(Arc::clone(it), Arc::clone(case), deadline);
             async move {
                 let started = Monotonic::now();
-                let finding = evaluation.await;
-                metrics.record_evaluation(&finding.evaluator, started.elapsed());
-                finding
+                let (report, objection) = evaluation.await;
+                metrics.record_evaluation(&it.name(), started.elapsed());
+                let finding = report.finding(it.name());
+                let objection = Some(objection).filter(|_| finding.verdict != VoteVerdict::Approve);
+                (finding, objection)
             }
         });
-        let mut findings = join_all(running).await;
+        let (mut findings, mut objections): (Vec<_>, Vec<_>) = join_all(running).await.into_iter().unzip();
         if is_built && self.builder.is_none() {
             findings.push(no_evaluator("a commit that a gate has built"));
+            objections.push(Some(Objection::Fault));
         }
-        FindingsV1 { intent_digest: case.frozen.digest(), verifier_id: verifier_id.clone(), findings }
+        let objections = objections.into_iter().flatten().collect();
+        (FindingsV1 { intent_digest: case.frozen.digest(), verifier_id: verifier_id.clone(), findings }, objections)
     }
+}
+
+/// What the intents of one landing request share if they have the same commit and evidence.
+fn retry_key(case: &Case) -> Option<Digest> {
+    let intent = case.intent();
+    let request = intent.request_optional.as_ref()?;
+    Some(Digest::of_parts(&[&request.request_id.0, &intent.action_payload_digest.0, &intent.evidence.to_canonical()]))
 }
 
 /// The finding for something that no evaluator judges.
@@ -207,31 +265,32 @@ fn no_evaluator(what: impl std::fmt::Display) -> FindingV1 {
     Report::against(format!("no evaluator is configured for {what}")).finding(name)
 }
 
-/// Runs an evaluator in its own task, so that a panic becomes a finding.
-async fn run_evaluator(evaluator: Arc<dyn Evaluator>, case: Arc<Case>, deadline: Duration) -> FindingV1 {
-    let name = evaluator.name();
+/// Runs an evaluator in its own task, so that a panic becomes a report. Also returns what a rejection in it means.
+async fn run_evaluator(evaluator: Arc<dyn Evaluator>, case: Arc<Case>, deadline: Duration) -> (Report, Objection) {
+    let (started, own_limit) = (Monotonic::now(), evaluator.gives_up_after());
     let mut task = world::spawn(async move { evaluator.evaluate(&case).await });
-    let report = match world::timeout(deadline, &mut task).await {
-        Ok(Ok(Ok(report))) => report,
-        Ok(Ok(Err(fault))) => Report::against(fault),
-        Ok(Err(_)) => Report::against("the evaluator failed"),
+    let (report, objection) = match world::timeout(deadline, &mut task).await {
+        Ok(Ok(Ok(report))) => (report, Objection::Verdict),
+        Ok(Ok(Err(fault))) => (Report::against(fault), Objection::Fault),
+        Ok(Err(_)) => (Report::against("the evaluator failed"), Objection::Fault),
         Err(world::DeadlinePassed) => {
             task.abort();
-            Report::against(format!("no result within {} ms", deadline.as_millis()))
+            (Report::against(format!("no result within {} ms", deadline.as_millis())), Objection::Timeout)
         }
     };
-    report.finding(name)
+    let has_given_up = own_limit.is_some_and(|it| started.elapsed() >= it);
+    (report, if has_given_up { Objection::Timeout } else { objection })
 }
 
 #[cfg(all(test, not(madsim)))]
 mod tests {
     use futures::future::BoxFuture;
     use redlatch_service::diagnostics::Registry;
-    use redlatch_types::IntentDigest;
-    use redlatch_types::records::VoteVerdict;
+    use redlatch_types::records::RequestedV1;
+    use redlatch_types::{Bytes, IntentDigest};
 
     use super::*;
-    use crate::evaluate::testing::land_case;
+    use crate::evaluate::testing::{changed_case, land_case};
 
     struct Scripted(&'static str);
 
@@ -242,13 +301,16 @@ mod tests {
         fn judges(&self, _: ActionClass) -> bool {
             self.0 != "elsewhere"
         }
+        fn gives_up_after(&self) -> Option<Duration> {
+            (self.0 == "gives-up").then_some(Duration::ZERO)
+        }
         fn evaluate<'a>(&'a self, _: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
             Box::pin(async move {
                 match self.0 {
                     "approves" => Ok(Report { seen: vec!["looked".into()], against: vec![] }),
                     "rejects" => Ok(Report::against("too large")),
                     "blind" => Ok(Report::default()),
-                    "fails" => Err("no disk".into()),
+                    "fails" | "gives-up" => Err("no disk".into()),
                     "hangs" => std::future::pending().await,
                     _ => panic!("as planned"),
                 }
@@ -282,11 +344,13 @@ mod tests {
         evaluators.map(|it| it as Arc<dyn Evaluator>).collect()
     }
 
-    async fn judged_by(panel: Panel) -> FindingsV1 {
-        let case = Arc::new(land_case(&[], &[1; 20], vec![]));
+    async fn vote(panel: &Panel, case: Case) -> Option<FindingsV1> {
         let metrics = VerifierMetrics::new(&Registry::new(), panel.names());
-        let verifier = "va".parse().expect("a name");
-        panel.evaluate(&case, &verifier, &metrics).await
+        panel.evaluate(&Arc::new(case), &"va".parse().expect("a name"), &metrics).await
+    }
+
+    async fn judged_by(panel: Panel) -> FindingsV1 {
+        vote(&panel, land_case(&[], &[1; 20], vec![])).await.expect("a vote")
     }
 
     async fn findings(names: &[&'static str]) -> FindingsV1 {
@@ -294,13 +358,45 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn rejects_unless_every_evaluator_approves() {
-        for (name, says) in [
-            ("rejects", "too large"),
-            ("fails", "no disk"),
-            ("hangs", "no result within 50 ms"),
-            ("panics", "the evaluator failed"),
+    async fn a_timeout_is_no_vote_unless_another_evaluator_rejects() {
+        let panel = Panel::new(scripted(&["approves", "hangs", "gives-up"]), Duration::from_millis(50));
+        assert_eq!(vote(&panel, land_case(&[], &[1; 20], vec![])).await, None);
+        assert_eq!(findings(&["rejects", "hangs"]).await.verdict(), VoteVerdict::Reject);
+    }
+
+    #[tokio::test]
+    async fn repeats_a_rejection_for_the_next_intent_of_the_same_request() {
+        let case = |request: &[u8], nonce: &[u8]| {
+            changed_case(&[], &[1; 20], vec![], |intent, _| {
+                intent.nonce = Digest::of(nonce);
+                intent.request_optional = Some(Box::new(RequestedV1 {
+                    request_id: Digest::of(request),
+                    method: LandingMethod::Exact,
+                    base: Bytes::default(),
+                    head: Bytes(vec![1; 20]),
+                    requested_at: 0,
+                    pull_request_optional: None,
+                    asker_optional: None,
+                }));
+            })
+        };
+        let strict = Panel::new(scripted(&["rejects"]), Duration::from_secs(600));
+        let lenient = strict.clone().with_class(ActionClass::Land, scripted(&["approves"]));
+        let failing = strict.clone().with_class(ActionClass::Land, scripted(&["fails"]));
+        for (panel, case, verdict) in [
+            (&strict, case(b"request", b"first"), VoteVerdict::Reject),
+            (&lenient, case(b"request", b"second"), VoteVerdict::Reject),
+            (&failing, case(b"another request", b"first"), VoteVerdict::Reject),
+            (&lenient, case(b"another request", b"second"), VoteVerdict::Approve),
         ] {
+            let intent = case.frozen.digest();
+            assert_eq!(vote(panel, case).await.map(|it| (it.intent_digest, it.verdict())), Some((intent, verdict)));
+        }
+    }
+
+    #[tokio::test]
+    async fn rejects_unless_every_evaluator_approves() {
+        for (name, says) in [("rejects", "too large"), ("fails", "no disk"), ("panics", "the evaluator failed")] {
             let found = findings(&["approves", name]).await;
             assert_eq!(found.verdict(), VoteVerdict::Reject, "{name}");
             assert_eq!(found.findings[0].verdict, VoteVerdict::Approve, "{name}");
@@ -357,11 +453,7 @@ mod tests {
     async fn a_change_of_the_organism_does_not_wait_for_the_evaluations_of_landings() {
         let panel = Panel::new(scripted(&["approves"]), Duration::from_secs(3_600));
         let _landings = panel.slots.acquire_many(panel.slots.available_permits().try_into().expect("few")).await;
-        let reset =
-            crate::evaluate::testing::changed_case(&[], &[1; 20], vec![], |it, _| it.action = ActionClass::ResetFrozen);
-        let metrics = VerifierMetrics::new(&Registry::new(), panel.names());
-        let verifier = "va".parse().expect("a name");
-        let found = panel.evaluate(&Arc::new(reset), &verifier, &metrics).await;
-        assert_eq!(found.verdict(), VoteVerdict::Approve);
+        let reset = changed_case(&[], &[1; 20], vec![], |it, _| it.action = ActionClass::ResetFrozen);
+        assert_eq!(vote(&panel, reset).await.map(|it| it.verdict()), Some(VoteVerdict::Approve));
     }
 }

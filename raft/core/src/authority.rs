@@ -145,6 +145,10 @@ pub struct Authority {
     #[n(27)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub rewritten: Vec<Rewritten>,
+    /// The landings whose rollback has failed, each with its branch, the oldest first. Not encoded if empty.
+    #[n(28)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub not_undone: Vec<(GitRef, IntentDigest)>,
     /// Finds the unfinished intents. It follows from the other fields.
     #[cbor(skip)]
     pub(crate) intent_index: IntentIndex,

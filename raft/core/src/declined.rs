@@ -5,13 +5,14 @@
 //! filter can err in only one way, which is to ask persons about other work too.
 //!
 //! From [`TEAM_LEVEL`] on, a person's removal from the queue and a stop's rollback are such a "no" too. The state also
-//! keeps the changed lines, so it recognises the work under other ids.
+//! keeps the changed lines, so it recognises the work under other ids. After a failed rollback, persons decide every
+//! landing on the branch, until they have approved one: the revert, or another one with which they keep the work.
 
 use redlatch_types::event::Origination;
 use redlatch_types::limits::{SCOPE_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{
     AuthorityVariant, ChangedLinesV1, ContentsV1, DeclineRelation, DeclinerV1, EarlierDeclineV1, LandPayload,
-    ProposalV1, SovereignActionIntentV1,
+    OutcomeKind, ProposalV1, RollbackOrderV1, SovereignActionIntentV1,
 };
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, MissionId, Refusal, SubjectId};
 
@@ -40,7 +41,20 @@ fn earlier_decline(
         true => state.declined.of_work(land, contents),
         false => state.declined.of_landing(land, contents),
     };
-    of_step().or_else(of_work)
+    match of_step().or_else(of_work) {
+        Some(it) if !matches!(it.relation, DeclineRelation::Unlisted | DeclineRelation::Forgotten) => Some(it),
+        no_match => failed_rollback(state, land, contents).or(no_match),
+    }
+}
+
+/// The open rollback that a landing would close: the one whose work it takes back, or else the first on its branch.
+fn failed_rollback(state: &Authority, land: &LandPayload, contents: Option<&ContentsV1>) -> Option<EarlierDeclineV1> {
+    let mut open = state.not_undone.iter().filter(|(branch, _)| *branch == land.resource).map(|(_, intent)| intent);
+    let first = open.clone().next()?;
+    let reverted = contents.and_then(ContentsV1::lines).map(|it| state.declined.taken_back_by(it)).unwrap_or_default();
+    let intent = open.find(|it| reverted.contains(it)).unwrap_or(first);
+    let decliner = DeclinerV1 { person: STOPPER.parse().ok()?, intent_digest: *intent };
+    Some(EarlierDeclineV1 { relation: DeclineRelation::NotUndone, decliner_optional: Some(decliner) })
 }
 
 /// Checks the form of a proposal's contents. Returns the decline because of which persons decide it.
@@ -164,11 +178,24 @@ pub(crate) fn remember_rollback(state: &mut Authority, digest: IntentDigest) -> 
     Some(())
 }
 
-/// Ends the warning about a full memory, once a landing has taken effect that persons have approved with it.
+/// Records whether the rollback of a landing has failed. A tag never gets a later landing.
+pub(crate) fn rollback_answered(state: &mut Authority, order: &RollbackOrderV1, outcome: OutcomeKind) -> Option<()> {
+    let branch = order.resource.git_ref().filter(|it| !it.is_tag() && state.feature_level() >= TEAM_LEVEL)?;
+    state.not_undone.retain(|(_, it)| *it != order.intent_digest);
+    if outcome != OutcomeKind::Done && !Bug::FailedRollbackIsForgotten.planted() {
+        state.not_undone.push((branch.clone(), order.intent_digest));
+    }
+    Some(())
+}
+
+/// Ends the warning about a full memory or a failed rollback, once a landing has taken effect that persons have approved
+/// with that warning.
 pub(crate) fn landed(state: &mut Authority, digest: &IntentDigest) -> Option<()> {
     let intent = &state.intents.get(digest)?.intent;
-    if intent.declined_optional.as_ref()?.relation == DeclineRelation::Forgotten {
+    let warning = intent.declined_optional.as_ref()?;
+    if warning.relation == DeclineRelation::Forgotten {
         state.declined.forgotten.remove(&intent.payload.land()?.resource.repository);
     }
+    state.not_undone.retain(|(_, it)| Some(*it) != warning.closed_rollback());
     Some(())
 }

@@ -546,6 +546,7 @@ fn rolled_back(state: &mut Authority, id: &TransactionId, outcome: OutcomeKind, 
     };
     rollback.answer = Some(outcome);
     let order = rollback.order.clone();
+    declined::rollback_answered(state, &order, outcome);
     if outcome == OutcomeKind::Done {
         release(state, &order.compensates);
         if let Some(transaction) = state.transactions.get_mut(&order.compensates)

@@ -412,6 +412,8 @@ redlatch_types::planted_bugs! {
         RemovedWorkLands,
         /// Work that a stop has undone lands without persons.
         UndoneWorkLands,
+        /// After a failed rollback, the branch takes landings without persons.
+        FailedRollbackIsForgotten,
         /// Refused work lands without persons under other ids.
         RefusedLinesLand,
         /// A request goes on although its parent has ended without landing.

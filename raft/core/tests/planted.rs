@@ -271,6 +271,7 @@ fn queue_bug_noticed_by(bug: Bug) -> fn() {
         Bug::ReviewIsDecided => reviews::a_review_is_never_decided,
         Bug::RemovedWorkLands | Bug::RefusedLinesLand => refusals::persons_decide_removed_work_under_any_id,
         Bug::UndoneWorkLands => refusals::persons_decide_undone_work_that_another_agent_brings,
+        Bug::FailedRollbackIsForgotten => refusals::persons_decide_the_next_landing_after_a_failed_rollback,
         Bug::ChildOutlivesParent => stacks::a_child_ends_unless_its_parent_lands,
         Bug::AnyChangeIsHarmless => lasting::an_approval_survives_only_harmless_changes,
         Bug::CommittedReviewIsAnswered => lasting::no_answer_and_no_withdrawal_ends_a_committed_request,
@@ -474,6 +475,7 @@ fn breaks(bug: Bug) -> &'static [&'static str] {
         | Bug::ReviewIsDecided
         | Bug::RemovedWorkLands
         | Bug::UndoneWorkLands
+        | Bug::FailedRollbackIsForgotten
         | Bug::RefusedLinesLand
         | Bug::ChildOutlivesParent
         | Bug::AnyChangeIsHarmless

@@ -52,6 +52,7 @@
 //! | `checks` | landings need a named check, while its runner and the leader die, and a RED comes |
 //! | `queue` | landing requests fail, conflict and land in order; another digest or a RED voids an approval |
 //! | `queue_faults` | gate, runners and leader are killed or cut off at random steps of requests, and a RED comes |
+//! | `queue_stacks` | requests build on each other, and removed work comes back under other ids |
 //! | `runs` | worker, runner, reviewer and leader are killed in each phase of a run; a RED comes, and a block changes |
 //! | `evidence` | an agent earns A3 and loses it by the sentinel's signal, and a release reaches stable, while leaders are killed |
 //! | `all_workloads` | landings, checks, missions, runs, calls, releases and admissions ignore REDs of every scope, resets and rollbacks |

@@ -35,7 +35,7 @@ const DECISION_WAIT: Duration = Duration::from_secs(15);
 async fn list(nodes: &Nodes, is_carrying: bool) -> Vec<(Entry, Step)> {
     let answer = nodes
         .queue(
-            QueueRequest { repository: REPOSITORY.to_owned(), is_carrying, known_version: Vec::new() },
+            QueueRequest { repository: REPOSITORY.to_owned(), is_carrying, ..QueueRequest::default() },
             STEP_DEADLINE,
         )
         .await;

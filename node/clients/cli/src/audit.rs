@@ -47,7 +47,10 @@ fn text(answer: &AuditedBranch) -> String {
         match it.kind.as_str() {
             "adoption" => pairs.extend(it.commits.iter().map(|it| ("adopted", commit(it)))),
             "rollback" => pairs.push(("undone", it.old.clone())),
-            "rollback_ordered" => pairs.push(("NOT UNDONE", format!("{}, although a stop has ordered it", it.old))),
+            "rollback_ordered" => pairs.push(match &it.closed_by {
+                Some(intent) => ("closed", format!("the rollback of {}, by persons with intent {intent}", it.old)),
+                None => ("NOT UNDONE", format!("{}, although a stop has ordered it", it.old)),
+            }),
             _ => {}
         }
     }

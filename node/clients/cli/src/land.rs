@@ -30,6 +30,14 @@ pub(crate) struct Land {
     /// --rebase and --squash work too.
     #[arg(long = "pr", value_name = "NUMBER", conflicts_with = "commit")]
     pull_request: Option<u64>,
+    /// Land a new commit that reverts the landing of this intent, after its rollback has failed. The first digits are
+    /// enough.
+    #[arg(
+        long,
+        value_name = "DIGEST",
+        conflicts_with_all = ["commit", "pull_request", "reference", "evidence", "intent", "event_id", "mission"]
+    )]
+    revert: Option<ShortId>,
     /// Local repository that contains the commit.
     #[arg(long, value_name = "PATH", default_value = ".")]
     source: PathBuf,
@@ -80,7 +88,7 @@ pub(crate) struct Land {
 }
 
 pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
-    let client = common.client("agent")?.with_reporter(reporter(arguments.rebase));
+    let client = common.client("agent")?.with_reporter(reporter(arguments.rebase || arguments.revert.is_some()));
     let intent = match &arguments.intent {
         Some(typed) => Some(client.find_intent(typed).await?),
         None => None,
@@ -90,7 +98,7 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
         (arguments.squash, LandingMethod::Squash),
         (arguments.rebase && arguments.pull_request.is_some(), LandingMethod::Rebase),
     ];
-    let request = land::Land {
+    let mut request = land::Land {
         repo: arguments.repo.unwrap_or_default(),
         repository: arguments.repository,
         reference: arguments.reference.unwrap_or_default(),
@@ -111,6 +119,9 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
         method: methods.into_iter().find(|it| it.0).map(|it| it.1),
         is_durable: false,
     };
+    if let Some(typed) = &arguments.revert {
+        request = client.revert_request(client.find_intent(typed).await?, request).await?;
+    }
     if arguments.detach {
         return crate::queue::print(&client.request_landing(&request).await?, common);
     }

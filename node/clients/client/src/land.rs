@@ -26,6 +26,7 @@ pub(crate) mod rebase;
 mod relayed;
 mod request;
 mod resume;
+mod revert;
 #[cfg(test)]
 mod tests;
 

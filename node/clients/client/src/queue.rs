@@ -28,6 +28,7 @@ pub use redlatch_journal::queue::{Entry, Step};
 use crate::answer::{Queue, QueueEntry};
 use crate::client::request::Request;
 use crate::client::{Client, Signer};
+use crate::escape;
 use crate::failure::{Failure, refused, usage};
 
 /// How long an act on a request is valid, in state time.
@@ -44,6 +45,7 @@ pub(crate) struct Listing {
     /// The gates whose service runs.
     carriers: Vec<String>,
     pub(crate) version: Vec<u8>,
+    errors: Vec<v1::StepError>,
 }
 
 impl Listing {
@@ -53,6 +55,11 @@ impl Listing {
 
     pub(crate) fn find(&self, id: Digest) -> Option<&(Entry, Step)> {
         self.entries.iter().find(|(it, _)| it.id == id)
+    }
+
+    /// Why the gate's last try at the present step of a request has failed.
+    pub(crate) fn error_of(&self, id: Digest) -> Option<&str> {
+        self.errors.iter().find(|it| it.request_id == id.0).map(|it| it.text.as_str())
     }
 
     pub(crate) fn describe(&self, (entry, step): &(Entry, Step)) -> QueueEntry {
@@ -77,6 +84,8 @@ impl Listing {
         };
         if !self.is_carried_by(gate) {
             summary += &format!("; the service of {gate} does not run");
+        } else if let Some(error) = self.error_of(entry.id) {
+            summary += &format!("; last error: {}", escape::line(error));
         }
         QueueEntry {
             commit: entry.landing().map(|it| hex::encode(it.new.0)),
@@ -220,24 +229,24 @@ impl Client {
 
     /// The requests of one repository, or of all if the name is empty.
     pub(crate) async fn listing(&self, repository: &str, is_carrying: bool) -> Result<Listing, Failure> {
-        self.listing_after(None, repository, is_carrying).await
+        let request = v1::QueueRequest { repository: repository.to_owned(), is_carrying, ..Default::default() };
+        self.listing_after(None, request).await
     }
 
     /// Like [`Client::listing`], but waits a moment for another version than the known one.
     pub(crate) async fn listing_after(
         &self,
         known: Option<Vec<u8>>,
-        repository: &str,
-        is_carrying: bool,
+        request: v1::QueueRequest,
     ) -> Result<Listing, Failure> {
         if known.as_ref().is_some_and(Vec::is_empty) {
             world::sleep(POLL_INTERVAL).await;
         }
-        let known_version = known.unwrap_or_default();
-        let request = v1::QueueRequest { repository: repository.to_owned(), is_carrying, known_version };
-        let answer = self.ask(async |left| self.nodes.queue(request, left).await).await?;
-        let entries: Result<_, _> = answer.entries.iter().map(|it| Canonical::from_canonical(it)).collect();
-        Ok(Listing { entries: entries.map_err(|_| unreadable())?, carriers: answer.carriers, version: answer.version })
+        let request = v1::QueueRequest { known_version: known.unwrap_or_default(), ..request };
+        let v1::QueueResponse { entries, carriers, version, errors } =
+            self.ask(async |left| self.nodes.queue(request, left).await).await?;
+        let entries: Result<_, _> = entries.iter().map(|it| Canonical::from_canonical(it)).collect();
+        Ok(Listing { entries: entries.map_err(|_| unreadable())?, carriers, version, errors })
     }
 
     /// A request and its agent, without a proof.

@@ -15,7 +15,7 @@ use std::time::Duration;
 use redlatch_link::build_id::build_id;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::rebuild::{BuildError, Rebuild};
-use redlatch_link::world;
+use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
@@ -33,6 +33,7 @@ pub use review::{Material, ProvenLanding};
 
 use crate::attest::isolated::Workspace;
 use crate::attest::{Attest, Cache, CiReader, Sandbox, checkout, ci, source};
+use crate::checks::cause::{SETUP_OUTAGE, has_finding};
 use crate::client::Client;
 use crate::duty::through_outage;
 use crate::failure::{Failure, refused, usage};
@@ -42,6 +43,10 @@ use crate::progress::Reporter;
 const DELIVERIES_MAX: usize = 12;
 /// Pause between two deliveries.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// How often a check starts at most while its setup fails on the base too.
+const SETUP_TRIES_MAX: u32 = 3;
+/// Pause between two of these tries.
+const SETUP_PAUSE: Duration = Duration::from_secs(10);
 /// Most characters of a path in a finding. The journal bounds the whole receipt.
 const FINDING_CHARS_MAX: usize = 200;
 
@@ -147,6 +152,27 @@ impl ProvenJob {
         }
     }
 
+    /// Runs the check's command, and after a failure also on the base. Tries again only if the command has not run.
+    async fn run_command(
+        &self,
+        workspace: &Workspace<'_>,
+        obstacle: Option<Failure>,
+        cache: Cache,
+    ) -> Result<(GateReceiptV1, Vec<u8>), Failure> {
+        // The journal gives a job only a few time limits, so a setup that hangs gets no second try.
+        let until = Monotonic::now().plus(Duration::from_secs(self.job.check.time_limit_seconds));
+        let mut tries = 1;
+        loop {
+            let (mut receipt, log) = workspace.run(None, obstacle.clone(), cache).await?;
+            self.recent.compare_with_base(&self.job, workspace, cache, &mut receipt).await?;
+            if tries == SETUP_TRIES_MAX || Monotonic::now() > until || !has_finding(&receipt, SETUP_OUTAGE) {
+                return Ok((receipt, log));
+            }
+            tries += 1;
+            world::sleep(SETUP_PAUSE).await;
+        }
+    }
+
     /// Runs the check. Returns the unsigned receipt, the log, and the log of a run with the base's tests.
     async fn run(&self, workspace: &Workspace<'_>) -> Result<(GateReceiptV1, Vec<u8>, Option<Vec<u8>>), Failure> {
         let CheckJobV1 { request, check, blocks, .. } = &self.job;
@@ -167,10 +193,10 @@ impl ProvenJob {
             true => Cache::Copy(self.cache_key()),
             false => Cache::None,
         };
-        let (mut receipt, log) = workspace.run(None, obstacle, cache).await?;
-        if !is_by_ci {
-            self.recent.compare_with_base(&self.job, workspace, cache, &mut receipt).await?;
-        }
+        let (mut receipt, log) = match is_by_ci {
+            true => workspace.run(None, obstacle, cache).await?,
+            false => self.run_command(workspace, obstacle, cache).await?,
+        };
         let judged = match receipt.verdict_and_findings.verdict {
             GateVerdict::Passed => old_tests::judge(workspace, check, (request.base_commit(), &paths), cache).await?,
             GateVerdict::Failed | GateVerdict::NothingChecked => None,

@@ -7,6 +7,7 @@
 //! ```text
 //!   let_through   settle earlier claims ▸ check token ▸ hold line answers ▸ store claim ▸ submit claim
 //!                   ▸ ask hold line and nodes ▸ store token ▸ git may move the ref from old to new
+//!   ask_again     git holds the ref's lock, and the answers have aged ▸ ask hold line and nodes
 //!   settle        for each open claim: ref at new ▸ done; push gone and ref at old ▸ failed; ref elsewhere ▸ unknown
 //!   reconcile     settle, then undo the effects that a stop orders to be undone: see `undo`
 //! ```
@@ -70,10 +71,47 @@ pub async fn let_through(
         confirm_no_stop(gate, permit, &scope).await
     };
     let checked: Result<AskedAt, GateError> = checks.await;
-    match checked {
-        Ok(asked) => accept_move(gate, repository, state, permit, &open, asked),
-        Err(error) => Err(abandon_claim(gate, repository, state, &open, error).await),
+    let asked = match checked {
+        Ok(asked) => asked,
+        Err(error) => return Err(abandon_claim(gate, repository, state, &open, error).await),
+    };
+    accept_move(repository, state, permit, &open)?;
+    // A slow disk has aged the answers. Nothing is left to store, so the new ones stay fresh.
+    let until = match fresh_until(gate, asked) {
+        Ok(until) => Ok(until),
+        Err(_) => confirm_no_stop(gate, permit, &scope).await.and_then(|it| fresh_until(gate, it)),
+    };
+    match until {
+        Ok(until) => Ok(until),
+        Err(error) => {
+            state.put(&open)?;
+            Err(abandon_claim(gate, repository, state, &open, error).await)
+        }
     }
+}
+
+/// Renews the answers for a push that [`let_through`] has accepted. Git must hold the ref's lock, and the gate must never
+/// have taken this push for gone. On success, the push may move the ref until the returned time.
+///
+/// # Errors
+/// [`GateError`]: the ref must not move.
+pub async fn ask_again(
+    gate: &mut Gate,
+    state: GateState<impl Store>,
+    pusher: &PusherId,
+) -> Result<Monotonic, GateError> {
+    let is_own = |it: &OpenClaim| it.pusher == *pusher && it.stage == Stage::LetThrough;
+    let open = state.claims()?.into_iter().find(is_own).ok_or(Refused::NotOutstanding)?;
+    // Closing the state syncs it, which would age the answers.
+    drop(state);
+    let wanted = Move { reference: open.reference.clone(), old: open.old.clone(), new: open.new.clone() };
+    let permit = gate.permit(&wanted, open.intent).await?;
+    if let Some(refused) = gate.retry_refusal(&open).await? {
+        return Err(refused.into());
+    }
+    let scope = gate.scope().await?;
+    let asked = confirm_no_stop(gate, &permit, &scope).await?;
+    fresh_until(gate, asked)
 }
 
 /// When the gate asked the actuator and the nodes. Their answers are valid from then on.
@@ -188,27 +226,19 @@ async fn abandon_claim(
     error
 }
 
-/// The last step before the ref moves: stores the token, then checks that both answers are still
-/// fresh.
+/// Stores the token, and that git may move the ref.
 fn accept_move(
-    gate: &Gate,
     repository: &impl Repository,
     state: &GateState<impl Store>,
     permit: &Permit,
     open: &OpenClaim,
-    asked: AskedAt,
-) -> Result<Monotonic, GateError> {
+) -> Result<(), GateError> {
     let resource = permit.claim.resource_id;
     check_head(repository, &permit.wanted)?;
     let last = state.accepted_move(&resource)?;
     check_token(last.as_ref(), &permit.accepted_move, &permit.wanted.old.0)?;
     let accepted = OpenClaim { stage: Stage::LetThrough, ..open.clone() };
-    state.accept_claimed_move(&accepted, &permit.accepted_move)?;
-    let until = fresh_until(gate, asked);
-    if until.is_err() {
-        state.put(open)?;
-    }
-    until
+    Ok(state.accept_claimed_move(&accepted, &permit.accepted_move)?)
 }
 
 /// Returns the time at which the first of the answers expires. Fails if it has expired.

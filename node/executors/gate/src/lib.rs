@@ -36,7 +36,7 @@ mod undo;
 mod voters;
 
 pub use gate::{Bounds, Gate, GateParts, Host, gate_config_error};
-pub use landing::{PendingWork, check_head, let_through, reconcile, settle, settle_unstored};
+pub use landing::{PendingWork, ask_again, check_head, let_through, reconcile, settle, settle_unstored};
 pub use refusal::{GateError, Refused};
 pub use repository::Repository;
 pub use undo::is_due;

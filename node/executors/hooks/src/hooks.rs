@@ -3,7 +3,7 @@
 //! ```text
 //!   pre-receive             ask actuator and nodes ▸ check receipt ▸ claim the effect ▸ exit 0
 //!   proc-receive            did pre-receive accept this push? ▸ git continues
-//!   reference-transaction   are the answers still fresh? ▸ exit 0 ▸ git moves the ref
+//!   reference-transaction   are the answers still fresh? Or else ask again ▸ exit 0 ▸ git moves the ref
 //!   post-receive            the ref has moved ▸ report `done`
 //! ```
 
@@ -17,8 +17,7 @@ use redlatch_executor::config::LoadedGate;
 use redlatch_executor::sentinel::drift_text;
 use redlatch_gate::hold_line::PossibleHolds;
 use redlatch_gate::push::{BRANCHES, EVIDENCE_BYTES_MAX, LOG_BYTES_MAX, enrolled};
-use redlatch_gate::state::PusherId;
-use redlatch_gate::{GateError, PendingWork, Refused, reconcile, settle_unstored};
+use redlatch_gate::{GateError, PendingWork, Refused, ask_again, reconcile, settle_unstored};
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::waiting::waiting_for;
 use redlatch_link::world::Monotonic;
@@ -28,6 +27,7 @@ use redlatch_types::{Envelope, IntentDigest};
 
 use super::closed::Verdict;
 use super::landing::{check_and_claim, settle};
+use super::pass::Expiry;
 use super::repository::{HookEnvironment, Repository};
 use super::update::{self, Landing, Push, STDIN_BYTES_MAX, Update};
 use super::{closed, installed, pass, probe, pusher};
@@ -186,8 +186,9 @@ pub(crate) fn proc_receive() -> Result<(), GateError> {
     let push = pusher::this_push()?;
     let folder = HookEnvironment::of_process().directory;
     let folder = folder.unwrap_or_else(|| ".".into());
-    let has_pass = |push: Option<PusherId>| push.is_some_and(|it| pass::check(Path::new(&folder), &it).is_ok());
-    let (is_free, is_passed) = (has_pass(push.as_ref().map(pass::for_free_refs)), has_pass(push));
+    let is_free = push.as_ref().is_some_and(|it| pass::check(Path::new(&folder), &pass::for_free_refs(it)).is_ok());
+    // The last hook checks the age of this pass.
+    let is_passed = push.is_some_and(|it| pass::exists(Path::new(&folder), &it));
     let judge = |command: &str| match command.rsplit(' ').next() {
         // Git itself would refuse to rewrite or delete a branch of this repository.
         _ if is_free => move_free_ref(Path::new(&folder), command),
@@ -197,7 +198,7 @@ pub(crate) fn proc_receive() -> Result<(), GateError> {
     let (mut input, mut output) = (std::io::stdin().lock(), std::io::stdout().lock());
     match closed::answer(&mut input, &mut output, judge) {
         Ok(is_accepted) if is_accepted || is_free => Ok(()),
-        // The pass may also have expired while the push was waiting.
+        // The gate may also have deleted an expired pass while the push was waiting.
         Ok(_) => Err(GateError::Unavailable(
             "status_stale: the gate was not asked, or its answers expired before git moved the ref".into(),
         )),
@@ -233,19 +234,27 @@ fn move_free_ref(folder: &Path, command: &str) -> Verdict {
 /// Called when git has locked the refs of a push and is about to move them. Git continues only after `Ok`.
 ///
 /// # Errors
-/// [`GateError::Unavailable`] if a branch would move although the gate's answers have expired.
-pub(crate) fn reference_transaction() -> Result<(), GateError> {
+/// [`GateError`] if a branch would move although the gate's answers have expired, and new answers do not permit it.
+pub(crate) async fn reference_transaction(config: &Path) -> Result<(), GateError> {
     let stdin = read_stdin()?;
     // Without a push, a program on this host moves the ref in the repository's folder. The gate does not guard against
     // that.
     let Some(push) = pusher::this_push()? else {
         return Ok(());
     };
-    if has_landed_ref(&stdin) {
-        let repository = HookEnvironment::of_process().directory;
-        pass::check(Path::new(&repository.unwrap_or_else(|| ".".into())), &push)?;
+    if !has_landed_ref(&stdin) {
+        return Ok(());
     }
-    Ok(())
+    let folder = HookEnvironment::of_process().directory.unwrap_or_else(|| ".".into());
+    match pass::check(Path::new(&folder), &push) {
+        // The gate deletes a pass before it looks for git's lock. So it has not taken this push for gone, and now cannot.
+        Err(_) if pass::exists(Path::new(&folder), &push) => {
+            let mut configured = LoadedGate::open(config).await?;
+            let state = configured.state(configured.gate.bounds().deadline).await?;
+            Expiry::of(ask_again(&mut configured.gate, state, &push).await?)?.check()
+        }
+        checked => checked,
+    }
 }
 
 /// Reports the branches that git has moved. `gate reconcile` can report them later if this fails.

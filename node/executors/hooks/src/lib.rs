@@ -118,7 +118,7 @@ pub async fn run(command: &GateCommand, common: &Common) -> Done {
     match command {
         GateCommand::PreReceive => hooks::pre_receive(&hook_config(common)?).await.map_err(hooks::hook_failure)?,
         GateCommand::ReferenceTransaction => {
-            hooks::reference_transaction().map_err(hooks::hook_failure)?;
+            hooks::reference_transaction(&config(common)?).await.map_err(hooks::hook_failure)?;
         }
         GateCommand::ProcReceive => hooks::proc_receive().map_err(hooks::hook_failure)?,
         GateCommand::PostReceive => hooks::post_receive(&config(common)?).await.map_err(hooks::hook_failure)?,

@@ -6,8 +6,8 @@
 //!
 //! `receive-pack` is the git process that serves one push. After pre-receive, it may wait for the client. Without a
 //! time limit, a client could hold an accepted push open until after a stop. So pre-receive writes a pass with an
-//! expiry time, and the last hook before the ref moves checks it. That hook only looks at the clock and asks no other
-//! machine. Once the pass has expired, the push cannot move the ref, even if its process still runs.
+//! expiry time, and the last hook before the ref moves checks it. If the pass has expired, that hook asks nodes and
+//! actuator again. Once the gate has deleted the pass, the push cannot move the ref, even if its process still runs.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -72,14 +72,19 @@ pub(crate) fn check(repository: &Path, push: &PusherId) -> Result<(), GateError>
     Expiry(until(&pass_file(repository, push)).unwrap_or_default()).check()
 }
 
-/// Whether [`check`] will refuse this push from now on. Call it only while no push is being judged, because such a push
+/// Whether a push has a pass, which may have expired.
+pub(crate) fn exists(repository: &Path, push: &PusherId) -> bool {
+    until(&pass_file(repository, push)).is_some()
+}
+
+/// Whether the last hook will refuse this push from now on. Call it only while no push is being judged, because such a push
 /// has no pass yet.
 pub(crate) fn is_expired(repository: &Path, push: &PusherId) -> bool {
     let path = pass_file(repository, push);
     if check(repository, push).is_ok() {
         return false;
     }
-    // Delete the pass, so that the answer stays true even if the other process reads another clock value.
+    // Delete the pass, so that the push cannot ask again.
     match fs::remove_file(&path) {
         Ok(()) => true,
         Err(error) => error.kind() == io::ErrorKind::NotFound,

@@ -126,6 +126,8 @@ words! {
         9 Unlisted "unlisted",
         /// The journal's memory is full, and has dropped the lines of older refusals.
         10 Forgotten "forgotten",
+        /// Its branch still has a landing that a stop has ordered to be undone.
+        11 NotUndone "not_undone",
     }
 }
 
@@ -157,6 +159,16 @@ const UNLISTED: &str = "this repository has refused work, and this landing canno
                         too large, or does not list its commits and lines";
 const FORGOTTEN: &str = "the memory of refused work is full. If you approve, the oldest refusals in this repository are \
                          recognised only by their commits, and no longer by their lines";
+const NOT_UNDONE: &str = "but the branch still has that work. This landing closes the order: approve it only if it \
+                          reverts that work, or if you want to keep that work";
+
+impl EarlierDeclineV1 {
+    /// The undone intent whose failed rollback this landing closes, once it has taken effect.
+    pub fn closed_rollback(&self) -> Option<IntentDigest> {
+        let decliner = self.decliner_optional.as_ref().filter(|_| self.relation == DeclineRelation::NotUndone);
+        decliner.map(|it| it.intent_digest)
+    }
+}
 
 /// Persons sign this sentence as a part of an intent's text, so it must never change.
 impl fmt::Display for EarlierDeclineV1 {
@@ -174,7 +186,12 @@ impl fmt::Display for EarlierDeclineV1 {
             (DeclineRelation::Undone, Some(it)) => {
                 return write!(f, "a stop has undone work of this landing (intent {})", it.intent_digest);
             }
-            (DeclineRelation::Removed | DeclineRelation::Undone, None) => "work of this landing",
+            (DeclineRelation::NotUndone, Some(it)) => {
+                return write!(f, "a stop has ordered the rollback of intent {}, {NOT_UNDONE}", it.intent_digest);
+            }
+            (DeclineRelation::Removed | DeclineRelation::Undone | DeclineRelation::NotUndone, None) => {
+                "work of this landing"
+            }
             (DeclineRelation::Unlisted, _) => return f.write_str(UNLISTED),
             (DeclineRelation::Forgotten, _) => return f.write_str(FORGOTTEN),
         };

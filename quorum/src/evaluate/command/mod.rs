@@ -127,6 +127,10 @@ impl Evaluator for CommandEvaluator {
         self.name.clone()
     }
 
+    fn gives_up_after(&self) -> Option<Duration> {
+        Some(self.deadline)
+    }
+
     fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
         Box::pin(self.judge(case))
     }

@@ -12,10 +12,12 @@
 //! a ballot waits for it only if the ballot needs all of its refs.
 
 use std::path::PathBuf;
-use std::sync::{MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use redlatch_link::fetch_checks::checked_fetch;
 use redlatch_link::file::{self, Access};
+use redlatch_link::world;
 use redlatch_types::Digest;
 use tokio::sync::Mutex;
 
@@ -38,6 +40,8 @@ const EARLY_CONNECTION: &str = "ssh-early";
 const EVIDENCE_BYTES_MAX: u64 = 64 * 1024;
 /// Most idle processes of git. Evaluators and ballots run at the same time, and each evaluation needs its own.
 const IDLE_MAX: usize = 32;
+/// How long the first fetch of a clone may take. It brings the whole history, so it goes on after its ballot.
+const FIRST_FETCH_TIME: Duration = Duration::from_secs(30 * 60);
 
 /// The memory limit also applies to packs that git maps. Without the two pack settings, git maps whole packs.
 const CONFIGURATION: &str = "[safe]\n\tdirectory = *\n[core]\n\thooksPath = /dev/null\n\tfsmonitor = false\n\
@@ -87,6 +91,12 @@ impl LandingRefs<'_> {
     }
 }
 
+/// Whether a fetch into this clone has ever succeeded.
+fn has_packs(git: &Git) -> bool {
+    let mut files = std::fs::read_dir(git.folder.join("objects/pack")).into_iter().flatten().flatten();
+    files.any(|it| it.path().extension().is_some_and(|it| it == "pack"))
+}
+
 fn refspecs(references: &[String]) -> Vec<String> {
     references.iter().map(|it| format!("+{it}:{it}")).collect()
 }
@@ -110,6 +120,8 @@ pub struct Quarantine {
     early_turn: Mutex<()>,
     /// Held while git runs for an early fetch.
     pub(super) early_fetch: Mutex<()>,
+    /// Held while git runs for the first fetch of a clone.
+    pub(super) first_fetch: Arc<Mutex<()>>,
     /// Running processes that no evaluation uses.
     idle: std::sync::Mutex<Vec<Objects>>,
     pub(super) upkeep: Upkeep,
@@ -124,6 +136,7 @@ impl Quarantine {
             fetching: Mutex::default(),
             early_turn: Mutex::default(),
             early_fetch: Mutex::default(),
+            first_fetch: Arc::default(),
             idle: std::sync::Mutex::default(),
             upkeep: Upkeep::default(),
         }
@@ -188,7 +201,7 @@ impl Quarantine {
     async fn fetch(&self, landing: LandingRefs<'_>, reference: &str) -> Result<(Objects, ObjectId), GitFault> {
         let format = landing.candidate.format();
         let early_refs = self.fetching.lock().await;
-        // A hint can add a huge commit to the refs of this landing. The ballot would then miss its deadline, and reject.
+        // A hint can add a huge commit to the refs of this landing. The ballot would then miss its deadline.
         if early_refs.iter().all(|early| landing.all().any(|it| it == *early)) {
             drop(self.early_fetch.lock().await);
         }
@@ -233,7 +246,7 @@ impl Quarantine {
         early_refs.clone_from(&missing);
         let running = self.early_fetch.lock().await;
         drop(early_refs);
-        self.fetch_specs(&git, refspecs(&missing), EARLY_CONNECTION).await?;
+        self.fetch_specs(&git, refspecs(&missing), EARLY_CONNECTION)?.await?;
         drop(running);
         let _guard = self.fetching.lock().await;
         self.upkeep.after_fetch(&git, &missing, [CANDIDATES, EVIDENCE]).await;
@@ -242,13 +255,29 @@ impl Quarantine {
 
     /// Fetches refs from the source. Fetches nothing if the source lacks one of them.
     async fn fetch_refs(&self, git: &Git, references: &[String]) -> Result<(), GitFault> {
-        self.fetch_specs(git, refspecs(references), BALLOT_CONNECTION).await?;
+        let first = Arc::clone(&self.first_fetch).lock_owned().await;
+        let fetch = self.fetch_specs(git, refspecs(references), BALLOT_CONNECTION)?;
+        if has_packs(git) {
+            fetch.await?;
+        } else {
+            let task = world::spawn(async move {
+                let _first = first;
+                world::timeout(FIRST_FETCH_TIME, fetch).await
+            });
+            task.await.ok().and_then(Result::ok).ok_or(GitFault::Unreadable("fetch"))??;
+        }
         self.upkeep.after_fetch(git, references, [CANDIDATES, EVIDENCE]).await;
         Ok(())
     }
 
-    async fn fetch_specs(&self, git: &Git, refspecs: Vec<String>, connection: &str) -> Result<(), GitFault> {
-        let mut arguments = checked_fetch(&[
+    /// A fetch that borrows nothing, so that it can outlive its ballot.
+    fn fetch_specs(
+        &self,
+        git: &Git,
+        refspecs: Vec<String>,
+        connection: &str,
+    ) -> Result<impl Future<Output = Result<(), GitFault>> + use<>, GitFault> {
+        let options = checked_fetch(&[
             "--quiet",
             "--no-tags",
             "--no-write-fetch-head",
@@ -257,16 +286,16 @@ impl Quarantine {
             "--",
             &self.config.source,
         ]);
-        arguments.extend(refspecs.iter().map(String::as_str));
+        let arguments = Vec::from_iter(options.into_iter().map(str::to_owned).chain(refspecs));
         let git = Git { variables: self.host.variables(Some(connection))?, ..git.clone() };
-        git.run("fetch", &arguments).await.map(drop)
+        Ok(async move { git.run("fetch", &arguments).await.map(drop) })
     }
 
     /// Fetches a branch, or `HEAD`, and returns its present head.
     pub(super) async fn branch(&self, format: ObjectFormat, reference: &str) -> Result<ObjectId, GitFault> {
         let _guard = self.fetching.lock().await;
         let git = self.clone_of(format).await?;
-        self.fetch_specs(&git, vec![format!("+{reference}:{BRANCH}")], BALLOT_CONNECTION).await?;
+        self.fetch_specs(&git, vec![format!("+{reference}:{BRANCH}")], BALLOT_CONNECTION)?.await?;
         let head = git.run("rev-parse", &["rev-parse", "--verify", BRANCH]).await?;
         ObjectId::of_line(&head.stdout).ok_or(GitFault::Unreadable("rev-parse"))
     }

@@ -75,11 +75,12 @@ impl Rules {
         let files = change.paths.len() as u64;
         let limits = &self.limits;
         if change.truncated || files > limits.changed_files_max {
-            against.push(format!("more than {} files change", limits.changed_files_max));
+            against
+                .push(format!("more than {} files change (evaluate.git.changed_files_max)", limits.changed_files_max));
         }
         if bytes > limits.changed_bytes_max {
             against.push(format!(
-                "the changed files have {bytes} bytes; at most {} are allowed",
+                "the changed files have {bytes} bytes; at most {} are allowed (evaluate.git.changed_bytes_max)",
                 limits.changed_bytes_max
             ));
         }
@@ -98,8 +99,10 @@ impl Rules {
             against.push(format!("path {path} matches no allowed pattern"));
         }
         match state {
-            PathState::File(size) if size > self.limits.file_bytes_max => against
-                .push(format!("file {path} has {size} bytes; at most {} are allowed", self.limits.file_bytes_max)),
+            PathState::File(size) if size > self.limits.file_bytes_max => against.push(format!(
+                "file {path} has {size} bytes; at most {} are allowed (evaluate.git.file_bytes_max)",
+                self.limits.file_bytes_max
+            )),
             PathState::Gitlink => against.push(format!("path {path} is a commit of another repository")),
             PathState::Symlink => against.extend(self.check_link(path, link)),
             PathState::File(_) | PathState::Deleted => {}
@@ -169,21 +172,24 @@ mod tests {
     fn each_rule_rejects_only_its_own_violations() {
         assert_eq!(judged(&[("src/a.rs", PathState::File(100)), ("b", PathState::Deleted)]), [""; 0]);
         let cases: [(&[(&str, PathState)], &str); 6] = [
-            (&[("a", PathState::File(101))], "file a has 101 bytes; at most 100 are allowed"),
+            (
+                &[("a", PathState::File(101))],
+                "file a has 101 bytes; at most 100 are allowed (evaluate.git.file_bytes_max)",
+            ),
             (&[(".github/x", PathState::Deleted)], "path .github/x is forbidden by .github/**"),
             (&[("a/b.key", PathState::File(1))], "path a/b.key is forbidden by **/*.key"),
             (&[("a", PathState::Gitlink)], "path a is a commit of another repository"),
             (&[("a", PathState::Symlink)], "path a is a symbolic link; evaluate.git.symlinks allows none"),
             (
                 &[("a", PathState::File(100)), ("b", PathState::File(51))],
-                "the changed files have 151 bytes; at most 150 are allowed",
+                "the changed files have 151 bytes; at most 150 are allowed (evaluate.git.changed_bytes_max)",
             ),
         ];
         for (paths, says) in cases {
             assert_eq!(judged(paths), [says]);
         }
         let three = [("a", PathState::File(1)), ("b", PathState::File(1)), ("c", PathState::File(1))];
-        assert_eq!(judged(&three), ["more than 2 files change"]);
+        assert_eq!(judged(&three), ["more than 2 files change (evaluate.git.changed_files_max)"]);
     }
 
     #[test]

@@ -113,10 +113,14 @@ impl World {
         self.folder.path().join("programs")
     }
 
-    /// Records each start of git by the quarantine.
+    /// Records each start of git by the quarantine. A fetch waits while the folder has a file `hold`.
     fn record_starts(&self) {
         let git = r#"#!/bin/sh
-(while [ "$1" = -c ]; do shift 2; done; echo "$1") >>"${0%/*}/starts"
+(
+    while [ "$1" = -c ]; do shift 2; done
+    echo "$1" >>"${0%/*}/starts"
+    while [ "$1" = fetch ] && [ -e "${0%/*}/hold" ]; do sleep 0.01; done
+)
 PATH=/usr/local/bin:/usr/bin:/bin
 exec git "$@"
 "#;
@@ -190,9 +194,15 @@ async fn rejects_a_commit_that_violates_a_rule() {
     let gitlink = format!("160000 commit {}\tmodule\n", "11".repeat(20));
     let symlink = format!("120000 blob {}\tlink\n", world.blob(b"/etc/passwd"));
     let cases = [
-        (world.commit(&[("a", &[b'x'; 101])], &[&old]), "file a has 101 bytes; at most 100 are allowed"),
+        (
+            world.commit(&[("a", &[b'x'; 101])], &[&old]),
+            "file a has 101 bytes; at most 100 are allowed (evaluate.git.file_bytes_max)",
+        ),
         (world.commit(&[("a", b"one"), ("ci/run", b"x")], &[&old]), "path ci/run is forbidden by ci/**"),
-        (world.commit(&[("a", b"1"), ("b", b"1"), ("c", b"1"), ("d", b"1")], &[&old]), "more than 3 files change"),
+        (
+            world.commit(&[("a", b"1"), ("b", b"1"), ("c", b"1"), ("d", b"1")], &[&old]),
+            "more than 3 files change (evaluate.git.changed_files_max)",
+        ),
         (world.commit_of(&gitlink, &[&old]), "path module is a commit of another repository"),
         (world.commit_of(&symlink, &[&old]), "path link is a symbolic link; evaluate.git.symlinks allows none"),
     ];
@@ -545,7 +555,7 @@ async fn a_new_branch_is_compared_with_the_commit_at_which_it_left_the_default_b
     let new = world.commit(&files, &[&fork]);
     world.offer(&new);
     let whole_tree = world.judge("", &new).await.expect("looked");
-    assert_eq!(whole_tree.against, ["more than 3 files change"]);
+    assert_eq!(whole_tree.against, ["more than 3 files change (evaluate.git.changed_files_max)"]);
 
     world.git(&["update-ref", "HEAD", &world.commit(&[("z", b"1")], &[&fork])], b"");
     let report = world.judge("", &new).await.expect("looked");

@@ -10,7 +10,6 @@ use rcgen::{CertificateParams, KeyPair};
 use redlatch_fakes::certificates;
 use redlatch_link::file::{Access, replace_file};
 use redlatch_service::diagnostics::Registry;
-use redlatch_types::records::VoteVerdict;
 use redlatch_types::sign::preimage;
 use redlatch_types::{Digest, Scope, SigningKey};
 use rustls::pki_types::PrivateKeyDer;
@@ -406,7 +405,7 @@ async fn accepts_only_answers_signed_by_the_judge_for_this_organism() {
 }
 
 #[tokio::test]
-async fn rejects_at_the_deadline_if_the_judge_does_not_answer() {
+async fn gives_no_verdict_at_the_deadline_if_the_judge_does_not_answer() {
     let authority = Authority::new();
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let port = listener.local_addr().expect("bound").port();
@@ -415,10 +414,7 @@ async fn rejects_at_the_deadline_if_the_judge_does_not_answer() {
     let panel = Panel::new(vec![Arc::new(evaluator)], Duration::from_millis(50));
     let metrics = VerifierMetrics::new(&Registry::new(), panel.names());
     let verifier = "va".parse().expect("a name");
-    let found = panel.evaluate(&Arc::new(case()), &verifier, &metrics).await;
-    assert_eq!(found.verdict(), VoteVerdict::Reject);
-    let sentence = found.findings[0].sentences[0].to_string();
-    assert_eq!(sentence, "no result within 50 ms");
+    assert_eq!(panel.evaluate(&Arc::new(case()), &verifier, &metrics).await, None);
 }
 
 #[test]

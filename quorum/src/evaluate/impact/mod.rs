@@ -118,6 +118,10 @@ impl Evaluator for ImpactEvaluator {
         Some(self.deadline + settings::MARGIN)
     }
 
+    fn gives_up_after(&self) -> Option<Duration> {
+        Some(self.deadline)
+    }
+
     fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
         Box::pin(self.judge(case))
     }

@@ -9,7 +9,7 @@ use minicbor::{Decode, Encode};
 use redlatch_types::records::{
     ChangedLinesV1, ContentsV1, DeclineRelation, DeclinerV1, EarlierDeclineV1, LandPayload, candidate_digest,
 };
-use redlatch_types::{Bytes, Digest, Name};
+use redlatch_types::{Bytes, Digest, IntentDigest, Name};
 
 use crate::planted::Bug;
 use lines::LineIndex;
@@ -160,6 +160,14 @@ impl Declined {
             .filter(|_| !Bug::DeclinedWorkLands.planted())
     }
 
+    /// The refused intents whose lines a landing takes back.
+    pub(crate) fn taken_back_by(&self, mut lines: ChangedLinesV1) -> Vec<IntentDigest> {
+        lines.files.iter_mut().for_each(|it| std::mem::swap(&mut it.added, &mut it.removed));
+        let inverse = LineIndex::of(&lines);
+        let matching = self.recent.iter().filter(|it| it.lines.as_ref().is_some_and(|it| inverse.repeats(it)));
+        matching.map(|it| it.decliner.intent_digest).collect()
+    }
+
     /// Like [`Declined::of_landing`], by the rules of feature level 11: lines count too, and the latest refusal wins.
     pub(crate) fn of_work(&self, land: &LandPayload, contents: Option<&ContentsV1>) -> Option<EarlierDeclineV1> {
         let repository = self.repositories.get(&land.resource.repository)?;
@@ -184,7 +192,7 @@ impl Declined {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::{Canonical, IntentDigest};
+    use redlatch_types::Canonical;
 
     use super::*;
 

@@ -93,11 +93,13 @@ pub(crate) fn warns_of_more(
         let mut read = review.weakened_checks.iter().filter(|(it, _)| it == name);
         read.any(|(_, read)| if is_structured { is_within(tests, read) } else { tests.reasons() == read.reasons() })
     };
-    let is_forgetting = |it: &SovereignActionIntentV1| {
-        it.declined_optional.as_ref().is_some_and(|it| it.relation == DeclineRelation::Forgotten)
+    // The approval of a landing ends these warnings for all later ones.
+    let ended_warning = |it: &SovereignActionIntentV1| {
+        let relation = it.declined_optional.as_ref().map(|it| it.relation);
+        relation.filter(|it| matches!(it, DeclineRelation::Forgotten | DeclineRelation::NotUndone))
     };
     decliner(intent).is_some_and(|it| Some(it) != decliner(review))
-        || is_forgetting(intent) && !is_forgetting(review)
+        || ended_warning(intent).is_some_and(|it| Some(it) != ended_warning(review))
         || intent.redefined_checks.iter().any(|it| !review.redefined_checks.contains(it))
         || intent.weakened_checks.iter().any(|(name, tests)| !has_read(name, tests))
 }

@@ -80,6 +80,7 @@ impl Shape {
             queue: _,
             request_facts: _,
             rewritten: _,
+            not_undone: _,
             // It follows from the intents and transactions.
             intent_index: _,
         } = state;

@@ -84,6 +84,41 @@ pub(crate) fn persons_decide_undone_work_that_another_agent_brings() {
 }
 
 #[test]
+pub(crate) fn persons_decide_the_next_landing_after_a_failed_rollback() {
+    let mut world = World::with_team();
+    let landed = [2, 4, 8].map(|change| {
+        let request = world.ask("worker", change);
+        world.carry_to(request, "landed");
+        world.end_of(request).intent_optional.unwrap()
+    });
+    let mut outbox = Outbox::new();
+    for buried in &landed[..2] {
+        let order = stop_and_undo(&mut world, &mut outbox, &RedScope::Intent(*buried), *buried).remove(0);
+        world.ok(world.rollback_report(&order, OutcomeKind::Failed, &object(world.main_head()), GATE));
+    }
+    world.make_change(reset(&Vec::from_iter(world.state.authority.grounds.keys().map(|it| it.0))));
+    // Asking closes nothing.
+    assert_eq!([16, 16].map(|it| relation(&mut world, it)), [Some(DeclineRelation::NotUndone); 2]);
+
+    let revert = world.ask("agent", 32);
+    world.carry_to(revert, "build");
+    let take_back_second = |build: &mut BuildV1| {
+        if let BuildResult::Commit(_, contents, _) = &mut build.result {
+            let lines = ChangedLinesV1 { files: vec![FileLinesV1 { path: 4, added: Vec::new(), removed: vec![4] }] };
+            contents.ancestors_optional.as_mut().unwrap().pop();
+            *contents = contents.clone().with_lines(Some(&lines));
+        }
+    };
+    world.build(revert, take_back_second).unwrap();
+    assert!(world.carry_to(revert, "landed").contains("persons"));
+    assert_eq!(world.state.authority.not_undone, [(main_ref(), landed[0])]);
+    let keeping = world.ask("agent", 64);
+    assert!(world.carry_to(keeping, "landed").contains("persons"));
+    assert_eq!(world.state.authority.not_undone, []);
+    assert_replays(&world);
+}
+
+#[test]
 fn a_removal_stops_a_copy_that_is_decided_but_not_committed() {
     let mut world = World::with_team();
     let copy = world.ask("worker", 3);

@@ -93,7 +93,9 @@ fn rollbacks_text(latches: &[Latch]) -> String {
         return String::new();
     }
     let headings = ["LATCH", "ROLLBACK", "RESOURCE", "DETAIL"];
-    format!("\n{}", output::table(&headings, &rows))
+    let commands = latches.iter().flat_map(|it| &it.rollbacks).filter_map(|it| it.revert_command.as_ref());
+    let reverts = String::from_iter(commands.map(|it| format!("after the reset, run in a clone: {it}\n")));
+    format!("\n{}{reverts}", output::table(&headings, &rows))
 }
 
 fn hold_text(hold: &Hold) -> String {

@@ -21,9 +21,11 @@ fn kill_git_after_pre_receive(bench: &Bench) {
     run_after_pre_receive(bench, "kill -9 $PPID");
 }
 
-/// Makes git wait after the pre-receive hook until the gate's answers have expired.
-fn stall_after_pre_receive(bench: &Bench) {
-    run_after_pre_receive(bench, "sleep 3");
+/// Lets the answers for each accepted push expire.
+fn expire_passes(bench: &Bench) {
+    for pass in std::fs::read_dir(bench.at("repo.git/redlatch-passes")).expect("a folder") {
+        std::fs::write(pass.expect("a pass").path(), "1").expect("written");
+    }
 }
 
 fn run_after_pre_receive(bench: &Bench, command: &str) {
@@ -198,16 +200,33 @@ async fn lands_while_one_node_is_behind() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stalled_push_moves_nothing() {
+async fn a_stalled_push_asks_again_and_lands() {
     let bench = Bench::new().await;
     let [a, b, _] = bench.first_commits();
     let intent = bench.committed(MAIN, a, b);
-    stall_after_pre_receive(&bench);
-    bench.land(intent, b, MAIN).refused("status_stale");
-    assert_eq!(bench.head(MAIN), *a);
-    restore_hook(&bench);
-    assert!(bench.reconcile().ok().contains("\"open\":0"));
-    assert_eq!(bench.effect(intent), "Failed");
+    bench.land_with_paused_git((intent, b, MAIN), || expire_passes(&bench));
+    assert_eq!(bench.head(MAIN), *b);
+    assert_eq!(bench.effect(intent), "Done");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stalled_push_moves_nothing_after_a_stop_or_without_its_pass() {
+    let stop: fn(&Bench) = |bench| {
+        expire_passes(bench);
+        bench.cluster.set_behaviour(3, NodeBehaviour::Scope(ScopeState::RedHeld));
+    };
+    let delete_pass: fn(&Bench) =
+        |bench| std::fs::remove_dir_all(bench.at("repo.git/redlatch-passes")).expect("a pass");
+    for (meanwhile, code) in [(stop, "red_latched"), (delete_pass, "status_stale")] {
+        let bench = Bench::new().await;
+        let [a, b, _] = bench.first_commits();
+        let intent = bench.committed(MAIN, a, b);
+        bench.keep_answers_fresh();
+        bench.push_with_paused_git("pre-receive", (intent, b, MAIN), || meanwhile(&bench)).refused(code);
+        assert_eq!(bench.head(MAIN), *a);
+        assert!(bench.reconcile().ok().contains("\"open\":0"));
+        assert_eq!(bench.effect(intent), "Failed");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

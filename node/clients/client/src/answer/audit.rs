@@ -45,6 +45,8 @@ pub struct AuditedMove {
     pub marker: Decimal,
     /// For a rollback, the intent of the undone landing.
     pub intent: String,
+    /// For a rollback that is not done, the intent with which persons have reverted or kept the landing.
+    pub closed_by: Option<String>,
     /// Time of the COMMIT.
     pub committed_at: Option<String>,
     /// The subject that has proposed the intent.

@@ -147,6 +147,8 @@ pub struct Rollback {
     pub ordered_at: Decimal,
     /// Position of the executor's answer.
     pub answered_at: Option<Decimal>,
+    /// The command that reverts the landing after the reset, if the rollback has failed and is still open.
+    pub revert_command: Option<String>,
 }
 
 /// What the actuator blocks now.

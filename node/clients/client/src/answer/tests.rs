@@ -264,8 +264,8 @@ structures! {
     Invalid { valid, reason }
     AuditedBranch { proven, origin, repository, reference, since, head, seen_at, moves, unproven, problems, limits }
     AuditedMove {
-        kind, old, new, marker, intent, committed_at, proposer, asker, pull_request, decided_by, deciders, dissenters,
-        review, confirmations, checks, other_evidence, commits
+        kind, old, new, marker, intent, closed_by, committed_at, proposer, asker, pull_request, decided_by, deciders,
+        dissenters, review, confirmations, checks, other_evidence, commits
     }
     AuditedCheck { name, state, runner, command, redefined, weakened }
     AuditedCommit { commit, summary }
@@ -344,7 +344,7 @@ structures! {
     }
     RecoveryTimes { times_ms, p50_ms, max_ms, lease_ms, election_max_ms, ratio }
     RejoinedNode { node, number, seat, roster_epoch }
-    Rollback { transaction, intent, resource, state, detail, ordered_at, answered_at }
+    Rollback { transaction, intent, resource, state, detail, ordered_at, answered_at, revert_command }
     Running { ready, folder, nodes, parties }
     Sentinel { verdict, reason }
     Serving { url }

@@ -2,6 +2,7 @@
 //!
 //! 1. Each move must begin where the previous one has ended, and the last one must end at the head.
 //! 2. Each commit must have come with a move. A landing that a stop has moved back brings no commit.
+//! 3. Each ordered rollback must be done, or closed by persons.
 //!
 //! Commit ids are hexadecimal. An empty id means that the branch does not exist.
 
@@ -164,6 +165,12 @@ pub(super) fn compare(graph: &Graph, moves: &[Move], answer: &mut AuditedBranch)
         }
         if matches!(&it.kind, Kind::Revert { restored } if new == old && graph.tree(new) != graph.tree(restored)) {
             answer.problems.push(format!("the rollback of {old} has left that commit at the head"));
+        }
+        if it.kind == Kind::Ordered && view.closed_by.is_none() {
+            answer.problems.push(format!(
+                "the rollback of {old} is open: run redlatch land --revert {}, or accept a later commit with --since",
+                view.intent
+            ));
         }
         if !matches!(it.kind, Kind::Ordered | Kind::MoveBack) && !moved_back.contains(&view.intent) {
             answer.unproven.extend(graph.visit(from, &mut seen));

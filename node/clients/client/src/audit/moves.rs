@@ -98,6 +98,7 @@ impl Leaves {
         let mut moves: BTreeMap<u64, Move> = orders.map(|(position, it)| self.rollback(*position, it)).collect();
         let rollbacks = Vec::from_iter(moves.iter().filter(|(_, it)| it.kind != Kind::Ordered).map(|(at, _)| *at));
         let mut counted = 0;
+        let mut closers = BTreeMap::new();
         for (position, marker) in &self.markers {
             let found = || {
                 let intent = self.intents.get(&marker.intent_digest)?;
@@ -122,8 +123,13 @@ impl Leaves {
                     counted += missing;
                 }
                 moves.insert(outcome.position, moved);
+                let closed = intent.declined_optional.as_ref().and_then(|it| it.closed_rollback());
+                closers.extend(closed.map(|it| (it.to_string(), marker.intent_digest.to_string())));
             }
             counted += 1;
+        }
+        for order in moves.values_mut().filter(|it| it.kind == Kind::Ordered) {
+            order.view.closed_by = closers.remove(&order.view.intent);
         }
         moves.into_values().collect()
     }

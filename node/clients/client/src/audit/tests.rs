@@ -16,7 +16,8 @@ fn parse(word: &str) -> Move {
         "R" => (Kind::Revert { restored }, old.clone()),
         _ => (Kind::Ordered, old.clone()),
     };
-    Move { kind, view: AuditedMove { old, new, intent, ..AuditedMove::default() }, problems: Vec::new() }
+    let closed_by = word.starts_with('C').then(String::new);
+    Move { kind, view: AuditedMove { old, new, intent, closed_by, ..AuditedMove::default() }, problems: Vec::new() }
 }
 
 #[test]
@@ -39,7 +40,9 @@ fn names_each_commit_and_each_move_without_proof() {
         ("a branch that was moved back", "..b", "Lab Lbc", "", 1),
         ("a rollback", "..b", "Lab Lbc Bcb", "", 0),
         ("a rollback of a failed landing", "..b", "Lab Bcb", "", 0),
-        ("a rollback that is not done", "..c", "Lab Lbc Oba", "", 0),
+        ("a rollback that is not done", "..c", "Lab Lbc Oba", "", 1),
+        ("persons have closed it", "..r", "Lab Lbc Cba Lcr", "", 0),
+        ("since accepts a repair by hand", "r..r", "Lab Lbc Oba Lcr", "", 0),
         ("an undone commit is pushed again", "..c", "Lab Lbc Bcb", "c", 1),
         ("an undone commit is adopted", "..c", "Lab Lbc Bcb Abc", "", 0),
         ("a revert that changes nothing", "..b", "Lab Rbba", "", 1),

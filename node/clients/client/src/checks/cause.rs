@@ -1,7 +1,11 @@
 //! Tells from the log of a failed check what its environment lacks.
 
+use redlatch_types::records::GateReceiptV1;
+
 /// The finding of a failed check whose base fails too.
 pub(crate) const BASE_FAILS: &str = "its base fails too";
+/// The finding of a failed check whose command has not run, for a reason outside the commit.
+pub(crate) const SETUP_OUTAGE: &str = "the setup fails on its base too";
 
 /// Texts in a log, in lower case, and what they usually mean. The first match counts.
 const CAUSES: [(&[&str], &str); 11] = [
@@ -61,6 +65,11 @@ const CAUSES: [(&[&str], &str); 11] = [
         "the check writes outside its checkout, its home folder and /tmp; pip needs python3 -m venv .venv in the setup",
     ),
 ];
+
+/// Whether a receipt has exactly this finding.
+pub(crate) fn has_finding(receipt: &GateReceiptV1, finding: &str) -> bool {
+    receipt.verdict_and_findings.findings.iter().any(|it| it.as_str() == finding)
+}
 
 /// What a log says about the environment of a failed check, with the remedy.
 pub(crate) fn likely_cause(log: &[u8]) -> Option<&'static str> {

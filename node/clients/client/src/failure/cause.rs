@@ -46,7 +46,7 @@ pub enum FailureCause {
     SentinelSilent,
     /// The stop path has no recent successful test.
     StopPathUntested,
-    /// Too many verifiers are offline.
+    /// Too many verifiers are offline, or have run out of time.
     VerifiersOffline,
     /// The nodes or the verifiers have changed during the ballot.
     RosterChanged,
@@ -125,7 +125,9 @@ impl FailureCause {
             Self::StopPathUntested => {
                 "check with redlatch status that the sentinel and the actuator run; a landing that gave up must then run again"
             }
-            Self::VerifiersOffline => "bring these verifiers back, then propose the action again",
+            Self::VerifiersOffline => {
+                "start these verifiers, or read in their logs why they are slow; then propose the action again"
+            }
             _ => return None,
         })
     }

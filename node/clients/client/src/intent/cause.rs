@@ -239,7 +239,7 @@ impl Cause {
         self.code.parse().ok()
     }
 
-    /// Whether offline verifiers have ended the ballot.
+    /// Whether offline or slow verifiers have ended the ballot.
     pub(super) fn is_outage_of_verifiers(&self) -> bool {
         self.kind == Some(FailureCause::VerifiersOffline)
     }
@@ -255,15 +255,17 @@ impl Cause {
         let refusal = refusal.map_or_else(|| self.code.clone(), |it| it.to_string());
         let text = match self.what.as_str() {
             "" => format!("refused: {refusal}"),
+            what if self.is_outage_of_verifiers() => format!("unavailable: {}: {what}", self.code),
             what if self.kind == Some(FailureCause::AlreadyLanded) => format!("refused: {}: {what}", self.code),
             what => format!("refused: {refusal} Cause: {what}."),
         };
+        let code = if self.is_outage_of_verifiers() { ExitCode::Unavailable } else { ExitCode::Refused };
         Failure {
             hint: self.hint().map(str::to_owned),
             refusal: self.refusal(),
             cause: self.kind,
             // Parts of the text come from a node.
-            ..Failure::new(ExitCode::Refused, Text::lossy(&text).to_string())
+            ..Failure::new(code, Text::lossy(&text).to_string())
         }
     }
 }

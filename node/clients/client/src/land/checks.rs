@@ -16,7 +16,7 @@ use redlatch_types::{Bytes, Canonical, Digest, Name, Refusal};
 
 use super::Plan;
 use super::evidence::Evidence;
-use crate::checks::cause::{BASE_FAILS, likely_cause};
+use crate::checks::cause::{BASE_FAILS, SETUP_OUTAGE, has_finding, likely_cause};
 use crate::checks::{log_end, read_log, receipt_in};
 use crate::client::request::Request;
 use crate::client::{Client, Signer};
@@ -292,12 +292,19 @@ impl<'a> Collector<'a> {
 
     async fn failed(&self, receipt: &GateReceiptV1, result: &str) -> Failure {
         let found = &receipt.verdict_and_findings;
-        let (log, base_fails) = (&found.log_digest, found.findings.iter().any(|it| it.as_str() == BASE_FAILS));
+        let log = &found.log_digest;
         let (end, cause) = match read_log(&self.plan.git, self.plan.remote, log).await {
             Ok(bytes) => (log_end(&bytes), likely_cause(&bytes)),
             Err(failure) => (format!("\n{}", failure.text), None),
         };
-        let advice = match (base_fails, cause) {
+        if has_finding(receipt, SETUP_OUTAGE) {
+            let text = format!("unavailable: check {} could not start {result}{end}", receipt.gate_id);
+            let cause = cause.map(|it| format!("likely {it}; ")).unwrap_or_default();
+            return Failure::new(ExitCode::Unavailable, text).hint(format!(
+                "{cause}run redlatch land again when the setup works; the whole log: redlatch check log {log}"
+            ));
+        }
+        let advice = match (has_finding(receipt, BASE_FAILS), cause) {
             (false, _) => "repair it, commit, and run redlatch land again".to_owned(),
             (true, None) => {
                 "the check fails without your change too, so the environment or the branch is at fault".to_owned()

@@ -5,6 +5,7 @@ use std::time::Duration;
 use redlatch_journal::queue::{Entry, Step};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::world::{self, Monotonic};
+use redlatch_proto::v1;
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{
     ActionPayload, AutonomyGrantV1, LandingMethod, QueueActV1, RequestEnd, RequestEndV1, Text,
@@ -89,7 +90,8 @@ impl<'a> Follower<'a> {
         loop {
             client.restart_deadline();
             let mut pause = POLL_INTERVAL;
-            match client.listing_after(known.take(), self.plan.land.resource.repository.as_str(), false).await {
+            let repository = self.plan.land.resource.repository.to_string();
+            match client.listing_after(known.take(), v1::QueueRequest { repository, ..Default::default() }).await {
                 Ok(listing) if listing.find(self.id).is_some() => {
                     answered_at = Monotonic::now();
                     self.observe(&listing).await;
@@ -127,9 +129,10 @@ impl<'a> Follower<'a> {
         let is_carried = listing.is_carried_by(&entry.request.executor_subject_id);
         self.uncarried_since = (!is_carried).then(|| self.uncarried_since.unwrap_or_else(Monotonic::now));
         let summary = listing.describe(listed).summary;
-        if summary != self.summary
-            && (!is_carried || matches!(step, Step::Behind(_) | Step::Reserved | Step::Forge(1..)))
-        {
+        let is_delayed = !is_carried
+            || listing.error_of(self.id).is_some()
+            || matches!(step, Step::Behind(_) | Step::Reserved | Step::Forge(1..));
+        if is_delayed && summary != self.summary {
             self.client.reporter().notice(format!("the request {summary}"));
         }
         self.summary = summary;
@@ -286,6 +289,10 @@ impl<'a> Follower<'a> {
         let failure = match (end.cause, end.refusal_optional, cause) {
             (RequestEnd::Landed, ..) => return Err(self.unread()),
             (RequestEnd::Expired, ..) if self.step.is_some() && !is_durable => return Err(not_in_time),
+            // An outage has used up the request's time or its intents.
+            (_, Some(Refusal::Expired | Refusal::LimitExceeded), _) if not_in_time.is_caused_by_outage() => {
+                return Err(not_in_time);
+            }
             (RequestEnd::CheckFailed, ..) => self.check_failure(end).await,
             (RequestEnd::Conflict, ..) => {
                 let Plan { source, remote, land, .. } = self.plan;

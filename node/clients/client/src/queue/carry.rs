@@ -163,11 +163,24 @@ impl Carrier {
         let (started, mut known) = (Monotonic::now(), None);
         while started.elapsed() < time {
             let client = client.for_call().await?;
-            let listing = client.listing_after(known, self.repository.as_str(), true).await?;
+            let listing = client.listing_after(known, self.question()).await?;
             self.round(&client, gated, &listing).await?;
             known = Some(listing.version);
         }
         Ok(())
+    }
+
+    /// Asks for the requests, and tells the leader why steps have failed.
+    fn question(&self) -> v1::QueueRequest {
+        let failed = self.tries.iter().filter(|(_, it)| !it.reported.is_empty());
+        let errors = failed
+            .map(|(id, it)| v1::StepError { request_id: id.0.to_vec(), text: Text::lossy(&it.reported).to_string() });
+        v1::QueueRequest {
+            repository: self.repository.to_string(),
+            is_carrying: true,
+            known_version: Vec::new(),
+            errors: Some(v1::StepErrors { errors: errors.collect() }),
+        }
     }
 
     /// Makes each step that is due.

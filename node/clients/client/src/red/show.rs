@@ -12,7 +12,7 @@ use redlatch_types::event::Event;
 use redlatch_types::records::{
     EffectOutcomeV1, OutcomeKind, PermitBeatV1, RedScope, RedVerdictV1, RollbackOrderV1, SentinelRedOutboxV1,
 };
-use redlatch_types::{Canonical, Envelope, LatchNumber, SubjectId, TransactionId};
+use redlatch_types::{Canonical, Envelope, IntentDigest, LatchNumber, SubjectId, TransactionId};
 use tonic::Status;
 
 use super::{failure_of_status, sentinel};
@@ -121,6 +121,11 @@ struct Latches {
     subjects: BTreeSet<SubjectId>,
     latches: BTreeMap<LatchNumber, Latch>,
     rollbacks: BTreeMap<TransactionId, (LatchNumber, usize)>,
+    /// The rollbacks of landings that have moved an existing branch.
+    revertible: BTreeSet<TransactionId>,
+    /// The landings that close a failed rollback, each with the undone intent: first by intent, then by transaction.
+    closing_intents: BTreeMap<IntentDigest, IntentDigest>,
+    closing: BTreeMap<TransactionId, IntentDigest>,
 }
 
 async fn latches(client: &Client) -> Result<Vec<Latch>, Failure> {
@@ -177,6 +182,14 @@ impl Latches {
                     latch.acknowledged_at = Some(at);
                 }
             }
+            Event::Frozen(digest, _, intent, _) => {
+                let undone = intent.declined_optional.as_ref().and_then(|it| it.closed_rollback());
+                self.closing_intents.extend(undone.map(|it| (*digest, it)));
+            }
+            Event::Committed(marker) => {
+                let undone = self.closing_intents.remove(&marker.intent_digest);
+                self.closing.extend(undone.map(|it| (marker.transaction_id, it)));
+            }
             Event::RollbackOrdered(order) => self.add_rollback(at, order),
             Event::EffectReported(id, outcome, _, envelope) => {
                 let report = EffectOutcomeV1::from_canonical(&envelope.body.0);
@@ -196,6 +209,9 @@ impl Latches {
         };
         let location = (order.latch_epoch, latch.rollbacks.len());
         self.rollbacks.insert(order.transaction_id, location);
+        if order.resource.git_ref().is_some() && !order.old.0.is_empty() {
+            self.revertible.insert(order.transaction_id);
+        }
         latch.rollbacks.push(Rollback {
             transaction: order.transaction_id.to_string(),
             intent: order.intent_digest.to_string(),
@@ -204,6 +220,7 @@ impl Latches {
             detail: String::new(),
             ordered_at: at,
             answered_at: None,
+            revert_command: None,
         });
     }
 
@@ -214,6 +231,12 @@ impl Latches {
             rollback.state = outcome.to_string();
             rollback.detail = detail;
             rollback.answered_at = Some(at);
+            let needs_revert = outcome != OutcomeKind::Done && self.revertible.contains(id);
+            rollback.revert_command = needs_revert.then(|| format!("redlatch land --revert {}", rollback.intent));
+        }
+        if let Some(undone) = self.closing.get(id).filter(|_| outcome == OutcomeKind::Done).map(ToString::to_string) {
+            let rollbacks = self.latches.values_mut().flat_map(|it| &mut it.rollbacks);
+            rollbacks.filter(|it| it.intent == undone).for_each(|it| it.revert_command = None);
         }
     }
 }

@@ -11,7 +11,8 @@ use redlatch_types::{Bytes, Digest};
 
 use crate::attest::Cache;
 use crate::attest::isolated::Workspace;
-use crate::checks::cause::BASE_FAILS;
+use crate::attest::setup::SETUP_FAILED;
+use crate::checks::cause::{BASE_FAILS, SETUP_OUTAGE, has_finding};
 use crate::failure::Failure;
 use crate::git::ObjectId;
 
@@ -56,6 +57,7 @@ impl RecentResults {
             return Ok(());
         };
         let key = (check, base.clone());
+        let has_failed_setup = has_finding(receipt, SETUP_FAILED);
         let found = &mut receipt.verdict_and_findings;
         // The journal gives a run's check without terms only one time limit, so the base gets the rest of it.
         let used = Duration::from_millis(found.ended_at_clock.saturating_sub(found.started_at_clock));
@@ -63,7 +65,8 @@ impl RecentResults {
             true => Duration::from_secs(job.check.time_limit_seconds).saturating_sub(used),
             false => Duration::from_millis(CHECK_TTL_MS),
         };
-        let is_known = self.passes().contains_key(&key);
+        // A registry can fail at any time.
+        let is_known = !has_failed_setup && self.passes().contains_key(&key);
         let finding = if is_known {
             BASE_PASSES
         } else {
@@ -72,6 +75,7 @@ impl RecentResults {
                     self.passes().insert(key, Monotonic::now());
                     BASE_PASSES
                 }
+                Some((it, _)) if has_failed_setup && has_finding(&it, SETUP_FAILED) => SETUP_OUTAGE,
                 Some(_) => BASE_FAILS,
                 None => "no time was left to try its base",
             }

@@ -511,7 +511,8 @@ impl Index {
             Event::Withdrawn(intent, origin) => {
                 let reason = WithdrawalV1::from_canonical(&origin.payload.0).ok()?.reason;
                 // No leaf records a refusal, but the tools withdraw with its code.
-                let code = reason.as_str().trim_start_matches("refused: ").split([':', ' ']).next()?;
+                let code = reason.as_str().trim_start_matches("refused: ").trim_start_matches("unavailable: ");
+                let code = code.split([':', ' ']).next()?;
                 let outcome = match code.parse() {
                     Ok(Refusal::RedLatched | Refusal::Frozen) if self.acting_ground.is_some() => Outcome::Stopped,
                     Ok(_) => Outcome::Refused,

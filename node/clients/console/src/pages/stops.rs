@@ -105,6 +105,9 @@ pub(super) fn open_rollbacks(view: &LiveView) -> impl Iterator<Item = Markup> {
         html! {
             "The rollback on " code { (plain(&it.resource)) } " is not done: " (spaced(&it.state)) "."
             @if it.state == "ordered" { " A git gate with hooks needs " code { "redlatch gate watch" } " for it." }
+            @else if it.resource.contains(" refs/heads/") {
+                " After the reset, run this in a clone: " code { "redlatch land --revert " (plain(&it.intent)) }
+            }
         }
     })
 }

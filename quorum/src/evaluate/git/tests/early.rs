@@ -54,6 +54,27 @@ async fn a_ballot_does_not_wait_for_a_hint_with_other_refs() {
 }
 
 #[tokio::test]
+async fn the_first_fetch_goes_on_after_its_ballot() {
+    let (world, old, new) = landing();
+    world.offer(&new);
+    let quarantine = world.quarantine();
+    let evaluator = evaluator(Arc::clone(&quarantine), Symlinks::Reject);
+    let hold = world.programs().join("hold");
+    std::fs::write(&hold, "").expect("written");
+    let is_fetching = || std::fs::read_to_string(world.programs().join("starts")).is_ok_and(|it| it.contains("fetch"));
+    let mut ballot = Box::pin(judge_by(&evaluator, &old, &new));
+    while !is_fetching() {
+        assert!(futures::poll!(&mut ballot).is_pending());
+        tokio::task::yield_now().await;
+    }
+    drop(ballot);
+    std::fs::remove_file(hold).expect("removed");
+    drop(quarantine.first_fetch.lock().await);
+    world.git(&["update-ref", "-d", &format!("refs/redlatch/candidate/{new}")], b"");
+    expect_approval(&evaluator, &old, &new).await;
+}
+
+#[tokio::test]
 async fn a_checked_object_keeps_its_kind_and_its_limit() {
     let (world, _, new) = landing();
     world.offer(&new);
