@@ -32,7 +32,7 @@ const KNOWN: &str = "git, evidence, impact, model, cedar, http, command/NAME";
 pub struct EvaluateConfig {
     /// Evaluators for all classes that `classes` does not name. An empty list rejects them.
     pub evaluators: Vec<String>,
-    /// Time that each evaluator gets, in milliseconds. After that it rejects.
+    /// Time that each evaluator gets, in milliseconds. If one is late and none rejects, the verifier does not vote.
     pub deadline_ms: u64,
     /// Evaluators by class of actions (`land`, `release_promote`, …). An empty list rejects the class.
     pub classes: BTreeMap<String, Vec<String>>,

@@ -7,7 +7,8 @@
 //! ```
 //!
 //! A finding is the verdict of one evaluator, with its reasons. An evaluator that fails or panics rejects,
-//! and the finding says why. One that hangs gives no verdict. No evaluator asks a node, another verifier or the proposer for an opinion.
+//! and the finding says why. One that hangs gives no verdict.
+//! No evaluator asks a node, another verifier or the proposer for an opinion.
 //!
 //! Each evaluator has its own folder with its settings. [`config`] assigns evaluators to action classes. The simulation
 //! uses the panel with evaluators of its own, because it has no files, processes or networks.

@@ -202,6 +202,10 @@ impl Evaluator for PerRepository {
         self.first.deadline()
     }
 
+    fn gives_up_after(&self) -> Option<Duration> {
+        self.first.gives_up_after()
+    }
+
     fn reads_history(&self) -> bool {
         self.first.reads_history()
     }

@@ -260,7 +260,7 @@ impl Client {
     }
 
     /// Whether an open request has this intent, and is not about to drop it.
-    pub(crate) async fn goes_on_with(&self, intent: IntentDigest) -> bool {
+    pub(crate) async fn is_used_by_open_request(&self, intent: IntentDigest) -> bool {
         let listing = self.listing("", false).await.unwrap_or_default();
         listing
             .entries

@@ -33,7 +33,7 @@ pub struct CommandConfig {
     pub clone: bool,
     /// Whether it may connect to other machines.
     pub network: bool,
-    /// Time to wait for a free run and to run, in milliseconds. After that it rejects.
+    /// Time to wait for a free run and to run, in milliseconds. A later answer is no verdict.
     pub deadline_ms: u64,
     /// Concurrent runs. Further ones wait.
     pub runs_max: usize,

@@ -76,7 +76,7 @@ impl Surroundings {
         let rules = InForce::read(&rules.ok()?).ok()?;
         let is_kept_review = intent.is_review()
             && intent.autonomy_epoch < rules.epoch.autonomy_epoch
-            && world::timeout(timeout, client.goes_on_with(intent.digest())).await.unwrap_or(false);
+            && world::timeout(timeout, client.is_used_by_open_request(intent.digest())).await.unwrap_or(false);
         Some(Surroundings { rules, resource: resource.ok()?, is_kept_review })
     }
 

@@ -78,8 +78,10 @@ impl Reverted<'_> {
         }
         let whole = own.line(&["commit-tree", "-m", "landing", "-p", &old.to_string(), &format!("{new}^{{tree}}")])?;
         own.run(&["checkout", "-q", "--force", "--detach", &head.to_string()])?;
-        let hint =
-            format!("pull the branch, run git revert {old}..{new}, resolve the conflicts, and run redlatch land --ask");
+        let hint = format!(
+            "pull the branch, run git diff --binary {new} {old} | git apply --3way, resolve the conflicts, commit, and \
+             run redlatch land --ask"
+        );
         own.run(&["revert", "--no-commit", &whole]).map_err(|error| rebase::conflict(&own, error, reference, hint))?;
         let subject = own.line(&["log", "-1", "--no-show-signature", "--format=%s", &new.to_string()])?;
         let message = format!("Revert \"{subject}\"\n\nThis reverts {old}..{new}, the landing of intent {intent}.");

@@ -163,7 +163,7 @@ impl Carrier {
         let (started, mut known) = (Monotonic::now(), None);
         while started.elapsed() < time {
             let client = client.for_call().await?;
-            let listing = client.listing_after(known, self.question()).await?;
+            let listing = client.listing_after(known, self.queue_request()).await?;
             self.round(&client, gated, &listing).await?;
             known = Some(listing.version);
         }
@@ -171,7 +171,7 @@ impl Carrier {
     }
 
     /// Asks for the requests, and tells the leader why steps have failed.
-    fn question(&self) -> v1::QueueRequest {
+    fn queue_request(&self) -> v1::QueueRequest {
         let failed = self.tries.iter().filter(|(_, it)| !it.reported.is_empty());
         let errors = failed
             .map(|(id, it)| v1::StepError { request_id: id.0.to_vec(), text: Text::lossy(&it.reported).to_string() });

@@ -123,9 +123,9 @@ struct Latches {
     rollbacks: BTreeMap<TransactionId, (LatchNumber, usize)>,
     /// The rollbacks of landings that have moved an existing branch.
     revertible: BTreeSet<TransactionId>,
-    /// The landings that close a failed rollback, each with the undone intent: first by intent, then by transaction.
-    closing_intents: BTreeMap<IntentDigest, IntentDigest>,
-    closing: BTreeMap<TransactionId, IntentDigest>,
+    /// The undone intent whose failed rollback a landing closes. From COMMIT on, its transaction names the landing.
+    closed_by_intent: BTreeMap<IntentDigest, IntentDigest>,
+    closed_by_transaction: BTreeMap<TransactionId, IntentDigest>,
 }
 
 async fn latches(client: &Client) -> Result<Vec<Latch>, Failure> {
@@ -184,11 +184,11 @@ impl Latches {
             }
             Event::Frozen(digest, _, intent, _) => {
                 let undone = intent.declined_optional.as_ref().and_then(|it| it.closed_rollback());
-                self.closing_intents.extend(undone.map(|it| (*digest, it)));
+                self.closed_by_intent.extend(undone.map(|it| (*digest, it)));
             }
             Event::Committed(marker) => {
-                let undone = self.closing_intents.remove(&marker.intent_digest);
-                self.closing.extend(undone.map(|it| (marker.transaction_id, it)));
+                let undone = self.closed_by_intent.remove(&marker.intent_digest);
+                self.closed_by_transaction.extend(undone.map(|it| (marker.transaction_id, it)));
             }
             Event::RollbackOrdered(order) => self.add_rollback(at, order),
             Event::EffectReported(id, outcome, _, envelope) => {
@@ -234,7 +234,9 @@ impl Latches {
             let needs_revert = outcome != OutcomeKind::Done && self.revertible.contains(id);
             rollback.revert_command = needs_revert.then(|| format!("redlatch land --revert {}", rollback.intent));
         }
-        if let Some(undone) = self.closing.get(id).filter(|_| outcome == OutcomeKind::Done).map(ToString::to_string) {
+        if let Some(undone) =
+            self.closed_by_transaction.get(id).filter(|_| outcome == OutcomeKind::Done).map(ToString::to_string)
+        {
             let rollbacks = self.latches.values_mut().flat_map(|it| &mut it.rollbacks);
             rollbacks.filter(|it| it.intent == undone).for_each(|it| it.revert_command = None);
         }
