@@ -76,7 +76,8 @@ fn a_run_of_two_minutes_breaks_no_promise() {
 fn a_short_week_of_a_team_breaks_no_promise() {
     let folder = StateFolder::new("chaos-week");
     let mut week = command(&binary("redlatch"));
-    week.args(["-o", "json", "chaos", "--week", "40", "--seed", "1"])
+    // With this seed, step 7 rolls a landing back, and after the last refusal the agent without a grant asks twice.
+    week.args(["-o", "json", "chaos", "--week", "40", "--seed", "84"])
         .env("TMPDIR", folder.path())
         .env(MARK, folder.path());
     let answer = Answer::of(&mut week);

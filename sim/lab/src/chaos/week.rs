@@ -133,6 +133,9 @@ impl Week {
         let moves = Vec::from_iter(MOVES.iter().flat_map(|(it, weight)| std::iter::repeat_n(*it, *weight)));
         while self.step < steps {
             self.step += 1;
+            // A race can change how many numbers a step draws, and must not shift the later steps.
+            self.rng.set_stream(self.step);
+            self.rng.set_word_pos(0);
             let agent = AGENTS[self.below(AGENTS.len())];
             let next = moves[self.below(moves.len())];
             self.make(next, agent).await?;

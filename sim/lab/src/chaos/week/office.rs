@@ -20,7 +20,7 @@ use crate::chaos::system::{self, failed};
 /// The organism has the first agent from its founding. The last one gets no grant, so persons decide its landings.
 pub(super) const AGENTS: [&str; 4] = ["agent", "bob", "carol", "dave"];
 /// The check takes a moment, so that requests overlap.
-const CHECK: &str = "sleep 0.3";
+const CHECK: &str = "sleep 0.3 && ls";
 /// What a proposal for a grant names as its reasons.
 pub(super) const JUSTIFICATION: &str = "--dataset README --rollback-plan README";
 /// How long the organism may take for a start, or for all open requests.
@@ -62,10 +62,10 @@ impl Office {
         for agent in &AGENTS[1..] {
             system::succeed(&mut self.command(SHARED, &format!("admit --new agent {agent}"))).await?;
         }
-        let promote = format!("grant promote --budget 100000 {JUSTIFICATION}");
+        let promote = format!("grant promote {JUSTIFICATION}");
+        let reach = "--budget 100000 --action land --risk low --resource demo:refs/heads/";
         for agent in &AGENTS[1..3] {
-            self.decide(&format!("{promote} --subject {agent} --action land --risk low --resource demo:refs/heads/"))
-                .await?;
+            self.decide(&format!("{promote} --subject {agent} {reach}")).await?;
             for _tier in ["A2", "A3"] {
                 self.decide(&format!("{promote} --replaces {agent}")).await?;
             }
