@@ -6,6 +6,9 @@ use std::{env, fs};
 
 use prost::Message;
 
+/// prost derives `Eq` and `Hash` for no message that has a list of messages. Release 1.0.0 has them for the queue's call.
+const KEPT_HASHABLE: [&str; 3] = ["QueueRequest", "QueueResponse", "StepErrors"];
+
 fn main() -> Result<(), Box<dyn Error>> {
     let folder = Path::new("redlatch/v1");
     println!("cargo::rerun-if-changed={}", folder.display());
@@ -18,10 +21,10 @@ fn main() -> Result<(), Box<dyn Error>> {
     fs::write(&descriptor_path, descriptors.encode_to_vec())?;
 
     // Writes $OUT_DIR/redlatch.v1.rs (tonic) and $OUT_DIR/sim/redlatch.v1.rs (simulated).
-    madsim_tonic_build::configure()
-        .file_descriptor_set_path(&descriptor_path)
-        .skip_protoc_run()
-        .compile_protos(&protos, &includes)?;
+    let builder = KEPT_HASHABLE.into_iter().fold(madsim_tonic_build::configure(), |builder, message| {
+        builder.type_attribute(format!(".redlatch.v1.{message}"), "#[derive(Eq, Hash)]")
+    });
+    builder.file_descriptor_set_path(&descriptor_path).skip_protoc_run().compile_protos(&protos, &includes)?;
     make_servers_strict(&out.join("redlatch.v1.rs"))
 }
 

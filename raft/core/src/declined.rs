@@ -23,9 +23,9 @@ use crate::guard::{ensure, require};
 use crate::planted::Bug;
 
 /// The name in the place of a person, if a stop has undone the work.
-const STOPPER: &str = "sentinel";
+const SENTINEL_NAME: &str = "sentinel";
 
-/// Why persons must decide a landing. `None` if no decline concerns it.
+/// Why persons must decide a landing. `None` if no refusal or failed rollback concerns it.
 fn earlier_decline(
     state: &Authority,
     land: &LandPayload,
@@ -53,7 +53,7 @@ fn failed_rollback(state: &Authority, land: &LandPayload, contents: Option<&Cont
     let first = open.clone().next()?;
     let reverted = contents.and_then(ContentsV1::lines).map(|it| state.declined.taken_back_by(it)).unwrap_or_default();
     let intent = open.find(|it| reverted.contains(it)).unwrap_or(first);
-    let decliner = DeclinerV1 { person: STOPPER.parse().ok()?, intent_digest: *intent };
+    let decliner = DeclinerV1 { person: SENTINEL_NAME.parse().ok()?, intent_digest: *intent };
     Some(EarlierDeclineV1 { relation: DeclineRelation::NotUndone, decliner_optional: Some(decliner) })
 }
 
@@ -89,7 +89,7 @@ pub(crate) fn contents_of_intent(
     proposal.contents_optional.clone().filter(|_| matters)
 }
 
-/// Refuses the next step of a landing without persons, or of an approved change, if a person has declined its work
+/// Refuses the next step of a landing without persons, or of an approved change, if it has gained a warning
 /// since the freeze.
 pub(crate) fn check_intent(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
     let is_alone = intent.required_authority_variant != AuthorityVariant::Human;
@@ -171,14 +171,14 @@ pub(crate) fn remember_rollback(state: &mut Authority, digest: IntentDigest) -> 
     state.declined.insert(DeclinedLanding {
         repository: land.resource.repository.clone(),
         objects: [&land.new].into_iter().chain(requested).cloned().collect(),
-        decliner: DeclinerV1 { person: STOPPER.parse().ok()?, intent_digest: digest },
+        decliner: DeclinerV1 { person: SENTINEL_NAME.parse().ok()?, intent_digest: digest },
         cause: Some(DeclineRelation::Undone),
         lines: live.lines.clone(),
     });
     Some(())
 }
 
-/// Records whether the rollback of a landing has failed. A tag never gets a later landing.
+/// Records whether the rollback of a landing has failed. Skips tags, because no later landing could close theirs.
 pub(crate) fn rollback_answered(state: &mut Authority, order: &RollbackOrderV1, outcome: OutcomeKind) -> Option<()> {
     let branch = order.resource.git_ref().filter(|it| !it.is_tag() && state.feature_level() >= TEAM_LEVEL)?;
     state.not_undone.retain(|(_, it)| *it != order.intent_digest);

@@ -88,10 +88,10 @@ pub(crate) fn warns_of_more(
     review: &SovereignActionIntentV1,
 ) -> bool {
     let decliner = |it: &SovereignActionIntentV1| it.declined_optional.as_ref().map(|it| it.decliner_optional.clone());
-    let is_structured = state.feature_level() >= TEAM_LEVEL;
+    let ignores_logs = state.feature_level() >= TEAM_LEVEL;
     let has_read = |name: &Name, tests: &OldTestsV1| {
         let mut read = review.weakened_checks.iter().filter(|(it, _)| it == name);
-        read.any(|(_, read)| if is_structured { is_within(tests, read) } else { tests.reasons() == read.reasons() })
+        read.any(|(_, read)| if ignores_logs { is_within(tests, read) } else { tests.reasons() == read.reasons() })
     };
     // The approval of a landing ends these warnings for all later ones.
     let ended_warning = |it: &SovereignActionIntentV1| {

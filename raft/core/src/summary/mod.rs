@@ -61,7 +61,7 @@ pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> Strin
         }
     }
     if let Some(earlier) = &intent.declined_optional {
-        line("DECLINED before", earlier);
+        line(if earlier.closed_rollback().is_some() { "OPEN rollback" } else { "DECLINED before" }, earlier);
     }
     let measured = intent.measured_optional.iter().flat_map(|it| measured_terms(it));
     for (name, value) in queue::terms(intent).into_iter().chain(measured) {
