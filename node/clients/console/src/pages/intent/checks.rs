@@ -112,7 +112,8 @@ fn of_files(intent: &SovereignActionIntentV1, land: &LandPayload, rules: &InForc
     });
     let mut concerns = Vec::from_iter(waived.chain(redefined).chain(weakened));
     if let Some(earlier) = &intent.declined_optional {
-        concerns.push(html! { "Declined before: " (plain(earlier)) "." });
+        let label = if earlier.closed_rollback().is_some() { "Open rollback: " } else { "Declined before: " };
+        concerns.push(html! { (label) (plain(earlier)) "." });
     }
     if failed > 0 {
         concerns.push(html! { "Checks have failed " (counted(failed, "time")) " on this commit." });
