@@ -154,7 +154,7 @@ for process in "${processes[@]}"; do
     fi
     if [ "$process" = runner ]; then
         put 644 "usr/share/doc/$name/examples/providers" deploy/providers/*
-        needs="$needs, git, bubblewrap (>= 0.8), util-linux"$'\nRecommends: git-lfs'
+        needs="$needs, git, bubblewrap (>= 0.8), util-linux"$'\nRecommends: git-lfs, strace'
     fi
     if [ "$process" = sentinel ] || [ "$process" = actuator ]; then
         needs="$needs"$'\nRecommends: nftables'

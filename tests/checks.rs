@@ -12,6 +12,7 @@ mod old_tests;
 mod projects;
 mod queue;
 mod releases;
+mod reports;
 mod runs;
 pub(crate) mod unlisted;
 

@@ -104,7 +104,7 @@ impl Evaluator for Builder {
                     _ => return Ok(Report::against("the commit is not the requested change")),
                 }
             }
-            Ok(Report { seen: vec!["the commit is the requested change".to_owned()], against: Vec::new() })
+            Ok(Report { seen: vec!["the commit is the requested change".to_owned()], ..Report::default() })
         })
     }
 }

@@ -502,7 +502,7 @@ impl Evaluator for AlwaysApproves {
     }
 
     fn evaluate<'a>(&'a self, _: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
-        let report = Report { seen: vec!["it is simulated".to_owned()], against: Vec::new() };
+        let report = Report { seen: vec!["it is simulated".to_owned()], ..Report::default() };
         Box::pin(async move { Ok(report) })
     }
 }

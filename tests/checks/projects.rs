@@ -21,7 +21,7 @@ fn dev_command(clone: &Checkout, options: &[&str]) -> Command {
 }
 
 /// Starts `redlatch dev`, and waits until it is ready and has printed these texts.
-fn dev(clone: &Checkout, options: &[&str], texts: &[&str]) -> Landing {
+pub(super) fn dev(clone: &Checkout, options: &[&str], texts: &[&str]) -> Landing {
     let log = clone.folder.with_file_name("dev.log");
     std::fs::write(&log, "").expect("writable");
     let mut dev = Landing(Process::start(&mut dev_command(clone, options), &log));
@@ -29,7 +29,7 @@ fn dev(clone: &Checkout, options: &[&str], texts: &[&str]) -> Landing {
     dev
 }
 
-fn stop(dev: Landing) {
+pub(super) fn stop(dev: Landing) {
     dev.0.signal(Signal::TERM);
     dev.assert_exit(0, &["stopped"]);
 }

@@ -11,7 +11,7 @@ use crate::source::{self, Source};
 
 /// The workspace's crates, each with those of our crates that it may depend on. The simulator and
 /// the test crate may use all of them, and no crate may use these two.
-const EDGES: [(&str, &[&str]); 40] = [
+const EDGES: [(&str, &[&str]); 41] = [
     ("redlatch-fakes", &["types", "proto", "base", "journal", "kit"]),
     ("redlatch-kit", &["types", "journal", "ballot", "watch"]),
     ("redlatch-types", &[]),
@@ -22,6 +22,7 @@ const EDGES: [(&str, &[&str]); 40] = [
     ("redlatch-cedar", &["types"]),
     ("redlatch-promises", &["types"]),
     ("redlatch-old-tests", &[]),
+    ("redlatch-test-reports", &[]),
     ("redlatch-reference", &[]),
     ("redlatch-journal", &["types"]),
     ("redlatch-ballot", &["types"]),
@@ -37,7 +38,19 @@ const EDGES: [(&str, &[&str]); 40] = [
     ("redlatch-model", &["types", "proto", "link", "journal"]),
     (
         "redlatch-client",
-        &["types", "proto", "link", "journal", "ballot", "tiles", "model", "gate", "brain-model", "old-tests"],
+        &[
+            "types",
+            "proto",
+            "link",
+            "journal",
+            "ballot",
+            "tiles",
+            "model",
+            "gate",
+            "brain-model",
+            "old-tests",
+            "test-reports",
+        ],
     ),
     ("redlatch-terminal", &["types", "link", "journal", "client"]),
     ("redlatch-console", &["types", "proto", "link", "journal", "gate", "model", "client", "terminal"]),

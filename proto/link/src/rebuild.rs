@@ -150,7 +150,7 @@ impl<'a> Rebuild<'a> {
         for id in self.list(&[&format!("{}..{last}", self.onto)]).await? {
             messages.extend(Digest::of(&self.read(&id).await?.message).0);
         }
-        let is_defining = path_matcher(&Vec::from_iter(checks.iter().flat_map(|it| it.defining_paths.clone())));
+        let is_defining = path_matcher(&Vec::from_iter(checks.iter().flat_map(|it| it.defining_patterns())));
         let files = self.run(&["ls-tree", "-r", "-z", built], b"").await?;
         let defining = files.split_inclusive(|it| *it == 0).filter(|entry| {
             String::from_utf8_lossy(entry).split_once('\t').is_none_or(|(_, it)| is_defining(it.trim_end_matches('\0')))

@@ -1,7 +1,7 @@
 //! `redlatch-old-tests` finds out whether a change removes, changes or skips an old test.
 //!
 //! ```text
-//!   two listings of git ─▶ TestFiles ─▶ next_blob, supply ─▶ weakened: a sentence for persons, or none
+//!   two listings of git ─▶ TestFiles ─▶ next_blob, supply ─▶ weakenings: sentences for persons
 //! ```
 //!
 //! Runners sign the result, and verifiers compute it again. The crate does no I/O and runs no test. What it does not
@@ -9,15 +9,27 @@
 
 #![forbid(unsafe_code)]
 
+mod dependencies;
+mod growth;
+mod indented;
+mod inline;
+mod locks;
+mod manifests;
+mod matching;
 mod paths;
+mod quotes;
 mod source;
+mod sources;
 mod syntax;
+mod tables;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 
-use source::Comparison;
+pub use dependencies::lists_dependencies;
+use source::{Comparison, Finding};
+pub use sources::RestoredSource;
 use syntax::Language;
 
 /// Most bytes of a test file that is compared.
@@ -52,13 +64,19 @@ fn tree(listing: &[u8]) -> Option<Tree<'_>> {
     files.collect()
 }
 
+/// Tells whether a path is among some patterns.
+pub type Matcher<'a> = &'a (dyn Fn(&str) -> bool + Sync);
+
 /// The test files of a base and of a candidate.
 pub struct TestFiles<'a> {
     old: Tree<'a>,
     new: Tree<'a>,
-    is_test: &'a (dyn Fn(&str) -> bool + Sync),
+    is_test: Matcher<'a>,
+    is_lenient: bool,
     /// The test paths that differ.
     changed: Vec<String>,
+    /// The other paths that differ and can have tests.
+    sources: Vec<String>,
     /// Ids of the blobs that are still to be read.
     unread: Vec<&'a str>,
     /// The blobs that are text, with `\n` as the end of each line.
@@ -69,20 +87,49 @@ pub struct TestFiles<'a> {
 impl<'a> TestFiles<'a> {
     /// Reads what `git ls-tree -r -z` prints for the base and for the candidate. `None` if a listing is malformed.
     pub fn new(old: &'a [u8], new: &'a [u8], is_test: &'a (dyn Fn(&str) -> bool + Sync)) -> Option<TestFiles<'a>> {
-        let (old, new) = (tree(old)?, tree(new)?);
-        let all = old.keys().chain(new.keys().filter(|it| !old.contains_key(*it)));
-        let changed = Vec::from_iter(all.filter(|it| old.get(*it) != new.get(*it) && is_test(it)).cloned());
-        let compared =
-            changed.iter().filter(|it| paths::language(it).is_some() || old.contains_key(*it) && new.contains_key(*it));
-        let files = compared.take(FILES_MAX).flat_map(|it| old.get(it).into_iter().chain(new.get(it)));
-        // Links and submodules have no text.
-        let unread = files.filter(|it| it.mode.starts_with("100")).map(|it| it.id).collect();
-        Some(TestFiles { old, new, is_test, changed, unread, texts: BTreeMap::new(), bytes: 0 })
+        let mut files = TestFiles {
+            old: tree(old)?,
+            new: tree(new)?,
+            is_test,
+            is_lenient: false,
+            changed: Vec::new(),
+            sources: Vec::new(),
+            unread: Vec::new(),
+            texts: BTreeMap::new(),
+            bytes: 0,
+        };
+        files.changed = files.changed_paths().filter(|it| is_test(it)).cloned().collect();
+        let is_in_both = |path: &str| files.old.contains_key(path) && files.new.contains_key(path);
+        files.unread =
+            files.blobs_of(files.changed.iter().filter(|it| paths::language(it).is_some() || is_in_both(it)));
+        Some(files)
+    }
+
+    /// Accepts more harmless changes, such as further assertions. Verifiers below feature level 11 would reject these.
+    #[must_use]
+    pub fn lenient(self) -> TestFiles<'a> {
+        TestFiles { is_lenient: true, ..self }
+    }
+
+    fn changed_paths(&self) -> impl Iterator<Item = &String> {
+        let all = self.old.keys().chain(self.new.keys().filter(|it| !self.old.contains_key(*it)));
+        all.filter(|it| self.old.get(*it) != self.new.get(*it))
+    }
+
+    /// Both versions of these files. Links and submodules have no text.
+    fn blobs_of<'p>(&self, paths: impl Iterator<Item = &'p String>) -> Vec<&'a str> {
+        let files = paths.take(FILES_MAX).flat_map(|it| self.old.get(it).into_iter().chain(self.new.get(it)));
+        files.filter(|it| it.mode.starts_with("100")).map(|it| it.id).collect()
     }
 
     /// Whether the base has a test file.
     pub fn has_old_tests(&self) -> bool {
         self.old_tests_in("").next().is_some()
+    }
+
+    /// Whether the check must also run with the base's tests. Ask after the last blob.
+    pub fn needs_second_run(&self) -> bool {
+        self.has_old_tests() && !self.changed.is_empty() || self.has_changed_inline_tests()
     }
 
     /// Input for `git update-index -z --index-info` that gives the candidate exactly the base's test files.
@@ -93,7 +140,7 @@ impl<'a> TestFiles<'a> {
         removed.chain(restored).flatten().collect()
     }
 
-    /// The id of a blob that [`TestFiles::weakened`] needs. The caller supplies it unless it exceeds [`FILE_BYTES_MAX`].
+    /// The id of a blob that [`TestFiles::weakenings`] needs. The caller supplies it unless it exceeds [`FILE_BYTES_MAX`].
     pub fn next_blob(&mut self) -> Option<&'a str> {
         self.unread.pop().filter(|_| self.bytes < BYTES_MAX)
     }
@@ -106,26 +153,34 @@ impl<'a> TestFiles<'a> {
         }
     }
 
-    /// Names the first old test that the candidate removes, changes or can skip.
+    /// The first of the [`TestFiles::weakenings`].
     pub fn weakened(&self) -> Option<String> {
+        self.weakenings().into_iter().next()
+    }
+
+    /// Names each old test that the candidate removes, changes or can skip. Removals come first.
+    pub fn weakenings(&self) -> Vec<String> {
         let (old, mut added): (Vec<&String>, Vec<&String>) =
             self.changed.iter().partition(|it| self.old.contains_key(*it));
         if old.len() > FILES_MAX {
-            return Some(format!("more than {FILES_MAX} old test files have changed"));
+            return vec![format!("more than {FILES_MAX} old test files have changed")];
         }
-        if let Some(found) = added.iter().find_map(|it| Some(format!("{it} {}", self.configures(it)?))) {
-            return Some(found);
-        }
+        let mut found = Vec::from_iter(added.iter().filter_map(|it| Some(self.configures(it)?.of(it))));
         for path in old {
-            let found = match self.new.contains_key(path) {
-                true => self.compare(path, path).map(|it| format!("{path} {it}")),
-                false => self.take_move(path, &mut added).err(),
-            };
-            if found.is_some() {
-                return found;
+            if self.new.contains_key(path) {
+                found.extend(self.compare(path, path).into_iter().map(|it| it.of(path)));
+            } else {
+                found.extend(self.take_move(path, &mut added));
             }
         }
-        added.iter().find_map(|it| Some(format!("{it} {}", self.switches_off(it)?)))
+        found.extend(added.iter().filter_map(|it| Some(Finding::change(self.switches_off(it)?).of(it))));
+        found.extend(self.weakened_sources());
+        found.sort_by_key(|it| !it.is_removal);
+        found.into_iter().map(|it| it.text).collect()
+    }
+
+    fn comparison(&self, language: Language, is_moved: bool) -> Comparison {
+        Comparison { language, is_moved, is_lenient: self.is_lenient }
     }
 
     fn old_tests_in<'s>(&'s self, folder: &'s str) -> impl Iterator<Item = &'s String> {
@@ -140,35 +195,44 @@ impl<'a> TestFiles<'a> {
     }
 
     /// How the candidate's file at `to` is weaker than the base's file at `from`.
-    fn compare(&self, from: &str, to: &str) -> Option<String> {
-        let (old, new) = (self.old.get(from)?, self.new.get(to)?);
+    fn compare(&self, from: &str, to: &str) -> Vec<Finding> {
+        let Some((old, new)) = self.old.get(from).zip(self.new.get(to)) else {
+            return Vec::new();
+        };
         if old.mode != new.mode {
-            return Some("has another mode".to_owned());
+            return vec![Finding::change("has another mode")];
         }
         if old.id == new.id {
-            return None;
+            return Vec::new();
         }
         let (old, new) = match (self.text(&self.old, from), self.text(&self.new, to)) {
             (Ok(old), Ok(new)) => (old, new),
-            (Err(why), _) | (_, Err(why)) => return Some(why),
+            (Err(why), _) | (_, Err(why)) => return vec![Finding::change(why)],
         };
-        let Some(language) = paths::language(from) else {
-            let lines = |text| str::lines(text).map(str::trim_end).filter(|it| !it.is_empty());
-            let is_json = paths::stem(from).1 == "json";
-            let json = |text| Some(syntax::flat(&syntax::parse(text, Language::JavaScript).filter(|_| is_json)?, None));
-            let is_same = lines(old).eq(lines(new)) || json(old).is_some_and(|it| Some(it) == json(new));
-            return (!is_same).then(|| "has changed".to_owned());
-        };
-        let comparison = Comparison { language, is_moved: from != to };
-        match language {
+        match paths::language(from) {
             // A class has the name of its file.
-            Language::Java => comparison.weakened(&old.replace(paths::stem(from).0, paths::stem(to).0), new),
-            _ => comparison.weakened(old, new),
+            Some(Language::Java) => {
+                let renamed = old.replace(paths::stem(from).0, paths::stem(to).0);
+                self.comparison(Language::Java, from != to).weakened(&renamed, new)
+            }
+            Some(language) => self.comparison(language, from != to).weakened(old, new),
+            None if self.keeps_lines(from, old, new) => Vec::new(),
+            None => vec![Finding::change("has changed")],
         }
     }
 
-    /// Takes the added file to which an old one has moved. The error is the sentence about the old one.
-    fn take_move(&self, from: &str, added: &mut Vec<&String>) -> Result<(), String> {
+    /// Whether test data, or a test in another language, still says the same.
+    fn keeps_lines(&self, path: &str, old: &str, new: &str) -> bool {
+        let lines = |text| Vec::from_iter(str::lines(text).map(str::trim_end).filter(|it| !it.is_empty()));
+        let is_json = paths::stem(path).1 == "json";
+        let json = |text| Some(syntax::flat(&syntax::parse(text, Language::JavaScript).filter(|_| is_json)?, None));
+        lines(old) == lines(new)
+            || json(old).is_some_and(|it| Some(it) == json(new))
+            || self.is_lenient && indented::is_known(path) && indented::only_adds_tests(path, &lines(old), &lines(new))
+    }
+
+    /// Takes the added file to which an old one has moved. Returns what speaks against that, or against its removal.
+    fn take_move(&self, from: &str, added: &mut Vec<&String>) -> Vec<Finding> {
         let id = |tree: &Tree<'a>, path: &str| tree.get(path).map(|it| it.id);
         let distance = |to: &str| {
             (
@@ -182,17 +246,20 @@ impl<'a> TestFiles<'a> {
         let mut found = None;
         for ((_, has_other_name, _), at) in nearest.into_iter().take(MOVES_TRIED_MAX) {
             let to = added[at];
-            match self.compare(from, to) {
-                None if self.stays_collected(from, to) => {
-                    added.remove(at);
-                    return Ok(());
-                }
-                None => found = found.or(Some(format!("{from} has moved to {to}, where it may no longer run"))),
-                Some(how) if !has_other_name => found = found.or(Some(format!("{from}, moved to {to}, {how}"))),
-                Some(_) => {}
+            let changes = self.compare(from, to);
+            if changes.is_empty() && self.stays_collected(from, to) {
+                added.remove(at);
+                return Vec::new();
+            } else if changes.is_empty() {
+                found.get_or_insert(vec![Finding::removal(format!(
+                    "{from} has moved to {to}, where it may no longer run"
+                ))]);
+            } else if !has_other_name {
+                let moved = format!("{from}, moved to {to},");
+                found.get_or_insert(changes.into_iter().map(|it| it.of(&moved)).collect());
             }
         }
-        Err(found.unwrap_or_else(|| format!("{from} is removed")))
+        found.unwrap_or_else(|| vec![Finding::removal(format!("{from} is removed"))])
     }
 
     /// Whether the usual tools find a file at its new path too.
@@ -247,7 +314,7 @@ impl<'a> TestFiles<'a> {
     }
 
     /// How an added file changes the way in which the old tests of its folder run.
-    fn configures(&self, path: &str) -> Option<String> {
+    fn configures(&self, path: &str) -> Option<Finding> {
         let (folder, name) = paths::split(path);
         if paths::is_settings(path) {
             if paths::is_data(folder) {
@@ -258,12 +325,14 @@ impl<'a> TestFiles<'a> {
             return self
                 .old_tests_in(folder)
                 .any(is_affected)
-                .then(|| "is new, and can switch off old tests".to_owned());
+                .then(|| Finding::change("is new, and can switch off old tests"));
         }
         let language = paths::language(path).filter(|_| matches!(name, "conftest.py" | "__init__.py"))?;
         self.old_tests_in(folder).next()?;
-        let comparison = Comparison { language, is_moved: false };
-        self.text(&self.new, path).map_or_else(Some, |it| comparison.weakened("", it))
+        match self.text(&self.new, path) {
+            Ok(text) => self.comparison(language, false).weakened("", text).into_iter().next(),
+            Err(why) => Some(Finding::change(why)),
+        }
     }
 
     /// How an added file can switch off old tests that run in the same process.
@@ -275,7 +344,7 @@ impl<'a> TestFiles<'a> {
             Language::Rust => false,
             _ => paths::language(it) == Some(language),
         };
-        let comparison = Comparison { language, is_moved: false };
+        let comparison = self.comparison(language, false);
         let found = self.text(&self.new, path).map_or_else(Some, |it| comparison.switches_off(it))?;
         self.old_tests_in("").any(is_affected).then_some(found)
     }

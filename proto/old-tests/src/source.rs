@@ -2,6 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use crate::growth::{Growth, test_body};
+use crate::matching::{Item, Unmatched};
+use crate::quotes;
 use crate::syntax::Language::{self, Go, Java, JavaScript, Python, Rust};
 use crate::syntax::{BLOCK, Node, flat, is_among, parse, statements, tokens};
 
@@ -10,15 +13,10 @@ const PYTHON_HOOKS: &str = "pytestmark load_tests run fail failureException setU
     asyncSetUp setup setup_method setup_function setup_class setup_module";
 /// Functions of JavaScript that group tests.
 const SUITES: &str = "describe suite context";
-
-/// A statement that is no import.
-struct Item<'n, 'a> {
-    nodes: &'n [Node<'a>],
-    /// The block of a class, a module or a suite. It may get more items.
-    body: Option<&'n Node<'a>>,
-    /// The tokens outside `body`.
-    tokens: Vec<&'a str>,
-}
+/// After this many lost statements in one block, the comparison only counts the remaining ones.
+const LOST_MAX: usize = 500;
+/// The tokens of `#[cfg(test)]`.
+const CFG_TEST: [&str; 7] = ["#", "[", "cfg", "(", "test", "", ""];
 
 /// One name that an import brings into scope.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -29,21 +27,47 @@ struct Import<'a> {
     path: Vec<&'a str>,
 }
 
+/// One way in which a change weakens a test.
+pub(crate) struct Finding {
+    pub(crate) is_removal: bool,
+    pub(crate) text: String,
+}
+
+impl Finding {
+    pub(crate) fn change(text: impl Into<String>) -> Finding {
+        Finding { is_removal: false, text: text.into() }
+    }
+
+    pub(crate) fn removal(text: String) -> Finding {
+        Finding { is_removal: true, text }
+    }
+
+    /// Completes the end of a sentence about a file.
+    pub(crate) fn of(self, file: &str) -> Finding {
+        Finding { text: format!("{file} {}", self.text), ..self }
+    }
+}
+
 /// The comparison of one file.
 #[derive(Clone, Copy)]
 pub(crate) struct Comparison {
     pub(crate) language: Language,
     /// A moved file may import its neighbours by other relative paths.
     pub(crate) is_moved: bool,
+    /// Whether other quotes, another order of tests, more rows and more assertions are harmless.
+    pub(crate) is_lenient: bool,
 }
 
 impl Comparison {
-    /// How `new` weakens the tests in `old`, as the end of a sentence about the file.
-    pub(crate) fn weakened(self, old: &str, new: &str) -> Option<String> {
-        match parse(old, self.language).zip(parse(new, self.language)) {
-            Some((old, new)) if flat(&old, None) == flat(&new, None) => None,
-            Some((old, new)) => self.scope(&old, &new, &[]),
-            None => Some("has changed, and its syntax is not understood".to_owned()),
+    /// How `new` weakens the tests in `old`, each as the end of a sentence about the file.
+    pub(crate) fn weakened(self, old: &str, new: &str) -> Vec<Finding> {
+        let unified = |text: &str| if self.is_lenient { quotes::unified(text, self.language) } else { text.to_owned() };
+        let old = unified(old);
+        let new = unified(new);
+        match parse(&old, self.language).zip(parse(&new, self.language)) {
+            Some((old, new)) if flat(&old, None) == flat(&new, None) => Vec::new(),
+            Some((old, new)) => self.scope(&old, &new, &[], &Growth::of(&old, self.language)),
+            None => vec![Finding::change("has changed, and its syntax is not understood")],
         }
     }
 
@@ -58,60 +82,77 @@ impl Comparison {
         };
         let nodes = parse(new, self.language).filter(|_| self.language == JavaScript).unwrap_or_default();
         let hook = statements(&nodes, JavaScript).into_iter().find(is_global_hook).map(|it| it[0].text);
-        let found = hook.or(self.switch_in(&texts))?;
+        let found = hook.or(switch_in(&texts, self.language))?;
         Some(format!("is new, and `{}` in it can switch off old tests", found.replace(" . ", ".").replace(". ", ".")))
     }
 
-    /// The first call among the tokens that ends a test run early, or selects some of its tests.
-    fn switch_in(self, tokens: &[&str]) -> Option<&'static str> {
-        let switches = match self.language {
-            Python => "os . _exit|pytest . exit",
-            JavaScript => ". only|[ 'only'|[ \"only\"|only : true|fit (|fdescribe (|process . exit",
-            Rust => "process : : exit",
-            Go => "func TestMain|os . Exit|FIt (|FDescribe (",
-            Java => "System . exit",
-        };
-        switches.split('|').find(|it| has(tokens, it))
-    }
-
     /// Compares the statements of a file or of a body. `inherited` are further names that old code uses.
-    fn scope(self, old: &[Node<'_>], new: &[Node<'_>], inherited: &[&str]) -> Option<String> {
-        let ((old_imports, old), (new_imports, new)) = (self.read(old), self.read(new));
-        let (mut rest, mut added) = (&new[..], Vec::new());
-        for item in &old {
-            let Some(at) = rest.iter().position(|it| it.tokens == item.tokens) else {
-                let (name, line) = (self.name(item.nodes), item.nodes[0].line);
-                let is_kept = name.is_some() && rest.iter().any(|it| self.name(it.nodes) == name);
-                let how = if is_kept { "changes" } else { "removes or changes" };
-                return Some(format!("{how} {} of line {line}", name.unwrap_or("the statement")));
+    fn scope(self, old: &[Node<'_>], new: &[Node<'_>], inherited: &[&str], growth: &Growth<'_>) -> Vec<Finding> {
+        let (old_imports, old) = self.read(old);
+        let (new_imports, new) = self.read(new);
+        let mut unmatched = Unmatched::of(&new);
+        let mut found = Vec::new();
+        let mut kept = Vec::new();
+        let mut lost = Vec::new();
+        let mut next = 0;
+        let mut remaining = old.iter();
+        while lost.len() < LOST_MAX {
+            let Some(item) = remaining.next() else { break };
+            let equal = unmatched.take_equal(item, next);
+            let Some(at) = equal.or_else(|| self.is_lenient.then(|| unmatched.take_grown(item, next, growth))?) else {
+                lost.push(item);
+                continue;
             };
-            if let Some((before, after)) = item.body.zip(rest[at].body) {
-                let is_base = |it: &&Item| self.name(it.nodes).is_some_and(|name| item.tokens.contains(&name));
-                let bases = old.iter().filter(|it| it.body.is_some() && self.language != JavaScript).filter(is_base);
-                let names = Vec::from_iter(bases.flat_map(|it| used_names(it.nodes)));
-                if let Some(found) = self.scope(&before.inner, &after.inner, &names) {
-                    return Some(found);
-                }
+            kept.push(item);
+            if !self.is_lenient || test_body(item.nodes, self.language).is_none() {
+                found.extend((at < next).then(|| Finding::change(format!("moves {}", item.title()))));
+                next = at + 1;
             }
-            added.extend(&rest[..at]);
-            rest = &rest[at + 1..];
+            found.extend(self.bodies(item, &new[at], &old, growth));
         }
-        let mut used = BTreeSet::from_iter(old.iter().flat_map(|it| used_names(it.nodes)));
+        for item in lost {
+            match unmatched.take_namesake(item) {
+                Some(at) => {
+                    kept.push(item);
+                    found.push(Finding::change(format!("changes {}", item.title())));
+                    found.extend(self.bodies(item, &new[at], &old, growth));
+                }
+                None if item.name.is_some() => found.push(Finding::removal(format!("removes {}", item.title()))),
+                None => found.push(Finding::change(format!("removes or changes {}", item.title()))),
+            }
+        }
+        if let count @ 1.. = remaining.len() {
+            found.push(Finding::change(format!("has many changes, and {count} more statements were not compared")));
+            return found;
+        }
+        let mut used = BTreeSet::from_iter(kept.iter().flat_map(|it| used_names(it.nodes)));
         used.extend(old_imports.iter().filter_map(|it| it.path.last()).chain(inherited));
         used.remove("_");
-        for item in added.into_iter().chain(rest) {
-            let (name, line) = (self.name(item.nodes).unwrap_or("code"), item.nodes[0].line);
-            match self.harmless(item.nodes).map(|names| names.into_iter().find(|it| used.contains(it))) {
-                Some(None) => {}
-                Some(Some(name)) => {
-                    return Some(format!("defines {name} again in line {line}, which old tests use"));
-                }
-                None => {
-                    return Some(format!("adds {name} in line {line}, which can switch off old tests"));
-                }
-            }
-        }
-        self.changed_import(&old_imports, &new_imports, &used)
+        let harmful = unmatched.rest().filter_map(|it| self.harm_of(it, &used));
+        found.extend(harmful.chain(self.changed_import(&old_imports, &new_imports, &used)).map(Finding::change));
+        found
+    }
+
+    /// Compares the bodies of two versions of a class, a module or a suite. Its base classes are among `siblings`.
+    fn bodies(self, old: &Item, new: &Item, siblings: &[Item], growth: &Growth<'_>) -> Vec<Finding> {
+        let Some((before, after)) = old.body.zip(new.body) else { return Vec::new() };
+        let is_base = |it: &&Item| it.name.is_some_and(|name| old.tokens.contains(&name));
+        let bases = siblings.iter().filter(|it| it.body.is_some() && self.language != JavaScript).filter(is_base);
+        let names = Vec::from_iter(bases.flat_map(|it| used_names(it.nodes)));
+        self.scope(&before.inner, &after.inner, &names, growth)
+    }
+
+    /// How an added statement can affect old tests that use these names.
+    fn harm_of(self, item: &Item<'_, '_>, used: &BTreeSet<&str>) -> Option<String> {
+        let line = item.nodes[0].line;
+        let Some(defined) = self.harmless(item.nodes) else {
+            return Some(format!(
+                "adds {} in line {line}, which can switch off old tests",
+                item.name.unwrap_or("code")
+            ));
+        };
+        let name = defined.into_iter().find(|it| used.contains(it))?;
+        Some(format!("defines {name} again in line {line}, which old tests use"))
     }
 
     fn changed_import(self, old: &BTreeSet<Import>, new: &BTreeSet<Import>, used: &BTreeSet<&str>) -> Option<String> {
@@ -141,7 +182,7 @@ impl Comparison {
                 imports.extend(found);
             } else if !(matches!(self.language, Go | Java) && nodes[0].text == "package") {
                 let body = self.body(nodes);
-                items.push(Item { nodes, body, tokens: flat(nodes, body) });
+                items.push(Item { nodes, name: self.name(nodes), body, tokens: flat(nodes, body) });
             }
         }
         (imports, items)
@@ -149,6 +190,8 @@ impl Comparison {
 
     /// The names that a statement imports. `None` for other statements.
     fn imports<'a>(self, nodes: &[Node<'a>]) -> Option<Vec<Import<'a>>> {
+        let is_for_tests = self.is_lenient && nodes.len() > 2 && flat(&nodes[..2], None) == CFG_TEST;
+        let nodes = if is_for_tests { &nodes[2..] } else { nodes };
         let find = |word: &str| nodes.iter().position(|it| it.text == word);
         let (prefix, names, source) = match (self.language, nodes[0].text) {
             (Python, "from" | "import") if find(";").is_none() => (find("import")? + 1, nodes.len(), nodes.len()),
@@ -244,7 +287,8 @@ impl Comparison {
             }
             Java => name.is_some() && !has_java_hook(nodes) && !all.contains(&"\\"),
         };
-        let is_harmless = is_harmless && !names.iter().any(|it| self.is_hook(it)) && self.switch_in(&all).is_none();
+        let is_harmless =
+            is_harmless && !names.iter().any(|it| self.is_hook(it)) && switch_in(&all, self.language).is_none();
         // A method of Go hides no other name.
         names.retain(|_| !(self.language == Go && all.starts_with(&["func", "("])));
         is_harmless.then_some(names)
@@ -262,6 +306,18 @@ impl Comparison {
             JavaScript | Rust => false,
         }
     }
+}
+
+/// The first call among the tokens that ends a test run early, or selects some of its tests.
+pub(crate) fn switch_in(tokens: &[&str], language: Language) -> Option<&'static str> {
+    let switches = match language {
+        Python => "os . _exit|pytest . exit",
+        JavaScript => ". only|[ 'only'|[ \"only\"|only : true|fit (|fdescribe (|process . exit",
+        Rust => "process : : exit",
+        Go => "func TestMain|os . Exit|FIt (|FDescribe (",
+        Java => "System . exit",
+    };
+    switches.split('|').find(|it| has(tokens, it))
 }
 
 /// The first word that follows one of the keywords.

@@ -1,5 +1,7 @@
 //! Reads source text into tokens, brackets and statements. White space remains only where it has a meaning.
 
+use std::ops::Range;
+
 /// Most levels of brackets, blocks or template strings.
 const DEPTH_MAX: usize = 100;
 /// Text of the node that holds an indented block of Python.
@@ -26,11 +28,24 @@ pub(crate) struct Node<'a> {
     /// The column, if the token begins a line.
     indent: Option<usize>,
     pub(crate) inner: Vec<Node<'a>>,
+    /// The closing bracket, as a part of the file's text.
+    close: Option<&'a str>,
 }
 
 impl<'a> Node<'a> {
     fn of(text: &'a str) -> Node<'a> {
         Node { text, ..Node::default() }
+    }
+
+    pub(crate) fn begins_line(&self) -> bool {
+        self.indent.is_some()
+    }
+
+    /// The bytes of the node in the text from which it was read.
+    pub(crate) fn range_in(&self, file: &str) -> Range<usize> {
+        let offset = |part: &str| part.as_ptr().addr() - file.as_ptr().addr();
+        let last = self.close.unwrap_or(self.text);
+        offset(self.text)..offset(last) + last.len()
     }
 
     pub(crate) fn is_word(&self) -> bool {
@@ -203,6 +218,7 @@ pub(crate) fn parse(text: &str, language: Language) -> Option<Vec<Node<'_>>> {
             // Formatters add a comma when they break a line. In Python a single comma makes a tuple.
             let commas = group.inner.iter().filter(|it| it.text == ",").count();
             group.inner.pop_if(|it| it.text == "," && (language != Python || commas > 1 || group.text != "("));
+            group.close = Some(node.text);
             open.last_mut()?.inner.push(group);
         } else {
             open.last_mut()?.inner.push(node);

@@ -1,38 +1,62 @@
 //! Changes that land alone, and changes for persons.
 
+mod lenient;
+mod sources;
+
 use super::*;
 
 type Files<'a> = &'a [(&'a str, &'a str)];
 
 fn weakened(old: Files<'_>, new: Files<'_>) -> Option<String> {
+    compared(old, new, |it| it, |it| it.weakened())
+}
+
+/// Supplies all blobs, and then asks.
+fn compared<T>(
+    old: Files<'_>,
+    new: Files<'_>,
+    prepare: fn(TestFiles<'_>) -> TestFiles<'_>,
+    ask: impl FnOnce(&TestFiles<'_>) -> T,
+) -> T {
     let contents = Vec::from_iter(old.iter().chain(new).map(|(_, text)| *text));
     let listing = |files: Files<'_>| {
         let id = |text| contents.iter().position(|it| *it == text).expect("listed");
         String::from_iter(files.iter().map(|(path, text)| format!("100644 blob {}\t{path}\0", id(*text))))
     };
     let (old, new, is_test) = (listing(old), listing(new), |it: &str| it.contains("test"));
-    let mut files = TestFiles::new(old.as_bytes(), new.as_bytes(), &is_test).expect("well formed");
+    let mut files = prepare(TestFiles::new(old.as_bytes(), new.as_bytes(), &is_test).expect("well formed"));
     while let Some(id) = files.next_blob() {
         let content = contents[id.parse::<usize>().expect("a number")];
         if content.len() as u64 <= FILE_BYTES_MAX {
             files.supply(id, content.as_bytes());
         }
     }
-    files.weakened()
+    ask(&files)
 }
 
-/// Each edit is `old => new`. `$` as the old text appends, and `§` in the new text is the old one.
+/// An edit is `old => new`. `$` as the old text appends, and `§` in the new text is the old one.
+fn edited(text: &str, edit: &str) -> String {
+    let (old, new) = edit.split_once(" => ").expect("an edit");
+    let edited = match old {
+        "$" => format!("{text}{new}\n"),
+        _ => text.replace(old, &new.replace('§', old)),
+    };
+    assert_ne!(edited, text, "{edit}");
+    edited
+}
+
+/// What the rules of feature level 11 say about an edit.
+fn weakenings(path: &str, text: &str, edit: &str) -> Vec<String> {
+    compared(&[(path, text)], &[(path, &edited(text, edit))], |it| it.lenient().with_sources(), |it| it.weakenings())
+}
+
+/// The rules of all levels must agree about these edits.
 fn judges(path: &str, text: &str, alone: &[&str], for_persons: &[&str]) {
     for (edits, is_weakened) in [(alone, false), (for_persons, true)] {
         for edit in edits {
-            let (old, new) = edit.split_once(" => ").expect("an edit");
-            let edited = match old {
-                "$" => format!("{text}{new}\n"),
-                _ => text.replace(old, &new.replace('§', old)),
-            };
-            assert_ne!(edited, text, "{edit}");
-            let found = weakened(&[(path, text)], &[(path, &edited)]);
+            let found = weakened(&[(path, text)], &[(path, &edited(text, edit))]);
             assert_eq!(found.is_some(), is_weakened, "{edit}: {found:?}");
+            assert_eq!(!weakenings(path, text, edit).is_empty(), is_weakened, "{edit}");
         }
     }
 }
@@ -119,7 +143,7 @@ fn judges_javascript() {
     judges("test/a.js", SCRIPT, &alone, &for_persons);
     let commented = SCRIPT.replace("  it(", "/*\n  it(").replace("// more", "*/");
     let found = weakened(&[("test/a.js", SCRIPT)], &[("test/a.js", &commented)]);
-    assert_eq!(found.as_deref(), Some("test/a.js removes or changes 'adds' of line 5"));
+    assert_eq!(found.as_deref(), Some("test/a.js removes 'adds' of line 5"));
     let snapshot = "exports[`a 1`] = `x`;\n";
     judges("a.test.js.snap", snapshot, &["$ => exports[`b 1`] = `y`;"], &["$ => exports[`a 1`] = `y`;", "`x` => ` x`"]);
 }

@@ -109,6 +109,12 @@ pub const CHECKS_OPEN_PER_SUBJECT_MAX: usize = 16;
 pub const CHECKS_KEPT_PER_SUBJECT_MAX: usize = 64;
 /// Bytes of a runner's receipt in the journal.
 pub const CHECK_RECEIPT_BYTES_MAX: usize = 4_096;
+/// Further bytes of that receipt from feature level 11 on, for its list of weakened tests.
+pub const CHECK_NOTES_BYTES_MAX: usize = 6_144;
+/// Tries that persons can give a check.
+pub const CHECK_TRIES_MAX: u8 = 5;
+/// Trees whose tries the journal remembers. It forgets the one with the oldest try first.
+pub const TRIED_TREES_MAX: usize = 1_024;
 /// Bytes that each block of the repository adds to such a receipt.
 pub const BLOCK_SCOPE_BYTES_MAX: usize = 128;
 /// Bytes of all blocks of a constitution.
@@ -292,6 +298,10 @@ pub const QUEUE_AHEAD_MAX: usize = 16;
 pub const CHANGED_LINES_MAX: usize = 8_192;
 /// Changed files that one landing can list.
 pub const CHANGED_FILES_MAX: usize = 2_048;
+/// Changed files of a landing request. Not even persons can land more at once.
+pub const LANDING_FILES_MAX: u64 = 100_000;
+/// Bytes of the changed files of a landing request.
+pub const LANDING_BYTES_MAX: u64 = 1 << 30;
 /// How long after COMMIT a gate may claim the landing of a request.
 pub const QUEUE_EFFECT_DEADLINE_MS: u64 = HOUR_MS;
 

@@ -144,7 +144,7 @@ fn intent(it: &SovereignActionIntentV1) -> Value {
         base_optional: optional(base),
         waived_checks: list(text),
         redefined_checks: list(text),
-        weakened_checks: list(weakened_check),
+        weakened_checks: |all: &Vec<_>| Value::from_iter(all.iter().filter(|it| is_warning(it)).map(weakened_check)),
         blocks: list(block_receipt),
         measured_optional: optional(|it: &Box<_>| evidence::measured(it)),
         contents_optional: optional(|it: &Box<_>| declined::contents(it)),
@@ -153,6 +153,11 @@ fn intent(it: &SovereignActionIntentV1) -> Value {
         declined_optional: optional(|it: &Box<_>| declined::earlier(it)),
         pull_request_optional: optional(pull_request),
     })(it)
+}
+
+/// An earlier try that has failed is no warning, so a policy that refuses warnings must not see it.
+fn is_warning((_, it): &(redlatch_types::Name, OldTestsV1)) -> bool {
+    it.are_weakened()
 }
 
 fn weakened_check((name, it): &(redlatch_types::Name, OldTestsV1)) -> Value {

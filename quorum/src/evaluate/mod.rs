@@ -49,7 +49,7 @@ use futures::future::BoxFuture;
 #[cfg(not(madsim))]
 use redlatch_link::json;
 use redlatch_types::Name;
-use redlatch_types::records::{ActionClass, FindingV1, Text, VoteVerdict};
+use redlatch_types::records::{ActionClass, FindingV1, SIZE_FINDING, Text, VoteVerdict};
 
 pub use case::{BallotCount, BallotHistory, Case, Upcoming};
 pub use panel::Panel;
@@ -103,6 +103,9 @@ pub trait Evaluator: Send + Sync + 'static {
     fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>>;
 }
 
+/// What an evaluator has seen if all its reasons are about the size of a change. Persons can then decide the change.
+const ONLY_TOO_LARGE: &str = "nothing but its size speaks against the change";
+
 /// The result of one evaluator.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
@@ -118,6 +121,10 @@ impl Report {
         Report { seen: Vec::new(), against: vec![reason.into()] }
     }
 
+    fn is_only_too_large(&self) -> bool {
+        self.seen.last().is_some_and(|it| it == ONLY_TOO_LARGE) && !self.against.is_empty()
+    }
+
     /// Converts the report to a finding. An evaluator that has checked nothing rejects.
     fn finding(self, evaluator: Name) -> FindingV1 {
         let verdict =
@@ -128,6 +135,7 @@ impl Report {
         if count > SENTENCES_MAX {
             sentences.push(Text::lossy(&format!("and {} more", count - SENTENCES_MAX)));
         }
+        let evaluator = if self.is_only_too_large() { Name::new(SIZE_FINDING).expect("a name") } else { evaluator };
         FindingV1 { evaluator, verdict, sentences }
     }
 }

@@ -36,7 +36,7 @@ pub use governance::{Governance, Grant, HumanKey, QuorumKey};
 
 use crate::planted::Bug;
 
-use checks::{CheckJob, KeptReceipt};
+use checks::{CheckJob, KeptReceipt, TriedTree};
 use declined::Declined;
 use evidence::Evidence;
 use intent_index::{IntentIndex, is_open};
@@ -149,6 +149,10 @@ pub struct Authority {
     #[n(28)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub not_undone: Vec<(GitRef, IntentDigest)>,
+    /// The trees on which a check with tries has failed or warned, the oldest first. Not encoded if empty.
+    #[n(29)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub tried_trees: Vec<TriedTree>,
     /// Finds the unfinished intents. It follows from the other fields.
     #[cbor(skip)]
     pub(crate) intent_index: IntentIndex,

@@ -251,6 +251,7 @@ fn of_request(event: &QueueEventV1, by: Option<&Origination>) -> Vec<IndexKey> {
         | QueueChange::Listed(_)
         | QueueChange::Stacked(_)
         | QueueChange::ReviewKept(_)
+        | QueueChange::TooLarge(..)
         | QueueChange::MovedToFront => None,
     };
     event.ended_intents.iter().copied().map(IndexKey::Ended).chain(own).chain(by.map(origin)).collect()

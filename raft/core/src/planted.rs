@@ -414,6 +414,8 @@ redlatch_types::planted_bugs! {
         UndoneWorkLands,
         /// After a failed rollback, the branch takes landings without persons.
         FailedRollbackIsForgotten,
+        /// Each try of a check counts as the first one on its tree.
+        TriesAreForgotten,
         /// Refused work lands without persons under other ids.
         RefusedLinesLand,
         /// A request goes on although its parent has ended without landing.

@@ -223,7 +223,7 @@ fn act_in_queue<'a>(state: &'a Authority, act: &'a QueueActV1, caller: &'a Subje
         | QueueActV1::Forge(id, _)
         | QueueActV1::List(id, ..)
         | QueueActV1::Front(id) => state.request(id).map(|it| Act::Request(&it.agent, &it.request, None)),
-        QueueActV1::Retry(..) | QueueActV1::End(..) => None,
+        QueueActV1::Retry(..) | QueueActV1::TooLarge(..) | QueueActV1::End(..) => None,
     }
 }
 

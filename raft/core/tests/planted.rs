@@ -257,7 +257,7 @@ fn release_bug_noticed_by(bug: Bug) -> fn() {
 
 /// The same for the bugs in the landing queue. A bug without a test of its own gets a test that passes.
 fn queue_bug_noticed_by(bug: Bug) -> fn() {
-    use super::queue::{delegation, ends, lasting, order, refusals, reviews, stacks};
+    use super::queue::{delegation, ends, lasting, order, refusals, reviews, stacks, tries};
     match bug {
         Bug::RequestOutlivesStop => ends::a_red_ends_the_requests_in_its_scope_at_each_step_and_no_reset_restores_them,
         Bug::AnySubjectCarries => delegation::only_the_named_gate_carries_a_request_and_another_gate_blocks_nothing,
@@ -272,6 +272,7 @@ fn queue_bug_noticed_by(bug: Bug) -> fn() {
         Bug::RemovedWorkLands | Bug::RefusedLinesLand => refusals::persons_decide_removed_work_under_any_id,
         Bug::UndoneWorkLands => refusals::persons_decide_undone_work_that_another_agent_brings,
         Bug::FailedRollbackIsForgotten => refusals::persons_decide_the_next_landing_after_a_failed_rollback,
+        Bug::TriesAreForgotten => tries::persons_decide_a_pass_after_the_last_try_of_a_tree,
         Bug::ChildOutlivesParent => stacks::a_child_ends_unless_its_parent_lands,
         Bug::AnyChangeIsHarmless => lasting::an_approval_survives_only_harmless_changes,
         Bug::CommittedReviewIsAnswered => lasting::no_answer_and_no_withdrawal_ends_a_committed_request,
@@ -476,6 +477,7 @@ fn breaks(bug: Bug) -> &'static [&'static str] {
         | Bug::RemovedWorkLands
         | Bug::UndoneWorkLands
         | Bug::FailedRollbackIsForgotten
+        | Bug::TriesAreForgotten
         | Bug::RefusedLinesLand
         | Bug::ChildOutlivesParent
         | Bug::AnyChangeIsHarmless

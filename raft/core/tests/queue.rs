@@ -11,6 +11,7 @@ pub(super) mod parties;
 pub(super) mod refusals;
 pub(super) mod reviews;
 pub(super) mod stacks;
+pub(super) mod tries;
 
 use redlatch_journal::queue::Step;
 use redlatch_journal::replay::{LeafFault, decide_again};
@@ -69,9 +70,11 @@ fn below_level_11_its_acts_leave_no_leaf_and_lines_are_refused() {
     let mut world = World::with_queue();
     let request = world.ask("agent", 2);
     let contents = contents_of(BASE + 2, 2, 0);
-    for (subject, act) in
-        [("gate", QueueActV1::List(request, None, contents.clone())), ("alice", QueueActV1::Front(request))]
-    {
+    for (subject, act) in [
+        ("gate", QueueActV1::List(request, None, contents.clone())),
+        ("alice", QueueActV1::Front(request)),
+        ("gate", QueueActV1::TooLarge(request, IntentDigest(request), Text::default())),
+    ] {
         let command = world.queue_command(subject, &act);
         let outcome = world.apply(command);
         assert_eq!((outcome.reply, outcome.events), (Err(Refusal::FeatureLevel), Vec::new()));

@@ -121,7 +121,8 @@ fn open_effects(authority: &Authority) -> impl Iterator<Item = (&SovereignAction
     })
 }
 
-/// The digests of the candidates and the evidence that an open intent, a recent landing, a check or a mission needs.
+/// The digests of the candidates and the evidence that an open intent, a recent landing or refusal, a check or a mission
+/// needs.
 fn needed(authority: &Authority, repository: &Name) -> BTreeSet<Digest> {
     let intents = authority.unfinished_intents().map(|(_, it)| &it.intent);
     let of_intents = intents.flat_map(|it| it.evidence.iter().copied().chain(it.candidate_digest_optional));
@@ -133,6 +134,7 @@ fn needed(authority: &Authority, repository: &Name) -> BTreeSet<Digest> {
         .chain(needed_by_landings(authority, repository))
         .chain(checks.map(|it| it.request.land.candidate_digest()))
         .chain(needed_by_requests(authority))
+        .chain(authority.declined.candidates(repository))
         .chain(claims)
         .chain(delivered)
         .collect()

@@ -4,8 +4,8 @@ use clap::Args;
 use redlatch_client::Failure;
 use redlatch_client::in_force::InForce;
 use redlatch_client::propose::{CHECK_SECONDS, Check, Protection};
-use redlatch_types::limits::SCOPE_LEVEL;
-use redlatch_types::records::{ActorKind, CheckV1, ConstitutionV1, ProtectionV1};
+use redlatch_types::limits::{SCOPE_LEVEL, TEAM_LEVEL};
+use redlatch_types::records::{ActorKind, CheckOptions, CheckV1, ConstitutionV1, ProtectionV1, TestProtection};
 use redlatch_types::{Digest, Name, SubjectId};
 
 use super::change::{enrolled, usage};
@@ -96,6 +96,12 @@ impl FirstRules {
             runners,
             ..Check::default()
         };
-        check.with_defaults(rules.feature_level).record().map(Some).map_err(usage)
+        let protection = if rules.feature_level >= TEAM_LEVEL { TestProtection::Report } else { TestProtection::Paths };
+        check
+            .with_options(CheckOptions::new(protection, None))
+            .with_defaults(rules.feature_level)
+            .record()
+            .map(Some)
+            .map_err(usage)
     }
 }

@@ -24,9 +24,35 @@ const TEST_REQUIREMENTS: [&str; 12] = [
 ];
 /// Python packages of a repository that no installation contains.
 const UNINSTALLED: [&str; 8] = ["test", "tests", "docs", "examples", "scripts", "setup", "conftest", "noxfile"];
-/// Makes Gradle download all dependencies without compiling.
+/// Makes Gradle download all dependencies and its Java toolchain, without compiling.
 const GRADLE_FETCH: &str = "allprojects { task fetchAll { doLast { configurations.findAll { it.canBeResolved }.each { \
-    it.incoming.artifactView { lenient true }.files.files } } } }";
+    it.incoming.artifactView { lenient true }.files.files }; tasks.withType(JavaCompile).each { \
+    if (it.hasProperty(\"javaCompiler\")) it.javaCompiler.orNull } } } }";
+/// Files that build a project or lock its dependencies, each with a word of the commands that use it.
+const BUILD_FILES: [(&str, &str); 22] = [
+    ("CMakeLists.txt", "cmake"),
+    ("meson.build", "meson"),
+    ("configure.ac", "configure"),
+    ("MODULE.bazel", "bazel"),
+    ("pom.xml", "mvn"),
+    ("build.gradle", "gradle"),
+    ("build.gradle.kts", "gradle"),
+    ("build.sbt", "sbt"),
+    ("tox.ini", "tox"),
+    ("noxfile.py", "nox"),
+    ("uv.lock", "uv sync"),
+    ("poetry.lock", "poetry"),
+    ("pdm.lock", "pdm"),
+    ("Pipfile.lock", "pipenv"),
+    ("package-lock.json", "npm ci"),
+    ("yarn.lock", "yarn"),
+    ("pnpm-lock.yaml", "pnpm"),
+    ("bun.lock", "bun install"),
+    ("deno.json", "deno"),
+    ("Gemfile", "bundle"),
+    ("composer.json", "composer"),
+    ("mix.exs", "mix"),
+];
 /// Installs a package manager. Corepack would refuse a mirror that has no signatures.
 const INSTALL_PROGRAM: &str = "npm install -g --prefix ~/.local";
 /// How deep below the top the projects of a repository are searched.
@@ -48,6 +74,8 @@ pub(super) struct Commands {
     pub(super) check: String,
     /// The folders with projects of another kind, which the check does not test.
     pub(super) left_out: Vec<String>,
+    /// The build files and lock files at the top that neither command uses.
+    pub(super) passed_over: Vec<&'static str>,
 }
 
 /// What an installation of the project would be called.
@@ -101,11 +129,13 @@ impl Files<'_> {
             Some(Vec::from_iter(lines).join(" && ")).filter(|it| Text::new(it).is_ok()).unwrap_or_default()
         };
         let is_top_tested = found.iter().any(|(prefix, it)| prefix.is_empty() && !it.check.is_empty());
-        Commands {
-            setup: joined(|it| &it.setup),
-            check: if has_target && !is_top_tested { "make test".to_owned() } else { joined(|it| &it.check) },
-            left_out: Vec::from_iter(left_out),
-        }
+        let setup = joined(|it| &it.setup);
+        let check = if has_target && !is_top_tested { "make test".to_owned() } else { joined(|it| &it.check) };
+        let files = BUILD_FILES.into_iter().filter(|(file, _)| self.paths.contains(*file));
+        let files = files.chain(has_target.then_some(("Makefile", "make test")));
+        let passed_over =
+            files.filter(|(_, word)| !setup.contains(word) && !check.contains(word)).map(|(file, _)| file);
+        Commands { passed_over: passed_over.collect(), left_out: Vec::from_iter(left_out), setup, check }
     }
 
     pub(super) fn names(self) -> Names {
@@ -145,7 +175,7 @@ fn test_name(table: Option<&Value>) -> Option<&'static str> {
 }
 
 fn commands(setup: impl Into<String>, check: impl Into<String>) -> Option<Commands> {
-    Some(Commands { setup: setup.into(), check: check.into(), left_out: Vec::new() })
+    Some(Commands { setup: setup.into(), check: check.into(), ..Commands::default() })
 }
 
 impl Folder<'_> {
@@ -169,9 +199,13 @@ impl Folder<'_> {
     }
 
     fn commands(&self) -> impl Iterator<Item = Commands> + use<> {
-        [self.python(), self.node(), self.cargo(), self.go(), self.maven().or_else(|| self.gradle())]
-            .into_iter()
-            .flatten()
+        let java = self.maven().or_else(|| self.gradle());
+        let mut all = Vec::from_iter([self.python(), self.node(), self.cargo(), self.go(), java].into_iter().flatten());
+        // Beside another project, these files mostly build an extension or a web site.
+        if all.iter().all(|it| it.check.is_empty()) {
+            all.extend(self.bundler().or_else(|| self.cmake()).or_else(|| self.meson()));
+        }
+        all.into_iter()
     }
 
     fn python(&self) -> Option<Commands> {
@@ -183,6 +217,7 @@ impl Folder<'_> {
             at(&project, "project").is_some() || self.has("setup.py") || self.text("setup.cfg").contains("[metadata]");
         let mut listed = Vec::from_iter(self.has("requirements.txt").then_some("requirements.txt"));
         listed.extend(TEST_REQUIREMENTS.into_iter().find(|it| self.has(it)));
+        let names_test_needs = extra.or(group).is_some() || TEST_REQUIREMENTS.iter().any(|it| self.has(it));
         let tool = |name: &str| match (self.files.has_program)(name) {
             true => name.to_owned(),
             false => format!("python3 -m venv ~/tool && ~/tool/bin/pip install -q {name} && ~/tool/bin/{name}"),
@@ -202,6 +237,8 @@ impl Folder<'_> {
                 "export POETRY_VIRTUALENVS_IN_PROJECT=true && {} install --no-interaction --all-extras{with}",
                 tool("poetry")
             )
+        } else if let Some(found) = self.tox().or_else(|| self.nox()).filter(|_| !names_test_needs) {
+            return Some(found);
         } else if is_package || !listed.is_empty() && self.has_python_tests() {
             // For an extra that the project lacks, pip only warns.
             let extras = extra.map_or_else(|| TEST_NAMES.join(","), str::to_owned);
@@ -216,10 +253,29 @@ impl Folder<'_> {
             return None;
         };
         match self.has("manage.py") && !self.has("pytest.ini") && at(&project, "tool.pytest").is_none() {
-            true => commands(setup, ".venv/bin/python manage.py test"),
+            true => commands(setup, ".venv/bin/python manage.py test -v 2"),
             false if !self.has_python_tests() => commands(setup, ""),
             false => commands(setup, ".venv/bin/python -m pytest"),
         }
+    }
+
+    /// For a project that names the dependencies of its tests nowhere else.
+    fn tox(&self) -> Option<Commands> {
+        let run = ".venv/bin/tox -e py --develop";
+        let setup = format!("python3 -m venv .venv && .venv/bin/pip install -q tox && {run} --notest");
+        let is_used = self.text("tox.ini").contains("[testenv]") || self.has("tox.toml");
+        is_used.then(|| commands(setup, format!("{run} --skip-pkg-install")))?
+    }
+
+    /// The same for nox.
+    fn nox(&self) -> Option<Commands> {
+        let text = self.text("noxfile.py");
+        let session = TEST_NAMES.into_iter().find(|it| text.contains(&format!("def {it}(")))?;
+        let run = format!(".venv/bin/nox -s {session} --no-error-on-missing-interpreters");
+        commands(
+            format!("python3 -m venv .venv && .venv/bin/pip install -q nox && {run} --install-only"),
+            format!("{run} -R"),
+        )
     }
 
     fn has_python_tests(&self) -> bool {
@@ -229,10 +285,16 @@ impl Folder<'_> {
 
     fn node(&self) -> Option<Commands> {
         let package = self.package();
-        package["scripts"]["test"].as_str().filter(|it| !it.contains("no test specified"))?;
+        let script = package["scripts"]["test"].as_str().filter(|it| !it.contains("no test specified"));
         let pinned = package["packageManager"].as_str().unwrap_or_default();
         let uses = |name, lock| pinned.starts_with(name) || pinned.is_empty() && self.has(lock);
-        let (name, install) = if uses("pnpm", "pnpm-lock.yaml") {
+        let is_bun = uses("bun", "bun.lock") || uses("bun", "bun.lockb");
+        if script.is_none() && !is_bun {
+            return None;
+        }
+        let (name, install) = if is_bun {
+            ("bun", "install")
+        } else if uses("pnpm", "pnpm-lock.yaml") {
             ("pnpm", "install")
         } else if uses("yarn", "yarn.lock") {
             ("yarn", if self.has(".yarnrc.yml") { "install" } else { "install --frozen-lockfile" })
@@ -253,7 +315,9 @@ impl Folder<'_> {
             None if (self.files.has_program)(name) => String::new(),
             None => format!("{INSTALL_PROGRAM} {name} && "),
         };
-        commands(format!("{get}{name} {install}"), format!("{name} test"))
+        // `bun test` is Bun's own runner, and not the script.
+        let run = if is_bun && script.is_some() { "run test" } else { "test" };
+        commands(format!("{get}{name} {install}"), format!("{name} {run}"))
     }
 
     fn cargo(&self) -> Option<Commands> {
@@ -277,8 +341,39 @@ impl Folder<'_> {
             .iter()
             .any(|it| self.has(it));
         let program = if self.has("gradlew") { "./gradlew --no-daemon" } else { "gradle --no-daemon" };
-        let setup = format!("echo '{GRADLE_FETCH}' >/tmp/fetch && {program} -q -I /tmp/fetch fetchAll");
+        // The configuration cache, which new projects switch on, forbids a task to read its project.
+        let options = "-q -Dorg.gradle.configuration-cache=false -I /tmp/fetch";
+        let setup = format!("echo '{GRADLE_FETCH}' >/tmp/fetch && {program} {options} fetchAll");
         is_used.then(|| commands(setup, format!("{program} --offline test")))?
+    }
+
+    /// Whether the folder has a file below one of these folders.
+    fn has_folder(&self, names: &[&str]) -> bool {
+        let mut inner = self.files.paths.iter().filter_map(|it| it.strip_prefix(self.prefix)?.split_once('/'));
+        inner.any(|(folder, _)| names.contains(&folder))
+    }
+
+    fn bundler(&self) -> Option<Commands> {
+        let check = match (self.has_folder(&["spec"]), self.has("Rakefile")) {
+            (true, _) => "bundle exec rspec",
+            (false, true) => "bundle exec rake test",
+            (false, false) => return None,
+        };
+        self.has("Gemfile").then(|| commands("bundle config set --global path ~/gems && bundle install", check))?
+    }
+
+    fn cmake(&self) -> Option<Commands> {
+        let text = self.text("CMakeLists.txt").to_lowercase();
+        let check =
+            "cmake -B build && cmake --build build -j 4 && ctest --test-dir build --output-on-failure --no-tests=error";
+        let setup = if text.contains("fetchcontent") { "cmake -B build" } else { "" };
+        (text.contains("enable_testing") || text.contains("ctest")).then(|| commands(setup, check))?
+    }
+
+    fn meson(&self) -> Option<Commands> {
+        let setup = if self.has_folder(&["subprojects"]) { "meson subprojects download" } else { "" };
+        let is_used = self.text("meson.build").contains("project(");
+        is_used.then(|| commands(setup, "meson setup build && meson test -C build --print-errorlogs"))?
     }
 }
 
@@ -300,7 +395,7 @@ mod tests {
     #[test]
     fn proposes_the_commands_of_each_ecosystem() {
         let tested = r#"package.json={"scripts": {"test": "jest"}}"#;
-        let table: [(&[&str], &str, &str); 15] = [
+        let table: [(&[&str], &str, &str); 24] = [
             (
                 &["test_a.py", "pyproject.toml=\u{feff}[project.optional-dependencies]\r\ntests = []"],
                 "pytest -e '.[tests]'",
@@ -329,6 +424,15 @@ mod tests {
                 "go test ./...) && (cd core && cargo test --workspace --offline)",
             ),
             (&["Makefile=test:\n\ttrue"], "", "make test"),
+            (&["Makefile=test:", "CMakeLists.txt=enable_testing()"], "", "--no-tests=error"),
+            (&["meson.build=project('a')", "subprojects/a.wrap"], "subprojects download", "--print-errorlogs"),
+            (&["Gemfile", "spec/a_spec.rb"], "bundle install", "bundle exec rspec"),
+            (&["Gemfile", "Rakefile"], "bundle install", "bundle exec rake test"),
+            (&["package.json={}", "bun.lock"], "bun install", "bun test"),
+            (&[tested, "bun.lockb"], "bun install", "bun run test"),
+            (&["test_a.py", "setup.py", "tox.ini=[testenv]"], "--notest", "--skip-pkg-install"),
+            (&["test_a.py", "noxfile.py=def tests(s):"], "-s tests", " -R"),
+            (&["test_a.py", "tox.ini=[testenv]", "requirements-dev.txt"], "-r requirements-dev.txt", "-m pytest"),
             (&["Makefile=test:", "site/go.mod"], "(cd site && go mod download)", "make test"),
             (&["go.mod", "requirements.txt", "scripts/release.py"], "go mod", "go test ./..."),
             (
@@ -351,6 +455,18 @@ mod tests {
         let many = Vec::from_iter((0..40).map(|it| format!("service{it}/go.mod")));
         let found = with_files(&Vec::from_iter(many.iter().map(String::as_str)), |it| it.commands());
         assert_eq!(found, Commands::default());
+    }
+
+    #[test]
+    fn names_the_build_and_lock_files_that_it_passes_over() {
+        let passed_over = |files: &[&str]| with_files(files, |it| it.commands()).passed_over;
+        assert_eq!(
+            passed_over(&["Makefile=test:", "CMakeLists.txt=include(CTest)", "meson.build"]),
+            ["meson.build", "Makefile"]
+        );
+        assert_eq!(passed_over(&["Makefile=test:", "CMakeLists.txt"]), ["CMakeLists.txt"]);
+        let tested = r#"package.json={"scripts": {"test": "jest"}}"#;
+        assert_eq!(passed_over(&[tested, "yarn.lock", "package-lock.json"]), ["package-lock.json"]);
     }
 
     #[test]

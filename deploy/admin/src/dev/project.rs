@@ -12,6 +12,7 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access, FileError};
 use redlatch_terminal::output;
 use redlatch_types::limits::{RUN_PARTIES_MAX, SCOPE_LEVEL};
+use redlatch_types::records::{CheckOptions, TestProtection};
 
 use super::FORGE_FILE;
 use super::copy::copy;
@@ -43,6 +44,13 @@ pub(super) struct Project {
     /// default: the scripts in the commands, and the settings of their programs.
     #[arg(long = "check-path", value_name = "PATTERN")]
     paths: Vec<String>,
+    /// Read which tests have passed, and let persons decide a landing after which one of them no longer does. This is the
+    /// default for a new organism.
+    #[arg(long)]
+    report: bool,
+    /// Read no report of the tests.
+    #[arg(long, conflicts_with = "report")]
+    no_report: bool,
     /// Give the check the content of Git LFS files in place of their pointers.
     #[arg(long)]
     lfs: bool,
@@ -98,7 +106,7 @@ impl Project {
         let mut shape = shape.clone();
         shape.forge = self.relay.then(|| self.forge(repo)).transpose()?;
         let survey = Survey::of(repo);
-        let typed = self.changed(Check {
+        let proposed = Check {
             repository: shape.repository.to_string(),
             name: CHECK.to_owned(),
             command: survey.commands.check.clone(),
@@ -106,7 +114,8 @@ impl Project {
             time_limit: CHECK_SECONDS,
             runners: self.runner_names().collect(),
             ..Check::default()
-        });
+        };
+        let typed = self.changed(proposed.with_options(CheckOptions::new(TestProtection::Report, None)));
         if typed.command.is_empty() {
             return Err(usage(format!("cannot tell from the files of {repo} how its tests run"))
                 .hint("name the command, such as --check \"make test\""));
@@ -115,6 +124,12 @@ impl Project {
             output::note(&format!(
                 "WARNING: the check may not test the projects in {}; --check can name them",
                 survey.commands.left_out.join(", ")
+            ));
+        }
+        if self.check.is_none() && !survey.commands.passed_over.is_empty() {
+            output::note(&format!(
+                "WARNING: the commands do not use {}; if the project's tests need that, name them with --check and --setup",
+                survey.commands.passed_over.join(", ")
             ));
         }
         let check = typed.clone().with_defaults(SCOPE_LEVEL);
@@ -140,6 +155,11 @@ impl Project {
 
     /// The check with the changes that the options ask for. If a command changes, default paths are left to be computed again.
     pub(super) fn changed(&self, old: Check) -> Check {
+        let mut options = old.options();
+        if self.report || self.no_report {
+            options.protection = if self.report { TestProtection::Report } else { TestProtection::Scripts };
+        }
+        let old = old.with_options(CheckOptions::NONE);
         let has_usual_paths = old.paths == old.usual_paths();
         let mut check = Check { lfs: old.lfs || self.lfs, ..old.clone() };
         check.command = self.check.clone().unwrap_or(check.command);
@@ -158,13 +178,13 @@ impl Project {
         if !self.paths.is_empty() || has_usual_paths && (&check.command, &check.setup) != (&old.command, &old.setup) {
             check.paths.clone_from(&self.paths);
         }
-        check
+        check.with_options(options)
     }
 
     /// Whether an option is about the check's definition.
     pub(super) fn defines_check(&self) -> bool {
         let has_list = [&self.paths, &self.hosts, &self.setup_hosts].iter().any(|it| !it.is_empty());
-        self.check.is_some() || self.setup.is_some() || has_list || self.lfs
+        self.check.is_some() || self.setup.is_some() || has_list || self.lfs || self.report || self.no_report
     }
 
     /// Whether the check is to have the network. `None` if no option says so.

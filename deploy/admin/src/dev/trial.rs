@@ -85,6 +85,7 @@ pub(super) fn describe(folder: &Path, check: &Check) -> Result<(), Failure> {
         false => "weakens the tests, or changes how they run",
     };
     output::note(&format!("persons decide a landing that {what}: redlatch constitution lists the paths"));
+    output::note(&format!("protection: {}", check.options().protection.meaning()));
     Ok(())
 }
 

@@ -83,5 +83,7 @@ fn check(it: &AuditedCheck) -> String {
     let runner = it.runner.as_ref().map(|it| format!(" on {it}")).unwrap_or_default();
     let (redefined, weakened) =
         (if it.redefined { " (redefined)" } else { "" }, if it.weakened { " (weakened)" } else { "" });
-    format!("{} {}{runner}{redefined}{weakened}", it.name, it.state)
+    let tries =
+        if it.failed_tries.is_empty() { String::new() } else { format!(" in try {}", it.failed_tries.len() + 1) };
+    format!("{} {}{runner}{tries}{redefined}{weakened}", it.name, it.state)
 }

@@ -112,6 +112,7 @@ fn upgrade_text(upgrade: &Upgrade) -> String {
         lines.extend(release_lines(release));
     }
     lines.extend(upgrade.obstacles.iter().map(|it| ("in the way", it.clone())));
+    lines.extend(upgrade.suggestions.iter().map(|it| ("suggested", it.clone())));
     lines.push(("next", upgrade.next.clone()));
     let table = output::table(&["PARTY", "BUILD", "LEVEL"], &rows.collect::<Vec<_>>());
     format!("{table}\n{}", output::lines(&lines))

@@ -6,16 +6,18 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use redlatch_admin::dev::trial;
-use redlatch_client::Failure;
 use redlatch_client::lookup::ShortId;
 use redlatch_client::propose::grants::{self, BUDGET, LIFE_S};
 use redlatch_client::propose::parse::scope;
 use redlatch_client::propose::{self, CHECK_SECONDS, Change, Check, Terms};
+use redlatch_client::{ExitCode, Failure};
 use redlatch_link::text::pasted_id;
 use redlatch_terminal::proposal::{Proposal, Subject};
 use redlatch_terminal::{Common, Done, output, pasted};
+use redlatch_types::limits::CHECK_TRIES_MAX;
 use redlatch_types::records::{
-    ActionClass, ForgeCiV1, Mode, OutcomeKind, ResolvePayload, ResourceScope, RiskClass, Tier,
+    ActionClass, CheckOptions, ForgeCiV1, Mode, OutcomeKind, ResolvePayload, ResourceScope, RiskClass, TestProtection,
+    Tier,
 };
 use redlatch_types::{Bytes, EventId, HumanKeyId, Name, SubjectId};
 
@@ -344,7 +346,7 @@ impl Propose {
             Kind::Key(KeyChange::Enrol { file }) => Change::EnrolKey(file),
             Kind::Key(KeyChange::Rotate { key, file }) => Change::RotateKey(key_id(&key, common).await?, file),
             Kind::Key(KeyChange::Revoke { key }) => Change::RevokeKey(key_id(&key, common).await?),
-            Kind::Check(it) => Change::Check((*it).into()),
+            Kind::Check(it) => Change::Check(it.check(common).await?),
             Kind::Protect { refs, repository, submodules } => Change::Protect(propose::Protection {
                 repository: repository.map(|it| it.to_string()).unwrap_or_default(),
                 refs,
@@ -493,8 +495,8 @@ fn resolution(text: &str) -> Result<OutcomeKind, String> {
 struct NamedCheck {
     /// Name of the check, such as test.
     name: Name,
-    /// The command, such as "make test".
-    #[arg(long, required_unless_present_any = ["remove", "ci"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    /// The command, such as "make test". Without it, --report, --no-report and --tries change the check of this name.
+    #[arg(long, required_unless_present_any = ["remove", "ci", "report", "no_report", "tries"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
     command: Option<String>,
     /// Remove the check.
     #[arg(long, conflicts_with = "command")]
@@ -530,6 +532,17 @@ struct NamedCheck {
     hosts: Vec<String>,
     #[command(flatten)]
     tests: TestOptions,
+    /// Read which tests have passed. Persons then decide a landing after which one of them no longer does. Default: as
+    /// before, and off for a new check.
+    #[arg(long, conflicts_with_all = ["remove", "ci"])]
+    report: bool,
+    /// Read no report of the tests.
+    #[arg(long, conflicts_with_all = ["remove", "ci", "report"])]
+    no_report: bool,
+    /// How often the queue runs the check on the same files before it fails. Persons decide a later pass.
+    #[arg(long, value_name = "NUMBER", conflicts_with = "remove")]
+    #[arg(value_parser = clap::value_parser!(u8).range(1..=i64::from(CHECK_TRIES_MAX)))]
+    tries: Option<u8>,
     /// Give the check the content of Git LFS files in place of their pointers.
     #[arg(long)]
     lfs: bool,
@@ -594,6 +607,37 @@ impl From<Adopt> for propose::Adoption {
             source: PathBuf::from("."),
         }
     }
+}
+
+impl NamedCheck {
+    /// The typed check, or else the one in force with the typed options.
+    async fn check(self, common: &Common) -> Result<Check, Failure> {
+        let is_whole = self.command.is_some() || self.remove || self.by_ci.ci.is_some();
+        let protection =
+            self.report.then_some(TestProtection::Report).or(self.no_report.then_some(TestProtection::Scripts));
+        let tries = self.tries;
+        let mut check = Check::from(self);
+        if !is_whole {
+            check = check_in_force(&check, common).await?;
+        }
+        let old = check.options();
+        Ok(check.with_options(CheckOptions::new(protection.unwrap_or(old.protection), tries.or(old.tries))))
+    }
+}
+
+/// The check that `typed` names. It must say nothing else, because that would be ignored.
+async fn check_in_force(typed: &Check, common: &Common) -> Result<Check, Failure> {
+    let usage = |text: String| Failure::new(ExitCode::Usage, text);
+    let Check { repository, name, .. } = typed.clone();
+    if *typed != (Check { repository, name, time_limit: CHECK_SECONDS, ..Check::default() }) {
+        return Err(usage("these options need --command, because they replace the whole check".to_owned()));
+    }
+    let rules = common.current_client("operator").await?.in_force().await?;
+    let repository = rules.named_repository(&typed.repository)?;
+    let mut checks = rules.constitution.checks.iter();
+    let found = checks.find(|it| it.repository.as_str() == repository && it.name.as_str() == typed.name);
+    let missing = || usage(format!("{repository} has no check named {}", typed.name)).hint("define it with --command");
+    Ok(Check { no_test_paths: true, ..Check::of(found.ok_or_else(missing)?) })
 }
 
 impl From<NamedCheck> for Check {

@@ -87,6 +87,7 @@ fn text(report: &Status) -> String {
             "{name} has no named check, so any command counts there: see redlatch propose check --help\n"
         ));
     }
+    text.extend(report.protections.iter().map(|it| format!("{}\n", escape::line(it))));
     for hint in &report.hints {
         let start = if hint.starts_with("WARNING") { "" } else { "hint: " };
         text.push_str(&format!("{start}{}\n", escape::line(hint)));

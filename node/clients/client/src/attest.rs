@@ -15,6 +15,7 @@ pub(crate) mod ci;
 pub(crate) mod history;
 mod hosts;
 pub(crate) mod isolated;
+pub(crate) mod observe;
 mod pipes;
 pub(crate) mod setup;
 mod shell;
@@ -47,6 +48,7 @@ use pipes::{FailedWriter, Script};
 pub use ci::{CiReader, CiResult};
 pub use hosts::Hosts;
 pub use isolated::{Artifacts, BuildOutput, Cache, Sandbox, Task, TaskEnd};
+pub use observe::{Observed, ObservedRun, Observer};
 pub use pipes::{check_passable, self_checking};
 pub use setup::{Setup, SetupEnd, Setups};
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use redlatch_gate::push::{LOG_BYTES_MAX, LOGS};
 use redlatch_link::exit::ExitCode;
 use redlatch_types::event::Event;
-use redlatch_types::records::{GateReceiptV1, Text, candidate_digest};
+use redlatch_types::records::{GateReceiptV1, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, Name};
 
 use crate::answer::{CheckLog, CheckTry, CommitChecks, Decimal};
@@ -62,16 +62,15 @@ impl Client {
 
         let mut tries: Vec<CheckTry> = Vec::new();
         let mut add = |check: String, state: String, runner: String, receipt: Option<GateReceiptV1>| {
-            let old_tests = receipt.iter().filter_map(|it| it.check_optional.as_ref()?.old_tests_optional.as_ref());
-            let reasons = Vec::from_iter(old_tests.flat_map(|it| it.reasons()));
-            let found = receipt.map(|it| it.verdict_and_findings);
+            let plain = receipt.iter().flat_map(|it| it.plain_findings()).map(str::to_owned);
+            let weakenings = receipt.iter().flat_map(|it| it.weakenings()).map(|it| it.to_string());
             tries.push(CheckTry {
                 number: Decimal(tries.iter().filter(|it| it.check == check).count() as u64 + 1),
                 check,
                 state,
                 runner: Some(runner).filter(|it| !it.is_empty()),
-                findings: found.iter().flat_map(|it| &it.findings).map(Text::to_string).chain(reasons).collect(),
-                log_digest: found.map(|it| it.log_digest.to_string()),
+                findings: plain.chain(weakenings).collect(),
+                log_digest: receipt.as_ref().map(|it| it.verdict_and_findings.log_digest.to_string()),
             });
         };
         for result in listed.results {

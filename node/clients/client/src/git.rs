@@ -10,6 +10,7 @@
 //!
 //! Commits are hashed again here. This module judges nothing else in a repository.
 
+mod copy;
 mod incomplete;
 mod reason;
 mod transport;

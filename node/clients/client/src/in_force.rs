@@ -233,7 +233,7 @@ impl InForce {
     }
 
     /// The gated repository with this name, or the only one if the name is empty.
-    pub(crate) fn named_repository(&self, name: &str) -> Result<String, Failure> {
+    pub fn named_repository(&self, name: &str) -> Result<String, Failure> {
         let mut gated = self.gated_repositories();
         gated.retain(|it| name.is_empty() || it.as_str() == name);
         match gated[..] {

@@ -3,6 +3,7 @@
 mod carry;
 mod ended;
 mod forge;
+mod size;
 #[cfg(test)]
 mod tests;
 

@@ -1,17 +1,22 @@
 //! The calls of a runner service: run a named check and report it, and fill a cache from a landed commit.
 //!
-//! The modules have the jobs about evidence: `measure` counts cases, `release` checks a candidate, and `review` fetches what
+//! `judge` finds out why persons must decide a commit that has passed. Other modules have the jobs about evidence:
+//! `measure` counts cases, `release` checks a candidate, and `review` fetches what
 //! a reviewer judges outside a run.
 
 mod base;
+mod judge;
 mod measure;
 mod old_tests;
 mod release;
+mod reports;
 mod review;
+mod scripts;
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_gate::push::LOG_BYTES_MAX;
 use redlatch_link::build_id::build_id;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::rebuild::{BuildError, Rebuild};
@@ -19,11 +24,13 @@ use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
+use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{
-    CheckJobV1, CheckRequestV1, CheckedV1, EvidenceActV1, GateReceiptV1, GateVerdict, GitRef, ProtectionV1, Text,
+    CheckJobV1, CheckRequestV1, CheckedV1, EvidenceActV1, GateReceiptV1, GateVerdict, GitRef, ProtectionV1,
+    TestProtection, Text,
 };
-use redlatch_types::{Bytes, Canonical, Digest, EventId, Refusal};
+use redlatch_types::{Bytes, Canonical, Digest, EventId, PublicKey, Refusal};
 
 pub use base::RecentResults;
 pub use measure::Measurer;
@@ -31,7 +38,7 @@ pub use redlatch_journal::evidence::EvidenceJob;
 pub use release::ProvenRelease;
 pub use review::{Material, ProvenLanding};
 
-use crate::attest::isolated::Workspace;
+use crate::attest::isolated::{Ran, Workspace};
 use crate::attest::{Attest, Cache, CiReader, Sandbox, checkout, ci, source};
 use crate::checks::cause::{SETUP_OUTAGE, has_finding};
 use crate::client::Client;
@@ -47,8 +54,6 @@ const RETRY_PAUSE: Duration = Duration::from_secs(2);
 const SETUP_TRIES_MAX: u32 = 3;
 /// Pause between two of these tries.
 const SETUP_PAUSE: Duration = Duration::from_secs(10);
-/// Most characters of a path in a finding. The journal bounds the whole receipt.
-const FINDING_CHARS_MAX: usize = 200;
 
 /// A request for a named check, proven by a receipt of the journal.
 #[derive(Clone, Debug)]
@@ -60,6 +65,10 @@ pub struct ProvenJob {
     address: String,
     /// Says which tags the checkout gets.
     protection: ProtectionV1,
+    /// The keys of the check's runners. Their reports of the base count.
+    runner_keys: Vec<PublicKey>,
+    /// Whether the journal and the verifiers have the rules of feature level 11 about weakened tests.
+    lists_all: bool,
     /// The commit from which the runner has last filled the [cache](ProvenJob::cache_key) of this job.
     pub cached_commit: Option<Bytes>,
     /// What the runner knows about the job's base.
@@ -158,23 +167,23 @@ impl ProvenJob {
         workspace: &Workspace<'_>,
         obstacle: Option<Failure>,
         cache: Cache,
-    ) -> Result<(GateReceiptV1, Vec<u8>), Failure> {
+    ) -> Result<Ran, Failure> {
         // The journal gives a job only a few time limits, so a setup that hangs gets no second try.
         let until = Monotonic::now().plus(Duration::from_secs(self.job.check.time_limit_seconds));
         let mut tries = 1;
         loop {
-            let (mut receipt, log) = workspace.run(None, obstacle.clone(), cache).await?;
-            self.recent.compare_with_base(&self.job, workspace, cache, &mut receipt).await?;
-            if tries == SETUP_TRIES_MAX || Monotonic::now() > until || !has_finding(&receipt, SETUP_OUTAGE) {
-                return Ok((receipt, log));
+            let mut ran = workspace.run_on(workspace.commit(), None, obstacle.clone(), cache).await?;
+            self.recent.compare_with_base(&self.job, workspace, cache, &mut ran.receipt).await?;
+            if tries == SETUP_TRIES_MAX || Monotonic::now() > until || !has_finding(&ran.receipt, SETUP_OUTAGE) {
+                return Ok(ran);
             }
             tries += 1;
             world::sleep(SETUP_PAUSE).await;
         }
     }
 
-    /// Runs the check. Returns the unsigned receipt, the log, and the log of a run with the base's tests.
-    async fn run(&self, workspace: &Workspace<'_>) -> Result<(GateReceiptV1, Vec<u8>, Option<Vec<u8>>), Failure> {
+    /// Runs the check. Returns the unsigned receipt, and the logs that it names.
+    async fn run(&self, workspace: &Workspace<'_>) -> Result<(GateReceiptV1, Vec<Vec<u8>>), Failure> {
         let CheckJobV1 { request, check, blocks, .. } = &self.job;
         let compared = async {
             let paths = workspace.paths_against(request.base_commit()).await?;
@@ -193,31 +202,41 @@ impl ProvenJob {
             true => Cache::Copy(self.cache_key()),
             false => Cache::None,
         };
-        let (mut receipt, log) = match is_by_ci {
-            true => workspace.run(None, obstacle, cache).await?,
+        let ran = match is_by_ci {
+            true => workspace.run_on(workspace.commit(), None, obstacle, cache).await?,
             false => self.run_command(workspace, obstacle, cache).await?,
         };
-        let judged = match receipt.verdict_and_findings.verdict {
-            GateVerdict::Passed => old_tests::judge(workspace, check, (request.base_commit(), &paths), cache).await?,
-            GateVerdict::Failed | GateVerdict::NothingChecked => None,
-        };
-        let (old_tests_optional, old_log) = judged.unzip();
-        let redefining = check.first_defining(paths.iter().map(String::as_str));
+        let judged = Box::pin(self.judge(workspace, &ran, &paths, cache)).await?;
+        let list = self.keep_report(&ran);
+        let mut receipt = ran.receipt;
         receipt.check_optional = Some(CheckedV1 {
             definition_digest: check.digest(),
             base_commit: request.base_commit().clone(),
-            is_redefined: redefining.is_some(),
+            is_redefined: true,
             request_id: self.request_id,
             blocks,
             traffic_optional: Some(workspace.all_hosts.traffic()).filter(|it| !it.is_empty()).map(Box::new),
-            old_tests_optional,
+            old_tests_optional: None,
         });
-        let finding = redefining.map(|it| {
-            let it: String = it.chars().take(FINDING_CHARS_MAX).collect();
-            Text::lossy(&format!("{it} defines this check and has changed, so persons decide after a pass"))
-        });
-        receipt.verdict_and_findings.findings.extend(finding);
-        Ok((receipt, log, old_log.flatten()))
+        receipt.artifact_digests.extend(list.as_deref().map(Digest::of));
+        if check.options().tries.is_some() && !has_finding(&receipt, SETUP_OUTAGE) {
+            // Without a tree, the repository lacks the commit.
+            let tree = workspace.git().line(&["rev-parse", &format!("{}^{{tree}}", workspace.commit())]);
+            receipt.evidence_refs.extend(tree.ok().map(|it| Digest::of(it.as_bytes())));
+        }
+        let mut logs = judged.add_to(&mut receipt, self.lists_all);
+        logs.push(ran.log);
+        logs.extend(list.filter(|it| (1..=LOG_BYTES_MAX).contains(&(it.len() as u64))));
+        Ok((receipt, logs))
+    }
+
+    /// Keeps the report of a passed run, because its commit may become a base. Returns the list of its tests.
+    fn keep_report(&self, ran: &Ran) -> Option<Vec<u8>> {
+        let check = &self.job.check;
+        let is_wanted = ran.has_passed() && check.options().protection == TestProtection::Report;
+        let report = ran.seen.report.as_ref().ok().filter(|_| is_wanted)?;
+        self.recent.reports.insert(check, &self.job.request.land.new, report.clone());
+        Some(report.to_list().into_bytes())
     }
 
     /// Names the cache of the job's check on the job's branch. So a branch with fewer checks cannot feed another one.
@@ -298,9 +317,13 @@ impl Client {
             usage(&format!("this runner does not know where the repository {name} is"))
                 .hint(format!("set `repositories.{name}` to its path or URL"))
         })?;
+        let rules = client.in_force().await?;
+        let runners = rules.subjects.iter().filter(|it| job.check.runners.contains(&it.subject_id));
         Ok(ProvenJob {
             address: address.to_owned(),
-            protection: client.in_force().await?.constitution.protection_of(&job.check.repository),
+            protection: rules.constitution.protection_of(&job.check.repository),
+            runner_keys: runners.filter(|it| it.revoked_at_optional.is_none()).map(|it| it.public_key).collect(),
+            lists_all: rules.feature_level >= TEAM_LEVEL || job.check.has_options(),
             job: *job,
             request_id: origin.event_id,
             cached_commit: None,
@@ -353,8 +376,16 @@ impl Client {
     /// [`Failure`] if there is no result in the journal.
     pub async fn run_check(&self, proven: &ProvenJob, sandbox: &dyn Sandbox) -> Result<GateVerdict, Failure> {
         let attest = proven.attest(&hex::encode(&proven.job.request.land.new.0));
-        let workspace = proven.workspace(sandbox, &attest, self.protected_base(proven).await)?;
-        let (receipt, log, old_log) = proven.run(&workspace).await?;
+        let mut workspace = proven.workspace(sandbox, &attest, self.protected_base(proven).await)?;
+        let (check, base) = (&proven.job.check, proven.job.request.base_commit());
+        workspace.test_protection = check.options().protection;
+        if workspace.test_protection == TestProtection::Report
+            && proven.recent.reports.get(check, base).is_none()
+            && let Some(report) = self.signed_report(proven, workspace.git()).await
+        {
+            proven.recent.reports.insert(check, base, report);
+        }
+        let (receipt, logs) = proven.run(&workspace).await?;
         let verdict = receipt.verdict_and_findings.verdict;
         let deliver = async || {
             let client = self.for_call().await?;
@@ -362,10 +393,7 @@ impl Client {
             let scope = *client.signed_status().await?.scope();
             let envelope = signer.seal(scope, &receipt);
             let passed = Some(&envelope).filter(|_| verdict == GateVerdict::Passed);
-            if let Some(log) = &old_log {
-                workspace.push(log, None, (&signer, scope))?;
-            }
-            workspace.push(&log, passed, (&signer, scope))?;
+            workspace.push_all(&Vec::from_iter(logs.iter().map(Vec::as_slice)), passed, (&signer, scope))?;
             match client.submit(&RawCommand::ReportCheck(envelope)).await?.accepted() {
                 // Another runner was faster.
                 Ok(_) | Err(Refusal::AlreadySpent) => Ok(verdict),

@@ -19,7 +19,7 @@ use redlatch_link::world;
 use redlatch_proto::v1::{self, ClusterResponse};
 use redlatch_types::Name;
 use redlatch_types::limits::{PROOF_TEST_AGE_MS_MAX, RUN_LEVEL};
-use redlatch_types::records::RosterNode;
+use redlatch_types::records::{CheckV1, RosterNode};
 
 use crate::answer::{Decimal, Drift, Node, PendingRollback, Status, UnlistedBuild};
 use crate::client::Client;
@@ -135,10 +135,13 @@ async fn add_backup_and_hints(client: &Client, report: &mut Status) -> Option<In
             report.hints.extend(evidence::hints(in_force));
             report.hints.extend(builds::hint(in_force));
         }
-        report.hints.extend(client.config().trial_warning(in_force));
+        report.hints.extend(client.config().trial_warnings(in_force));
         let has_checks = |name: &&Name| in_force.constitution.checks.iter().any(|it| it.repository == **name);
         let unchecked = in_force.gated_repositories().into_iter().filter(|it| !has_checks(it));
         report.unchecked_repositories = unchecked.map(ToString::to_string).collect();
+        let protection =
+            |it: &CheckV1| format!("check {} in {}: {}", it.name, it.repository, it.options().protection.meaning());
+        report.protections = in_force.constitution.checks.iter().map(protection).collect();
     }
     in_force
 }

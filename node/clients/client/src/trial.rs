@@ -2,15 +2,18 @@
 
 use std::path::{Path, PathBuf};
 
-use redlatch_types::records::{CheckV1, GateReceiptV1, GateVerdict, ProtectionV1, Text, path_matcher};
+use redlatch_test_reports::{Outcome, Report};
+use redlatch_types::records::{CheckV1, GateReceiptV1, GateVerdict, ProtectionV1, TestProtection, Text, path_matcher};
 use redlatch_types::{Bytes, Digest};
 use serde::{Deserialize, Serialize};
 
 use crate::attest::isolated::Workspace;
+use crate::attest::observe::{REPORTED_FAILURE, REPORTS_VARIABLE};
 use crate::attest::setup::{SETUP_CACHED, SETUP_FAILED};
 use crate::attest::{Attest, Cache, Sandbox};
 use crate::checks::cause::likely_cause;
 use crate::checks::log_end;
+use crate::escape;
 use crate::failure::{Failure, usage};
 use crate::git::{Git, ObjectId};
 
@@ -21,6 +24,8 @@ pub const COMMAND: &str = "try";
 /// The file in a development organism that has the last [`Trial`].
 pub const FILE: &str = "trial.json";
 
+/// How a further line of a trial's text begins if it is a warning.
+pub(crate) const WARNING: &str = "WARNING: ";
 /// The endings of the files that a trial breaks. It also breaks executable files.
 const SOURCE_ENDINGS: [&str; 30] = [
     "py", "pyx", "js", "mjs", "cjs", "jsx", "ts", "mts", "cts", "tsx", "vue", "svelte", "rs", "go", "java", "kt",
@@ -52,7 +57,7 @@ pub struct Trial {
     /// What the trial has shown.
     #[serde(with = "Verdict")]
     pub verdict: TrialVerdict,
-    /// The same for people. Further lines are the end of a log.
+    /// The same for people. Further lines are the protection and warnings, or the end of a log.
     pub text: String,
 }
 
@@ -63,6 +68,7 @@ enum Verdict {
     NoSources,
     HeadFails,
     BrokenPasses,
+    NoTests,
 }
 
 impl Trial {
@@ -90,6 +96,7 @@ pub async fn run(
     let mut workspace = Workspace::fetch(sandbox, &attest)?;
     workspace.terms = check.terms.clone();
     workspace.protection = Some(protection);
+    workspace.test_protection = check.options().protection;
     workspace.setup_cache = Some((Digest::ZERO, Bytes(workspace.commit().bytes().to_vec())));
     let head = format!("{branch} ({id:.12})");
     let result = |verdict, text: String| Trial {
@@ -97,30 +104,84 @@ pub async fn run(
         text: format!("check {} {text}", check.name),
         verdict,
     };
-    let (receipt, log) = workspace.run(None, None, Cache::None).await?;
-    if !has_passed(&receipt) {
-        return Ok(result(TrialVerdict::HeadFails, failure_text(&head, &receipt, &log)));
+    let ran = workspace.run_other(workspace.commit(), Cache::None).await?;
+    if !ran.has_passed() {
+        return Ok(result(TrialVerdict::HeadFails, failure_text(&head, &ran.receipt, &ran.log)));
     }
-    let Some(broken) = broken_copy(&workspace, check).await? else {
-        return Ok(result(
-            TrialVerdict::NoSources,
-            format!("passes on {head}, which has no source file that the trial could break"),
-        ));
+    let listing = workspace.list(&["ls-tree", "-r", "-z", &id]).await?;
+    let broken = match broken_copy(&workspace, &sources(check, &listing))? {
+        Some(broken) => Some(workspace.run_other(&broken, Cache::None).await?),
+        None => None,
     };
-    Ok(match has_passed(&workspace.run_other(&broken, Cache::None).await?.0) {
-        true => result(
+    let report = ran.seen.report.clone().unwrap_or_default();
+    let has_no_tests = workspace.test_protection == TestProtection::Report && report.count(Outcome::Passed) == 0;
+    let (verdict, text) = match broken {
+        None => {
+            (TrialVerdict::NoSources, format!("passes on {head}, which has no source file that the trial could break"))
+        }
+        Some(broken) if broken.has_passed() => (
             TrialVerdict::BrokenPasses,
             format!(
-                "does not test the commit: it passes on {head}, and also if every source file is broken on purpose. \
-             It may test an installed copy of the project, or find no tests."
+                "does not test the commit: it passes on {head}, and also if every source file is broken on purpose. It may \
+                 test an installed copy of the project, or find no tests."
             ),
         ),
-        false => result(TrialVerdict::Sound, format!("passes on {head}, and fails if the source files are broken")),
-    })
+        Some(_) if has_no_tests => (
+            TrialVerdict::NoTests,
+            format!(
+                "passes on {head}, and fails if the source files are broken, but no test has reported a result. A compiler's \
+                 error alone proves no test."
+            ),
+        ),
+        Some(_) => (TrialVerdict::Sound, format!("passes on {head}, and fails if the source files are broken")),
+    };
+    let lines = [text, protection_text(check, &report)].into_iter().chain(path_warnings(check, &listing));
+    Ok(result(verdict, Vec::from_iter(lines).join("\n")))
 }
 
-fn has_passed(receipt: &GateReceiptV1) -> bool {
-    receipt.verdict_and_findings.verdict == GateVerdict::Passed
+/// How many tests have run, and what protects them.
+fn protection_text(check: &CheckV1, report: &Report) -> String {
+    let protection = check.options().protection;
+    match protection {
+        TestProtection::Report if report.names_its_tests() => {
+            format!("{}; persons decide a landing after which one of them no longer runs", report.summary())
+        }
+        TestProtection::Report if report.count(Outcome::Passed) > 0 => format!(
+            "{}; persons decide a landing after which fewer pass, or that changes a script of the check. An option such as -v \
+             would name the tests.",
+            report.summary()
+        ),
+        TestProtection::Report => format!(
+            "no test report was found, so persons decide a landing that changes a script of the check. The command can write \
+             JUnit XML or TAP into ${REPORTS_VARIABLE}."
+        ),
+        _ => protection.meaning().to_owned(),
+    }
+}
+
+/// Warnings about test paths that protect nothing, and about a test that no landing can extend without persons.
+fn path_warnings(check: &CheckV1, listing: &str) -> Vec<String> {
+    let paths = Vec::from_iter(listing.split_terminator('\0').filter_map(|it| Some(it.split_once('\t')?.1)));
+    let is_test = path_matcher(&check.terms.test_paths);
+    let can_have_tests = |path: &&str| is_test(path) || check.reads_sources() && path.ends_with(".rs");
+    let mut warnings = Vec::new();
+    if !check.terms.test_paths.is_empty() && !paths.iter().any(can_have_tests) {
+        warnings.push(format!(
+            "{WARNING}the test paths match no file, so a weakened assertion can land; redlatch propose check --test-path names \
+             others"
+        ));
+    }
+    // The defaults for settings, such as conftest.py, are meant to match in the folders of tests.
+    let mut named = check.defining_patterns();
+    named.retain(|it| !it.as_str().starts_with("**/") || check.command.as_str().contains(&it.as_str()[3..]));
+    let is_named = path_matcher(&named);
+    warnings.extend(paths.iter().find(|it| is_test(it) && is_named(it)).map(|it| {
+        format!(
+            "{WARNING}{} is a test, but also defines the check, so persons decide even a new test in it",
+            escape::line(it)
+        )
+    }));
+    warnings
 }
 
 fn failure_text(head: &str, receipt: &GateReceiptV1, log: &[u8]) -> String {
@@ -128,6 +189,9 @@ fn failure_text(head: &str, receipt: &GateReceiptV1, log: &[u8]) -> String {
     let findings = Vec::from_iter(found.findings.iter().map(Text::as_str).filter(|it| *it != SETUP_CACHED));
     let cause = likely_cause(log).unwrap_or(match found.verdict {
         GateVerdict::NothingChecked => "the command prints nothing: make it print what it checks",
+        _ if findings.iter().any(|it| it.starts_with(REPORTED_FAILURE)) => {
+            "the command hides a failed test; if its output only looks like a report, use --no-report"
+        }
         _ if findings.contains(&SETUP_FAILED) => "the setup does not fit this project: choose another one with --setup",
         _ => "a test fails on that commit, or needs what only your machine has, such as a service, a submodule, or your own \
               node_modules or .venv",
@@ -141,7 +205,7 @@ fn failure_text(head: &str, receipt: &GateReceiptV1, log: &[u8]) -> String {
 
 /// The entries of `git ls-tree -r -z` that are source files: mode and path. Tests and defining paths are none.
 fn sources<'a>(check: &CheckV1, listing: &'a str) -> Vec<(&'a str, &'a str)> {
-    let is_kept = path_matcher(&[&check.defining_paths[..], &check.terms.test_paths].concat());
+    let is_kept = path_matcher(&[&check.defining_patterns()[..], &check.terms.test_paths].concat());
     let entries = listing.split_terminator('\0').filter_map(|it| Some((it.get(..6)?, it.split_once('\t')?.1)));
     let has_ending = |path: &str| path.rsplit_once('.').is_some_and(|(_, it)| SOURCE_ENDINGS.contains(&it));
     let is_source = |mode, path| mode == "100755" || mode == "100644" && has_ending(path);
@@ -150,32 +214,13 @@ fn sources<'a>(check: &CheckV1, listing: &'a str) -> Vec<(&'a str, &'a str)> {
     entries.filter(|(mode, path)| is_source(*mode, path) && !is_kept(path) && !is_named(*path)).collect()
 }
 
-/// A child of the workspace's commit in which every source file is broken. `None` if there is no source file.
-async fn broken_copy(workspace: &Workspace<'_>, check: &CheckV1) -> Result<Option<ObjectId>, Failure> {
-    let head = workspace.commit().to_string();
-    let listing = workspace.list(&["ls-tree", "-r", "-z", &head]).await?;
-    let sources = sources(check, &listing);
+/// A child of the workspace's commit in which these source files are broken. `None` if there is no source file.
+fn broken_copy(workspace: &Workspace<'_>, sources: &[(&str, &str)]) -> Result<Option<ObjectId>, Failure> {
     if sources.is_empty() {
         return Ok(None);
     }
-    let git = workspace.git().clone().with("GIT_INDEX_FILE", workspace.folder.path().join("broken"));
-    let blob = git.run_with_input(&["hash-object", "-w", "--stdin"], BROKEN)?;
+    let blob = workspace.git().run_with_input(&["hash-object", "-w", "--stdin"], BROKEN)?;
     let blob = String::from_utf8_lossy(blob.trim_ascii());
-    let entries = sources.iter().map(|(mode, path)| format!("{mode} {blob}\t{path}\0"));
-    git.run(&["read-tree", &head])?;
-    git.run_with_input(&["update-index", "-z", "--index-info"], String::from_iter(entries).as_bytes())?;
-    let tree = git.line(&["write-tree"])?;
-    let commit = git.line(&[
-        "-c",
-        "user.name=redlatch",
-        "-c",
-        "user.email=redlatch@localhost",
-        "commit-tree",
-        "-m",
-        "Break the sources",
-        "-p",
-        &head,
-        &tree,
-    ])?;
-    Ok(Some(git.resolve(&commit, git.format()?)?))
+    let entries = String::from_iter(sources.iter().map(|(mode, path)| format!("{mode} {blob}\t{path}\0")));
+    Ok(Some(workspace.git().changed_copy(workspace.commit(), entries.as_bytes())?))
 }

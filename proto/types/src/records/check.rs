@@ -10,6 +10,7 @@ use minicbor::{Decode, Encode};
 use super::action::{GitRef, LandPayload};
 use super::base::Text;
 use super::block::{BlockScopeV1, BlockV1};
+use super::check_options::{CheckOptions, TestProtection};
 use super::forge_ci::ForgeCiV1;
 use super::gate::GateReceiptV1;
 use super::old_tests::OldTestsV1;
@@ -20,7 +21,7 @@ use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
 use crate::endpoint::Endpoint;
 use crate::ids::{EventId, Name, SubjectId};
-use crate::limits::{CHECK_HOSTS_MAX, CHECK_LISTED_MAX, CHECK_SECONDS_MAX};
+use crate::limits::{CHECK_HOSTS_MAX, CHECK_LISTED_MAX, CHECK_SECONDS_MAX, CHECK_TRIES_MAX};
 use crate::pattern::Pattern;
 
 /// A check that every landing on some refs must pass. It is a part of the constitution.
@@ -46,6 +47,7 @@ pub struct CheckV1 {
     #[n(5)]
     pub runners: Vec<SubjectId>,
     /// Patterns of the files and folders that define what the command checks. Persons decide a landing that changes one.
+    /// From feature level 11 on, the list can end with the check's options: `/protection=WORD`, and then `/tries=NUMBER`.
     #[n(6)]
     pub defining_paths: Vec<Text>,
     /// Its setup and its tests. Not encoded if empty, as in every check below feature level 10.
@@ -145,6 +147,12 @@ pub enum BadCheck {
     /// `setup_hosts`, without `setup_optional`.
     #[error("it lists hosts for a setup, but has no setup")]
     SetupHosts,
+    /// The options among `defining_paths`.
+    #[error(
+        "its paths can end with /protection=scripts or /protection=report, unless the forge's CI runs it, and then with \
+         /tries=1 to /tries={CHECK_TRIES_MAX}"
+    )]
+    Options,
 }
 
 impl CheckV1 {
@@ -162,7 +170,7 @@ impl CheckV1 {
     /// The first of `paths` that is a defining path, or lies in one. Letter case is ignored, because some programs and
     /// file systems ignore it.
     pub fn first_defining<'a>(&self, paths: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-        let is_defining = path_matcher(&self.defining_paths);
+        let is_defining = path_matcher(&self.defining_patterns());
         paths.into_iter().find(|it| is_defining(it))
     }
 
@@ -186,8 +194,10 @@ impl CheckV1 {
             Err(BadCheck::TimeLimit)
         } else if !is_bounded(self.runners.len()) {
             Err(BadCheck::Runners)
-        } else if ![&self.defining_paths, &terms.dependency_paths, &terms.test_paths].into_iter().all(are_paths) {
+        } else if ![&self.defining_patterns(), &terms.dependency_paths, &terms.test_paths].into_iter().all(are_paths) {
             Err(BadCheck::Paths)
+        } else if !self.has_valid_options() {
+            Err(BadCheck::Options)
         } else if !are_hosts(&terms.hosts) || !are_hosts(&terms.setup_hosts) {
             Err(BadCheck::Hosts)
         } else if terms.setup_optional.is_none() && !terms.setup_hosts.is_empty() {
@@ -195,6 +205,14 @@ impl CheckV1 {
         } else {
             terms.ci_optional.as_ref().map_or(Ok(()), |it| it.validate(self))
         }
+    }
+
+    fn has_valid_options(&self) -> bool {
+        let options = self.options();
+        let written = self.defining_paths.iter().map(Text::as_str).skip_while(|it| !CheckOptions::is_entry(it));
+        written.eq(options.entries())
+            && options.tries.is_none_or(|it| (1..=CHECK_TRIES_MAX).contains(&it))
+            && (options.protection == TestProtection::Paths || self.terms.ci_optional.is_none())
     }
 }
 
@@ -295,7 +313,7 @@ pub struct CheckedV1 {
     /// Full object id of the commit with which the runner compared the candidate. Empty for the empty tree.
     #[n(1)]
     pub base_commit: Bytes,
-    /// Whether a defining path differs between the two.
+    /// Whether a defining path differs between the two, or something else that defines the check.
     #[n(2)]
     pub is_redefined: bool,
     /// Event id of the request, so that the result of one try cannot answer another one.
@@ -305,7 +323,7 @@ pub struct CheckedV1 {
     #[n(4)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub blocks: Vec<BlockScopeV1>,
-    /// Present if the check has passed, and a test path differs between the two commits.
+    /// Present if the check has passed, and [`CheckV1::changed_tests`] has a digest for the two commits.
     #[n(5)]
     pub old_tests_optional: Option<Box<OldTestsV1>>,
     /// Present if a command or a setup of the job has asked the runner's proxy for a host.
@@ -401,5 +419,14 @@ mod tests {
         assert_eq!(fault(|it| it.terms.setup_optional = Some(Text::lossy(""))), Some(BadCheck::Setup));
         assert_eq!(fault(|it| it.terms.test_paths = vec![Text::lossy("/tests")]), Some(BadCheck::Paths));
         assert_eq!(fault(|it| it.defining_paths = vec![Text::lossy("./a")]), Some(BadCheck::Paths));
+    }
+
+    #[test]
+    fn options_end_the_defining_paths_in_one_spelling_and_match_no_path() {
+        let valid = check(&["a", "/protection=report", "/tries=5"]);
+        assert_eq!((valid.validate(), valid.first_defining(["b"])), (Ok(()), None));
+        for paths in [&["/tries=2", "a"][..], &["/tries=0"], &["/tries=6"], &["/tries=02"], &["/protection=paths"]] {
+            assert_eq!(check(paths).validate(), Err(BadCheck::Options), "{paths:?}");
+        }
     }
 }

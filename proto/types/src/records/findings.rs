@@ -12,6 +12,9 @@ use crate::bytes::Digest;
 use crate::codec::Canonical;
 use crate::ids::{IntentDigest, KeyEpoch, Name, VerifierId};
 
+/// The name of the finding of the evaluator `git`, if that objects to nothing but the size of a change.
+pub const SIZE_FINDING: &str = "size";
+
 /// The result of one evaluator.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]

@@ -85,14 +85,16 @@ pub struct GateReceiptV1 {
     /// Digest of the repository's name and the commit: [`super::LandPayload::candidate_digest`].
     #[n(8)]
     pub release_candidate_digest: Digest,
-    /// Digests of the files that the command created, ascending.
+    /// Digests of the files that the command created, ascending. A named check with a report has one: the list of its
+    /// tests.
     #[n(9)]
     pub artifact_digests: Vec<Digest>,
     /// When the runner made the receipt, in milliseconds of the runner's clock.
     #[n(10)]
     pub generated_at_clock: u64,
     /// Digests of further evidence, ascending. If the command verifies a mission's contract, one of
-    /// them stands for this contract.
+    /// them stands for this contract. A named check with tries has the digest of the commit's tree, unless an outage
+    /// has prevented the run.
     #[n(11)]
     pub evidence_refs: Vec<Digest>,
     /// Present if the command is that of a named check.

@@ -24,7 +24,8 @@ pub struct OldTestsV1 {
     /// What has failed in that run.
     #[n(2)]
     pub failure_optional: Option<TestFinding>,
-    /// The first old test that is removed, changed or skipped. `None` if the check lets old tests change.
+    /// The first old test that is removed, changed or skipped. From feature level 11 on, the receipt's findings name the
+    /// others.
     #[n(3)]
     pub change_optional: Option<TestFinding>,
 }
@@ -44,9 +45,11 @@ impl OldTestsV1 {
 }
 
 impl CheckV1 {
-    /// Digest of the test paths among the changed paths, in any order. `None` if there is no such path.
+    /// Digest of the changed paths that can have tests, in any order. `None` if there is no such path.
     pub fn changed_tests(&self, changed: &[String]) -> Option<Digest> {
-        let is_test = path_matcher(&self.terms.test_paths);
+        let is_test_path = path_matcher(&self.terms.test_paths);
+        let reads_sources = self.reads_sources() && !self.terms.test_paths.is_empty();
+        let is_test = |path: &str| is_test_path(path) || reads_sources && path.ends_with(".rs");
         let mut digests = Vec::from_iter(changed.iter().filter(|it| is_test(it)).map(|it| Digest::of(it.as_bytes())));
         digests.sort();
         (!digests.is_empty()).then(|| Digest::of(&digests.to_canonical()))

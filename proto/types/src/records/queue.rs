@@ -301,6 +301,9 @@ pub enum QueueActV1 {
     /// A person moves a request to the front.
     #[n(8)]
     Front(#[n(0)] Digest),
+    /// The gate gives up an intent that verifiers reject only for its size, and says why. Persons then decide.
+    #[n(9)]
+    TooLarge(#[n(0)] Digest, #[n(1)] IntentDigest, #[n(2)] Text),
 }
 
 /// A change of one request.
@@ -352,6 +355,9 @@ pub enum QueueChange {
     /// A person has moved it to the front.
     #[n(10)]
     MovedToFront,
+    /// It goes on without this intent, and persons decide it, because it exceeds this limit of the verifiers.
+    #[n(11)]
+    TooLarge(#[n(0)] IntentDigest, #[n(1)] Text),
 }
 
 impl QueueEventV1 {

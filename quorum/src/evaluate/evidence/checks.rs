@@ -1,7 +1,8 @@
 //! Compares the receipts of a landing with the checks that the constitution requires.
 
+use redlatch_old_tests::lists_dependencies;
 use redlatch_types::PublicKey;
-use redlatch_types::records::{BlockScopeV1, CheckV1, CheckedV1, GateReceiptV1, LandPayload};
+use redlatch_types::records::{BlockScopeV1, CheckV1, CheckedV1, GateReceiptV1, LandPayload, NoteKind};
 
 use super::{Case, LandingRefs, ObjectId, Quarantine, Report};
 
@@ -41,16 +42,35 @@ pub(super) async fn judge(
         }
         // The intent repeats the receipt that the journal has recorded. The evidence can contain others.
         let is_declared = checked.is_redefined && intent.redefined_checks.contains(name);
-        match check.first_defining(paths.iter().map(String::as_str)) {
-            Some(path) if !is_declared => report.against.push(format!(
-                "{path} defines check {name} and has changed, but the runner has signed that it has not"
-            )),
-            Some(path) => report.seen.push(format!("{path} defines check {name} and has changed")),
+        match redefinition(quarantine, landing, check, &paths, ObjectId::new(&base.0)).await? {
+            Some(cause) if !is_declared => {
+                report.against.push(format!("{cause}, but the runner has signed that it has not"))
+            }
+            Some(cause) => report.seen.push(cause),
+            None if check.first_defining(paths.iter().map(String::as_str)).is_some() => {
+                report.seen.push(format!("the manifests of check {name} only have higher versions"));
+            }
             None => report.seen.push(format!("no path that defines check {name} has changed")),
         }
         judge_tests(quarantine, case, landing, (check, checked), &paths, report).await?;
     }
     Ok(())
+}
+
+/// Why a landing that changes these paths redefines a check. The runner can know further reasons, because it runs the check.
+async fn redefinition(
+    quarantine: &Quarantine,
+    landing: LandingRefs<'_>,
+    check: &CheckV1,
+    paths: &[String],
+    base: Option<ObjectId>,
+) -> Result<Option<String>, String> {
+    if let Some(base) = base.filter(|_| check.reads_sources() && paths.iter().any(|it| lists_dependencies(it))) {
+        let found = quarantine.compare_files(check, landing, &base).await?.redefinition;
+        return Ok(found.map(|it| format!("check {} has changed: {it}", check.name)));
+    }
+    let path = check.first_defining(paths.iter().map(String::as_str));
+    Ok(path.map(|it| format!("{it} defines check {} and has changed", check.name)))
 }
 
 /// Computes again all that the runner has signed about the old tests, except the result of their run.
@@ -76,11 +96,12 @@ async fn judge_tests(
     let Some(base) = base else {
         return Ok(());
     };
-    let (has_old_tests, change) = quarantine.compare_tests(check, landing, &base).await?;
-    let is_unrun = named.is_some() && has_old_tests && signed.is_some_and(|it| it.log_digest_optional.is_none());
-    let reason =
-        change.or_else(|| signed?.reasons().pop()).or(is_unrun.then(|| "the base's tests have not run".to_owned()));
-    let is_declared = case.intent().weakened_checks.iter().any(|(it, _)| it == name);
+    let compared = quarantine.compare_files(check, landing, &base).await?;
+    let is_unrun =
+        named.is_some() && compared.needs_second_run && signed.is_some_and(|it| it.log_digest_optional.is_none());
+    let unrun = is_unrun.then(|| "the base's tests have not run".to_owned());
+    let reason = compared.weakening.or_else(|| signed?.reasons().pop()).or(unrun);
+    let is_declared = case.intent().has_note(name.as_str(), NoteKind::Weakened);
     match reason {
         Some(reason) if is_declared => report.seen.push(format!("the tests of check {name} are weakened: {reason}")),
         Some(reason) => report

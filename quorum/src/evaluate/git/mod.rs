@@ -89,7 +89,8 @@ impl GitEvaluator {
                 against: Vec::new(),
             });
         }
-        let mut change = walk::change(&mut objects, old.as_ref(), &new, &self.rules.limits).await.map_err(fault)?;
+        let limits = self.rules.limits.for_reading();
+        let mut change = walk::change(&mut objects, old.as_ref(), &new, &limits).await.map_err(fault)?;
         // If the list of paths was cut, the change is too large and is rejected anyway.
         if self.rules.symlinks == Symlinks::Inside && !change.truncated {
             change.links = walk::links::targets(&mut objects, &new, &change.paths).await.map_err(fault)?;
@@ -101,7 +102,9 @@ impl GitEvaluator {
         }
         self.quarantine.keep(objects);
         let mut report = self.rules.judge(old.as_ref(), &new, &change);
-        if report.against.is_empty() && !self.has_listed_lines(case, land, new.format()).await? {
+        let could_land = report.against.is_empty() || report.is_only_too_large();
+        if could_land && !self.has_listed_lines(case, land, new.format()).await? {
+            report.seen.retain(|it| it != super::ONLY_TOO_LARGE);
             report.against.push("the commit changes other lines than its proposal lists".to_owned());
         }
         Ok(report)

@@ -1,4 +1,4 @@
-//! Compares the test files of a candidate with those of its base.
+//! Compares the tests and the manifests of a candidate with those of its base.
 
 use redlatch_old_tests::{FILE_BYTES_MAX, TestFiles};
 use redlatch_types::records::{CheckV1, path_matcher};
@@ -7,14 +7,24 @@ use super::base::LISTING_BYTES_MAX;
 use super::command::GitFault;
 use super::{LandingRefs, ObjectId, Quarantine};
 
+/// What the texts of a candidate and its base say about one check.
+pub(in crate::evaluate) struct Compared {
+    /// Whether the runner must have run the base's tests too.
+    pub(in crate::evaluate) needs_second_run: bool,
+    /// The first weakened test.
+    pub(in crate::evaluate) weakening: Option<String>,
+    /// Why the candidate redefines the check.
+    pub(in crate::evaluate) redefinition: Option<String>,
+}
+
 impl Quarantine {
-    /// Whether the base has a test file, and how the candidate weakens the old tests. Both commits must be fetched.
-    pub(in crate::evaluate) async fn compare_tests(
+    /// Computes what an honest runner has computed. Both commits must be fetched.
+    pub(in crate::evaluate) async fn compare_files(
         &self,
         check: &CheckV1,
         landing: LandingRefs<'_>,
         base: &ObjectId,
-    ) -> Result<(bool, Option<String>), String> {
+    ) -> Result<Compared, String> {
         let compared = async {
             let git = self.git(base.format()).await?;
             let mut listings = Vec::new();
@@ -26,9 +36,9 @@ impl Quarantine {
             }
             let is_test = path_matcher(&check.terms.test_paths);
             let mut files =
-                TestFiles::new(&listings[0], &listings[1], &is_test).ok_or(GitFault::Unreadable("ls-tree"))?;
-            if check.terms.old_tests_may_change {
-                return Ok((files.has_old_tests(), None));
+                TestFiles::new(&listings[0], &listings[1], &is_test).ok_or(GitFault::Unreadable("ls-tree"))?.lenient();
+            if check.reads_sources() {
+                files = files.with_sources();
             }
             let mut objects = self.candidate(landing).await?;
             while let Some(name) = files.next_blob() {
@@ -38,7 +48,11 @@ impl Quarantine {
                 }
             }
             self.keep(objects);
-            Ok((files.has_old_tests(), files.weakened()))
+            Ok(Compared {
+                needs_second_run: files.needs_second_run(),
+                weakening: files.weakened().filter(|_| !check.terms.old_tests_may_change),
+                redefinition: files.redefinition(&path_matcher(&check.defining_patterns())),
+            })
         };
         compared.await.map_err(|fault: GitFault| fault.to_string())
     }

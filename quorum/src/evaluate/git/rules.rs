@@ -6,6 +6,7 @@ use super::objects::ObjectId;
 use super::walk::links::Target;
 use super::walk::{Change, PathState};
 use crate::evaluate::Report;
+use redlatch_types::limits::LANDING_FILES_MAX;
 use redlatch_types::pattern::{BadPattern, Pattern};
 
 /// Size limits of a change.
@@ -43,6 +44,24 @@ pub struct Rules {
     pub limits: Limits,
 }
 
+fn file_sizes(change: &Change) -> impl Iterator<Item = (&String, u64)> {
+    change
+        .paths
+        .iter()
+        .filter_map(|(path, state)| if let PathState::File(size) = state { Some((path, *size)) } else { None })
+}
+
+impl Limits {
+    /// How far a change is read. Persons can accept one above these limits, but only if it obeys all other rules.
+    pub(super) fn for_reading(self) -> Limits {
+        Limits {
+            changed_files_max: self.changed_files_max.max(LANDING_FILES_MAX),
+            commits_max: self.commits_max.max(LANDING_FILES_MAX),
+            ..self
+        }
+    }
+}
+
 impl Rules {
     /// Each changed path must match one of `allowed` and none of `forbidden`. An empty `allowed` allows no path.
     pub fn new(
@@ -67,27 +86,38 @@ impl Rules {
         for (path, state) in &change.paths {
             against.extend(self.check_path(path, *state, change.links.get(path)));
         }
-        let sizes = change.paths.values().map(|state| match state {
-            PathState::File(size) => *size,
-            PathState::Deleted | PathState::Symlink | PathState::Gitlink => 0,
-        });
-        let bytes = sizes.fold(0, u64::saturating_add);
-        let files = change.paths.len() as u64;
-        let limits = &self.limits;
-        if change.truncated || files > limits.changed_files_max {
-            against
-                .push(format!("more than {} files change (evaluate.git.changed_files_max)", limits.changed_files_max));
-        }
-        if bytes > limits.changed_bytes_max {
+        let bytes = file_sizes(change).map(|(_, size)| size).fold(0, u64::saturating_add);
+        let files = change.paths.len();
+        let too_large = self.check_sizes(change, bytes);
+        // The rules about paths have not seen all of a list that was cut.
+        let is_only_too_large = against.is_empty() && !too_large.is_empty() && !change.truncated;
+        against.extend(too_large);
+        let mut seen =
+            vec![format!("commit {new}: {files} files changed, {bytes} bytes, {} commits read", change.commits)];
+        seen.extend(is_only_too_large.then(|| crate::evaluate::ONLY_TOO_LARGE.to_owned()));
+        Report { seen, against }
+    }
+
+    fn check_sizes(&self, change: &Change, bytes: u64) -> Vec<String> {
+        let Limits { file_bytes_max, changed_bytes_max, changed_files_max, commits_max } = self.limits;
+        let mut against = Vec::new();
+        for (path, size) in file_sizes(change).filter(|(_, size)| *size > file_bytes_max) {
             against.push(format!(
-                "the changed files have {bytes} bytes; at most {} are allowed (evaluate.git.changed_bytes_max)",
-                limits.changed_bytes_max
+                "file {path} has {size} bytes; at most {file_bytes_max} are allowed (evaluate.git.file_bytes_max)"
             ));
         }
-        Report {
-            seen: vec![format!("commit {new}: {files} files changed, {bytes} bytes, {} commits read", change.commits)],
-            against,
+        if change.truncated || change.paths.len() as u64 > changed_files_max {
+            against.push(format!("more than {changed_files_max} files change (evaluate.git.changed_files_max)"));
         }
+        if bytes > changed_bytes_max {
+            against.push(format!(
+                "the changed files have {bytes} bytes; at most {changed_bytes_max} are allowed (evaluate.git.changed_bytes_max)"
+            ));
+        }
+        if change.commits > commits_max.max(1) {
+            against.push(format!("the landing has more than {commits_max} commits (evaluate.git.commits_max)"));
+        }
+        against
     }
 
     fn check_path(&self, path: &str, state: PathState, link: Option<&Target>) -> Vec<String> {
@@ -99,10 +129,6 @@ impl Rules {
             against.push(format!("path {path} matches no allowed pattern"));
         }
         match state {
-            PathState::File(size) if size > self.limits.file_bytes_max => against.push(format!(
-                "file {path} has {size} bytes; at most {} are allowed (evaluate.git.file_bytes_max)",
-                self.limits.file_bytes_max
-            )),
             PathState::Gitlink => against.push(format!("path {path} is a commit of another repository")),
             PathState::Symlink => against.extend(self.check_link(path, link)),
             PathState::File(_) | PathState::Deleted => {}
@@ -190,6 +216,21 @@ mod tests {
         }
         let three = [("a", PathState::File(1)), ("b", PathState::File(1)), ("c", PathState::File(1))];
         assert_eq!(judged(&three), ["more than 2 files change (evaluate.git.changed_files_max)"]);
+    }
+
+    #[test]
+    fn a_change_is_only_too_large_if_it_obeys_every_other_rule() {
+        let is_only_too_large = |path: &str, size, truncated| {
+            let paths = [(path.to_owned(), PathState::File(size))].into();
+            let change = Change { paths, descends: true, truncated, ..Change::default() };
+            rules().judge(None, &ObjectId::new(&[1; 20]).expect("an id"), &change).is_only_too_large()
+        };
+        assert!(is_only_too_large("a", 101, false));
+        assert!(
+            !is_only_too_large("a", 100, false)
+                && !is_only_too_large("a.key", 101, false)
+                && !is_only_too_large("a", 101, true)
+        );
     }
 
     #[test]

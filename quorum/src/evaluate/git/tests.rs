@@ -318,8 +318,8 @@ async fn rejects_a_missing_or_unrelated_commit() {
         far = world.commit(&[("a", &[step])], &[&far]);
     }
     world.offer(&far);
-    let fault = world.judge(&old, &far).await.expect_err("too far");
-    assert!(fault.contains("more than 5 commits"), "{fault}");
+    let report = world.judge(&old, &far).await.expect("looked");
+    assert!(report.is_only_too_large() && report.against[0].contains("more than 5 commits"), "{report:?}");
 }
 
 #[tokio::test]

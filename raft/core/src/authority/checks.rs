@@ -1,8 +1,8 @@
 //! What the state keeps about named checks and blocks. [`crate::checks`] has their rules.
 
 use minicbor::{Decode, Encode};
-use redlatch_types::records::{BlockReceiptV1, BlockScopeV1, CheckRequestV1, OldTestsV1, RequestedV1};
-use redlatch_types::{Bytes, Envelope, EventId, MissionNumber, SubjectId};
+use redlatch_types::records::{BlockReceiptV1, BlockScopeV1, CheckRequestV1, LandingNote, OldTestsV1, RequestedV1};
+use redlatch_types::{Bytes, Digest, Envelope, EventId, MissionNumber, SubjectId};
 
 /// One check of one commit on one base.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
@@ -54,6 +54,36 @@ pub struct CheckResult {
     /// What the runner has signed about the old tests, if the commit weakens them.
     #[n(5)]
     pub weakened: Option<Box<OldTestsV1>>,
+    /// What a landing with this result says about the check. Not encoded if empty, as it is below feature level 11.
+    #[n(6)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub notes: Vec<LandingNote>,
+    /// Whether the check has failed, and has a try left. Not encoded if not.
+    #[n(7)]
+    #[cbor(skip_if = "is_false")]
+    pub has_try_left: bool,
+}
+
+fn is_false(it: &bool) -> bool {
+    !it
+}
+
+/// The tries of one check on one tree.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct TriedTree {
+    /// Digest of the check's definition and of the tree. For a warning, it also covers the base.
+    #[n(0)]
+    pub key: Digest,
+    /// How many tries have failed.
+    #[n(1)]
+    pub failures: u64,
+    /// The logs of the first of these tries.
+    #[n(2)]
+    pub failed_logs: Vec<Digest>,
+    /// The digest of the sentences with which a pass has first weakened the tests, and the log of that pass.
+    #[n(3)]
+    pub warned: Option<(Digest, Digest)>,
 }
 
 /// The last receipt of a block on its branch.

@@ -96,6 +96,12 @@ impl Declined {
         self.repositories.is_empty()
     }
 
+    /// The candidate digests of the latest refused commits in a repository. Its git gate keeps these commits.
+    pub fn candidates<'a>(&'a self, repository: &'a Name) -> impl Iterator<Item = Digest> + 'a {
+        let own = self.recent.iter().filter(move |it| it.repository == *repository);
+        own.filter_map(move |it| Some(candidate_digest(repository, it.objects.first()?)))
+    }
+
     pub(crate) fn insert(&mut self, landing: DeclinedLanding) {
         self.repositories.insert(landing.repository.clone());
         self.recent.retain(|it| it.repository != landing.repository || it.objects != landing.objects);

@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{
     BuildResult, BuildV1, ContentsV1, GitRef, LandPayload, LandingRequestV1, OnForgeV1, ParentV1, PullRequestV1,
-    RequestedV1, ReviewedV1,
+    RequestedV1, ReviewedV1, Text,
 };
 use redlatch_types::{AutonomyEpoch, Bytes, Digest, IntentDigest, PublicKey, SubjectId};
 
@@ -77,6 +77,9 @@ pub struct RequestFacts {
     /// Its review and the epoch in which that holds, if the review has survived a change of the organism.
     #[n(2)]
     pub kept_review: Option<(IntentDigest, AutonomyEpoch)>,
+    /// The verifiers' size limit that it exceeds. Persons then decide it.
+    #[n(3)]
+    pub too_large: Option<Text>,
 }
 
 /// A request that has landed as a rebase or a squash. The branch has its change, but not its commits.

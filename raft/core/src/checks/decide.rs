@@ -1,10 +1,12 @@
 //! Decides requests for checks and their results, and demands the results when a landing is frozen.
 
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::limits::{BLOCK_SCOPE_BYTES_MAX, CHECK_RECEIPT_BYTES_MAX, CHECKS_OPEN_PER_SUBJECT_MAX};
+use redlatch_types::limits::{
+    BLOCK_SCOPE_BYTES_MAX, CHECK_NOTES_BYTES_MAX, CHECK_RECEIPT_BYTES_MAX, CHECKS_OPEN_PER_SUBJECT_MAX, TEAM_LEVEL,
+};
 use redlatch_types::records::{
     BlockReceiptV1, BlockScopeV1, CheckJobV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1, LandPayload,
-    OldTestsV1, ProposalV1, RequestedV1,
+    LandingNote, OldTestsV1, ProposalV1, RequestedV1,
 };
 use redlatch_types::{Canonical, Digest, Name, Refusal, Signed};
 
@@ -70,7 +72,9 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReceiptV1>) -> Decis
     let scopes = receipt.check_optional.as_ref().map_or(0, |it| it.blocks.len());
     let traffic = receipt.check_optional.as_ref().and_then(|it| it.traffic_optional.as_deref());
     // The check's terms bound the traffic below.
-    let added_bytes = scopes * BLOCK_SCOPE_BYTES_MAX + traffic.map_or(0, |it| it.to_canonical().len());
+    let traffic_bytes = traffic.map_or(0, |it| it.to_canonical().len());
+    let notes_bytes = if governance.feature_level >= TEAM_LEVEL { CHECK_NOTES_BYTES_MAX } else { 0 };
+    let added_bytes = scopes * BLOCK_SCOPE_BYTES_MAX + traffic_bytes + notes_bytes;
     ensure(envelope.body.0.len() <= CHECK_RECEIPT_BYTES_MAX + added_bytes, Refusal::LimitExceeded)?;
     let runner = governance.subject_by_key(signed.key()).ok_or(Refusal::Unauthorized)?;
     let (id, checked) = receipt.job_id().zip(receipt.check_optional.as_ref()).ok_or(Refusal::CandidateMismatch)?;
@@ -98,7 +102,7 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReceiptV1>) -> Decis
 pub(crate) struct Checked {
     /// The checks whose defining paths the landing changes.
     pub(crate) redefined: Vec<Name>,
-    /// The checks whose tests the landing weakens.
+    /// The notes about the checks, as an intent has them.
     pub(crate) weakened: Vec<(Name, OldTestsV1)>,
     pub(crate) blocks: Vec<BlockReceiptV1>,
     signed: Vec<BlockScopeV1>,
@@ -163,8 +167,11 @@ impl Checked {
             if passed.is_redefined && !Bug::RedefinedCheckCounts.planted() {
                 self.redefined.push(check.name.clone());
             }
-            let weakened = passed.weakened.as_deref().filter(|_| !Bug::WeakenedTestsCount.planted());
-            self.weakened.extend(weakened.map(|it| (check.name.clone(), it.clone())));
+            // A result from below feature level 11 has no notes.
+            let old_form = passed.weakened.as_deref().filter(|_| passed.notes.is_empty()).cloned();
+            let entries = passed.notes.iter().map(LandingNote::entry).chain(old_form);
+            self.weakened
+                .extend(entries.filter(|_| !Bug::WeakenedTestsCount.planted()).map(|it| (check.name.clone(), it)));
             self.signed.extend_from_slice(&passed.blocks);
             receipts.push((check.name.clone(), passed.receipt.evidence_digest()));
         }

@@ -10,6 +10,7 @@
 
 mod blocks;
 mod decide;
+mod tries;
 
 use redlatch_types::event::{Accepted, Origination};
 use redlatch_types::limits::{CHECK_TTL_MS, CHECKS_KEPT_PER_SUBJECT_MAX, TEAM_LEVEL};
@@ -149,25 +150,36 @@ fn mission_of(state: &Authority, asked: &CheckJobV1) -> Option<MissionNumber> {
 
 /// Stores a result, and adds its hosts to the privacy receipt of its mission.
 pub(crate) fn reported(state: &mut Authority, runner: &SubjectId, receipt: &GateReceiptV1, envelope: &Envelope) {
-    if let Some(job) = receipt.job_id().and_then(|id| state.checks.get_mut(&id)) {
-        if let Some(traffic) = receipt.check_optional.as_ref().and_then(|it| it.traffic_optional.as_ref())
-            && let Some(mission) = state.missions.as_mut().and_then(|it| it.live.get_mut(&job.mission?))
-        {
-            mission.work.usage.traffic.add(traffic);
-        }
-        job.result = Some(CheckResult {
-            runner: runner.clone(),
-            receipt: envelope.clone(),
-            has_passed: receipt.check(&job.request.land.candidate_digest()).is_ok(),
-            is_redefined: receipt.check_optional.as_ref().is_none_or(|it| it.is_redefined),
-            blocks: receipt.check_optional.iter().flat_map(|it| it.blocks.clone()).collect(),
-            weakened: receipt
-                .check_optional
-                .as_ref()
-                .and_then(|it| it.old_tests_optional.clone())
-                .filter(|it| it.are_weakened()),
-        });
+    let Some((id, job)) = receipt.job_id().and_then(|id| Some((id, state.checks.get(&id)?.clone()))) else {
+        return;
+    };
+    if let Some(traffic) = receipt.check_optional.as_ref().and_then(|it| it.traffic_optional.as_ref())
+        && let Some(mission) = state.missions.as_mut().and_then(|it| it.live.get_mut(&job.mission?))
+    {
+        mission.work.usage.traffic.add(traffic);
     }
+    let mut result = CheckResult {
+        runner: runner.clone(),
+        receipt: envelope.clone(),
+        has_passed: receipt.check(&job.request.land.candidate_digest()).is_ok(),
+        is_redefined: receipt.check_optional.as_ref().is_none_or(|it| it.is_redefined),
+        blocks: receipt.check_optional.iter().flat_map(|it| it.blocks.clone()).collect(),
+        weakened: receipt
+            .check_optional
+            .as_ref()
+            .and_then(|it| it.old_tests_optional.clone())
+            .filter(|it| it.are_weakened()),
+        notes: Vec::new(),
+        has_try_left: false,
+    };
+    if state.feature_level() >= TEAM_LEVEL && result.has_passed {
+        result.notes.extend(receipt.redefinition().into_iter().chain(receipt.weakenings()));
+    }
+    let check = state.governance.as_ref().and_then(|it| it.requested_check(&job.request));
+    if let Some(tries) = check.and_then(|it| it.options().tries) {
+        tries::count(state, receipt, tries, &mut result);
+    }
+    state.checks.insert(id, CheckJob { result: Some(result), ..job });
 }
 
 /// Forgets the jobs that have expired.

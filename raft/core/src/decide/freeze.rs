@@ -60,10 +60,11 @@ pub(super) fn compose(
         false => with_authority(state, governance, subject, proposal, classified)?,
     };
     crate::gates::check_landing(state, governance, proposal)?;
-    let checked = check_landing(state, governance, subject, proposal, may_be_review)?;
+    let mut checked = check_landing(state, governance, subject, proposal, may_be_review)?;
+    checked.weakened.extend(entry.and_then(|it| state.size_note(it)));
     let earlier_decline = declined::check_proposal(state, proposal)?;
     let classified = match checked.redefined.is_empty()
-        && checked.weakened.is_empty()
+        && !checked.weakened.iter().any(|(_, it)| it.are_weakened())
         && proposal.waived_checks.is_empty()
         && earlier_decline.is_none()
         && entry.is_none_or(|it| it.review.is_none())

@@ -67,7 +67,11 @@ fn first_level(command: &Command) -> Option<u64> {
         Command::Mission(_) | Command::VerifyMission(_) | Command::AnswerMission(_) => Some(MISSION_LEVEL),
         Command::RequestCheck(_) | Command::ReportCheck(_) => Some(CHECK_LEVEL),
         Command::ReportGate(_) => Some(FORGE_LEVEL),
-        Command::Queue(it) if matches!(it.payload, QueueActV1::List(..) | QueueActV1::Front(_)) => Some(TEAM_LEVEL),
+        Command::Queue(it)
+            if matches!(it.payload, QueueActV1::List(..) | QueueActV1::Front(_) | QueueActV1::TooLarge(..)) =>
+        {
+            Some(TEAM_LEVEL)
+        }
         Command::Queue(_) => Some(QUEUE_LEVEL),
         Command::AuthorizeHuman(it) if !it.confirmations.is_empty() => Some(QUEUE_LEVEL),
         Command::Evidence(_) => Some(EVIDENCE_LEVEL),
@@ -344,6 +348,9 @@ pub(super) fn genesis_is_readable(genesis: &GenesisV1) -> bool {
         return false;
     }
     if genesis.feature_level < SCOPE_LEVEL && genesis.constitution.checks.iter().any(has_check_terms) {
+        return false;
+    }
+    if genesis.feature_level < TEAM_LEVEL && genesis.constitution.checks.iter().any(CheckV1::has_options) {
         return false;
     }
     if genesis.feature_level < QUEUE_LEVEL && has_queue_rules(&genesis.constitution) {

@@ -6,8 +6,8 @@ use redlatch_types::limits::{
     TEAM_LEVEL,
 };
 use redlatch_types::records::{
-    ActorKind, BuildResult, BuildV1, ClientIdentityV1, ContentsV1, LandingMethod, LandingRequestV1, OnForgeV1,
-    QueueActV1, QueueChange, QueueEventV1, RequestEnd, Text,
+    ActorKind, AuthorityVariant, BuildResult, BuildV1, ClientIdentityV1, ContentsV1, LandingMethod, LandingRequestV1,
+    OnForgeV1, QueueActV1, QueueChange, QueueEventV1, RequestEnd, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, Refusal, SubjectId};
 
@@ -48,6 +48,7 @@ pub(super) fn act(state: &Authority, command: &ClientCommand<QueueActV1>) -> Dec
         QueueActV1::Advance(id) => call.advance(id),
         QueueActV1::Forge(id, seen) => call.note_forge(id, seen),
         QueueActV1::Retry(id, intent) => call.retry(id, *intent),
+        QueueActV1::TooLarge(id, intent, limit) => call.ask_persons(id, *intent, limit),
         QueueActV1::End(id, cause, refusal, remarks) => call.end(id, (*cause, *refusal), remarks),
     }
 }
@@ -226,10 +227,24 @@ impl<'a> Call<'a> {
     }
 
     fn retry(self, id: &Digest, intent: IntentDigest) -> Decision {
+        let event = self.give_up(id, intent)?;
+        self.record(event)
+    }
+
+    /// Takes the gate's word for the verifiers' findings. That word can only add persons to a landing.
+    fn ask_persons(self, id: &Digest, intent: IntentDigest, limit: &Text) -> Decision {
+        let dropped = self.give_up(id, intent)?;
+        let variant = self.state.intents.get(&intent).map(|it| it.intent.required_authority_variant);
+        ensure(variant == Some(AuthorityVariant::AgentQuorum), Refusal::WrongVariant)?;
+        self.record(QueueEventV1 { change: QueueChange::TooLarge(intent, limit.clone()), ..dropped })
+    }
+
+    /// The event that drops an undecided intent.
+    fn give_up(&self, id: &Digest, intent: IntentDigest) -> Result<QueueEventV1, Refusal> {
         let (state, (entry, step)) = (self.state, self.carried(id)?);
         let is_undecided = state.intents.get(&intent).is_some_and(|it| it.stage == IntentStage::Frozen);
         require(step == Step::Decision(intent) && is_undecided, Refusal::WrongState, Bug::CommittedRequestRetries)?;
-        self.record(queue::dropped(state, entry, intent))
+        Ok(queue::dropped(state, entry, intent))
     }
 
     fn end(self, id: &Digest, (cause, refusal): (RequestEnd, Option<Refusal>), remarks: &[Text]) -> Decision {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_types::limits::{CHECKS_MAX, CHECKS_PER_REPOSITORY_MAX, POLICY_CLAUSES_MAX, SCOPES_MAX};
+use redlatch_types::limits::{CHECKS_MAX, CHECKS_PER_REPOSITORY_MAX, POLICY_CLAUSES_MAX, SCOPES_MAX, TEAM_LEVEL};
 use redlatch_types::records::{
     AttestationClass, BadBlock, BlockPayload, CANONICALIZATION_VERSION, CheckV1, ConstitutionV1, ForgeRulesV1, Mode,
     OrganismKind, PolicyClauseV1, ProtectionV1, RosterV1, SafetyKernelV1, Tier,
@@ -124,6 +124,12 @@ pub(super) fn amendment_holds(governance: &Governance, next: &ConstitutionV1) ->
         && (constitution_holds(next, &governance.kernel, &governance.roster)
             || Bug::FloorsLowered.planted())
         && relying_parties_hold(governance, next)
+        && options_hold(governance, next)
+}
+
+/// Whether the feature level knows the options of the checks. Earlier builds take an option for an invalid path.
+fn options_hold(governance: &Governance, next: &ConstitutionV1) -> bool {
+    governance.feature_level >= TEAM_LEVEL || !next.all_checks().any(CheckV1::has_options)
 }
 
 /// The constitution after a change of a block, if it keeps the floors.
@@ -134,7 +140,8 @@ pub(super) fn with_block(governance: &Governance, change: &BlockPayload) -> Resu
         BadBlock::Unchanged | BadBlock::Unknown => Refusal::WrongState,
         BadBlock::Size => Refusal::LimitExceeded,
     })?;
-    constitution_holds(&next, &governance.kernel, &governance.roster).then_some(next).ok_or(Refusal::KernelFloor)
+    let holds = constitution_holds(&next, &governance.kernel, &governance.roster) && options_hold(governance, &next);
+    holds.then_some(next).ok_or(Refusal::KernelFloor)
 }
 
 /// Whether the relying parties of `next` are sound. Origins that earlier builds have accepted may

@@ -32,6 +32,10 @@ pub(crate) fn changed(state: &mut Authority, event: &QueueEventV1, origin: Optio
             state.queue.push(entry);
         }
         QueueChange::Dropped(intent) => drop_intent(state, id, *intent)?,
+        QueueChange::TooLarge(intent, limit) => {
+            drop_intent(state, id, *intent)?;
+            state.request_facts.entry(id).or_default().too_large = Some(limit.clone());
+        }
         QueueChange::Listed(own) => state.request_facts.entry(id).or_default().own = Some(own.clone()),
         QueueChange::Stacked(parent) => {
             entry_mut(state, id)?.built = None;

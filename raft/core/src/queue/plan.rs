@@ -20,7 +20,7 @@ use redlatch_types::{Bytes, Digest, Envelope, IntentDigest, Name, Refusal, Subje
 use super::proposal::{approves_change, decider};
 use super::{Built, Entry};
 use crate::authority::{Authority, EffectStage, Governance, IntentStage};
-use crate::checks::CheckJob;
+use crate::checks::{CheckJob, CheckResult};
 use crate::planted::Bug;
 use crate::scope::Act;
 use crate::{declined, mission, persons};
@@ -348,10 +348,11 @@ impl Planner<'_> {
         let job = state.check_job(land, entry.request.base_optional.as_ref(), check).filter(is_usable);
         // A new request tries a failed check again.
         let is_own = |job: &&CheckJob| job.queued.as_ref().is_some_and(|(_, it)| *it == own);
+        let is_last_failure = |it: &&CheckResult| !it.has_passed && !it.has_try_left;
         if let Some(result) = job.and_then(|it| state.passed_check(it, &entry.agent)) {
             checks.passed.push(result.receipt.evidence_digest());
             checks.blocks.extend_from_slice(&result.blocks);
-        } else if let Some(result) = job.filter(is_own).and_then(|it| it.result.as_ref()).filter(|it| !it.has_passed) {
+        } else if let Some(result) = job.filter(is_own).and_then(|it| it.result.as_ref()).filter(is_last_failure) {
             checks.failed = Some(result.receipt.clone());
         } else if job
             .is_some_and(|it| state.open_check(it).is_some() && state.check_stopped_by(land, &it.requester).is_none())

@@ -2,9 +2,10 @@
 
 use redlatch_types::limits::QUEUE_EFFECT_DEADLINE_MS;
 use redlatch_types::records::{
-    ActionPayload, AuthorityVariant, CheckRequestV1, LandPayload, LandingMethod, ProposalV1, RollbackPlan,
+    ActionPayload, AuthorityVariant, CheckRequestV1, LandPayload, LandingMethod, LandingNote, NoteKind, OldTestsV1,
+    ProposalV1, RollbackPlan, SIZE_FINDING,
 };
-use redlatch_types::{Digest, GrantId};
+use redlatch_types::{Digest, GrantId, Name};
 
 use super::Entry;
 use crate::authority::{Authority, Governance};
@@ -15,6 +16,14 @@ use crate::registry::classify;
 pub(crate) fn approves_change(governance: &Governance, entry: &Entry) -> bool {
     entry.request.method != LandingMethod::Exact
         && governance.constitution.change_approvals.contains(&entry.request.land.resource.repository)
+}
+
+impl Authority {
+    /// The note for the intents of a request that verifiers have found too large.
+    pub(crate) fn size_note(&self, entry: &Entry) -> Option<(Name, OldTestsV1)> {
+        let limit = self.request_facts.get(&entry.id)?.too_large.as_ref()?;
+        Some((SIZE_FINDING.parse().ok()?, LandingNote::new(NoteKind::TooLarge, limit.as_str(), None).entry()))
+    }
 }
 
 /// The request for one check of a build.
@@ -79,7 +88,9 @@ pub(super) fn decider(state: &Authority, governance: &Governance, entry: &Entry)
     let own = governance.grants.iter().filter(|(_, it)| it.grant.subject_id == entry.agent);
     let mut reaching = own.filter(|(_, it)| covers(governance, &it.grant, &payload, &classified));
     if let Some((id, _)) = reaching.clone().find(|(_, it)| now < it.grant.expires_at && it.left(now) > 0) {
-        let is_autonomous = classified.variant != AuthorityVariant::Human && request.waived_checks.is_empty();
+        let is_autonomous = classified.variant != AuthorityVariant::Human
+            && request.waived_checks.is_empty()
+            && state.size_note(entry).is_none();
         return Decider { grant: Some(*id), asks_persons: false, is_autonomous };
     }
     if entry.review.is_some() || classified.clone().without_grant(payload.class()).variant == AuthorityVariant::Human {

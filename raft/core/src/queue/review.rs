@@ -3,10 +3,10 @@
 use redlatch_types::event::Event;
 use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, DeclineRelation, GrantPayload, OldTestsV1, QueueChange, QueueEventV1,
+    ActionPayload, ActorKind, DeclineRelation, GrantPayload, NoteKind, QueueChange, QueueEventV1,
     SovereignActionIntentV1, SubjectPayload,
 };
-use redlatch_types::{AutonomyEpoch, IntentDigest, Name};
+use redlatch_types::{AutonomyEpoch, IntentDigest};
 
 use super::Entry;
 use crate::authority::{Authority, EffectStage};
@@ -88,11 +88,6 @@ pub(crate) fn warns_of_more(
     review: &SovereignActionIntentV1,
 ) -> bool {
     let decliner = |it: &SovereignActionIntentV1| it.declined_optional.as_ref().map(|it| it.decliner_optional.clone());
-    let ignores_logs = state.feature_level() >= TEAM_LEVEL;
-    let has_read = |name: &Name, tests: &OldTestsV1| {
-        let mut read = review.weakened_checks.iter().filter(|(it, _)| it == name);
-        read.any(|(_, read)| if ignores_logs { is_within(tests, read) } else { tests.reasons() == read.reasons() })
-    };
     // The approval of a landing ends these warnings for all later ones.
     let ended_warning = |it: &SovereignActionIntentV1| {
         let relation = it.declined_optional.as_ref().map(|it| it.relation);
@@ -101,11 +96,19 @@ pub(crate) fn warns_of_more(
     decliner(intent).is_some_and(|it| Some(it) != decliner(review))
         || ended_warning(intent).is_some_and(|it| Some(it) != ended_warning(review))
         || intent.redefined_checks.iter().any(|it| !review.redefined_checks.contains(it))
-        || intent.weakened_checks.iter().any(|(name, tests)| !has_read(name, tests))
+        || !has_read_notes(state, intent, review)
 }
 
-/// Whether a statement about old tests has no other finding than an earlier one. Its log differs on each head.
-fn is_within(tests: &OldTestsV1, earlier: &OldTestsV1) -> bool {
-    (tests.failure_optional.is_none() || tests.failure_optional == earlier.failure_optional)
-        && (tests.change_optional.is_none() || tests.change_optional == earlier.change_optional)
+/// From [`TEAM_LEVEL`] on, only the sentences of the warnings count. Their logs differ on each head.
+fn has_read_notes(state: &Authority, intent: &SovereignActionIntentV1, review: &SovereignActionIntentV1) -> bool {
+    if state.feature_level() < TEAM_LEVEL {
+        let read = Vec::from_iter(review.weakened_checks.iter().map(|(name, it)| (name, it.reasons())));
+        return intent.weakened_checks.iter().all(|(name, it)| read.contains(&(name, it.reasons())));
+    }
+    let read = review.notes();
+    // The digest of the change covers the files that redefine a check.
+    let mut warnings =
+        intent.notes().into_iter().filter(|(_, it)| it.kind.is_warning() && it.kind != NoteKind::Redefined);
+    warnings
+        .all(|(check, note)| read.iter().any(|(name, it)| (*name, it.kind, &it.text) == (check, note.kind, &note.text)))
 }

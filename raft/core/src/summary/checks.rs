@@ -1,22 +1,48 @@
 //! The terms of named checks and of blocks.
 
 use redlatch_types::endpoint::as_typed;
-use redlatch_types::records::{BlockReceiptV1, BlockV1, CheckTermsV1, CheckV1};
+use redlatch_types::records::{
+    BlockReceiptV1, BlockV1, CheckOptions, CheckTermsV1, CheckV1, NoteKind, SovereignActionIntentV1,
+};
 
 use super::terms::{Term, list, term};
 
 pub(super) fn check(it: &CheckV1) -> Vec<Term> {
-    let CheckV1 { repository, name, ref_prefixes, command, time_limit_seconds, runners, defining_paths, terms } = it;
+    let CheckV1 { repository, name, ref_prefixes, command, time_limit_seconds, runners, defining_paths: _, terms } = it;
     let mut shown = vec![
         term("check", format!("{name} in {repository}")),
         term("  for refs", list(ref_prefixes)),
         term("  command", command),
         term("  seconds", time_limit_seconds),
         term("  runners", list(runners)),
-        term("  defined by", list(defining_paths)),
+        term("  defined by", list(&it.defining_patterns())),
     ];
     shown.extend(check_terms(terms));
+    let CheckOptions { protection, tries, .. } = it.options();
+    if it.reads_sources() {
+        shown.push(term("  protection", format!("{protection}: {}", protection.meaning())));
+    }
+    shown.extend(tries.map(|it| term("  tries", format!("{it} for each tree; persons decide a later pass"))));
     shown
+}
+
+/// The lines about the redefined checks of a landing, and about its notes.
+pub(super) fn notes(intent: &SovereignActionIntentV1) -> Vec<Term> {
+    let unexplained = intent.redefined_checks.iter().filter(|it| !intent.has_note(it.as_str(), NoteKind::Redefined));
+    let mut lines = Vec::from_iter(unexplained.map(|it| term(NoteKind::Redefined.label(), it)));
+    if intent.has_tagged_notes() {
+        lines.extend(intent.notes().into_iter().map(|(name, it)| term(it.kind.label(), format!("{name}: {it}"))));
+        return lines;
+    }
+    for (name, tests) in &intent.weakened_checks {
+        lines.extend(tests.reasons().into_iter().map(|it| term(NoteKind::Weakened.label(), format!("{name}: {it}"))));
+    }
+    lines
+}
+
+/// Whether a landing has a warning of feature level 11. The texts of earlier levels must stay as they are.
+pub(super) fn has_tagged_warning(intent: &SovereignActionIntentV1) -> bool {
+    intent.has_tagged_notes() && intent.notes().iter().any(|(_, it)| it.kind.is_warning())
 }
 
 fn check_terms(it: &CheckTermsV1) -> Vec<Term> {

@@ -52,13 +52,8 @@ pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> Strin
     for name in &intent.waived_checks {
         line("WAIVED check", name);
     }
-    for name in &intent.redefined_checks {
-        line("CHANGES the definition of check", name);
-    }
-    for (name, tests) in &intent.weakened_checks {
-        for reason in tests.reasons() {
-            line("WEAKENS the tests of check", &format!("{name}: {reason}"));
-        }
+    for (label, value) in checks::notes(intent) {
+        line(label, &value);
     }
     if let Some(earlier) = &intent.declined_optional {
         line(if earlier.closed_rollback().is_some() { "OPEN rollback" } else { "DECLINED before" }, earlier);
@@ -70,7 +65,11 @@ pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> Strin
     for it in trial::lines(intent) {
         line("tried by the proposer", &it);
     }
-    line("risk", &intent.risk);
+    if checks::has_tagged_warning(intent) {
+        line("risk", &"not rated, because of the warnings above");
+    } else {
+        line("risk", &intent.risk);
+    }
     line("tier", &intent.tier);
     line("mode", &intent.active_mode);
     line("autonomy epoch", &intent.autonomy_epoch);

@@ -14,12 +14,14 @@ pub enum TrialVerdict {
     HeadFails,
     /// The copy with broken source files passes.
     BrokenPasses,
+    /// The head passes and the broken copy fails, but the check's report has no test.
+    NoTests,
 }
 
 impl TrialVerdict {
     /// Whether the check cannot be relied on.
     pub fn is_warning(self) -> bool {
-        matches!(self, TrialVerdict::HeadFails | TrialVerdict::BrokenPasses)
+        matches!(self, TrialVerdict::HeadFails | TrialVerdict::BrokenPasses | TrialVerdict::NoTests)
     }
 
     /// The evidence that states this verdict about a check.
@@ -33,6 +35,7 @@ impl TrialVerdict {
             TrialVerdict::NoSources => "passes on the default branch, which has no source file to break",
             TrialVerdict::HeadFails => "FAILS on the default branch",
             TrialVerdict::BrokenPasses => "DOES NOT TEST THE COMMIT: it passes although the source files are broken",
+            TrialVerdict::NoTests => "passes on the default branch, but NO TEST reports a result",
         }
     }
 }
@@ -40,12 +43,13 @@ impl TrialVerdict {
 /// One line for each verdict that an amendment states. Only a check with terms has one, because builds below feature level 10
 /// write no such line.
 pub(super) fn lines(intent: &SovereignActionIntentV1) -> Vec<String> {
-    use TrialVerdict::{BrokenPasses, HeadFails, NoSources, Sound};
+    use TrialVerdict::{BrokenPasses, HeadFails, NoSources, NoTests, Sound};
     let ActionPayload::ConstitutionAmend(amend) = &intent.payload else {
         return Vec::new();
     };
     let checks = amend.constitution.checks.iter().filter(|it| !it.terms.is_empty() && !intent.evidence.is_empty());
-    let all = checks.flat_map(|check| [Sound, NoSources, HeadFails, BrokenPasses].map(|it| (check, it)));
-    let stated = all.filter(|(check, it)| intent.evidence.contains(&it.evidence(check)));
+    let all = checks.flat_map(|check| [Sound, NoSources, HeadFails, BrokenPasses, NoTests].map(|it| (check, it)));
+    let known = all.filter(|(check, it)| *it != NoTests || check.has_options());
+    let stated = known.filter(|(check, it)| intent.evidence.contains(&it.evidence(check)));
     stated.map(|(check, it)| format!("check {} {}", check.name, it.text())).collect()
 }

@@ -81,6 +81,7 @@ impl Shape {
             request_facts: _,
             rewritten: _,
             not_undone: _,
+            tried_trees: _,
             // It follows from the intents and transactions.
             intent_index: _,
         } = state;

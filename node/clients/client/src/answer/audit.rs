@@ -88,6 +88,9 @@ pub struct AuditedCheck {
     pub redefined: bool,
     /// Whether the landing weakens the tests of the check.
     pub weakened: bool,
+    /// The logs of the tries that had failed on the same tree, if the check has tries.
+    #[serde(default)]
+    pub failed_tries: Vec<String>,
 }
 
 /// A commit, with the first line of its message.

@@ -174,6 +174,9 @@ pub struct Status {
     pub hints: Vec<String>,
     /// Repositories without a named check. A receipt for any command counts there.
     pub unchecked_repositories: Vec<String>,
+    /// For each named check, a sentence that says how it protects its tests.
+    #[serde(default)]
+    pub protections: Vec<String>,
     /// Where a repository differs from the journal, or may come to differ.
     #[serde(default)]
     pub drifts: Vec<Drift>,

@@ -78,6 +78,9 @@ pub struct Upgrade {
     pub obstacles: Vec<String>,
     /// What to do next.
     pub next: String,
+    /// Features of the level in force that persons have not switched on.
+    #[serde(default)]
+    pub suggestions: Vec<String>,
     /// The release with which parties and packages were compared.
     pub release: Option<ReleasedBuilds>,
 }

@@ -226,7 +226,7 @@ structures! {
     Admitted { party, until, file, fingerprint }
     GovernedRepository { repository, url }
     PartyBuild { party, build_id, supported_level, note }
-    Upgrade { feature_level, supported_level, parties, obstacles, next, node_builds, verifier_builds, service_builds, release }
+    Upgrade { feature_level, supported_level, parties, obstacles, next, node_builds, verifier_builds, service_builds, release, suggestions }
     ReleasedBuilds { origin, version, manifest, built_by, gates_not_run, builds, packages, differing_packages }
     Advice { verifier, failure_domain, verdict, findings }
     Cause { name, outbox_epoch }
@@ -267,7 +267,7 @@ structures! {
         kind, old, new, marker, intent, closed_by, committed_at, proposer, asker, pull_request, decided_by, deciders,
         dissenters, review, confirmations, checks, other_evidence, commits
     }
-    AuditedCheck { name, state, runner, command, redefined, weakened }
+    AuditedCheck { name, state, runner, command, redefined, weakened, failed_tries }
     AuditedCommit { commit, summary }
     PublishedReceipts { receipts }
     Queue { entries, carriers }
@@ -357,7 +357,7 @@ structures! {
         organism, organism_name, development, state, mode, autonomy_epoch, quorum_key_epoch, roster_epoch,
         constitution_epoch, feature_level, live_intents, live_transactions, stop_path_age_ms, stop_path_proven, stops,
         rollbacks, nodes, parties, verifiers, certificates, history, begun_by, backup_age_ms, hints, unchecked_repositories,
-        drifts, unsettled, unlisted_builds, problems
+        drifts, unsettled, unlisted_builds, problems, protections
     }
     Problem { effect, party, repository, text, next }
     UnlistedBuild { role, name, build_id, is_certain }

@@ -1,5 +1,6 @@
 //! Runs a command in the sandbox of a runner service, and stores its log in the gated repository.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
@@ -11,7 +12,8 @@ use redlatch_gate::push::{EVIDENCE, LOGS};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::world;
 use redlatch_types::records::{
-    BlockScopeV1, BlockV1, CheckTermsV1, GateReceiptV1, GateVerdict, ProtectionV1, Text, candidate_digest,
+    BlockScopeV1, BlockV1, CheckTermsV1, GateReceiptV1, GateVerdict, ProtectionV1, TestProtection, Text,
+    candidate_digest,
 };
 use redlatch_types::{Bytes, Canonical, Digest, Envelope};
 use tempfile::TempDir;
@@ -21,6 +23,7 @@ use super::checkout::lfs::LfsFiles;
 use super::checkout::tags;
 use super::ci::{self, CiReader};
 use super::history::History;
+use super::observe::{Observer, Seen};
 use super::setup::{Setup, SetupEnd, Setups};
 use super::{Attest, CommandEnd, Hosts, Run, checkout, failed, findings, lacks, receipt, source};
 use crate::clone::Remote;
@@ -57,6 +60,11 @@ pub trait Sandbox: Send + Sync {
 
     /// The part that runs setups. Without it, a check with a setup fails.
     fn setups(&self) -> Option<&dyn Setups> {
+        None
+    }
+
+    /// The part that observes checks. Without it, a check fails if it protects more than its paths.
+    fn observer(&self) -> Option<&dyn Observer> {
         None
     }
 }
@@ -122,6 +130,20 @@ pub struct TaskEnd {
     pub environment: Digest,
 }
 
+/// One run of a command in a clone.
+pub(crate) struct Ran {
+    /// The receipt, which is not signed yet.
+    pub(crate) receipt: GateReceiptV1,
+    pub(crate) log: Vec<u8>,
+    pub(crate) seen: Seen,
+}
+
+impl Ran {
+    pub(crate) fn has_passed(&self) -> bool {
+        self.receipt.verdict_and_findings.verdict == GateVerdict::Passed
+    }
+}
+
 /// A new clone for one commit.
 pub(crate) struct Workspace<'a> {
     sandbox: &'a dyn Sandbox,
@@ -137,6 +159,8 @@ pub(crate) struct Workspace<'a> {
     pub(crate) build: Option<BuildOutput>,
     /// What the command needs besides the files of the commit.
     pub(crate) terms: CheckTermsV1,
+    /// Says what the sandbox observes.
+    pub(crate) test_protection: TestProtection,
     /// Says which tags the checkout gets. Without it no tag counts as protected.
     pub(crate) protection: Option<ProtectionV1>,
     /// The owner of the setup's cache, and the protected head that may fill it. Without them each run has its own setup.
@@ -181,6 +205,7 @@ impl<'a> Workspace<'a> {
             artifacts: None,
             build: None,
             terms: CheckTermsV1::default(),
+            test_protection: TestProtection::Paths,
             protection: None,
             setup_cache: None,
             ci: None,
@@ -296,7 +321,7 @@ impl<'a> Workspace<'a> {
     }
 
     /// The setup of a commit, if the check has one. If the protected head has the same dependency files, that head fills
-    /// the cache first.
+    /// an empty or outdated cache first.
     async fn prepare_setup(&self, id: &ObjectId, hosts: &Hosts) -> Result<Option<(&dyn Setups, Setup)>, Failure> {
         if self.terms.setup_optional.is_none() {
             return Ok(None);
@@ -310,7 +335,8 @@ impl<'a> Workspace<'a> {
         {
             let key = setup.key;
             let cached = || setups.cached_commit(&key).filter(|it| self.may_reuse(Some(it), head));
-            if cached().is_none()
+            let is_outdated = || setups.is_outdated(&self.git, &key, &head_id, id);
+            if (cached().is_none() || is_outdated())
                 && self.setup_of(&head_id).await?.is_some_and(|it| it.key == key)
                 && self.check_out(&head_id, None).await.is_ok()
             {
@@ -342,24 +368,26 @@ impl<'a> Workspace<'a> {
         obstacle: Option<Failure>,
         cache: Cache,
     ) -> Result<(GateReceiptV1, Vec<u8>), Failure> {
-        self.run_on(self.commit(), landed, obstacle, cache).await
+        let ran = self.run_on(self.commit(), landed, obstacle, cache).await?;
+        Ok((ran.receipt, ran.log))
     }
 
     /// Runs the command on another commit of the clone.
     ///
     /// # Errors
     /// [`Failure`] if the sandbox does not work, or if the repository does not answer.
-    pub(crate) async fn run_other(&self, id: &ObjectId, cache: Cache) -> Result<(GateReceiptV1, Vec<u8>), Failure> {
+    pub(crate) async fn run_other(&self, id: &ObjectId, cache: Cache) -> Result<Ran, Failure> {
         self.run_on(id, None, None, cache).await
     }
 
-    async fn run_on(
+    /// Like [`Workspace::run`], for any commit of the clone.
+    pub(crate) async fn run_on(
         &self,
         id: &ObjectId,
         landed: Option<&Bytes>,
         obstacle: Option<Failure>,
         cache: Cache,
-    ) -> Result<(GateReceiptV1, Vec<u8>), Failure> {
+    ) -> Result<Ran, Failure> {
         let (attest, has_obstacle) = (self.attest, obstacle.is_some());
         let candidate = candidate_digest(&self.remote.name, &Bytes(id.bytes().to_vec()));
         let command = Text::lossy(&attest.command);
@@ -372,24 +400,29 @@ impl<'a> Workspace<'a> {
             if found.verdict == GateVerdict::Passed {
                 found.findings = vec![Text::lossy("the forge's CI reports success")];
             }
-            return Ok((receipt(attest, command, candidate, found, run.environment), run.log));
+            let receipt = receipt(attest, command, candidate, found, run.environment);
+            return Ok(Ran { receipt, log: run.log, seen: Seen::default() });
         }
         let (hosts, setup_hosts) = (Hosts::new(&self.terms.hosts), Hosts::new(&self.terms.setup_hosts));
         let prepared = async {
             obstacle.map_or(Ok(()), Err)?;
             super::pipes::self_checking(&attest.command, Path::new(""))?;
+            if self.test_protection != TestProtection::Paths && self.sandbox.observer().is_none() {
+                return Err(usage("this sandbox observes no check"));
+            }
             let setup = self.prepare_setup(id, &setup_hosts).await?;
             self.check_out(id, landed).await.map(|note| (setup, note))
         };
-        let ((setup_end, mut run), note) = match prepared.await {
+        let ((setup_end, mut run, seen), note) = match prepared.await {
             Ok((setup, note)) => (self.run_task(setup, &hosts, cache).await?, note),
             // An outage says nothing about the commit.
             Err(failure) if failure.code == ExitCode::Unavailable && !has_obstacle => {
                 return Err(failure);
             }
-            Err(failure) => ((None, Run::prevented(failure.text)), None),
+            Err(failure) => ((None, Run::prevented(failure.text), Seen::default()), None),
         };
         let mut found = findings(&run, None);
+        seen.add_to(&mut found);
         // The verdict comes first, because these lines are no output of the command.
         for (hosts, part, option) in [(setup_hosts, "setup", "--setup-host"), (hosts, "check", "--host")] {
             let lines = hosts.log_lines(part, option, found.verdict == GateVerdict::Failed);
@@ -403,7 +436,7 @@ impl<'a> Workspace<'a> {
         }
         let note = note.filter(|_| found.verdict != GateVerdict::Passed);
         found.findings.extend(note.as_deref().map(Text::lossy));
-        Ok((receipt(attest, command, candidate, found, run.environment), run.log))
+        Ok(Ran { receipt: receipt(attest, command, candidate, found, run.environment), log: run.log, seen })
     }
 
     async fn run_task(
@@ -411,14 +444,21 @@ impl<'a> Workspace<'a> {
         setup: Option<(&dyn Setups, Setup)>,
         hosts: &Hosts,
         cache: Cache,
-    ) -> Result<(Option<SetupEnd>, Run), Failure> {
+    ) -> Result<(Option<SetupEnd>, Run, Seen), Failure> {
         let (started_at, task) = (world::now_unix_ms(), self.task(cache));
-        let (setup_end, end) = match setup {
-            Some((setups, setup)) => {
-                let (setup_end, end) = setups.run_after(task, hosts, &setup).await?;
-                (Some(setup_end), end)
+        let observer = self.sandbox.observer().filter(|_| self.test_protection != TestProtection::Paths);
+        let (setup_end, end, seen) = match (observer, setup) {
+            (Some(observer), setup) => {
+                let wants_report = self.test_protection == TestProtection::Report;
+                let setup = setup.as_ref().map(|(_, it)| it);
+                let (setup_end, end, observed) = observer.run_observed(task, hosts, setup, wants_report).await?;
+                (setup_end, end, Seen::of(observed, wants_report))
             }
-            None => (None, self.sandbox.run_with_hosts(task, hosts).await?),
+            (None, Some((setups, setup))) => {
+                let (setup_end, end) = setups.run_after(task, hosts, &setup).await?;
+                (Some(setup_end), end, Seen::default())
+            }
+            (None, None) => (None, self.sandbox.run_with_hosts(task, hosts).await?, Seen::default()),
         };
         let run = Run {
             end: end.status.map_or_else(CommandEnd::Stopped, CommandEnd::Exit),
@@ -427,12 +467,18 @@ impl<'a> Workspace<'a> {
             environment: end.environment,
             log: end.log,
         };
-        Ok((setup_end, run))
+        Ok((setup_end, run, seen))
     }
 
     /// Pushes a log to the gate, and with it the receipt that verifiers are to fetch there.
     pub(crate) fn push(&self, log: &[u8], receipt: Option<&Envelope>, seal: Seal<'_>) -> Result<(), Failure> {
-        let mut refs = vec![Stored::blob(&self.git, LOGS, log)?];
+        self.push_all(&[log], receipt, seal)
+    }
+
+    /// Like [`Workspace::push`], for several logs.
+    pub(crate) fn push_all(&self, logs: &[&[u8]], receipt: Option<&Envelope>, seal: Seal<'_>) -> Result<(), Failure> {
+        let logs = BTreeSet::from_iter(logs).into_iter().map(|it| Stored::blob(&self.git, LOGS, it));
+        let mut refs = logs.collect::<Result<Vec<_>, _>>()?;
         if let Some(receipt) = receipt {
             refs.push(Stored::blob(&self.git, EVIDENCE, &receipt.to_canonical())?);
         }

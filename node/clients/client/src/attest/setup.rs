@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   protected head ──setup, with the network──▶ cache, by the digests of the dependency files
-//!   candidate with the same dependency files  ◀── a copy
+//!   candidate with the same dependency files  ◀── a copy, if it changes nothing that the setup has read
 //!   any other candidate ──a setup of its own──▶ thrown away after the check
 //! ```
 
@@ -13,12 +13,14 @@ use redlatch_types::{Bytes, Canonical, Digest, Name, SubjectId};
 use super::{Hosts, Task, TaskEnd};
 use crate::client::Client;
 use crate::failure::Failure;
+use crate::git::{Git, ObjectId};
 use crate::in_force::InForce;
 
 /// How the finding of a failed setup begins.
 pub(crate) const SETUP_FAILED: &str = "the setup has failed";
 /// The finding of a run with a cached setup.
 pub(crate) const SETUP_CACHED: &str = "setup from the cache";
+const REMEDY: &str = "to keep it cached, install only dependencies in the setup, and the project in the command";
 /// Most characters of a path in a finding.
 const PATH_CHARS_MAX: usize = 200;
 
@@ -26,6 +28,11 @@ const PATH_CHARS_MAX: usize = 200;
 pub trait Setups: Send + Sync {
     /// The commit that has filled the cache under this key.
     fn cached_commit(&self, key: &Digest) -> Option<Bytes>;
+
+    /// Whether a result from `head` would serve `commit`, although the cached one does not. `git` has both commits.
+    fn is_outdated(&self, _git: &Git, _key: &Digest, _head: &ObjectId, _commit: &ObjectId) -> bool {
+        false
+    }
 
     /// Runs the setup in the task's checkout of `head`, and caches its result if it passes. Only for a protected head.
     fn fill<'a>(&'a self, task: Task<'a>, setup: &'a Setup, head: &'a Bytes) -> BoxFuture<'a, ()>;
@@ -44,7 +51,7 @@ pub trait Setups: Send + Sync {
 pub struct Setup {
     /// One line for `/bin/sh`.
     pub command: String,
-    /// The files of the commit that a setup may read if its result is to be cached.
+    /// The files of the commit by whose content the result is cached.
     pub dependency_files: Vec<String>,
     /// The hosts that it may reach. With a listed host it has no other network.
     pub hosts: Hosts,
@@ -61,8 +68,10 @@ pub enum SetupEnd {
     Cached,
     /// From a setup of its own.
     Ran,
-    /// From a setup of its own, which has read this path besides the dependency files. Such a result may contain the project.
+    /// From a setup of its own, because the cached one has read, listed or looked for this path, which has changed.
     Read(String),
+    /// From a setup of its own, because this path is new or removed, and the runner cannot trace what a setup looks for.
+    Untraced(String),
     /// The setup has failed, so the task has not run. The task's end is that of the setup.
     Failed,
 }
@@ -74,11 +83,11 @@ impl SetupEnd {
             SetupEnd::Cached => SETUP_CACHED.to_owned(),
             SetupEnd::Ran => "own setup".to_owned(),
             SetupEnd::Read(path) if path.starts_with(".git/") => {
-                "own setup, as in every run, because it reads the history of git".to_owned()
+                format!("own setup, as in every run, because it reads the history of git; {REMEDY}")
             }
-            SetupEnd::Read(path) => format!(
-                "own setup, as in every run, because it reads {}, which is no dependency path",
-                String::from_iter(path.chars().take(PATH_CHARS_MAX))
+            SetupEnd::Read(path) => format!("own setup, because it depends on {path:.PATH_CHARS_MAX$}; {REMEDY}"),
+            SetupEnd::Untraced(path) => format!(
+                "own setup, because it may look for {path:.PATH_CHARS_MAX$}; with a working strace, the runner could tell"
             ),
             SetupEnd::Failed => return findings.insert(0, Text::lossy(SETUP_FAILED)),
         };

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::event::{Authorized, Basis, Event};
 use redlatch_types::records::{
-    ActionPayload, AgentQuorumDecisionV1, CommitMarkerV1, EffectOutcomeV1, GitRef, LandPayload, OutcomeKind,
+    ActionPayload, AgentQuorumDecisionV1, CommitMarkerV1, EffectOutcomeV1, GitRef, LandPayload, NoteKind, OutcomeKind,
     QueueChange, RollbackOrderV1, RollbackPlan, SovereignActionIntentV1, VoteVerdict,
 };
 use redlatch_types::time::rfc3339;
@@ -195,9 +195,17 @@ impl Leaves {
     }
 
     fn checks_of(&self, intent: &SovereignActionIntentV1) -> Vec<AuditedCheck> {
+        let failed_tries = |check: &str| {
+            let own = intent
+                .notes()
+                .into_iter()
+                .filter(|(name, it)| name.as_str() == check && it.kind == NoteKind::FailedTry);
+            own.filter_map(|(_, it)| Some(it.log_optional?.to_string())).collect()
+        };
         let reported = intent.evidence.iter().filter_map(|it| self.checks.get(it)).map(|check| AuditedCheck {
             redefined: intent.redefined_checks.iter().any(|it| it.as_str() == check.name),
-            weakened: intent.weakened_checks.iter().any(|(it, _)| it.as_str() == check.name),
+            weakened: intent.has_note(&check.name, NoteKind::Weakened),
+            failed_tries: failed_tries(&check.name),
             ..check.clone()
         });
         let waived = |name| AuditedCheck { name, state: "waived".to_owned(), ..AuditedCheck::default() };

@@ -9,7 +9,8 @@ use redlatch_link::transport::{Link, status_text};
 use redlatch_link::world;
 use redlatch_proto::v1;
 use redlatch_proto::v1::verifier_client::VerifierClient;
-use redlatch_types::records::{BuildsV1, PinnedParty, RosterNode};
+use redlatch_types::limits::TEAM_LEVEL;
+use redlatch_types::records::{BuildsV1, CheckV1, PinnedParty, RosterNode, TestProtection};
 
 use crate::answer::{PartyBuild, ReleasedBuilds, Upgrade};
 use crate::client::Client;
@@ -27,13 +28,23 @@ impl Client {
         let client = &self.for_call().await?;
         let (in_force, parties) = futures::join!(client.in_force(), builds(client));
         let in_force = in_force?;
-        Ok(judge(in_force.feature_level, &in_force.roster.builds, parties))
+        let upgrade = judge(in_force.feature_level, &in_force.roster.builds, parties);
+        let checks = in_force.constitution.checks.iter().filter(|_| in_force.feature_level >= TEAM_LEVEL);
+        Ok(Upgrade { suggestions: checks.filter_map(report_suggestion).collect(), ..upgrade })
     }
 
     /// Like [`Client::check_upgrade`], but each party and package that differs from the release is in the way too.
     pub async fn check_upgrade_to(&self, release: ReleasedBuilds) -> Result<Upgrade, Failure> {
         Ok(compare(self.check_upgrade().await?, release))
     }
+}
+
+/// How to switch on the report of a check that has none.
+fn report_suggestion(check: &CheckV1) -> Option<String> {
+    let CheckV1 { name, repository, terms, .. } = check;
+    let command = format!("redlatch propose check {name} --repository {repository} --report");
+    let can_have_one = check.options().protection != TestProtection::Report && terms.ci_optional.is_none();
+    can_have_one.then(|| format!("check {name} reads no test report; if it runs tests, switch that on: {command}"))
 }
 
 /// What each party runs, in the order in which they are upgraded.
@@ -119,6 +130,7 @@ fn judge(feature_level: u64, listed: &BuildsV1, parties: Vec<PartyBuild>) -> Upg
         obstacles: troubles.chain(old).collect(),
         next,
         parties,
+        suggestions: Vec::new(),
         release: None,
     }
 }

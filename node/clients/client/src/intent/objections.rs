@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_proto::v1;
-use redlatch_types::records::Text;
+use redlatch_types::records::{SIZE_FINDING, Text, VoteVerdict};
 
 use crate::escape;
 use crate::failure::Failure;
@@ -19,11 +19,14 @@ pub(crate) struct Objections {
     pub(super) declines: Vec<String>,
     /// Each rejecting finding with its verifiers, as nodes report them.
     findings: BTreeMap<String, BTreeSet<String>>,
+    /// The votes in the last answer of a node.
+    votes: Vec<v1::ProgressVote>,
 }
 
 impl Objections {
     /// Adds the rejecting findings of votes and advice.
     pub(super) fn add_findings(&mut self, progress: &v1::ProgressResponse) {
+        self.votes.clone_from(&progress.votes);
         let votes = progress.votes.iter().map(|it| (&it.verifier, &it.findings));
         for (verifier, findings) in votes.chain(progress.advice.iter().map(|it| (&it.verifier, &it.findings))) {
             for finding in findings.iter().filter(|it| it.verdict != "APPROVE") {
@@ -33,6 +36,23 @@ impl Objections {
                 }
             }
         }
+    }
+
+    /// Whether a verifier has rejected, but its findings have not arrived.
+    pub(crate) fn lacks_findings(&self) -> bool {
+        self.votes.iter().any(|it| it.verdict == VoteVerdict::Reject.word() && it.findings.is_empty())
+    }
+
+    /// The exceeded limit, if at least `threshold` verifiers object to nothing but the size of the change.
+    pub(crate) fn only_size(&self, threshold: u64) -> Option<Text> {
+        let is_size = |it: &&v1::ProgressFinding| it.evaluator == SIZE_FINDING;
+        let is_content = |vote: &&v1::ProgressVote| {
+            let mut against = vote.findings.iter().filter(|it| it.verdict != VoteVerdict::Approve.word());
+            vote.verdict == VoteVerdict::Approve.word() || !vote.findings.is_empty() && against.all(|it| is_size(&it))
+        };
+        let content = Vec::from_iter(self.votes.iter().filter(is_content));
+        let limit = content.iter().flat_map(|it| &it.findings).find(is_size)?.sentences.first()?;
+        (content.len() as u64 >= threshold).then(|| Text::lossy(&escape::line(limit)))
     }
 
     /// Appends one line for each objection to the failure's text.

@@ -18,7 +18,7 @@ use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::{Authorized, Basis, Event};
 use redlatch_types::records::{
-    AgentQuorumDecisionV1, OrganismKind, SentinelVerdictV1, SovereignActionIntentV1, Verdict,
+    AgentQuorumDecisionV1, NoteKind, OrganismKind, SentinelVerdictV1, SovereignActionIntentV1, Verdict,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, IntentDigest, Refusal};
@@ -274,9 +274,10 @@ fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> Decision {
     let progress = &facts.progress;
     let earlier = facts.intent.declined_optional.iter();
     let earlier = earlier.map(|it| format!("persons decide: {it}"));
-    let weakened = facts.intent.weakened_checks.iter().flat_map(|(name, tests)| {
-        let reasons = tests.reasons().into_iter();
-        reasons.map(move |it| format!("persons decide: check {name}: {it}"))
+    let noted = facts.intent.notes().into_iter().map(|(name, it)| match it.kind {
+        NoteKind::FailedTry => format!("check {name} has {it}"),
+        NoteKind::TooLarge => format!("persons decide: {it}"),
+        _ => format!("persons decide: check {name}: {it}"),
     });
     let reported = Decision {
         decided_by: facts.intent.required_authority_variant.to_string(),
@@ -290,7 +291,7 @@ fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> Decision {
         approvers: Vec::new(),
         clauses: Vec::new(),
         refusal: refusal.map(|it| it.code().to_owned()),
-        notes: earlier.chain(weakened).chain(progress.notes.clone()).collect(),
+        notes: earlier.chain(noted).chain(progress.notes.clone()).collect(),
     };
     match decided {
         Some((proven, body)) => decision_of_leaf(body, proven, &progress.votes, reported),

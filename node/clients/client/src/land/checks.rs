@@ -9,8 +9,7 @@ use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::limits::{CHECK_LEVEL, CHECKS_OPEN_PER_SUBJECT_MAX};
 use redlatch_types::records::{
-    BaseV1, BlockScopeV1, CheckRequestV1, CheckV1, CheckedV1, GateReceiptV1, GateVerdict, GitRef, LandPayload,
-    RequestEndV1, Text,
+    BaseV1, BlockScopeV1, CheckRequestV1, CheckV1, GateReceiptV1, GateVerdict, GitRef, LandPayload, RequestEndV1, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, Name, Refusal};
 
@@ -259,18 +258,20 @@ impl<'a> Collector<'a> {
         if self.shown.insert(job.id.clone()) {
             let result = format!("passed {}", describe(&receipt, &job.runner, listed));
             self.client.report(Progress::Check(check.name.clone(), crate::escape::line(&result)));
-            receipt.check_optional.into_iter().for_each(|it| self.note(check, it));
+            self.note(check, receipt);
         }
     }
 
     /// Notes what a passed receipt says about the landing.
-    fn note(&mut self, check: &CheckV1, checked: CheckedV1) {
-        self.checked.is_for_persons |= checked.is_redefined;
-        self.scopes.extend(checked.blocks);
-        for reason in checked.old_tests_optional.iter().flat_map(|it| it.reasons()) {
+    fn note(&mut self, check: &CheckV1, receipt: GateReceiptV1) {
+        for reason in receipt.weakenings() {
             self.checked.is_for_persons = true;
             let text = crate::escape::line(&format!("persons decide: {reason}"));
             self.client.report(Progress::Check(check.name.clone(), text));
+        }
+        if let Some(checked) = receipt.check_optional {
+            self.checked.is_for_persons |= checked.is_redefined;
+            self.scopes.extend(checked.blocks);
         }
     }
 
@@ -326,7 +327,7 @@ fn describe(receipt: &GateReceiptV1, runner: &str, listed: &v1::ChecksResponse) 
     let (tries, found) = (results.filter(|it| it.gate_id == receipt.gate_id).count(), &receipt.verdict_and_findings);
     let seconds = found.ended_at_clock.saturating_sub(found.started_at_clock).div_ceil(1_000);
     let again = if tries > 1 { format!(", try {tries} of this commit") } else { String::new() };
-    let sentences: Vec<&str> = found.findings.iter().map(Text::as_str).collect();
+    let sentences = Vec::from_iter(receipt.plain_findings());
     format!("on {runner} after {seconds} s{again}: {}", sentences.join("; "))
 }
 

@@ -8,7 +8,7 @@ use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{
-    ActionPayload, AutonomyGrantV1, LandingMethod, QueueActV1, RequestEnd, RequestEndV1, Text,
+    ActionPayload, AutonomyGrantV1, LandingMethod, NoteKind, QueueActV1, RequestEnd, RequestEndV1, Text,
 };
 use redlatch_types::{Digest, IntentDigest, Refusal};
 
@@ -194,7 +194,11 @@ impl<'a> Follower<'a> {
             }
             if watch.is_for_persons() && watch.record().approved_review().is_none() {
                 let pause = self.grant().and_then(|it| self.in_force.canary_pause(it, world::now_unix_ms()));
-                for reason in pause.into_iter().chain(watch.earlier_decline()) {
+                // The checks have reported the other notes.
+                let notes = watch.record().notes().into_iter();
+                let notes = notes.filter(|(_, it)| matches!(it.kind, NoteKind::Retried | NoteKind::TooLarge));
+                let notes = notes.map(|(name, it)| crate::escape::line(&format!("{name}: {it}")));
+                for reason in pause.into_iter().chain(watch.earlier_decline()).chain(notes) {
                     self.client.reporter().notice(format!("persons decide: {reason}"));
                 }
                 self.client.report(Progress::WaitingForPersons(watch.expires_at()));

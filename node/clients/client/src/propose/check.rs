@@ -2,9 +2,9 @@
 
 use redlatch_types::Digest;
 use redlatch_types::endpoint::{self, as_typed};
-use redlatch_types::limits::{CHECKS_PER_REPOSITORY_MAX, SCOPE_LEVEL};
+use redlatch_types::limits::{CHECKS_PER_REPOSITORY_MAX, SCOPE_LEVEL, TEAM_LEVEL};
 
-use redlatch_types::records::{ActorKind, CheckTermsV1, CheckV1, ConstitutionV1, Text};
+use redlatch_types::records::{ActorKind, CheckOptions, CheckTermsV1, CheckV1, ConstitutionV1, TestProtection, Text};
 use serde::{Deserialize, Serialize};
 
 use super::test_paths::usual_test_paths;
@@ -36,7 +36,8 @@ pub struct Check {
     pub time_limit: u64,
     /// The runners whose receipts count. In a proposal, an empty list means all runners of the repository.
     pub runners: Vec<String>,
-    /// Patterns of the files and folders that define the check.
+    /// Patterns of the files and folders that define the check. From feature level 11 on, the list can end with
+    /// `/protection=scripts` or `/protection=report`, and then with `/tries=NUMBER`.
     #[serde(default)]
     pub paths: Vec<String>,
     /// The command that installs the dependencies, with the network. Empty: none.
@@ -106,6 +107,7 @@ impl Check {
         let paths = |list: &[String]| parse::patterns(list).map_err(|flaw| about(&flaw));
         let hosts = |list: &[String]| endpoint::parse_all(list).map_err(|fault| about(&fault));
         let runners = self.runners.iter().map(|it| it.parse().map_err(|fault| about(&fault)));
+        let options = self.paths.iter().filter(|it| CheckOptions::is_entry(it));
         let check = CheckV1 {
             repository: self.repository.parse().map_err(|fault| about(&fault))?,
             name: self.name.parse().map_err(|fault| about(&fault))?,
@@ -113,7 +115,7 @@ impl Check {
             command: text(&self.command)?,
             time_limit_seconds: self.time_limit,
             runners: runners.collect::<Result<_, _>>()?,
-            defining_paths: paths(&self.paths)?,
+            defining_paths: [paths(&self.patterns())?, options.map(|it| Text::lossy(it)).collect()].concat(),
             terms: CheckTermsV1 {
                 setup_optional: (!self.setup.is_empty()).then(|| text(&self.setup)).transpose()?,
                 dependency_paths: paths(&self.dependency_paths)?,
@@ -130,12 +132,29 @@ impl Check {
         Ok(check)
     }
 
+    /// How the check protects its tests, and its tries.
+    pub fn options(&self) -> CheckOptions {
+        CheckOptions::among(self.paths.iter().map(String::as_str))
+    }
+
+    /// The check with these options. They need feature level 11.
+    #[must_use]
+    pub fn with_options(self, options: CheckOptions) -> Check {
+        Check { paths: [self.patterns(), options.entries()].concat(), ..self }
+    }
+
+    /// The defining paths without the options.
+    fn patterns(&self) -> Vec<String> {
+        self.paths.iter().filter(|it| !CheckOptions::is_entry(it)).cloned().collect()
+    }
+
     /// Fills each empty list of paths with its defaults at a feature level.
     #[must_use]
     pub fn with_defaults(mut self, feature_level: u64) -> Check {
-        if self.paths.is_empty() || self.ci.is_some() {
+        if self.patterns().is_empty() || self.ci.is_some() {
             let missing = Vec::from_iter(self.usual_paths().into_iter().filter(|it| !self.paths.contains(it)));
-            self.paths.extend(missing);
+            let end = self.patterns().len();
+            self.paths.splice(end..end, missing);
         }
         if self.dependency_paths.is_empty() {
             self.dependency_paths = super::dependency_paths::of_setup(&self.setup);
@@ -159,8 +178,9 @@ impl Check {
     }
 
     pub(super) fn dropped_defaults(&self) -> Option<String> {
-        let dropped = defining_paths::dropped(self.usual_paths(), &self.paths);
-        (self.ci.is_none() && !self.paths.is_empty() && !dropped.is_empty()).then(|| {
+        let typed = self.patterns();
+        let dropped = defining_paths::dropped(self.usual_paths(), &typed);
+        (self.ci.is_none() && !typed.is_empty() && !dropped.is_empty()).then(|| {
             format!(
                 "check {}: the named paths replace the defaults, so name these too if persons should decide their changes: {}",
                 self.name,
@@ -173,7 +193,8 @@ impl Check {
     pub(super) fn definition(&self) -> Definition {
         let defaults =
             [self.usual_paths(), usual_test_paths(), super::dependency_paths::of_setup(&self.setup)].concat();
-        let patterns = self.paths.iter().chain(&self.dependency_paths).chain(&self.test_paths);
+        let defining = self.patterns();
+        let patterns = defining.iter().chain(&self.dependency_paths).chain(&self.test_paths);
         Definition {
             repository: self.repository.clone(),
             name: format!("check {}", self.name),
@@ -223,7 +244,7 @@ pub(super) fn amended(check: &Check, in_force: &InForce, now: u64) -> Result<Con
     Ok(next)
 }
 
-/// The record of a proposed check, with the default runners, defining paths and test paths.
+/// The record of a proposed check, with the default runners, defining paths, test paths and protection.
 pub(super) fn completed(mut check: Check, in_force: &InForce) -> Result<CheckV1, Failure> {
     if check.runners.is_empty() {
         check.runners = runners(in_force, &check.repository);
@@ -232,6 +253,15 @@ pub(super) fn completed(mut check: Check, in_force: &InForce) -> Result<CheckV1,
         return Err(
             usage(&format!("{} has no runner", check.repository)).hint("enrol one with redlatch enrol, and admit it")
         );
+    }
+    let mut options = check.options();
+    if options.protection == TestProtection::Paths && check.ci.is_none() && in_force.feature_level >= TEAM_LEVEL {
+        // A check that is proposed again must not lose its report by an oversight.
+        let mut all = in_force.constitution.all_checks();
+        let old = all.find(|it| it.repository.as_str() == check.repository && it.name.as_str() == check.name);
+        options.protection =
+            old.map_or(TestProtection::Scripts, |it| it.options().protection.max(TestProtection::Scripts));
+        check = check.with_options(options);
     }
     check.with_defaults(in_force.feature_level).record().map_err(|it| usage(&it))
 }
@@ -254,6 +284,11 @@ pub(super) fn check_usable(next: &ConstitutionV1, in_force: &InForce) -> Result<
             return Err(format!(
                 "check {name}: CI, a setup, hosts, terms about tests and LFS content need feature level {SCOPE_LEVEL}: \
                  run redlatch raise-level first"
+            ));
+        }
+        if in_force.feature_level < TEAM_LEVEL && check.has_options() {
+            return Err(format!(
+                "check {name}: a report and tries need feature level {TEAM_LEVEL}: run redlatch raise-level first"
             ));
         }
         if check.terms.ci_optional.is_some() && next.protection_of(repository).covers(ci::BRANCHES) {

@@ -1,7 +1,8 @@
 //! The default defining paths of a check: the scripts that its commands name, and the settings of their programs.
 //!
 //! A manifest is listed if it can switch tests off, run a program or name a source of packages. Lock files and
-//! requirements files are not listed, so an update of these alone lands without persons.
+//! requirements files are not listed. From feature level 11 on, `redlatch-old-tests` reads what has changed in a manifest
+//! or a lock file.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,7 @@ use redlatch_types::records::{Text, path_matcher};
 use super::test_paths::usual_test_paths;
 
 /// Programs, and the files that define what they do. Each file counts in every folder.
-const SETTINGS: [(&str, &str); 11] = [
+const SETTINGS: [(&str, &str); 17] = [
     ("make gmake", "Makefile GNUmakefile *.mk"),
     // An installer does not tell which of the test tools a script starts later.
     (
@@ -34,6 +35,12 @@ const SETTINGS: [(&str, &str); 11] = [
     ("mvn mvnw", "pom.xml .mvn mvnw"),
     ("gradle gradlew", "*.gradle *.gradle.kts gradle.properties gradlew gradle/wrapper buildSrc build-logic"),
     ("mvn mvnw gradle gradlew", "junit-platform.properties"),
+    ("tox", ".tox"),
+    ("nox", ".nox"),
+    ("cmake ctest", "CMakeLists.txt *.cmake CMakePresets.json"),
+    ("meson", "meson.build meson.options meson_options.txt"),
+    ("bundle rake rspec", "Gemfile *.gemspec .bundle .rspec Rakefile"),
+    ("bun", "package.json bunfig.toml .npmrc"),
 ];
 /// Where a setup installs. A commit could bring its own programs in these folders.
 const INSTALLED: [&str; 2] = ["**/.venv", "**/node_modules"];

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 /// Programs, and the files that they read. Each file counts in every folder.
-const READ_BY: [(&str, &str); 6] = [
+const READ_BY: [(&str, &str); 11] = [
     (
         "pip uv poetry",
         "*requirements*.txt requirements *constraints*.txt pyproject.toml setup.py setup.cfg MANIFEST.in uv.lock uv.toml poetry.lock \
@@ -13,6 +13,11 @@ const READ_BY: [(&str, &str); 6] = [
         "npm pnpm yarn",
         "package.json package-lock.json npm-shrinkwrap.json .npmrc pnpm-*.yaml .pnpmfile.* yarn.lock .yarnrc* .yarn *.patch .husky",
     ),
+    ("tox", "tox.ini tox.toml"),
+    ("nox", "noxfile.py"),
+    ("bun", "package.json bun.lock* bunfig.toml .npmrc"),
+    ("bundle", "Gemfile Gemfile.lock *.gemspec .ruby-version"),
+    ("cmake meson", "CMakeLists.txt *.cmake meson.build *.wrap"),
     ("cargo", "Cargo.toml Cargo.lock .cargo rust-toolchain*"),
     ("go", "go.mod go.sum go.work*"),
     ("mvn mvnw", "pom.xml .mvn mvnw"),

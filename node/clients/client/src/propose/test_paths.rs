@@ -1,8 +1,9 @@
 //! The default test paths of a check.
 
-/// Where Python, JavaScript, TypeScript, Rust, Go, Maven and Gradle projects keep their tests. Patterns ignore letter case,
-/// so `*Test.java` is missing: it would match `Contest.java`.
-const USUAL: [&str; 36] = [
+/// Where projects in Python, JavaScript, TypeScript, Rust, Go, Java, Ruby, C, C++, C# and PHP keep their tests. Patterns
+/// ignore letter case, so `*Test.java` is missing: it would match `Contest.java`. A folder `spec` can also hold a
+/// specification, so only its programs count.
+const USUAL: [&str; 58] = [
     "**/test",
     "**/tests",
     "**/testdata",
@@ -28,7 +29,29 @@ const USUAL: [&str; 36] = [
     "**/*.test-d.ts",
     "**/*-test.*js",
     "**/test-*.*js",
-    "**/spec/**/*spec.*js",
+    "**/spec/**/*.*js",
+    "**/spec/**/*.ts",
+    "**/spec/**/*.py",
+    "**/spec/**/*.rb",
+    "**/spec/**/*.php",
+    "**/*_spec.rb",
+    "**/*_test.rb",
+    "**/test_*.rb",
+    "**/test.c",
+    "**/tests.c",
+    "**/test_*.c",
+    "**/*_test.c",
+    "**/test_*.cc",
+    "**/*_test.cc",
+    "**/*_unittest.cc",
+    "**/test.cpp",
+    "**/tests.cpp",
+    "**/test_*.cpp",
+    "**/*_test.cpp",
+    "**/*.Test",
+    "**/*.Tests",
+    "**/*.UnitTests",
+    "**/*.phpt",
     "**/__tests__",
     "**/__snapshots__",
     "**/__fixtures__",

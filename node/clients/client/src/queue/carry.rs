@@ -22,7 +22,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Bytes, Digest, IntentDigest, Name, Refusal};
 
-use super::{Listing, PullRequests};
+use super::{Listing, PullRequests, size};
 use crate::checks::receipt_in;
 use crate::client::{Client, Signer};
 use crate::failure::{Failure, FailureCause, refused, usage};
@@ -42,6 +42,8 @@ const FAILURES_MAX: u32 = 5;
 const FORGE_FAILURES_MAX: u32 = 25;
 /// How long the journal may refuse a decision for lack of a right. It keeps the other requests waiting.
 const DECISION_WAIT: Duration = Duration::from_secs(120);
+/// How often a rejected request asks again for the verifiers' findings, which can send it to persons.
+const FINDINGS_ASKS_MAX: usize = 10;
 /// Pause before a request's second intent during an outage. It doubles eight times, because the sentinel counts intents.
 const OUTAGE_PAUSE: Duration = Duration::from_secs(10);
 
@@ -276,13 +278,23 @@ impl Carried<'_> {
         QueueActV1::End(self.entry.id, RequestEnd::Refused, failure.refusal, remarks)
     }
 
-    /// Lists what the request brings above its base, and above this commit of its parent.
+    /// The end of a request whose change above this commit exceeds the hard limit.
+    fn end_if_huge(&self, base: &Bytes) -> Result<Option<QueueActV1>, GitError> {
+        let excess = size::excess(&self.gated.git, base, &self.entry.request.land.new)?;
+        let refusal = Some(Refusal::LimitExceeded);
+        Ok(excess.map(|it| QueueActV1::End(self.entry.id, RequestEnd::Refused, refusal, vec![Text::lossy(&it)])))
+    }
+
+    /// Lists what the request brings above its base, and above this commit of its parent. Refuses a huge change.
     fn list(&self, above: Option<&Bytes>) -> Result<QueueActV1, Failure> {
         let (git, land) = (&self.gated.git, &self.entry.request.land);
         let head = self.gated.commit(&land.new)?.ok_or(GitError::Unreadable("an id"))?;
         let mut bases = Vec::new();
         for base in [&land.old].into_iter().chain(above) {
             bases.extend(self.gated.commit(base)?);
+        }
+        if let Some(end) = self.end_if_huge(above.unwrap_or(&land.old))? {
+            return Ok(end);
         }
         let lines = git.changed_lines(above.unwrap_or(&land.old), &land.new)?;
         // Squashed commits pile up on an agent's branch. The parent is among the newest ones.
@@ -300,6 +312,13 @@ impl Carried<'_> {
             None if onto.0.is_empty() => self.gated.commit(&self.gated.head(&Text::lossy("HEAD"))?)?,
             None => self.gated.commit(&onto)?,
         };
+        // The request of a new branch or tag is not listed.
+        if let Some(base) =
+            base.as_ref().filter(|_| request.land.old.0.is_empty() && self.rules.feature_level >= TEAM_LEVEL)
+            && let Some(end) = self.end_if_huge(&Bytes(base.bytes().to_vec()))?
+        {
+            return Ok(end);
+        }
         let result = match self.rebuild(&onto, parent).await {
             Ok((commit, change)) => {
                 let mut contents = if commit == request.land.new {
@@ -352,6 +371,13 @@ impl Carried<'_> {
         let Some(cause) = watch.fetch_cause().await else {
             return Ok(None);
         };
+        for _ in 0..FINDINGS_ASKS_MAX {
+            if cause.prospect == Prospect::Waiting || !watch.objections.lacks_findings() {
+                break;
+            }
+            world::sleep(RETRY_PAUSE).await;
+            watch.fetch_cause().await;
+        }
         let failure = watch.objections.explain(cause.failure());
         let is_outage = cause.prospect == Prospect::Interrupted || failure.is_caused_by_outage();
         let is_overtaken = matches!(cause.kind, Some(FailureCause::Stopped | FailureCause::EpochEnded))
@@ -359,8 +385,11 @@ impl Carried<'_> {
         let lacks_right =
             matches!(cause.refusal(), Some(Refusal::Unauthorized | Refusal::Expired | Refusal::BudgetExceeded));
         let pause = OUTAGE_PAUSE * (1 << self.entry.intents_frozen.saturating_sub(1).min(8));
+        let threshold = self.rules.constitution.independence_spec.quorum_threshold;
+        let too_large = watch.objections.only_size(threshold).filter(|_| self.rules.feature_level >= TEAM_LEVEL);
         Ok(match cause.prospect {
             Prospect::Waiting if !lacks_right || waited < DECISION_WAIT => None,
+            _ if let Some(limit) = too_large => Some(QueueActV1::TooLarge(self.entry.id, intent, limit)),
             _ if is_outage || is_overtaken => (waited >= pause).then_some(QueueActV1::Retry(self.entry.id, intent)),
             _ => Some(self.end(&failure)),
         })

@@ -9,6 +9,7 @@ use redlatch_types::limits::CHECK_TTL_MS;
 use redlatch_types::records::{CheckJobV1, GateReceiptV1, GateVerdict, Text};
 use redlatch_types::{Bytes, Digest};
 
+use super::reports::Reports;
 use crate::attest::Cache;
 use crate::attest::isolated::Workspace;
 use crate::attest::setup::SETUP_FAILED;
@@ -25,11 +26,14 @@ type Passes = BTreeMap<(Digest, Bytes), Monotonic>;
 
 /// The checks that have passed on this runner in the last hour. A base among them does not run again.
 #[derive(Clone, Debug, Default)]
-pub struct RecentResults(Arc<Mutex<Passes>>);
+pub struct RecentResults {
+    passes: Arc<Mutex<Passes>>,
+    pub(super) reports: Reports,
+}
 
 impl RecentResults {
     fn passes(&self) -> MutexGuard<'_, Passes> {
-        let mut passes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut passes = self.passes.lock().unwrap_or_else(PoisonError::into_inner);
         passes.retain(|_, at| at.elapsed() < AGE_MAX);
         passes
     }
@@ -45,9 +49,8 @@ impl RecentResults {
         cache: Cache,
         receipt: &mut GateReceiptV1,
     ) -> Result<(), Failure> {
-        let has_passed = |it: &GateReceiptV1| it.verdict_and_findings.verdict == GateVerdict::Passed;
         let (check, base) = (job.check.digest(), job.request.base_commit());
-        if has_passed(receipt) {
+        if receipt.verdict_and_findings.verdict == GateVerdict::Passed {
             self.passes().insert((check, job.request.land.new.clone()), Monotonic::now());
             return Ok(());
         }
@@ -71,11 +74,11 @@ impl RecentResults {
             BASE_PASSES
         } else {
             match world::timeout(left, workspace.run_other(&id, cache)).await.ok().transpose()? {
-                Some((it, _)) if has_passed(&it) => {
+                Some(it) if it.has_passed() => {
                     self.passes().insert(key, Monotonic::now());
                     BASE_PASSES
                 }
-                Some((it, _)) if has_failed_setup && has_finding(&it, SETUP_FAILED) => SETUP_OUTAGE,
+                Some(it) if has_failed_setup && has_finding(&it.receipt, SETUP_FAILED) => SETUP_OUTAGE,
                 Some(_) => BASE_FAILS,
                 None => "no time was left to try its base",
             }

@@ -1,14 +1,11 @@
-//! Runs a check again with exactly the base's test files, and compares the old test files with the new ones.
+//! Compares the old tests with the new ones, and runs a check again with exactly the base's tests.
 
 use std::time::Duration;
 
-use redlatch_old_tests::{FILE_BYTES_MAX, TestFiles};
-use redlatch_types::Bytes;
-use redlatch_types::records::{CheckV1, GateVerdict, OldTestsV1, TestFinding, Text, path_matcher};
+use redlatch_old_tests::{FILE_BYTES_MAX, TestFiles, lists_dependencies};
+use redlatch_types::records::{CheckV1, path_matcher};
 
-use crate::attest::Cache;
-use crate::attest::isolated::Workspace;
-use crate::escape;
+use crate::attest::isolated::{Ran, Workspace};
 use crate::failure::{Failure, usage};
 use crate::git::{Git, GitError, ObjectId};
 
@@ -24,61 +21,51 @@ const FAILURE_STARTS: [&str; 11] =
 /// How cargo, Gradle and Maven end that line.
 const FAILURE_ENDS: [&str; 3] = [" FAILED", "<<< FAILURE!", "<<< ERROR!"];
 
-/// What has become of the base's tests, and the log of their run.
-type Judged = (Box<OldTestsV1>, Option<Vec<u8>>);
+/// What the texts of a commit and its base say. Verifiers compute the same.
+#[derive(Default)]
+pub(super) struct Compared {
+    /// Why the commit redefines the check.
+    pub(super) redefinition: Option<String>,
+    /// The weakened tests, removals first.
+    pub(super) weakenings: Vec<String>,
+    /// A child of the commit with the base's tests, if those need a run.
+    pub(super) restored: Option<ObjectId>,
+}
 
-/// Compares and runs the base's tests. `None` unless a changed path is a test path.
-///
-/// # Errors
-/// [`Failure`] if the sandbox does not work.
-pub(super) async fn judge(
+/// Compares the workspace's commit with its base, from which it differs in the `changed` paths.
+pub(super) async fn compare(
     workspace: &Workspace<'_>,
     check: &CheckV1,
-    (base, changed): (&Bytes, &[String]),
-    cache: Cache,
-) -> Result<Option<Judged>, Failure> {
-    let Some(paths_digest) = check.changed_tests(changed) else {
-        return Ok(None);
+    base: Option<&ObjectId>,
+    changed: &[String],
+    is_lenient: bool,
+) -> Compared {
+    let defining = check.first_defining(changed.iter().map(String::as_str));
+    let by_paths = Compared {
+        redefinition: defining.map(|it| format!("{it:.200} defines this check and has changed")),
+        ..Compared::default()
     };
-    let compared = match ObjectId::of_bytes(&base.0) {
-        Some((base, _)) => compare(workspace.git(), check, &base, workspace.commit()).await,
-        None => Ok((None, None)),
+    let has_tests = check.changed_tests(changed).is_some();
+    let has_dependencies = check.reads_sources() && changed.iter().any(|it| lists_dependencies(it));
+    let Some(base) = base.filter(|_| has_tests || has_dependencies) else {
+        return by_paths;
     };
-    let (restored, change) =
-        compared.unwrap_or_else(|it| (None, Some(format!("the tests cannot be compared: {}", it.text))));
-    let mut tests = Box::new(OldTestsV1 {
-        paths_digest,
-        log_digest_optional: None,
-        failure_optional: None,
-        change_optional: change.as_deref().map(finding),
-    });
-    let Some(restored) = restored else {
-        return Ok(Some((tests, None)));
-    };
-    let (receipt, log) = workspace.run_other(&restored, cache).await?;
-    let found = receipt.verdict_and_findings;
-    tests.log_digest_optional = Some(found.log_digest);
-    if found.verdict != GateVerdict::Passed {
-        let sentences = || Vec::from_iter(found.findings.iter().map(Text::as_str)).join("; ");
-        tests.failure_optional = Some(finding(&failed_tests(&log).unwrap_or_else(sentences)));
+    match compare_files(workspace.git(), check, [base, workspace.commit()], has_tests, is_lenient).await {
+        Ok(compared) if has_dependencies => compared,
+        Ok(compared) => Compared { redefinition: by_paths.redefinition, ..compared },
+        Err(it) => Compared { weakenings: vec![format!("the tests cannot be compared: {}", it.text)], ..by_paths },
     }
-    Ok(Some((tests, Some(log))))
 }
 
-/// The candidate chooses the names in a sentence, and persons read it in the text that they approve.
-fn finding(sentence: &str) -> TestFinding {
-    TestFinding::lossy(&escape::line(sentence))
-}
-
-/// A child of the candidate with the base's test files, if the base has any. Also the first weakened test.
-async fn compare(
+async fn compare_files(
     git: &Git,
     check: &CheckV1,
-    base: &ObjectId,
-    new: &ObjectId,
-) -> Result<(Option<ObjectId>, Option<String>), Failure> {
+    [base, commit]: [&ObjectId; 2],
+    has_tests: bool,
+    is_lenient: bool,
+) -> Result<Compared, Failure> {
     let mut listings = Vec::new();
-    for id in [base, new].map(ToString::to_string) {
+    for id in [base, commit].map(ToString::to_string) {
         match git.run_limited(&["ls-tree", "-r", "-z", &id], LIST_BYTES_MAX, READ_TIMEOUT).await? {
             (_, true) => return Err(usage("the commit has too many files")),
             (listing, false) => listings.push(listing),
@@ -86,9 +73,11 @@ async fn compare(
     }
     let is_test = path_matcher(&check.terms.test_paths);
     let mut files = TestFiles::new(&listings[0], &listings[1], &is_test).ok_or(GitError::Unreadable("ls-tree"))?;
-    let restored = files.has_old_tests().then(|| restore(git, new, &files.restoring_input())).transpose()?;
-    if check.terms.old_tests_may_change {
-        return Ok((restored, None));
+    if is_lenient {
+        files = files.lenient();
+    }
+    if check.reads_sources() {
+        files = files.with_sources();
     }
     while let Some(id) = files.next_blob() {
         let arguments = ["cat-file", "blob", id];
@@ -96,19 +85,25 @@ async fn compare(
             files.supply(id, &content);
         }
     }
-    Ok((restored, files.weakened()))
+    let mut compared =
+        Compared { redefinition: files.redefinition(&path_matcher(&check.defining_patterns())), ..Compared::default() };
+    if has_tests && !check.terms.old_tests_may_change {
+        compared.weakenings = files.weakenings();
+    }
+    if has_tests && files.needs_second_run() {
+        let mut changes = files.restoring_input();
+        for source in files.restored_sources() {
+            changes.extend(git.index_line(source.mode, source.path, source.text.as_bytes())?);
+        }
+        compared.restored = Some(git.changed_copy(commit, &changes)?);
+    }
+    Ok(compared)
 }
 
-/// Commits the candidate's files with these changes. The checkout and its index stay as they are.
-fn restore(git: &Git, new: &ObjectId, changes: &[u8]) -> Result<ObjectId, GitError> {
-    let (folder, parent) = (tempfile::tempdir().map_err(GitError::Start)?, new.to_string());
-    let git = git.clone().with("GIT_INDEX_FILE", folder.path().join("index"));
-    git.run(&["read-tree", &parent])?;
-    git.run_with_input(&["update-index", "-z", "--index-info"], changes)?;
-    let tree = git.line(&["write-tree"])?;
-    let author = ["-c", "user.name=redlatch", "-c", "user.email=redlatch@invalid"];
-    let commit = ["commit-tree", "-p", &parent, "-m", "Restore the base's tests", &tree];
-    git.resolve(&git.line(&[&author[..], &commit].concat())?, git.format()?)
+/// What has failed in a run: by its report, or else by its log, or else by its findings.
+pub(super) fn failure(ran: &Ran) -> String {
+    let sentences = || Vec::from_iter(ran.receipt.plain_findings()).join("; ");
+    ran.seen.failed_tests().or_else(|| failed_tests(&ran.log)).unwrap_or_else(sentences)
 }
 
 /// The first lines of a log that name failed tests.
@@ -128,6 +123,8 @@ fn failed_tests(log: &[u8]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use std::fs;
+
+    use redlatch_types::records::Text;
 
     use super::*;
     use crate::git::ObjectFormat;
@@ -153,13 +150,15 @@ mod tests {
         let tree = |id: &ObjectId| git.line(&["rev-parse", &format!("{id}^{{tree}}")]).expect("a tree");
         let mut check = redlatch_kit::journal::unit_check();
         check.terms.test_paths = vec![Text::lossy("tests")];
-        for (may_change, change) in [(false, Some("tests/a has changed")), (true, None)] {
+        for (may_change, change) in [(false, &["tests/b is removed", "tests/a has changed"][..]), (true, &[])] {
             check.terms.old_tests_may_change = may_change;
-            let (restored, found) = compare(&git, &check, &base, &new).await.expect("compared");
-            assert_eq!((restored.as_ref().map(tree), found.as_deref()), (Some(tree(&expected)), change));
+            let compared = compare_files(&git, &check, [&base, &new], true, true).await.expect("compared");
+            assert_eq!(compared.restored.as_ref().map(tree), Some(tree(&expected)));
+            assert_eq!(compared.weakenings, change);
         }
         check.terms.test_paths = vec![Text::lossy("tests/b/c")];
-        assert_eq!(compare(&git, &check, &base, &new).await.expect("compared"), (None, None));
+        let compared = compare_files(&git, &check, [&base, &new], true, true).await.expect("compared");
+        assert_eq!((compared.restored, compared.weakenings.len()), (None, 0));
     }
 
     #[test]

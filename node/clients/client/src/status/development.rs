@@ -9,7 +9,7 @@ use redlatch_link::exit::ExitCode;
 use crate::config::ClientConfig;
 use crate::failure::Failure;
 use crate::in_force::InForce;
-use crate::trial::Trial;
+use crate::trial::{Trial, WARNING};
 
 /// How long a node on this machine may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
@@ -45,11 +45,15 @@ impl ClientConfig {
         }
     }
 
-    /// The warning from the trial of a check that is still in force.
-    pub(super) fn trial_warning(&self, rules: &InForce) -> Option<String> {
-        let trial = Trial::stored(self.development_folder()?).filter(|it| it.verdict.is_warning())?;
-        let mut checks = rules.constitution.checks.iter();
-        checks.find(|it| it.digest().to_string() == trial.check)?;
-        Some(format!("WARNING: {}", trial.text.lines().next()?))
+    /// The warnings from the trial of a check that is still in force.
+    pub(super) fn trial_warnings(&self, rules: &InForce) -> Vec<String> {
+        let is_in_force =
+            |trial: &Trial| rules.constitution.checks.iter().any(|it| it.digest().to_string() == trial.check);
+        let Some(trial) = self.development_folder().and_then(Trial::stored).filter(is_in_force) else {
+            return Vec::new();
+        };
+        let mut lines = trial.text.lines();
+        let verdict = lines.next().filter(|_| trial.verdict.is_warning()).map(|it| format!("{WARNING}{it}"));
+        verdict.into_iter().chain(lines.filter(|it| it.starts_with(WARNING)).map(str::to_owned)).collect()
     }
 }

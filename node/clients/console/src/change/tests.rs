@@ -54,7 +54,7 @@ impl Source {
     }
 
     async fn page(&self) -> String {
-        let change = Change::of(&self.context, &self.range).await;
+        let change = Change::of(&self.context, &self.range, &[]).await;
         html! { (change.size) @for it in change.concerns { (it) } (change.body) }.0
     }
 
@@ -98,6 +98,9 @@ async fn shows_all_commits_changed_words_modes_and_renames() {
             &["becomes executable", "file becomes symbolic link", "renamed from <code>a_test.py", "existing tests"],
         );
         assert!(!page.contains("data-unread"), "{page}");
+        let judged =
+            Change::of(&source.context, &source.range, &[redlatch_types::records::Text::lossy("*_test.py")]).await;
+        assert!(judged.concerns.iter().all(|it| !it.0.contains("existing tests")));
         source.range.old.0.clear();
         let first = source.page().await;
         assert!(first.contains("3 commits, 4 files") && !first.contains(">test<"), "{first}");

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 use redlatch_client::{Failure, escape};
+use redlatch_types::records::{Text, path_matcher};
 
 use super::compare::{COMMITS_MAX, Commit, Comparison, FILE_BYTES_MAX, Range, Window};
 use super::diff::{FileChange, Kind, Patch, Rest};
@@ -39,9 +40,10 @@ pub(crate) struct Change {
 }
 
 impl Change {
-    /// Reads the change, or says how to read it in a terminal.
-    pub(crate) async fn of(context: &ConsoleContext, range: &Range) -> Change {
-        Change::read(context, range).await.unwrap_or_else(|failure| Change {
+    /// Reads the change, or says how to read it in a terminal. A runner has compared the tests in the `judged` paths, so
+    /// the page leaves them to its findings.
+    pub(crate) async fn of(context: &ConsoleContext, range: &Range, judged: &[Text]) -> Change {
+        Change::read(context, range, judged).await.unwrap_or_else(|failure| Change {
             concerns: vec![html! { "This page cannot show the change." }],
             body: html! {
                 div data-unread {
@@ -53,11 +55,11 @@ impl Change {
         })
     }
 
-    async fn read(context: &ConsoleContext, range: &Range) -> Result<Change, Failure> {
+    async fn read(context: &ConsoleContext, range: &Range, judged: &[Text]) -> Result<Change, Failure> {
         let comparison = range.open(context).await?;
         let ((lost, gained), listed, changed) =
             futures::try_join!(comparison.counts(), comparison.commits(0), comparison.files())?;
-        let mut concerns = concerns(&comparison, &changed);
+        let mut concerns = concerns(&comparison, &changed, judged);
         if comparison.repository.is_shallow() {
             concerns.push(html! { "The console could not fetch the whole history, so commits may be missing here." });
         } else {
@@ -87,7 +89,9 @@ impl Change {
     }
 }
 
-fn concerns(comparison: &Comparison, files: &[FileChange]) -> Vec<Markup> {
+fn concerns(comparison: &Comparison, files: &[FileChange], judged: &[Text]) -> Vec<Markup> {
+    let is_judged = path_matcher(judged);
+    let is_unjudged_test = |it: &FileChange| is_test(it) && !is_judged(&String::from_utf8_lossy(&it.old_path));
     let concern = |what: &str, applies: &dyn Fn(&FileChange) -> bool| {
         let found = Vec::from_iter(files.iter().enumerate().filter(|(_, it)| applies(it)));
         let (number, first) = found.first()?;
@@ -98,7 +102,7 @@ fn concerns(comparison: &Comparison, files: &[FileChange]) -> Vec<Markup> {
     };
     let concerns = [
         concern("It changes what defines a check", &|it| defines_check(comparison, it)),
-        concern("It changes or removes existing tests", &|it| is_test(it) && it.old_kind != Kind::Absent),
+        concern("It changes or removes existing tests", &|it| is_unjudged_test(it) && it.old_kind != Kind::Absent),
         concern("It changes a binary file", &|it| it.counts.is_none()),
         concern("It changes a submodule", &FileChange::is_submodule),
     ];

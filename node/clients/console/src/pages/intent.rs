@@ -73,7 +73,7 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
     let mut content = match (Range::of_intent(intent), intent.promoted_manifest(), &intent.payload) {
         (_, Some(manifest), _) => promotion::content(&client, intent, manifest).await,
         (Some(range), ..) => {
-            let mut change = Change::of(context, &range).await;
+            let mut change = Change::of(context, &range, &checks::judged_tests(intent, &in_force)).await;
             let since = review::since(context, intent, change.comparison.as_ref()).await;
             let takes_comments = standing.is_open() && intent.request_optional.is_some() && change.comparison.is_some();
             change.body = html! { (since) @if takes_comments { p.about { "To comment on a line, click its number." } } div #change { (change.body) } };

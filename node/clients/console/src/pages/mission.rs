@@ -184,7 +184,7 @@ async fn delivery(
 ) -> (Markup, Vec<Markup>) {
     let (mut parts, mut concerns) = (Vec::new(), Vec::new());
     for (range, is_voided) in timeline::ranges(timeline::landings(timeline)) {
-        let change = Change::of(context, &range).await;
+        let change = Change::of(context, &range, &[]).await;
         let commit = short_id(hex::encode(&range.new.0));
         if is_voided {
             concerns.push(html! { "A stop has ordered the rollback of " (commit) "." });

@@ -56,9 +56,8 @@ const VERSIONED: [&str; 2] = ["java", "python3"];
 /// The folders in which a command can write.
 const WRITABLE: [&str; 4] = ["/check", "/tmp", "/var/tmp", "/dev/shm"];
 /// Where a command finds its checkout, its own folder, the caches to read and to fill, its output, the files of a release,
-/// the result of its setup, and the list of the dependency files.
-const MOUNTS: [&str; 8] =
-    ["/source", "/check", "/cache", "/next-cache", "/output", "/artifacts", "/installed", "/dependency-files"];
+/// and the result of its setup.
+const MOUNTS: [&str; 7] = ["/source", "/check", "/cache", "/next-cache", "/output", "/artifacts", "/installed"];
 /// Where a sandbox with a proxy has the runner's program, which opens the socket.
 const RUNNER: &str = "/redlatch-runner";
 /// The first of 512 user ids that neither Debian nor systemd gives to an account. Commands of a root runner get one.
@@ -122,17 +121,8 @@ impl Launch {
         }
         let mut launch =
             Launch { words: Vec::new(), variables: BTreeMap::new(), user, is_isolated, channel: None, own };
-        let host = [
-            Some(tree),
-            Some(launch.own.path()),
-            filled,
-            next,
-            output,
-            files,
-            program.installed.as_deref(),
-            program.dependency_files.as_deref(),
-        ]
-        .map(|it| it.map(Path::to_owned));
+        let host = [Some(tree), Some(launch.own.path()), filled, next, output, files, program.installed.as_deref()]
+            .map(|it| it.map(Path::to_owned));
         let mut inside = host.clone();
         if is_isolated {
             for (path, name) in inside.iter_mut().zip(MOUNTS) {
@@ -140,12 +130,15 @@ impl Launch {
             }
             launch.bubblewrap(config, program, &host)?;
         }
-        let [source, work, filled, next, output, files, installed, _] = inside.map(Option::unwrap_or_default);
+        let [source, work, filled, next, output, files, installed] = inside.map(Option::unwrap_or_default);
+        let installed = if program.is_setup { PathBuf::new() } else { installed };
         let script = match program.is_check {
             true => self_checking(&program.command, &work.join("pipes")).map_err(io::Error::other)?,
             false => program.command.clone(),
         };
         let script = program.after.as_ref().map(|it| format!("(\n{script}\n) || exit\n{it}")).unwrap_or(script);
+        let script =
+            program.finally.as_ref().map(|it| format!("(\n{script}\n); code=$?\n{it}\nexit $code")).unwrap_or(script);
         launch.set_variables(config, program, &work, &output, &files);
         launch.add(["/bin/sh", "-c", ENTER, "sh", &(program.before.clone() + &script)]);
         launch.add([source, work, filled, next, installed]);
@@ -188,7 +181,7 @@ impl Launch {
         self.words.extend(words.into_iter().map(Into::into));
     }
 
-    fn bubblewrap(&mut self, config: &SandboxConfig, command: &Program, host: &[Option<PathBuf>; 8]) -> io::Result<()> {
+    fn bubblewrap(&mut self, config: &SandboxConfig, command: &Program, host: &[Option<PathBuf>; 7]) -> io::Result<()> {
         let has_proxy = command.proxy.is_some();
         let has_network = (config.network || command.has_network) && !has_proxy;
         self.add([program("bwrap")?]);
@@ -256,7 +249,7 @@ impl Launch {
     }
 
     /// Takes the host's path for each of [`MOUNTS`].
-    fn own_mounts(&mut self, host: &[Option<PathBuf>; 8]) -> io::Result<()> {
+    fn own_mounts(&mut self, host: &[Option<PathBuf>; 7]) -> io::Result<()> {
         let user = self.user.unwrap_or(geteuid().as_raw());
         let group = self.user.unwrap_or(getegid().as_raw());
         for (name, lines) in [
@@ -279,6 +272,11 @@ impl Launch {
         }
         Ok(())
     }
+}
+
+/// A text as one word of the shell.
+pub(super) fn quoted(text: &str) -> String {
+    format!("'{}'", text.replace('\'', r"'\''"))
 }
 
 /// The file of this program. After an upgrade, Linux marks the path, and the new file serves as well.

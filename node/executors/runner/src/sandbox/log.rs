@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use redlatch_client::attest::Observed;
 use redlatch_client::secret::Masker;
 use redlatch_gate::push::LOG_BYTES_MAX;
 use redlatch_types::limits::RUN_LIVE_LOG_BYTES_MAX;
@@ -38,6 +39,8 @@ pub(super) struct Log {
     written: u64,
     masker: Masker,
     live: Arc<LiveLog>,
+    /// See [`super::Program::whole_log`].
+    pub(super) whole: Option<Arc<Mutex<Vec<u8>>>>,
 }
 
 impl Log {
@@ -48,6 +51,11 @@ impl Log {
     pub(super) fn add(&mut self, bytes: &[u8], is_last: bool) {
         let bytes = self.masker.push(bytes, is_last);
         self.live.add(&bytes);
+        if let Some(whole) = &self.whole {
+            let mut whole = whole.lock().unwrap_or_else(PoisonError::into_inner);
+            let room = Observed::BYTES_MAX + 1 - whole.len();
+            whole.extend(&bytes[..bytes.len().min(room)]);
+        }
         let (head, tail) = bytes.split_at(bytes.len().min(HEAD_BYTES - self.head.len()));
         self.head.extend(head);
         self.tail.extend(tail);

@@ -14,10 +14,12 @@
 mod cgroup;
 mod launch;
 mod log;
+mod observe;
 mod setup;
 pub(crate) mod socket;
 #[cfg(test)]
 mod tests;
+mod uses;
 mod watch;
 
 use std::collections::BTreeMap;
@@ -31,7 +33,7 @@ use std::{fs, io};
 
 use futures::channel::oneshot;
 use futures::future::BoxFuture;
-use redlatch_client::attest::{Artifacts, Cache, Hosts, Sandbox, Setups, Task, TaskEnd};
+use redlatch_client::attest::{Artifacts, Cache, Hosts, Observer, Sandbox, Setups, Task, TaskEnd};
 use redlatch_client::secret::Masker;
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::file::FileError;
@@ -59,6 +61,8 @@ pub(crate) struct Program {
     pub(crate) before: String,
     /// Lines of the shell that run after the command has passed.
     pub(crate) after: Option<String>,
+    /// Lines of the shell that run after the command, whatever its exit code.
+    pub(crate) finally: Option<String>,
     /// Whether it fails if a command inside a pipe fails.
     pub(crate) is_check: bool,
     pub(crate) cache: Cache,
@@ -77,8 +81,10 @@ pub(crate) struct Program {
     pub(crate) proxy: Option<Arc<Proxy>>,
     /// The archive of what a setup has installed. It is unpacked before the command starts.
     pub(crate) installed: Option<PathBuf>,
-    /// The list of a setup's dependency files.
-    pub(crate) dependency_files: Option<PathBuf>,
+    /// Whether it is a setup, which unpacks that archive by itself.
+    pub(crate) is_setup: bool,
+    /// Gets the output without the cut of the log, up to one byte more than a report may have.
+    pub(crate) whole_log: Option<Arc<Mutex<Vec<u8>>>>,
     pub(crate) masker: Masker,
     pub(crate) live: Arc<LiveLog>,
 }
@@ -90,6 +96,7 @@ impl Program {
             command: command.to_owned(),
             before: String::new(),
             after: None,
+            finally: None,
             is_check: false,
             cache: Cache::None,
             time_limit,
@@ -100,7 +107,8 @@ impl Program {
             has_network: false,
             proxy: None,
             installed: None,
-            dependency_files: None,
+            is_setup: false,
+            whole_log: None,
             masker: Masker::default(),
             live: Arc::default(),
         }
@@ -372,6 +380,10 @@ impl Sandbox for Bubblewrap {
     }
 
     fn setups(&self) -> Option<&dyn Setups> {
+        Some(self)
+    }
+
+    fn observer(&self) -> Option<&dyn Observer> {
         Some(self)
     }
 }

@@ -1,40 +1,39 @@
 //! Runs the setup of a check in a sandbox of its own, and keeps the results of protected heads on the disk.
 //!
 //! A result is one tar file. Only sandboxes pack and unpack it, so the runner never follows a path that a setup has made.
+//! Behind the archive, where tar does not read, the runner appends what the setup has used, and the length of that.
 
-use std::fs::{self, Permissions};
-use std::io;
-use std::os::unix::fs::PermissionsExt;
+use std::fs::{self, File, Permissions};
+use std::io::{self, Write};
+use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use redlatch_client::attest::{Hosts, Setup, SetupEnd, Setups, Task, TaskEnd, self_checking};
+use redlatch_client::git::{Git, ObjectId};
 use redlatch_client::{ExitCode, Failure};
-use redlatch_link::file::{self, Access};
 use redlatch_types::{Bytes, Canonical, Digest};
 use tokio::sync::OnceCell;
 
+use super::launch::quoted;
+use super::uses::{self, Uses};
 use super::{Bubblewrap, Program};
 use crate::config::SandboxConfig;
 
 const SCRIPT: &str = include_str!("setup.sh");
-/// How the last line of the script's output begins.
-const HAS_READ: &str = "redlatch: besides its dependency files, the setup has read:";
 /// Lets a command use the programs that its setup installs: in a virtual environment, or in the home folder.
 const SET_PATH: &str = r#"PATH="$PWD/.venv/bin:$HOME/.local/bin:$PATH""#;
 /// How long a result is used. Dependencies without a lock file change, and so do toolchains.
 const AGE_MAX: Duration = Duration::from_secs(7 * 24 * 60 * 60);
-/// The ending of a result with all that the setup has installed.
-const WHOLE: &str = "whole";
-/// The ending of a result with only the downloads. The setup runs again on top of it.
-const DOWNLOADS: &str = "downloads";
+/// The ending of a result. Earlier builds have used others, and have not recorded what a setup uses.
+const ENDING: &str = "result";
 
 /// A fill of the cache. It is set when the fill has ended, with or without a result.
 type Fill = Arc<OnceCell<()>>;
 
-/// The cached results, each in a file `KEY-COMMIT.ENDING`.
+/// The cached results, each in a file `KEY-COMMIT.result`.
 pub(super) struct Store {
     folder: PathBuf,
     /// Digest of what a setup sees. With other toolchains or variables, no old result serves.
@@ -80,21 +79,25 @@ impl Store {
     /// The newest result under a key, and the commit that it is from.
     fn find(&self, key: &Digest) -> Option<(PathBuf, Bytes)> {
         let (prefix, entries) = (self.prefix(key), self.entries().into_iter());
-        entries.filter(|(age, ..)| *age < AGE_MAX).find_map(|(.., path)| {
-            let commit = hex::decode(path.file_stem()?.to_str()?.strip_prefix(&prefix)?).ok()?;
-            Some((path, Bytes(commit)))
-        })
+        entries.filter(|(age, _, path)| *age < AGE_MAX && path.extension() == Some(ENDING.as_ref())).find_map(
+            |(.., path)| {
+                let commit = hex::decode(path.file_stem()?.to_str()?.strip_prefix(&prefix)?).ok()?;
+                Some((path, Bytes(commit)))
+            },
+        )
     }
 
-    /// Moves a result into the cache, and drops the oldest ones beyond the limit.
-    fn insert(&self, key: &Digest, commit: &Bytes, ending: &str, archive: &Path) -> io::Result<()> {
-        let file = fs::File::open(archive)?;
+    /// Moves a result into the cache in place of the previous one, and drops the oldest ones beyond the limit.
+    fn insert(&self, key: &Digest, commit: &Bytes, archive: &Path, uses: &str) -> io::Result<()> {
+        let mut file = File::options().append(true).open(archive)?;
+        file.write_all(&[uses.as_bytes(), &(uses.len() as u64).to_be_bytes()].concat())?;
         if file.metadata()?.len() > self.bytes_max {
             return Err(io::Error::other("its result is larger than `sandbox.setup_cache_bytes_max`"));
         }
         file.sync_all()?;
         fs::create_dir_all(&self.folder)?;
-        let name = format!("{}{}.{ending}", self.prefix(key), hex::encode(&commit.0));
+        self.find(key).map_or(Ok(()), |(previous, _)| fs::remove_file(previous))?;
+        let name = format!("{}{}.{ENDING}", self.prefix(key), hex::encode(&commit.0));
         fs::rename(archive, self.folder.join(name))?;
         let mut kept = 0;
         for (age, bytes, path) in self.entries() {
@@ -111,23 +114,33 @@ fn failed(error: impl std::fmt::Display) -> Failure {
     Failure::new(ExitCode::Error, format!("cannot keep the files of a setup: {error}"))
 }
 
-/// Writes a file that the account of a command can read.
-fn write_shared(path: PathBuf, bytes: &[u8]) -> Result<PathBuf, Failure> {
-    file::create_file(&path, bytes, Access::Public)?;
-    fs::set_permissions(&path, Permissions::from_mode(0o644)).map_err(failed)?;
-    Ok(path)
+/// What the setup behind a result has used.
+fn read_uses(result: &Path) -> io::Result<Uses> {
+    let file = File::open(result)?;
+    let end = file.metadata()?.len().saturating_sub(8);
+    let mut length = [0; 8];
+    file.read_exact_at(&mut length, end)?;
+    let length = u64::from_be_bytes(length).min(end);
+    let mut facts = vec![0; usize::try_from(length).map_err(io::Error::other)?];
+    file.read_exact_at(&mut facts, end - length)?;
+    Ok(Uses::of(&String::from_utf8_lossy(&facts)))
 }
 
-/// How a setup with this end has gone.
-fn setup_end(end: &TaskEnd) -> SetupEnd {
-    if !end.status.as_ref().is_ok_and(|it| it.success()) {
-        return SetupEnd::Failed;
+/// Whether the environment of Python in a result can be the start of a setup for `new`.
+fn keeps_packages(result: &Path, git: &Git, old: &str, new: &str) -> bool {
+    read_uses(result).ok().zip(uses::changes(git, old, new).ok()).is_some_and(|(uses, it)| uses.keeps_packages(&it))
+}
+
+/// Why a result does not serve `new`, if it serves `old`. `None` if it does.
+fn obstacle(result: &Path, git: &Git, old: &str, new: &str) -> Option<SetupEnd> {
+    match read_uses(result).ok().zip(uses::changes(git, old, new).ok()) {
+        Some((uses, changes)) => uses.obstacle(&changes),
+        None => Some(SetupEnd::Ran),
     }
-    let log = String::from_utf8_lossy(&end.log);
-    match log.lines().last().and_then(|it| it.strip_prefix(HAS_READ)).map(str::trim) {
-        Some("") => SetupEnd::Ran,
-        other => SetupEnd::Read(other.unwrap_or("unknown files").to_owned()),
-    }
+}
+
+fn has_passed(end: &TaskEnd) -> bool {
+    end.status.as_ref().is_ok_and(|it| it.success())
 }
 
 impl Bubblewrap {
@@ -140,8 +153,7 @@ impl Bubblewrap {
         hosts.record(&proxy.traffic());
         // A command that prints nothing must not pass because of the proxy's lines.
         let is_output = |line: &str| !line.trim().is_empty() && !line.starts_with("redlatch: the proxy ");
-        if end.status.as_ref().is_ok_and(|it| it.success()) && !String::from_utf8_lossy(&end.log).lines().any(is_output)
-        {
+        if has_passed(&end) && !String::from_utf8_lossy(&end.log).lines().any(is_output) {
             end.log.clear();
         }
         Ok(end)
@@ -150,23 +162,22 @@ impl Bubblewrap {
     /// The program that runs a setup, and writes its result to a new file in `folder`.
     fn setup_program(
         &self,
-        task: Task<'_>,
+        (tree, time_limit): (&Path, Duration),
         setup: &Setup,
         folder: &Path,
         is_for_cache: bool,
     ) -> Result<(Program, PathBuf), Failure> {
-        let listed = String::from_iter(setup.dependency_files.iter().map(|it| format!("{it}\0")));
-        let archive = write_shared(folder.join("result"), b"")?;
-        let script = format!(
-            "only_downloads={}\nsetup() {{\n{SET_PATH}\n{}\n}}\n{SCRIPT}",
-            if is_for_cache { "yes" } else { "" },
-            self_checking(&setup.command, Path::new("/check/pipes"))?
-        );
+        let archive = folder.join("archive");
+        // A check runs under another account than its setup.
+        File::create(&archive).and_then(|it| it.set_permissions(Permissions::from_mode(0o644))).map_err(failed)?;
+        let command = format!("{SET_PATH}\n{}", self_checking(&setup.command, Path::new("/check/pipes"))?);
+        let script =
+            format!("for_cache={}\nsetup={}\n{SCRIPT}", if is_for_cache { "yes" } else { "" }, quoted(&command));
         let program = Program {
             has_network: self.0.config.setup_network,
-            dependency_files: Some(write_shared(folder.join("dependency-files"), listed.as_bytes())?),
+            is_setup: true,
             output: Some(archive.clone()),
-            ..Program::new(task.tree, &script, task.time_limit)
+            ..Program::new(tree, &script, time_limit)
         };
         Ok((program, archive))
     }
@@ -176,57 +187,71 @@ impl Bubblewrap {
             return Ok(());
         }
         let folder = tempfile::tempdir_in(self.0.folder.path()).map_err(failed)?;
-        let (program, archive) = self.setup_program(task, setup, folder.path(), true)?;
-        let ending = match setup_end(&self.run_behind_proxy(program, &setup.hosts).await?) {
-            SetupEnd::Ran => WHOLE,
-            SetupEnd::Read(_) => DOWNLOADS,
-            SetupEnd::Cached | SetupEnd::Failed => return Ok(()),
-        };
-        self.0.setups.insert(&setup.key, head, ending, &archive).map_err(failed)
+        let (program, archive) = self.setup_program((task.tree, task.time_limit), setup, folder.path(), true)?;
+        let end = self.run_behind_proxy(program, &setup.hosts).await?;
+        match String::from_utf8_lossy(&end.log).rsplit_once(uses::HEADING).filter(|_| has_passed(&end)) {
+            Some((_, uses)) => self.0.setups.insert(&setup.key, head, &archive, uses).map_err(failed),
+            None => Ok(()),
+        }
     }
 
-    async fn run_after_setup(
+    pub(super) async fn run_after_setup(
         &self,
-        task: Task<'_>,
+        mut check: Program,
         hosts: &Hosts,
         setup: &Setup,
     ) -> Result<(SetupEnd, TaskEnd), Failure> {
-        let mut check = Program::of_task(task);
         if !self.0.is_isolated {
             // Each command has another folder then, and an installation does not survive a move.
             let command = self_checking(&setup.command, Path::new("../setup-pipes"))?;
-            check.before =
-                format!("{SET_PATH}\n(\n{command}\n) >../setup.log 2>&1 || {{ cat ../setup.log; exit 1; }}\n");
+            let lines = format!("{SET_PATH}\n(\n{command}\n) >../setup.log 2>&1 || {{ cat ../setup.log; exit 1; }}\n");
+            check.before.insert_str(0, &lines);
             return Ok((SetupEnd::Ran, self.run_program(check).await?));
         }
-        check.before = format!("{SET_PATH}\n");
+        check.before.insert_str(0, &format!("{SET_PATH}\n"));
         let folder = tempfile::tempdir_in(self.0.folder.path()).map_err(failed)?;
         let cached = self.0.setups.find(&setup.key).filter(|(_, it)| Some(it) == setup.cached_commit.as_ref());
         // The link keeps the result if the cache drops it meanwhile.
-        check.installed = cached.and_then(|(path, _)| {
-            let link = folder.path().join(path.file_name()?);
-            fs::hard_link(path, &link).ok().map(|()| link)
-        });
-        let mut how = SetupEnd::Cached;
-        if check.installed.as_ref().and_then(|it| it.extension()) != Some(WHOLE.as_ref()) {
-            let (mut program, archive) = self.setup_program(task, setup, folder.path(), false)?;
+        let link = folder.path().join("cached");
+        let cached_commit =
+            cached.and_then(|(path, commit)| fs::hard_link(path, &link).ok().map(|()| hex::encode(commit.0)));
+        let own_setup = match &cached_commit {
+            Some(commit) => obstacle(&link, &Git::in_folder(&check.tree), commit, "HEAD"),
+            None => Some(SetupEnd::Ran),
+        };
+        let keeps_packages = own_setup.is_some()
+            && cached_commit.as_ref().is_some_and(|it| keeps_packages(&link, &Git::in_folder(&check.tree), it, "HEAD"));
+        check.installed = cached_commit.map(|_| link);
+        if own_setup.is_some() {
+            let (mut program, archive) =
+                self.setup_program((&check.tree, check.time_limit), setup, folder.path(), false)?;
             program.installed = check.installed.replace(archive);
+            if keeps_packages {
+                program.before += "export keeps_packages=yes\n";
+            }
             let mut end = self.run_behind_proxy(program, &setup.hosts).await?;
-            how = setup_end(&end);
-            if how == SetupEnd::Failed {
+            if !has_passed(&end) {
                 if !self.0.config.setup_network && !self.0.config.network && setup.hosts.listed.is_empty() {
                     end.log.extend(b"\nredlatch: the setup has no network on this runner\n");
                 }
-                return Ok((how, end));
+                return Ok((SetupEnd::Failed, end));
             }
         }
-        Ok((how, self.run_behind_proxy(check, hosts).await?))
+        Ok((own_setup.unwrap_or(SetupEnd::Cached), self.run_behind_proxy(check, hosts).await?))
     }
 }
 
 impl Setups for Bubblewrap {
     fn cached_commit(&self, key: &Digest) -> Option<Bytes> {
         self.0.setups.find(key).map(|(_, commit)| commit)
+    }
+
+    fn is_outdated(&self, git: &Git, key: &Digest, head: &ObjectId, commit: &ObjectId) -> bool {
+        let Some((result, cached)) = self.0.setups.find(key).filter(|(_, it)| it.0 != head.bytes()) else {
+            return false;
+        };
+        let serves = |old: &str| obstacle(&result, git, old, &commit.to_string()).is_none();
+        !serves(&hex::encode(cached.0)) && serves(&head.to_string())
     }
 
     fn fill<'a>(&'a self, task: Task<'a>, setup: &'a Setup, head: &'a Bytes) -> BoxFuture<'a, ()> {
@@ -244,6 +269,6 @@ impl Setups for Bubblewrap {
         hosts: &'a Hosts,
         setup: &'a Setup,
     ) -> BoxFuture<'a, Result<(SetupEnd, TaskEnd), Failure>> {
-        Box::pin(self.run_after_setup(task, hosts, setup))
+        Box::pin(self.run_after_setup(Program::of_task(task), hosts, setup))
     }
 }

@@ -1,33 +1,73 @@
-# Runs a setup in the checkout, and packs what it has installed into /output. The caller defines the function `setup`.
+# shellcheck shell=sh
+# Runs the command in $setup in the checkout, and packs what it has installed into /output.
 #
-# Every file of the checkout gets an old access time first, so the file system shows which ones the setup reads. If it
-# reads more than the dependency files, its result may contain the project. With `only_downloads` set, the archive then
-# has only the folders in which package managers keep their downloads. The last line of the output says what was read.
+# With $for_cache set, it also prints what the setup has used of the checkout, one fact on each line (see uses.rs). Access
+# times show the files that it reads. strace shows the folders that it lists, and the paths that it only looks for.
+#
+# /installed is a cached result that does not serve this commit. Only its downloads are unpacked, and with
+# $keeps_packages also its environment of Python.
 names() { find . -path ./.git -prune -o -print0 | LC_ALL=C sort -z; }
 times_of_files() { find . ! -type d -printf '%P\t%A@ %C@\0' | LC_ALL=C sort -z; }
+trace() { UV_USE_IO_URING=0 strace -f --seccomp-bpf -qq -y -e trace=%file,getdents64 -e signal=none -e verbose=none "$@"; }
 
-find . ! -type d -exec touch -h -a -d @1 {} + && names >/check/names && times_of_files >/check/times || exit
-# This read must show below. Otherwise the file system records no reads.
-cat .git/HEAD >/dev/null
-(setup) || exit
+# strace waits for every process, so the result of a setup that leaves a daemon comes through a pipe.
+run_traced() {
+    mkfifo /check/ended && exec 3<>/check/ended || return
+    # shellcheck disable=SC2016 # The inner shell expands these.
+    { trace -o /check/trace sh -c 'sh -c "$0" 3>&-; echo $? >&3' "$setup"; echo 1 >&3; } &
+    read -r code <&3
+    return "$code"
+}
+
+names >/check/names || exit
+if [ -e /installed ]; then
+    tar -xf /installed -C /check downloads || exit
+    [ -n "${keeps_packages-}" ] || sed -i '/^tree\/\.venv$/d' /check/downloads
+    [ ! -s /check/downloads ] || tar -xf /installed -C /check --skip-old-files --delay-directory-restore -T /check/downloads || exit
+    # Maven keeps what `mvn install` has built beside its downloads.
+    [ ! -d ~/.m2 ] || find ~/.m2 -name maven-metadata-local.xml -printf '%h\0' | sort -z | xargs -0r rm -rf
+fi
+if [ -n "${for_cache?}" ]; then
+    find . ! -type d -exec touch -h -a -d @1 {} + && times_of_files >/check/times || exit
+    # This read must show below. Otherwise the file system records no reads.
+    cat .git/HEAD >/dev/null
+fi
+if [ -n "$for_cache" ] && trace -o /dev/null true 2>/dev/null; then
+    run_traced || exit
+elif grep -qsx tree/.venv /check/downloads; then
+    # Some tools refuse to create an environment that exists.
+    sh -c "$setup" || { rm -rf .venv && sh -c "$setup"; } || exit
+else
+    sh -c "$setup" || exit
+fi
 
 export LC_ALL=C
 set -e
-times_of_files | comm -z -23 /check/times - | sed -z 's/\t[^\t]*$//' | sort -z >/check/read
-other=$(sort -z /dependency-files | comm -z -23 /check/read - | sed -zE '/^\.git\/(objects|lfs)\//b; /^\.git\//d' |
-    head -z -n 1 | tr '\n' ' ' | tr -d '\0')
-grep -qzxF .git/HEAD /check/read || other="unknown files"
+[ -z "$for_cache" ] || times_of_files | comm -z -23 /check/times - | sed -z 's/\t[^\t]*$//' | tr '\n\0' '\\\n' >/check/read
 names | comm -z -13 /check/names - | sed -z 's,^\./,tree/,' >/check/kept
 cd /check
 find home -print0 >>kept
-if [ -n "$other" ] && [ -n "$only_downloads" ]; then
-    # Maven keeps what `mvn install` has built beside its downloads.
-    [ ! -d home/.m2 ] || find home/.m2 -name maven-metadata-local.xml -printf '%h\0' | sort -z | xargs -0r rm -rf
-    for folder in .cache/pip .cache/uv .cache/pypoetry/artifacts .cache/pypoetry/cache .npm/_cacache .cache/node/corepack \
-        .cache/yarn .yarn/berry/cache .local/share/pnpm/store .cargo/registry .cargo/git go/pkg/mod .m2/repository \
-        .m2/wrapper .gradle/caches/modules-2 .gradle/wrapper; do
-        [ ! -d "home/$folder" ] || find "home/$folder" -print0
-    done >kept
-fi
-tar -cf /output --null --no-recursion -T kept
-printf '\nredlatch: besides its dependency files, the setup has read: %s\n' "$other"
+for folder in .cache/pip .cache/uv .cache/pypoetry/artifacts .cache/pypoetry/cache .npm/_cacache .cache/node/corepack \
+    .cache/yarn .yarn/berry/cache .local/share/pnpm/store .bun/install/cache .cargo/registry .cargo/git go/pkg/mod \
+    .m2/repository .m2/wrapper .gradle/caches/modules-2 .gradle/wrapper .gradle/jdks gems; do
+    [ ! -d "home/$folder" ] || echo "home/$folder"
+done >downloads
+# An environment of Python that only links to the project has no copy of it.
+local_packages=$(grep -sh '"url": *"file:' tree/.venv/lib/*/site-packages/*/direct_url.json || true)
+[ -z "$local_packages" ] || echo "$local_packages" | grep -qv '"editable": *true' || echo tree/.venv >>downloads
+tar -cf /output --null --no-recursion downloads -T kept
+[ -n "$for_cache" ] || exit 0
+
+{
+    grep -qxF .git/HEAD read || echo everything
+    sed -E 's,^\.git/(objects|lfs)/.*,.git/objects,; /^\.git\/(objects|index)$/!{/^\.git\//d}; s/^/read /' read
+    [ -e trace ] || echo untraced
+    [ ! -e trace ] || grep -aoE 'getdents64\([0-9]+<[^>]*>|(<[^>]*>, |AT_FDCWD, |\()"[^"]*"' trace | sed -E '
+        s/^getdents64.*<(.*)>$/listed \1/
+        s/^[^"]*"(\/.*)"$/sought \1/
+        s/^<([^>]*)>, "(.*)"$/sought \1\/\2/
+        s/^[(A][^"]*"(.*)"$/ending \1/' | grep -aE '^ending |^[a-z]+ /check/tree(/|$)' |
+        grep -avE '[ /](node_modules|\.venv|\.tox|\.nox|\.git|__pycache__)/' || true
+} | sort -u >uses
+printf '\nredlatch: the setup has used:\n'
+if [ "$(wc -c <uses)" -le 500000 ]; then cat uses; else echo everything; fi

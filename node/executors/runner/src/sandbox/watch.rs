@@ -40,6 +40,7 @@ pub(super) fn run(
 ) -> io::Result<TaskEnd> {
     let (mut output, mut process) = start(&mut launch, cgroup)?;
     let mut log = Log::new(program.masker.clone(), program.live.clone());
+    log.whole.clone_from(&program.whole_log);
     let (started, time_limit) = (Monotonic::now(), program.time_limit);
     let (mut measured_at, mut written_at) = (started, started);
     let too_much_memory =

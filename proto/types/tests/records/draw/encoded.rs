@@ -504,10 +504,11 @@ enums! {
     ChangeApprovalV1 { Review(_, _), Approved(_, _), }
     QueueActV1 {
         Request(_), Build(_, _), Advance(_), Retry(_, _), End(_, _, _, _), Forge(_, _), List(_, _, _), Front(_),
+        TooLarge(_, _, _),
     }
     QueueChange {
         Requested(_), Built(_, _), Dropped(_), Ended(_), Repeated(_), OnForge(_), Listed(_), Stacked(_), ReviewKept(_),
-        MovedToFront,
+        MovedToFront, TooLarge(_, _),
     }
     Basis { Quorum(_), Human(_, _), Policy(_, _), }
     MissionActV1 {

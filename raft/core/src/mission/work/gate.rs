@@ -19,7 +19,7 @@ pub(super) fn is_scope_stale(governance: &Governance, run: &Run) -> bool {
 }
 
 /// How long the checks may take if they run one after the other, in seconds. A check with terms can run twice, each
-/// time after two setups: one for the cache, and its own.
+/// time after two setups: one for the cache, and its own. A check that reads sources gets two more limits for its base.
 pub(super) fn time_limit_seconds(governance: &Governance, run: &Run) -> u64 {
     let checks = governance.constitution.all_checks();
     let own = checks.filter(|it| it.repository == run.terms.branch.repository);
@@ -27,7 +27,7 @@ pub(super) fn time_limit_seconds(governance: &Governance, run: &Run) -> u64 {
         Some(_) => 6,
         None => 1 + u64::from(!it.terms.is_empty()),
     };
-    own.map(|it| runs(it) * it.time_limit_seconds).sum()
+    own.map(|it| (runs(it) + 2 * u64::from(it.reads_sources())) * it.time_limit_seconds).sum()
 }
 
 /// The end of the phase. `None` while a result is missing, and none has failed.

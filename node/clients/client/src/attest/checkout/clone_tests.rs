@@ -144,7 +144,7 @@ async fn a_check_gets_lfs_content_on_request_and_within_its_limit() {
             allows_submodules: false,
         });
         let first = workspace.run(None, None, Cache::None).await;
-        let second = workspace.run_other(&bench.id("main"), Cache::None).await;
+        let second = workspace.run_other(&bench.id("main"), Cache::None).await.map(|it| (it.receipt, it.log));
         for (receipt, log) in [first, second].map(|it| it.expect("a result")) {
             let (log, findings) = (String::from_utf8_lossy(&log), receipt.verdict_and_findings.findings);
             assert!(log.contains(expected), "{log}");

@@ -1,12 +1,16 @@
 //! The checks of a landing, each with its log. A result counts only if an enrolled runner has signed it for this commit.
 
+use std::collections::BTreeMap;
+
 use futures::future::join_all;
 use maud::{Markup, html};
 use redlatch_client::Client;
 use redlatch_client::in_force::InForce;
 use redlatch_gate::push::EVIDENCE;
-use redlatch_types::records::{ActorKind, GateReceiptV1, LandPayload, SovereignActionIntentV1};
-use redlatch_types::{Canonical, Digest, Envelope, SubjectId};
+use redlatch_types::records::{
+    ActorKind, GateReceiptV1, LandPayload, NoteKind, SovereignActionIntentV1, TestFinding, Text,
+};
+use redlatch_types::{Canonical, Digest, Envelope, Name, SubjectId};
 
 use super::Content;
 use crate::change::{self, compare::Comparison};
@@ -94,23 +98,43 @@ pub(super) async fn content(
     content
 }
 
+/// The test paths that a runner has compared for a landing.
+pub(super) fn judged_tests(intent: &SovereignActionIntentV1, rules: &InForce) -> Vec<Text> {
+    let land = intent.payload.land().filter(|_| intent.constitution_digest == rules.constitution.digest());
+    let checks = land.into_iter().flat_map(|it| rules.constitution.checks_of(&it.resource));
+    let compared = checks.filter(|it| !intent.waived_checks.contains(&it.name) && !it.terms.old_tests_may_change);
+    compared.flat_map(|it| it.terms.test_paths.clone()).collect()
+}
+
+/// One concern for each check and kind of note, with all its sentences.
+fn notes(intent: &SovereignActionIntentV1) -> Vec<Markup> {
+    let mut grouped =
+        BTreeMap::from_iter(intent.redefined_checks.iter().map(|it| ((NoteKind::Redefined, it), Vec::new())));
+    for (name, note) in intent.notes() {
+        grouped.entry((note.kind, name)).or_default().push(note.text);
+    }
+    let concern = |((kind, name), texts): ((NoteKind, &Name), Vec<TestFinding>)| {
+        let name = html! { strong { (plain(name)) } };
+        html! {
+            @match kind {
+                NoteKind::Weakened => { "This change weakens the tests of the check " (name) "." }
+                NoteKind::Redefined => { "The check " (name) " ran as this change defines it." }
+                NoteKind::FailedTry => { "The check " (name) " has failed " (counted(texts.len(), "time")) " on the same files." }
+                NoteKind::Retried => { "The check " (name) " was retried." }
+                NoteKind::TooLarge => { "This change is larger than the verifiers accept alone." }
+            }
+            @if kind.is_warning() { @for it in &texts { div { (quoted(it.as_str())) } } }
+        }
+    };
+    grouped.into_iter().map(concern).collect()
+}
+
 fn of_files(intent: &SovereignActionIntentV1, land: &LandPayload, rules: &InForce, files: &[Vec<u8>]) -> Content {
     let runs = files.iter().filter_map(|it| Run::read(it, land, rules));
     let (bound, others): (Vec<_>, Vec<_>) = runs.partition(|it| intent.evidence.contains(&it.digest));
     let failed = bound.iter().chain(&others).filter(|it| !it.has_passed()).count();
     let waived = intent.waived_checks.iter().map(|it| html! { "The check " strong { (plain(it)) } " is waived." });
-    let redefined = intent
-        .redefined_checks
-        .iter()
-        .map(|it| html! { "The check " strong { (plain(it)) } " ran as this change defines it." });
-    let weakened = intent.weakened_checks.iter().map(|(name, tests)| {
-        html! {
-            "This change weakens the tests of the check " strong { (plain(name)) } "."
-            @if let Some(it) = &tests.change_optional { " " (quoted(it.as_str())) }
-            @if let Some(it) = &tests.failure_optional { " It fails the base's tests: " (quoted(it.as_str())) }
-        }
-    });
-    let mut concerns = Vec::from_iter(waived.chain(redefined).chain(weakened));
+    let mut concerns = Vec::from_iter(waived.chain(notes(intent)));
     if let Some(earlier) = &intent.declined_optional {
         let label = if earlier.closed_rollback().is_some() { "Open rollback: " } else { "Declined before: " };
         concerns.push(html! { (label) (plain(earlier)) "." });
@@ -137,7 +161,7 @@ fn of_files(intent: &SovereignActionIntentV1, land: &LandPayload, rules: &InForc
 #[cfg(test)]
 mod tests {
     use redlatch_kit::{AGENT, MAIN, RUNNER, World, gate_receipt};
-    use redlatch_types::records::{CheckedV1, OldTestsV1, TestFinding};
+    use redlatch_types::records::{CheckedV1, OldTestsV1};
 
     use super::*;
 

@@ -153,7 +153,7 @@ impl Attempts {
                 let queued = Queued { id, method: it.method, asker: it.asker_optional };
                 return Some(Attempt::new(it.land, it.pull_request_optional?, Some(queued)));
             }
-            QueueChange::Dropped(_) => {
+            QueueChange::Dropped(_) | QueueChange::TooLarge(..) => {
                 let attempt = self.change(|it| it.is_of(id))?;
                 (attempt.intent, attempt.transaction) = (None, None);
             }

@@ -2,11 +2,12 @@
 
 use futures::executor::block_on;
 use redlatch_client::attest::{Setup, SetupEnd};
+use redlatch_client::git::{Git, ObjectId};
 use redlatch_types::Bytes;
 
 use super::*;
 
-/// A commit with the dependency file `lock`, and the source file `code`.
+/// A commit with the dependency file `lock`, and the source file `code`. It lies on top of [`HEAD_CODE`].
 struct Commit<'a> {
     sandbox: &'a Bubblewrap,
     _folder: TempDir,
@@ -14,13 +15,35 @@ struct Commit<'a> {
     setup: Setup,
 }
 
+/// The content of `code` in the commit that fills the cache.
+const HEAD_CODE: &str = "head";
+
+/// Commits these files. The same files on the same parent give the same id.
+fn commit(tree: &Path, files: &[(&str, &str)]) {
+    for (name, text) in files {
+        let path = tree.join(name);
+        fs::create_dir_all(path.parent().expect("a folder"))
+            .and_then(|()| fs::write(path, format!("{text}\n")))
+            .expect("written");
+    }
+    let mut git = Git::in_folder(tree);
+    for role in ["AUTHOR", "COMMITTER"] {
+        for (name, value) in [("NAME", "a"), ("EMAIL", "a@invalid"), ("DATE", "1700000000 +0000")] {
+            git = git.with(format!("GIT_{role}_{name}"), value);
+        }
+    }
+    for arguments in [&["init", "-q", "--template="][..], &["add", "-A"], &["commit", "-q", "-m", "a"]] {
+        git.run(arguments).expect("git must work");
+    }
+}
+
 impl Commit<'_> {
     fn new<'a>(sandbox: &'a Bubblewrap, setup: &str, code: &str) -> Commit<'a> {
         let folder = tempfile::tempdir_in(sandbox.folder()).expect("a folder");
         let tree = folder.path().join("tree");
-        fs::create_dir_all(tree.join(".git/objects")).expect("made");
-        for (name, text) in [("lock", "v1"), ("code", code), (".git/HEAD", "head"), (".git/objects/a", code)] {
-            fs::write(tree.join(name), format!("{text}\n")).expect("written");
+        commit(&tree, &[("lock", "v1"), ("code", HEAD_CODE), ("gen/old", "")]);
+        if code != HEAD_CODE {
+            commit(&tree, &[("code", code)]);
         }
         let key = Digest::of(setup.as_bytes());
         let setup = Setup {
@@ -44,8 +67,12 @@ impl Commit<'_> {
         }
     }
 
+    fn id(&self) -> Bytes {
+        Bytes(hex::decode(Git::in_folder(&self.tree).line(&["rev-parse", "HEAD"]).expect("a head")).expect("an id"))
+    }
+
     fn fill(&self) {
-        block_on(self.sandbox.fill(self.task(""), &self.setup, &Bytes(vec![1])));
+        block_on(self.sandbox.fill(self.task(""), &self.setup, &self.id()));
     }
 
     fn run(&self, command: &str) -> (SetupEnd, String) {
@@ -90,23 +117,71 @@ fn a_setup_that_takes_a_copy_of_the_project_leaves_only_its_downloads_in_the_cac
         ("cp code copy", "code"),
         ("ln code copy", "code"),
         ("mv code copy", "code"),
-        ("cp .git/objects/a copy", ".git/objects/a"),
+        ("git show HEAD:code >copy", ".git/objects"),
     ] {
         let setup = format!(
             "[ ! -e copy -a ! -e ~/.m2/repository/own ] && {copy} && mkdir -p ~/.m2/repository/own && \
  touch ~/.m2/repository/own/maven-metadata-local.xml && mkdir -p ~/.cache/pip && echo fetched >>~/.cache/pip/log"
         );
-        Commit::new(&sandbox, &setup, "old").fill();
+        Commit::new(&sandbox, &setup, HEAD_CODE).fill();
         let end = Commit::new(&sandbox, &setup, "new").run("cat copy ~/.cache/pip/log");
         assert_eq!(end, (SetupEnd::Read(path.to_owned()), "new\nfetched\nfetched\n".to_owned()));
     }
 }
 
 #[test]
+fn a_path_that_the_setup_has_looked_for_and_a_folder_that_it_has_listed_count_as_read() {
+    let (sandbox, _data) = sandbox(|_| {});
+    let setup = "[ -d schema ] || ls gen >listed; sleep 600 &";
+    let head = Commit::new(&sandbox, setup, HEAD_CODE);
+    head.fill();
+    for (added, used) in [("schema/a", Some("schema")), ("gen/new", Some("gen/new")), ("other/new", None)] {
+        let candidate = Commit::new(&sandbox, setup, "changed");
+        commit(&candidate.tree, &[(added, "")]);
+        let (id, _) = ObjectId::of_bytes(&candidate.id().0).expect("an id");
+        // Once the file has landed, a new result would serve the next commits.
+        let is_outdated = sandbox.is_outdated(&Git::in_folder(&candidate.tree), &head.setup.key, &id, &id);
+        assert_eq!(is_outdated, used.is_some());
+        assert_eq!(candidate.run("true").0, used.map_or(SetupEnd::Cached, |it| SetupEnd::Read(it.to_owned())));
+    }
+}
+
+#[test]
+fn an_environment_that_only_links_to_the_project_is_kept_for_the_next_setup() {
+    let (sandbox, _data) = sandbox(|_| {});
+    for (editable, runs) in [("true", "run\nrun\n"), ("false", "run\n")] {
+        let setup = format!(
+            r#"cat code; d=.venv/lib/p/site-packages/a; mkdir -p $d; echo run >>.venv/runs; \
+            echo '{{"dir_info": {{"editable": {editable}}}, "url": "file:///check/tree"}}' >$d/direct_url.json"#
+        );
+        Commit::new(&sandbox, &setup, HEAD_CODE).fill();
+        assert_eq!(
+            Commit::new(&sandbox, &setup, "new").run("cat .venv/runs"),
+            (SetupEnd::Read("code".to_owned()), runs.to_owned())
+        );
+    }
+}
+
+#[test]
+fn sees_the_reads_the_whole_output_and_the_new_reports_of_a_failed_check() {
+    let (sandbox, _data) = sandbox(|_| {});
+    let checked = Commit::new(&sandbox, "echo '<testsuite/>' >of-setup.xml", "new");
+    let command = "cat code >/dev/null; head -c 2000000 /dev/zero; \
+        echo '<testsuite>' >a.xml; echo '<other>' >b.xml; echo 1..0 >$REDLATCH_REPORTS/tap; exit 3";
+    let hosts = Hosts::default();
+    let (_, end, seen) =
+        block_on(sandbox.run_observed(checked.task(command), &hosts, Some(&checked.setup), true)).expect("ran");
+    assert_eq!((end.status.map(|it| it.code()), seen.output.len()), (Ok(Some(3)), 2_000_000));
+    assert_eq!(seen.files, [b"1..0\n".to_vec(), b"<testsuite>\n".to_vec()]);
+    let reads = seen.reads.expect("the file system shows reads");
+    assert!(reads.contains_key("code") && !reads.contains_key("lock"), "{reads:?}");
+}
+
+#[test]
 fn the_cache_stays_within_its_limit() {
     let (sandbox, data) = sandbox(|it| it.setup_cache_bytes_max = 250_000);
     for (name, bytes) in [("a", 100_000), ("b", 100_000), ("c", 100_000), ("d", 300_000)] {
-        Commit::new(&sandbox, &format!("head -c {bytes} /dev/zero >{name}"), "").fill();
+        Commit::new(&sandbox, &format!("head -c {bytes} /dev/zero >{name}"), HEAD_CODE).fill();
     }
     assert_eq!(fs::read_dir(data.path().join("setups")).expect("a cache").count(), 2);
 }
@@ -124,7 +199,7 @@ fn without_isolation_the_setup_runs_before_each_check() {
 fn a_second_fill_of_the_same_head_waits_for_the_first_one() {
     let (sandbox, _data) = sandbox(|_| {});
     let commit = Commit::new(&sandbox, "cp lock ~/installed", "head");
-    let head = Bytes(vec![1]);
+    let head = commit.id();
     let fill = async || {
         sandbox.fill(commit.task(""), &commit.setup, &head).await;
         sandbox.cached_commit(&commit.setup.key)

@@ -1,0 +1,94 @@
+//! What a sandbox sees of a check besides its end: the reports of its tests, and the files that it reads.
+
+use std::collections::BTreeMap;
+
+use futures::future::BoxFuture;
+use redlatch_test_reports::{Outcome, Report, Unreadable};
+use redlatch_types::records::{GateFindingsV1, GateVerdict, Text};
+
+use super::{Hosts, Setup, SetupEnd, Task, TaskEnd};
+use crate::escape;
+use crate::failure::Failure;
+
+/// The variable that names a folder for the reports of a check.
+pub(crate) const REPORTS_VARIABLE: &str = "REDLATCH_REPORTS";
+/// How the finding about a reported failure begins.
+pub(crate) const REPORTED_FAILURE: &str = "the report has a failure: ";
+/// How many failed tests a finding names.
+const NAMED_MAX: usize = 3;
+/// Most characters of one name in a finding.
+const NAME_CHARS_MAX: usize = 90;
+
+/// How a check's setup and the check have ended, and what the sandbox has seen.
+pub type ObservedRun = (Option<SetupEnd>, TaskEnd, Observed);
+
+/// A sandbox that can observe a check.
+pub trait Observer: Send + Sync {
+    /// Runs a task after its setup, if it has one. With `wants_report`, the usual test tools write their reports.
+    fn run_observed<'a>(
+        &'a self,
+        task: Task<'a>,
+        hosts: &'a Hosts,
+        setup: Option<&'a Setup>,
+        wants_report: bool,
+    ) -> BoxFuture<'a, Result<ObservedRun, Failure>>;
+}
+
+/// What a sandbox has seen of one run.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Observed {
+    /// The output, without the cut that its log has. One byte more than [`Observed::BYTES_MAX`] says that it is longer.
+    pub output: Vec<u8>,
+    /// The report files that the command has written.
+    pub files: Vec<Vec<u8>>,
+    /// When the command has first read each file of the checkout, in seconds. `None` if the sandbox cannot tell.
+    pub reads: Option<BTreeMap<String, f64>>,
+}
+
+impl Observed {
+    /// Most bytes of the output, and of all files.
+    pub const BYTES_MAX: usize = redlatch_test_reports::BYTES_MAX;
+}
+
+/// The same, with the reports read.
+#[derive(Clone, Debug)]
+pub(crate) struct Seen {
+    pub(crate) report: Result<Report, Unreadable>,
+    pub(crate) reads: Option<BTreeMap<String, f64>>,
+}
+
+impl Default for Seen {
+    fn default() -> Seen {
+        Seen { report: Ok(Report::default()), reads: None }
+    }
+}
+
+impl Seen {
+    pub(super) fn of(observed: Observed, wants_report: bool) -> Seen {
+        let files = Vec::from_iter(observed.files.iter().map(Vec::as_slice));
+        let report = if wants_report { Report::read(&observed.output, &files) } else { Ok(Report::default()) };
+        Seen { report, reads: observed.reads }
+    }
+
+    /// The first failed tests. `None` if the report has none.
+    pub(crate) fn failed_tests(&self) -> Option<String> {
+        let report = self.report.as_ref().ok()?;
+        let named = Vec::from_iter(report.tests(Outcome::Failed).take(NAMED_MAX));
+        let more = named.iter().fold(report.count(Outcome::Failed), |rest, (_, count)| rest.saturating_sub(*count));
+        let names =
+            named.iter().map(|(it, _)| String::from_iter(escape::line(&it.to_string()).chars().take(NAME_CHARS_MAX)));
+        let names = Vec::from_iter(names.chain((more > 0).then(|| format!("and {more} more"))));
+        (!names.is_empty()).then(|| names.join("; "))
+    }
+
+    /// Adds the counts to the findings. A reported failure fails the check, whatever its exit code.
+    pub(super) fn add_to(&self, found: &mut GateFindingsV1) {
+        let report = self.report.as_ref().ok().filter(|it| !it.is_empty());
+        found.findings.extend(report.map(|it| Text::lossy(&it.summary())));
+        if let Some(names) = self.failed_tests().filter(|_| found.verdict != GateVerdict::Failed) {
+            found.verdict = GateVerdict::Failed;
+            found.findings.push(Text::lossy(&format!("{REPORTED_FAILURE}{names}")));
+        }
+    }
+}

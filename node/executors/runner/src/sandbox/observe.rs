@@ -1,0 +1,67 @@
+//! Runs a check, and sees which files it reads, what it prints, and which reports it writes.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use futures::future::BoxFuture;
+use redlatch_client::attest::{Hosts, Observed, ObservedRun, Observer, Setup, Task};
+use redlatch_client::{ExitCode, Failure};
+
+use super::launch::quoted;
+use super::{Bubblewrap, Program};
+
+const FUNCTIONS: &str = include_str!("observe.sh");
+const NODE_HOOK: &str = include_str!("reports.cjs");
+
+impl Observer for Bubblewrap {
+    fn run_observed<'a>(
+        &'a self,
+        task: Task<'a>,
+        hosts: &'a Hosts,
+        setup: Option<&'a Setup>,
+        wants_report: bool,
+    ) -> BoxFuture<'a, Result<ObservedRun, Failure>> {
+        Box::pin(async move {
+            let failed = |error: io::Error| Failure::new(ExitCode::Error, format!("cannot observe a check: {error}"));
+            let records = tempfile::NamedTempFile::new_in(self.0.folder.path()).map_err(failed)?;
+            let printed = Arc::new(Mutex::default());
+            let argument = if wants_report { "report" } else { "reads" };
+            let check = Program {
+                before: format!("redlatch_hook={}\n{FUNCTIONS}\nredlatch_before {argument}\n", quoted(NODE_HOOK)),
+                finally: Some(format!("redlatch_after {argument}")),
+                output: Some(records.path().to_owned()),
+                whole_log: wants_report.then(|| Arc::clone(&printed)),
+                ..Program::of_task(task)
+            };
+            let (setup_end, end) = match setup {
+                Some(setup) => self.run_after_setup(check, hosts, setup).await.map(|(how, end)| (Some(how), end))?,
+                None => (None, self.run_behind_proxy(check, hosts).await?),
+            };
+            let mut observed = read_records(records.path()).map_err(failed)?;
+            observed.output = std::mem::take(&mut printed.lock().unwrap_or_else(PoisonError::into_inner));
+            Ok((setup_end, end, observed))
+        })
+    }
+}
+
+/// The command can write this file too, so nothing in it is trusted. If it is cut, its last report is too large.
+fn read_records(path: &Path) -> io::Result<Observed> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(2 * Observed::BYTES_MAX as u64).read_to_end(&mut bytes)?;
+    let mut observed = Observed::default();
+    for record in bytes.split(|it| *it == 0) {
+        match (record, &mut observed.reads) {
+            ([b'p'], reads) => *reads = Some(BTreeMap::new()),
+            ([b'r', read @ ..], Some(reads)) => {
+                let read = String::from_utf8_lossy(read);
+                reads.extend(read.split_once(' ').and_then(|(at, path)| Some((path.to_owned(), at.parse().ok()?))));
+            }
+            ([b'f', content @ ..], _) if !content.is_empty() => observed.files.push(content.to_vec()),
+            _ => {}
+        }
+    }
+    Ok(observed)
+}

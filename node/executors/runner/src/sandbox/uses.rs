@@ -1,0 +1,143 @@
+//! What a cached setup has used of its checkout. Its result serves each commit that changes nothing of that.
+
+use std::collections::BTreeSet;
+
+use redlatch_client::attest::SetupEnd;
+use redlatch_client::git::{Git, GitError};
+
+/// The line of `setup.sh` after which it prints the facts.
+pub(super) const HEADING: &str = "\nredlatch: the setup has used:\n";
+/// The checkout inside the sandbox.
+const TREE: &str = "/check/tree";
+
+/// One path in which two commits differ.
+pub(super) struct Change {
+    path: String,
+    /// Whether only one of the commits has the file or folder.
+    is_added_or_removed: bool,
+}
+
+/// The paths in which two commits differ.
+pub(super) fn changes(git: &Git, old: &str, new: &str) -> Result<Vec<Change>, GitError> {
+    let listed = git.run(&["diff-tree", "-r", "-t", "-z", "--name-status", "--no-renames", old, new])?;
+    let listed = String::from_utf8_lossy(&listed);
+    let fields = Vec::from_iter(listed.split('\0'));
+    Ok(fields.chunks_exact(2).map(|it| Change { path: it[1].to_owned(), is_added_or_removed: it[0] != "M" }).collect())
+}
+
+/// The facts that `setup.sh` has printed.
+#[derive(Default)]
+pub(super) struct Uses {
+    /// Files whose content it has read.
+    read: BTreeSet<String>,
+    /// Folders that it has listed. The top is empty.
+    listed: BTreeSet<String>,
+    /// Paths that it has named to the system, whether they exist or not.
+    sought: BTreeSet<String>,
+    /// The same, relative to a folder that is unknown.
+    endings: BTreeSet<String>,
+    /// Whether `listed`, `sought` and `endings` are missing.
+    is_untraced: bool,
+    /// Whether every change counts, because a fact is missing.
+    uses_everything: bool,
+    /// Whether a path has escapes, so that it matches no unusual name.
+    has_escapes: bool,
+}
+
+/// A path without empty, `.` and `..` parts.
+fn plain(path: &str) -> String {
+    let mut parts = Vec::new();
+    for part in path.split('/').filter(|it| !matches!(*it, "" | ".")) {
+        if part == ".." {
+            parts.pop();
+        } else {
+            parts.push(part);
+        }
+    }
+    parts.join("/")
+}
+
+impl Uses {
+    pub(super) fn of(facts: &str) -> Uses {
+        let mut uses = Uses { has_escapes: facts.contains('\\'), ..Uses::default() };
+        for line in facts.lines() {
+            let (kind, path) = line.split_once(' ').unwrap_or((line, ""));
+            let path = plain(path.strip_prefix(TREE).unwrap_or(path));
+            match kind {
+                "read" => drop(uses.read.insert(path)),
+                "listed" => drop(uses.listed.insert(path)),
+                "sought" => drop(uses.sought.insert(path)),
+                "ending" => drop(uses.endings.insert(path)),
+                "untraced" => uses.is_untraced = true,
+                _ => uses.uses_everything = true,
+            }
+        }
+        uses
+    }
+
+    /// Why the result does not serve a commit with these changes. `None` if it does.
+    pub(super) fn obstacle(&self, changes: &[Change]) -> Option<SetupEnd> {
+        if self.read.contains(".git/objects") {
+            return Some(SetupEnd::Read(".git/objects".to_owned()));
+        }
+        let used = changes.iter().find(|it| self.has_used(it)).map(|it| SetupEnd::Read(it.path.clone()));
+        let unknown = changes.iter().find(|it| self.is_untraced && it.is_added_or_removed);
+        used.or_else(|| Some(SetupEnd::Untraced(unknown?.path.clone())))
+    }
+
+    /// Whether the setup would install the same packages: of what it has read, only modules of Python have changed.
+    pub(super) fn keeps_packages(&self, changes: &[Change]) -> bool {
+        let is_module =
+            |path: &str| path.rsplit_once('.').is_some_and(|(stem, it)| it == "py" && !stem.ends_with("setup"));
+        let may_name_packages = |it: &Change| self.has_used(it) && !is_module(&it.path);
+        !self.uses_everything && !changes.iter().any(may_name_packages)
+    }
+
+    fn has_used(&self, Change { path, is_added_or_removed }: &Change) -> bool {
+        let is_unusual = path.contains(|it: char| !it.is_ascii() || it.is_ascii_control() || "\"\\<>".contains(it));
+        let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
+        let mut endings = path.match_indices('/').map(|(at, _)| &path[at + 1..]).chain([path.as_str()]);
+        // Git's index lists every file.
+        let is_sought = self.read.contains(".git/index")
+            || self.listed.contains(folder)
+            || self.sought.contains(path)
+            || endings.any(|it| self.endings.contains(it));
+        self.uses_everything
+            || self.has_escapes && is_unusual
+            || self.read.contains(path)
+            || *is_added_or_removed && is_sought
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_change_of_what_the_setup_has_used_is_an_obstacle() {
+        let uses = Uses::of("read a/lock\nlisted /check/tree/gen\nsought /check/tree/b/../schema\nending ./conf/x\n");
+        let obstacle = |uses: &Uses, path: &str, is_added_or_removed| {
+            uses.obstacle(&[Change { path: path.to_owned(), is_added_or_removed }])
+        };
+        for (path, is_added, counts) in [
+            ("a/lock", false, true),
+            ("gen/new", true, true),
+            ("gen/old", false, false),
+            ("gen/inner/new", true, false),
+            ("schema", true, true),
+            ("c/conf/x", true, true),
+            ("notes", true, false),
+        ] {
+            assert_eq!(obstacle(&uses, path, is_added), counts.then(|| SetupEnd::Read(path.to_owned())), "{path}");
+        }
+        assert_eq!(obstacle(&Uses::of("untraced\n"), "notes", true), Some(SetupEnd::Untraced("notes".to_owned())));
+        assert_eq!(obstacle(&Uses::of("untraced\n"), "notes", false), None);
+        let keeps_packages = |path: &str| {
+            Uses::of(&format!("read {path}\n"))
+                .keeps_packages(&[Change { path: path.to_owned(), is_added_or_removed: false }])
+        };
+        assert!(keeps_packages("a/version.py") && !keeps_packages("setup.py") && !keeps_packages("ci/deps.txt"));
+        assert!(obstacle(&Uses::of("everything\n"), "notes", false).is_some());
+        assert!(obstacle(&Uses::of("sought /check/tree/\\303\\244\n"), "ä", true).is_some());
+    }
+}

@@ -1,0 +1,47 @@
+//! Decides whether changed manifests, lock files and other defining paths redefine a check.
+
+use crate::syntax::is_among;
+use crate::{Matcher, TestFiles, locks, manifests, paths};
+
+/// Most bytes of the causes that one sentence names. The count of the others must still fit into a receipt's note.
+const CAUSES_BYTES_MAX: usize = 200;
+
+/// Whether a file is a manifest or a lock file that [`TestFiles::redefinition`] understands.
+pub fn lists_dependencies(path: &str) -> bool {
+    let (_, name) = paths::split(path);
+    is_among(name, manifests::NAMES) || locks::manifest_of(name).is_some()
+}
+
+impl TestFiles<'_> {
+    /// Why the candidate redefines a check with these defining paths. A higher version of a dependency does not.
+    /// The sentence names all causes that fit, and counts the others.
+    pub fn redefinition(&self, is_defining: Matcher<'_>) -> Option<String> {
+        let mut causes = self.changed_paths().flat_map(|it| self.causes_in(it, is_defining)).peekable();
+        let mut sentence = causes.next()?;
+        while let Some(cause) = causes.next_if(|it| sentence.len() + it.len() < CAUSES_BYTES_MAX) {
+            sentence = format!("{sentence}; {cause}");
+        }
+        Some(match causes.count() {
+            0 => sentence,
+            count => format!("{sentence:.CAUSES_BYTES_MAX$}; and {count} more"),
+        })
+    }
+
+    /// How one changed file redefines the check.
+    fn causes_in(&self, path: &str, is_defining: Matcher<'_>) -> Vec<String> {
+        let (folder, name) = paths::split(path);
+        let texts = self.text(&self.old, path).ok().zip(self.text(&self.new, path).ok());
+        if is_defining(path) {
+            let is_update = |(old, new)| is_among(name, manifests::NAMES) && manifests::is_update(name, old, new);
+            let cause = format!("{path} defines this check and has changed");
+            return Vec::from_iter((!texts.is_some_and(is_update)).then_some(cause));
+        }
+        if !locks::manifest_of(name).is_some_and(|it| is_defining(&format!("{folder}{it}"))) {
+            return Vec::new();
+        }
+        match texts {
+            Some((old, new)) => locks::objections(name, old, new).iter().map(|it| format!("{path} {it}")).collect(),
+            None => vec![format!("{path} is new, removed, or too large to compare")],
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Recognises an old statement that has only grown: by rows in a table of cases, or by assertions at the end of a test.
+
+use crate::source::switch_in;
+use crate::syntax::Language::{self, Go, Java, JavaScript, Python, Rust};
+use crate::syntax::{BLOCK, Node, flat, is_among, statements};
+use crate::tables::Tables;
+
+/// Marks of a test that must fail. One more assertion could become its failure.
+const FAILING_MARKS: &str = "should_panic xfail expectedFailure failing fails";
+/// Statements that also affect the lines above them, or continue the previous statement.
+const REACHING_BACK: &str = "except else elif finally catch fn function async class var use import struct enum impl trait \
+    mod static type macro_rules global nonlocal";
+/// Words that end or skip a test, or keep its body from running.
+const ENDING_WORDS: &str = "yield done resolve exit skip skipTest Skip Skipf SkipNow assumeTrue assumeFalse";
+/// The tokens of `Ok(())`.
+const OK_UNIT: [&str; 5] = ["Ok", "(", "(", "", ""];
+
+/// The rules for one file.
+pub(crate) struct Growth<'a> {
+    language: Language,
+    tables: Tables<'a>,
+}
+
+/// The block of a test that must pass. `None` for every other statement.
+pub(crate) fn test_body<'n, 'a>(nodes: &'n [Node<'a>], language: Language) -> Option<&'n Node<'a>> {
+    let (last, head) = nodes.split_last()?;
+    let head = flat(head, None);
+    let follows = |word: &str, test: fn(&str) -> bool| head.windows(2).any(|it| it[0] == word && test(it[1]));
+    let body = match language {
+        Python => follows("def", |it| it.starts_with("test")).then_some(last),
+        Go => follows("func", |it| it.starts_with("Test")).then_some(last),
+        Java => follows("@", |it| it.ends_with("Test")).then_some(last),
+        Rust => (head.contains(&"fn") && head.iter().any(|it| is_among(it, "test rstest"))).then_some(last),
+        JavaScript => last.inner.last().filter(|_| is_among(nodes[0].text, "it test specify")),
+    };
+    let must_fail =
+        head.iter().any(|it| is_among(it, FAILING_MARKS)) || language == Java && follows("expected", |it| it == "=");
+    body.filter(|it| matches!(it.text, "{" | BLOCK) && !must_fail)
+}
+
+impl<'a> Growth<'a> {
+    pub(crate) fn of(old: &[Node<'a>], language: Language) -> Growth<'a> {
+        Growth { language, tables: Tables::of(old, language) }
+    }
+
+    /// Whether the statement `new` demands all that `old` demands.
+    pub(crate) fn allows(&self, old: &[Node<'_>], new: &[Node<'_>]) -> bool {
+        let (old_cases, old_rest) = self.split_cases(old);
+        let (new_cases, new_rest) = self.split_cases(new);
+        let body = test_body(old, self.language).filter(|it| !self.returns_its_verdict(old, it));
+        has_all(&old_cases, &new_cases) && self.is_same(&old_rest, &new_rest, body)
+    }
+
+    /// Whether a test is like `fn a() -> Result<()> { verify_that!(b) }`. One more statement would discard that result.
+    fn returns_its_verdict(&self, test: &[Node<'_>], body: &Node<'_>) -> bool {
+        self.language == Rust
+            && test.windows(2).any(|it| it[0].text == "-" && it[1].text == ">")
+            && statements(&body.inner, Rust).last().is_none_or(|it| flat(it, None) != OK_UNIT)
+    }
+
+    /// Rust's attributes that each add a case, and the other nodes.
+    fn split_cases<'n, 'b>(&self, nodes: &'n [Node<'b>]) -> (Vec<Vec<&'b str>>, Vec<&'n Node<'b>>) {
+        let mut cases = Vec::new();
+        let mut rest: Vec<&Node> = Vec::new();
+        for node in nodes {
+            let is_case = node.inner.first().is_some_and(|it| is_among(it.text, "case test_case"));
+            if self.language == Rust && is_case && rest.pop_if(|it| it.text == "#").is_some() {
+                cases.push(flat(&node.inner, None));
+            } else {
+                rest.push(node);
+            }
+        }
+        (cases, rest)
+    }
+
+    /// Whether the nodes differ only by more rows in tables, and by more assertions at the end of `body`.
+    fn is_same(&self, old: &[&Node<'_>], new: &[&Node<'_>], body: Option<&Node<'_>>) -> bool {
+        let is_kept = |at: usize| {
+            let (before, after) = (old[at], new[at]);
+            if before.text != after.text || !before.is_group() {
+                return before.text == after.text;
+            }
+            if body.is_some_and(|it| std::ptr::addr_eq(it, before)) {
+                return self.only_appends(before, after);
+            }
+            if self.tables.contains(old, at) && has_all(&rows(before), &rows(after)) {
+                return true;
+            }
+            self.is_same(&Vec::from_iter(&before.inner), &Vec::from_iter(&after.inner), body)
+        };
+        old.len() == new.len() && (0..old.len()).all(is_kept)
+    }
+
+    /// Whether the body of a test keeps its statements, and gets at most some more that end with an assertion.
+    fn only_appends(&self, old: &Node<'_>, new: &Node<'_>) -> bool {
+        let mut old = statements(&old.inner, self.language);
+        let mut new = statements(&new.inner, self.language);
+        let is_result = |it: &mut &[Node]| self.language == Rust && flat(it, None) == OK_UNIT;
+        if old.pop_if(is_result).is_some() != new.pop_if(is_result).is_some() || new.len() < old.len() {
+            return false;
+        }
+        let is_kept =
+            |(old, new): (&&[Node], &&[Node])| self.is_same(&Vec::from_iter(*old), &Vec::from_iter(*new), None);
+        let added = &new[old.len()..];
+        old.iter().zip(&new).all(is_kept)
+            && added.iter().all(|it| self.stays_local(it))
+            && added.last().is_none_or(|it| asserts(it))
+    }
+
+    fn stays_local(&self, statement: &[Node<'_>]) -> bool {
+        let first = &statement[0];
+        let is_item = is_among(first.text, REACHING_BACK) || self.language == Rust && is_among(first.text, "const pub");
+        let all = flat(statement, None);
+        let ends_tests = all.iter().any(|it| is_among(it, ENDING_WORDS)) || switch_in(&all, self.language).is_some();
+        first.is_word() && !is_item && !ends_tests
+    }
+}
+
+/// Whether the nodes contain an assertion.
+pub(crate) fn asserts(statement: &[Node<'_>]) -> bool {
+    let is_assertion = |token: &&str| {
+        let word = token.to_lowercase();
+        let starts = ["expect", "require", "verify", "should", "raises", "error", "fatal"];
+        word.contains("assert") && !word.starts_with(['"', '\'', '`']) || starts.iter().any(|it| word.starts_with(it))
+    };
+    statement.first().is_some_and(|it| it.text == "t") || flat(statement, None).iter().any(is_assertion)
+}
+
+fn rows<'a>(list: &Node<'a>) -> Vec<Vec<&'a str>> {
+    list.inner.split(|it| it.text == ",").filter(|it| !it.is_empty()).map(|it| flat(it, None)).collect()
+}
+
+/// Whether `new` has all rows of `old`, in their order.
+fn has_all(old: &[Vec<&str>], new: &[Vec<&str>]) -> bool {
+    let mut rest = new.iter();
+    old.iter().all(|row| rest.any(|it| it == row))
+}

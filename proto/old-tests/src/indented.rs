@@ -1,0 +1,91 @@
+//! Recognises new tests in Ruby, C, C++, C# and PHP by their first line and their indentation.
+
+use std::collections::BTreeSet;
+
+use crate::paths;
+use crate::syntax::is_among;
+
+const ENDINGS: &str = "rb c cc cpp cxx cs php";
+/// How a call begins that defines a test in Ruby.
+const RUBY_STARTS: [&str; 7] = ["it ", "it(", "specify ", "describe ", "context ", "test ", "test("];
+/// How a call begins that defines a test in PHP.
+const PHP_STARTS: [&str; 2] = ["it(", "test("];
+/// How a macro begins that defines a test in C or C++.
+const C_STARTS: [&str; 6] = ["TEST(", "TEST_F(", "TEST_P(", "TEST_CASE", "SCENARIO(", "BOOST_AUTO_TEST_CASE("];
+/// How a function begins that is a test in C or C++.
+const C_FUNCTIONS: [&str; 4] = ["void test", "static void test", "int test", "static int test"];
+/// Attributes that make the next method a test.
+const TEST_MARKS: &str = "Fact Theory Test TestCase TestCaseSource TestMethod DataTestMethod";
+/// How a line begins that a new test needs elsewhere in its file.
+const COMPANIONS: [&str; 3] = ["RUN_TEST(", "#include <", "using System"];
+
+pub(crate) fn is_known(path: &str) -> bool {
+    is_among(paths::stem(path).1, ENDINGS) && !paths::is_data(path)
+}
+
+/// Whether `new` has exactly the lines of `old`, and further tests.
+pub(crate) fn only_adds_tests(path: &str, old: &[&str], new: &[&str]) -> bool {
+    let known = BTreeSet::from_iter(old.iter().map(|it| identity(it)));
+    let is_new = |line: &str| !known.contains(identity(line));
+    let mut kept = Vec::new();
+    let mut rest = new;
+    while !rest.is_empty() {
+        let (above, from_header) = rest.split_at(rest.iter().take_while(|it| is_annotation(it)).count());
+        let Some(header) = from_header.first() else { break };
+        let is_test = starts_test(paths::stem(path).1, header.trim()) || above.iter().any(|it| is_test_mark(it));
+        if is_test && !header.ends_with(';') && is_new(header) {
+            rest = &from_header[block_length(from_header)..];
+            continue;
+        }
+        let is_companion = is_new(header) && COMPANIONS.iter().any(|it| header.trim().starts_with(it));
+        kept.extend(above.iter().chain(Some(header).filter(|_| !is_companion)));
+        rest = &from_header[1..];
+    }
+    kept.into_iter().chain(rest).eq(old)
+}
+
+/// What tells a line from others. A second method of Ruby with the same name replaces the first, so only its name counts.
+fn identity(line: &str) -> &str {
+    line.trim().strip_prefix("def ").map_or(line.trim(), |it| split_word(it.trim_start()).0)
+}
+
+/// Whether a line begins a test in a file with this ending. `context = 1` and `int tests[] = {` do not.
+fn starts_test(ending: &str, line: &str) -> bool {
+    let is_call = |starts: &[&str]| starts.iter().any(|it| line.starts_with(it));
+    let is_function = |start: &str| line.strip_prefix(start).is_some_and(|it| split_word(it).1.starts_with('('));
+    let is_assignment = split_word(line).1.trim_start_matches(['|', '&', '+', '-']).starts_with('=');
+    match ending {
+        "rb" => is_call(&RUBY_STARTS) && !is_assignment || line.starts_with("def test_"),
+        "php" => is_call(&PHP_STARTS) || is_function("public function test"),
+        "cs" => false,
+        _ => is_call(&C_STARTS) && !is_assignment || C_FUNCTIONS.into_iter().any(is_function),
+    }
+}
+
+/// Whether a line is an attribute such as `[Fact]` or `#[Test]`, and not `[TestInitialize]`.
+fn is_test_mark(line: &str) -> bool {
+    let attribute = line.trim().trim_start_matches('#').strip_prefix('[');
+    attribute.is_some_and(|it| is_among(split_word(it).0, TEST_MARKS))
+}
+
+/// The word with which a text begins, and the rest without its leading spaces.
+fn split_word(text: &str) -> (&str, &str) {
+    let (word, rest) = text.split_at(text.find(|it: char| !it.is_alphanumeric() && it != '_').unwrap_or(text.len()));
+    (word, rest.trim_start())
+}
+
+/// Whether a line is an attribute or a comment about the line below it.
+fn is_annotation(line: &str) -> bool {
+    let line = line.trim();
+    ["[", "#[", "# ", "//", "/**", "* "].iter().any(|it| line.starts_with(it)) || matches!(line, "*" | "*/")
+}
+
+/// The lines of the block with which `lines` begins, including its closing line.
+fn block_length(lines: &[&str]) -> usize {
+    let indent = |line: &str| line.len() - line.trim_start().len();
+    let level = indent(lines[0]);
+    let inner = lines[1..].iter().take_while(|it| indent(it) > level || it.trim() == "{").count();
+    let is_open = inner > 0 || lines[0].ends_with(['{', '|']) || lines[0].ends_with(" do");
+    let closes = |it: &&str| is_open && indent(it) == level && is_among(it.trim(), "} }; }) }); end");
+    1 + inner + usize::from(lines.get(1 + inner).is_some_and(closes))
+}

@@ -1,0 +1,158 @@
+//! Finds what a changed lock file brings besides other versions: a new package, another source, or another test tool.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use crate::manifests::{document, is_test_tool};
+use crate::syntax::is_among;
+
+/// One locked package.
+#[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Package {
+    name: String,
+    /// Where it comes from, without its version.
+    source: String,
+    version: String,
+}
+
+/// The manifest beside a lock file of this name. `None` for other files.
+pub(crate) fn manifest_of(name: &str) -> Option<&'static str> {
+    match name {
+        "Cargo.lock" => Some("Cargo.toml"),
+        "go.sum" => Some("go.mod"),
+        "uv.lock" | "poetry.lock" | "pdm.lock" => Some("pyproject.toml"),
+        "package-lock.json" | "npm-shrinkwrap.json" | "yarn.lock" | "pnpm-lock.yaml" | "bun.lock" | "bun.lockb" => {
+            Some("package.json")
+        }
+        _ => None,
+    }
+}
+
+/// Why persons must see the change, each as the end of a sentence about the file.
+pub(crate) fn objections(name: &str, old: &str, new: &str) -> Vec<String> {
+    let Some((old, new)) = packages(name, old).zip(packages(name, new)) else {
+        return vec!["has changed, and its format is not understood".to_owned()];
+    };
+    let names = BTreeSet::from_iter(old.iter().map(|it| &it.name));
+    let sources = BTreeSet::from_iter(old.iter().map(|it| (&it.name, &it.source)));
+    let found = new.difference(&old).filter_map(|Package { name, source, .. }| {
+        if !names.contains(name) {
+            Some(format!("adds the package {name}"))
+        } else if !sources.contains(&(name, source)) {
+            Some(format!("gives {name} another source or an install script"))
+        } else {
+            is_test_tool(name).then(|| format!("changes the test tool {name}"))
+        }
+    });
+    Vec::from_iter(BTreeSet::from_iter(found))
+}
+
+fn packages(name: &str, text: &str) -> Option<BTreeSet<Package>> {
+    match name {
+        "go.sum" => Some(text.lines().filter_map(of_go).collect()),
+        "yarn.lock" => Some(of_yarn(text)),
+        "pnpm-lock.yaml" => Some(of_pnpm(text).into_iter().chain(local_of_pnpm(text)).collect()),
+        "bun.lock" | "bun.lockb" => None,
+        _ if name.ends_with(".json") => {
+            Some(document(name, text)?["packages"].as_object()?.iter().map(of_npm).collect())
+        }
+        _ => Some(document(name, text)?["package"].as_array()?.iter().map(of_toml).collect()),
+    }
+}
+
+fn of_go(line: &str) -> Option<Package> {
+    let mut words = line.split_whitespace().map(str::to_owned);
+    Some(Package { name: words.next()?, version: words.next()?, source: String::new() })
+}
+
+fn of_toml(entry: &Value) -> Package {
+    let files =
+        ["wheels", "files"].into_iter().filter_map(|it| entry[it].as_array()).flatten().chain([&entry["sdist"]]);
+    let hosts = BTreeSet::from_iter(files.filter_map(|it| it["url"].as_str()?.split('/').nth(2)));
+    // PDM has no table `source`.
+    let origin = ["source", "git", "revision", "url", "path"].map(|it| entry[it].to_string());
+    Package { name: text(&entry["name"]), source: format!("{origin:?} {hosts:?}"), version: text(&entry["version"]) }
+}
+
+fn of_npm((folder, entry): (&String, &Value)) -> Package {
+    let address = without_file(entry["resolved"].as_str().unwrap_or_default());
+    Package {
+        name: folder.rsplit("node_modules/").next().unwrap_or(folder).to_owned(),
+        // An alias has a name of its own.
+        source: format!("{address} {} {}", entry["name"], entry["hasInstallScript"]),
+        version: text(&entry["version"]),
+    }
+}
+
+/// An entry begins with its ranges, such as `"a@^1", "a@^1.2":`. Its other lines are indented.
+fn of_yarn(text: &str) -> BTreeSet<Package> {
+    let mut all: Vec<Package> = Vec::new();
+    for line in text.lines().filter(|it| !it.is_empty() && !it.starts_with('#')) {
+        let (key, value) = line.trim().split_once(' ').unwrap_or_default();
+        let value = value.trim_matches('"');
+        match all.last_mut() {
+            _ if !line.starts_with(' ') => {
+                all.push(Package { name: split_name(line.trim_start_matches('"')).0.to_owned(), ..Package::default() });
+            }
+            Some(_) if line.starts_with("   ") => {}
+            Some(last) if key.trim_end_matches(':') == "version" => last.version = value.to_owned(),
+            Some(last) if key == "resolved" => last.source = without_file(value).to_owned(),
+            Some(last) if key == "resolution:" => last.source = value.replace(&last.version, ""),
+            _ => {}
+        }
+    }
+    BTreeSet::from_iter(all)
+}
+
+/// Below `packages:`, an entry begins with its name and version. Only one from outside the registry has an address.
+fn of_pnpm(text: &str) -> BTreeSet<Package> {
+    let section = text.lines().skip_while(|it| *it != "packages:").skip(1);
+    let mut all: Vec<Package> = Vec::new();
+    for line in section.take_while(|it| it.is_empty() || it.starts_with(' ')).filter(|it| !it.is_empty()) {
+        if !line.starts_with("   ") {
+            let (name, version) = split_name(line.trim().trim_start_matches(['\'', '/']).trim_end_matches([':', '\'']));
+            let source = if version.starts_with(|it: char| it.is_ascii_digit()) { "" } else { version };
+            all.push(Package { name: name.to_owned(), source: source.to_owned(), version: version.to_owned() });
+        } else if let Some((last, at)) = all.last_mut().zip(line.find("tarball:").or(line.find("repo:"))) {
+            last.source.push_str(without_file(&line[at..]));
+        }
+    }
+    BTreeSet::from_iter(all)
+}
+
+/// The dependencies on local files, such as `a: link:../a`. They can be in any section.
+fn local_of_pnpm(text: &str) -> Vec<Package> {
+    let is_local = |word: &str| word.starts_with("link:") || word.starts_with("file:");
+    let mut all = Vec::new();
+    let mut parent = "";
+    for line in text.lines().map(str::trim) {
+        let Some((key, value)) = line.split_once(": ") else {
+            parent = line.trim_end_matches(':');
+            continue;
+        };
+        if value.split([' ', '\'', '"', '@']).any(is_local) {
+            let name = if is_among(key, "specifier version") { parent } else { key }.trim_matches('\'');
+            all.push(Package { name: name.to_owned(), source: value.to_owned(), version: String::new() });
+        }
+    }
+    all
+}
+
+/// Splits `name@rest`. A scoped name begins with `@` too.
+fn split_name(text: &str) -> (&str, &str) {
+    let at = text.match_indices('@').map(|(at, _)| at).find(|it| *it > 0);
+    at.map_or((text, ""), |it| (&text[..it], &text[it + 1..]))
+}
+
+/// The address of a package in a registry of npm, without the file of one version. Any other address stays whole.
+fn without_file(address: &str) -> &str {
+    address
+        .split_once("/-/")
+        .filter(|(_, file)| !file.contains("..") && !file.contains('%'))
+        .map_or(address, |(package, _)| package)
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().unwrap_or_default().to_owned()
+}

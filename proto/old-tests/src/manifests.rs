@@ -1,0 +1,125 @@
+//! Decides whether a changed manifest only raises the plain versions of dependencies that it had before.
+
+use serde_json::Value;
+
+use crate::syntax::is_among;
+
+pub(crate) const NAMES: &str = "Cargo.toml go.mod pyproject.toml package.json";
+/// A package with one of these words in its name runs tests, or decides whether they pass.
+const TEST_TOOLS: &str = "pytest tox nox nose nose2 jest vitest mocha chai ava tap tape jasmine nextest rstest libtest \
+    testify gotestsum ginkgo gomega gotest karma qunit uvu cypress";
+/// Keys of a package that only describe it.
+const DESCRIPTIVE: &str = "description keywords categories classifiers author authors maintainers contributors license \
+    homepage repository documentation urls bugs funding";
+/// The tables that describe the package itself.
+const OWN_TABLES: [&[&str]; 5] = [&[], &["package"], &["project"], &["workspace", "package"], &["tool", "poetry"]];
+
+pub(crate) fn is_test_tool(package: &str) -> bool {
+    let mut words = package.split(|it: char| !it.is_ascii_alphanumeric());
+    // webpack uses `jest-worker` for its threads.
+    let is_exempt = package.starts_with("@types/") || package == "jest-worker";
+    package == "@playwright/test" || !is_exempt && words.any(|it| is_among(&it.to_lowercase(), TEST_TOOLS))
+}
+
+/// Reads JSON or TOML, by the file's name.
+pub(crate) fn document(name: &str, text: &str) -> Option<Value> {
+    let text = text.trim_start_matches('\u{feff}');
+    if name.ends_with(".json") { serde_json::from_str(text).ok() } else { toml::from_str(text).ok() }
+}
+
+/// Whether the manifest with this name has only got higher versions, and other descriptions.
+pub(crate) fn is_update(name: &str, old: &str, new: &str) -> bool {
+    if name == "go.mod" {
+        return is_update_of_modules(old, new);
+    }
+    document(name, old).zip(document(name, new)).is_some_and(|(old, new)| is_kept(&[], Some(&old), Some(&new)))
+}
+
+fn is_kept(keys: &[&str], old: Option<&Value>, new: Option<&Value>) -> bool {
+    let own_key = keys.split_last().filter(|(_, table)| OWN_TABLES.contains(table)).map(|(key, _)| *key);
+    match (old, new) {
+        _ if old == new || own_key.is_some_and(|it| is_among(it, DESCRIPTIVE)) => true,
+        (Some(Value::Object(old)), Some(Value::Object(new))) => {
+            let mut all = old.keys().chain(new.keys().filter(|it| !old.contains_key(*it)));
+            all.all(|key| is_kept(&[keys, &[key]].concat(), old.get(key), new.get(key)))
+        }
+        (Some(Value::Array(old)), Some(Value::Array(new))) => {
+            old.len() == new.len() && old.iter().zip(new).all(|(old, new)| is_kept(keys, Some(old), Some(new)))
+        }
+        (Some(Value::String(old)), Some(Value::String(new))) if own_key == Some("version") => {
+            is_higher(release(old), release(new))
+        }
+        (Some(Value::String(old)), Some(Value::String(new))) => is_raised(keys, old, new),
+        _ => false,
+    }
+}
+
+/// The version without a suffix such as `.dev` or `-rc.1`.
+fn release(version: &str) -> &str {
+    let end = version.find(|it: char| !it.is_ascii_digit() && !".v".contains(it));
+    version[..end.unwrap_or(version.len())].trim_end_matches('.')
+}
+
+/// Whether the value under these keys is a higher version of a dependency.
+fn is_raised(keys: &[&str], old: &str, new: &str) -> bool {
+    let is_table = |key: &str| key.to_lowercase().ends_with("dependencies");
+    match keys {
+        ["project", "dependencies"] | ["project", "optional-dependencies", _] | ["dependency-groups", _] => {
+            let (name, old_version, marker) = requirement(old);
+            let (new_name, new_version, new_marker) = requirement(new);
+            (name, marker) == (new_name, new_marker) && !is_test_tool(name) && is_higher(old_version, new_version)
+        }
+        [.., table, name, "version"] | [.., table, name] if is_table(table) => {
+            *name != "python" && !is_test_tool(name) && is_higher(old, new)
+        }
+        _ => false,
+    }
+}
+
+/// The name with its extras, the versions, and the marker of a requirement of Python.
+fn requirement(text: &str) -> (&str, &str, &str) {
+    let (text, marker) = text.split_once(';').unwrap_or((text, ""));
+    let (name, versions) = text.split_at(text.find(['<', '>', '=', '~', '!', '@']).unwrap_or(text.len()));
+    (name.trim(), versions, marker)
+}
+
+/// Whether both have the same operators and only plain numbers, and no number of `new` is lower.
+fn is_higher(old: &str, new: &str) -> bool {
+    let is_operator = |it: char| "^~=<>, v".contains(it);
+    let operators = |text: &str| String::from_iter(text.matches(is_operator));
+    let versions = |text: &str| -> Option<Vec<Vec<u64>>> {
+        let parts = text.split(is_operator).filter(|it| !it.is_empty());
+        parts.map(|it| it.split('.').map(|it| it.parse().ok()).collect()).collect()
+    };
+    let Some((lower, higher)) = versions(old).zip(versions(new)) else {
+        return false;
+    };
+    operators(old) == operators(new)
+        && lower.len() == higher.len()
+        && lower.iter().zip(&higher).all(|(old, new)| old <= new)
+}
+
+fn is_update_of_modules(old: &str, new: &str) -> bool {
+    fn lines(text: &str) -> Vec<Vec<&str>> {
+        let lines = text.lines().map(|it| it.split("//").next().unwrap_or(it));
+        lines.map(|it| Vec::from_iter(it.split_whitespace())).filter(|it| !it.is_empty()).collect()
+    }
+    let old = lines(old);
+    let new = lines(new);
+    let mut block = "";
+    for (old, new) in old.iter().zip(&new) {
+        let is_raised = match (block, &old[..], &new[..]) {
+            ("require", [name, old], [same, new]) | ("", ["require", name, old], ["require", same, new]) => {
+                name == same && !is_test_tool(name) && is_higher(old, new)
+            }
+            _ => false,
+        };
+        match old[..] {
+            _ if old != new && !is_raised => return false,
+            [directive, "("] => block = directive,
+            [")"] => block = "",
+            _ => {}
+        }
+    }
+    old.len() == new.len()
+}

@@ -1,0 +1,79 @@
+//! Finds each old statement of a block among the new ones, without a search of the whole block for each.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::growth::Growth;
+use crate::syntax::Node;
+
+/// With how many new statements of its name a changed statement is compared.
+const GROWTHS_TRIED_MAX: usize = 8;
+
+/// A statement that is no import.
+pub(crate) struct Item<'n, 'a> {
+    pub(crate) nodes: &'n [Node<'a>],
+    pub(crate) name: Option<&'a str>,
+    /// The block of a class, a module or a suite. It may get more items.
+    pub(crate) body: Option<&'n Node<'a>>,
+    /// The tokens outside `body`.
+    pub(crate) tokens: Vec<&'a str>,
+}
+
+impl Item<'_, '_> {
+    pub(crate) fn title(&self) -> String {
+        format!("{} of line {}", self.name.unwrap_or("the statement"), self.nodes[0].line)
+    }
+}
+
+/// The positions of the new items that no old item has taken.
+pub(crate) struct Unmatched<'n> {
+    items: &'n [Item<'n, 'n>],
+    by_tokens: BTreeMap<&'n [&'n str], BTreeSet<usize>>,
+    by_name: BTreeMap<Option<&'n str>, BTreeSet<usize>>,
+}
+
+impl<'n> Unmatched<'n> {
+    pub(crate) fn of(items: &'n [Item<'n, 'n>]) -> Unmatched<'n> {
+        let mut all = Unmatched { items, by_tokens: BTreeMap::new(), by_name: BTreeMap::new() };
+        for (at, item) in items.iter().enumerate() {
+            all.by_tokens.entry(&item.tokens).or_default().insert(at);
+            all.by_name.entry(item.name).or_default().insert(at);
+        }
+        all
+    }
+
+    /// Takes an item with the same tokens. The search begins at `next`.
+    pub(crate) fn take_equal(&mut self, old: &Item<'n, 'n>, next: usize) -> Option<usize> {
+        let at = starting_at(self.by_tokens.get(&old.tokens[..])?, next).next()?;
+        self.take(at)
+    }
+
+    /// Takes an item that has only got more rows or assertions. The search begins at `next`.
+    pub(crate) fn take_grown(&mut self, old: &Item<'n, 'n>, next: usize, growth: &Growth<'_>) -> Option<usize> {
+        let has_grown = |it: &Item| it.body.is_none() && growth.allows(old.nodes, it.nodes);
+        let nearest = starting_at(self.by_name.get(&old.name)?, next);
+        let at = nearest.take(GROWTHS_TRIED_MAX).find(|at| has_grown(&self.items[*at]))?;
+        self.take(at)
+    }
+
+    /// Takes the first item with the same name.
+    pub(crate) fn take_namesake(&mut self, old: &Item<'n, 'n>) -> Option<usize> {
+        let at = *self.by_name.get(&Some(old.name?))?.first()?;
+        self.take(at)
+    }
+
+    fn take(&mut self, at: usize) -> Option<usize> {
+        let item = &self.items[at];
+        self.by_tokens.get_mut(&item.tokens[..])?.remove(&at);
+        self.by_name.get_mut(&item.name)?.take(&at)
+    }
+
+    /// The remaining items, in the order of the file.
+    pub(crate) fn rest(self) -> impl Iterator<Item = &'n Item<'n, 'n>> {
+        BTreeSet::from_iter(self.by_name.into_values().flatten()).into_iter().map(move |at| &self.items[at])
+    }
+}
+
+/// The positions from `next` on, and then the earlier ones.
+fn starting_at(positions: &BTreeSet<usize>, next: usize) -> impl Iterator<Item = usize> {
+    positions.range(next..).chain(positions.range(..next)).copied()
+}

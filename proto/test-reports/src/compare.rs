@@ -1,0 +1,75 @@
+//! Finds the tests that passed on a base, and no longer pass.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use crate::Outcome::{Passed, Skipped};
+use crate::{Report, Test};
+
+/// What a run lacks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Loss {
+    /// The test has not run.
+    Missing(Test),
+    /// The test is skipped.
+    Skipped(Test),
+    /// This many fewer tests pass among those that have no name, or another name in each run.
+    Fewer(u64),
+}
+
+impl fmt::Display for Loss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Loss::Missing(test) => write!(f, "no longer runs: {test}"),
+            Loss::Skipped(test) => write!(f, "is now skipped: {test}"),
+            Loss::Fewer(1) => f.write_str("1 test fewer passes than on the base"),
+            Loss::Fewer(count) => write!(f, "{count} tests fewer pass than on the base"),
+        }
+    }
+}
+
+/// Takes up to `wanted` from a count, and returns how many are still wanted.
+fn take(available: Option<&mut u64>, wanted: u64) -> u64 {
+    let Some(available) = available else { return wanted };
+    let taken = wanted.min(*available);
+    *available -= taken;
+    wanted - taken
+}
+
+impl Report {
+    fn passes_of(&self, test: &Test) -> u64 {
+        self.0.get(&(Passed, test.clone())).copied().unwrap_or(0)
+    }
+
+    /// What this run lacks of the tests that passed in both runs of its base. Both may be the same run.
+    ///
+    /// A test may come back under its name in another group, because its file has moved. Any other passed test can stand
+    /// in for one without a lasting name.
+    pub fn lost_since(&self, base: &Report, base_again: &Report) -> Vec<Loss> {
+        let mut unused = BTreeMap::from_iter(self.tests(Passed));
+        let mut nameless = base.count(Passed).min(base_again.count(Passed));
+        let mut absent = Vec::new();
+        for (test, count) in base.tests(Passed).filter(|(it, _)| !it.name.is_empty()) {
+            let lasting = count.min(base_again.passes_of(test));
+            nameless = nameless.saturating_sub(lasting);
+            absent.push((test, take(unused.get_mut(test), lasting)));
+        }
+        let mut by_name: BTreeMap<&str, u64> = BTreeMap::new();
+        for (test, count) in unused {
+            let sum = by_name.entry(&test.name).or_default();
+            *sum = sum.saturating_add(count);
+        }
+        let mut lost = Vec::new();
+        for (test, count) in absent.into_iter().filter(|(_, count)| *count > 0) {
+            if self.0.get(&(Skipped, test.clone())) > base.0.get(&(Skipped, test.clone())) {
+                lost.push(Loss::Skipped(test.clone()));
+            } else if take(by_name.get_mut(test.name.as_str()), count) > 0 {
+                lost.push(Loss::Missing(test.clone()));
+            }
+        }
+        lost.sort_by_key(|it| !matches!(it, Loss::Missing(_)));
+        let fewer = by_name.into_values().fold(nameless, u64::saturating_sub);
+        lost.extend((fewer > 0).then_some(Loss::Fewer(fewer)));
+        lost
+    }
+}

@@ -1,0 +1,166 @@
+//! `redlatch-test-reports` reads which tests have passed, failed or were skipped, and compares two runs.
+//!
+//! ```text
+//!   what a command has printed ──┐
+//!   JUnit XML, JSON, TAP files ──┴─▶ Report ─▶ lost_since(base): the tests that no longer pass
+//! ```
+//!
+//! The crate does no I/O. A report is the word of the code under test, so names are only text, and sizes are bounded.
+
+#![forbid(unsafe_code)]
+
+mod compare;
+mod files;
+mod printed;
+mod tap;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+pub use compare::Loss;
+
+/// Most bytes of a command's output, and most bytes of its report files together.
+pub const BYTES_MAX: usize = 64 << 20;
+/// Most tests with different names.
+const TESTS_MAX: usize = 500_000;
+/// Most characters of a name or a group. Longer ones are cut.
+const NAME_CHARS_MAX: usize = 300;
+
+/// The first [`NAME_CHARS_MAX`] characters.
+fn cut(text: &str) -> &str {
+    text.char_indices().nth(NAME_CHARS_MAX).map_or(text, |(end, _)| &text[..end])
+}
+
+/// How a test has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Outcome {
+    /// It has failed, or has broken off.
+    Failed,
+    /// It has not run, or was expected to fail.
+    Skipped,
+    /// It has passed.
+    Passed,
+}
+use Outcome::{Failed, Passed, Skipped};
+
+impl Outcome {
+    fn word(self) -> &'static str {
+        match self {
+            Failed => "failed",
+            Skipped => "skipped",
+            Passed => "passed",
+        }
+    }
+}
+
+/// One test. Several tests of a run can have the same name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Test {
+    /// Its file, class or package. That changes when a file moves.
+    pub group: String,
+    /// Empty if the tool has only counted the test.
+    pub name: String,
+}
+
+impl fmt::Display for Test {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self.name.as_str(), self.group.as_str()) {
+            ("", "") => f.write_str("a test without a name"),
+            (only, "") | ("", only) => f.write_str(only),
+            (name, group) => write!(f, "{name} in {group}"),
+        }
+    }
+}
+
+/// Why a run has no usable report.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Unreadable {
+    /// The output or the files exceed [`BYTES_MAX`], or they name too many tests.
+    #[error("it has more than {BYTES_MAX} bytes or {TESTS_MAX} tests")]
+    TooLarge,
+    /// A file is no valid XML or JSON.
+    #[error("a file is malformed: {0}")]
+    Malformed(String),
+}
+
+/// The tests of one run.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Report(BTreeMap<(Outcome, Test), u64>);
+
+impl Report {
+    /// Reads all reports in the output of a command, and in the files that it has written. Other text is ignored.
+    ///
+    /// # Errors
+    /// [`Unreadable`] if a part of the report would be missing.
+    pub fn read(output: &[u8], files: &[&[u8]]) -> Result<Report, Unreadable> {
+        if output.len() > BYTES_MAX || files.iter().map(|it| it.len()).sum::<usize>() > BYTES_MAX {
+            return Err(Unreadable::TooLarge);
+        }
+        let mut report = Report::default();
+        printed::read(&String::from_utf8_lossy(output), &mut report)?;
+        for file in files {
+            files::read(&String::from_utf8_lossy(file), &mut report)?;
+        }
+        if report.0.len() > TESTS_MAX { Err(Unreadable::TooLarge) } else { Ok(report) }
+    }
+
+    fn add(&mut self, outcome: Outcome, group: &str, name: &str, count: u64) {
+        if count == 0 || self.0.len() > TESTS_MAX {
+            return;
+        }
+        let plain = |text: &str| cut(text.trim()).replace(char::is_control, " ");
+        let known = self.0.entry((outcome, Test { group: plain(group), name: plain(name) })).or_default();
+        *known = known.saturating_add(count);
+    }
+
+    /// The tests with this outcome, each with how often it occurs.
+    pub fn tests(&self, outcome: Outcome) -> impl Iterator<Item = (&Test, u64)> {
+        self.0.iter().filter(move |((it, _), _)| *it == outcome).map(|((_, test), count)| (test, *count))
+    }
+
+    /// How many tests have this outcome.
+    pub fn count(&self, outcome: Outcome) -> u64 {
+        self.tests(outcome).fold(0, |sum, (_, count)| sum.saturating_add(count))
+    }
+
+    /// Whether the run has reported no test.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Whether a test has passed, and each passed test has a name.
+    pub fn names_its_tests(&self) -> bool {
+        self.count(Passed) > 0 && self.tests(Passed).all(|(it, _)| !it.name.is_empty())
+    }
+
+    /// The counts, such as `12 tests passed, 1 skipped`.
+    pub fn summary(&self) -> String {
+        let others = [Failed, Skipped].into_iter().filter(|it| self.count(*it) > 0);
+        let others = String::from_iter(others.map(|it| format!(", {} {}", self.count(it), it.word())));
+        match self.count(Passed) {
+            1 => format!("1 test passed{others}"),
+            passed => format!("{passed} tests passed{others}"),
+        }
+    }
+
+    /// The sorted list whose digest a runner signs. Each line has outcome, count, group and name, separated by tabs.
+    pub fn to_list(&self) -> String {
+        let lines = self
+            .0
+            .iter()
+            .map(|((outcome, it), count)| format!("{}\t{count}\t{}\t{}\n", outcome.word(), it.group, it.name));
+        lines.collect()
+    }
+
+    /// Reads what [`Report::to_list`] has written.
+    pub fn from_list(list: &str) -> Option<Report> {
+        let entries = list.lines().map(|line| {
+            let [word, count, group, name] = Vec::from_iter(line.split('\t'))[..] else { return None };
+            let outcome = [Failed, Skipped, Passed].into_iter().find(|it| it.word() == word)?;
+            Some(((outcome, Test { group: group.to_owned(), name: name.to_owned() }), count.parse().ok()?))
+        });
+        entries.collect::<Option<_>>().map(Report)
+    }
+}

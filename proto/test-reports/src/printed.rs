@@ -1,0 +1,283 @@
+//! Reads the results that test tools print.
+//!
+//! Tests print too, and may print anything. So a line about one test counts only when the tool's totals follow it, and the
+//! totals decide whether a test has failed. Tests beyond the named ones are counted without a name.
+
+use std::collections::BTreeSet;
+use std::mem::take;
+use std::sync::LazyLock;
+
+use regex::Regex;
+use serde::Deserialize;
+
+use crate::Outcome::{self, Failed, Passed, Skipped};
+use crate::{Report, TESTS_MAX, Unreadable, cut, tap};
+
+/// How one tool prints its results.
+struct Format {
+    /// A line that names the `group` of the following tests.
+    heading: Option<Regex>,
+    /// Lines about one test, each with its `name` and its `outcome`, and perhaps its `group`. A `suffix` belongs to
+    /// the name. A test is skipped if its line has an `excuse`, or says that it was only `compiled`.
+    tests: Vec<Regex>,
+    /// Lines with totals. They have the `counts`, or else one `outcome` for all tests since the last such line.
+    totals: Vec<Regex>,
+}
+
+pub(crate) fn pattern(text: &str) -> Regex {
+    Regex::new(text).expect("a valid pattern")
+}
+
+fn format(heading: Option<&str>, tests: &[&str], totals: &[&str]) -> Format {
+    let all = |texts: &[&str]| texts.iter().map(|it| pattern(it)).collect();
+    Format { heading: heading.map(pattern), tests: all(tests), totals: all(totals) }
+}
+
+static FORMATS: LazyLock<[Format; 7]> = LazyLock::new(|| {
+    let cargo = format(
+        Some(r"^ +(?:Running|Doc-tests) (?:unittests )?(?<group>\S+)"),
+        &[
+            r"^test (?<group>\S+) - (?<name>.*?) ?\(line \d+\)(?:(?<compiled> - compile)|(?<suffix>.*)) \.\.\. (?<outcome>ok|FAILED|ignored)",
+            r"^test (?:(?<group>\S*)::)?(?<name>.+?) \.\.\. (?<outcome>ok|FAILED|ignored)",
+        ],
+        &[r"^test result: \w+\. (?<counts>\d+ passed; \d+ failed; \d+ ignored)"],
+    );
+    let nextest = format(
+        None,
+        &[
+            r"^ +(?:TRY \d+ )?(?<outcome>PASS|LEAK|FAIL|SKIP|TIMEOUT) \[.*?\] (?:\(.*?\) )?(?<group>\S+ (?:\S*::)?)(?<name>.+)",
+        ],
+        &[r"^ +Summary \[.*?\] \S+ tests? run: (?<counts>.*)"],
+    );
+    let go = format(
+        None,
+        &[r"--- (?<outcome>PASS|FAIL|SKIP): (?<name>\S+) \("],
+        &[r"^(?<outcome>ok|FAIL) *\t(?<group>\S+)(?:\t| \[)"],
+    );
+    let unittest = format(
+        None,
+        &[
+            r"^(?<outcome>FAIL|ERROR): (?<name>\w+) \((?<group>[\w.]+)\)",
+            r"^(?<name>\w+) \((?<group>[\w.]+)\) \.\.\. (?<outcome>ok|skipped|expected failure)",
+        ],
+        &[r"^unittest: (?<counts>.*)"],
+    );
+    // Mocha, Node's runner, AVA and Bun.
+    let spec = format(
+        Some(r"^ *▶ (?<group>.+?)(?: \([\d.]+ms\))?$"),
+        &[
+            r"^ *(?<outcome>[✓✔✖✘﹣⚠]|\(pass\)|\(fail\)|\(skip\)) (?<name>.+?)(?: [(\[][\d.]+m?s[)\]](?<excuse> # )?.*)?$",
+            r"^  +(?<outcome>-|\d+\)) (?<name>.+)",
+        ],
+        &[
+            r"^  (?<counts>\d+ (?:passing|pending|failing|tests? (?:passed|failed|skipped)))(?: \(\w+\))?$",
+            r"^ +(?<counts>\d+ (?:pass|fail|skip))$",
+            r"^ℹ (?<counts>(?:pass|fail|skipped) \d+(?:, \d+ todo)?)$",
+        ],
+    );
+    let ctest = format(
+        None,
+        &[
+            r"^ *\d+/\d+ Test +#\d+: (?<name>.+?) \.*[ *]+(?<outcome>Passed|Skipped|Not Run \(Disabled\)|Failed|Timeout|Exception)",
+        ],
+        &[r"^\d+% tests passed, [1-9]\d* tests? (?<outcome>failed)", r"^100% tests (?<outcome>passed)"],
+    );
+    let minitest = format(None, &[], &[r"^minitest: (?<counts>.*)"]);
+    [cargo, nextest, go, unittest, spec, ctest, minitest]
+});
+
+static COLOUR: LazyLock<Regex> = LazyLock::new(|| pattern(r"\x1b\[[0-9;]*[A-Za-z]"));
+static COUNT: LazyLock<Regex> = LazyLock::new(|| pattern(r"(\d+) (?:tests? )?(\w+)|^(\w+) (\d+)"));
+/// Totals that state all tests, and how many have not passed. Each has the word with which its format's totals begin.
+static SUMS: LazyLock<[(&str, Regex); 2]> = LazyLock::new(|| {
+    [
+        ("unittest", pattern(r"(?m)^Ran (?<all>\d+) tests? in \S+\n\n(?:OK|FAILED|NO TESTS RAN)(?<rest>.*)")),
+        ("minitest", pattern(r"(?m)^(?<all>\d+) (?:runs|tests), \d+ assertions,(?<rest>.*)")),
+    ]
+});
+static SUMMAND: LazyLock<Regex> = LazyLock::new(|| pattern(r"(\d+) (?:tests? )?([a-z]+)|(\w[\w ]*)=(\d+)"));
+/// A test of unittest with a docstring has its result on the next line.
+static DOCSTRING: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?m)^(\w+ \([\w.]+\))\n.* \.\.\. "));
+/// The start of a test of unittest. Before Python 3.11, a test with a failed subtest does not end its line.
+static UNITTEST_START: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?m)^(?:(\w+ \([\w.]+\)) \.\.\. )+"));
+/// An outcome of unittest on a line of its own, and one that follows output without a final newline.
+static UNITTEST_ENDS: LazyLock<[Regex; 2]> = LazyLock::new(|| {
+    let outcome = r#"(ok|FAIL|ERROR|skipped ['"].*|expected failure|unexpected success)$"#;
+    [pattern(&format!("(?m)^{outcome}")), pattern(&format!("(?m){outcome}"))]
+});
+/// Node's runner has two totals for what counts as skipped here.
+static NODE_TODO: LazyLock<Regex> = LazyLock::new(|| pattern(r"\nℹ todo (\d+)"));
+
+fn outcome_of(word: &str) -> Option<Outcome> {
+    let word = word.trim_start_matches('(').to_lowercase();
+    let begins = |starts: &str| starts.split('|').any(|it| word.starts_with(it));
+    if begins("ok|pass|leak|✓|✔") {
+        Some(Passed)
+    } else if begins("skip|ignored|pending|omissions|expected|todo|not run|-|﹣|⚠") {
+        Some(Skipped)
+    } else {
+        (begins("fail|error|time|exception|exec|unexpected|✖|✘") || word.ends_with(')')).then_some(Failed)
+    }
+}
+
+/// The counts in a text by their outcome. Each match of `pattern` has a number and a word, in either order.
+fn counts(pattern: &Regex, text: &str) -> [Option<u64>; 3] {
+    let mut counts = [None::<u64>; 3];
+    for found in pattern.captures_iter(text) {
+        let (number, word) = (found.get(1).or(found.get(4)), found.get(2).or(found.get(3)));
+        let word = word.map(|it| it.as_str()).filter(|it| *it != "leaky");
+        if let Some((number, outcome)) = number.zip(word.and_then(outcome_of)) {
+            let count = counts[outcome as usize].get_or_insert(0);
+            *count = count.saturating_add(number.as_str().parse().unwrap_or(u64::MAX));
+        }
+    }
+    counts
+}
+
+/// Puts the outcome of each test of unittest directly after its name, in front of what the test has printed.
+fn with_outcomes_after_names(text: &str) -> String {
+    let mut between = UNITTEST_START.split(text);
+    let mut joined = between.next().unwrap_or_default().to_owned();
+    for (start, rest) in UNITTEST_START.captures_iter(text).zip(between) {
+        let own = rest.split_once("\nunittest: ").map_or(rest, |(own, _)| own);
+        let end = UNITTEST_ENDS.iter().find_map(|it| it.captures(own));
+        joined.extend([&start[1], " ... ", end.as_ref().map_or("", |it| &it[1]), "\n> ", rest]);
+    }
+    joined
+}
+
+/// The text with plain line ends, without colours, and with all totals in the form `1 passed, 0 failed`.
+fn normalised(text: &str) -> String {
+    let text = COLOUR.replace_all(text, "").replace("\r\n", "\n");
+    let text = NODE_TODO.replace_all(&text, ", $1 todo");
+    let mut text = DOCSTRING.replace_all(&text, "$1 ... ").into_owned();
+    for (tool, sum) in SUMS.iter() {
+        let totals = |found: &regex::Captures<'_>| {
+            let [failed, skipped, _] = counts(&SUMMAND, &found["rest"]).map(|it| it.unwrap_or(0));
+            let passed = found["all"].parse().unwrap_or(0_u64).saturating_sub(failed).saturating_sub(skipped);
+            format!("{tool}: {passed} passed, {failed} failed, {skipped} skipped")
+        };
+        text = sum.replace_all(&text, totals).into_owned();
+    }
+    with_outcomes_after_names(&text)
+}
+
+pub(crate) fn read(text: &str, report: &mut Report) -> Result<(), Unreadable> {
+    let text = normalised(text);
+    FORMATS.iter().try_for_each(|it| it.read(&text, report))?;
+    text.lines().filter(|it| is_go_event(it)).for_each(|it| read_go_event(it, report));
+    tap::read(&text, report)
+}
+
+impl Format {
+    fn read(&self, text: &str, report: &mut Report) -> Result<(), Unreadable> {
+        let mut heading = "";
+        let mut suites = BTreeSet::new();
+        let mut pending = Pending::default();
+        for line in text.lines().filter(|it| !is_go_event(it)) {
+            let first = |patterns: &[Regex]| patterns.iter().find_map(|it| it.captures(line));
+            let part = |found: &regex::Captures<'_>, name| found.name(name).map_or("", |it| &line[it.range()]);
+            if let Some(found) = first(&self.totals) {
+                if pending.tests.iter().any(|it| it.len() > TESTS_MAX) {
+                    return Err(Unreadable::TooLarge);
+                }
+                match outcome_of(part(&found, "outcome")) {
+                    Some(outcome) => pending.close_package(outcome, cut(part(&found, "group")), report),
+                    None => pending.close(counts(&COUNT, part(&found, "counts")), report),
+                }
+            } else if let Some(found) = first(&self.tests) {
+                let name = part(&found, "name");
+                let group = part(&found, "group").trim_end_matches(&format!(".{name}"));
+                let name = if name.is_empty() { "the module's example" } else { name };
+                // Node's runner ends a suite with a line like that of a test.
+                let Some(outcome) = outcome_of(part(&found, "outcome")).filter(|_| !suites.remove(cut(name))) else {
+                    continue;
+                };
+                let is_only_compiled = outcome == Passed && found.name("compiled").is_some();
+                pending.only_compiled += u64::from(is_only_compiled);
+                let outcome = if is_only_compiled || found.name("excuse").is_some() { Skipped } else { outcome };
+                pending.push(outcome, PendingTest { heading, group, name, suffix: part(&found, "suffix") });
+            } else if let Some(found) = first(self.heading.as_slice()) {
+                heading = cut(part(&found, "group"));
+                if line.contains('▶') && suites.len() < TESTS_MAX {
+                    suites.insert(heading);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+struct PendingTest<'a> {
+    heading: &'a str,
+    group: &'a str,
+    name: &'a str,
+    suffix: &'a str,
+}
+
+/// The tests whose totals have not followed yet.
+#[derive(Default)]
+struct Pending<'a> {
+    /// One list for each outcome. A list longer than [`TESTS_MAX`] is incomplete.
+    tests: [Vec<PendingTest<'a>>; 3],
+    /// How many of the skipped tests the totals will count as passed.
+    only_compiled: u64,
+}
+
+impl<'a> Pending<'a> {
+    fn push(&mut self, outcome: Outcome, test: PendingTest<'a>) {
+        let tests = &mut self.tests[outcome as usize];
+        if tests.len() <= TESTS_MAX {
+            tests.push(test);
+        }
+    }
+
+    /// Adds the tests of each outcome that has a count.
+    fn close(&mut self, counts: [Option<u64>; 3], report: &mut Report) {
+        let only_compiled = take(&mut self.only_compiled);
+        for outcome in [Failed, Skipped, Passed] {
+            let Some(count) = counts[outcome as usize] else { continue };
+            let count = match outcome {
+                Failed => count,
+                Skipped => count.saturating_add(only_compiled),
+                Passed => count.saturating_sub(only_compiled),
+            };
+            let named = take(&mut self.tests[outcome as usize]);
+            // Some tools list their failures twice.
+            let most =
+                if outcome == Failed || count == 0 { usize::try_from(count).unwrap_or(usize::MAX) } else { usize::MAX };
+            for PendingTest { heading, group, name, suffix } in named.iter().take(most) {
+                report.add(outcome, &format!("{heading} {group}"), &format!("{name}{suffix}"), 1);
+            }
+            report.add(outcome, "", "", count.saturating_sub(named.len() as u64));
+        }
+    }
+
+    /// Adds the tests of a package of Go, or of a run of CTest. If that has passed, a test has only printed the failures.
+    fn close_package(&mut self, outcome: Outcome, package: &str, report: &mut Report) {
+        let tests = take(&mut self.tests);
+        report.add(Failed, package, "", u64::from(outcome == Failed && tests[Failed as usize].is_empty()));
+        for own in [Failed, Skipped, Passed].into_iter().filter(|it| *it != Failed || outcome == Failed) {
+            tests[own as usize].iter().for_each(|it| report.add(own, package, it.name, 1));
+        }
+    }
+}
+
+pub(crate) fn is_go_event(line: &str) -> bool {
+    line.starts_with("{\"Time\":") || line.starts_with("{\"Action\":")
+}
+
+/// A line of `go test -json`.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct GoEvent {
+    action: String,
+    package: String,
+    test: String,
+}
+
+fn read_go_event(line: &str, report: &mut Report) {
+    let event: GoEvent = serde_json::from_str(line).unwrap_or_default();
+    let outcome = outcome_of(&event.action).filter(|it| *it == Failed || !event.test.is_empty());
+    outcome.into_iter().for_each(|it| report.add(it, &event.package, &event.test, 1));
+}

@@ -1,0 +1,125 @@
+//! The options of a named check from feature level 11 on: how it protects its tests, and its tries.
+//!
+//! Released programs build [`CheckV1`], so it cannot get new members. Each option is therefore an entry of its defining
+//! paths, such as `/tries=3`. No pattern begins with a slash. An older runner takes such an entry for a pattern that
+//! matches every path, so persons decide all that it passes.
+
+use std::fmt;
+
+use minicbor::{Decode, Encode};
+
+use super::base::{Text, words};
+use super::check::CheckV1;
+
+const PROTECTION_KEY: &str = "/protection=";
+const TRIES_KEY: &str = "/tries=";
+
+words! {
+    /// How a check notices that a landing weakens its tests. Each value includes the lower ones.
+    TestProtection {
+        /// By the defining paths, and by the text of the files in its test paths.
+        1 Paths "paths",
+        /// Also by the scripts that it starts, by the tests in Rust's source files, and by its lock files.
+        2 Scripts "scripts",
+        /// Also by the report of the tests that have passed.
+        3 Report "report",
+    }
+}
+
+/// The options of a check.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct CheckOptions {
+    /// How the check protects its tests.
+    pub protection: TestProtection,
+    /// How often the check may run for one tree before persons decide. `None`: tries are neither made nor counted.
+    pub tries: Option<u8>,
+}
+
+impl CheckOptions {
+    /// The options of every check below feature level 11.
+    pub const NONE: CheckOptions = CheckOptions::new(TestProtection::Paths, None);
+
+    /// Options with these values.
+    pub const fn new(protection: TestProtection, tries: Option<u8>) -> CheckOptions {
+        CheckOptions { protection, tries }
+    }
+
+    /// The options among the defining paths of a check.
+    pub fn among<'a>(paths: impl IntoIterator<Item = &'a str>) -> CheckOptions {
+        let mut options = CheckOptions::NONE;
+        for path in paths {
+            if let Some(Ok(protection)) = path.strip_prefix(PROTECTION_KEY).map(str::parse) {
+                options.protection = protection;
+            } else if let Some(Ok(tries)) = path.strip_prefix(TRIES_KEY).map(str::parse) {
+                options.tries = Some(tries);
+            }
+        }
+        options
+    }
+
+    /// Whether an entry of the defining paths is an option, and no pattern.
+    pub fn is_entry(path: &str) -> bool {
+        path.starts_with(PROTECTION_KEY) || path.starts_with(TRIES_KEY)
+    }
+
+    /// The entries with which the defining paths of a check end.
+    pub fn entries(self) -> Vec<String> {
+        let protection = Some(self.protection).filter(|it| *it != TestProtection::Paths);
+        let protection = protection.map(|it| format!("{PROTECTION_KEY}{it}"));
+        protection.into_iter().chain(self.tries.map(|it| format!("{TRIES_KEY}{it}"))).collect()
+    }
+}
+
+impl TestProtection {
+    /// What this protection sends to persons, besides a change of the defining paths and test files.
+    pub fn meaning(self) -> &'static str {
+        match self {
+            TestProtection::Paths => "only its listed paths are protected",
+            TestProtection::Scripts => "the scripts that it starts are protected, but no test report is read",
+            TestProtection::Report => {
+                "each test in its report must keep passing; without names, its scripts are protected"
+            }
+        }
+    }
+}
+
+impl CheckV1 {
+    /// The check's options.
+    pub fn options(&self) -> CheckOptions {
+        CheckOptions::among(self.defining_paths.iter().map(Text::as_str))
+    }
+
+    /// Whether the check needs feature level 11.
+    pub fn has_options(&self) -> bool {
+        self.defining_paths.iter().any(|it| CheckOptions::is_entry(it.as_str()))
+    }
+
+    /// The defining paths without the options.
+    pub fn defining_patterns(&self) -> Vec<Text> {
+        self.defining_paths.iter().filter(|it| !CheckOptions::is_entry(it.as_str())).cloned().collect()
+    }
+
+    /// Whether runners and verifiers also read source files, manifests and lock files for this check.
+    pub fn reads_sources(&self) -> bool {
+        self.options().protection >= TestProtection::Scripts
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_the_options_that_it_has_written() {
+        assert_eq!(CheckOptions::NONE.entries(), [""; 0]);
+        for protection in TestProtection::ALL {
+            for tries in [None, Some(3)] {
+                let options = CheckOptions::new(*protection, tries);
+                let entries = options.entries();
+                assert!(entries.iter().all(|it| CheckOptions::is_entry(it)));
+                assert_eq!(CheckOptions::among(entries.iter().map(String::as_str).chain(["tries=1"])), options);
+            }
+        }
+    }
+}

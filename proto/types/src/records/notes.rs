@@ -1,0 +1,199 @@
+//! What runners and the journal say about a landing: mostly, why persons decide it.
+//!
+//! ```text
+//!   runner ──findings of its receipt──▶ journal ──weakened_checks of the intent──▶ the text that persons sign
+//! ```
+//!
+//! Released programs build receipts and intents, so neither can get a new member. From feature level 11 on, each entry of
+//! `weakened_checks` is therefore one note, and its `paths_digest` names the kind.
+
+use std::fmt;
+
+use minicbor::{Decode, Encode};
+
+use super::base::{Text, words};
+use super::gate::GateReceiptV1;
+use super::intent::SovereignActionIntentV1;
+use super::old_tests::{OldTestsV1, TestFinding};
+use crate::bytes::Digest;
+use crate::ids::Name;
+
+/// How a receipt's finding about a weakened test begins.
+const WEAKENED_START: &str = "weakened: ";
+/// How a receipt's finding about a changed definition ends.
+const REDEFINED_END: &str = ", so persons decide after a pass";
+
+words! {
+    /// What a note is about.
+    NoteKind {
+        /// A test is removed, changed or skipped, or the commit fails the base's tests.
+        1 Weakened "weakened",
+        /// The landing changes what defines the check.
+        2 Redefined "redefined",
+        /// An earlier try of the check has failed on the same tree. This alone asks no person.
+        3 FailedTry "failed_try",
+        /// The check has passed only after its tries, or after a pass with a warning.
+        4 Retried "retried",
+        /// The change exceeds a size limit of the verifiers.
+        5 TooLarge "too_large",
+    }
+}
+
+/// One statement about a landing.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+#[non_exhaustive]
+pub struct LandingNote {
+    /// The kind.
+    #[n(0)]
+    pub kind: NoteKind,
+    /// The sentence. It names no log, so it stays the same on another head.
+    #[n(1)]
+    pub text: TestFinding,
+    /// The log that shows more.
+    #[n(2)]
+    pub log_optional: Option<Digest>,
+}
+
+impl NoteKind {
+    fn tag(self) -> Digest {
+        Digest::of_parts(&[b"redlatch/v1/note\0", self.word().as_bytes()])
+    }
+
+    /// How the line of such a note begins in the text that persons sign. It must never change.
+    pub fn label(self) -> &'static str {
+        match self {
+            NoteKind::Weakened => "WEAKENS the tests of check",
+            NoteKind::Redefined => "CHANGES the definition of check",
+            NoteKind::FailedTry => "earlier try of check",
+            NoteKind::Retried => "RETRIED check",
+            NoteKind::TooLarge => "EXCEEDS the verifiers' limit on",
+        }
+    }
+
+    /// Whether persons decide a landing with such a note.
+    pub fn is_warning(self) -> bool {
+        self != NoteKind::FailedTry
+    }
+}
+
+impl LandingNote {
+    /// A note with as much of this sentence as fits.
+    pub fn new(kind: NoteKind, text: &str, log_optional: Option<Digest>) -> LandingNote {
+        LandingNote { kind, text: TestFinding::lossy(text), log_optional }
+    }
+
+    /// The finding with which a runner signs that a test is weakened.
+    pub fn weakening_finding(sentence: &str) -> Text {
+        Text::lossy(&format!("{WEAKENED_START}{sentence}"))
+    }
+
+    /// The finding with which a runner signs why a check is redefined.
+    pub fn redefining_finding(sentence: &str) -> Text {
+        Text::lossy(&format!("{sentence}{REDEFINED_END}"))
+    }
+
+    /// The note as an entry of an intent. A released program takes each warning for a weakened test.
+    pub fn entry(&self) -> OldTestsV1 {
+        OldTestsV1 {
+            paths_digest: self.kind.tag(),
+            log_digest_optional: self.log_optional,
+            failure_optional: None,
+            change_optional: self.kind.is_warning().then(|| self.text.clone()),
+        }
+    }
+
+    /// The note about a try that has failed with this log.
+    pub fn failed_try(log: Digest) -> LandingNote {
+        LandingNote::new(NoteKind::FailedTry, "failed on the same files", Some(log))
+    }
+
+    /// Reads an entry of feature level 11.
+    fn of_entry(entry: &OldTestsV1) -> Option<LandingNote> {
+        let kind = NoteKind::ALL.iter().copied().find(|it| it.tag() == entry.paths_digest)?;
+        match &entry.change_optional {
+            Some(text) => Some(LandingNote { kind, text: text.clone(), log_optional: entry.log_digest_optional }),
+            None => entry.log_digest_optional.map(LandingNote::failed_try),
+        }
+    }
+}
+
+impl fmt::Display for LandingNote {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.text)?;
+        self.log_optional.map_or(Ok(()), |it| write!(f, " (redlatch check log {it})"))
+    }
+}
+
+impl OldTestsV1 {
+    fn change_note(&self) -> Option<LandingNote> {
+        Some(LandingNote::new(NoteKind::Weakened, self.change_optional.as_ref()?.as_str(), None))
+    }
+
+    fn failure_note(&self) -> Option<LandingNote> {
+        let text = format!("the commit fails the base's tests: {}", self.failure_optional.as_ref()?);
+        Some(LandingNote::new(NoteKind::Weakened, &text, self.log_digest_optional))
+    }
+}
+
+impl GateReceiptV1 {
+    /// All that the runner says about weakened tests, in its order. A failed run with the base's tests comes last.
+    pub fn weakenings(&self) -> Vec<LandingNote> {
+        let tests = self.check_optional.as_ref().and_then(|it| it.old_tests_optional.as_deref());
+        let listed =
+            self.verdict_and_findings.findings.iter().filter_map(|it| it.as_str().strip_prefix(WEAKENED_START));
+        let listed = listed.map(|it| LandingNote::new(NoteKind::Weakened, it, None));
+        let first = tests.and_then(OldTestsV1::change_note);
+        first.into_iter().chain(listed).chain(tests.and_then(OldTestsV1::failure_note)).collect()
+    }
+
+    /// Why the check is redefined. `None` if it is not.
+    pub fn redefinition(&self) -> Option<LandingNote> {
+        let mut findings = self.verdict_and_findings.findings.iter().rev();
+        let cause = findings.find_map(|it| it.as_str().strip_suffix(REDEFINED_END));
+        let note = LandingNote::new(NoteKind::Redefined, cause.unwrap_or("a defining path has changed"), None);
+        self.check_optional.as_ref().is_none_or(|it| it.is_redefined).then_some(note)
+    }
+
+    /// The findings, without those that [`GateReceiptV1::weakenings`] returns.
+    pub fn plain_findings(&self) -> impl Iterator<Item = &str> {
+        self.verdict_and_findings.findings.iter().map(Text::as_str).filter(|it| !it.starts_with(WEAKENED_START))
+    }
+}
+
+impl SovereignActionIntentV1 {
+    /// The notes about a landing, each with the name of its check, or of the exceeded limit.
+    pub fn notes(&self) -> Vec<(&Name, LandingNote)> {
+        let of_entry = |entry: &OldTestsV1| match LandingNote::of_entry(entry) {
+            Some(note) => vec![note],
+            None => entry.change_note().into_iter().chain(entry.failure_note()).collect(),
+        };
+        let entries = self.weakened_checks.iter();
+        entries.flat_map(|(name, entry)| of_entry(entry).into_iter().map(move |it| (name, it))).collect()
+    }
+
+    /// Whether the landing has a note of this kind about a check.
+    pub fn has_note(&self, check: &str, kind: NoteKind) -> bool {
+        self.notes().iter().any(|(name, it)| name.as_str() == check && it.kind == kind)
+    }
+
+    /// Whether the journal has written the notes in the form of feature level 11.
+    pub fn has_tagged_notes(&self) -> bool {
+        self.weakened_checks.iter().any(|(_, it)| LandingNote::of_entry(it).is_some())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_entry_keeps_its_note_and_only_a_warning_reads_as_weakened() {
+        let warnings = NoteKind::ALL.iter().filter(|it| it.is_warning());
+        let warnings = warnings.map(|it| LandingNote::new(*it, "a sentence", None));
+        for note in warnings.chain([LandingNote::failed_try(Digest::of(b"log"))]) {
+            assert_eq!(note.entry().are_weakened(), note.kind.is_warning());
+            assert_eq!(LandingNote::of_entry(&note.entry()), Some(note));
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! Feature level 11: the tries of a check, the notes of a landing, and a change that is too large.
+
+use redlatch_journal::summary::summary;
+
+use super::*;
+
+fn with_tries(tries: u8) -> World {
+    let mut world = World::with_team();
+    let option = Text::lossy(&format!("/tries={tries}"));
+    world.make_change(world.amendment(|it| it.checks[0].defining_paths.push(option)));
+    world
+}
+
+fn pass(receipt: &mut GateReceiptV1) {
+    receipt.evidence_refs = vec![digest("one tree")];
+}
+
+fn fail(receipt: &mut GateReceiptV1) {
+    pass(receipt);
+    failure(receipt);
+}
+
+fn pass_weakened(receipt: &mut GateReceiptV1) {
+    pass(receipt);
+    let findings = ["a.py is removed", "b.py changes test_b"].map(LandingNote::weakening_finding);
+    receipt.verdict_and_findings.findings.extend(findings);
+}
+
+/// Carries a request to its next try, and reports this result.
+fn try_once(world: &mut World, request: Digest, result: fn(&mut GateReceiptV1)) {
+    world.carry_to(request, "checks");
+    world.run_check(request, result).unwrap();
+}
+
+/// The text of the request's next intent.
+fn frozen_text(world: &mut World, request: Digest) -> String {
+    world.carry_to(request, "freeze");
+    world.carry(request).unwrap();
+    let digest = world.intent_of(request);
+    summary(&world.intent(digest), &digest)
+}
+
+#[test]
+fn the_queue_makes_the_tries_and_the_intent_lists_each_failed_one() {
+    let mut world = with_tries(3);
+    let request = world.ask("agent", 2);
+    [fail, fail, pass].into_iter().for_each(|it| try_once(&mut world, request, it));
+    let text = frozen_text(&mut world, request);
+    assert_eq!(text.matches("earlier try of check: unit: failed").count(), 2, "{text}");
+    assert!(!world.carry_to(request, "landed").contains("persons"));
+    assert_replays(&world);
+}
+
+#[test]
+pub(crate) fn persons_decide_a_pass_after_the_last_try_of_a_tree() {
+    let mut world = with_tries(2);
+    let first = world.ask("agent", 2);
+    [fail, fail].into_iter().for_each(|it| try_once(&mut world, first, it));
+    assert_eq!(world.phase(first), "end");
+    world.carry(first).unwrap();
+    // Another commit with the same tree.
+    let second = world.ask("agent", 3);
+    try_once(&mut world, second, pass);
+    assert!(
+        frozen_text(&mut world, second)
+            .contains("RETRIED check: unit: it has passed only in try 3, but persons allow 2")
+    );
+    assert!(world.carry_to(second, "landed").contains("persons"));
+    assert_replays(&world);
+}
+
+#[test]
+fn an_outage_is_no_try_and_a_check_without_tries_counts_none() {
+    for (mut world, result) in [(with_tries(2), failure as fn(&mut _)), (World::with_team(), fail)] {
+        let request = world.ask("agent", 2);
+        try_once(&mut world, request, result);
+        assert_eq!((world.phase(request).as_str(), world.state.authority.tried_trees.len()), ("end", 0));
+    }
+}
+
+#[test]
+fn no_retry_clears_a_warning() {
+    fn pass_with_another_warning(receipt: &mut GateReceiptV1) {
+        pass(receipt);
+        receipt.verdict_and_findings.findings.push(LandingNote::weakening_finding("b.py changes test_b"));
+    }
+    for retry in [pass, pass_with_another_warning] {
+        let mut world = with_tries(3);
+        let first = world.ask("agent", 2);
+        try_once(&mut world, first, pass_weakened);
+        world.end_request("agent", first, RequestEnd::Withdrawn).unwrap();
+        let second = world.ask("agent", 3);
+        try_once(&mut world, second, retry);
+        assert!(frozen_text(&mut world, second).contains("has passed only with a warning"));
+        assert_eq!(world.phase(second), "persons");
+    }
+}
+
+#[test]
+fn persons_read_every_weakened_test_and_no_low_risk() {
+    let mut world = World::with_team();
+    let request = world.ask("agent", 2);
+    try_once(&mut world, request, pass_weakened);
+    let text = frozen_text(&mut world, request);
+    let lines =
+        "WEAKENS the tests of check: unit: a.py is removed\nWEAKENS the tests of check: unit: b.py changes test_b\n";
+    assert!(text.contains(lines) && text.contains("risk: not rated"), "{text}");
+    assert_eq!(world.phase(request), "persons");
+}
+
+#[test]
+fn below_level_11_an_option_is_an_invalid_path_and_a_finding_is_no_warning() {
+    let mut world = World::with_queue();
+    let refusal = |world: &mut World, path: &str| {
+        let proposal = world.change(world.amendment(|it| it.checks[0].defining_paths.push(Text::lossy(path))));
+        let command = world.freeze_command(GOVERNOR, "governor", &proposal);
+        let outcome = world.apply(command);
+        (outcome.reply.err(), outcome.events.len())
+    };
+    let invalid = refusal(&mut world, "/other");
+    assert!(invalid.0.is_some());
+    assert_eq!(refusal(&mut world, "/tries=2"), invalid);
+    let request = world.ask("agent", 2);
+    try_once(&mut world, request, pass_weakened);
+    assert!(!world.carry_to(request, "landed").contains("persons"));
+}
+
+#[test]
+fn persons_decide_a_change_that_is_too_large_and_others_land_meanwhile() {
+    let mut world = World::with_team();
+    let (large, other) = (world.ask("agent", 2), world.ask("agent", 4));
+    world.carry_to(large, "authorize");
+    let act = |intent| QueueActV1::TooLarge(large, intent, Text::lossy("file a has 2 MB"));
+    let rejected = world.intent_of(large);
+    assert_eq!(world.send("agent", &act(rejected)), Err(Refusal::Unauthorized));
+    world.send("gate", &act(rejected)).unwrap();
+    assert!(!world.state.authority.intents.contains_key(&rejected));
+    assert!(frozen_text(&mut world, large).contains("EXCEEDS the verifiers' limit on: size: file a has 2 MB"));
+    assert_eq!(world.send("gate", &act(world.intent_of(large))), Err(Refusal::WrongState));
+    world.carry_to(other, "landed");
+    assert_eq!(world.carry_to(large, "landed").matches("persons").count(), 1);
+    assert_replays(&world);
+}
+
+#[test]
+fn an_approved_change_goes_before_a_request_that_still_needs_persons() {
+    let mut world = World::with_team();
+    let (waiting, approved) = (world.ask(UNGRANTED, 2), world.ask(UNGRANTED, 4));
+    world.carry_to(waiting, "persons");
+    assert!(!world.carry_to(approved, "landed").contains("behind"));
+    assert_eq!((world.phase(waiting).as_str(), world.main_head()), ("persons", BASE + 4));
+}
+
+#[test]
+fn the_gate_keeps_the_commit_of_a_removed_request() {
+    let mut world = World::with_team();
+    let request = world.ask("agent", 2);
+    world.end_request("alice", request, RequestEnd::Removed).unwrap();
+    let kept = Vec::from_iter(world.state.authority.declined.candidates(&id("repo")));
+    assert_eq!(kept, [candidate_digest(&id("repo"), &object(BASE + 2))]);
+}

@@ -1,0 +1,83 @@
+//! Reports, scripts and tries of a check, and a change that is too large, under `redlatch dev`.
+
+use super::projects::{dev, stop};
+use super::*;
+
+/// Runs each case that `cases` lists, and prints TAP. It hides every failure, as a careless script does.
+const RUN: &str = "echo 1..2; for it in $(cat cases); do sh $it.test || printf 'not '; echo \"ok 1 - $it\"; done\n";
+
+fn project(folder: &StateFolder, run: &str) -> Checkout {
+    let clone = Checkout::new(folder.path().join("project"), folder.path().join("organism"));
+    clone.commit("check.sh", "sh run.sh\n");
+    clone.commit("run.sh", run);
+    clone.commit("cases", "first second\n");
+    clone.commit("code.sh", "echo 3\n");
+    clone.commit("second.test", "[ \"$(sh code.sh)\" = 3 ]\n");
+    clone
+}
+
+/// Lets persons see the last commit, and takes it back. Returns what `land` and `intent show` have printed.
+fn shown_to_persons(clone: &Checkout) -> String {
+    let landing = clone.landing("", "0 of 1 persons approve");
+    let output = landing.0.output();
+    let intent = &output.split_once("redlatch approve ").expect("an intent").1[..64];
+    let shown = clone.run(&format!("intent show {intent}")).out;
+    landing.0.signal(Signal::TERM);
+    let request = clone.json("operator", "queue")["entries"][0]["request"].as_str().map(str::to_owned);
+    request.inspect(|it| drop(clone.run(&format!("queue remove {it}"))));
+    clone.git("reset -q --hard HEAD~");
+    output + &shown
+}
+
+#[test]
+fn a_reported_failure_fails_and_persons_decide_a_test_that_no_longer_runs() {
+    let folder = StateFolder::new("reports");
+    let clone = project(&folder, RUN);
+    let options = ["--repo", ".", "--check", "sh check.sh"];
+    let first = dev(&clone, &options, &["2 tests passed; persons decide a landing after which one"]);
+    assert!(clone.run("status").out.contains("check test in demo: each test in its report must keep passing"));
+
+    clone.commit("code.sh", "echo 4\n");
+    clone.run("land").assert_exit(REFUSED, &["exit code 0", "the report has a failure: second"]);
+    clone.commit("cases", "first\n");
+    assert!(shown_to_persons(&clone).contains("persons decide: no longer runs: second"));
+    clone.git("reset -q --hard HEAD~");
+
+    // With the names of the tests, a script may change.
+    clone.commit("run.sh", &format!("# Runs the cases.\n{RUN}"));
+    clone.run("land").assert_exit(0, &["2 tests passed"]);
+    std::fs::write(folder.path().join("project/code.sh"), "echo 4\n").unwrap();
+    clone.git("add code.sh");
+    clone.commit("run.sh", &RUN.replace("printf 'not '", "true"));
+    assert!(shown_to_persons(&clone).contains("this check starts run.sh, and fails with the base's version"));
+    stop(first);
+
+    // A new runner process finds the report of that landing in the repository.
+    let again = dev(&clone, &options, &[]);
+    clone.commit("run.sh", "echo fine\n");
+    assert!(shown_to_persons(&clone).contains("the report is missing, but the base has one"));
+    stop(again);
+}
+
+#[test]
+fn without_a_report_a_script_defines_the_check_but_the_code_under_test_does_not() {
+    let folder = StateFolder::new("scripts");
+    let clone = project(&folder, "sh second.test && echo passed\n");
+    let running = dev(&clone, &["--repo", ".", "--check", "sh check.sh"], &["no test has reported a result"]);
+    clone.commit("code.sh", "echo $((1 + 2))\n");
+    clone.run("land").assert_exit(0, &[]);
+    clone.commit("run.sh", "sh second.test || true; echo passed\n");
+    assert!(shown_to_persons(&clone).contains("this check starts run.sh, which has changed"));
+
+    // The verifiers refuse more than 1 MiB, and have no other objection.
+    clone.commit("large", &"x\n".repeat(600_000));
+    let landing = clone.landing("", "0 of 1 persons approve");
+    assert!(clone.approve().contains("EXCEEDS the verifiers' limit on: size: file large has 1200000 bytes"));
+    landing.assert_exit(0, &["persons decide: size: file large"]);
+
+    Answer::of(&mut clone.command("operator", "propose check test --tries 2")).assert_exit(0, &[]);
+    assert!(clone.approve().contains("tries: 2 for each tree"));
+    clone.commit("code.sh", "echo 4\n");
+    clone.run("land").assert_exit(REFUSED, &["try 2 of this commit"]);
+    stop(running);
+}
