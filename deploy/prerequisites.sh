@@ -14,7 +14,8 @@ set -euo pipefail
 packages="build-essential git libclang-dev"
 needs_tests=false needs_faults=false for_projects=()
 if [ "${1:-}" = --interop ]; then
-    for_projects=(python3-venv golang-go default-jdk-headless maven gradle junit4 libsurefire-java libmaven-compiler-plugin-java
+    for_projects=(cmake meson redis-server postgresql
+        python3-venv golang-go default-jdk-headless maven gradle junit4 libsurefire-java libmaven-compiler-plugin-java
         libmaven-resources-plugin-java ansible-core systemd-container mmdebstrap
         softhsm2 opensc swtpm tpm2-tools libtss2-tcti-swtpm0)
     packages="$packages ${for_projects[*]}"

@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
 # `redlatch dev --repo .` on one small project for each package manager, each with a real dependency where a registry has
 # one. The proposed check must pass its trial. With pip, npm, cargo and Go a good commit then lands, and a broken one is refused.
-# Needs `redlatch`, `python3`, `npm`, `cargo`, `go`, `mvn` and `gradle` in PATH, the registries of the first three, and
+# Needs `redlatch`, `python3`, `npm`, `cargo`, `go`, `mvn`, `gradle`, `cmake`, `meson`, Redis and PostgreSQL, the
+# registries of the first three, and
 # JUnit and the plugins of Maven in Debian's repository.
 set -euo pipefail
+manual="$(cd "$(dirname "$0")/../.." && pwd)/docs/guides/checks.md"
 work="$(mktemp -d)"
 trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$work"' EXIT
 trap 'echo "FAILED in line $LINENO: $BASH_COMMAND" >&2; tail -n 40 "$PWD".*log >&2' ERR
@@ -20,7 +22,8 @@ begin() {
 
 commit() { git add -A && git commit --quiet -m change; }
 
-# try WORDS [SOURCE]: the proposed setup has these words. With SOURCE, commits land or fail by the number in that file.
+# try WORDS [SOURCE]: the proposed setup or check has these words, and its report names one test.
+# With SOURCE, commits land or fail by the number in that file.
 try() {
     commit
     redlatch dev "$PWD.organism" --ready-within 600 --repo . >"$PWD.dev.log" 2>&1 &
@@ -28,7 +31,8 @@ try() {
         kill -0 $!
         sleep 0.2
     done
-    grep -q "^setup, with the network: .*$1" "$PWD.dev.log"
+    grep -qE "^(setup, with the network|check): .*$1" "$PWD.dev.log"
+    grep -q '1 test passed; persons decide a landing after which one' "$PWD.dev.log"
     grep -q '^check test passes on main .* and fails if the source files are broken' "$PWD.dev.log"
     if [ -n "${2:-}" ]; then
         echo text >README && commit
@@ -54,7 +58,7 @@ node_project() {
     begin "$1"
     echo '{"name": "answer", "version": "1.0.0", "scripts": {"test": "node test.js"}, "dependencies": {"is-number": "7.0.0"}}' >package.json
     echo 'module.exports = require("is-number")(1) && 42' >index.js
-    echo 'require("assert").equal(require("."), 6 * 7); console.log("passed")' >test.js
+    echo 'require("node:test")("value", () => require("assert").equal(require("."), 6 * 7))' >test.js
 }
 
 python_project pip
@@ -69,6 +73,10 @@ try 'uv sync'
 python_project poetry
 printf '[tool.poetry.group.test.dependencies]\npytest = "*"\n' >>pyproject.toml
 try 'poetry install'
+
+python_project tox
+printf '[testenv]\ndeps = pytest\ncommands = pytest\n' >tox.ini
+try 'tox -e py'
 
 node_project npm
 npm install --silent
@@ -95,6 +103,37 @@ printf 'module example.com/answer\n\ngo 1.19\n' >go.mod
 printf 'package answer\n\nconst Value = 42\n' >answer.go
 printf 'package answer\n\nimport "testing"\n\nfunc TestValue(t *testing.T) {\n\tif Value != 6*7 {\n\t\tt.Fail()\n\t}\n}\n' >answer_test.go
 try 'go mod download' answer.go
+
+c_project() {
+    begin "$1"
+    echo 'int value(void) { return 42; }' >answer.c
+    echo 'int value(void); int main(void) { return value() != 6 * 7; }' >test_answer.c
+}
+
+c_project cmake
+printf '%s\n' 'cmake_minimum_required(VERSION 3.20)' 'project(answer C)' 'enable_testing()' \
+    'add_executable(value answer.c test_answer.c)' 'add_test(NAME value COMMAND value)' >CMakeLists.txt
+try ctest
+
+c_project meson
+printf '%s\n' "project('answer', 'c')" "test('value', executable('value', 'answer.c', 'test_answer.c'))" >meson.build
+try 'meson test'
+
+# The script is that of the manual.
+begin servers
+# shellcheck disable=SC2016 # These are the manual's backticks.
+sed -n '/^### Tests that need a server/,/^```$/p' "$manual" | sed '1,/^```sh$/d; $d' >with-servers.sh
+echo 'VALUE = 42' >answer.py
+cat >test_answer.py <<'END'
+import subprocess, unittest, answer
+
+class Servers(unittest.TestCase):
+    def test_value(self):
+        for command in ["redis-cli incrby value 42", "psql -h localhost -U postgres -Atc 'select 6 * 7'"]:
+            self.assertEqual(int(subprocess.check_output(command, shell=True)), answer.VALUE)
+END
+printf 'test:\n\tsh with-servers.sh python3 -m unittest -v\n' >Makefile
+try 'make test'
 
 debian=/usr/share/maven-repo
 java_project() {
