@@ -1,6 +1,6 @@
 //! Recognises an old statement that has only grown: by rows in a table of cases, or by assertions at the end of a test.
 
-use crate::source::switch_in;
+use crate::calls::{asserts, switch_in};
 use crate::syntax::Language::{self, Go, Java, JavaScript, Python, Rust};
 use crate::syntax::{BLOCK, Node, flat, is_among, statements};
 use crate::tables::Tables;
@@ -114,16 +114,6 @@ impl<'a> Growth<'a> {
         let ends_tests = all.iter().any(|it| is_among(it, ENDING_WORDS)) || switch_in(&all, self.language).is_some();
         first.is_word() && !is_item && !ends_tests
     }
-}
-
-/// Whether the nodes contain an assertion.
-pub(crate) fn asserts(statement: &[Node<'_>]) -> bool {
-    let is_assertion = |token: &&str| {
-        let word = token.to_lowercase();
-        let starts = ["expect", "require", "verify", "should", "raises", "error", "fatal"];
-        word.contains("assert") && !word.starts_with(['"', '\'', '`']) || starts.iter().any(|it| word.starts_with(it))
-    };
-    statement.first().is_some_and(|it| it.text == "t") || flat(statement, None).iter().any(is_assertion)
 }
 
 fn rows<'a>(list: &Node<'a>) -> Vec<Vec<&'a str>> {

@@ -9,6 +9,7 @@
 
 #![forbid(unsafe_code)]
 
+mod calls;
 mod dependencies;
 mod growth;
 mod indented;
@@ -158,7 +159,8 @@ impl<'a> TestFiles<'a> {
         self.weakenings().into_iter().next()
     }
 
-    /// Names each old test that the candidate removes, changes or can skip. Removals come first.
+    /// Names each old test that the candidate removes, changes or can skip. Removals come first. Without
+    /// [`TestFiles::lenient`], the list is not complete, and begins with the sentence of feature level 10.
     pub fn weakenings(&self) -> Vec<String> {
         let (old, mut added): (Vec<&String>, Vec<&String>) =
             self.changed.iter().partition(|it| self.old.contains_key(*it));
@@ -175,7 +177,9 @@ impl<'a> TestFiles<'a> {
         }
         found.extend(added.iter().filter_map(|it| Some(Finding::change(self.switches_off(it)?).of(it))));
         found.extend(self.weakened_sources());
-        found.sort_by_key(|it| !it.is_removal);
+        if self.is_lenient {
+            found.sort_by_key(|it| !it.is_removal);
+        }
         found.into_iter().map(|it| it.text).collect()
     }
 

@@ -10,7 +10,7 @@ const TEST_TOOLS: &str = "pytest tox nox nose nose2 jest vitest mocha chai ava t
     testify gotestsum ginkgo gomega gotest karma qunit uvu cypress";
 /// Keys of a package that only describe it.
 const DESCRIPTIVE: &str = "description keywords categories classifiers author authors maintainers contributors license \
-    homepage repository documentation urls bugs funding";
+    homepage repository documentation urls bugs funding license-files";
 /// The tables that describe the package itself.
 const OWN_TABLES: [&[&str]; 5] = [&[], &["package"], &["project"], &["workspace", "package"], &["tool", "poetry"]];
 

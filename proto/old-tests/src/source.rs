@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::calls::switch_in;
 use crate::growth::{Growth, test_body};
 use crate::matching::{Item, Unmatched};
 use crate::quotes;
@@ -99,7 +100,11 @@ impl Comparison {
         while lost.len() < LOST_MAX {
             let Some(item) = remaining.next() else { break };
             let equal = unmatched.take_equal(item, next);
-            let Some(at) = equal.or_else(|| self.is_lenient.then(|| unmatched.take_grown(item, next, growth))?) else {
+            if !self.is_lenient && equal.is_none_or(|at| at < next) {
+                found.push(first_loss(item, &new[next..]));
+                return found;
+            }
+            let Some(at) = equal.or_else(|| unmatched.take_grown(item, next, growth)) else {
                 lost.push(item);
                 continue;
             };
@@ -308,16 +313,11 @@ impl Comparison {
     }
 }
 
-/// The first call among the tokens that ends a test run early, or selects some of its tests.
-pub(crate) fn switch_in(tokens: &[&str], language: Language) -> Option<&'static str> {
-    let switches = match language {
-        Python => "os . _exit|pytest . exit",
-        JavaScript => ". only|[ 'only'|[ \"only\"|only : true|fit (|fdescribe (|process . exit",
-        Rust => "process : : exit",
-        Go => "func TestMain|os . Exit|FIt (|FDescribe (",
-        Java => "System . exit",
-    };
-    switches.split('|').find(|it| has(tokens, it))
+/// The sentence of feature level 10. There, an approval lasts only while each runner signs the same words.
+fn first_loss(item: &Item, rest: &[Item]) -> Finding {
+    let is_kept = item.name.is_some() && rest.iter().any(|it| it.name == item.name);
+    let how = if is_kept { "changes" } else { "removes or changes" };
+    Finding::change(format!("{how} {}", item.title()))
 }
 
 /// The first word that follows one of the keywords.
@@ -328,12 +328,6 @@ fn after<'a>(nodes: &[Node<'a>], keywords: &str) -> Option<&'a str> {
     let mut rest = nodes[(0..nodes.len()).find(is_keyword)? + 1..].iter();
     let name = rest.find(|it| !is_among(it.text, "mut ! * ("))?;
     name.is_word().then_some(name.text)
-}
-
-/// Whether the tokens contain those of `row`, which are separated by spaces.
-fn has(tokens: &[&str], row: &str) -> bool {
-    let row = Vec::from_iter(row.split(' '));
-    tokens.windows(row.len()).any(|it| it == row)
 }
 
 /// The tokens, without the members of other objects and modules.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::growth::asserts;
+use crate::calls::asserts;
 use crate::syntax::Language::{self, Go, Java, JavaScript, Python};
 use crate::syntax::{BREAK, Node, flat, is_among, statements};
 

@@ -129,18 +129,19 @@ impl Judged {
     /// `lists_all` is not set, and the journal shows only one sentence about the texts.
     pub(super) fn add_to(self, receipt: &mut GateReceiptV1, lists_all: bool) -> Vec<Vec<u8>> {
         // The commit chooses the names in a sentence, and persons read it in the text that they approve.
-        let all = Vec::from_iter(self.weakenings.iter().map(|it| Sentence::lossy(&escape::line(it)).to_string()));
+        let mut named = Vec::from_iter(self.weakenings.iter().map(|it| escape::line(it)));
         let mut logs = Vec::new();
-        let mut named = Vec::from_iter(all.iter().take(if lists_all { NAMED_MAX } else { 1 }).cloned());
-        match all.len() - named.len() {
-            0 => {}
-            more if lists_all => {
-                let mut list = (all.join("\n") + "\n").into_bytes();
+        if lists_all {
+            let mut list = (named.join("\n") + "\n").into_bytes();
+            let more = named.len().saturating_sub(NAMED_MAX);
+            named = named.iter().take(NAMED_MAX).map(|it| Sentence::lossy(it).to_string()).collect();
+            if more > 0 {
                 list.truncate(usize::try_from(LOG_BYTES_MAX).unwrap_or(usize::MAX));
                 named.push(format!("and {more} more: redlatch check log {}", Digest::of(&list)));
                 logs.push(list);
             }
-            more => named[0] += &format!("; and {more} more"),
+        } else {
+            named.truncate(1);
         }
         let mut named = named.into_iter();
         let failure = self.second_run.as_ref().filter(|it| !it.has_passed()).map(old_tests::failure);
