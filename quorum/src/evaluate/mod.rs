@@ -49,7 +49,7 @@ use futures::future::BoxFuture;
 #[cfg(not(madsim))]
 use redlatch_link::json;
 use redlatch_types::Name;
-use redlatch_types::records::{ActionClass, FindingV1, SIZE_FINDING, Text, VoteVerdict};
+use redlatch_types::records::{ActionClass, FindingV1, Text, VoteVerdict};
 
 pub use case::{BallotCount, BallotHistory, Case, Upcoming};
 pub use panel::Panel;
@@ -103,8 +103,9 @@ pub trait Evaluator: Send + Sync + 'static {
     fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>>;
 }
 
-/// What an evaluator has seen if all its reasons are about the size of a change. Persons can then decide the change.
-const ONLY_TOO_LARGE: &str = "nothing but its size speaks against the change";
+/// What an evaluator has seen if all its reasons are about the size of a change. The queue finds it by
+/// its first word, as the last sentence of a finding, and then asks persons.
+const ONLY_TOO_LARGE: &str = "size: nothing else speaks against the change";
 
 /// The result of one evaluator.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -126,7 +127,10 @@ impl Report {
     }
 
     /// Converts the report to a finding. An evaluator that has checked nothing rejects.
-    fn finding(self, evaluator: Name) -> FindingV1 {
+    fn finding(mut self, evaluator: Name) -> FindingV1 {
+        if self.is_only_too_large() {
+            self.against.truncate(SENTENCES_MAX.saturating_sub(self.seen.len()));
+        }
         let verdict =
             if self.against.is_empty() && !self.seen.is_empty() { VoteVerdict::Approve } else { VoteVerdict::Reject };
         let count = self.against.len() + self.seen.len();
@@ -135,7 +139,6 @@ impl Report {
         if count > SENTENCES_MAX {
             sentences.push(Text::lossy(&format!("and {} more", count - SENTENCES_MAX)));
         }
-        let evaluator = if self.is_only_too_large() { Name::new(SIZE_FINDING).expect("a name") } else { evaluator };
         FindingV1 { evaluator, verdict, sentences }
     }
 }

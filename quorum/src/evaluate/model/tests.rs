@@ -80,7 +80,8 @@ async fn a_cut_malformed_or_foreign_answer_is_no_approval() {
 async fn a_diff_that_does_not_fit_is_not_sent() {
     let config = ModelConfig { input_bytes_max: 100, ..anthropic() };
     let (result, requests) = judged(config, vec![message(&review("approve", "a"), "end_turn")]).await;
-    assert!(result.expect_err("too large").contains("more than 100 bytes"));
+    let report = result.expect("a report");
+    assert!(report.is_only_too_large() && report.against[0].contains("more than 100 bytes"), "{report:?}");
     assert!(requests.is_empty());
 }
 

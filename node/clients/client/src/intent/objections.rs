@@ -45,7 +45,9 @@ impl Objections {
 
     /// The exceeded limit, if at least `threshold` verifiers object to nothing but the size of the change.
     pub(crate) fn only_size(&self, threshold: u64) -> Option<Text> {
-        let is_size = |it: &&v1::ProgressFinding| it.evaluator == SIZE_FINDING;
+        let is_size = |it: &&v1::ProgressFinding| {
+            it.sentences.last().and_then(|it| it.split_once(": ")).is_some_and(|(word, _)| word == SIZE_FINDING)
+        };
         let is_content = |vote: &&v1::ProgressVote| {
             let mut against = vote.findings.iter().filter(|it| it.verdict != VoteVerdict::Approve.word());
             vote.verdict == VoteVerdict::Approve.word() || !vote.findings.is_empty() && against.all(|it| is_size(&it))
