@@ -110,7 +110,8 @@ fn the_trial_warns_of_a_useless_check_and_each_option_changes_the_organism_or_is
         REVIEWER,
     ];
     let running = dev(&clone, &options, &["check, without the network", "and fails if the source files are broken"]);
-    assert!(!clone.run("status").out.contains("WARNING"));
+    warns("passes on main");
+    assert!(clone.run("status").out.contains("but no test has reported a result"));
     let brief = "goal = 'g'\n[[steps]]\nwork = 'w'\n[[steps]]\nphase = 'acceptance'\ncommand = 'sh check.sh'\n";
     std::fs::write(folder.path().join("brief.toml"), brief).expect("writable");
     clone.json("agent", "mission new ../brief.toml");

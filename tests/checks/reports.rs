@@ -35,7 +35,9 @@ fn a_reported_failure_fails_and_persons_decide_a_test_that_no_longer_runs() {
     let clone = project(&folder, RUN);
     let options = ["--repo", ".", "--check", "sh check.sh"];
     let first = dev(&clone, &options, &["2 tests passed; persons decide a landing after which one"]);
-    assert!(clone.run("status").out.contains("check test in demo: each test in its report must keep passing"));
+    let status = clone.run("status").out;
+    assert!(status.contains("check test in demo: each test in its report must keep passing"), "{status}");
+    assert!(!status.contains("WARNING: check"), "{status}");
 
     clone.commit("code.sh", "echo 4\n");
     clone.run("land").assert_exit(REFUSED, &["exit code 0", "the report has a failure: second"]);

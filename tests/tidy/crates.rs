@@ -417,10 +417,14 @@ fn pure_crates_reach_no_runtime_storage_or_randomness() {
 
 #[test]
 fn only_the_brain_links_a_parser() {
-    let parsers = ["redlatch-brain-extract", "tree-sitter", "quick-xml", "zip"];
+    let parsers = ["redlatch-brain-extract", "tree-sitter", "zip"];
     let programs =
         ["redlatch", "redlatch-node", "redlatch-verifier", "redlatch-sentinel", "redlatch-actuator", "redlatch-runner"];
-    let findings = programs.into_iter().flat_map(|it| reached(it, &tree_of(it), &parsers));
+    let findings = programs.into_iter().flat_map(|it| {
+        // The programs that run a check read its JUnit XML.
+        let xml = if ["redlatch", "redlatch-runner"].contains(&it) { &[][..] } else { &["quick-xml"] };
+        reached(it, &tree_of(it), &[&parsers, xml].concat())
+    });
     assert_no_findings(findings.collect(), "Start the program redlatch-brain instead.");
 }
 

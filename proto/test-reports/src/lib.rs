@@ -28,6 +28,10 @@ const TESTS_MAX: usize = 500_000;
 /// Most characters of a name or a group. Longer ones are cut.
 const NAME_CHARS_MAX: usize = 300;
 
+fn pattern(text: &str) -> regex::Regex {
+    regex::Regex::new(text).expect("a valid pattern")
+}
+
 /// The first [`NAME_CHARS_MAX`] characters.
 fn cut(text: &str) -> &str {
     text.char_indices().nth(NAME_CHARS_MAX).map_or(text, |(end, _)| &text[..end])

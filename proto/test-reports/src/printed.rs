@@ -11,7 +11,7 @@ use regex::Regex;
 use serde::Deserialize;
 
 use crate::Outcome::{self, Failed, Passed, Skipped};
-use crate::{Report, TESTS_MAX, Unreadable, cut, tap};
+use crate::{Report, TESTS_MAX, Unreadable, cut, pattern, tap};
 
 /// How one tool prints its results.
 struct Format {
@@ -22,10 +22,6 @@ struct Format {
     tests: Vec<Regex>,
     /// Lines with totals. They have the `counts`, or else one `outcome` for all tests since the last such line.
     totals: Vec<Regex>,
-}
-
-pub(crate) fn pattern(text: &str) -> Regex {
-    Regex::new(text).expect("a valid pattern")
 }
 
 fn format(heading: Option<&str>, tests: &[&str], totals: &[&str]) -> Format {

@@ -5,8 +5,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 
 use crate::Outcome::{self, Failed, Passed, Skipped};
-use crate::printed::pattern;
-use crate::{Report, TESTS_MAX, Unreadable, cut};
+use crate::{Report, TESTS_MAX, Unreadable, cut, pattern};
 
 static POINT: LazyLock<Regex> = LazyLock::new(|| pattern(r"^((?:    )*)(not )?ok(?: +\d+)(?: +-)?( .*)?$"));
 static PLAN: LazyLock<Regex> = LazyLock::new(|| pattern(r"^(?:1\.\.\d+|TAP version \d+)\b"));
@@ -34,7 +33,7 @@ pub(crate) fn read(text: &str, report: &mut Report) -> Result<(), Unreadable> {
         let description = found.get(3).map_or("", |it| it.as_str());
         let (name, directive) = description.split_once(" # ").unwrap_or((description, ""));
         let outcome = match found.get(2) {
-            _ if ["SKIP", "TODO"].iter().any(|it| directive.to_uppercase().starts_with(it)) => Skipped,
+            _ if ["skip", "todo"].iter().any(|it| directive.to_lowercase().starts_with(it)) => Skipped,
             Some(_) => Failed,
             None => Passed,
         };

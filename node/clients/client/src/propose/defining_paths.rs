@@ -38,7 +38,7 @@ const SETTINGS: [(&str, &str); 17] = [
     ("tox", ".tox"),
     ("nox", ".nox"),
     ("cmake ctest", "CMakeLists.txt *.cmake CMakePresets.json"),
-    ("meson", "meson.build meson.options meson_options.txt"),
+    ("meson", "meson.* meson_options.txt"),
     ("bundle rake rspec", "Gemfile *.gemspec .bundle .rspec Rakefile"),
     ("bun", "package.json bunfig.toml .npmrc"),
 ];

@@ -48,7 +48,7 @@ const USUAL: [&str; 58] = [
     "**/tests.cpp",
     "**/test_*.cpp",
     "**/*_test.cpp",
-    "**/*.Test",
+    "**/*.Test/**",
     "**/*.Tests",
     "**/*.UnitTests",
     "**/*.phpt",

@@ -23,8 +23,18 @@ macro_rules! structs {
         })*
 
         /// Every encoded struct.
-        pub const STRUCTS: &[Type] = &[$(Type::of::<$ty>(stringify!($ty)),)*];
+        pub const STRUCTS: &[Type] = &[$(Type::of::<$ty>(stringify!($ty)),)* Type::of::<LandingNote>("LandingNote")];
     };
+}
+
+// This struct is not exhaustive, so the macro cannot build it.
+impl Draw for LandingNote {
+    fn draw(g: &mut Gen) -> LandingNote {
+        let mut note = LandingNote::new(g.part("kind"), "", None);
+        note.text = g.part("text");
+        note.log_optional = g.part("log_optional");
+        note
+    }
 }
 
 macro_rules! enums {
@@ -566,5 +576,5 @@ words! {
     RatificationLabel SentinelLine OutcomeKind GateVerdict OrganismKind SafetyState
     AttestationClass Seat ScopeState EffectState TransactionVariant Verdict StepPhase ProofMethod
     BranchKind MissionDisposition RunPhase RunEnd Stall ReviewVerdict DutyKind CaseRole ReleaseChannel
-    DeclineRelation LandingMethod RequestEnd SeatRole
+    DeclineRelation LandingMethod RequestEnd SeatRole NoteKind TestProtection
 }

@@ -41,7 +41,7 @@ impl Commit<'_> {
     fn new<'a>(sandbox: &'a Bubblewrap, setup: &str, code: &str) -> Commit<'a> {
         let folder = tempfile::tempdir_in(sandbox.folder()).expect("a folder");
         let tree = folder.path().join("tree");
-        commit(&tree, &[("lock", "v1"), ("code", HEAD_CODE), ("gen/old", "")]);
+        commit(&tree, &[("lock", "v1"), ("code", HEAD_CODE), ("gen/old", ""), ("a.py", "")]);
         if code != HEAD_CODE {
             commit(&tree, &[("code", code)]);
         }
@@ -149,16 +149,17 @@ fn a_path_that_the_setup_has_looked_for_and_a_folder_that_it_has_listed_count_as
 #[test]
 fn an_environment_that_only_links_to_the_project_is_kept_for_the_next_setup() {
     let (sandbox, _data) = sandbox(|_| {});
-    for (editable, runs) in [("true", "run\nrun\n"), ("false", "run\n")] {
+    for (editable, file, runs) in
+        [("true", "a.py", "run\nrun\n"), ("false", "a.py", "run\n"), ("true", "code", "run\n")]
+    {
         let setup = format!(
-            r#"cat code; d=.venv/lib/p/site-packages/a; mkdir -p $d; echo run >>.venv/runs; \
+            r#"cat {file}; d=.venv/lib/p/site-packages/a; mkdir -p $d; echo run >>.venv/runs; \
             echo '{{"dir_info": {{"editable": {editable}}}, "url": "file:///check/tree"}}' >$d/direct_url.json"#
         );
         Commit::new(&sandbox, &setup, HEAD_CODE).fill();
-        assert_eq!(
-            Commit::new(&sandbox, &setup, "new").run("cat .venv/runs"),
-            (SetupEnd::Read("code".to_owned()), runs.to_owned())
-        );
+        let checked = Commit::new(&sandbox, &setup, HEAD_CODE);
+        commit(&checked.tree, &[(file, "new")]);
+        assert_eq!(checked.run("cat .venv/runs"), (SetupEnd::Read(file.to_owned()), runs.to_owned()));
     }
 }
 
