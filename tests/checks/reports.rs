@@ -51,7 +51,7 @@ fn a_reported_failure_fails_and_persons_decide_a_test_that_no_longer_runs() {
     std::fs::write(folder.path().join("project/code.sh"), "echo 4\n").unwrap();
     clone.git("add code.sh");
     clone.commit("run.sh", &RUN.replace("printf 'not '", "true"));
-    assert!(shown_to_persons(&clone).contains("this check starts run.sh, and fails with the base's version"));
+    assert!(shown_to_persons(&clone).contains("this check starts run.sh, and has not passed with the base's version"));
     stop(first);
 
     // A new runner process finds the report of that landing in the repository.

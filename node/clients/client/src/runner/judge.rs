@@ -104,7 +104,7 @@ impl ProvenJob {
         let has_names = of_base.is_some_and(|it| it.names_its_tests());
         judged.redefinition = if has_names && seen.report.as_ref().is_ok_and(Report::names_its_tests) {
             let script = scripts.first_needed(base, changed, seen.reads.as_ref()).await?;
-            script.map(|it| format!("this check starts {it:.180}, and fails with the base's version"))
+            script.map(|it| format!("this check starts {it:.160}, and has not passed with the base's version"))
         } else {
             let script = scripts.first_changed(base, changed, seen.reads.as_ref()).await?;
             script.map(|it| format!("this check starts {it:.200}, which has changed"))

@@ -62,18 +62,23 @@ impl Scripts<'_> {
         let is_test = path_matcher(&self.check.terms.test_paths);
         let old = self.modes(base).await?;
         let first_test = self.first_test(reads).unwrap_or(f64::INFINITY);
-        let is_early = |path: &str| reads.is_none_or(|it| it.get(path).is_some_and(|at| *at < first_test));
+        let is_early = |path: &str| reads.is_none_or(|it| it.get(path).is_some_and(|at| *at <= first_test));
         let scripts = Vec::from_iter(changed.iter().filter(|it| !is_test(it) && is_program(&old, it) && is_early(it)));
-        if scripts.is_empty() {
-            return Ok(None);
+        if scripts.len() > RUNS_MAX {
+            return Ok(Some(scripts[0]));
         }
-        let listing = self.workspace.list(&["ls-tree", "-r", "-z", &base.to_string()]).await?;
-        let paths = BTreeSet::from_iter(scripts.iter().map(|it| it.as_str()));
-        let entries = listing.split_inclusive('\0').filter(|entry| {
-            entry.split_once('\t').is_some_and(|(_, path)| paths.contains(path.trim_end_matches('\0')))
-        });
-        let ran = self.run_changed(String::from_iter(entries).as_bytes()).await?;
-        Ok(scripts.first().copied().filter(|_| !ran.has_passed()))
+        // One of them can be the code under test, whose old version would hide the bug. So each also comes alone.
+        let together = (scripts.len() > 1).then_some(&scripts[..]);
+        let base = base.to_string();
+        for restored in scripts.chunks(1).chain(together) {
+            let mut arguments = vec!["--literal-pathspecs", "ls-tree", "-z", &base, "--"];
+            arguments.extend(restored.iter().map(|it| it.as_str()));
+            let entries = self.workspace.list(&arguments).await?;
+            if !self.run_changed(entries.as_bytes()).await?.has_passed() {
+                return Ok(Some(restored[0]));
+            }
+        }
+        Ok(None)
     }
 
     /// The first of the `changed` paths that is such a script. `reads` are those of the commit's own run.
