@@ -2,8 +2,7 @@
 # `redlatch dev --repo .` on one small project for each package manager, each with a real dependency where a registry has
 # one. The proposed check must pass its trial. With pip, npm, cargo and Go a good commit then lands, and a broken one is refused.
 # Needs `redlatch`, `python3`, `npm`, `cargo`, `go`, `mvn`, `gradle`, `cmake`, `meson`, Redis and PostgreSQL, the
-# registries of the first three, and
-# JUnit and the plugins of Maven in Debian's repository.
+# registries of the first three, and JUnit and the plugins of Maven in Debian's repository.
 set -euo pipefail
 manual="$(cd "$(dirname "$0")/../.." && pwd)/docs/guides/checks.md"
 work="$(mktemp -d)"
