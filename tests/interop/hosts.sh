@@ -22,7 +22,8 @@ eventually() {
     done
 }
 await() { eventually has "$@"; }
-commit() { echo "$1" >code.sh && git add -A && git commit --quiet -m change; }
+# The check fails without code.sh. Otherwise that file would count as its script, and persons would decide.
+commit() { echo "$1 && touch ran" >code.sh && git add -A && git commit --quiet -m change; }
 run() { redlatch --dir ../organism "$@" >../run.log 2>&1; }
 
 "$python" -m ruff check --quiet --no-cache "$servers"
@@ -55,7 +56,7 @@ cat >package-lock.json <<END
 END
 printf '%s\n' "registry=https://$registry" audit=false update-notifier=false fetch-retries=0 \
     "ca=\"$(sed -z 's/\n/\\n/g' tls.pem)\"" >.npmrc
-echo "node node_modules/answer && $python .venv/answer.py && sh code.sh" >check.sh
+echo "node node_modules/answer && $python .venv/answer.py && sh code.sh && rm ran" >check.sh
 commit true
 # The setup takes the certificate from a dependency file, so that the runner caches its result.
 setup="npm ci && sed -n 's/^ca=//p' .npmrc | xargs printf %b >~/tls.pem && PIP_CONFIG_FILE=/dev/null $python -m pip install"
