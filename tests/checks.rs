@@ -8,7 +8,6 @@ mod forge_ci;
 mod heads;
 mod interrupted;
 mod names;
-mod old_tests;
 mod projects;
 mod queue;
 mod releases;

@@ -141,7 +141,7 @@ fn the_ci_runs_the_old_tests_too(team: &Team) {
     team.show("workflow_runs", &run, json!([{ "conclusion": "failure" }]));
     landing.wait_for("0 of 1 persons approve");
     assert!(team.clone.approve().contains("fails the base's tests"));
-    landing.assert_exit(0, &[]);
+    landing.assert_exit(0, &["first.test has changed", "fails the base's tests"]);
 }
 
 fn a_changed_workflow_does_not_start(team: &Team) {

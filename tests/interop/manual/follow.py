@@ -17,7 +17,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from page import Step, difference, steps
+from page import Step, contains, difference, steps
 
 TIMEOUT_SECONDS = int(os.environ.get("STEP_TIMEOUT", "600"))
 POLL_SECONDS = 0.05
@@ -110,6 +110,9 @@ class Reader:
             if not matches:
                 raise Mismatch(f"no output has {pattern}")
             self.words[word] = matches[-1]
+        elif step.action == "printed":
+            output = self.terminals[-1].output()
+            return None if contains(output, step.text) else f"no {step.text!r} in:\n{output}"
         elif step.action == "stop":
             self.background.pop().stop()
         elif step.action == "wait":

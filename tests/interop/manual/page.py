@@ -17,6 +17,7 @@ These act where they stand:
 
     <!-- test: set WORD REGEX -->    from now on, WORD stands for the group of the latest match in any output
     <!-- test: run COMMAND -->       what the reader does by hand, such as an edit
+    <!-- test: printed TEXT -->      the latest command has printed this text, which the page does not show
     <!-- test: wait -->              the latest block in the background ends by itself; `exit` and `text` apply
     <!-- test: stop -->              press Ctrl-C for the latest block in the background
     <!-- test: end -->               the story ends here
@@ -67,7 +68,7 @@ def steps(page: Path) -> list[Step]:
             found += steps(page.parent / part["value"])
         elif word in OPTIONS:
             options[word] = part["value"]
-        elif word == "set":
+        elif word in ("set", "printed"):
             found.append(Step(place, word, part["value"]))
         elif word in ACTIONS or part["language"] == "sh" or (block and options.keys() & {"save", "skip"}):
             action = word or next((it for it in ("save", "skip") if it in options), "run")
@@ -89,6 +90,11 @@ def steps(page: Path) -> list[Step]:
 
 def normalize(text: str) -> list[str]:
     return [VARYING.sub("#", " ".join(line.split())) for line in text.splitlines() if line.strip()]
+
+
+def contains(printed: str, text: str) -> bool:
+    """Ignores blanks and line breaks, including those of a text that a person signs."""
+    return text in " ".join(printed.replace("\n  > ", " ").split())
 
 
 def difference(shown: str, printed: str) -> str | None:

@@ -39,3 +39,8 @@ class Follow(unittest.TestCase):
 
     def test_a_page_that_runs_nothing_fails(self) -> None:
         self.assertFalse(passes("<!-- test: skip a reason -->\n" + step("true", "…")))
+
+    def test_a_comment_checks_only_the_output_of_the_latest_command(self) -> None:
+        page = step("echo old", "old") + step("printf 'one\\n  > two'", "…")
+        self.assertTrue(passes(page + "<!-- test: printed one two -->"))
+        self.assertFalse(passes(page + "<!-- test: printed old -->"))
