@@ -1,7 +1,7 @@
 //! Decides whether changed manifests, lock files and other defining paths redefine a check.
 
 use crate::syntax::is_among;
-use crate::{Matcher, TestFiles, locks, manifests, paths};
+use crate::{Matcher, TestFiles, descriptions, locks, manifests, paths};
 
 /// Most bytes of the causes that one sentence names. The count of the others must still fit into a receipt's note.
 const CAUSES_BYTES_MAX: usize = 200;
@@ -9,7 +9,7 @@ const CAUSES_BYTES_MAX: usize = 200;
 /// Whether a file is a manifest or a lock file that [`TestFiles::redefinition`] understands.
 pub fn lists_dependencies(path: &str) -> bool {
     let (_, name) = paths::split(path);
-    is_among(name, manifests::NAMES) || locks::manifest_of(name).is_some()
+    is_among(name, manifests::NAMES) || descriptions::is_known(name) || locks::manifest_of(name).is_some()
 }
 
 impl TestFiles<'_> {
@@ -32,7 +32,10 @@ impl TestFiles<'_> {
         let (folder, name) = paths::split(path);
         let texts = self.text(&self.old, path).ok().zip(self.text(&self.new, path).ok());
         if is_defining(path) {
-            let is_update = |(old, new)| is_among(name, manifests::NAMES) && manifests::is_update(name, old, new);
+            let is_update = |(old, new)| {
+                is_among(name, manifests::NAMES) && manifests::is_update(name, old, new)
+                    || descriptions::is_known(name) && descriptions::is_update(name, old, new)
+            };
             let cause = format!("{path} defines this check and has changed");
             return Vec::from_iter((!texts.is_some_and(is_update)).then_some(cause));
         }

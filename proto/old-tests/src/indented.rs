@@ -25,10 +25,11 @@ pub(crate) fn is_known(path: &str) -> bool {
 
 /// Whether `new` has exactly the lines of `old`, and further tests.
 pub(crate) fn only_adds_tests(path: &str, old: &[&str], new: &[&str]) -> bool {
+    let old = after_copyright(old);
     let known = BTreeSet::from_iter(old.iter().map(|it| identity(it)));
     let is_new = |line: &str| !known.contains(identity(line));
     let mut kept = Vec::new();
-    let mut rest = new;
+    let mut rest = after_copyright(new);
     while !rest.is_empty() {
         let (above, from_header) = rest.split_at(rest.iter().take_while(|it| is_annotation(it)).count());
         let Some(header) = from_header.first() else { break };
@@ -42,6 +43,16 @@ pub(crate) fn only_adds_tests(path: &str, old: &[&str], new: &[&str]) -> bool {
         rest = &from_header[1..];
     }
     kept.into_iter().chain(rest).eq(old)
+}
+
+/// The lines after a first comment `/* … */` with a copyright notice.
+fn after_copyright<'l, 'a>(lines: &'l [&'a str]) -> &'l [&'a str] {
+    let Some(last) = lines.iter().position(|it| it.contains("*/")) else { return lines };
+    let comment = lines[..=last].join("\n");
+    let text = comment.strip_prefix("/*").and_then(|it| it.strip_suffix("*/")).unwrap_or_default();
+    // A backslash can join `*` and `/` across two lines.
+    let is_notice = text.contains("Copyright") && !text.contains("*/") && !text.contains('\\');
+    if is_notice { &lines[last + 1..] } else { lines }
 }
 
 /// What tells a line from others. A second method of Ruby with the same name replaces the first, so only its name counts.

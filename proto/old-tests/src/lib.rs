@@ -11,6 +11,7 @@
 
 mod calls;
 mod dependencies;
+mod descriptions;
 mod growth;
 mod indented;
 mod inline;

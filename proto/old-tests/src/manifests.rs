@@ -8,9 +8,17 @@ pub(crate) const NAMES: &str = "Cargo.toml go.mod pyproject.toml package.json";
 /// A package with one of these words in its name runs tests, or decides whether they pass.
 const TEST_TOOLS: &str = "pytest tox nox nose nose2 jest vitest mocha chai ava tap tape jasmine nextest rstest libtest \
     testify gotestsum ginkgo gomega gotest karma qunit uvu cypress";
-/// Keys of a package that only describe it.
-const DESCRIPTIVE: &str = "description keywords categories classifiers author authors maintainers contributors license \
-    homepage repository documentation urls bugs funding license-files";
+/// Keys of a package that only describe it, or say which versions of its language it supports.
+pub(crate) const DESCRIPTIVE: &str = "description keywords categories classifiers author authors maintainers \
+    contributors license homepage repository documentation urls bugs funding license-files license-file readme badges \
+    rust-version requires-python engines";
+/// Keys that only choose the files of a published archive.
+const ARCHIVE_KEYS: [&[&str]; 4] = [
+    &["files"],
+    &["package", "include"],
+    &["package", "exclude"],
+    &["tool", "hatch", "build", "targets", "sdist", "include"],
+];
 /// The tables that describe the package itself.
 const OWN_TABLES: [&[&str]; 5] = [&[], &["package"], &["project"], &["workspace", "package"], &["tool", "poetry"]];
 
@@ -38,7 +46,7 @@ pub(crate) fn is_update(name: &str, old: &str, new: &str) -> bool {
 fn is_kept(keys: &[&str], old: Option<&Value>, new: Option<&Value>) -> bool {
     let own_key = keys.split_last().filter(|(_, table)| OWN_TABLES.contains(table)).map(|(key, _)| *key);
     match (old, new) {
-        _ if old == new || own_key.is_some_and(|it| is_among(it, DESCRIPTIVE)) => true,
+        _ if old == new || ARCHIVE_KEYS.contains(&keys) || own_key.is_some_and(|it| is_among(it, DESCRIPTIVE)) => true,
         (Some(Value::Object(old)), Some(Value::Object(new))) => {
             let mut all = old.keys().chain(new.keys().filter(|it| !old.contains_key(*it)));
             all.all(|key| is_kept(&[keys, &[key]].concat(), old.get(key), new.get(key)))
@@ -64,9 +72,18 @@ fn release(version: &str) -> &str {
 fn is_raised(keys: &[&str], old: &str, new: &str) -> bool {
     let is_table = |key: &str| key.to_lowercase().ends_with("dependencies");
     match keys {
-        ["project", "dependencies"] | ["project", "optional-dependencies", _] | ["dependency-groups", _] => {
+        ["packageManager"] => {
+            let both = old.split_once('@').zip(new.split_once('@'));
+            // Bun also runs the tests.
+            both.is_some_and(|((name, old), (same, new))| name == same && name != "bun" && is_higher(old, new))
+        }
+        ["project", "dependencies"]
+        | ["build-system", "requires"]
+        | ["project", "optional-dependencies", _]
+        | ["dependency-groups", _] => {
             let (name, old_version, marker) = requirement(old);
             let (new_name, new_version, new_marker) = requirement(new);
+            let old_version = if old_version.is_empty() { ">=0" } else { old_version };
             (name, marker) == (new_name, new_marker) && !is_test_tool(name) && is_higher(old_version, new_version)
         }
         [.., table, name, "version"] | [.., table, name] if is_table(table) => {

@@ -44,7 +44,7 @@ fn the_second_run_gets_the_new_code_with_only_the_old_tests() {
 }
 
 fn judges_update(path: &str, text: &str, alone: &[&str], for_persons: &[&str]) {
-    let is_defining = |it: &str| syntax::is_among(it, manifests::NAMES);
+    let is_defining = |it: &str| syntax::is_among(it, manifests::NAMES) || descriptions::is_known(it);
     for (edits, is_redefined) in [(alone, false), (for_persons, true)] {
         for edit in edits {
             let found =
@@ -85,6 +85,46 @@ fn only_a_higher_plain_version_in_a_manifest_lands_alone() {
     let go = "module m\n\ngo 1.19\n\nrequire (\n\ta.org/a v1.2.0 // indirect\n)\n\nexclude (\n\ta.org/b v3.0.0\n)\n";
     let for_persons = ["1.19 => 1.20", "v3.0.0 => v3.1.0", "a.org/a => b.org/a", "$ => replace a.org/a => ./a"];
     judges_update("go.mod", go, &["v1.2.0 // indirect => v1.3.0"], &for_persons);
+}
+
+#[test]
+fn a_manifest_may_describe_its_package_and_its_archive_anew() {
+    let cargo = "[workspace]\n[package]\nreadme = \"a\"\n";
+    let alone = ["readme = \"a\" => rust-version = \"1.60\"", "$ => exclude = [\"a\"]"];
+    judges_update("Cargo.toml", cargo, &alone, &["[package] => exclude = [\"a\"]\n§", "$ => build = \"a.rs\""]);
+
+    let npm =
+        r#"{"files": ["a"], "ava": {"files": ["b"]}, "engines": {"node": ">=1"}, "packageManager": "pnpm@8.1.0"}"#;
+    let alone = ["\"a\" => \"c\"", ">=1 => >= 18", "8.1.0 => 9.0.0"];
+    let for_persons = ["\"b\" => \"c\"", "pnpm => yarn", "8.1.0 => https://example.org/a.tgz"];
+    judges_update("package.json", npm, &alone, &for_persons);
+
+    let python = "[build-system]\nrequires = [\"flit\"]\n";
+    judges_update("pyproject.toml", python, &["flit => flit>=3.2"], &["flit => flit<2", "flit => flot>=3"]);
+}
+
+#[test]
+fn a_script_that_builds_a_package_may_change_only_its_descriptions() {
+    let python = "setup(\n    python_requires='>=3.7',\n    classifiers=[\n        'Topic :: A',\n    ],\n    \
+        install_requires=[\n        'six',\n    ],\n)\n";
+    let alone = ["3.7 => 3.9", "'Topic :: A', => §\n        \"Typing :: Typed\",", "$ => # The end."];
+    let for_persons = [
+        "'six', => §\n        'seven',",
+        "'>=3.7' => '' + run() + ''",
+        "'>=3.7' => f'{run()}'",
+        "$ => readme = 'other.py'",
+        "$ => # a\rrun()",
+        "setup( => # coding: utf-7\n§",
+    ];
+    judges_update("setup.py", python, &alone, &for_persons);
+
+    let settings = "[metadata]\nclassifiers =\n    A\n[options]\ninstall_requires =\n    six\n[tool:pytest]\n";
+    let for_persons = ["    six => author = B\n§", "$ => addopts = -k a", "$ => keywords = a"];
+    judges_update("setup.cfg", settings, &["    A => §\n    B", "[tool => python_requires = >=3\n§"], &for_persons);
+
+    let ruby = "Gem::Specification.new do |s|\n  s.summary = \"A\"\n  s.files =\n    list\nend\n";
+    let for_persons = ["\"A\" => \"#{run}\"", "end =>   s.add_dependency \"a\"\n§", "    list => s.email = \"a\"\n§"];
+    judges_update("a.gemspec", ruby, &["\"A\" => 'B'"], &for_persons);
 }
 
 #[test]

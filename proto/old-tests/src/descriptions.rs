@@ -1,0 +1,96 @@
+//! Decides whether `setup.py`, `setup.cfg` or a gemspec has changed only in what describes its package.
+//!
+//! These files can run or name any code. So each line must stay, unless it is a comment or plain descriptive text.
+
+use crate::manifests::DESCRIPTIVE;
+use crate::syntax::is_among;
+
+/// The first parts of the classifiers of Python's packages.
+const CLASSIFIERS: [&str; 10] = [
+    "Development Status",
+    "Environment",
+    "Framework",
+    "Intended Audience",
+    "License",
+    "Natural Language",
+    "Operating System",
+    "Programming Language",
+    "Topic",
+    "Typing",
+];
+/// Descriptive keys that only these files have. A `url` is missing, because a script may download from it.
+const KEYS: &str = "summary email author_email maintainer maintainer_email python_requires required_ruby_version \
+    bug_tracker_uri changelog_uri documentation_uri funding_uri homepage_uri source_code_uri rubygems_mfa_required";
+
+pub(crate) fn is_known(name: &str) -> bool {
+    is_among(name, "setup.py setup.cfg") || name.ends_with(".gemspec")
+}
+
+/// Whether both versions of the file with this name differ only in descriptions.
+pub(crate) fn is_update(name: &str, old: &str, new: &str) -> bool {
+    if name == "setup.cfg" { settings(old) == settings(new) } else { code(old) == code(new) }
+}
+
+fn is_descriptive(key: &str) -> bool {
+    is_among(key, DESCRIPTIVE) || is_among(key, KEYS)
+}
+
+/// The lines of a `setup.cfg`, without its descriptive entries. An indented line belongs to the entry above it.
+fn settings(text: &str) -> Vec<&str> {
+    let mut section = "";
+    let mut is_description = false;
+    let mut kept = Vec::new();
+    for line in text.split(['\n', '\r']).filter(|it| !it.trim().is_empty() && !it.starts_with(['#', ';'])) {
+        if line.trim_start().starts_with('[') {
+            section = line.trim();
+            is_description = false;
+        } else if !line.starts_with(char::is_whitespace) {
+            let has_key = line.split_once('=').is_some_and(|(key, _)| is_descriptive(key.trim()));
+            is_description = has_key && is_among(section, "[metadata] [options]");
+        }
+        if !is_description {
+            kept.push(line);
+        }
+    }
+    kept
+}
+
+/// The lines of a program in Python or Ruby, without those that only describe.
+fn code(text: &str) -> Vec<&str> {
+    let mut kept: Vec<&str> = Vec::new();
+    for line in text.split(['\n', '\r']) {
+        // A new line here would take the place of a value, as after `files =`.
+        let continues = kept.last().is_some_and(|it| it.trim_end().ends_with(['\\', '=', '>', '<', '+', '&', '.']));
+        if continues || !describes(line.trim()) {
+            kept.push(line);
+        }
+    }
+    kept
+}
+
+/// Whether a line is empty, a comment, a classifier, or like `author = "A"` or `"funding_uri" => "B",`.
+fn describes(line: &str) -> bool {
+    if line.is_empty() || line.starts_with("# ") {
+        // The line may lie inside a string. A comment with `coding` changes how the file is read.
+        return is_plain(line.trim_start_matches('#')) && !line.contains("coding");
+    }
+    if let Some(text) = line.strip_suffix(',').and_then(literal) {
+        return text.split_once(" :: ").is_some_and(|(first, _)| CLASSIFIERS.contains(&first));
+    }
+    let Some((target, value)) = line.split_once('=') else { return false };
+    let target = target.trim_end();
+    let member = ["s.", "spec.", "gem."].into_iter().find_map(|it| target.strip_prefix(it));
+    // Without a comma, the line would set a variable that other code reads.
+    let key = member.or(line.ends_with(',').then(|| literal(target).unwrap_or(target)));
+    key.is_some_and(is_descriptive) && literal(value.trim_start_matches('>').trim_end_matches(',').trim()).is_some()
+}
+
+/// The text of a string without escapes and without code.
+fn literal(code: &str) -> Option<&str> {
+    let text = ['"', '\''].into_iter().find_map(|quote| code.strip_prefix(quote)?.strip_suffix(quote))?;
+    is_plain(text).then_some(text)
+}
+
+fn is_plain(text: &str) -> bool {
+    !text.contains(['"', '\'', '`', '\\', '#', '{', '}'])
+}
