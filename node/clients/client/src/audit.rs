@@ -65,8 +65,7 @@ impl Audit {
             let (commits, problems) = (answer.unproven.len(), answer.problems.len());
             let text =
                 format!("{} is not proven (commits without proof: {commits}, problems: {problems})", answer.reference);
-            Failure::new(ExitCode::Error, text)
-                .hint(format!("if the clone may be behind, update the branch and {}", fetch_hint()))
+            Failure::new(ExitCode::Error, text).hint(next_step(&answer))
         });
         Unsuccessful::unless(failure, answer)
     }
@@ -130,6 +129,19 @@ impl Audit {
             }
         }
         Err(usage(&format!("this clone has no branch {typed}")).hint("git branch --all lists the branches"))
+    }
+}
+
+/// What to do about a branch that is not proven. Each open rollback is one of its problems.
+fn next_step(answer: &AuditedBranch) -> String {
+    let open = answer.moves.iter().filter(|it| it.kind == compare::ORDERED && it.closed_by.is_none());
+    let intents = Vec::from_iter(open.map(|it| &it.intent));
+    match intents.first() {
+        Some(intent) if answer.unproven.is_empty() && intents.len() == answer.problems.len() => format!(
+            "redlatch red show says why the rollback is open; if it has failed, run this after the reset: redlatch land \
+             --revert {intent}"
+        ),
+        _ => format!("if the clone may be behind, update the branch and {}", fetch_hint()),
     }
 }
 

@@ -10,6 +10,9 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use crate::answer::{AuditedBranch, AuditedCommit, AuditedMove};
 
+/// The word for [`Kind::Ordered`] in an answer.
+pub(super) const ORDERED: &str = "rollback_ordered";
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     /// `base` is the old head, or the commit at which a new branch begins.
@@ -48,7 +51,7 @@ impl Move {
             Kind::Landing { .. } => "landing",
             Kind::Adoption => "adoption",
             Kind::MoveBack | Kind::Revert { .. } => "rollback",
-            Kind::Ordered => "rollback_ordered",
+            Kind::Ordered => ORDERED,
         }
     }
 }

@@ -64,3 +64,15 @@ fn names_each_commit_and_each_move_without_proof() {
         );
     }
 }
+
+#[test]
+fn advises_the_revert_and_no_fetch_if_an_open_rollback_is_the_only_problem() {
+    let graph = Graph::parse(&(COMMITS[..3].join("\t\n") + "\t"));
+    for (moves, is_behind) in [("Lab Lbc Oba", false), ("Lab Oba", true), ("Lab Lbc Cba Lcr", true)] {
+        let mut answer = AuditedBranch { head: "c".to_owned(), ..AuditedBranch::default() };
+        compare(&graph, &Vec::from_iter(moves.split_whitespace().map(parse)), &mut answer);
+        let hint = super::next_step(&answer);
+        assert_eq!(hint.contains("git fetch"), is_behind, "{moves}: {hint}");
+        assert_eq!(hint.ends_with("redlatch land --revert b"), !is_behind, "{moves}: {hint}");
+    }
+}
