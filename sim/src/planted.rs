@@ -300,6 +300,8 @@ planted! {
         "queue_stacks" => "refusals_stay";
     Journal(Journal::RefusedLinesLand) "refused-lines-land": "a copy of removed work lands without persons",
         "queue_stacks" => "refusals_stay";
+    Journal(Journal::AnyChangeIsHarmless) "any-change-is-harmless": "an approval survives the revocation of a grant",
+        "queue_approvals" => "approvals_bind_changes";
     Sentinel(Sentinel::StandingForgotten) "standing-forgotten": "the sentinel does not sign its REDs again after a recovery",
         "nodes_lost" => "reds_outlive_the_journal";
     Node(Node::AnyHistoryJoins) "any-history-joins": "nodes accept a node with the store of a lost history",

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::event::{Event, Origination};
 use redlatch_types::records::{
-    ActionClass, ChangeConfirmationV1, ChangedLinesV1, GitRef, LandingRequestV1, OutcomeKind, QueueChange, RedScope,
-    RequestEnd, RequestEndV1, SovereignActionIntentV1,
+    ActionClass, ActionPayload, ActorKind, ChangeConfirmationV1, ChangedLinesV1, GitRef, GrantPayload,
+    LandingRequestV1, OutcomeKind, QueueChange, RedScope, RequestEnd, RequestEndV1, SovereignActionIntentV1,
+    SubjectPayload,
 };
-use redlatch_types::{Bytes, Digest, IntentDigest, PublicKey, SubjectId, TransactionId};
+use redlatch_types::{AutonomyEpoch, Bytes, Digest, IntentDigest, PublicKey, SubjectId, TransactionId};
 
 /// One request, from its first leaf on.
 #[derive(Clone, Debug)]
@@ -61,6 +62,23 @@ pub struct Requests {
     /// Number of leaves that have advanced a request.
     pub steps: u64,
     heads: BTreeMap<GitRef, Bytes>,
+    /// The frozen changes of the organism that an approval may survive.
+    harmless_changes: BTreeSet<IntentDigest>,
+    /// The numbers of the epochs that such a change has begun.
+    harmless_epochs: BTreeSet<u64>,
+}
+
+/// Whether a change only admits an agent, or promotes or renews a grant.
+fn is_harmless(change: &ActionPayload) -> bool {
+    match change {
+        ActionPayload::GrantChange(it) => matches!(**it, GrantPayload::Promote(_) | GrantPayload::Renew(_)),
+        ActionPayload::SubjectChange(it) => match &**it {
+            SubjectPayload::Enrol(subject) => subject.actor_kind == ActorKind::Agent,
+            SubjectPayload::Admit(it) => it.subject.actor_kind == ActorKind::Agent && it.human_keys.is_empty(),
+            _ => false,
+        },
+        _ => false,
+    }
 }
 
 impl Request {
@@ -84,6 +102,17 @@ impl Request {
 impl Requests {
     /// Records the first leaf that was written at a position.
     pub(crate) fn take(&mut self, position: u64, event: &Event, intents: &BTreeMap<TransactionId, IntentDigest>) {
+        match event {
+            Event::Frozen(digest, _, record, _) if is_harmless(&record.payload) => {
+                self.harmless_changes.insert(*digest);
+            }
+            Event::Activated(id, _, receipt)
+                if intents.get(id).is_some_and(|it| self.harmless_changes.contains(it)) =>
+            {
+                self.harmless_epochs.insert(receipt.activated_autonomy_epoch.0);
+            }
+            _ => {}
+        }
         self.steps += u64::from(self.follow(position, event, intents).is_some());
         for request in self.by_id.values_mut().filter(|it| it.end.is_none()) {
             let head = self.heads.get(&request.record.land.resource).cloned().unwrap_or_default();
@@ -92,6 +121,11 @@ impl Requests {
                 request.stopped_at.get_or_insert(position);
             }
         }
+    }
+
+    /// Whether only harmless changes lie between the epoch of a review and the epoch of its use.
+    pub(crate) fn approval_lasts(&self, reviewed: AutonomyEpoch, used: AutonomyEpoch) -> bool {
+        (reviewed.0 + 1..=used.0).all(|it| self.harmless_epochs.contains(&it))
     }
 
     /// Returns the first contradiction that `find` sees in a request.

@@ -9,7 +9,8 @@ use crate::requests::{Intent, Request};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "approvals_bind_changes",
-    statement: "an approved change has the request, digest and epoch of its review, and three confirmations; no review is decided",
+    statement: "an approved change has the request and digest of its review, and three confirmations; only harmless \
+                changes of the organism lie between the two; no review is decided",
     reason: "persons do not see the final commit",
     check,
 };
@@ -28,8 +29,8 @@ fn find_contradiction(journal: &Journal, request: &Request, intent: &Intent) -> 
     if !matches!(review.change_optional.as_deref(), Some(ChangeApprovalV1::Review(it, _)) if it == change) {
         return Some("uses the review of another change");
     }
-    if review.autonomy_epoch != intent.record.autonomy_epoch {
-        return Some("uses a review from another epoch");
+    if !journal.requests.approval_lasts(review.autonomy_epoch, intent.record.autonomy_epoch) {
+        return Some("uses a review that a later epoch has voided");
     }
     let roles = intent.confirmers.as_ref()?.iter().filter_map(|it| journal.key_roles.get(it));
     (roles.filter(|it| matches!(it, KeyRole::Verifier(..))).count() < 3).then_some("has too few confirmations")

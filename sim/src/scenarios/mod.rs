@@ -53,6 +53,7 @@
 //! | `queue` | landing requests fail, conflict and land in order; another digest or a RED voids an approval |
 //! | `queue_faults` | gate, runners and leader are killed or cut off at random steps of requests, and a RED comes |
 //! | `queue_stacks` | requests build on each other, and removed work comes back under other ids |
+//! | `queue_approvals` | the organism changes while an approved change waits for a dead git gate |
 //! | `runs` | worker, runner, reviewer and leader are killed in each phase of a run; a RED comes, and a block changes |
 //! | `evidence` | an agent earns A3 and loses it by the sentinel's signal, and a release reaches stable, while leaders are killed |
 //! | `all_workloads` | landings, checks, missions, runs, calls, releases and admissions ignore REDs of every scope, resets and rollbacks |
@@ -144,6 +145,7 @@ const CHECKS: &str = "checks";
 const QUEUE: &str = "queue";
 const QUEUE_FAULTS: &str = "queue_faults";
 const QUEUE_STACKS: &str = "queue_stacks";
+const QUEUE_APPROVALS: &str = "queue_approvals";
 /// The scenario with workers and a block.
 const RUNS: &str = "runs";
 /// The scenario with an evidence rule.
@@ -182,14 +184,14 @@ impl Scenario {
             CALLS => CALL_LEVEL,
             CHECKS | ALL_WORKLOADS | IDLE => SCOPE_LEVEL,
             QUEUE | QUEUE_FAULTS => QUEUE_LEVEL,
-            QUEUE_STACKS => TEAM_LEVEL,
+            QUEUE_STACKS | QUEUE_APPROVALS => TEAM_LEVEL,
             _ => PROOF_LEVEL - 1,
         }
     }
 }
 
 /// All scenarios.
-pub const ALL: [Scenario; 57] = [
+pub const ALL: [Scenario; 58] = [
     Scenario { name: "calm", nodes: 3, run: |world, _| Box::pin(calm(world)) },
     Scenario { name: "leader_killed", nodes: 3, run: |world, it| Box::pin(leaders::killed(world, it)) },
     Scenario { name: "split_votes", nodes: 3, run: |world, it| Box::pin(leaders::split_votes(world, it)) },
@@ -293,6 +295,7 @@ pub const ALL: [Scenario; 57] = [
     Scenario { name: QUEUE, nodes: 3, run: |world, _| Box::pin(queue::in_order(world)) },
     Scenario { name: QUEUE_FAULTS, nodes: 3, run: |world, _| Box::pin(queue::under_faults(world)) },
     Scenario { name: QUEUE_STACKS, nodes: 3, run: |world, _| Box::pin(queue::in_stacks(world)) },
+    Scenario { name: QUEUE_APPROVALS, nodes: 3, run: |world, _| Box::pin(queue::across_epochs(world)) },
     Scenario { name: RUNS, nodes: 3, run: |world, _| Box::pin(runs::runs(world)) },
     Scenario { name: EVIDENCE, nodes: 3, run: |world, _| Box::pin(evidence::evidence(world)) },
     Scenario { name: ALL_WORKLOADS, nodes: 3, run: |world, _| Box::pin(all_workloads::under_reds(world)) },

@@ -1,5 +1,5 @@
 //! Two services of the gate carry landing requests: first with failures, conflicts and reviews, then under faults,
-//! and then in stacks.
+//! in stacks, and across changes of the organism.
 
 use std::time::Duration;
 
@@ -69,9 +69,7 @@ pub(super) async fn in_order(world: &mut World) -> Result<Counts, Failure> {
 
     // The stop of another agent voids an approval, and the request goes on.
     let [reviewed] = queue.request([(REVIEWED_AGENT, Separate)]).await?;
-    let has_review = |it: &World| it.stage.history().journal.requests.by_id[&reviewed].intents.keys().next().copied();
-    queue.world.until("the change has a review", STEP_TIMEOUT, has_review).await?;
-    queue.parties.kill(GATE);
+    queue.kill_gate_at_review(reviewed).await?;
     queue.expect_approvals(5).await?;
     let stopped = queue.request([(STOPPED_AGENT, Separate)]).await?;
     raise(queue.world, RedScope::Subject(subject(STOPPED_AGENT)), "red").await?;
@@ -122,6 +120,30 @@ pub(super) async fn in_stacks(world: &mut World) -> Result<Counts, Failure> {
     queue.interrupt(rng.one_of(&outages).expect("there are outages")).await?;
     queue.expect_ends(&ids, &[Landed]).await?;
     queue.expect_approvals(1).await?;
+    queue.finish().await
+}
+
+/// An approval survives a dead gate and the enrolment of an agent, but not the revocation of a grant.
+pub(super) async fn across_epochs(world: &mut World) -> Result<Counts, Failure> {
+    let mut queue = Queue::start(world).await?;
+    let kept = queue.request_commit(REVIEWED_AGENT, stacked(1, 0, 0)).await?;
+    queue.kill_gate_at_review(kept).await?;
+    queue.expect_approvals(1).await?;
+    let enrolled = run_outside(queue.world, queue.load.clone().enrol_another_agent());
+    queue.world.until("another agent is enrolled", STEP_TIMEOUT, |_| enrolled()).await?;
+    queue.start_gate();
+    queue.expect_ends(&[kept], &[Landed]).await?;
+    queue.expect_approvals(1).await?;
+
+    let voided = queue.request_commit(REVIEWED_AGENT, stacked(2, 0, 0)).await?;
+    queue.kill_gate_at_review(voided).await?;
+    queue.expect_approvals(2).await?;
+    let load = queue.load.clone();
+    load.goal(queue.world, Goal::Revoke(STOPPED_AGENT));
+    queue.world.until("a grant is revoked", STEP_TIMEOUT, |_| (load.open_goals() == 0).then_some(())).await?;
+    queue.start_gate();
+    queue.expect_ends(&[voided], &[Landed]).await?;
+    queue.expect_approvals(3).await?;
     queue.finish().await
 }
 
@@ -206,6 +228,14 @@ impl<'a> Queue<'a> {
             *id = self.submit(agent, Some(change)).await?;
         }
         Ok(ids)
+    }
+
+    /// Kills the gate as soon as a request has its review, so the gate cannot use the approval.
+    async fn kill_gate_at_review(&mut self, id: Digest) -> Result<(), Failure> {
+        let has_review = |it: &World| it.stage.history().journal.requests.by_id[&id].intents.keys().next().copied();
+        self.world.until("the change has a review", STEP_TIMEOUT, has_review).await?;
+        self.parties.kill(GATE);
+        Ok(())
     }
 
     /// Submits two requests, and returns when they have made more than this number of steps.

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use redlatch_journal::Authority;
 use redlatch_journal::queue::{Entry, Step};
 use redlatch_link::Role;
 use redlatch_link::nodes::Nodes;
@@ -15,7 +16,8 @@ use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
 use redlatch_types::limits::{HOUR_MS, TEAM_LEVEL};
 use redlatch_types::records::{
-    ActorKind, BuildResult, BuildV1, GitRef, LandPayload, LandingMethod, LandingRequestV1, QueueActV1, RequestEnd, Text,
+    ActionPayload, ActorKind, BuildResult, BuildV1, GitRef, LandPayload, LandingMethod, LandingRequestV1, QueueActV1,
+    RequestEnd, SubjectPayload, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, Refusal};
 
@@ -23,6 +25,7 @@ use super::Workload;
 use super::checks::CHECKED;
 use super::people::{RETRY_PAUSE, STEP_DEADLINE};
 use crate::builds::{Change, build, built, own_work};
+use crate::goals::{NextStep, members};
 use crate::organism::{GATE, PERSON, REPOSITORY, agent_name, parse_name};
 use crate::seed::Rng;
 
@@ -76,6 +79,18 @@ impl Workload {
     /// The person takes a request out of the queue.
     pub(crate) async fn remove_request(&self, id: Digest, rng: &mut Rng) -> Result<Accepted, Refusal> {
         self.act_on_queue(PERSON, QueueActV1::End(id, RequestEnd::Removed, None, vec![Text::lossy("no")]), rng).await
+    }
+
+    /// The person enrols another agent. An approval survives that change.
+    pub(crate) async fn enrol_another_agent(self) {
+        let mut rng = self.rng("another agent");
+        let agent = members::client(&self.stage.organism, 0, 1);
+        let next_step = |state: &Authority| match &state.governance {
+            Some(it) if it.subjects.contains_key(&agent.subject_id) => NextStep::Done,
+            Some(_) => NextStep::Change(ActionPayload::SubjectChange(Box::new(SubjectPayload::Enrol(agent.clone())))),
+            None => NextStep::Wait,
+        };
+        self.change_until_done(next_step, &mut rng).await;
     }
 
     /// Runs a service of the gate until its host is killed.

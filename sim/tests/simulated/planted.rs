@@ -174,6 +174,7 @@ planted! {
     child_outlives_parent;
     removed_work_lands;
     refused_lines_land;
+    any_change_is_harmless;
     standing_forgotten;
     any_history_joins;
 }

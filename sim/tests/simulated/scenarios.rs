@@ -75,6 +75,7 @@ scenarios! {
     requests_end_as_their_changes_deserve "queue" [1];
     requests_land_once_under_faults "queue_faults" [1, 2];
     a_removal_stays_and_stacks_land "queue_stacks" [1, 2];
+    an_approval_survives_a_dead_gate_and_a_new_agent "queue_approvals" [1];
     work_lands_once_although_each_party_dies_in_each_phase "runs" [1];
     tiers_and_releases_need_evidence_under_each_leader "evidence" [1, 2];
     a_stop_covers_every_workload "all_workloads" [1, 2];
