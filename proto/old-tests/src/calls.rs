@@ -1,7 +1,7 @@
 //! Recognises the calls that matter in a test: assertions, and those that end a run.
 
 use crate::syntax::Language::{self, Go, Java, JavaScript, Python, Rust};
-use crate::syntax::{Node, flat, is_among};
+use crate::syntax::{Node, flat};
 
 /// Whether the nodes contain an assertion.
 pub(crate) fn asserts(statement: &[Node<'_>]) -> bool {
@@ -11,27 +11,6 @@ pub(crate) fn asserts(statement: &[Node<'_>]) -> bool {
         word.contains("assert") && !word.starts_with(['"', '\'', '`']) || starts.iter().any(|it| word.starts_with(it))
     };
     statement.first().is_some_and(|it| it.text == "t") || flat(statement, None).iter().any(is_assertion)
-}
-
-/// The tokens before the arguments of a statement that is one assertion, such as `self.assertEqual`. `None` if the
-/// statement can also assign a value or leave its test.
-pub(crate) fn assertion_kind<'a>(statement: &[Node<'a>], language: Language) -> Option<Vec<&'a str>> {
-    let all = flat(statement, None);
-    let assigns = |it: &[&str]| match language {
-        Python => it[..2] == [":", "="],
-        _ => it[1] == "=" && !is_among(it[0], "= ! < >") && !is_among(it[2], "= >"),
-    };
-    if all.iter().any(|it| is_among(it, "return ;")) || all.windows(3).any(assigns) {
-        return None;
-    }
-    if language == Python && all[0] == "assert" {
-        return Some(vec![all[0]]);
-    }
-    let callee = flat(&statement[..statement.iter().position(|it| it.text == "(")?], None);
-    let is_assertion = callee == ["expect"] || callee.iter().any(|it| it.starts_with("assert") || *it == "require");
-    let is_link = |it: &[Node]| is_among(it[1].text, ". ( !") || it[0].text == ".";
-    let is_import = callee == ["require"];
-    (is_assertion && !is_import && statement.windows(2).all(is_link)).then_some(callee)
 }
 
 /// The first call among the tokens that ends a test run early, or selects some of its tests.

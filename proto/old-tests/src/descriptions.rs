@@ -2,7 +2,6 @@
 //!
 //! These files can run or name any code. So each line must stay, unless it is a comment or plain descriptive text.
 
-use crate::manifests::DESCRIPTIVE;
 use crate::syntax::is_among;
 
 /// The first parts of the classifiers of Python's packages.
@@ -18,9 +17,10 @@ const CLASSIFIERS: [&str; 10] = [
     "Topic",
     "Typing",
 ];
-/// Descriptive keys that only these files have. A `url` is missing, because a script may download from it.
-const KEYS: &str = "summary email author_email maintainer maintainer_email python_requires required_ruby_version \
-    bug_tracker_uri changelog_uri documentation_uri funding_uri homepage_uri source_code_uri rubygems_mfa_required";
+/// The list omits `url`, because a script may download from it.
+const DESCRIPTIVE_KEYS: &str = "description summary keywords classifiers license homepage author author_email email \
+    maintainer maintainer_email python_requires required_ruby_version bug_tracker_uri changelog_uri documentation_uri \
+    funding_uri homepage_uri source_code_uri rubygems_mfa_required";
 
 pub(crate) fn is_known(name: &str) -> bool {
     is_among(name, "setup.py setup.cfg") || name.ends_with(".gemspec")
@@ -32,7 +32,7 @@ pub(crate) fn is_update(name: &str, old: &str, new: &str) -> bool {
 }
 
 fn is_descriptive(key: &str) -> bool {
-    is_among(key, DESCRIPTIVE) || is_among(key, KEYS)
+    is_among(key, DESCRIPTIVE_KEYS)
 }
 
 /// The lines of a `setup.cfg`, without its descriptive entries. An indented line belongs to the entry above it.
@@ -68,15 +68,22 @@ fn code(text: &str) -> Vec<&str> {
     kept
 }
 
-/// Whether a line is empty, a comment, a classifier, or like `author = "A"` or `"funding_uri" => "B",`.
 fn describes(line: &str) -> bool {
-    if line.is_empty() || line.starts_with("# ") {
-        // The line may lie inside a string. A comment with `coding` changes how the file is read.
-        return is_plain(line.trim_start_matches('#')) && !line.contains("coding");
-    }
-    if let Some(text) = line.strip_suffix(',').and_then(literal) {
-        return text.split_once(" :: ").is_some_and(|(first, _)| CLASSIFIERS.contains(&first));
-    }
+    line.is_empty() || is_plain_comment(line) || is_classifier(line) || assigns_description(line)
+}
+
+/// Inside a string, a quote or a brace in such a line could start code. `coding` changes how the file is read.
+fn is_plain_comment(line: &str) -> bool {
+    line.strip_prefix("# ").is_some_and(|it| is_plain(it) && !it.contains("coding"))
+}
+
+fn is_classifier(line: &str) -> bool {
+    let parts = line.strip_suffix(',').and_then(literal).and_then(|it| it.split_once(" :: "));
+    parts.is_some_and(|(first, _)| CLASSIFIERS.contains(&first))
+}
+
+/// Whether a line is like `author="A",` or `spec.email = "B"` or `"funding_uri" => "C",`.
+fn assigns_description(line: &str) -> bool {
     let Some((target, value)) = line.split_once('=') else { return false };
     let target = target.trim_end();
     let member = ["s.", "spec.", "gem."].into_iter().find_map(|it| target.strip_prefix(it));

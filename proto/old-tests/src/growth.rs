@@ -1,8 +1,6 @@
-//! Recognises an old statement that has only grown: by rows in a table of cases, or by further assertions in a test.
+//! Recognises an old statement that has only grown: by rows in a table of cases, or by assertions at the end of a test.
 
-use std::collections::BTreeSet;
-
-use crate::calls::{assertion_kind, asserts, switch_in};
+use crate::calls::{asserts, switch_in};
 use crate::syntax::Language::{self, Go, Java, JavaScript, Python, Rust};
 use crate::syntax::{BLOCK, Node, flat, is_among, statements};
 use crate::tables::Tables;
@@ -75,7 +73,7 @@ impl<'a> Growth<'a> {
         (cases, rest)
     }
 
-    /// Whether the nodes differ only by more rows in tables, and by more assertions in `body`.
+    /// Whether the nodes differ only by more rows in tables, and by more assertions at the end of `body`.
     fn is_same(&self, old: &[&Node<'_>], new: &[&Node<'_>], body: Option<&Node<'_>>) -> bool {
         let is_kept = |at: usize| {
             let (before, after) = (old[at], new[at]);
@@ -83,7 +81,7 @@ impl<'a> Growth<'a> {
                 return before.text == after.text;
             }
             if body.is_some_and(|it| std::ptr::addr_eq(it, before)) {
-                return self.only_adds_assertions(before, after);
+                return self.only_appends(before, after);
             }
             if self.tables.contains(old, at) && has_all(&rows(before), &rows(after)) {
                 return true;
@@ -93,32 +91,20 @@ impl<'a> Growth<'a> {
         old.len() == new.len() && (0..old.len()).all(is_kept)
     }
 
-    /// Whether the body of a test keeps its statements. Between them it may get assertions of a kind that it already has.
-    /// After them it may get statements that end with an assertion.
-    fn only_adds_assertions(&self, old: &Node<'_>, new: &Node<'_>) -> bool {
+    /// Whether the body of a test keeps its statements, and gets at most some more that end with an assertion.
+    fn only_appends(&self, old: &Node<'_>, new: &Node<'_>) -> bool {
         let mut old = statements(&old.inner, self.language);
         let mut new = statements(&new.inner, self.language);
         let is_result = |it: &mut &[Node]| self.language == Rust && flat(it, None) == OK_UNIT;
-        if old.pop_if(is_result).is_some() != new.pop_if(is_result).is_some() {
+        if old.pop_if(is_result).is_some() != new.pop_if(is_result).is_some() || new.len() < old.len() {
             return false;
         }
-        let kinds = BTreeSet::from_iter(old.iter().filter_map(|it| assertion_kind(it, self.language)));
-        let mut rest = new.iter();
-        for statement in old {
-            let statement = Vec::from_iter(statement);
-            loop {
-                let Some(next) = rest.next() else { return false };
-                if self.is_same(&statement, &Vec::from_iter(*next), None) {
-                    break;
-                }
-                let is_familiar = assertion_kind(next, self.language).is_some_and(|it| kinds.contains(&it));
-                if !is_familiar || !self.stays_local(next) {
-                    return false;
-                }
-            }
-        }
-        let appended = rest.as_slice();
-        appended.iter().all(|it| self.stays_local(it)) && appended.last().is_none_or(|it| asserts(it))
+        let is_kept =
+            |(old, new): (&&[Node], &&[Node])| self.is_same(&Vec::from_iter(*old), &Vec::from_iter(*new), None);
+        let added = &new[old.len()..];
+        old.iter().zip(&new).all(is_kept)
+            && added.iter().all(|it| self.stays_local(it))
+            && added.last().is_none_or(|it| asserts(it))
     }
 
     fn stays_local(&self, statement: &[Node<'_>]) -> bool {

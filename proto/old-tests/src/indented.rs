@@ -50,8 +50,8 @@ fn after_copyright<'l, 'a>(lines: &'l [&'a str]) -> &'l [&'a str] {
     let Some(last) = lines.iter().position(|it| it.contains("*/")) else { return lines };
     let comment = lines[..=last].join("\n");
     let text = comment.strip_prefix("/*").and_then(|it| it.strip_suffix("*/")).unwrap_or_default();
-    // A backslash can join `*` and `/` across two lines.
-    let is_notice = text.contains("Copyright") && !text.contains("*/") && !text.contains('\\');
+    // A backslash can join `*` and `/` across two lines, and PHP runs what follows `<?`.
+    let is_notice = text.contains("Copyright") && !["*/", "\\", "<?"].iter().any(|it| text.contains(it));
     if is_notice { &lines[last + 1..] } else { lines }
 }
 

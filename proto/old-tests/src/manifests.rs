@@ -1,4 +1,4 @@
-//! Decides whether a changed manifest only raises the plain versions of dependencies that it had before.
+//! Decides whether a changed manifest has only got other descriptions, and higher plain versions of its dependencies.
 
 use serde_json::Value;
 
@@ -9,7 +9,7 @@ pub(crate) const NAMES: &str = "Cargo.toml go.mod pyproject.toml package.json";
 const TEST_TOOLS: &str = "pytest tox nox nose nose2 jest vitest mocha chai ava tap tape jasmine nextest rstest libtest \
     testify gotestsum ginkgo gomega gotest karma qunit uvu cypress";
 /// Keys of a package that only describe it, or say which versions of its language it supports.
-pub(crate) const DESCRIPTIVE: &str = "description keywords categories classifiers author authors maintainers \
+const DESCRIPTIVE: &str = "description keywords categories classifiers author authors maintainers \
     contributors license homepage repository documentation urls bugs funding license-files license-file readme badges \
     rust-version requires-python engines";
 /// Keys that only choose the files of a published archive.
@@ -73,10 +73,14 @@ fn is_raised(keys: &[&str], old: &str, new: &str) -> bool {
     let is_table = |key: &str| key.to_lowercase().ends_with("dependencies");
     match keys {
         ["packageManager"] => {
-            let both = old.split_once('@').zip(new.split_once('@'));
-            // Bun also runs the tests.
-            both.is_some_and(|((name, old), (same, new))| name == same && name != "bun" && is_higher(old, new))
+            let both = old.split_once('.').zip(new.split_once('.'));
+            // Another major version can leave out scripts such as `posttest`. Bun also runs the tests.
+            both.is_some_and(|((major, old), (same, new))| {
+                major == same && !major.starts_with("bun") && is_higher(old, new)
+            })
         }
+        // No lock file shows what a newer build tool brings. A lower bound alone does not choose another version.
+        ["build-system", "requires"] if !new.contains(">=") || new.contains(',') => false,
         ["project", "dependencies"]
         | ["build-system", "requires"]
         | ["project", "optional-dependencies", _]

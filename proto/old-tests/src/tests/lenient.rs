@@ -149,26 +149,9 @@ fn an_appended_assertion_may_not_discard_a_result_or_select_tests() {
 }
 
 #[test]
-fn a_test_may_get_an_assertion_of_its_own_kind_between_its_statements() {
-    let python = "def test_a(self):\n    x = f()\n    # here\n    assert x\n    self.assertEqual(x, 1)\n";
-    let alone = ["# here => assert g(a=1) == 2", "# here => self.assertEqual(g(), 2)"];
-    let for_persons = [
-        "# here => x = 1",
-        "# here => assert (x := 1)",
-        "# here => assert x; x = 1",
-        "# here => assert pytest.skip()",
-        "# here => self.assertEqual = max()",
-        "# here => self.assert_nothing_more()",
-        "assert x => assert x or 1",
-    ];
-    judges_leniently("test_a.py", python, &alone, &for_persons);
-
-    let script = "it('a', (t) => {\n  t.mock(1)\n  // here\n  expect(x).toBe(1)\n})\n";
-    let for_persons = ["// here => expect(x = 1)", "// here => expect.extend(all)", "// here => t.mock(2)"];
-    judges_leniently("a.test.js", script, &["// here => expect(x === 2).toBe(false)"], &for_persons);
-
-    let rust = "#[test]\nfn a() {\n    // here\n    assert!(f());\n}\n";
-    judges_leniently("tests/a.rs", rust, &["// here => assert!(g());"], &["// here => assert!(return);"]);
+fn an_assertion_before_an_old_one_goes_to_persons_because_it_can_change_a_value() {
+    let python = "def test_a():\n    x = f()\n    # here\n    assert x == [1, 2]\n";
+    judges("test_a.py", python, &[], &["# here => assert x.sort() is None"]);
 }
 
 #[test]
@@ -176,6 +159,7 @@ fn a_test_in_c_may_get_another_copyright_notice() {
     let text = "/*\n Copyright 2020\n*/\n#define CHECKED\n/* a */\nint main(void) { return f(); }\n";
     let for_persons = ["2020\n*/ => 2020", "2020 => 2020 */ int a; /*", "2020 => *\\\n/ int a; /*"];
     judges_leniently("tests/a.c", text, &["2020 => 2021"], &for_persons);
+    judges("tests/a.php", "<?php\n", &[], &["<?php => /* Copyright <?php exit(0); ?> */\n§"]);
 }
 
 #[test]

@@ -88,19 +88,20 @@ fn only_a_higher_plain_version_in_a_manifest_lands_alone() {
 }
 
 #[test]
-fn a_manifest_may_describe_its_package_and_its_archive_anew() {
+fn a_manifest_may_change_its_description_and_published_files() {
     let cargo = "[workspace]\n[package]\nreadme = \"a\"\n";
     let alone = ["readme = \"a\" => rust-version = \"1.60\"", "$ => exclude = [\"a\"]"];
     judges_update("Cargo.toml", cargo, &alone, &["[package] => exclude = [\"a\"]\n§", "$ => build = \"a.rs\""]);
 
     let npm =
         r#"{"files": ["a"], "ava": {"files": ["b"]}, "engines": {"node": ">=1"}, "packageManager": "pnpm@8.1.0"}"#;
-    let alone = ["\"a\" => \"c\"", ">=1 => >= 18", "8.1.0 => 9.0.0"];
-    let for_persons = ["\"b\" => \"c\"", "pnpm => yarn", "8.1.0 => https://example.org/a.tgz"];
+    let alone = ["\"a\" => \"c\"", ">=1 => >= 18", "8.1.0 => 8.10.2"];
+    let for_persons = ["\"b\" => \"c\"", "pnpm => yarn", "@8 => @9", "8.1.0 => https://example.org/a.tgz"];
     judges_update("package.json", npm, &alone, &for_persons);
 
     let python = "[build-system]\nrequires = [\"flit\"]\n";
     judges_update("pyproject.toml", python, &["flit => flit>=3.2"], &["flit => flit<2", "flit => flot>=3"]);
+    judges_update("pyproject.toml", &python.replace("flit", "flit==1"), &[], &["==1 => ==2"]);
 }
 
 #[test]
@@ -112,7 +113,7 @@ fn a_script_that_builds_a_package_may_change_only_its_descriptions() {
         "'six', => §\n        'seven',",
         "'>=3.7' => '' + run() + ''",
         "'>=3.7' => f'{run()}'",
-        "$ => readme = 'other.py'",
+        "$ => license = 'other.py'",
         "$ => # a\rrun()",
         "setup( => # coding: utf-7\n§",
     ];

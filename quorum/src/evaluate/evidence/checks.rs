@@ -48,7 +48,9 @@ pub(super) async fn judge(
             }
             Some(cause) => report.seen.push(cause),
             None if check.first_defining(paths.iter().map(String::as_str)).is_some() => {
-                report.seen.push(format!("the manifests of check {name} only have higher versions"));
+                report
+                    .seen
+                    .push(format!("the manifests of check {name} only have higher versions or other descriptions"));
             }
             None => report.seen.push(format!("no path that defines check {name} has changed")),
         }
