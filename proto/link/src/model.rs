@@ -30,6 +30,10 @@ const KEY_PART_BYTES: usize = 6;
 /// The result of one request.
 pub type Exchange = Result<Response<Vec<u8>>, HttpError>;
 
+/// The provider was busy or unreachable until no time was left for a retry. The sentence says how.
+#[derive(Debug)]
+pub struct Outage(pub String);
+
 /// One model at one provider.
 pub struct Provider {
     service: HttpService,
@@ -122,12 +126,24 @@ impl Provider {
         until: Monotonic,
         send: impl Fn(Vec<u8>) -> F,
     ) -> Result<Vec<u8>, String> {
-        let (body, mut pause) = (self.request(system, question).to_string(), RETRY_PAUSE);
+        self.try_ask(system, question, until, send).await?.map_err(|Outage(sentence)| sentence)
+    }
+
+    /// Like [`Provider::ask_through`], but tells an outage from other faults.
+    pub async fn try_ask<F: Future<Output = Result<Exchange, String>>>(
+        &self,
+        system: &str,
+        question: &str,
+        until: Monotonic,
+        send: impl Fn(Vec<u8>) -> F,
+    ) -> Result<Result<Vec<u8>, Outage>, String> {
+        let body = self.request(system, question).to_string();
+        let mut pause = RETRY_PAUSE;
         loop {
             let key = read_key(&self.key_file)?.unwrap_or_default();
             let (problem, asked_pause) = match send(body.clone().into_bytes()).await? {
                 Ok(answer) if answer.status() == StatusCode::OK => {
-                    return self.content(answer.body());
+                    return self.content(answer.body()).map(Ok);
                 }
                 Ok(answer) => {
                     let status = answer.status().as_u16();
@@ -145,7 +161,7 @@ impl Provider {
             };
             let wait = asked_pause.unwrap_or_default().max(pause);
             if wait >= until.since(Monotonic::now()) {
-                return Err(format!("{problem}, and no time is left for a retry"));
+                return Ok(Err(Outage(format!("{problem}, and no time is left for a retry"))));
             }
             world::sleep(wait).await;
             pause *= 2;

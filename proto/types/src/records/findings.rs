@@ -12,7 +12,7 @@ use crate::bytes::Digest;
 use crate::codec::Canonical;
 use crate::ids::{IntentDigest, KeyEpoch, Name, VerifierId};
 
-/// The name of the finding of the evaluator `git`, if that objects to nothing but the size of a change.
+/// The first word of a finding's last sentence, if its evaluator objects to nothing but the size of a change.
 pub const SIZE_FINDING: &str = "size";
 
 /// The result of one evaluator.

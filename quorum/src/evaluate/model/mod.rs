@@ -17,9 +17,9 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 pub use redlatch_link::model::{Api, ModelConfig};
-use redlatch_link::model::{Provider, data_mark};
+use redlatch_link::model::{Outage, Provider, data_mark};
 use redlatch_link::setup::SetupFailure;
-use redlatch_link::world::Monotonic;
+use redlatch_link::world::{self, Monotonic};
 use redlatch_types::limits::EVALUATION_MS_MAX;
 use redlatch_types::records::{ActionClass, GateReceiptV1, LandPayload};
 use redlatch_types::{Canonical, Envelope, Name};
@@ -90,8 +90,16 @@ impl ModelEvaluator {
             self.instructions
         );
         let data = data(land, &self.results(landing).await, &patch);
-        let answer = self.provider.ask(&system, &format!("{mark}\n{data}\n{mark}"), until).await?;
-        answer::read(&answer, self.provider.model(), &patch.paths)
+        let question = format!("{mark}\n{data}\n{mark}");
+        match self.provider.try_ask(&system, &question, until, |body| self.provider.send(body)).await? {
+            Ok(answer) => answer::read(&answer, self.provider.model(), &patch.paths),
+            Err(Outage(fault)) => {
+                tracing::warn!(fault, "the model has not answered");
+                // An outage is no verdict. The panel takes only a late result for a timeout.
+                world::sleep(until.since(Monotonic::now())).await;
+                Err(fault)
+            }
+        }
     }
 
     /// One line for each gate receipt. The evaluator `evidence` judges their signers.
@@ -128,6 +136,10 @@ impl Evaluator for ModelEvaluator {
     }
 
     fn deadline(&self) -> Option<Duration> {
+        Some(self.deadline)
+    }
+
+    fn gives_up_after(&self) -> Option<Duration> {
         Some(self.deadline)
     }
 

@@ -92,7 +92,10 @@ async fn retries_unless_retry_after_is_beyond_the_deadline() {
         judged(anthropic(), vec![("529 Overloaded\r\nretry-after: 1", json!({})), approval()]).await;
     assert_eq!((result.expect("judged").against.len(), requests.len()), (0, 2));
     for late in ["429 Busy\r\nretry-after: 181", "503 Busy\r\nretry-after: Fri, 31 Dec 2100 23:59:59 GMT"] {
-        let (result, requests) = judged(anthropic(), vec![(late, json!({})), approval()]).await;
+        let config = ModelConfig { deadline_ms: 2_000, ..anthropic() };
+        let started = Monotonic::now();
+        let (result, requests) = judged(config, vec![(late, json!({})), approval()]).await;
+        assert!(started.elapsed() >= Duration::from_secs(2), "an earlier error would count as a rejection");
         assert!(result.expect_err("too late").contains("no time is left"));
         assert_eq!(requests.len(), 1);
     }
