@@ -10,7 +10,7 @@ use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{ActionClass, RedScope};
 
 use super::actions::{self, Subjects};
-use crate::history::index::{Index, Outcome, Stop};
+use crate::history::index::{Action, Index, Outcome, Stop};
 use crate::html::{Tone, badge, list, plain, quoted, row, scopes, sentence, short_id, spaced, time};
 use crate::live::{Condition, LiveView, waits_for_people};
 use crate::page::console_link;
@@ -158,6 +158,20 @@ pub(super) fn card(context: &ConsoleContext, view: &LiveView, index: &Index, sto
                 (actions::table(context, &Subjects::default(), &listed))
                 @if hit.len() > ACTIONS_MAX { p { "The history lists " (hit.len() - ACTIONS_MAX) " more." } }
             }
+            @if stop.reset.is_some() { (reverts(&listed)) }
+        }
+    }
+}
+
+/// The command that reverts each landing whose rollback has failed. The nodes list such a rollback only until the reset.
+fn reverts(actions: &[Action]) -> Markup {
+    let buried = actions.iter().filter(|it| it.class == ActionClass::Land && it.outcome == Outcome::NotUndone);
+    html! {
+        @for it in buried {
+            p {
+                "If the branch still has the work of intent " (short_id(&it.intent)) ", run this in a clone: "
+                code { "redlatch land --revert " (it.intent) }
+            }
         }
     }
 }
@@ -223,5 +237,22 @@ fn submit(view: &LiveView, rules: &InForce, class: ActionClass, text: &str) -> M
             p { button.yes #propose type="submit" { (text) } " " span.quiet { "Then " (required) " of these must approve: " (list(others)) } }
         }
         p #problem role="alert" {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_kit::{MAIN, World};
+
+    use super::*;
+
+    #[test]
+    fn offers_the_revert_only_for_a_landing_that_is_not_undone() {
+        let mut world = World::new();
+        let intent = world.freeze_landing(MAIN, 0, 1);
+        let landing = Action::new(intent, 0, &world.intent(intent), 0);
+        let shown = |outcome| reverts(&[Action { outcome, ..landing.clone() }]).into_string();
+        assert!(shown(Outcome::NotUndone).contains(&format!("redlatch land --revert {intent}")));
+        assert_eq!(shown(Outcome::Undone), "");
     }
 }
