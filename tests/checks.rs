@@ -1,7 +1,6 @@
 //! Named checks with real runners: from `redlatch dev --repo` to a landing, races, outages, stops and missions.
 
 mod audit;
-mod autonomy;
 mod blocks;
 mod door;
 mod forge_ci;

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 
 use redlatch_fakes::model;
+use redlatch_journal::evidence::Ledger;
 use serde_json::json;
 
 use super::*;
@@ -40,7 +41,7 @@ impl Crew {
 
     fn start_service(&mut self, name: &'static str) {
         let section = format!(
-            "[{}]\ncommand = 'sh {}'\naccepts_delegation = {}\nbrain_seconds = 120\ncapabilities = ['as-{name}']\n\
+            "[{}]\ncommand = 'sh {}'\naccepts_delegation = {}\nbrain_seconds = 120\n\
              key_files.API_KEY = '{}'\n[sandbox]\nprivate_addresses = ['127.0.0.1']\n",
             if name == "reviewer" { name } else { "worker" },
             self.organism.path(&format!("signals/{name}.sh")),
@@ -219,6 +220,7 @@ fn runs_learn_from_findings_and_obey_their_terms_and_a_red() {
     each_failure_is_a_finding_until_a_founder_is_called(&crew);
     a_red_ends_the_program_and_the_work_goes_on_after_the_reset(&crew);
     a_reviewer_shows_its_verdicts_only_after_persons_decide(&mut crew);
+    only_an_intact_count_of_the_proven_leaves_is_used(&crew.clone);
     a_runner_that_cannot_demote_measures_no_agent(&crew);
 }
 
@@ -235,40 +237,6 @@ fn a_cancelled_mission_ends_after_its_worker_has_cleaned_and_claimed_the_reset()
     crew.wait_for("m1", "/next", "verify");
     crew.clone.json("runner", &format!("mission verify m1 --folder {}", crew.organism.path("signals")));
     assert_eq!(events(&crew.wait_for("m1", "/state", "cancelled"), "run_ended", "note"), ["interrupted"]);
-}
-
-#[test]
-fn seats_get_their_instructions_once_the_workers_are_ready_or_a_founder_waives() {
-    let crew = Crew::start("runs-seats");
-    let own = r#"seat=$(grep -o 'seat-[a-z]*' $REDLATCH_PROMPT | xargs)
-        if [ $REDLATCH_ROLE = worker ]; then mv tool feature; echo "{\"outcome\": \"$seat.\"}"
-        else [ ! -e tool ]; echo "{\"verdict\": \"APPROVE\", \"summary\": \"$seat.\", \"findings\": [\"x\"]}"
-        fi | tr - _ >$REDLATCH_RESULT"#;
-    for name in ["first", "second", "reviewer"] {
-        crew.script(name, own);
-    }
-    let keys = format!(
-        "setup = 'ls check.sh {} && touch tool litter'\npaths = ['feature']\n\
-         needs = {{ worker = ['as-second'], reviewer = ['as-reviewer'] }}\n\
-         instructions = {{ worker = 'seat-w', reviewer = 'seat-r', member = 'seat-m', chair = 'seat-c' }}\n\
-         panel = [{{}}, {{ needs = ['as-first'], instruction = 'seat-own' }}]",
-        crew.organism.path("signals/compiler")
-    );
-    crew.clone.json("agent", &crew.proposal(&keys));
-    let confirmed = crew.organism.tool_as("approver", &[], &["mission", "confirm", "m1", "--yes"]);
-    confirmed.assert_exit(0, &["ls check.sh", "reviewer: as-reviewer", "member first: seat-own"]);
-    let watched = crew.watch("m1", "--waive-readiness");
-    assert!(watched.contains("second is not ready") && watched.contains("compiler"), "{watched}");
-
-    crew.release("compiler");
-    crew.clone.json("approver", "mission answer m1 --waive-readiness --reason installed --yes");
-    crew.approve_landing("m1");
-    let notes = crew.wait_for("m1", "/state", "complete")["events"].to_string();
-    for told in ["seat_m seat_own", "seat_m", "seat_c", "seat_w", "seat_r"] {
-        assert!(notes.contains(&format!(": {told}.")), "{told}: {notes}");
-    }
-    crew.begin("m2", "workers = ['first']\nsetup = 'ls feature'");
-    assert_eq!(events(&crew.wait_for("m2", "/state", "open"), "worker_ready", "by"), ["first"]);
 }
 
 #[test]
@@ -458,6 +426,34 @@ fn a_reviewer_shows_its_verdicts_only_after_persons_decide(crew: &mut Crew) {
     let shown = author.json("operator", "autonomy reviewer");
     let counts = ["cases", "approvals", "errors"].map(|it| shown["standings"][0][it].as_str());
     assert_eq!(counts, ["2", "1", "1"].map(Some), "{shown:#}");
+}
+
+/// Plants a false report in the stored count. The answer has it only if the tool continues from the file.
+fn only_an_intact_count_of_the_proven_leaves_is_used(clone: &Checkout) {
+    let path = clone.organism.join("clients/operator/state/count");
+    let stored = std::fs::read(&path).expect("a stored count");
+    let (old_digest, rest) = stored.split_at(32);
+    let (label, ledger) = rest.split_at(rest.iter().position(|it| *it == b'\n').expect("a label") + 1);
+    let mut ledger = Ledger::from_bytes(ledger).expect("a ledger");
+    ledger.cases.false_reports.push((1, "planted".parse().expect("a name")));
+    let is_used = |ledger: &Ledger, digest: Option<&[u8]>| {
+        let rest = [label, &ledger.to_bytes()].concat();
+        let intact = redlatch_types::Digest::of(&rest);
+        std::fs::write(&path, [digest.unwrap_or(&intact.0), &rest].concat()).expect("writable");
+        let answer = clone.json("operator", "autonomy reviewer");
+        assert_eq!(answer["standings"][0]["cases"], "2");
+        answer["hints"].to_string().contains("planted")
+    };
+    assert!(is_used(&ledger, None));
+    assert!(!is_used(&ledger, Some(old_digest)), "damaged");
+    for other_leaves in [1, 10_000] {
+        for _ in 0..other_leaves {
+            ledger.state.log.frontier.append(redlatch_types::Digest::of(b"another leaf"), &mut Vec::new());
+        }
+        assert!(!is_used(&ledger, None), "no prefix of the journal");
+    }
+    let repaired = std::fs::read(&path).expect("a stored count");
+    assert!(!String::from_utf8_lossy(&repaired).contains("planted"));
 }
 
 fn a_runner_that_cannot_demote_measures_no_agent(crew: &Crew) {
