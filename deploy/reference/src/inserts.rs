@@ -8,19 +8,21 @@ use syn::{Expr, LitStr, Token};
 
 use crate::markdown::table;
 use crate::sources::{File, entries};
-use crate::{Result, measured};
+use crate::{Result, intents, measured};
 
 /// Generates an insert from the text of its source.
 type Generator = fn(&str) -> Result<String>;
 
 /// Page, name, source and generator of each insert.
-pub(crate) const ALL: [(&str, &str, &str, Generator); 6] = [
+pub(crate) const ALL: [(&str, &str, &str, Generator); 8] = [
     ("README.md", "speed", measured::RECORD, measured::headlines),
     ("docs/reference/performance.md", "machine", measured::RECORD, measured::circumstances),
     ("docs/reference/performance.md", "speed", measured::RECORD, measured::all),
     ("docs/internals/mutants.md", "simulated faults", "sim/src/planted.rs", simulated_faults),
     ("docs/internals/mutants.md", "faults of nodes", "raft/src/planted.rs", node_faults),
     ("docs/internals/releasing.md", "gates that never run", "deploy/release/brief.toml", gates_without_command),
+    ("docs/reference/output.md", "intent states", "node/clients/client/src/intent/outcome.rs", intents::states),
+    ("docs/operate/sentinel.md", "resources", "proto/types/src/records/action.rs", intents::resources),
 ];
 
 /// The tests that plant faults in nodes, without the other processes.

@@ -3,7 +3,7 @@
 //! ```text
 //!   the sources, read with syn ─▶ configuration, refusals, metrics, records, json ─┐
 //!   the built programs ─────────▶ commands, tools ─────────────────────────────────┴─▶ docs/reference
-//!   measurements, planted faults, the release brief ─▶ inserts ─▶ tables in other pages
+//!   measurements, planted faults, intents, the release brief ─▶ inserts ─▶ tables in other pages
 //! ```
 //!
 //! It links no crate of the product, so it can describe private types, and it builds quickly. A missing description or
@@ -13,6 +13,7 @@ mod commands;
 mod configuration;
 mod defaults;
 mod inserts;
+mod intents;
 mod json;
 mod macros;
 mod markdown;

@@ -111,3 +111,18 @@ fn rejects_a_record_with_errors_or_without_a_measure_of_the_readme() {
     assert!(measured::all("null").is_err());
     assert!(measured::headlines(RECORD).is_err());
 }
+
+const OUTCOME: &str = r#"enum IntentOutcome { InForce, Undoing(bool) }
+impl IntentOutcome {
+    fn word(&self) -> &str {
+        match self { IntentOutcome::Undoing(_) => "undone", other => other.into() }
+    }
+}"#;
+
+#[test]
+fn lists_each_state_of_an_intent_and_rejects_one_without_a_description() {
+    let table = intents::states(OUTCOME).unwrap();
+    assert!(table.contains("| `in_force` |") && table.contains("| `undone` |"), "{table}");
+    assert!(intents::states(&OUTCOME.replace("InForce", "Paused")).is_err());
+    assert!(intents::states(&OUTCOME.replace("undone", "reverted")).is_err());
+}

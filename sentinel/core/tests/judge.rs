@@ -475,7 +475,6 @@ fn actions(world: &World) -> Vec<(ActionPayload, &'static str)> {
 
 #[test]
 fn every_class_of_action_is_allowed_by_its_own_resource_and_by_no_other() {
-    let page = include_str!("../../../docs/operate/sentinel.md");
     let world = World::new();
     let resources: Vec<ResourceScope> = actions(&world)
         .iter()
@@ -486,10 +485,6 @@ fn every_class_of_action_is_allowed_by_its_own_resource_and_by_no_other() {
         .collect();
     for (at, (payload, text)) in actions(&world).into_iter().enumerate() {
         let class = payload.class();
-        let documented = |line: &str| line.starts_with('|') && line.contains(&format!("`{class}`"));
-        let line = page.lines().find(|line| documented(line)).unwrap_or_default();
-        let external = line.contains("<environment or system>");
-        assert!(external || line.contains(&format!("`{text}`")), "{class}: {line}");
         for (other, resource) in resources.iter().enumerate() {
             let allowed = Limit::Allowed(vec![resource.clone()]);
             let mut bench = Bench::new(Rules { limits: vec![allowed], ..rules() });
