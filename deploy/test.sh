@@ -53,5 +53,7 @@ fi
 
 skipped=()
 for name in "${long[@]}"; do skipped+=(--skip "$name"); done
+# rustdoc reads one crate after another on one core, so it runs while the other tests wait.
+redlatch_start_idle cargo test "${real[@]}" --doc --quiet
 phase "the ordinary tests" run "${skipped[@]}"
-phase "the documentation tests" cargo test "${real[@]}" --doc --quiet
+phase "the rest of the documentation tests" redlatch_finish_idle

@@ -49,8 +49,9 @@ fn selection(tier: &str) -> String {
             "nextest run"*) echo "$*" | sed 's/.* -- /selects /' ;;
         esac; }
         deploy/build.sh() { :; }
+        nice() { :; }
         . deploy/test.sh"#;
-    let output = bash(&format!("{script} {tier}"), &["comm", "grep", "sed", "sort"], None);
+    let output = bash(&format!("{script} {tier}"), &["cat", "comm", "grep", "mktemp", "rm", "sed", "sort"], None);
     assert!(output.status.success(), "{output:?}");
     String::from_utf8_lossy(&output.stdout).lines().filter_map(|it| it.strip_prefix("selects ")).collect()
 }

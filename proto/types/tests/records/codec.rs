@@ -33,18 +33,19 @@ fn no_altered_byte_of_any_type_says_the_same() {
         let bytes = (0..16).map(|seed| (ty.draw)(&mut Gen::new(seed)));
         let bytes = bytes.filter(|b| b.len() <= 8_192).max_by_key(Vec::len);
         let bytes = bytes.unwrap_or_else(|| (ty.draw)(&mut Gen::empty()));
+        let tells_apart = (ty.compare_with)(&bytes);
         for at in 0..bytes.len() {
             let flips = (0..8).map(|bit| bytes[at] ^ (1 << bit));
             for byte in flips.chain([0x00, 0xff]).filter(|b| *b != bytes[at]) {
                 let mut altered = bytes.clone();
                 altered[at] = byte;
-                assert!((ty.tells_apart)(&bytes, &altered), "{} byte {at} as {byte:#04x}", ty.name);
+                assert!(tells_apart(&altered), "{} byte {at} as {byte:#04x}", ty.name);
             }
         }
         let longer = [&bytes[..], &[0]].concat();
-        assert!((ty.tells_apart)(&bytes, &longer), "{} with one more byte", ty.name);
+        assert!(tells_apart(&longer), "{} with one more byte", ty.name);
         let shorter = &bytes[..bytes.len() - 1];
-        assert!((ty.tells_apart)(&bytes, shorter), "{} without its last byte", ty.name);
+        assert!(tells_apart(shorter), "{} without its last byte", ty.name);
     }
 }
 
@@ -69,7 +70,8 @@ proptest! {
             let bytes = (ty.draw)(&mut Gen::new(seed));
             let mut altered = bytes.clone();
             altered[at.index(bytes.len())] ^= flip;
-            prop_assert!((ty.tells_apart)(&bytes, &altered), "{}", ty.name);
+            let tells_apart = (ty.compare_with)(&bytes);
+            prop_assert!(tells_apart(&altered), "{}", ty.name);
         }
     }
 }

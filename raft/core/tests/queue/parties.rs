@@ -243,8 +243,7 @@ impl World {
     }
 
     fn approval_of_alice(&mut self, intent: IntentDigest) -> RawCommand {
-        let mut alice = alice();
-        alice.authenticator = self.alice.take().unwrap_or(alice.authenticator);
+        let mut alice = self.take_alice();
         let challenge = self.challenge(intent, &alice);
         let approval = self.approve(challenge, &mut alice);
         self.alice = Some(alice.authenticator);

@@ -179,8 +179,7 @@ impl World {
 
     /// Alice declines an intent. It stays open, because Bob could approve it.
     pub fn alice_declines(&mut self, intent: IntentDigest) {
-        let mut alice = alice();
-        alice.authenticator = self.alice.take().unwrap_or(alice.authenticator);
+        let mut alice = self.take_alice();
         let challenge = self.challenge(intent, &alice);
         let decline = self.decline(challenge, &mut alice, "not this");
         self.alice = Some(alice.authenticator);

@@ -111,8 +111,7 @@ pub fn governed_history() -> World {
 fn declined(world: &mut World) {
     let change = world.amendment(|c| c.human_approvals_required = 2);
     let digest = world.freeze_change(change);
-    let mut alice = alice();
-    alice.authenticator = world.alice.take().unwrap_or(alice.authenticator);
+    let mut alice = world.take_alice();
     let mut bob = bob();
     for person in [&mut bob, &mut alice] {
         let challenge = world.challenge(digest, person);

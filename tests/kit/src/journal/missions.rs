@@ -177,8 +177,7 @@ impl World {
     }
     /// Alice's answer to the question of now. Her key may decide `land`.
     pub fn alice_answers(&mut self, mission: MissionNumber, decision: MissionDecision) -> RawCommand {
-        let mut alice = alice();
-        alice.authenticator = self.alice.take().unwrap_or(alice.authenticator);
+        let mut alice = self.take_alice();
         let answer = self.mission_answer(mission, &mut alice, decision);
         self.alice = Some(alice.authenticator);
         RawCommand::AnswerMission(Box::new(answer))

@@ -12,6 +12,8 @@
     reason = "a world for tests: each file uses another part of it"
 )]
 
+use std::sync::OnceLock;
+
 use redlatch_journal::development::authenticator::SoftAuthenticator;
 use redlatch_journal::development::{Parties, Subject, genesis_at};
 use redlatch_journal::registry::{APPROVAL_LEVEL, BOOT_LEVEL, PROOF_LEVEL};
@@ -43,7 +45,9 @@ pub const MINUTE: u64 = limits::MINUTE_MS;
 
 /// The private key with this number. The constants below give the numbers of the parties.
 pub fn key(n: u8) -> SigningKey {
-    SigningKey::from_seed([n; 32])
+    // Deriving the public key takes as long as signing.
+    static KEYS: [OnceLock<SigningKey>; 256] = [const { OnceLock::new() }; 256];
+    KEYS[usize::from(n)].get_or_init(|| SigningKey::from_seed([n; 32])).clone()
 }
 pub fn id<T: std::str::FromStr>(text: &str) -> T {
     text.parse().ok().expect("the identifier must be valid")
@@ -143,7 +147,9 @@ pub fn authenticator(person: u8) -> SoftAuthenticator {
     SoftAuthenticator::es256(&[person + 100; 32], id, 0).expect("the seed must be a valid scalar")
 }
 pub fn human_key(name: &str, person: u8) -> HumanKeyV1 {
-    let enrolled = authenticator(person).enrolled(id(name), START);
+    // Deriving a P-256 key is slow, and the explorations ask for it in each state.
+    static AUTHENTICATORS: [OnceLock<SoftAuthenticator>; 256] = [const { OnceLock::new() }; 256];
+    let enrolled = AUTHENTICATORS[usize::from(person)].get_or_init(|| authenticator(person)).enrolled(id(name), START);
     HumanKeyV1 {
         platform: Text::lossy("test"),
         app_host_identity: Text::lossy("test"),

@@ -63,6 +63,11 @@ pub fn world_awaiting_approval() -> (World, IntentDigest) {
 }
 
 impl World {
+    /// Alice with her latest counter. The caller puts her authenticator back.
+    pub fn take_alice(&mut self) -> Person {
+        self.alice.take().map_or_else(alice, |authenticator| Person { name: "alice", client_key: OWNER, authenticator })
+    }
+
     /// The key of the sentinel in force.
     pub fn sentinel(&self) -> SigningKey {
         let next = key(NEXT_SENTINEL);
@@ -179,8 +184,7 @@ impl World {
     }
     /// Decides a frozen change by Alice's approval.
     pub fn decide(&mut self, digest: IntentDigest) -> CapabilityId {
-        let mut alice = alice();
-        alice.authenticator = self.alice.take().unwrap_or(alice.authenticator);
+        let mut alice = self.take_alice();
         let challenge = self.challenge(digest, &alice);
         let approval = self.approve(challenge, &mut alice);
         self.alice = Some(alice.authenticator);

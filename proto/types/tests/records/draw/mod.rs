@@ -179,18 +179,21 @@ wrapped! {
     MissionId MissionNumber
 }
 
+/// Whether changed bytes are refused, or are the one encoding of another value.
+pub type TellsApart = Box<dyn Fn(&[u8]) -> bool>;
+
 /// An encoded type, with the two functions that test its encoding.
 pub struct Type {
     /// Name in the source.
     pub name: &'static str,
     /// Generates an instance, checks that it decodes to the same value, and returns its bytes.
     pub draw: fn(&mut Gen) -> Vec<u8>,
-    /// Whether changed bytes are refused, or are the one encoding of another value.
-    pub tells_apart: fn(&[u8], &[u8]) -> bool,
+    /// Decodes an instance once, for comparisons with many changed copies.
+    pub compare_with: fn(&[u8]) -> TellsApart,
 }
 
 impl Type {
-    const fn of<T: Draw + Canonical + PartialEq + std::fmt::Debug>(name: &'static str) -> Type {
+    const fn of<T: Draw + Canonical + PartialEq + std::fmt::Debug + 'static>(name: &'static str) -> Type {
         Type {
             name,
             draw: |g| {
@@ -199,9 +202,12 @@ impl Type {
                 assert_eq!(T::from_canonical(&bytes).as_ref(), Ok(&value));
                 bytes
             },
-            tells_apart: |bytes, altered| match T::from_canonical(altered) {
-                Ok(other) => other.to_canonical() == altered && T::from_canonical(bytes) != Ok(other),
-                Err(_) => true,
+            compare_with: |bytes| -> TellsApart {
+                let original = T::from_canonical(bytes);
+                Box::new(move |altered: &[u8]| match T::from_canonical(altered) {
+                    Ok(other) => other.to_canonical() == altered && original != Ok(other),
+                    Err(_) => true,
+                })
             },
         }
     }
