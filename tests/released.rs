@@ -418,7 +418,19 @@ fn continues_upgrades_and_restores_the_organism_of_the_fourth_release() {
     saved.wait_for("queue show c0a96695680e", "state", "landed");
     saved.assert_has_landed(&["news", "Rename a test"]);
 
+    // Another request stays open while the level rises, and its review from level 10 still counts.
+    saved.commit_news();
+    saved.laptop.done(
+        "cd app && sed -i 's/def test_/def test_also_/' test_value.py \
+         && git -c user.name=agent -c user.email=agent@example.com commit -qam again",
+    );
+    let show = format!("queue show {}", saved.ask("land --rebase --detach")["request"].as_str().expect("an id"));
+    saved.wait_for(&show, "state", "persons");
+    let approve = format!("approve {} --yes", saved.ask(&show)["intent"].as_str().expect("a digest"));
     assert_eq!(saved.ask("raise-level")["feature_level"], LATEST_LEVEL.to_string());
+    saved.ask(&approve);
+    saved.wait_for(&show, "state", "landed");
+    saved.assert_has_landed(&["Rename a test", "news", "again"]);
     saved.assert_new_backup_verifies();
     saved.restore(dev);
 }

@@ -291,7 +291,11 @@ fn a_buried_landing_is_reverted_with_one_command_and_the_audit_fails_until_then(
             (answer.code == Some(code) && answer.err.contains(words)).then_some(())
         })
     };
-    audit_says(1, &command);
+    audit_says(1, &format!("after the reset: {command}"));
+    // A backup verifies only if its replay reaches the nodes' state, which has the open rollback.
+    let backup = organism.path("backup");
+    organism.tool(&["snapshot", "save", &backup]).assert_exit(0, &[]);
+    organism.tool(&["snapshot", "verify", &backup]).assert_exit(0, &[]);
 
     let revert = text(&clone.json("agent", &format!("{} --detach", &command["redlatch ".len()..]))["request"]);
     let review = text(&until(&clone, &revert, "persons")["intent"]);

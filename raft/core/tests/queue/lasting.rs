@@ -38,6 +38,24 @@ pub(crate) fn an_approval_survives_only_harmless_changes() {
 }
 
 #[test]
+fn an_approved_change_goes_before_requests_that_still_need_persons() {
+    for method in [LandingMethod::Rebase, LandingMethod::Exact] {
+        for phase in ["build", "checks", "freeze", "persons"] {
+            let mut world = World::with_team();
+            let earlier = world.ask_with(UNGRANTED, 4, |it| it.method = method).unwrap();
+            let approved = world.ask(UNGRANTED, 2);
+            world.carry_to(earlier, phase);
+            world.carry_to(approved, "persons");
+            world.carry(approved).unwrap();
+            world.carry_to(approved, "authorize");
+            assert_eq!(world.phase(earlier), phase, "{method}");
+            world.carry_to(approved, "landed");
+            assert_eq!(world.main_head(), BASE + 2, "{method} in {phase}");
+        }
+    }
+}
+
+#[test]
 fn a_stop_elsewhere_voids_a_kept_approval() {
     let (mut world, request) = approved_in("freeze");
     world.make_change(enrol(new_subject("new", NEW_KEY)));
