@@ -228,6 +228,7 @@ forge_port=$((8000 + $$ % 2000))
 start_forge 127.0.0.1 "$forge_port" "https://127.0.0.1:$forge_port"
 install_git
 parts=(
+    a_short_week_breaks_no_promise
     requests_land
     comments_land_requests
     reviews_hold_for_a_mission

@@ -71,6 +71,8 @@ pub struct ChaosArguments {
     #[arg(long, value_name = "FILE", requires = "week")]
     tool: Option<PathBuf>,
     #[command(flatten)]
+    gitea: week::GiteaOptions,
+    #[command(flatten)]
     observed: observe::Observed,
     /// The network namespace of the command that has started this one in a sandbox.
     #[arg(long, hide = true, conflicts_with = "observe")]
@@ -91,7 +93,7 @@ fn nodes(text: &str) -> Result<u8, &'static str> {
 /// Runs `redlatch chaos`.
 pub async fn run(arguments: &ChaosArguments, common: &Common) -> Done {
     if let Some(steps) = arguments.week {
-        let week = week::play(steps, arguments.seed, arguments.tool.clone()).await?;
+        let week = week::play(steps, arguments.seed, arguments.tool.clone(), &arguments.gitea).await?;
         common.print(&week, week::text)?;
         return Ok(u8::from(week.fault.is_some()));
     }

@@ -10,6 +10,7 @@
 //! seed fixes the choices, but not the races between them.
 
 mod agents;
+mod gitea;
 mod judge;
 mod office;
 mod persons;
@@ -25,6 +26,8 @@ use redlatch_link::world;
 use redlatch_terminal::output;
 
 use super::{summary, system};
+use gitea::Gitea;
+pub(super) use gitea::GiteaOptions;
 use judge::Judge;
 use office::{AGENTS, Office};
 
@@ -86,9 +89,15 @@ struct Week {
 }
 
 /// Plays the week until its last step or its first fault. A fault keeps the folder of the run.
-pub(super) async fn play(steps: u64, seed: Option<u64>, tool: Option<PathBuf>) -> Result<ChaosWeek, Failure> {
+pub(super) async fn play(
+    steps: u64,
+    seed: Option<u64>,
+    tool: Option<PathBuf>,
+    options: &GiteaOptions,
+) -> Result<ChaosWeek, Failure> {
     let seed = seed.unwrap_or_else(world::now_unix_ms);
-    let office = Office::open(tool.map_or_else(|| system::sibling("redlatch"), Ok)?).await?;
+    let tool = tool.map_or_else(|| system::sibling("redlatch"), Ok)?;
+    let office = Office::open(tool, Gitea::of(options)?).await?;
     let judge = Judge::new(office.head().await?, office.files("main").await?);
     let mut week = Week { office, judge, rng: ChaCha20Rng::seed_from_u64(seed), step: 0 };
     let ended = tokio::select! {

@@ -166,8 +166,8 @@ impl Judge {
         self.refuse(head.as_slice());
     }
 
-    /// A stop has undone the last landing. Returns the head that the branch must have again.
-    pub(super) fn undone(&mut self) -> String {
+    /// A stop has undone the last landing.
+    pub(super) fn undone(&mut self) {
         if let Some(undo) = self.last.take() {
             self.totals.refusals += 1;
             let is_new = |path: &str| self.files.contains_key(path) && !has_change(&undo.files, change_of(path));
@@ -180,7 +180,18 @@ impl Judge {
                 request.may_fail = true;
             }
         }
-        self.head.clone()
+    }
+
+    /// A forge never moves a branch back, so the relay has undone the landing with a commit on top.
+    pub(super) fn reverted(&mut self, head: &str, added: &[Commit], files: &Files) -> Result<(), String> {
+        if added.len() != 1 || *files != self.files {
+            return Err(format!(
+                "the rollback has led to {head}, which is not one commit with the files of {}",
+                self.head
+            ));
+        }
+        self.head = head.to_owned();
+        Ok(())
     }
 
     fn refuse(&mut self, commits: &[Commit]) {
@@ -330,6 +341,20 @@ mod tests {
             }
             assert_eq!(land(&mut judge, &child, &stack, &["1.txt", "2.txt"]).is_ok(), is_approved);
         }
+    }
+
+    #[test]
+    fn notices_a_revert_that_keeps_the_undone_file() {
+        let mut judge = Judge::default();
+        let commits = [commit("a", "1.txt", true)];
+        let id = ask(&mut judge, &commits);
+        land(&mut judge, &id, &commits, &["1.txt"]).expect("as requested");
+        let kept = judge.files.clone();
+        judge.undone();
+        let revert = [commit("revert", "1.txt", false)];
+        assert!(judge.reverted("revert", &revert, &kept).is_err());
+        judge.reverted("revert", &revert, &Files::new()).expect("the old files");
+        assert!(judge.check_head("revert").is_ok());
     }
 
     #[test]

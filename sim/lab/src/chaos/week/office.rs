@@ -1,4 +1,5 @@
-//! The place of a week: a development organism, and a work tree for each agent. It only runs the tool and git.
+//! The place of a week: a development organism, and a work tree for each agent. All that the judge sees comes from the
+//! tool and from git.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -7,13 +8,16 @@ use std::time::Duration;
 use redlatch_client::Failure;
 use redlatch_client::environment;
 use redlatch_link::config::ENV_PREFIX;
+use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
 use redlatch_link::world::{self, Monotonic};
+use redlatch_terminal::Common;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
+use super::gitea::Gitea;
 use super::judge::{Commit, Edit, Files};
 use crate::chaos::system::{self, failed};
 
@@ -28,21 +32,25 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(300);
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The work tree from which persons act. All work trees share its objects.
 const SHARED: &str = "shared";
+/// The repository with hooks, as a work tree finds it.
+const GATED_COPY: &str = "../organism/repositories/demo.git";
 
 pub(super) struct Office {
     tool: PathBuf,
     folder: TempDir,
+    /// Without it, the git gate has hooks.
+    gitea: Option<Gitea>,
     /// The process `redlatch dev`.
     services: Option<Child>,
 }
 
 impl Office {
     /// Creates the repository and its organism, and admits the agents.
-    pub(super) async fn open(tool: PathBuf) -> Result<Office, Failure> {
+    pub(super) async fn open(tool: PathBuf, gitea: Option<Gitea>) -> Result<Office, Failure> {
         let tool = tool.canonicalize().map_err(|it| failed(format!("cannot find {}: {it}", tool.display())))?;
         let folder = tempfile::Builder::new().prefix("redlatch-week-").tempdir();
         let folder = folder.map_err(|it| failed(format!("cannot create a temporary folder: {it}")))?;
-        let mut office = Office { tool, folder, services: None };
+        let mut office = Office { tool, folder, gitea, services: None };
         if let Err(failure) = office.furnish().await {
             office.stop().await;
             return Err(failure);
@@ -55,6 +63,9 @@ impl Office {
         self.write(SHARED, "README", "A team's week\n")?;
         self.git(SHARED, "add README").await?;
         self.git(SHARED, "commit -q -m Begin").await?;
+        if let Some(gitea) = &self.gitea {
+            self.push_first_commit(&gitea.url).await?;
+        }
         self.start().await?;
         for agent in AGENTS {
             self.git(SHARED, &format!("worktree add -q --detach ../{agent}")).await?;
@@ -73,26 +84,57 @@ impl Office {
         Ok(())
     }
 
+    /// Refuses a repository with any ref, so that a wrong URL cannot spoil a real project.
+    async fn push_first_commit(&self, url: &str) -> Result<(), Failure> {
+        Gitea::write_settings(self.folder.path())?;
+        if !self.git(SHARED, &format!("ls-remote -- {url}")).await?.is_empty() {
+            let failure = Failure::new(ExitCode::Usage, format!("the repository {url} is not empty"));
+            return Err(failure.hint("create a new repository without files for each week"));
+        }
+        self.git(SHARED, &format!("push -q -- {url} main")).await.map(drop)
+    }
+
+    pub(super) fn has_forge(&self) -> bool {
+        self.gitea.is_some()
+    }
+
     /// Starts all services, and waits until they are ready.
     pub(super) async fn start(&mut self) -> Result<(), Failure> {
         let path = self.folder.path().join("dev.log");
         let log = std::fs::File::create(&path).and_then(|it| Ok((it.try_clone()?, it)));
         let (out, err) = log.map_err(|it| failed(format!("cannot create {}: {it}", path.display())))?;
         let mut dev = self.program(&self.tool, SHARED);
-        dev.arg("dev").arg(self.organism()).args(["--ready-within", "300", "--repo", ".", "--check", CHECK]);
+        dev.arg("dev").arg(self.organism()).args(["--ready-within", "300", "--check", CHECK]);
+        if let Some(gitea) = &self.gitea {
+            gitea.add_relay(&mut dev);
+        } else {
+            dev.args(["--repo", "."]);
+        }
         let started = dev.stdin(Stdio::null()).stdout(out).stderr(err).spawn();
         let services = self.services.insert(started.map_err(|it| failed(format!("cannot start redlatch dev: {it}")))?);
         let begun = Monotonic::now();
         loop {
             let printed = std::fs::read_to_string(&path).unwrap_or_default();
             if printed.lines().any(|it| it.starts_with("ready")) {
-                return Ok(());
+                return self.until_carried().await;
             }
             if !matches!(services.try_wait(), Ok(None)) || begun.elapsed() > PATIENCE {
                 return Err(failed(format!("redlatch dev did not become ready: {printed}")));
             }
             world::sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// Waits until the git gate serves the queue. `redlatch dev` does not wait for a relay.
+    async fn until_carried(&self) -> Result<(), Failure> {
+        let begun = Monotonic::now();
+        while self.answer("queue").await?["carriers"][0].is_null() {
+            if begun.elapsed() > PATIENCE {
+                return Err(failed("the git gate's service has not taken the queue"));
+            }
+            world::sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
     }
 
     /// Stops all services, and waits until they have ended.
@@ -127,6 +169,9 @@ impl Office {
             command.env(format!("GIT_{role}_NAME"), "team").env(format!("GIT_{role}_EMAIL"), "team@localhost");
         }
         command.env("GIT_CONFIG_GLOBAL", "/dev/null").current_dir(self.folder.path().join(place));
+        if let Some(gitea) = &self.gitea {
+            gitea.add_login(&mut command, self.folder.path());
+        }
         command
     }
 
@@ -153,6 +198,21 @@ impl Office {
         serde_json::from_str(&printed).map_err(|it| failed(format!("redlatch {words} has printed no JSON: {it}")))
     }
 
+    /// Pauses until the queue looks settled, or cannot be read. The caller then asks the tool again. Polling with the
+    /// tool itself would take a fifth of a core, for its starts and handshakes.
+    pub(super) async fn wait_for_queue(&self, is_settled: fn(&[Value]) -> bool) {
+        let begun = Monotonic::now();
+        world::sleep(POLL_INTERVAL).await;
+        let Ok(client) = Common::of_folder(&self.organism()).client("operator") else { return };
+        while let Ok(queue) = client.queue().await {
+            let entries = Vec::from_iter(queue.entries.iter().filter_map(|it| serde_json::to_value(it).ok()));
+            if is_settled(&entries) || begun.elapsed() > PATIENCE {
+                return;
+            }
+            world::sleep(POLL_INTERVAL).await;
+        }
+    }
+
     /// Proposes a change of the organism, and approves it.
     pub(super) async fn decide(&self, change: &str) -> Result<(), Failure> {
         let proposed = self.answer(&format!("propose {change}")).await?;
@@ -172,7 +232,8 @@ impl Office {
 
     /// Fetches the protected branch, and returns its head.
     pub(super) async fn head(&self) -> Result<String, Failure> {
-        self.git(SHARED, "fetch -q ../organism/repositories/demo.git +refs/heads/main:refs/protected").await?;
+        let remote = self.gitea.as_ref().map_or(GATED_COPY, |it| it.url.as_str());
+        self.git(SHARED, &format!("fetch -q {remote} +refs/heads/main:refs/protected")).await?;
         self.git(SHARED, "rev-parse refs/protected").await
     }
 

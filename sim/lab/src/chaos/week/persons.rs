@@ -54,15 +54,24 @@ impl Week {
         self.start_anew(agent).await?;
         self.note(&format!("a person rolls back intent {intent}"));
         self.office.answer(&format!("red raise --scope intent:{intent} --verb rollback --reason no")).await?;
-        let restored = self.judge.undone();
+        let landed = self.judge.head().to_owned();
+        self.judge.undone();
         let begun = Monotonic::now();
+        let mut head = self.office.head().await?;
         // The reset is refused until the stop is complete.
-        while self.office.head().await? != restored || self.office.decide("reset --cause undone").await.is_err() {
+        while head == landed || self.office.decide("reset --cause undone").await.is_err() {
             if begun.elapsed() > PATIENCE {
                 return Err(Halt::Fault(format!("the rollback of intent {intent} does not end")));
             }
             world::sleep(POLL_INTERVAL).await;
+            head = self.office.head().await?;
         }
+        if self.office.has_forge() {
+            let added = self.office.commits(&landed, &head).await?;
+            let files = self.office.files(&head).await?;
+            self.judge.reverted(&head, &added, &files).map_err(Halt::Fault)?;
+        }
+        self.judge.check_head(&head).map_err(Halt::Fault)?;
         // An agent without a grant has none to restore.
         if let Some(proposed) = self.office.ask(&format!("propose grant restore {JUSTIFICATION}")).await.ok().flatten()
         {
@@ -93,7 +102,7 @@ impl Week {
                     text(&entry["summary"])
                 )));
             }
-            world::sleep(POLL_INTERVAL).await;
+            self.office.wait_for_queue(|all| all.iter().all(|it| waits_for_persons(it, all))).await;
             queue = self.queue().await?;
         }
         let mut ended = Vec::new();

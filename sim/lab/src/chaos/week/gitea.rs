@@ -1,0 +1,85 @@
+//! The options with which a week is played on Gitea, behind a relay.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use redlatch_client::Failure;
+use redlatch_link::file::{self, Access, FileError};
+use tokio::process::Command;
+
+/// Git's settings in the folder of the run.
+const SETTINGS_FILE: &str = "gitconfig";
+/// The helper reads the token at each use, so a folder that is kept has no copy. Gitea ignores the name beside a token.
+const SETTINGS: &str = r#"[credential]
+helper = "!echo username=team; echo password=$(cat \"$WEEK_TOKEN_FILE\") #"
+"#;
+
+#[derive(Args)]
+pub(in crate::chaos) struct GiteaOptions {
+    /// Play the week behind a relay, in this empty repository of a Gitea. The run fills it, and protects its branch main.
+    #[arg(long, value_name = "URL", requires_all = ["week", "token_file", "admin_token_file"])]
+    gitea: Option<String>,
+    /// File with the access token of the relay's account.
+    #[arg(long, value_name = "FILE", requires = "gitea")]
+    token_file: Option<PathBuf>,
+    /// File with the access token of the repository's administrator. The agents and the runner use it too.
+    #[arg(long, value_name = "FILE", requires = "gitea")]
+    admin_token_file: Option<PathBuf>,
+    /// PEM file with the authority that issued Gitea's certificate. Default: the authorities of the system.
+    #[arg(long, value_name = "PEM", requires = "gitea")]
+    authority: Option<PathBuf>,
+}
+
+/// A repository on Gitea. The paths are absolute, because the programs of a week run in their work trees.
+pub(super) struct Gitea {
+    pub(super) url: String,
+    token_file: PathBuf,
+    admin_token_file: PathBuf,
+    authority: Option<PathBuf>,
+}
+
+fn find(path: &Path) -> Result<PathBuf, FileError> {
+    path.canonicalize().map_err(FileError::io("find", path))
+}
+
+impl Gitea {
+    /// `None` if the week is played with hooks.
+    pub(super) fn of(options: &GiteaOptions) -> Result<Option<Gitea>, Failure> {
+        let GiteaOptions { gitea: Some(url), token_file: Some(relay), admin_token_file: Some(admin), authority } =
+            options
+        else {
+            return Ok(None);
+        };
+        Ok(Some(Gitea {
+            url: url.clone(),
+            token_file: find(relay)?,
+            admin_token_file: find(admin)?,
+            authority: authority.as_deref().map(find).transpose()?,
+        }))
+    }
+
+    /// Writes the file that [`Gitea::add_login`] names.
+    pub(super) fn write_settings(folder: &Path) -> Result<(), FileError> {
+        file::replace_file(&folder.join(SETTINGS_FILE), SETTINGS.as_bytes(), Access::Public)
+    }
+
+    /// Lets each git that this command starts log in.
+    pub(super) fn add_login(&self, command: &mut Command, folder: &Path) {
+        command.env("GIT_CONFIG_GLOBAL", folder.join(SETTINGS_FILE)).env("WEEK_TOKEN_FILE", &self.admin_token_file);
+        // A credential helper of the system would answer first, or store the token.
+        command.env("GIT_CONFIG_NOSYSTEM", "1").env("GIT_TERMINAL_PROMPT", "0");
+        if let Some(authority) = &self.authority {
+            // Reading the system's authorities would take most of the time of each git command.
+            command.env("GIT_SSL_CAINFO", authority).env("GIT_SSL_CAPATH", "/dev/null");
+        }
+    }
+
+    /// Adds the last options of `redlatch dev`.
+    pub(super) fn add_relay(&self, dev: &mut Command) {
+        dev.arg("--repo").arg(&self.url).args(["--protect", "main", "--relay", "--token-file"]).arg(&self.token_file);
+        if let Some(authority) = &self.authority {
+            dev.arg("--authority").arg(authority);
+        }
+        dev.args(["--", "--forge", "gitea", "--yes", "--admin-token-file"]).arg(&self.admin_token_file);
+    }
+}
