@@ -3,12 +3,15 @@
 /// Where projects in Python, JavaScript, TypeScript, Rust, Go, Java, Ruby, C, C++, C# and PHP keep their tests. Patterns
 /// ignore letter case, so `*Test.java` is missing: it would match `Contest.java`. A folder `spec` can also hold a
 /// specification, so only its programs count.
-const USUAL: [&str; 58] = [
+const USUAL: [&str; 61] = [
     "**/test",
     "**/tests",
     "**/testdata",
     "**/test_data",
     "**/test-data",
+    "**/fixtures",
+    "**/test_fixtures",
+    "**/test-fixtures",
     "**/*.snap",
     "**/test.py",
     "**/tests.py",
@@ -80,7 +83,7 @@ mod tests {
         let is_test = path_matcher(&USUAL.map(Text::lossy));
         let tests = "tests/data/a.json app/tests.py a/b/test_x.py test.js web/src/a.test.tsx a/b.spec.ts \
             src/__snapshots__/a.js.snap crates/a/tests/it.rs src/a/tests.rs x/a_test.go x/testdata/in.txt \
-            core/src/test/java/ATest.java lib/src/integrationTest/kotlin/A.kt";
+            fixtures/a.env spec/fixtures/a.yml core/src/test/java/ATest.java lib/src/integrationTest/kotlin/A.kt";
         for path in tests.split(' ') {
             assert!(is_test(path), "{path}");
         }
