@@ -66,7 +66,7 @@ pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> Strin
         line("tried by the proposer", &it);
     }
     if checks::has_tagged_warning(intent) {
-        line("risk", &"not rated, because of the warnings above");
+        line("risk", &"not rated, because of the warnings in this text");
     } else {
         line("risk", &intent.risk);
     }
