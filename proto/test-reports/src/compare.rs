@@ -2,9 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::LazyLock;
+
+use regex::Regex;
 
 use crate::Outcome::{Passed, Skipped};
-use crate::{Report, Test};
+use crate::{Report, Test, pattern};
+
+/// How pytest names an argument that has no short text: by its parameter and its row, as in `test_a[url7-out7]`.
+static ROW_NUMBER: LazyLock<Regex> = LazyLock::new(|| pattern(r"([A-Za-z_])[0-9]+([-\]])"));
 
 /// What a run lacks.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,6 +42,14 @@ fn take(available: Option<&mut u64>, wanted: u64) -> u64 {
     wanted - taken
 }
 
+/// The name of a test without the number of its row, which changes when the table gets a row above it.
+fn unnumbered(name: &str) -> String {
+    match name.split_once('[') {
+        Some((function, row)) => format!("{function}[{}", ROW_NUMBER.replace_all(row, "${1}#${2}")),
+        None => name.to_owned(),
+    }
+}
+
 impl Report {
     fn passes_of(&self, test: &Test) -> u64 {
         self.0.get(&(Passed, test.clone())).copied().unwrap_or(0)
@@ -43,8 +57,8 @@ impl Report {
 
     /// What this run lacks of the tests that passed in both runs of its base. Both may be the same run.
     ///
-    /// A test may come back under its name in another group, because its file has moved. Any other passed test can stand
-    /// in for one without a lasting name.
+    /// A test may come back under its name in another group, because its file has moved, or in another row of its
+    /// table. Any other passed test can stand in for one without a lasting name.
     pub fn lost_since(&self, base: &Report, base_again: &Report) -> Vec<Loss> {
         let mut unused = BTreeMap::from_iter(self.tests(Passed));
         let mut nameless = base.count(Passed).min(base_again.count(Passed));
@@ -54,18 +68,21 @@ impl Report {
             nameless = nameless.saturating_sub(lasting);
             absent.push((test, take(unused.get_mut(test), lasting)));
         }
-        let mut by_name: BTreeMap<&str, u64> = BTreeMap::new();
+        let mut by_name: BTreeMap<String, u64> = BTreeMap::new();
         for (test, count) in unused {
-            let sum = by_name.entry(&test.name).or_default();
+            let sum = by_name.entry(unnumbered(&test.name)).or_default();
             *sum = sum.saturating_add(count);
         }
         let mut lost = Vec::new();
         for (test, count) in absent.into_iter().filter(|(_, count)| *count > 0) {
-            if self.0.get(&(Skipped, test.clone())) > base.0.get(&(Skipped, test.clone())) {
-                lost.push(Loss::Skipped(test.clone()));
-            } else if take(by_name.get_mut(test.name.as_str()), count) > 0 {
-                lost.push(Loss::Missing(test.clone()));
+            let name = unnumbered(&test.name);
+            let is_skipped = self.0.get(&(Skipped, test.clone())) > base.0.get(&(Skipped, test.clone()));
+            // A row that was always skipped can have moved to this number.
+            let may_have_moved = !is_skipped || name != test.name;
+            if may_have_moved && take(by_name.get_mut(&name), count) == 0 {
+                continue;
             }
+            lost.push(if is_skipped { Loss::Skipped(test.clone()) } else { Loss::Missing(test.clone()) });
         }
         lost.sort_by_key(|it| !matches!(it, Loss::Missing(_)));
         let fewer = by_name.into_values().fold(nameless, u64::saturating_sub);

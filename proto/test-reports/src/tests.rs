@@ -179,6 +179,19 @@ fn names_each_test_that_no_longer_passes_but_none_that_has_moved() {
 }
 
 #[test]
+fn a_row_may_get_another_number_but_may_not_vanish() {
+    let base = "-f/a[url0] f/a[url1] f/b[7] f/c1";
+    for (new, expected) in [
+        ("f/a[new] -f/a[url1] f/a[url2] f/b[7] f/c1", ""),
+        ("-f/a[url0] -f/a[url1] f/a[new] f/b[7] f/c1", "is now skipped: a[url1] in f"),
+        ("-f/a[url0] f/z[url1] f/b[7] f/c1", "no longer runs: a[url1] in f"),
+        ("-f/a[url0] f/a[url1] f/b[8] f/c2", "no longer runs: b[7] in f; no longer runs: c1 in f"),
+    ] {
+        assert_eq!(lost(base, base, new), expected, "{new}");
+    }
+}
+
+#[test]
 fn a_test_without_a_lasting_name_only_counts() {
     assert_eq!(lost("f/a f/at-1", "f/a f/at-2", "f/a f/at-3"), "");
     assert_eq!(lost("f/a f/at-1", "f/a f/at-2", "f/a"), "1 test fewer passes than on the base");
