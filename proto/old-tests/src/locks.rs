@@ -113,6 +113,9 @@ fn of_pnpm(text: &str) -> BTreeSet<Package> {
         if !line.starts_with("   ") {
             let (name, version) = split_name(line.trim().trim_start_matches(['\'', '/']).trim_end_matches([':', '\'']));
             let source = if version.starts_with(|it: char| it.is_ascii_digit()) { "" } else { version };
+            // Before pnpm 9, the versions of a package's peers follow in brackets.
+            let without_peers = version.split('(').next().filter(|_| !version.contains("patch_hash"));
+            let version = without_peers.unwrap_or(version);
             all.push(Package { name: name.to_owned(), source: source.to_owned(), version: version.to_owned() });
         } else if let Some((last, at)) = all.last_mut().zip(line.find("tarball:").or(line.find("repo:"))) {
             last.source.push_str(without_file(&line[at..]));

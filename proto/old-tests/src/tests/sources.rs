@@ -150,6 +150,8 @@ fn a_new_name_or_source_in_a_lock_file_goes_to_persons() {
     let pnpm = "packages:\n\n  '@s/a@1.0.0':\n    resolution: {integrity: x}\n";
     let for_persons = ["@s/a => @s/b", "x} => x, tarball: https://example.org/a.tgz}"];
     judges_update("pnpm-lock.yaml", pnpm, &["1.0.0 => 1.1.0"], &for_persons);
+    let with_peer = "packages:\n  /vitest@1.3.1(@types/node@20.1.0):\n";
+    judges_update("pnpm-lock.yaml", with_peer, &["20.1 => 20.2"], &["1.3.1 => 1.4.0", "): => )(patch_hash=a):"]);
     judges_update("docs/Cargo.lock", cargo, &["registry => git"], &[]);
 }
 
