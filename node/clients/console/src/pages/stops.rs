@@ -169,7 +169,7 @@ fn reverts(actions: &[Action]) -> Markup {
     html! {
         @for it in buried {
             p {
-                "If the branch still has the work of intent " (short_id(&it.intent)) ", run this in a clone: "
+                "If the branch still has the work of intent " (short_id(it.intent)) ", run this in a clone: "
                 code { "redlatch land --revert " (it.intent) }
             }
         }
