@@ -3,9 +3,9 @@
 
 use syn::Item;
 
-use crate::inserts::read;
 use crate::markdown::table;
 use crate::model::Definition;
+use crate::sources::read;
 use crate::{Result, macros};
 
 const ACTION_CLASSES: &str = "proto/types/src/records/base.rs";

@@ -70,8 +70,8 @@ fn run(folder: &str, only_checks: bool) -> Result<ExitCode> {
         write(&format!("docs/reference/{name}.md"), page);
     }
     for (path, name, source, generate) in inserts::ALL {
-        let text = generate(&inserts::read(source)?);
-        write(path, text.and_then(|text| inserts::replace(&inserts::read(path)?, name, &text)));
+        let text = generate(&sources::read(source)?);
+        write(path, text.and_then(|text| inserts::replace(&sources::read(path)?, name, &text)));
     }
     Ok(code)
 }

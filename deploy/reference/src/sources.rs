@@ -113,3 +113,7 @@ impl Sources {
 pub(crate) fn entries<T>(call: &Macro, entry: fn(ParseStream<'_>) -> syn::Result<T>) -> syn::Result<Vec<T>> {
     call.parse_body_with(|input: ParseStream<'_>| Ok(Vec::from_iter(input.parse_terminated(entry, syn::Token![;])?)))
 }
+
+pub(crate) fn read(path: &str) -> Result<String> {
+    fs::read_to_string(path).map_err(|error| format!("cannot read {path}: {error}").into())
+}
