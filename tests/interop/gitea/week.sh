@@ -1,3 +1,4 @@
+# shellcheck shell=bash disable=SC2154 # gitea.sh sources this file, and sets its variables.
 # A team's week behind a relay, with an organism and a repository of its own. WEEK_STEPS and WEEK_SEED choose another run.
 
 a_short_week_breaks_no_promise() {

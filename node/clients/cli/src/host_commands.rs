@@ -24,7 +24,7 @@ pub(crate) enum HostCommand {
     Demo(demo::DemoArguments),
     /// Race stops against landings while hosts and links break, and write a report (exit code 1 unless every promise
     /// held).
-    Chaos(chaos::ChaosArguments),
+    Chaos(Box<chaos::ChaosArguments>),
     /// Measure performance.
     Bench(bench::BenchArguments),
     /// Add, promote, remove and rejoin nodes; check their configurations.
