@@ -175,7 +175,8 @@ fn pause_updates(page: &Page<'_>) {
 fn open_waiting_intent(page: &Page<'_>, console: &Console) {
     page.open(&console.origin);
     page.click("[data-waiting] a");
-    page.wait_for("its page opens", "document.querySelector('#approve')");
+    // The button precedes the diff and the signed terms, so it exists before the browser has parsed them.
+    page.wait_for("its page has loaded", "document.querySelector('#approve') && document.readyState === 'complete'");
 }
 
 #[test]
