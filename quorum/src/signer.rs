@@ -47,7 +47,7 @@ use crate::alarm::{Alarm, FatalCause, StopOnPanic};
 use crate::ballot_history;
 use crate::current_trust::CurrentTrust;
 use crate::driver::{self, BallotWriter};
-use crate::evaluate::{Case, Panel, Upcoming};
+use crate::evaluate::{Judgement, Panel, Upcoming};
 use crate::freeze;
 use crate::metrics::{BallotProgress, VerifierMetrics};
 use crate::store::{self, NewFindings, StorageError};
@@ -294,8 +294,7 @@ impl<S: Store> Signer<S> {
         if let Some(answer) = self.step(digest, None, answer_or_evaluate).await? {
             return Ok(answer);
         }
-        let case = self.case(&frozen, nonce).await?;
-        let Some(findings) = self.panel.evaluate(&case, &self.verifier_id, &self.metrics).await else {
+        let Some(Judgement { findings, rejects_on_merits }) = self.judge(&frozen, nonce).await? else {
             self.active_evaluations.end(&frozen);
             return Err(VoteError::Unavailable("an evaluator has run out of time"));
         };
@@ -307,7 +306,7 @@ impl<S: Store> Signer<S> {
             let effects = verifier.cast(&frozen, evaluation, asked, stored, rng)?;
             Ok(Some(effects))
         };
-        let found = NewFindings { frozen: Arc::clone(&frozen), findings };
+        let found = NewFindings { frozen: Arc::clone(&frozen), findings, rejects_on_merits };
         let answer = self.step(digest, Some(found), cast).await;
         self.active_evaluations.end(&frozen);
         answer?.ok_or(STOPPING)
@@ -428,21 +427,27 @@ impl<S: Store> Signer<S> {
         u64::try_from(self.panel.deadline().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Collects what this verifier knows about the intent.
-    async fn case(&self, frozen: &Arc<FrozenIntent>, nonce: Digest) -> Result<Arc<Case>, VoteError> {
+    /// Runs the evaluators on what this verifier knows about the intent. Returns `None` after a timeout.
+    ///
+    /// The queue retries a ballot that lacks votes. A rejection stays, so that a retry gives the commit no second chance.
+    async fn judge(&self, frozen: &Arc<FrozenIntent>, nonce: Digest) -> Result<Option<Judgement>, VoteError> {
         let (store, frozen) = (self.store.clone(), Arc::clone(frozen));
         let active_evaluations = Arc::clone(&self.active_evaluations);
         let constitution = self.state.lock().await?.constitution.clone();
         let reads_history = self.panel.reads_history();
-        let case = world::blocking(move || {
+        let known = world::blocking(move || {
+            let rejection = store::repeated_rejection(&store, &frozen)?;
             let case = match reads_history {
                 true => ballot_history::case(&store, &active_evaluations, frozen, nonce)?,
                 false => ballot_history::case_without_history(&store, frozen, nonce)?,
             };
-            ballot_history::with_rules(&store, case, constitution.as_deref())
+            ballot_history::with_rules(&store, case, constitution.as_deref()).map(|case| (case, rejection))
+        });
+        let (case, rejection) = known.await.map_err(|error| self.failed(&error))?;
+        Ok(match rejection {
+            Some(findings) => Some(Judgement { findings, rejects_on_merits: true }),
+            None => self.panel.evaluate(&Arc::new(case), &self.verifier_id, &self.metrics).await,
         })
-        .await;
-        case.map(Arc::new).map_err(|error| self.failed(&error))
     }
 
     /// Stops the process, because the store has failed.

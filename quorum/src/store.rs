@@ -4,6 +4,7 @@
 //!   signer      boot number, ballots, ceremonies, key shares     (keys: redlatch_ballot::Row)
 //!   vault       the key that encrypts the key shares, itself encrypted with the passphrase
 //!   findings    the evaluators' reasons for each vote, by digest
+//!   rejections  the digest of the findings against each rejected commit of a landing request
 //!   fellows     the latest boot of each peer; the proof that this store was rolled back
 //!   journal     the roster, rules and keys in force, the position in the journal, and whether it counts boots
 //!   witness     the last cosigned head, and the history that the witness has entered
@@ -33,6 +34,7 @@ use crate::vault::{StretchCost, Vault, VaultError, VaultV1};
 
 const SIGNER: Table = Table("signer");
 const FINDINGS: Table = Table("findings");
+const REJECTIONS: Table = Table("rejections");
 const FELLOWS: Table = Table("fellows");
 const JOURNAL: Table = Table("journal");
 const VAULT: Table = Table("vault");
@@ -112,6 +114,8 @@ pub(crate) fn vault<S: Store>(
 pub(crate) struct NewFindings {
     pub(crate) frozen: Arc<FrozenIntent>,
     pub(crate) findings: FindingsV1,
+    /// Whether each retry of the intent gets these findings too.
+    pub(crate) rejects_on_merits: bool,
 }
 
 impl NewFindings {
@@ -119,8 +123,33 @@ impl NewFindings {
     fn write_to(&self, view: &mut dyn Writer) -> Result<(), StoreError> {
         let findings = &self.findings;
         view.put(FINDINGS, &findings.digest().0, &findings.to_canonical())?;
+        if let Some(key) = retry_key(&self.frozen).filter(|_| self.rejects_on_merits) {
+            view.put(REJECTIONS, &key.0, &findings.digest().0)?;
+        }
         ballot_history::remember(view, &self.frozen, findings.verdict())
     }
+}
+
+/// What the intents of one landing request share if they have the same commit and evidence.
+fn retry_key(frozen: &FrozenIntent) -> Option<Digest> {
+    let intent = frozen.intent();
+    let request = intent.request_optional.as_ref()?;
+    Some(Digest::of_parts(&[&request.request_id.0, &intent.action_payload_digest.0, &intent.evidence.to_canonical()]))
+}
+
+/// The findings for an intent, if it retries one that this verifier has rejected on the merits.
+pub(crate) fn repeated_rejection<S: Store>(
+    store: &S,
+    frozen: &FrozenIntent,
+) -> Result<Option<FindingsV1>, StorageError> {
+    let Some(key) = retry_key(frozen) else {
+        return Ok(None);
+    };
+    let Some(digest) = store.get(REJECTIONS, &key.0)? else {
+        return Ok(None);
+    };
+    let earlier: Option<FindingsV1> = store.read(|view| row(view, FINDINGS, &digest, "findings"))?;
+    Ok(earlier.map(|it| FindingsV1 { intent_digest: frozen.digest(), ..it }))
 }
 
 /// Writes rows in one durable transaction, and encrypts key shares. `found` contains the findings of the new votes among
@@ -421,7 +450,8 @@ mod tests {
         let findings =
             FindingsV1 { intent_digest: frozen.digest(), verifier_id: "va".parse().unwrap(), findings: vec![] };
         let digest = findings.digest();
-        let (vault, found) = (opened(&store, "one").unwrap(), NewFindings { frozen, findings });
+        let (vault, found) =
+            (opened(&store, "one").unwrap(), NewFindings { frozen, findings, rejects_on_merits: false });
         persist(&store, &vault, &[], &[found]).unwrap();
         assert!(opened_findings(&store, &digest).unwrap().is_none());
         assert!(opened_findings(&store, &Digest::ZERO).unwrap().is_none());

@@ -52,6 +52,7 @@ use redlatch_types::Name;
 use redlatch_types::records::{ActionClass, FindingV1, Text, VoteVerdict};
 
 pub use case::{BallotCount, BallotHistory, Case, Upcoming};
+pub(crate) use panel::Judgement;
 pub use panel::Panel;
 
 /// Most sentences in one finding.

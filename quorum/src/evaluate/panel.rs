@@ -3,15 +3,15 @@
 //! An evaluator is a check of this verifier, for example a Cedar policy or a program. The verifier approves an intent
 //! only if every evaluator does. If one runs out of time and none rejects, the verifier does not vote.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_service::logs::INTENT_ID;
 use redlatch_types::records::{ActionClass, FindingV1, FindingsV1, LandingMethod, Text, VoteVerdict};
-use redlatch_types::{Canonical, Digest, Name, VerifierId};
+use redlatch_types::{Name, VerifierId};
 use tokio::sync::Semaphore;
 
 use super::{Case, Evaluator, Report, Upcoming};
@@ -23,11 +23,14 @@ const CONCURRENT_INTENTS_MAX: usize = 16;
 const PREFETCHES_MAX: usize = 8;
 /// How long a failed early fetch keeps its slot. This limits the useless fetches that a dishonest node can cause.
 const PREFETCH_FAILURE_PAUSE: Duration = Duration::from_secs(60);
-/// How many rejected commits of landing requests a verifier remembers.
-const REJECTIONS_MAX: usize = 256;
 
-/// The findings against the latest rejected commits, the oldest first. [`retry_key`] names each commit.
-type Rejections = VecDeque<(Digest, Vec<FindingV1>)>;
+/// What the evaluators say about an intent.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Judgement {
+    pub(crate) findings: FindingsV1,
+    /// Whether an evaluator has rejected the change itself, and has not just failed.
+    pub(crate) rejects_on_merits: bool,
+}
 
 /// Why an evaluator does not approve, the weakest reason first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,7 +39,7 @@ enum Objection {
     Timeout,
     /// The verifier rejects this intent.
     Fault,
-    /// The verifier rejects this intent, and each later one with the same [`retry_key`].
+    /// The verifier rejects this intent, and each retry of it.
     Verdict,
 }
 
@@ -53,7 +56,6 @@ pub struct Panel {
     /// For changes of the organism, so that a reset never waits behind slow evaluations of landings.
     governance_slots: Arc<Semaphore>,
     prefetch_slots: Arc<Semaphore>,
-    rejections: Arc<Mutex<Rejections>>,
 }
 
 impl Panel {
@@ -67,7 +69,6 @@ impl Panel {
             slots: Arc::new(Semaphore::new(CONCURRENT_INTENTS_MAX)),
             governance_slots: Arc::new(Semaphore::new(CONCURRENT_INTENTS_MAX)),
             prefetch_slots: Arc::new(Semaphore::new(PREFETCHES_MAX)),
-            rejections: Arc::default(),
         }
     }
 
@@ -133,28 +134,13 @@ impl Panel {
         self.classes.get(&class).unwrap_or(&self.evaluators)
     }
 
-    fn rejections(&self) -> MutexGuard<'_, Rejections> {
-        self.rejections.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Runs the evaluators of the intent's class. Returns `None` if only a timeout prevents the approval.
-    ///
-    /// The queue repeats a ballot that lacks votes. A rejection stays, so that a repeat gives the commit no second chance.
     pub(crate) async fn evaluate(
         &self,
         case: &Arc<Case>,
         verifier_id: &VerifierId,
         metrics: &VerifierMetrics,
-    ) -> Option<FindingsV1> {
-        let key = retry_key(case);
-        if let Some((_, findings)) = self.rejections().iter().find(|(it, _)| Some(*it) == key) {
-            let findings = findings.clone();
-            return Some(FindingsV1 {
-                intent_digest: case.frozen.digest(),
-                verifier_id: verifier_id.clone(),
-                findings,
-            });
-        }
+    ) -> Option<Judgement> {
         let class = case.intent().action;
         let evaluators = self.evaluators_of(class);
         let (mut made, objections) = self.run(evaluators, case, verifier_id, metrics).await;
@@ -166,14 +152,7 @@ impl Panel {
             tracing::warn!({ INTENT_ID } = %made.intent_digest, "not voting, because an evaluator has run out of time");
             return None;
         }
-        if let Some(key) = key.filter(|_| strongest == Some(Objection::Verdict)) {
-            let mut rejections = self.rejections();
-            rejections.push_back((key, made.findings.clone()));
-            if rejections.len() > REJECTIONS_MAX {
-                rejections.pop_front();
-            }
-        }
-        Some(made)
+        Some(Judgement { findings: made, rejects_on_merits: strongest == Some(Objection::Verdict) })
     }
 
     /// The only repositories whose landings this panel can approve. `None` if it can approve those of all.
@@ -252,13 +231,6 @@ impl Panel {
     }
 }
 
-/// What the intents of one landing request share if they have the same commit and evidence.
-fn retry_key(case: &Case) -> Option<Digest> {
-    let intent = case.intent();
-    let request = intent.request_optional.as_ref()?;
-    Some(Digest::of_parts(&[&request.request_id.0, &intent.action_payload_digest.0, &intent.evidence.to_canonical()]))
-}
-
 /// The finding for something that no evaluator judges.
 fn no_evaluator(what: impl std::fmt::Display) -> FindingV1 {
     let name = Name::new("panel").expect("a name");
@@ -286,8 +258,7 @@ async fn run_evaluator(evaluator: Arc<dyn Evaluator>, case: Arc<Case>, deadline:
 mod tests {
     use futures::future::BoxFuture;
     use redlatch_service::diagnostics::Registry;
-    use redlatch_types::records::RequestedV1;
-    use redlatch_types::{Bytes, IntentDigest};
+    use redlatch_types::IntentDigest;
 
     use super::*;
     use crate::evaluate::testing::{changed_case, land_case};
@@ -344,13 +315,13 @@ mod tests {
         evaluators.map(|it| it as Arc<dyn Evaluator>).collect()
     }
 
-    async fn vote(panel: &Panel, case: Case) -> Option<FindingsV1> {
+    async fn vote(panel: &Panel, case: Case) -> Option<Judgement> {
         let metrics = VerifierMetrics::new(&Registry::new(), panel.names());
         panel.evaluate(&Arc::new(case), &"va".parse().expect("a name"), &metrics).await
     }
 
     async fn judged_by(panel: Panel) -> FindingsV1 {
-        vote(&panel, land_case(&[], &[1; 20], vec![])).await.expect("a vote")
+        vote(&panel, land_case(&[], &[1; 20], vec![])).await.expect("a vote").findings
     }
 
     async fn findings(names: &[&'static str]) -> FindingsV1 {
@@ -365,32 +336,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn repeats_a_rejection_for_the_next_intent_of_the_same_request() {
-        let case = |request: &[u8], nonce: &[u8]| {
-            changed_case(&[], &[1; 20], vec![], |intent, _| {
-                intent.nonce = Digest::of(nonce);
-                intent.request_optional = Some(Box::new(RequestedV1 {
-                    request_id: Digest::of(request),
-                    method: LandingMethod::Exact,
-                    base: Bytes::default(),
-                    head: Bytes(vec![1; 20]),
-                    requested_at: 0,
-                    pull_request_optional: None,
-                    asker_optional: None,
-                }));
-            })
-        };
-        let strict = Panel::new(scripted(&["rejects"]), Duration::from_secs(600));
-        let lenient = strict.clone().with_class(ActionClass::Land, scripted(&["approves"]));
-        let failing = strict.clone().with_class(ActionClass::Land, scripted(&["fails"]));
-        for (panel, case, verdict) in [
-            (&strict, case(b"request", b"first"), VoteVerdict::Reject),
-            (&lenient, case(b"request", b"second"), VoteVerdict::Reject),
-            (&failing, case(b"another request", b"first"), VoteVerdict::Reject),
-            (&lenient, case(b"another request", b"second"), VoteVerdict::Approve),
-        ] {
-            let intent = case.frozen.digest();
-            assert_eq!(vote(panel, case).await.map(|it| (it.intent_digest, it.verdict())), Some((intent, verdict)));
+    async fn a_failed_evaluator_does_not_reject_on_the_merits() {
+        for (name, expected) in [("rejects", true), ("fails", false), ("approves", false)] {
+            let panel = Panel::new(scripted(&[name]), Duration::from_secs(600));
+            let judgement = vote(&panel, land_case(&[], &[1; 20], vec![])).await.expect("a vote");
+            assert_eq!(judgement.rejects_on_merits, expected, "{name}");
         }
     }
 
@@ -454,6 +404,6 @@ mod tests {
         let panel = Panel::new(scripted(&["approves"]), Duration::from_secs(3_600));
         let _landings = panel.slots.acquire_many(panel.slots.available_permits().try_into().expect("few")).await;
         let reset = changed_case(&[], &[1; 20], vec![], |it, _| it.action = ActionClass::ResetFrozen);
-        assert_eq!(vote(&panel, reset).await.map(|it| it.verdict()), Some(VoteVerdict::Approve));
+        assert_eq!(vote(&panel, reset).await.map(|it| it.findings.verdict()), Some(VoteVerdict::Approve));
     }
 }

@@ -8,8 +8,10 @@ use redlatch_proto::v1::voter_answer::Result as Wire;
 use redlatch_service::store::SyncFailure;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
-use redlatch_types::records::{AgentQuorumDecisionV1, FindingsV1, SealLine, SealSheetV1, VoteV1, VoteVerdict};
-use redlatch_types::{Canonical, Digest};
+use redlatch_types::records::{
+    AgentQuorumDecisionV1, FindingsV1, LandingMethod, RequestedV1, SealLine, SealSheetV1, VoteV1, VoteVerdict,
+};
+use redlatch_types::{Bytes, Canonical, Digest};
 use redlatch_verifier::{FatalCause, StartFailure};
 
 use crate::quorum::{NAMES, Quorum, id, packet};
@@ -61,6 +63,38 @@ async fn decides_with_one_verifier_offline_and_abstains_with_two() {
     assert_eq!(quorum.generation("v2"), 2);
     let (intent, receipt) = quorum.journal.freeze(3);
     quorum.ballot(&intent, &receipt, 16).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn repeats_a_rejection_in_the_same_request_after_a_restart() {
+    let mut quorum = Quorum::new().await;
+    quorum.against.insert("v4", "the change is harmful");
+    quorum.make_key().await;
+    let (_, original) = quorum.journal.freeze(7);
+    for (request, nonce, verdict) in
+        [(1, 1, VoteVerdict::Reject), (1, 2, VoteVerdict::Reject), (2, 3, VoteVerdict::Approve)]
+    {
+        let (intent, receipt) = quorum.journal.freeze_copy(&original, |intent| {
+            intent.nonce = Digest([nonce; 32]);
+            intent.request_optional = Some(Box::new(RequestedV1 {
+                request_id: Digest([request; 32]),
+                method: LandingMethod::Exact,
+                base: Bytes::default(),
+                head: Bytes(vec![7; 20]),
+                requested_at: 0,
+                pull_request_optional: None,
+                asker_optional: None,
+            }));
+        });
+        let decided = quorum.ballot(&intent, &receipt, 16).await.unwrap();
+        assert_eq!(decided.votes[3].open::<VoteV1>().unwrap().record().verdict, verdict, "intent {nonce}");
+        // After the first ballot, the verifier restarts with an evaluator that approves.
+        if quorum.against.remove("v4").is_some() {
+            quorum.stop("v4").await;
+            quorum.start("v4").await.unwrap();
+            quorum.ready(&["v4"]).await;
+        }
+    }
 }
 
 fn sealed(answer: v1::VoterAnswer) -> SealedAnswerV1 {

@@ -131,12 +131,20 @@ impl Journal {
 
     /// Freezes a landing that persons decide, by writing the event of such a freeze.
     pub(crate) fn freeze_for_persons(&self, new: u8) -> (SovereignActionIntentV1, String) {
-        let (_, receipt) = self.freeze(new);
+        self.freeze_copy(&self.freeze(new).1, |it| it.required_authority_variant = AuthorityVariant::Human)
+    }
+
+    /// Freezes a changed copy of the intent in a receipt, by writing the event of such a freeze.
+    pub(crate) fn freeze_copy(
+        &self,
+        receipt: &str,
+        change: impl FnOnce(&mut SovereignActionIntentV1),
+    ) -> (SovereignActionIntentV1, String) {
         let leaf = Receipt::parse(receipt.as_bytes()).unwrap().leaf;
         let Ok(Event::Frozen(_, at, mut intent, origin)) = Event::from_canonical(&leaf) else {
             panic!("the receipt must prove a freeze");
         };
-        intent.required_authority_variant = AuthorityVariant::Human;
+        change(&mut intent);
         let position = self.size();
         self.write(&[Event::Frozen(intent.digest(), at, intent.clone(), origin)]);
         (*intent, self.receipt(position).to_string())
