@@ -227,6 +227,33 @@ fn two_relays_with_a_deploy_key_on_gitlab_land_each_commit_once() {
     proposed.assert_exit(0, &["the adoption drops"]);
     team.organism.approve("approver", proposed.json()["intent"].as_str().expect("a digest")).assert_exit(0, &[]);
     team.land("").assert_exit(0, &[]);
+    one_command_reverts_a_buried_landing(&team);
+}
+
+fn one_command_reverts_a_buried_landing(team: &Team) {
+    let organism = &team.organism;
+    let [harmful, _] = ["harmful", "later"].map(|name| {
+        team.commit(name);
+        let landed = team.land(" -o json");
+        landed.assert_exit(0, &[]);
+        landed.json()["intent"].as_str().expect("a digest").to_owned()
+    });
+    let scope = format!("intent:{harmful}");
+    organism.tool(&["red", "raise", "--scope", &scope, "--verb", "rollback", "--reason", "drill"]).assert_exit(0, &[]);
+    let offered = || {
+        let stops = organism.tool(&["-o", "json", "red", "show"]).json();
+        let latches = stops["latches"].as_array().expect("a list");
+        latches.iter().find_map(|it| it["rollbacks"][0]["revert_command"].as_str().map(str::to_owned))
+    };
+    let revert = eventually("the rollback fails", STEP_TIMEOUT, offered);
+    organism.wait_until_stops_end("after the RED");
+    organism.propose_and_approve(&["reset", "--cause", "drill"]);
+
+    team.run(&format!("{} --detach", revert.trim_start_matches("redlatch "))).assert_exit(0, &[]);
+    organism.approve("approver", &organism.waiting_intent()).assert_exit(0, &["OPEN rollback"]);
+    eventually("the revert closes the rollback", STEP_TIMEOUT, || offered().is_none().then_some(()));
+    let later = team.git("rev-parse HEAD");
+    assert_eq!(git(&organism.bare(), &["diff", "--name-status", &later, "main"]), "D\tharmful");
 }
 
 #[test]
