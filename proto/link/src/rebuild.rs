@@ -130,7 +130,7 @@ impl<'a> Rebuild<'a> {
         match self.request.method {
             _ if self.contains(below, &self.head).await? => Err(BuildError::Empty),
             LandingMethod::Squash => self.squash(below).await,
-            LandingMethod::Merge => self.merge(self.merged_tree(below, &self.head).await?).await,
+            LandingMethod::Merge => self.merge(self.complete_tree(below).await?).await,
             LandingMethod::Rebase | LandingMethod::Exact => self.rebase(below).await,
         }
     }
@@ -204,10 +204,7 @@ impl<'a> Rebuild<'a> {
     }
 
     async fn squash(&self, below: &str) -> Result<String, BuildError> {
-        let tree = self.merged_tree(below, &self.head).await?;
-        if self.loses_a_commit(below, &tree).await? {
-            return Err(ambiguous());
-        }
+        let tree = self.complete_tree(below).await?;
         if tree == self.read(&self.onto).await?.tree {
             return Err(BuildError::Empty);
         }
@@ -221,6 +218,15 @@ impl<'a> Rebuild<'a> {
             None => Commit { tree, ..head },
         };
         self.write(&squashed, &[&self.onto]).await
+    }
+
+    /// The merged tree of a merge or a squash. Refuses one that loses a commit.
+    async fn complete_tree(&self, below: &str) -> Result<String, BuildError> {
+        let tree = self.merged_tree(below, &self.head).await?;
+        if self.loses_a_commit(below, &tree).await? {
+            return Err(ambiguous());
+        }
+        Ok(tree)
     }
 
     /// Whether a merged tree differs from the result of the single commits. That happens if a commit takes back an

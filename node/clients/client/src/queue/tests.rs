@@ -157,13 +157,15 @@ async fn a_child_of_a_squashed_parent_lands_only_its_own_commits() {
 }
 
 #[tokio::test]
-async fn a_squash_that_does_not_know_its_parent_is_refused_if_it_would_lose_a_removal() {
+async fn a_request_that_does_not_know_its_parent_is_refused_if_it_would_lose_a_removal() {
     let it = History::new(ObjectFormat::Sha1);
     let parent = it.commit(&it.root, "debug.env", "private");
     it.run(&["rm", "-q", "debug.env"]);
     let head = it.write("notes", "text");
     let squashed = it.build(Squash, &parent, &it.root).await.expect("no conflict");
-    assert!(matches!(it.build(Squash, &head, &squashed).await, Err(BuildError::Conflict(_))));
+    for method in [Rebase, Merge, Squash] {
+        assert!(matches!(it.build(method, &head, &squashed).await, Err(BuildError::Conflict(_))), "{method}");
+    }
 }
 
 #[tokio::test]
