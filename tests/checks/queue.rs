@@ -340,6 +340,40 @@ fn a_setup_that_fails_on_the_base_too_is_an_outage() {
 }
 
 #[test]
+fn persons_decide_a_copy_of_removed_work_or_are_warned_at_the_removal() {
+    let (organism, clone) = checked_organism("queue-removal", &[]);
+    let service = organism.watch();
+    let remove = |request: &str| text(&clone.json("approver", &format!("queue remove {request}"))["summary"]);
+    let removed = detach(&clone, "--rebase", "unwanted", "an unwanted line\n");
+    until(&clone, &removed, "checks");
+    assert!(!remove(&removed).contains("WARNING"));
+    let _runner = Runner::start(&organism, "runner", "runner");
+    until(&clone, &detach(&clone, "--rebase", "unwanted", "an unwanted line\nand another\n"), "persons");
+
+    // The open request lets the agent ask for its commit again, although no service can list it.
+    service.stop();
+    let unlisted = text(&clone.json("agent", "land --detach --squash")["request"]);
+    assert!(remove(&unlisted).contains("a copy of it can land without persons"));
+}
+
+#[test]
+fn a_request_gets_a_new_intent_until_the_missing_verifiers_return() {
+    let (mut organism, clone) = checked_organism("queue-outage", &[]);
+    let _parties = (Runner::start(&organism, "runner", "runner"), organism.watch());
+    for verifier in ["v3", "v4"] {
+        organism.kill(verifier);
+    }
+    let request = detach(&clone, "--rebase", "patient", "");
+    let intent = || until(&clone, &request, "decision")["intent"].clone();
+    let first = intent();
+    eventually("a second intent", STEP_TIMEOUT, || (intent() != first).then_some(()));
+    for verifier in ["v3", "v4"] {
+        organism.start_again(verifier);
+    }
+    until(&clone, &request, "landed");
+}
+
+#[test]
 fn two_services_of_one_gate_land_each_request_once() {
     let (organism, clone) = checked_organism("queue-twice", &[]);
     let (_runner, first) = (Runner::start(&organism, "runner", "runner"), organism.watch());

@@ -12,7 +12,7 @@ use std::time::Duration;
 use redlatch_journal::IndexKey;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::CallError;
-use redlatch_link::world;
+use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::{Accepted, Event};
@@ -36,6 +36,8 @@ use crate::failure::{Failure, refused, usage};
 const ACT_TTL_MS: u64 = 60 * 1_000;
 /// Pause after an answer of a node that cannot wait for a change.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How long a removal waits until the git gate has listed the request's lines.
+const LINES_WAIT: Duration = Duration::from_secs(10);
 /// Digits of a request's id in a sentence.
 const SHORT_DIGITS: usize = 12;
 
@@ -160,8 +162,32 @@ impl Client {
     pub async fn remove_request(&self, id: Digest, reason: &str) -> Result<QueueEntry, Failure> {
         let is_own = self.landing_request(id).await?.agent
             == self.for_call().await?.signer().await?.0.subject.subject_id.as_str();
-        self.end_request(id, if is_own { RequestEnd::Withdrawn } else { RequestEnd::Removed }, &[reason.to_owned()])
-            .await
+        let remarks = [reason.to_owned()];
+        if is_own {
+            return self.end_request(id, RequestEnd::Withdrawn, &remarks).await;
+        }
+        let has_lines = self.for_call().await?.wait_for_lines(id).await?;
+        let mut removed = self.end_request(id, RequestEnd::Removed, &remarks).await?;
+        if !has_lines {
+            removed.summary +=
+                "; WARNING: the git gate has not read the change, so a copy of it can land without persons";
+        }
+        Ok(removed)
+    }
+
+    /// Waits until the git gate has listed a request, and returns whether it has. The journal recognises a copy of
+    /// refused work only by these lines. The request cannot land before it is listed.
+    async fn wait_for_lines(&self, id: Digest) -> Result<bool, Failure> {
+        let started = Monotonic::now();
+        let mut listing = self.listing("", false).await?;
+        while let Some((entry, Step::List(_))) = listing.find(id) {
+            if !listing.is_carried_by(&entry.request.executor_subject_id) || started.elapsed() > LINES_WAIT {
+                return Ok(false);
+            }
+            self.restart_deadline();
+            listing = self.listing_after(Some(listing.version), v1::QueueRequest::default()).await?;
+        }
+        Ok(true)
     }
 
     /// Like [`Client::remove_request`], but the agent may ask again.
