@@ -77,6 +77,22 @@ python_project tox
 printf '[testenv]\ndeps = pytest\ncommands = pytest\n' >tox.ini
 try 'tox -e py'
 
+python_project nox
+printf 'import nox\n\n@nox.session\ndef tests(session):\n    session.install("-e", ".", "pytest")\n    session.run("pytest")\n' >noxfile.py
+try nox
+
+node_project jest
+echo 'test("value", () => expect(require("./index.js")).toBe(6 * 7))' >test.js
+npm pkg set scripts.test=jest devDependencies.jest=29.7.0
+try 'npm install'
+
+node_project bun
+rm test.js
+echo 'test("value", () => expect(require("./index.js")).toBe(6 * 7))' >answer.test.js
+npm pkg set scripts.test='bun test' packageManager=bun@1.2.23
+npx --yes bun@1.2.23 install --silent
+try 'bun install'
+
 node_project npm
 npm install --silent
 try 'npm ci' index.js
