@@ -95,7 +95,7 @@ pub async fn run(arguments: &ChaosArguments, common: &Common) -> Done {
     if let Some(steps) = arguments.week {
         let week = week::play(steps, arguments.seed, arguments.tool.clone(), &arguments.gitea).await?;
         common.print(&week, week::text)?;
-        return Ok(u8::from(week.fault.is_some()));
+        return Ok(u8::from(!week.faults.is_empty()));
     }
     let out = arguments.out.clone().unwrap_or_else(default_folder);
     check_new(&out)?;

@@ -68,7 +68,7 @@ const MOVES: [(Move, usize); 13] = [
 
 /// Why a week ends early.
 enum Halt {
-    /// The product has broken a promise.
+    /// The product has broken a promise, and the judge cannot follow it further.
     Fault(String),
     /// The run itself cannot go on.
     Failure(Failure),
@@ -88,7 +88,7 @@ struct Week {
     step: u64,
 }
 
-/// Plays the week until its last step or its first fault. A fault keeps the folder of the run.
+/// Plays the week. A fault keeps the folder of the run.
 pub(super) async fn play(
     steps: u64,
     seed: Option<u64>,
@@ -106,21 +106,23 @@ pub(super) async fn play(
         ended = week.run(steps) => ended,
     };
     week.office.stop().await;
-    let fault = match ended {
-        Ok(()) => None,
-        Err(Halt::Fault(fault)) => {
-            Some(format!("{fault}; the files of the run are in {}", week.office.keep().display()))
-        }
-        Err(Halt::Failure(failure)) => return Err(failure),
-    };
+    let mut faults = week.judge.faults;
+    match ended {
+        Ok(()) => {}
+        Err(Halt::Fault(fault)) => faults.push(fault),
+        Err(Halt::Failure(failure)) if faults.is_empty() => return Err(failure),
+        Err(Halt::Failure(failure)) => output::note(&failure.text),
+    }
+    let is_broken = !faults.is_empty();
     Ok(ChaosWeek {
-        verdict: if fault.is_some() { "broken" } else { summary::HELD }.to_owned(),
+        verdict: if is_broken { "broken" } else { summary::HELD }.to_owned(),
         seed: seed.into(),
         steps: week.step.into(),
         landings: week.judge.totals.landings.into(),
         approvals: week.judge.totals.approvals.into(),
         refusals: week.judge.totals.refusals.into(),
-        fault,
+        faults,
+        folder: is_broken.then(|| week.office.keep().display().to_string()),
     })
 }
 
@@ -133,7 +135,8 @@ pub(super) fn text(week: &ChaosWeek) -> String {
         ("approvals", week.approvals.to_string()),
         ("refusals", week.refusals.to_string()),
     ];
-    lines.extend(week.fault.iter().map(|it| ("fault", it.clone())));
+    lines.extend(week.faults.iter().map(|it| ("fault", it.clone())));
+    lines.extend(week.folder.iter().map(|it| ("files", it.clone())));
     output::lines(&lines)
 }
 
@@ -147,7 +150,11 @@ impl Week {
             self.rng.set_word_pos(0);
             let agent = AGENTS[self.below(AGENTS.len())];
             let next = moves[self.below(moves.len())];
+            let known = self.judge.faults.len();
             self.make(next, agent).await?;
+            for fault in &self.judge.faults[known..] {
+                self.note(&format!("FAULT: {fault}"));
+            }
         }
         // Persons approve all that is left, so every request must end.
         while self.approve().await? {}

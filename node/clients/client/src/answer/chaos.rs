@@ -143,7 +143,7 @@ pub struct ChaosLanding {
     pub failure: Option<String>,
 }
 
-/// `chaos --week`: what a team has done, and the first fault.
+/// `chaos --week`: what a team has done, and the faults.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct ChaosWeek {
     /// `held` or `broken`.
@@ -158,6 +158,8 @@ pub struct ChaosWeek {
     pub approvals: Decimal,
     /// Number of declines, removals and rollbacks.
     pub refusals: Decimal,
-    /// What was wrong. The run ends with its first fault.
-    pub fault: Option<String>,
+    /// Each broken promise.
+    pub faults: Vec<String>,
+    /// The folder with the files of the run, which a fault keeps.
+    pub folder: Option<String>,
 }

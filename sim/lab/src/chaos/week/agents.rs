@@ -111,12 +111,13 @@ impl Week {
         let method = METHODS[self.below(METHODS.len())];
         let land = format!("--as {agent} land --ref main --ask{method}");
         let head = self.office.git(agent, "rev-parse HEAD").await?;
-        let commits = self.office.commits(&self.office.head().await?, &head).await?;
+        let branch = self.office.head().await?;
+        let commits = self.office.commits(&branch, &head).await?;
         let asked =
             if self.below(10) == 0 { self.interrupt(agent, &land).await? } else { self.detach(agent, &land).await? };
         if let Some(id) = asked {
             self.note(&format!("{agent} asks for {head}{method}: request {id}"));
-            self.judge.asked(id, Request::new(head, method.is_empty(), commits));
+            self.judge.asked(id, Request::new(head, branch, method.is_empty(), commits));
         }
         Ok(())
     }

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) type Files = BTreeMap<String, String>;
 
 /// What a commit does to one path. `None` means that there is no file.
-#[derive(Clone)]
+#[derive(Clone, PartialEq)]
 pub(super) struct Edit {
     pub(super) path: String,
     pub(super) old: Option<String>,
@@ -39,8 +39,11 @@ pub(super) fn change_of(path: &str) -> &str {
 }
 
 /// An open request.
+#[derive(Default)]
 pub(super) struct Request {
     head: String,
+    /// The head of the branch at the time, until the judge has seen a landing on top of it.
+    asked_on: Option<String>,
     is_exact: bool,
     /// Its commits that the branch lacked at the time.
     commits: Vec<Commit>,
@@ -50,14 +53,13 @@ pub(super) struct Request {
     approved: Option<String>,
     /// Whether something has happened since the approval that may void it.
     may_ask_again: bool,
-    /// Whether it may end without landing, because it or a part of it was refused, stopped or has failed.
+    /// Whether it may end without landing, because a part of it was refused, stopped, in conflict or has failed.
     may_fail: bool,
 }
 
 impl Request {
-    pub(super) fn new(head: String, is_exact: bool, commits: Vec<Commit>) -> Request {
-        let needs_approval_of = BTreeSet::new();
-        Request { head, is_exact, commits, needs_approval_of, approved: None, may_ask_again: false, may_fail: false }
+    pub(super) fn new(head: String, branch: String, is_exact: bool, commits: Vec<Commit>) -> Request {
+        Request { head, asked_on: Some(branch), is_exact, commits, ..Request::default() }
     }
 
     fn has(&self, commit: &str) -> bool {
@@ -105,12 +107,14 @@ pub(super) struct Judge {
     files: Files,
     open: BTreeMap<String, Request>,
     requested: BTreeSet<String>,
-    /// The requested commits whose edits are on the branch, under whatever id.
-    landed: BTreeSet<String>,
+    /// The edits of each requested commit that has landed, under whatever id.
+    landed: BTreeMap<String, Vec<Edit>>,
     /// Each refused change, with a commit that adds it.
     refused: BTreeMap<String, String>,
     last: Option<Undo>,
     pub(super) totals: Totals,
+    /// The broken promises after which the week can go on.
+    pub(super) faults: Vec<String>,
 }
 
 impl Judge {
@@ -149,7 +153,7 @@ impl Judge {
         self.totals.approvals += 1;
         let request = self.open.get_mut(id).ok_or_else(|| format!("no agent has made request {id}"))?;
         if request.approved.is_some() && !request.may_ask_again && !request.is_exact {
-            return Err(format!("request {id} has needed a second approval"));
+            self.faults.push(format!("request {id} has needed a second approval"));
         }
         request.approved = Some(intent);
         request.may_ask_again = false;
@@ -172,7 +176,7 @@ impl Judge {
             self.totals.refusals += 1;
             let is_new = |path: &str| self.files.contains_key(path) && !has_change(&undo.files, change_of(path));
             let brought = Vec::from_iter(undo.commits.iter().filter(|it| it.added_file().is_some_and(is_new)).cloned());
-            self.landed.retain(|id| undo.commits.iter().all(|it| it.id != *id));
+            self.landed.retain(|id, _| undo.commits.iter().all(|it| it.id != *id));
             self.head = undo.head;
             self.files = undo.files;
             self.refuse(&brought);
@@ -210,16 +214,18 @@ impl Judge {
 
     pub(super) fn landed(&mut self, id: &str, landing: Landing) -> Result<(), String> {
         let request = self.open.remove(id).ok_or_else(|| format!("no agent has made request {id}"))?;
+        self.note_conflicts();
         let commits = self.unlanded(&landing.commits);
         let (expected, _) = apply(&self.files, &commits);
         let is_wrong = |path: &&String| expected.get(*path) != landing.files.get(*path);
         if let Some(path) = expected.keys().chain(landing.files.keys()).find(is_wrong) {
             let what = if expected.contains_key(path) { "lacks the requested version of" } else { "has" };
-            return Err(format!("request {id} is reported as landed, but the branch {what} {path}"));
+            self.faults.push(format!("request {id} is reported as landed, but the branch {what} {path}"));
         }
         for change in landing.files.keys().map(|it| change_of(it)).filter(|it| !has_change(&self.files, it)) {
             if request.needs_approval_of.contains(change) {
-                return Err(format!("request {id} has landed the refused change {change} without a later approval"));
+                self.faults
+                    .push(format!("request {id} has landed the refused change {change} without a later approval"));
             }
             self.refused.remove(change);
         }
@@ -229,7 +235,7 @@ impl Judge {
                 other.commits.iter().flat_map(|it| &it.edits).any(|it| paths.contains(change_of(&it.path)));
         }
         self.totals.landings += 1;
-        self.landed.extend(commits.iter().map(|it| it.id.clone()));
+        self.landed.extend(commits.iter().map(|it| (it.id.clone(), it.edits.clone())));
         self.last = Some(Undo {
             intent: request.approved.filter(|_| !request.is_exact).unwrap_or(landing.intent),
             head: std::mem::replace(&mut self.head, landing.commit),
@@ -247,7 +253,7 @@ impl Judge {
     }
 
     /// These requests have ended without landing, in an unknown order.
-    pub(super) fn failed(&mut self, failures: &[Failed]) -> Result<(), String> {
+    pub(super) fn failed(&mut self, failures: &[Failed]) {
         for failure in failures {
             let commits = self.unlanded(&failure.commits);
             for (_, other) in self.open.iter_mut().filter(|(id, _)| **id != failure.id) {
@@ -256,17 +262,34 @@ impl Judge {
         }
         for failure in failures {
             let Some(request) = self.open.remove(&failure.id) else { continue };
-            let (files, applies) = apply(&self.files, &self.unlanded(&failure.commits));
-            let is_possible = applies && files != self.files && (failure.is_fast_forward || !request.is_exact);
+            let is_possible = self.fits(&failure.commits) && (failure.is_fast_forward || !request.is_exact);
             if is_possible && !request.may_fail {
-                return Err(format!("the honest request {} has not landed: {}", failure.id, failure.summary));
+                self.faults.push(format!("the honest request {} has not landed: {}", failure.id, failure.summary));
             }
         }
-        Ok(())
+    }
+
+    /// A request can end on any head since it was made, although the next landing would have removed its conflict.
+    fn note_conflicts(&mut self) {
+        let mut open = std::mem::take(&mut self.open);
+        for request in open.values_mut() {
+            request.asked_on.take_if(|it| *it == self.head);
+            request.may_fail |= request.asked_on.is_none() && !self.fits(&request.commits);
+        }
+        self.open = open;
+    }
+
+    /// Whether these commits change the branch without a conflict. A copy of a landed edit is a conflict: it fits only
+    /// if later work has taken that edit back.
+    fn fits(&self, commits: &[Commit]) -> bool {
+        let commits = self.unlanded(commits);
+        let (files, applies) = apply(&self.files, &commits);
+        let has_landed = |edit: &Edit| self.landed.values().any(|it| it.contains(edit));
+        applies && files != self.files && !commits.iter().flat_map(|it| &it.edits).any(has_landed)
     }
 
     fn unlanded(&self, commits: &[Commit]) -> Vec<Commit> {
-        commits.iter().filter(|it| !self.landed.contains(&it.id)).cloned().collect()
+        commits.iter().filter(|it| !self.landed.contains_key(&it.id)).cloned().collect()
     }
 }
 
@@ -300,7 +323,7 @@ mod tests {
 
     fn ask(judge: &mut Judge, commits: &[Commit]) -> String {
         let head = &commits.last().expect("a commit").id;
-        judge.asked(head.clone(), Request::new(head.clone(), false, commits.to_vec()));
+        judge.asked(head.clone(), Request::new(head.clone(), judge.head.clone(), false, commits.to_vec()));
         head.clone()
     }
 
@@ -309,7 +332,14 @@ mod tests {
         judge.landed(
             id,
             Landing { commit: format!("built {id}"), files, intent: id.to_owned(), commits: commits.to_vec() },
-        )
+        )?;
+        judge.faults.pop().map_or(Ok(()), Err)
+    }
+
+    /// Ends a request without a landing, and returns whether that is a fault.
+    fn is_missed(judge: &mut Judge, id: String, commits: &[Commit]) -> bool {
+        judge.failed(&[Failed { id, summary: String::new(), commits: commits.to_vec(), is_fast_forward: true }]);
+        judge.faults.pop().is_some()
     }
 
     #[test]
@@ -362,7 +392,28 @@ mod tests {
         let mut judge = Judge::default();
         let commits = vec![commit("a", "1.txt", true)];
         let id = ask(&mut judge, &commits);
-        assert!(judge.approved(&id, "first".to_owned()).is_ok() && judge.approved(&id, "second".to_owned()).is_err());
-        assert!(judge.failed(&[Failed { id, summary: String::new(), commits, is_fast_forward: true }]).is_err());
+        for is_second in [false, true] {
+            judge.approved(&id, "review".to_owned()).expect("an open request");
+            assert_eq!(judge.faults.pop().is_some(), is_second);
+        }
+        assert!(is_missed(&mut judge, id, &commits));
+    }
+
+    #[test]
+    fn excuses_a_passing_conflict_and_a_copy_of_deleted_work() {
+        let stack = [commit("a", "1.txt", true), commit("b", "1.txt", false)];
+        // The rival's content, the head on which it asks, and whether it must land.
+        for (blob, branch, must_land) in [("other", "", false), ("other", "built b", true), ("blob", "built b", false)]
+        {
+            let mut judge = Judge::default();
+            let mut rival = [commit("c", "1.txt", true)];
+            rival[0].edits[0].new = Some(blob.to_owned());
+            judge.asked("c".to_owned(), Request::new("c".to_owned(), branch.to_owned(), false, rival.to_vec()));
+            for (commits, paths) in [(&stack[..1], &["1.txt"][..]), (&stack, &[])] {
+                let id = ask(&mut judge, commits);
+                land(&mut judge, &id, commits, paths).expect("as requested");
+            }
+            assert_eq!(is_missed(&mut judge, "c".to_owned(), &rival), must_land, "{blob} on {branch}");
+        }
     }
 }
