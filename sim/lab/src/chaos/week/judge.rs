@@ -38,6 +38,10 @@ pub(super) fn change_of(path: &str) -> &str {
     path.split('.').next().unwrap_or(path)
 }
 
+fn changes_in(commits: &[Commit]) -> BTreeSet<&str> {
+    commits.iter().flat_map(|it| &it.edits).map(|it| change_of(&it.path)).collect()
+}
+
 /// An open request.
 #[derive(Default)]
 pub(super) struct Request {
@@ -51,8 +55,10 @@ pub(super) struct Request {
     needs_approval_of: BTreeSet<String>,
     /// The intent that a person has approved.
     approved: Option<String>,
-    /// Whether something has happened since the approval that may void it.
+    /// Whether persons have refused any work since the approval. That may void it.
     may_ask_again: bool,
+    /// How many landings and refusals have touched its files. Each can outdate a review, even before its approval.
+    overlaps: usize,
     /// Whether it may end without landing, because a part of it was refused, stopped, in conflict or has failed.
     may_fail: bool,
 }
@@ -64,6 +70,10 @@ impl Request {
 
     fn has(&self, commit: &str) -> bool {
         self.commits.iter().any(|it| it.id == commit)
+    }
+
+    fn note_overlap(&mut self, commits: &[Commit]) {
+        self.overlaps += usize::from(!changes_in(&self.commits).is_disjoint(&changes_in(commits)));
     }
 }
 
@@ -153,7 +163,10 @@ impl Judge {
         self.totals.approvals += 1;
         let request = self.open.get_mut(id).ok_or_else(|| format!("no agent has made request {id}"))?;
         if request.approved.is_some() && !request.may_ask_again && !request.is_exact {
-            self.faults.push(format!("request {id} has needed a second approval"));
+            match request.overlaps.checked_sub(1) {
+                Some(left) => request.overlaps = left,
+                None => self.faults.push(format!("request {id} has needed a second approval")),
+            }
         }
         request.approved = Some(intent);
         request.may_ask_again = false;
@@ -167,6 +180,8 @@ impl Judge {
         let Some(request) = self.open.get_mut(id) else { return };
         request.may_fail = true;
         let head = request.commits.last().filter(|it| it.id == request.head).cloned();
+        let commits = request.commits.clone();
+        self.open.values_mut().for_each(|it| it.note_overlap(&commits));
         self.refuse(head.as_slice());
     }
 
@@ -229,10 +244,9 @@ impl Judge {
             }
             self.refused.remove(change);
         }
-        let paths = BTreeSet::from_iter(commits.iter().flat_map(|it| &it.edits).map(|it| change_of(&it.path)));
-        for other in self.open.values_mut() {
-            other.may_ask_again |=
-                other.commits.iter().flat_map(|it| &it.edits).any(|it| paths.contains(change_of(&it.path)));
+        // A child gets its review only after this landing.
+        for other in self.open.values_mut().filter(|it| !it.has(&request.head)) {
+            other.note_overlap(&commits);
         }
         self.totals.landings += 1;
         self.landed.extend(commits.iter().map(|it| (it.id.clone(), it.edits.clone())));
@@ -397,6 +411,19 @@ mod tests {
             assert_eq!(judge.faults.pop().is_some(), is_second);
         }
         assert!(is_missed(&mut judge, id, &commits));
+    }
+
+    #[test]
+    fn excuses_one_more_approval_after_a_landing_in_the_same_file() {
+        let mut judge = Judge::default();
+        let waiting = ask(&mut judge, &[commit("a", "1.txt", true), commit("b", "2.txt", true)]);
+        let copy = [commit("c", "1.txt", true)];
+        let id = ask(&mut judge, &copy);
+        land(&mut judge, &id, &copy, &["1.txt"]).expect("as requested");
+        for faults in [0, 0, 1] {
+            judge.approved(&waiting, "review".to_owned()).expect("an open request");
+            assert_eq!(judge.faults.len(), faults);
+        }
     }
 
     #[test]
