@@ -166,22 +166,22 @@ impl Client {
         if is_own {
             return self.end_request(id, RequestEnd::Withdrawn, &remarks).await;
         }
-        let has_lines = self.for_call().await?.wait_for_lines(id).await?;
+        let is_listed = self.for_call().await?.wait_until_listed(id).await.unwrap_or(false);
         let mut removed = self.end_request(id, RequestEnd::Removed, &remarks).await?;
-        if !has_lines {
+        if !is_listed {
             removed.summary +=
                 "; WARNING: the git gate has not read the change, so a copy of it can land without persons";
         }
         Ok(removed)
     }
 
-    /// Waits until the git gate has listed a request, and returns whether it has. The journal recognises a copy of
-    /// refused work only by these lines. The request cannot land before it is listed.
-    async fn wait_for_lines(&self, id: Digest) -> Result<bool, Failure> {
+    /// Returns `false` if the git gate still has to list a request after [`LINES_WAIT`]. The journal recognises a copy of
+    /// refused work only by the listed lines.
+    async fn wait_until_listed(&self, id: Digest) -> Result<bool, Failure> {
         let started = Monotonic::now();
         let mut listing = self.listing("", false).await?;
-        while let Some((entry, Step::List(_))) = listing.find(id) {
-            if !listing.is_carried_by(&entry.request.executor_subject_id) || started.elapsed() > LINES_WAIT {
+        while let Some((_, Step::List(_))) = listing.find(id) {
+            if started.elapsed() > LINES_WAIT {
                 return Ok(false);
             }
             self.restart_deadline();

@@ -26,8 +26,8 @@ pub(crate) fn routes() -> Routes {
 async fn remove(State(context): Context, Path(id): Path<String>, body: Bytes) -> Response {
     json_answer(complete(async {
         let (id, form) = (parse(&id, "request")?, read_json::<Removal>(&body)?);
-        context.common.client("approver")?.remove_request(id, &form.cause).await?;
-        Ok(json!({ "outcome": "The request has left the queue." }))
+        let removed = context.common.client("approver")?.remove_request(id, &form.cause).await?;
+        Ok(json!({ "outcome": format!("The request has left the queue: {}", removed.summary) }))
     }))
 }
 
