@@ -111,7 +111,7 @@ pub(super) async fn play(
         Ok(()) => {}
         Err(Halt::Fault(fault)) => faults.push(fault),
         Err(Halt::Failure(failure)) if faults.is_empty() => return Err(failure),
-        Err(Halt::Failure(failure)) => output::note(&failure.text),
+        Err(Halt::Failure(failure)) => faults.push(format!("the week has ended early: {}", failure.text)),
     }
     let is_broken = !faults.is_empty();
     Ok(ChaosWeek {
@@ -150,9 +150,9 @@ impl Week {
             self.rng.set_word_pos(0);
             let agent = AGENTS[self.below(AGENTS.len())];
             let next = moves[self.below(moves.len())];
-            let known = self.judge.faults.len();
+            let reported = self.judge.faults.len();
             self.make(next, agent).await?;
-            for fault in &self.judge.faults[known..] {
+            for fault in &self.judge.faults[reported..] {
                 self.note(&format!("FAULT: {fault}"));
             }
         }

@@ -59,8 +59,10 @@ pub(super) struct Request {
     may_ask_again: bool,
     /// How many landings and refusals have touched its files. Each can outdate a review, even before its approval.
     overlaps: usize,
-    /// Whether it may end without landing, because a part of it was refused, stopped, in conflict or has failed.
+    /// Whether it may end without landing, because it or a part of it was refused, stopped or has failed.
     may_fail: bool,
+    /// Whether it has conflicted with any head since it was made.
+    has_conflicted: bool,
 }
 
 impl Request {
@@ -94,6 +96,8 @@ pub(super) struct Failed {
     /// The requested commits that the branch lacks.
     pub(super) commits: Vec<Commit>,
     pub(super) is_fast_forward: bool,
+    /// Whether the answer says that the change conflicts, or that the branch has it already.
+    pub(super) is_conflict: bool,
 }
 
 /// What is needed to take the last landing back.
@@ -162,9 +166,10 @@ impl Judge {
     pub(super) fn approved(&mut self, id: &str, intent: String) -> Result<(), String> {
         self.totals.approvals += 1;
         let request = self.open.get_mut(id).ok_or_else(|| format!("no agent has made request {id}"))?;
-        if request.approved.is_some() && !request.may_ask_again && !request.is_exact {
+        if request.approved.is_some() && !request.is_exact {
             match request.overlaps.checked_sub(1) {
                 Some(left) => request.overlaps = left,
+                None if request.may_ask_again => {}
                 None => self.faults.push(format!("request {id} has needed a second approval")),
             }
         }
@@ -183,6 +188,13 @@ impl Judge {
         let commits = request.commits.clone();
         self.open.values_mut().for_each(|it| it.note_overlap(&commits));
         self.refuse(head.as_slice());
+    }
+
+    /// A person has removed a request, and was warned that a copy can land.
+    pub(super) fn removed_unread(&mut self, id: &str) {
+        if let Some(request) = self.open.get_mut(id) {
+            request.may_fail = true;
+        }
     }
 
     /// A stop has undone the last landing.
@@ -245,7 +257,7 @@ impl Judge {
             self.refused.remove(change);
         }
         // A child gets its review only after this landing.
-        for other in self.open.values_mut().filter(|it| !it.has(&request.head)) {
+        for other in self.open.values_mut().filter(|it| it.asked_on.is_none() && !it.has(&request.head)) {
             other.note_overlap(&commits);
         }
         self.totals.landings += 1;
@@ -277,7 +289,9 @@ impl Judge {
         for failure in failures {
             let Some(request) = self.open.remove(&failure.id) else { continue };
             let is_possible = self.fits(&failure.commits) && (failure.is_fast_forward || !request.is_exact);
-            if is_possible && !request.may_fail {
+            let may_conflict = request.has_conflicted || !failure.is_fast_forward && self.has_copy(&failure.commits);
+            let is_excused = request.may_fail || failure.is_conflict && may_conflict;
+            if is_possible && !is_excused {
                 self.faults.push(format!("the honest request {} has not landed: {}", failure.id, failure.summary));
             }
         }
@@ -288,18 +302,21 @@ impl Judge {
         let mut open = std::mem::take(&mut self.open);
         for request in open.values_mut() {
             request.asked_on.take_if(|it| *it == self.head);
-            request.may_fail |= request.asked_on.is_none() && !self.fits(&request.commits);
+            request.has_conflicted |= request.asked_on.is_none() && !self.fits(&request.commits);
         }
         self.open = open;
     }
 
-    /// Whether these commits change the branch without a conflict. A copy of a landed edit is a conflict: it fits only
-    /// if later work has taken that edit back.
+    /// Whether these commits change the branch without a conflict.
     fn fits(&self, commits: &[Commit]) -> bool {
-        let commits = self.unlanded(commits);
-        let (files, applies) = apply(&self.files, &commits);
+        let (files, applies) = apply(&self.files, &self.unlanded(commits));
+        applies && files != self.files
+    }
+
+    /// Whether these commits repeat a landed edit. A rebase drops such a copy, and a merge may restore it.
+    fn has_copy(&self, commits: &[Commit]) -> bool {
         let has_landed = |edit: &Edit| self.landed.values().any(|it| it.contains(edit));
-        applies && files != self.files && !commits.iter().flat_map(|it| &it.edits).any(has_landed)
+        self.unlanded(commits).iter().flat_map(|it| &it.edits).any(has_landed)
     }
 
     fn unlanded(&self, commits: &[Commit]) -> Vec<Commit> {
@@ -350,9 +367,15 @@ mod tests {
         judge.faults.pop().map_or(Ok(()), Err)
     }
 
-    /// Ends a request without a landing, and returns whether that is a fault.
+    /// Ends a request as a conflict, and returns whether that is a fault.
     fn is_missed(judge: &mut Judge, id: String, commits: &[Commit]) -> bool {
-        judge.failed(&[Failed { id, summary: String::new(), commits: commits.to_vec(), is_fast_forward: true }]);
+        judge.failed(&[Failed {
+            id,
+            summary: String::new(),
+            commits: commits.to_vec(),
+            is_fast_forward: false,
+            is_conflict: true,
+        }]);
         judge.faults.pop().is_some()
     }
 

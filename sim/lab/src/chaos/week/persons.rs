@@ -39,9 +39,13 @@ impl Week {
         let queue = self.queue().await?;
         let Some(entry) = queue.iter().find(|it| it["state"] != "gate").or(queue.last()) else { return Ok(()) };
         let id = text(&entry["request"]);
-        if self.office.ask(&format!("--as approver queue remove {id} --reason no")).await?.is_some() {
+        if let Some(removed) = self.office.ask(&format!("--as approver queue remove {id} --reason no")).await? {
             self.note(&format!("a person removes request {id}"));
-            self.judge.refused(&id);
+            if text(&removed["summary"]).contains("WARNING") {
+                self.judge.removed_unread(&id);
+            } else {
+                self.judge.refused(&id);
+            }
         }
         Ok(())
     }
@@ -143,6 +147,7 @@ impl Week {
                 summary: text(&entry["summary"]),
                 commits: self.office.commits(self.judge.head(), &head).await?,
                 is_fast_forward: self.office.contains(&head, self.judge.head()).await?,
+                is_conflict: entry["state"] == "conflict" || entry["state"] == "empty",
             });
         }
         self.judge.failed(&failures);
