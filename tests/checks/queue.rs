@@ -374,6 +374,26 @@ fn a_request_gets_a_new_intent_until_the_missing_verifiers_return() {
 }
 
 #[test]
+fn nothing_is_built_ahead_of_the_first_landing_on_a_branch() {
+    let organism = Organism::start("queue-first");
+    let source = organism.path("work/main");
+    Checkout::new(source.clone().into(), organism.organism_folder());
+    git(&organism.bare(), &["-c", "core.hooksPath=/dev/null", "fetch", "-q", &source, "HEAD:refs/heads/main"]);
+    organism.propose_and_approve(&["check", "test", "--command", "sh check.sh"]);
+    let clone = Checkout::of(&organism, "agent");
+    let _service = organism.watch();
+    let [first, second] = ["a", "b"].map(|it| detach(&clone, "--rebase", it, it));
+    until(&clone, &first, "checks");
+    // This request takes several rounds, and the gate sees the second one in each.
+    until(&clone, &detach(&clone, "--rebase --waive test", "c", "c"), "persons");
+    assert_eq!(clone.json("agent", &format!("queue show {second}"))["commit"], Value::Null);
+    clone.json("agent", &format!("queue remove {first}"));
+    let _runner = Runner::start(&organism, "runner", "runner");
+    until(&clone, &second, "landed");
+    assert_eq!(landed(&organism, &clone), "b");
+}
+
+#[test]
 fn two_services_of_one_gate_land_each_request_once() {
     let (organism, clone) = checked_organism("queue-twice", &[]);
     let (_runner, first) = (Runner::start(&organism, "runner", "runner"), organism.watch());

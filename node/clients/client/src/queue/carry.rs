@@ -241,12 +241,20 @@ impl Carried<'_> {
         match &tries.step {
             Step::Forge(_) => Ok(None),
             Step::List(above) => self.list(above.as_ref()).map(Some),
+            Step::Build(_, true) if !self.journal_has_head().await? => Ok(None),
             Step::Build(onto, _) => self.build(onto.clone(), None).await.map(Some),
             Step::BuildChild(onto, _, parent) => self.build(onto.clone(), Some(parent)).await.map(Some),
             Step::Decision(intent) => self.follow_decision(*intent, tries.since.elapsed()).await,
             Step::Move(intent) => self.move_ref(*intent).map(|()| None),
             _ => Ok(Some(QueueActV1::Advance(self.entry.id))),
         }
+    }
+
+    /// Before a ref's first landing, the journal takes the base of a build for the ref's head. So the gate builds nothing
+    /// ahead until then: the request in front could end meanwhile, and its commit would count as that head.
+    async fn journal_has_head(&self) -> Result<bool, Failure> {
+        let branch = self.entry.request.land.resource.id();
+        Ok(self.client.ask(async |left| self.client.nodes.resource(branch, left).await).await?.head.is_some())
     }
 
     async fn try_step(&self, tries: &mut Tries) -> Result<(), Failure> {
