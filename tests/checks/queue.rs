@@ -283,6 +283,10 @@ fn a_buried_landing_is_reverted_with_one_command_and_the_audit_fails_until_then(
     let command =
         eventually("the failed rollback", STEP_TIMEOUT, || rollback()["revert_command"].as_str().map(str::to_owned));
     organism.wait_until_stops_end("after the RED");
+    eventually("the advice", STEP_TIMEOUT, || {
+        let status = organism.tool(&["status"]);
+        (status.out + &status.err).contains("has failed: persons must repair it").then_some(())
+    });
     organism.propose_and_approve(&["reset", "--cause", "drill"]);
     let audit_says = |code, words: &str| {
         eventually(words, STEP_TIMEOUT, || {
@@ -305,6 +309,7 @@ fn a_buried_landing_is_reverted_with_one_command_and_the_audit_fails_until_then(
     assert!(files.contains("later") && !files.contains("harmful"), "{files}");
     assert_eq!(rollback()["revert_command"], Value::Null);
     audit_says(0, "by persons with intent");
+    clone.run(&command["redlatch ".len()..]).assert_exit(REFUSED, &["the branch has the change already"]);
 }
 
 #[test]

@@ -132,6 +132,9 @@ impl Audit {
     }
 }
 
+/// What to do about receipts that do not meet the trust policy.
+const POLICY_ADVICE: &str = "after a change of the nodes or a recovery, run redlatch trust-policy update";
+
 /// What to do about a branch that is not proven. Each open rollback is one of its problems.
 fn next_step(answer: &AuditedBranch) -> String {
     let open = answer.moves.iter().filter(|it| it.kind == compare::ORDERED && it.closed_by.is_none());
@@ -141,6 +144,7 @@ fn next_step(answer: &AuditedBranch) -> String {
             "redlatch red show says why the rollback is open; if it has failed, run this after the reset: redlatch land \
              --revert {intent}"
         ),
+        _ if answer.problems.iter().any(|it| it.contains(POLICY_ADVICE)) => POLICY_ADVICE.to_owned(),
         _ => format!("if the clone may be behind, update the branch and {}", fetch_hint()),
     }
 }
@@ -173,10 +177,11 @@ async fn read_leaves(git: &Git, policy: &Policy, answer: &mut AuditedBranch) -> 
         Err(Rejection::Invalid(reason)) => answer.problems.push(format!("{}: {reason}", file.path)),
         Err(Rejection::PolicyNotMet(reason)) => unmet.push(format!("{}: {reason}", file.path)),
     })?;
-    answer.problems.extend(unmet.first().map(|first| {
-        let advice = "after a change of the nodes or a recovery, run redlatch trust-policy update";
-        format!("{first} (receipts that do not meet the policy: {}; {advice})", unmet.len())
-    }));
+    answer.problems.extend(
+        unmet
+            .first()
+            .map(|first| format!("{first} (receipts that do not meet the policy: {}; {POLICY_ADVICE})", unmet.len())),
+    );
     answer.seen_at = time_s.map(|it| rfc3339(it.saturating_mul(1_000)));
     Ok(leaves)
 }

@@ -169,10 +169,12 @@ fn of_nodes(status: &Status) -> Vec<Problem> {
     // A rollback that is not done keeps its resource closed, even if nothing else is frozen any more.
     let open = status.rollbacks.iter().filter(|it| it.state != OutcomeKind::Done.word());
     let rollbacks = open.map(|it| {
-        stop(format!(
-            "the rollback of {} is not done: it needs its git gate or effector, or redlatch gate reconcile",
-            it.resource
-        ))
+        let state = if it.state == OutcomeKind::Failed.word() {
+            "has failed: persons must repair it"
+        } else {
+            "is not done: it needs its git gate or effector, or redlatch gate reconcile"
+        };
+        stop(format!("the rollback of {} {state}", it.resource))
     });
     let text = "no majority of the nodes with a leader answers, so nothing lands";
     let outage = (!status.has_majority()).then(|| Problem::unavailable(text, EXAMINE));

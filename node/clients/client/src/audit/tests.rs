@@ -76,3 +76,10 @@ fn advises_the_revert_and_no_fetch_if_an_open_rollback_is_the_only_problem() {
         assert_eq!(hint.ends_with("redlatch land --revert b"), !is_behind, "{moves}: {hint}");
     }
 }
+
+#[test]
+fn advises_a_new_policy_if_receipts_do_not_meet_it() {
+    let answer =
+        AuditedBranch { problems: vec![format!("a receipt ({})", super::POLICY_ADVICE)], ..Default::default() };
+    assert!(super::next_step(&answer).ends_with("redlatch trust-policy update"));
+}

@@ -161,7 +161,7 @@ pub(super) fn warn_without_grant(client: &Client, (signer, in_force): (&Signer, 
     {
         client.reporter().notice(
             "warning: no grant reaches this landing. It will be refused, unless the change itself needs persons. To \
-             let persons decide, run this command again with --ask",
+             let persons decide, end this request with redlatch queue remove, and run this command again with --ask",
         );
     }
 }

@@ -9,6 +9,7 @@ use crate::client::Client;
 use crate::clone::Remote;
 use crate::failure::{Failure, usage};
 use crate::git::{Git, GitError, ObjectFormat, ObjectId};
+use crate::intent::request_end::already_contained;
 use crate::push;
 
 /// The commits before and after a landing, and the present head of its branch.
@@ -24,7 +25,7 @@ impl Client {
     /// lands this commit. Refs, index and files of the source stay as they are.
     ///
     /// # Errors
-    /// [`Failure`] if the branch lacks that landing, or if later landings have changed the same lines.
+    /// [`Failure`] if the branch lacks that landing, or if later landings have changed or reverted the same lines.
     pub async fn revert_request(&self, intent: IntentDigest, request: Land) -> Result<Land, Failure> {
         let client = &self.for_call().await?;
         let (signer, in_force) = client.signer().await?;
@@ -83,9 +84,13 @@ impl Reverted<'_> {
              run redlatch land --ask"
         );
         own.run(&["revert", "--no-commit", &whole]).map_err(|error| rebase::conflict(&own, error, reference, hint))?;
+        if own.run(&["diff-index", "--cached", "--name-only", "HEAD"])?.is_empty() {
+            let hint = "if redlatch red show still offers the revert, the next landing that persons approve closes it";
+            return Err(already_contained().hint(hint));
+        }
         let subject = own.line(&["log", "-1", "--no-show-signature", "--format=%s", &new.to_string()])?;
         let message = format!("Revert \"{subject}\"\n\nThis reverts {old}..{new}, the landing of intent {intent}.");
-        own.run(&["commit", "-q", "--allow-empty", "-m", &message])?;
+        own.run(&["commit", "-q", "-m", &message])?;
         Ok(own.resolve("HEAD", format)?)
     }
 }

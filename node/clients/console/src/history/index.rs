@@ -157,6 +157,9 @@ pub(crate) struct Action {
     /// The landing request of a review, and when the review expires.
     #[n(19)]
     pub(crate) review_of: Option<(Digest, u64)>,
+    /// The landing whose failed rollback it closes once it has landed.
+    #[n(20)]
+    pub(crate) closes: Option<IntentDigest>,
 }
 
 /// What the reviewer of a run has answered. It is never sealed.
@@ -198,6 +201,7 @@ impl Action {
                 .as_ref()
                 .filter(|_| intent.is_review())
                 .map(|it| (it.request_id, intent.expires_at)),
+            closes: intent.declined_optional.as_ref().and_then(|it| it.closed_rollback()),
             run_verdict: None,
         }
     }

@@ -158,19 +158,25 @@ pub(super) fn card(context: &ConsoleContext, view: &LiveView, index: &Index, sto
                 (actions::table(context, &Subjects::default(), &listed))
                 @if hit.len() > ACTIONS_MAX { p { "The history lists " (hit.len() - ACTIONS_MAX) " more." } }
             }
-            @if stop.reset.is_some() { (reverts(&listed)) }
+            @if stop.reset.is_some() { (reverts(&listed, &index.actions)) }
         }
     }
 }
 
-/// The command that reverts each landing whose rollback has failed. The nodes list such a rollback only until the reset.
-fn reverts(actions: &[Action]) -> Markup {
-    let buried = actions.iter().filter(|it| it.class == ActionClass::Land && it.outcome == Outcome::NotUndone);
+/// For each landing whose rollback has failed, the command that reverts it, or the landing that has closed the order. The
+/// nodes list such a rollback only until the reset.
+fn reverts(hit: &[Action], all: &[Action]) -> Markup {
+    let closing = |buried| all.iter().find(|it| it.closes == Some(buried) && it.outcome == Outcome::Done);
+    let buried = hit.iter().filter(|it| it.class == ActionClass::Land && it.outcome == Outcome::NotUndone);
     html! {
         @for it in buried {
             p {
-                "If the branch still has the work of intent " (short_id(it.intent)) ", run this in a clone: "
-                code { "redlatch land --revert " (it.intent) }
+                @if let Some(closing) = closing(it.intent) {
+                    "Persons have reverted or kept the work of intent " (short_id(it.intent)) " with intent " (short_id(closing.intent)) "."
+                } @else {
+                    "If the branch still has the work of intent " (short_id(it.intent)) ", run this in a clone: "
+                    code { "redlatch land --revert " (it.intent) }
+                }
             }
         }
     }
@@ -251,8 +257,12 @@ mod tests {
         let mut world = World::new();
         let intent = world.freeze_landing(MAIN, 0, 1);
         let landing = Action::new(intent, 0, &world.intent(intent), 0);
-        let shown = |outcome| reverts(&[Action { outcome, ..landing.clone() }]).into_string();
-        assert!(shown(Outcome::NotUndone).contains(&format!("redlatch land --revert {intent}")));
-        assert_eq!(shown(Outcome::Undone), "");
+        let shown = |outcome, of_revert| {
+            let revert = Action { outcome: of_revert, closes: Some(intent), ..landing.clone() };
+            reverts(&[Action { outcome, ..landing.clone() }], &[revert]).into_string()
+        };
+        assert!(shown(Outcome::NotUndone, Outcome::Open).contains(&format!("redlatch land --revert {intent}")));
+        assert!(!shown(Outcome::NotUndone, Outcome::Done).contains("--revert"));
+        assert_eq!(shown(Outcome::Undone, Outcome::Open), "");
     }
 }

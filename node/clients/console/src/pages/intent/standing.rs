@@ -159,7 +159,7 @@ impl<'a> Standing<'a> {
             }
             @if self.waits_for_persons() && self.live.is_none() { li { "No node has told how other persons have answered." } }
             @if self.is_undecided() && self.report.decision.refusal.is_some() { li { (quoted(&self.report.summary)) } }
-            @for end in &self.report.earlier { li { "This commit was proposed before: " (quoted(end)) } }
+            @for end in &self.report.earlier { li { "Earlier: " (quoted(end)) } }
         };
         html! {
             div #objections {
