@@ -362,19 +362,20 @@ fn persons_decide_a_copy_of_removed_work_or_are_warned_at_the_removal() {
 }
 
 #[test]
-fn a_request_gets_a_new_intent_until_the_missing_verifiers_return() {
+fn a_request_gets_a_new_intent_until_slow_verifiers_answer_in_time() {
     let (mut organism, clone) = checked_organism("queue-outage", &[]);
     let _parties = (Runner::start(&organism, "runner", "runner"), organism.watch());
     for verifier in ["v3", "v4"] {
-        organism.kill(verifier);
+        organism.stop(verifier);
+        organism.spawn_with(verifier, &["evaluate.deadline_ms=1"]);
+        organism.start_all();
     }
     let request = detach(&clone, "--rebase", "patient", "");
     let intent = || until(&clone, &request, "decision")["intent"].clone();
     let first = intent();
     eventually("a second intent", STEP_TIMEOUT, || (intent() != first).then_some(()));
-    for verifier in ["v3", "v4"] {
-        organism.start_again(verifier);
-    }
+    organism.stop("v3");
+    organism.start_again("v3");
     until(&clone, &request, "landed");
 }
 
