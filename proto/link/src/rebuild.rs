@@ -2,6 +2,7 @@
 //!
 //! Git merges the trees without a checkout, so nothing of the repository runs. The request supplies every other byte.
 
+use std::collections::BTreeSet;
 use std::process::Output;
 
 use futures::future::BoxFuture;
@@ -240,8 +241,19 @@ impl<'a> Rebuild<'a> {
         match self.pick_all(below).await {
             Ok((_, picked)) => Ok(picked != merged),
             Err(error @ BuildError::Git(_)) => Err(error),
-            Err(_) => Ok(false),
+            // Single commits can conflict although their sum merges well.
+            Err(_) => self.keeps_a_deleted_file(&commits, merged).await,
         }
+    }
+
+    /// Whether a merged tree has a file that one of these commits deletes, and that the head lacks.
+    async fn keeps_a_deleted_file(&self, commits: &str, merged: &str) -> Result<bool, BuildError> {
+        let deletions = ["diff-tree", "-r", "-z", "--name-only", "--no-commit-id", "--no-renames", "--diff-filter=D"];
+        let ids = self.list(&[commits]).await?.join("\n") + "\n";
+        let deleted = self.run(&[&deletions[..], &["--stdin"]].concat(), ids.as_bytes()).await?;
+        let only_merged = self.run(&[&deletions[..], &[merged, self.head.as_str()]].concat(), b"").await?;
+        let deleted = BTreeSet::from_iter(deleted.split_inclusive(|it| *it == 0));
+        Ok(only_merged.split_inclusive(|it| *it == 0).any(|it| deleted.contains(it)))
     }
 
     /// The commits that `git rebase` would apply.

@@ -163,8 +163,23 @@ async fn a_request_that_does_not_know_its_parent_is_refused_if_it_would_lose_a_r
     it.run(&["rm", "-q", "debug.env"]);
     let head = it.write("notes", "text");
     let squashed = it.build(Squash, &parent, &it.root).await.expect("no conflict");
-    for method in [Rebase, Merge, Squash] {
-        assert!(matches!(it.build(method, &head, &squashed).await, Err(BuildError::Conflict(_))), "{method}");
+    let other_version = it.commit(&it.root, "debug.env", "as before an amendment");
+    for onto in [squashed, other_version] {
+        for method in [Rebase, Merge, Squash] {
+            assert!(matches!(it.build(method, &head, &onto).await, Err(BuildError::Conflict(_))), "{method}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_merge_and_a_squash_land_a_removal_although_a_single_commit_conflicts() {
+    let it = History::new(ObjectFormat::Sha1);
+    it.commit(&it.root, "b", "draft");
+    it.run(&["rm", "-q", "a"]);
+    let head = it.write("b", "final");
+    let onto = it.commit(&it.commit(&it.root, "c", "c"), "b", "final");
+    for method in [Merge, Squash] {
+        assert_eq!(it.files(&it.build(method, &head, &onto).await.expect("no conflict")), "Makefile b c");
     }
 }
 
