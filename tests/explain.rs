@@ -22,18 +22,24 @@ fn last_intent(organism: &Organism) -> String {
     intent.as_str().expect("a digest").to_owned()
 }
 
-/// Shows the last intent, and compares the output with the example below this line of the page.
+/// Shows the last intent until the output matches the example below this line of the page. A node waits only briefly
+/// for a verifier's findings, and asks again for the next reader.
 #[track_caller]
 fn assert_shown_as_in(page: &str, opening: &str, organism: &Organism) {
-    let shown: Answer = organism.tool(&["intent", "show", &last_intent(organism)]);
-    assert_eq!(shown.code, Some(0), "{shown:#?}");
     let block = excerpt::block(page, opening);
     // The first line is the command.
     let (command, printed) = block.split_first().expect("the page shows it");
     assert!(command.starts_with("$ redlatch intent show "), "{command}");
-    if let Some(difference) = excerpt::first_difference(printed, &shown.out) {
-        panic!("tests/explain.txt, {opening}:\n{difference}\n\n{}", shown.out);
-    }
+    let intent = last_intent(organism);
+    eventually(&format!("tests/explain.txt, {opening}"), STEP_TIMEOUT, || {
+        let shown: Answer = organism.tool(&["intent", "show", &intent]);
+        assert_eq!(shown.code, Some(0), "{shown:#?}");
+        let Some(difference) = excerpt::first_difference(printed, &shown.out) else {
+            return Some(());
+        };
+        eprintln!("{difference}\n\n{}", shown.out);
+        None
+    });
 }
 
 fn restart_with_file_limit(organism: &mut Organism, name: &'static str) {
