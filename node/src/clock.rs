@@ -47,7 +47,8 @@ impl ClockFitness {
     /// Compares the clock with the last tick, unless this tick was compared before. The genesis is
     /// not a tick.
     pub fn compare(&self, tick: TickNumber, state_time_ms: u64) {
-        let (now_ms, at) = (self.clock.now_ms(), Monotonic::now());
+        let now_ms = self.clock.now_ms();
+        let at = Monotonic::now();
         self.compare_at(tick, state_time_ms, now_ms, at);
     }
 

@@ -212,7 +212,8 @@ fn start_due_steps<E: Engine>(
         if due.decides() && lane.count() >= RUNNING_STEPS_MAX {
             continue;
         }
-        let (context, parties) = (Arc::clone(context), Arc::clone(parties));
+        let context = Arc::clone(context);
+        let parties = Arc::clone(parties);
         let ended = Arc::new(AtomicBool::new(false));
         let signal = EndSignal { ended: Arc::clone(&ended), wake: Arc::clone(wake) };
         let task = world::spawn(async move {

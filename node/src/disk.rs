@@ -102,7 +102,8 @@ impl DiskMonitor {
 
 fn describe(space: DiskSpace) -> String {
     let megabytes = |bytes: u64| bytes / 1_000_000;
-    let (used, limit) = (megabytes(space.used), megabytes(space.limit));
+    let used = megabytes(space.used);
+    let limit = megabytes(space.limit);
     format!("the store takes {used} MB of {limit} MB")
 }
 

@@ -187,7 +187,9 @@ fn is_tick_overdue(behind: Duration, queues: QueueLengths) -> bool {
 
 /// Ticks without a client's command, if this node or a peer needs a tick.
 async fn request_ticks<E: Engine>(context: Arc<NodeContext<E>>, tick_wanted: Arc<Notify>) {
-    let (mut last_tick, mut changed_at, mut is_wanted) = (None, Monotonic::now(), false);
+    let mut last_tick = None;
+    let mut changed_at = Monotonic::now();
+    let mut is_wanted = false;
     loop {
         let is_asked = world::timeout(POLL_INTERVAL, tick_wanted.notified()).await.is_ok();
         // State time can stand still despite ticks, for example after the clocks were set back.

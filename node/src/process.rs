@@ -134,7 +134,8 @@ impl<E: Engine> NodeProcess<E> {
         let conditions = Conditions::new(&parts.readiness);
         let (node, genesis) = identify(&parts)?;
         let (peers, clients) = listeners(&parts).await?;
-        let (peers_address, clients_address) = (peers.address(), clients.address());
+        let peers_address = peers.address();
+        let clients_address = clients.address();
         let clock = parts.clock.clone();
         let record_key = Arc::clone(&parts.keys.record);
         let credentials = parts.credentials.clone();

@@ -112,15 +112,19 @@ async fn start_replica(
     diagnostics: Diagnostics,
     starting: &Condition,
 ) -> Result<NodeProcess<RocksEngine>, StartFailure> {
-    let (data, organism, may_rejoin) = (config.data.clone(), files.organism, config.rejoin);
+    let data = config.data.clone();
+    let organism = files.organism;
+    let may_rejoin = config.rejoin;
     let engine = world::blocking(move || open(&data, organism, may_rejoin)).await?;
     starting.unmet("waiting for a majority of the nodes");
     // Only the beginning needs the bundle. Until then `/readyz` says that it is missing.
     let bundle_digest = founding::bundle_digest(&config.genesis, &files.genesis)
         .inspect_err(|error| tracing::warn!(%error, "the bundle cannot be used"))
         .unwrap_or_default();
-    let (parties, credentials) = (config.parties(), files.credentials.clone());
-    let (archive, disk) = (config.archive_settings(), config.disk_limits());
+    let parties = config.parties();
+    let credentials = files.credentials.clone();
+    let archive = config.archive_settings();
+    let disk = config.disk_limits();
     let name = credentials.identity().short();
     let mut process = NodeProcess::start(NodeParts {
         engine,

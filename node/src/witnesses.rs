@@ -101,7 +101,8 @@ pub(crate) async fn request_cosignatures<E: Engine>(context: Arc<NodeContext<E>>
     let mut demand = cosigner.watch_witness_demand();
     // The last known head size of each witness.
     let mut sizes = BTreeMap::new();
-    let (begun, mut wait) = (Monotonic::now(), Wait::default());
+    let begun = Monotonic::now();
+    let mut wait = Wait::default();
     loop {
         cosigned.borrow_and_update();
         let demanded_size = *demand.borrow_and_update();
@@ -162,7 +163,8 @@ async fn collect_cosignatures<E: Engine>(
         }
     });
     let mut requests: FuturesUnordered<_> = requests.collect();
-    let (begun, mut lines) = (Monotonic::now(), Vec::new());
+    let begun = Monotonic::now();
+    let mut lines = Vec::new();
     let cosigner = context.raft.cosigner();
     while let Ok(Some((witness, answer))) =
         world::timeout(ROUND_DEADLINE.saturating_sub(begun.elapsed()), requests.next()).await

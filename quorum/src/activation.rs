@@ -100,8 +100,10 @@ impl<S: Store> Activation<S> {
             self.signer.adopt(trust, terms, None).await;
             return Ok(false);
         };
-        let (store, organism) = (self.store.clone(), terms.scope().organism_id);
-        let (vault, identifier) = (Arc::clone(&self.vault), self.seat.identifier);
+        let store = self.store.clone();
+        let organism = terms.scope().organism_id;
+        let vault = Arc::clone(&self.vault);
+        let identifier = self.seat.identifier;
         let shares = world::blocking(move || store::shares(&store, &vault, organism, identifier)).await?;
         let is_in_force = |it: &&InactiveShare| it.epoch() == key.epoch && it.group_key() == key.group_key;
         let share = shares.iter().find(is_in_force).map(|it| it.activate(&key));

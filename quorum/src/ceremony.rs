@@ -246,8 +246,10 @@ impl<S: Store> CeremonyRunner<S> {
 
     /// Reads the share back from the store and checks it, so that only a share that survives a restart is confirmed.
     async fn read_back(&self, confirmation: &Envelope) -> Result<(), Refusal> {
-        let (store, vault) = (self.store.clone(), Arc::clone(&self.vault));
-        let (organism, identifier) = (self.terms.scope().organism_id, self.seat.identifier);
+        let store = self.store.clone();
+        let vault = Arc::clone(&self.vault);
+        let organism = self.terms.scope().organism_id;
+        let identifier = self.seat.identifier;
         let found = world::blocking(move || store::shares(&store, &vault, organism, identifier)).await;
         let shares = found.map_err(|error| self.failed(&error))?;
         let mut again = shares.iter().filter_map(|it| it.confirmation(&self.seat).ok());

@@ -194,7 +194,8 @@ fn tolerance(genesis: &GenesisV1) -> Result<Tolerance, StartFailure> {
 
 /// Reads the passphrase of the key shares from the file or from the credential. Exactly one of them must be set.
 fn passphrase(keys: &KeyFiles) -> Result<Passphrase, StartFailure> {
-    let (file, credential) = (&keys.share_passphrase, &keys.share_credential);
+    let file = &keys.share_passphrase;
+    let credential = &keys.share_credential;
     let (key, read) = match (file.as_os_str().is_empty(), credential.is_empty()) {
         (false, true) => ("keys.share_passphrase", Passphrase::read(file)),
         (true, false) => ("keys.share_credential", Passphrase::of_credential(credential)),

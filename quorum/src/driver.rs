@@ -57,7 +57,9 @@ impl<S: Store> BallotWriter<S> {
             Err(TryRecvError::Empty) => {}
         }
         let group = std::mem::take(&mut *self.waiting());
-        let (mut rows, mut found, mut calls) = (Vec::new(), Vec::new(), Vec::new());
+        let mut rows = Vec::new();
+        let mut found = Vec::new();
+        let mut calls = Vec::new();
         for write in group {
             rows.extend(write.rows);
             found.extend(write.found);
@@ -106,7 +108,8 @@ pub(crate) async fn persist<S: Store>(
     rows: Vec<Row>,
     found: Vec<NewFindings>,
 ) -> Result<(), StorageError> {
-    let (store, vault) = (store.clone(), Arc::clone(vault));
+    let store = store.clone();
+    let vault = Arc::clone(vault);
     world::blocking(move || store::persist(&store, &vault, &rows, &found)).await
 }
 

@@ -27,7 +27,8 @@ pub(crate) async fn catch_up<S: Store>(
     let dialer = Dialer::new(parts.credentials.clone());
     let mut follower = Follower::new(&dialer, &parts.nodes, trust, next)?;
     tracing::info!("no seat in the known roster: reading the journal for a newer one");
-    let (own_name, own_key) = (parts.credentials.identity().name.clone(), parts.vote_key.public_key());
+    let own_name = parts.credentials.identity().name.clone();
+    let own_key = parts.vote_key.public_key();
     let names_this_verifier = |roster: &RosterV1| {
         let mut verifiers = roster.verifiers.iter();
         verifiers.any(|it| it.vote_key == own_key && it.verifier_id.as_str() == own_name)
@@ -35,7 +36,8 @@ pub(crate) async fn catch_up<S: Store>(
     // The caller looks for the seat again, so the result is not needed.
     let _ = catch_up_and_check(&mut follower, names_this_verifier, &mut parts.rng).await;
     // Only rosters were read so far. The next reader needs grants and subjects too, so it starts at the first leaf.
-    let (trust, next) = (follower.trust().clone(), 0);
+    let trust = follower.trust().clone();
+    let next = 0;
     let followed = FollowedV1 { next, trust: trust.kept().clone() };
     let store = parts.store.clone();
     world::blocking(move || store::save_followed(&store, &followed)).await?;

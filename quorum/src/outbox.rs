@@ -103,7 +103,8 @@ impl<S: Store> OutboxMemory<S> {
             if let Some(answer) = ask(link, remembered.as_ref()).await {
                 match compare(remembered.as_ref(), &answer, &self.sentinel) {
                     Answer::Grown(beat) => {
-                        let (store, kept) = (self.store.clone(), beat.clone());
+                        let store = self.store.clone();
+                        let kept = beat.clone();
                         world::blocking(move || store::save_outbox(&store, &kept)).await?;
                         remembered = Some(beat);
                         self.report(condition, true);

@@ -155,7 +155,8 @@ impl<S: Store> Boots<S> {
         let Some(claim) = claim else {
             return false;
         };
-        let (theirs, evidence) = (claim.record(), claim.envelope());
+        let theirs = claim.record();
+        let evidence = claim.envelope();
         let is_latest = self.is_latest(peer.as_str(), theirs, evidence).await;
         if is_latest {
             self.confirmed().insert(peer.clone());
@@ -173,7 +174,8 @@ impl<S: Store> Boots<S> {
         if is_later {
             // Store the proof first. The next boot gets a higher number than any that a peer remembers, and would pass
             // this check.
-            let (store, evidence) = (self.store.clone(), evidence.clone());
+            let store = self.store.clone();
+            let evidence = evidence.clone();
             let saved = world::blocking(move || store::save_rollback(&store, &evidence)).await;
             if let Err(error) = saved {
                 tracing::error!(%error, "cannot store the proof that this store was rolled back");

@@ -194,9 +194,11 @@ async fn load_state<S: Store>(parts: &mut VerifierParts<S>) -> Result<LoadedStat
         _ => (trust, next_leaf),
     };
     let (terms, seat) = own_seat(parts, &trust)?;
-    let (organism, identifier) = (terms.scope().organism_id, seat.identifier);
+    let organism = terms.scope().organism_id;
+    let identifier = seat.identifier;
     let vault = open_vault(parts, organism, &seat).await?;
-    let (store, share_vault) = (parts.store.clone(), Arc::clone(&vault));
+    let store = parts.store.clone();
+    let share_vault = Arc::clone(&vault);
     let reading = world::blocking(move || {
         ballot_history::save_grants(&store, &genesis.grants)?;
         ballot_history::save_subjects(&store, &genesis.subjects)?;
@@ -232,8 +234,10 @@ async fn open_vault<S: Store>(
     organism: OrganismId,
     seat: &OwnSeat,
 ) -> Result<Arc<Vault>, StartFailure> {
-    let (store, rng) = (parts.store.clone(), world::fork(&mut parts.rng));
-    let (verifier, cost) = (seat.verifier_id.clone(), parts.stretch_cost);
+    let store = parts.store.clone();
+    let rng = world::fork(&mut parts.rng);
+    let verifier = seat.verifier_id.clone();
+    let cost = parts.stretch_cost;
     // The passphrase is moved out of `parts`, so it is erased as soon as the vault is open.
     let passphrase = std::mem::replace(&mut parts.passphrase, Passphrase::new(Vec::new()));
     let opening =
@@ -346,7 +350,9 @@ impl<S: Store> Assembled<S> {
         claim: Signed<BootClaimV1>,
         loaded: LoadedState,
     ) -> Result<Assembled<S>, StartFailure> {
-        let (terms, seat, vault) = (&loaded.terms, &loaded.seat, loaded.vault);
+        let terms = &loaded.terms;
+        let seat = &loaded.seat;
+        let vault = loaded.vault;
         let dialer = Dialer::new(parts.credentials.clone());
         let current_trust = CurrentTrust::new(loaded.trust.policy().clone());
         let sentinel = sentinel(&dialer, terms, parts.sentinel.as_deref())?;
@@ -426,7 +432,8 @@ impl<S: Store> Assembled<S> {
             running.spawn(ceremony::deliver_messages(Arc::clone(&ceremony_runner), peer.clone()));
         }
         if leads_ceremony {
-            let (journal, boots) = (Arc::clone(&activation), Arc::clone(&context.boots));
+            let journal = Arc::clone(&activation);
+            let boots = Arc::clone(&context.boots);
             let may_begin = move || journal.journal_has_no_key.load(Ordering::Acquire) && boots.all_confirmed();
             let ceremony_task = ceremony::lead(Arc::clone(&ceremony_runner), nodes.clone(), may_begin);
             running.spawn(ceremony_task);

@@ -253,7 +253,8 @@ impl<S: Store> Verifier for VerifierService<S> {
     async fn ballot(&self, request: Request<v1::BallotRequest>) -> Result<Response<v1::VoterAnswer>, Status> {
         check_role(&request, Call::Ballot)?;
         let call_permit = call_permit(&request);
-        let (signer, asked) = (Arc::clone(&self.0.signer), request.into_inner());
+        let signer = Arc::clone(&self.0.signer);
+        let asked = request.into_inner();
         let vote = async move { signer.ballot(&asked.packet, &asked.freeze_receipt).await };
         self.0.round(Round::Ballot, call_permit, vote).await
     }
@@ -261,7 +262,8 @@ impl<S: Store> Verifier for VerifierService<S> {
     async fn open(&self, request: Request<v1::OpenRequest>) -> Result<Response<v1::VoterAnswer>, Status> {
         check_role(&request, Call::Open)?;
         let call_permit = call_permit(&request);
-        let (signer, asked) = (Arc::clone(&self.0.signer), request.into_inner());
+        let signer = Arc::clone(&self.0.signer);
+        let asked = request.into_inner();
         let open = async move { signer.open(&asked.sheet).await };
         self.0.round(Round::Open, call_permit, open).await
     }
@@ -269,7 +271,8 @@ impl<S: Store> Verifier for VerifierService<S> {
     async fn sign(&self, request: Request<v1::SignRequest>) -> Result<Response<v1::VoterAnswer>, Status> {
         check_role(&request, Call::Sign)?;
         let call_permit = call_permit(&request);
-        let (signer, asked) = (Arc::clone(&self.0.signer), request.into_inner());
+        let signer = Arc::clone(&self.0.signer);
+        let asked = request.into_inner();
         let sign = async move { signer.sign(&asked.package).await };
         self.0.round(Round::Sign, call_permit, sign).await
     }
@@ -287,7 +290,8 @@ impl<S: Store> Verifier for VerifierService<S> {
     async fn advise(&self, request: Request<v1::AdviseRequest>) -> Result<Response<v1::AdviseResponse>, Status> {
         check_role(&request, Call::Advise)?;
         let call_permit = call_permit(&request);
-        let (signer, asked) = (Arc::clone(&self.0.signer), request.into_inner());
+        let signer = Arc::clone(&self.0.signer);
+        let asked = request.into_inner();
         let advise = async move { signer.advise(&asked.intent, &asked.freeze_receipt).await };
         advised(run_to_completion(call_permit, advise).await?).map(Response::new)
     }
@@ -317,7 +321,8 @@ impl<S: Store> Verifier for VerifierService<S> {
     async fn boot(&self, request: Request<v1::BootRequest>) -> Result<Response<v1::BootResponse>, Status> {
         check_role(&request, Call::Boot)?;
         let call_permit = call_permit(&request);
-        let (boots, claim) = (Arc::clone(&self.0.boots), request.into_inner().claim);
+        let boots = Arc::clone(&self.0.boots);
+        let claim = request.into_inner().claim;
         let receive = async move { boots.receive(&claim).await };
         match run_to_completion(call_permit, receive).await? {
             Ok(remembered) => Ok(Response::new(remembered)),
@@ -327,7 +332,8 @@ impl<S: Store> Verifier for VerifierService<S> {
 
     async fn ceremony(&self, request: Request<v1::CeremonyRequest>) -> Result<Response<v1::CeremonyResponse>, Status> {
         check_role(&request, Call::Ceremony)?;
-        let (call_permit, ceremony_runner) = (call_permit(&request), Arc::clone(&self.0.ceremony_runner));
+        let call_permit = call_permit(&request);
+        let ceremony_runner = Arc::clone(&self.0.ceremony_runner);
         let message = request.into_inner().message;
         let Some(message) = message else {
             return Err(NoAnswer::Invalid.status("the request contains no message"));

@@ -431,7 +431,8 @@ impl<S: Store> Signer<S> {
     ///
     /// The queue retries a ballot that lacks votes. A rejection stays, so that a retry gives the commit no second chance.
     async fn judge(&self, frozen: &Arc<FrozenIntent>, nonce: Digest) -> Result<Option<Judgement>, VoteError> {
-        let (store, frozen) = (self.store.clone(), Arc::clone(frozen));
+        let store = self.store.clone();
+        let frozen = Arc::clone(frozen);
         let active_evaluations = Arc::clone(&self.active_evaluations);
         let constitution = self.state.lock().await?.constitution.clone();
         let reads_history = self.panel.reads_history();

@@ -193,7 +193,8 @@ pub(crate) fn shares<S: Store>(
     organism: OrganismId,
     identifier: u16,
 ) -> Result<Vec<InactiveShare>, StorageError> {
-    let (from, to) = ([Row::SHARES], [Row::SHARES + 1]);
+    let from = [Row::SHARES];
+    let to = [Row::SHARES + 1];
     let pairs = store.range(SIGNER, &from, Some(&to), SHARES_MAX)?;
     let mut shares = Vec::new();
     for (key, bytes) in pairs {

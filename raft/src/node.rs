@@ -206,10 +206,14 @@ impl<E: Engine> RaftNode<E> {
     /// [`StartError`] if the store, the genesis, the keys or the addresses cannot be used.
     pub async fn open(config: RaftNodeConfig<E>) -> Result<OpenedNode<E>, StartError> {
         let genesis = signed_genesis(&config.genesis).ok_or(StartError::Genesis)?;
-        let (organism, kind) = (genesis.record().organism_id(), genesis.record().kind);
-        let (own_id, name, engine) = (config.node_id.0, &config.name, config.engine);
+        let organism = genesis.record().organism_id();
+        let kind = genesis.record().kind;
+        let own_id = config.node_id.0;
+        let name = &config.name;
+        let engine = config.engine;
         let beginning = Beginning::open(&engine, genesis.record())?;
-        let (origin, history) = (*beginning.trust.policy().origin(), beginning.history());
+        let origin = *beginning.trust.policy().origin();
+        let history = beginning.history();
         let cosigner_name = origin.cosigner_name(name.as_str())?;
         let verifiers = HeadKeys::new(origin, beginning.trust.roster())?;
         let log_store = LogStore::open(engine.clone())?;
@@ -552,7 +556,8 @@ impl<E: Engine> OpenedNode<E> {
         }
         let config = openraft_config(shared.timing).map_err(|error| StartError::Timing(error.to_string()))?;
         let network = Network::new(Arc::clone(&shared));
-        let (log_store, machine) = (shared.log_store.clone(), shared.machine.clone());
+        let log_store = shared.log_store.clone();
+        let machine = shared.machine.clone();
         let raft = Raft::new(shared.own_id, config, network, log_store, machine).await.map_err(|error| {
             let fault = shared.log_store.engine().failed().now_or_never();
             fault.map_or_else(|| StartError::Consensus(error.to_string()), StartError::Storage)

@@ -137,7 +137,8 @@ impl SentinelFiles {
         let pinned_settings = pinned_settings(config, cedar.as_deref()).map_err(PinsError::Policy)?;
         let credentials = Credentials::load(&config.tls)?;
         let key = setup::read_key("keys.sentinel", &config.keys.sentinel)?;
-        let (genesis, policy) = (setup::read_genesis(&config.genesis)?, setup::read_policy(&config.policy)?);
+        let genesis = setup::read_genesis(&config.genesis)?;
+        let policy = setup::read_policy(&config.policy)?;
         let roster = own_genesis(genesis.envelope(), &credentials, &policy)?.roster;
         let nodes = roster.nodes.iter().map(|it| it.name.as_str());
         transport::check_addresses(nodes, &config.nodes, is_new(&config.data))?;
@@ -174,7 +175,8 @@ pub fn policy_text(config: &SentinelConfig) -> Result<String, StartFailure> {
 /// The settings that the roster pins.
 fn pinned_settings(config: &SentinelConfig, cedar: Option<&[u8]>) -> Result<SentinelPolicy, ConfigError> {
     let rules = RulesConfig { policies: PathBuf::new(), tripwires: Vec::new(), ..config.rules.clone() };
-    let (tripwires, signals) = (config.rules.tripwires.iter(), config.signals.iter());
+    let tripwires = config.rules.tripwires.iter();
+    let signals = config.signals.iter();
     Ok(SentinelPolicy {
         cedar: cedar.map(|bytes| Digest::of(bytes).to_string()),
         rules: ExplicitSettings::by(&rules)?,

@@ -273,7 +273,8 @@ impl<S: Store> SentinelContext<S> {
         }
         if let Event::Frozen(intent, ..) = freeze.event.event() {
             for finding in &findings {
-                let (rule, outcome) = (&finding.rule, finding.outcome);
+                let rule = &finding.rule;
+                let outcome = finding.outcome;
                 tracing::debug!({ INTENT_ID } = %intent, %rule, ?outcome, text = %finding.text);
             }
             tracing::info!({ INTENT_ID } = %intent, said = verdict_word(&answer), "judged");
@@ -288,7 +289,9 @@ impl<S: Store> SentinelContext<S> {
         let Event::Frozen(digest, frozen_at, intent, _) = event else {
             return None;
         };
-        let (digest, frozen_at, intent) = (*digest, *frozen_at, intent.clone());
+        let digest = *digest;
+        let frozen_at = *frozen_at;
+        let intent = intent.clone();
         // Policies may take long. Other intents are judged meanwhile.
         let judge = move || policies::judge(&policies, digest, &intent, frozen_at);
         Some(world::blocking(judge).await)
@@ -453,7 +456,8 @@ impl<S: Store> SentinelContext<S> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
         let mut out = Vec::new();
-        let (epochs, outbox_status) = (state.epochs(), state.outbox.outbox_status());
+        let epochs = state.epochs();
+        let outbox_status = state.outbox.outbox_status();
         state.judge.handle_reset(epochs, outbox_status, &mut out);
         let mut run = driver::run_judge(self, state, out).await.map(drop);
         if run.is_ok() {

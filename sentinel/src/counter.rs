@@ -123,7 +123,8 @@ async fn read<S: Store>(
     condition: &Condition,
 ) -> Result<Head, Stopping> {
     loop {
-        let (file, sentinel) = (counter.clone(), context.key.public_key());
+        let file = counter.clone();
+        let sentinel = context.key.public_key();
         let mut reading = pin!(world::blocking(move || file.read(sentinel)));
         let result = match world::timeout(READ_TIMEOUT, &mut reading).await {
             Ok(result) => result,
@@ -161,7 +162,8 @@ async fn write_next<S: Store>(
             world::sleep(POLL_INTERVAL).await;
             continue;
         };
-        let (file, sentinel) = (counter.clone(), context.key.public_key());
+        let file = counter.clone();
+        let sentinel = context.key.public_key();
         match world::blocking(move || file.write(sentinel, head)).await {
             Ok(head) => return Ok(head),
             Err(error) => {

@@ -76,7 +76,8 @@ impl<S: Store> SentinelContext<S> {
             }
             state.known
         };
-        let (store, trust) = (self.store.clone(), trust.kept().clone());
+        let store = self.store.clone();
+        let trust = trust.kept().clone();
         let write = move || store::keep_known(&store, &known, Some(&trust));
         driver::durable(self, world::blocking(write).await)?;
         Ok(true)

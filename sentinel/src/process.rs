@@ -128,7 +128,8 @@ impl SentinelProcess {
         let dialer = Dialer::new(parts.credentials.clone());
         let node_addresses = parts.nodes.clone();
         let start_state = load_start_state(&mut parts, &genesis, &dialer, &conditions.journal).await?;
-        let (credentials, runs_as) = (parts.credentials.clone(), parts.runs_as);
+        let credentials = parts.credentials.clone();
+        let runs_as = parts.runs_as;
         let listener = Listener::bind(parts.address, &credentials, &CALLERS, service::limits()).await?;
         let address = listener.address();
         let actuator = start_state.trust.in_force().roster.actuator.clone();
@@ -240,7 +241,8 @@ async fn load_start_state<S: Store>(
         .map_err(|error| StartFailure::setting("policy", error.to_string()))?;
     let next = trust.in_force().next;
     let mut follower = Follower::new(dialer, &parts.nodes, trust, next)?;
-    let (runs_as, kind) = (parts.runs_as, genesis.kind);
+    let runs_as = parts.runs_as;
+    let kind = genesis.kind;
     let is_as_pinned = |roster: &RosterV1| roster.sentinel.key == own && runs_as.check(&roster.sentinel, kind).is_ok();
     let asks_nodes = !is_as_pinned(&follower.trust().in_force().roster);
     if asks_nodes {
@@ -274,7 +276,8 @@ async fn assemble<S: Store>(
 ) -> Result<(Arc<SentinelContext<S>>, u64), StartFailure> {
     let StartState { mut stored, trust } = start_state;
     let known = history::known_at_start(&parts.store, &mut stored, &trust).await?;
-    let (scope, roster) = (trust.scope(), trust.in_force().roster.clone());
+    let scope = trust.scope();
+    let roster = trust.in_force().roster.clone();
     let identity = Identity { pin: roster.sentinel.pin_digest(), verdict_ttl_ms: parts.verdict_ttl_ms };
     let mut judge = Judge::open(identity, parts.rules, stored.judgements.iter().map(Vec::as_slice))?;
     judge.set_repositories(trust.in_force().repositories.keys());

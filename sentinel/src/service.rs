@@ -115,7 +115,8 @@ fn readings(report: v1::ReportRequest) -> Result<(Vec<Reading>, Vec<AgentReading
     if report.readings.len() > READINGS_MAX {
         return Err(invalid(format!("more than {READINGS_MAX} readings")));
     }
-    let (mut plain, mut of_agents) = (Vec::new(), Vec::new());
+    let mut plain = Vec::new();
+    let mut of_agents = Vec::new();
     for it in report.readings {
         let reading = Reading {
             name: it.name.parse().map_err(|error| invalid(format!("{error}")))?,
@@ -148,7 +149,8 @@ const fn progress_fields(progress: Progress) -> (&'static str, Option<u64>) {
 impl<S: Store> Sentinel for SentinelService<S> {
     async fn evaluate(&self, request: Request<v1::EvaluateRequest>) -> Result<Response<v1::EvaluateResponse>, Status> {
         check_role(&request, Call::Evaluate)?;
-        let (context, receipt) = (Arc::clone(&self.0), request.into_inner().freeze_receipt);
+        let context = Arc::clone(&self.0);
+        let receipt = request.into_inner().freeze_receipt;
         let evaluate = async move { context.evaluate(&receipt).await };
         match run_to_completion(evaluate).await? {
             Ok(verdict) => Ok(Response::new(v1::EvaluateResponse { verdict_envelope: verdict.to_canonical() })),
@@ -159,7 +161,8 @@ impl<S: Store> Sentinel for SentinelService<S> {
     async fn raise(&self, request: Request<v1::RaiseRequest>) -> Result<Response<v1::RaiseResponse>, Status> {
         check_role(&request, Call::Raise)?;
         let permit = transport::call_permit(&request);
-        let (context, order) = (Arc::clone(&self.0), request.into_inner().order);
+        let context = Arc::clone(&self.0);
+        let order = request.into_inner().order;
         let raise = async move {
             // Counts the call until it ends, even if its caller disconnects.
             let _permit = permit;
@@ -179,7 +182,8 @@ impl<S: Store> Sentinel for SentinelService<S> {
 
     async fn alarm(&self, request: Request<v1::AlarmRequest>) -> Result<Response<v1::AlarmResponse>, Status> {
         check_role(&request, Call::Alarm)?;
-        let (context, alarm) = (Arc::clone(&self.0), request.into_inner().alarm);
+        let context = Arc::clone(&self.0);
+        let alarm = request.into_inner().alarm;
         let answer_alarm = async move { context.alarm(&alarm).await };
         match run_to_completion(answer_alarm).await? {
             Ok(number) => Ok(Response::new(v1::AlarmResponse { outbox_epoch: number.0 })),
@@ -190,7 +194,8 @@ impl<S: Store> Sentinel for SentinelService<S> {
     async fn remember(&self, request: Request<v1::RememberRequest>) -> Result<Response<v1::RememberResponse>, Status> {
         check_role(&request, Call::Remember)?;
         let verifier = transport::caller(&request)?.name;
-        let (context, beat) = (Arc::clone(&self.0), request.into_inner().beat);
+        let context = Arc::clone(&self.0);
+        let beat = request.into_inner().beat;
         let compare_beat = async move { context.compare_beat(&verifier, &beat).await };
         match run_to_completion(compare_beat).await? {
             Ok(beat) => {

@@ -97,7 +97,8 @@ pub async fn admit(client: &Client, arguments: &Admit, folder: Option<&Path>) ->
     let approvers = Vec::from_iter(approvers);
     let decided = get_decided(client.for_call().await?, folder, &newcomer, arguments, &approvers);
     let admitted = naming_stops(&client, decided).await?;
-    let (until, bytes) = (admitted.record.admission.expires_at, admitted.to_bytes());
+    let until = admitted.record.admission.expires_at;
+    let bytes = admitted.to_bytes();
     let public = PublicFile::Admission(Box::new(admitted));
     let (path, next) = match &local {
         Some(local) => local.install(party, &public)?,
@@ -152,7 +153,8 @@ async fn naming_stops(
 
 /// Reads one enrolment, and the passkeys that belong to it.
 fn read(files: &[PathBuf]) -> Result<Newcomer, Failure> {
-    let (mut parties, mut passkeys) = (Vec::new(), Vec::new());
+    let mut parties = Vec::new();
+    let mut passkeys = Vec::new();
     for path in files {
         match gather::read(path)? {
             Public::Enrolment(enrolment) => parties.push(*enrolment),

@@ -337,7 +337,8 @@ impl DevArguments {
         processes: &mut Vec<Process>,
         operator: &Common,
     ) -> Result<(), Failure> {
-        let (folder, ready) = (&self.folder, Duration::from_secs(self.ready_within));
+        let folder = &self.folder;
+        let ready = Duration::from_secs(self.ready_within);
         if !is_new {
             grow::change_rules(folder, &self.project, operator).await?;
         }
@@ -386,12 +387,14 @@ async fn run_tool(folder: &Path, arguments: &[&str]) -> Result<Vec<u8>, Failure>
 
 /// Admits the effector of `--actions`, unless an earlier start has done so, and links its definitions.
 async fn add_effector(folder: &Path, actions: &Path) -> Result<(), Failure> {
-    let (name, own) = (EFFECTOR.role, folder.join(EFFECTOR.place).join(EFFECTOR.role));
+    let name = EFFECTOR.role;
+    let own = folder.join(EFFECTOR.place).join(EFFECTOR.role);
     if !own.join(EFFECTOR_FILE).exists() {
         let realm = format!("{EFFECTOR_REALM}={}", init::configs::listen()?.clients);
         run_tool(folder, &["admit", name, "--new", name, "--realm", &realm, "--for", "agent"]).await?;
     }
-    let (link, credentials) = (own.join("actions"), own.join("credentials"));
+    let link = own.join("actions");
+    let credentials = own.join("credentials");
     if link.canonicalize().ok().as_deref() != Some(actions) {
         if link.is_symlink() {
             std::fs::remove_file(&link).map_err(FileError::io("replace", &link))?;

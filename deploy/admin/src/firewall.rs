@@ -129,7 +129,8 @@ impl Wanted {
 
     /// A script that replaces the table in one transaction.
     fn script(&self, definition: &str) -> String {
-        let (table, digest) = (self.table(), Digest::of(self.rules.as_bytes()));
+        let table = self.table();
+        let digest = Digest::of(self.rules.as_bytes());
         format!(
             "# Do not edit: redlatch firewall writes this file. Source {digest}\n{table}\ndelete {table}\n{definition}"
         )
@@ -224,7 +225,8 @@ pub(crate) async fn trouble(folder: &Path) -> Option<Trouble> {
 
 /// Extends the chain as far as the nodes prove it. Returns the number of new rosters. A failure changes nothing.
 async fn follow(folder: &Path, config: &ProcessConfig, chain: &mut RosterChain) -> Option<usize> {
-    let (mut tls, mut longer) = (config.tls.clone(), chain.clone());
+    let mut tls = config.tls.clone();
+    let mut longer = chain.clone();
     for path in [&mut tls.certificate, &mut tls.key, &mut tls.authority] {
         *path = folder.join(&path);
     }
@@ -243,7 +245,8 @@ fn openings(config: &ProcessConfig, callers: &Callers, chain: &RosterChain) -> V
         let seats = directory.addresses(service, configured).into_iter().filter(|(name, _)| !chain.has_removed(name));
         Vec::from_iter(seats.filter_map(|(_, address)| host_and_port(&address)))
     };
-    let (nodes, verifiers) = (current(Service::Node, &config.nodes), current(Service::Verifier, &BTreeMap::new()));
+    let nodes = current(Service::Node, &config.nodes);
+    let verifiers = current(Service::Verifier, &BTreeMap::new());
     let seats = callers.seats.iter().filter(|(name, _)| !chain.has_removed(name)).flat_map(|(_, hosts)| hosts);
     let all = nodes.iter().chain(&verifiers).map(|(host, _)| host).chain(seats.clone()).chain(&callers.allow);
     let listeners = [
@@ -267,7 +270,8 @@ fn host_and_port(address: &str) -> Option<(String, u16)> {
 async fn resolve(openings: &[Opening], known: &Names) -> Names {
     let names = BTreeSet::from_iter(openings.iter().flat_map(|it| &it.hosts).filter(|it| Network::parse(it).is_none()));
     let lookups = names.into_iter().map(|name| {
-        let (last, name) = (known.get(name).cloned().unwrap_or_default(), name.clone());
+        let last = known.get(name).cloned().unwrap_or_default();
+        let name = name.clone();
         world::blocking(move || {
             let found = (name.as_str(), 0).to_socket_addrs().map_or(last, |all| all.map(|it| it.ip()).collect());
             (name, found)

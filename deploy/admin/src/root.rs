@@ -178,7 +178,8 @@ pub(crate) fn read_act(path: &Path) -> Result<Signed<RootActV1>, Failure> {
 /// [`Failure`] if the journal refuses the act, or if the act is that of a recovery.
 pub async fn submit(client: &Client, path: &Path) -> Result<Advised<AppliedAct>, Failure> {
     let signed = read_act(path)?;
-    let (act, envelope) = (signed.record(), signed.envelope().clone());
+    let act = signed.record();
+    let envelope = signed.envelope().clone();
     if act.recovery_optional.is_some() {
         let text = "this act begins a new history of the journal, and running nodes refuse it";
         return Err(Failure::new(ExitCode::Usage, text)

@@ -294,7 +294,8 @@ fn ask(source: &Source, common: &Common, request: Request) -> Result<Answer, Fai
         return Ok(answer);
     }
     let clone = Checkout::open(&source.repo, source.cache.as_deref()).ok();
-    let (name, repository) = (source.repository.as_deref(), clone.as_ref().map(Checkout::repository));
+    let name = source.repository.as_deref();
+    let repository = clone.as_ref().map(Checkout::repository);
     let served = runtime.block_on(service::remote::ask(&client, name, &request, source.min_revision, repository));
     match &clone {
         Some(clone) => caller::with_own_files(clone, &request, served, ask_with_facts),

@@ -68,7 +68,8 @@ pub(crate) fn widen_proof(
     } else if proof.reason != own.reason {
         proof.reason = format!("{}; for the file in the work tree, {}", proof.reason, own.reason);
     }
-    let (mut hits, mut limits) = (own.hits, own.limits);
+    let mut hits = own.hits;
+    let mut limits = own.limits;
     hits.retain(|hit| proof.hits.iter().all(|it| it.anchor.path != hit.anchor.path || it.kind != hit.kind));
     limits.retain(|it| !proof.limits.contains(it));
     proof.hits.append(&mut hits);
@@ -124,7 +125,8 @@ impl Checkout {
             (Request::Apply(_), ..) => at_commit("HEAD"),
             (Request::Remember(it), ..) if it.kind == Kind::Perspective => at_commit("HEAD"),
             (Request::Prove(_), ..) => {
-                let (proof, tree) = (at_commit("HEAD")?, self.work_tree());
+                let proof = at_commit("HEAD")?;
+                let tree = self.work_tree();
                 if tree.is_dirty() { widen_proof(proof, |it| self.answer_in(&tree, it, asking)) } else { Ok(proof) }
             }
             _ => self.answer_in(&self.work_tree(), request, asking),
@@ -174,7 +176,8 @@ impl Checkout {
         self.with_snapshot(repository, commit, extractor, |Cached { snapshot, generation, .. }| {
             let mut files = Vec::new();
             for (id, file) in snapshot.files().iter().enumerate() {
-                let (provider, reason) = (snapshot.provider(id)?, snapshot.extraction(id)?.reason);
+                let provider = snapshot.provider(id)?;
+                let reason = snapshot.extraction(id)?.reason;
                 files.push(FileOutcome { path: file.path.clone(), provider, outcome: file.outcome, reason });
             }
             Ok(Files {

@@ -189,7 +189,8 @@ pub async fn for_clone(client: &Client, repository: Option<&str>) -> Result<Orga
 
 /// The rules whose constitution and repositories a majority of the voters shows.
 async fn agreed_rules(client: &Client) -> Result<InForce, Failure> {
-    let (voters, left) = (client.voters()?, client.left());
+    let voters = client.voters()?;
+    let left = client.left();
     let mut questions = FuturesUnordered::new();
     for (_, name) in voters {
         questions.push(client.nodes.governance_of(name, left));

@@ -345,8 +345,10 @@ impl<E: Engine> Ballot<E> {
 
     /// Fetches the reasons for a vote in a separate task, for people.
     fn fetch_findings(&self, vote: &VoteV1) {
-        let (context, parties) = (Arc::clone(&self.context), Arc::clone(&self.parties));
-        let (digest, from) = (self.digest, vote.verifier_id.clone());
+        let context = Arc::clone(&self.context);
+        let parties = Arc::clone(&self.parties);
+        let digest = self.digest;
+        let from = vote.verifier_id.clone();
         let findings_digest = vote.findings_digest;
         world::spawn(async move {
             let findings = parties.findings(&from, &findings_digest).await;
@@ -385,7 +387,8 @@ impl<E: Engine> Ballot<E> {
         let Some(request) = request else {
             return;
         };
-        let (parties, input) = (Arc::clone(&self.parties), self.input.clone());
+        let parties = Arc::clone(&self.parties);
+        let input = self.input.clone();
         let retry_for = match request {
             Request::Packet(_) => KEYS_DEADLINE,
             Request::Sheet(_) | Request::Package(_) => SILENT_AFTER,
@@ -409,8 +412,11 @@ impl<E: Engine> Ballot<E> {
 
     /// Asks the sentinel until it answers or the ballot ends. Its silence is not a verdict.
     fn ask_sentinel(&self) {
-        let (parties, input) = (Arc::clone(&self.parties), self.input.clone());
-        let (context, digest, mut receipt) = (Arc::clone(&self.context), self.digest, self.receipt.clone());
+        let parties = Arc::clone(&self.parties);
+        let input = self.input.clone();
+        let context = Arc::clone(&self.context);
+        let digest = self.digest;
+        let mut receipt = self.receipt.clone();
         world::spawn(async move {
             while !input.is_closed() {
                 if let Some(verdict) = parties.verdict(&receipt).await {

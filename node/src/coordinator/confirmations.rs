@@ -34,7 +34,9 @@ pub(super) async fn collect<E: Engine>(
     for verifier in &verifiers {
         answers.push(async move { (verifier, parties.advise(&verifier.verifier_id, request.clone()).await) });
     }
-    let (mut confirmations, mut domains, mut willing) = (Vec::new(), BTreeSet::new(), verifiers.len() as u64);
+    let mut confirmations = Vec::new();
+    let mut domains = BTreeSet::new();
+    let mut willing = verifiers.len() as u64;
     while let Some((verifier, response)) = answers.next().await {
         let Response::Answer(bytes) = response else { continue };
         let signed = Envelope::from_canonical(&bytes).ok().and_then(|it| it.open::<ChangeConfirmationV1>().ok());

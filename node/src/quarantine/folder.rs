@@ -86,7 +86,8 @@ impl MarkedStore {
             if staging.exists() {
                 fs::remove_dir_all(&staging).map_err(FileError::io("remove", &staging))?;
             }
-            let (store, copy) = (self.data.join(DB_FOLDER), staging.join(DB_FOLDER));
+            let store = self.data.join(DB_FOLDER);
+            let copy = staging.join(DB_FOLDER);
             file::create_private_folder(&copy)?;
             copy_store(&store, &copy).map_err(FileError::io("copy", &store))?;
             file::sync_folder(&copy)?;
@@ -125,7 +126,8 @@ impl MarkedStore {
 fn copy_store(store: &Path, copy: &Path) -> io::Result<()> {
     for entry in fs::read_dir(store)? {
         let name = entry?.file_name();
-        let (from, to) = (store.join(&name), copy.join(&name));
+        let from = store.join(&name);
+        let to = copy.join(&name);
         let is_table = from.extension().is_some_and(|it| it == "sst");
         if !is_table || fs::hard_link(&from, &to).is_err() {
             fs::copy(&from, &to)?;

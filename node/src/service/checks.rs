@@ -45,7 +45,8 @@ pub(super) fn checks<E: Engine>(
     check_leads(context)?;
     let candidate = digest("candidate", &request.candidate)?;
     let jobs = context.raft.read(|state| {
-        let (all, dispatch) = (state.authority.checks.values(), context.dispatch());
+        let all = state.authority.checks.values();
+        let dispatch = context.dispatch();
         let own = all.filter(|it| it.request.land.candidate_digest() == candidate);
         own.map(|it| listed(&state.authority, &dispatch, it)).collect()
     });
@@ -132,7 +133,8 @@ pub(super) async fn work<E: Engine>(
     request: v1::WorkRequest,
 ) -> Result<v1::WorkResponse, Status> {
     let is_idle = caller.role == Role::Runner && request.running.is_empty();
-    let (begun, mut applied) = (Monotonic::now(), context.raft.watch_applied_position());
+    let begun = Monotonic::now();
+    let mut applied = context.raft.watch_applied_position();
     loop {
         applied.borrow_and_update();
         let answer = work_now(context, caller, request.clone())?;
@@ -159,9 +161,11 @@ fn work_now<E: Engine>(
         return Err(NoAnswer::Invalid.status(format!("an announcement has at most {ANNOUNCEMENT_BYTES_MAX} bytes")));
     }
     let answer = context.raft.read(|state| {
-        let (authority, now) = (&state.authority, Monotonic::now());
+        let authority = &state.authority;
+        let now = Monotonic::now();
         let subject = authority.governance.as_ref()?.enrolled(&caller.name.parse().ok()?)?;
-        let (name, mut dispatch) = (&subject.subject_id, context.dispatch());
+        let name = &subject.subject_id;
+        let mut dispatch = context.dispatch();
         let mut open = match (caller.role, subject.actor_kind, &request.announcement) {
             (Role::Runner, _, None) => open_jobs(authority, subject),
             (Role::Client, ActorKind::Agent, Some(_)) => dispatch.open_duties(authority, name, now),

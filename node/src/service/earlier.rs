@@ -106,7 +106,8 @@ fn of_candidate<E: Engine>(
             && digest != *own
             && let Some(end) = end_of(context, digest, intent.required_authority_variant)?
         {
-            let (short, variant) = (&digest.to_string()[..12], intent.required_authority_variant);
+            let short = &digest.to_string()[..12];
+            let variant = intent.required_authority_variant;
             notes.push(
                 Text::lossy(&format!("earlier: intent {short} for this commit, to be decided by {variant}: {end}"))
                     .to_string(),

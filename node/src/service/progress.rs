@@ -170,7 +170,8 @@ async fn progress_of_decision<E: Engine>(
     decision: &AgentQuorumDecisionV1,
     sheet: &SealSheetV1,
 ) -> v1::ProgressResponse {
-    let (counted, unopened) = (&decision.signed_votes_dissents, &decision.unopened_seals);
+    let counted = &decision.signed_votes_dissents;
+    let unopened = &decision.unopened_seals;
     let mut votes: Vec<(VerifierId, Digest)> =
         counted.iter().map(|it| (it.verifier_id.clone(), it.findings_digest)).collect();
     let (late, findings) = match context.parties.get() {

@@ -66,11 +66,13 @@ pub(super) async fn queue<E: Engine>(
             context.raft.read(|state| known.replace(&state.authority.queue, &caller.name, &request.repository, errors));
         }
     }
-    let (mut applied_positions, until) = (context.raft.watch_applied_position(), Monotonic::now().plus(CHANGE_WAIT));
+    let mut applied_positions = context.raft.watch_applied_position();
+    let until = Monotonic::now().plus(CHANGE_WAIT);
     loop {
         applied_positions.borrow_and_update();
         let entries = context.raft.read(|state| gates::queue(&state.authority, &request.repository));
-        let (version, left) = (Digest::of(&entries.concat()).0.to_vec(), until.since(Monotonic::now()));
+        let version = Digest::of(&entries.concat()).0.to_vec();
+        let left = until.since(Monotonic::now());
         let length = entries.len() as u64;
         let applied = async {
             // A long queue has many callers, and its plan takes longer.

@@ -127,7 +127,8 @@ impl Leaf {
     /// # Errors
     /// [`NotAuthorised`] if either text has no certificate, or as from [`Leaf::parse`].
     pub fn issued_by(authority: &[u8], pem: &[u8]) -> Result<Option<Leaf>, NotAuthorised> {
-        let (authority, certificate) = (first_certificate(authority)?, first_certificate(pem)?);
+        let authority = first_certificate(authority)?;
+        let certificate = first_certificate(pem)?;
         let parse = |der| X509Certificate::from_der(der).map_err(|_| NotAuthorised::Unparsable);
         let (_, issuer) = parse(authority.as_ref())?;
         let (_, issued) = parse(certificate.as_ref())?;

@@ -35,8 +35,10 @@ names! {
 }
 
 const fn is_metric_name(name: &str) -> bool {
-    let (bytes, prefix) = (name.as_bytes(), b"redlatch_");
-    let (mut at, mut parts) = (0, 1);
+    let bytes = name.as_bytes();
+    let prefix = b"redlatch_";
+    let mut at = 0;
+    let mut parts = 1;
     while at < bytes.len() {
         let byte = bytes[at];
         if at < prefix.len() && byte != prefix[at] {
@@ -54,7 +56,8 @@ const fn is_metric_name(name: &str) -> bool {
 }
 
 const fn ends_with(name: &str, end: &str) -> bool {
-    let (name, end) = (name.as_bytes(), end.as_bytes());
+    let name = name.as_bytes();
+    let end = end.as_bytes();
     if name.len() < end.len() {
         return false;
     }

@@ -164,7 +164,8 @@ impl Plain {
 
 impl fmt::Display for Typographic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (found, code) = (self.character, u32::from(self.character));
+        let found = self.character;
+        let code = u32::from(self.character);
         match Plain::replacement_of(found) {
             Some(Plain::Text(plain)) => write!(f, "type {plain} instead of {found} (U+{code:04X})"),
             Some(Plain::Blank) => write!(f, "type a plain space instead of U+{code:04X}"),

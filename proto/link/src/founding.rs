@@ -36,7 +36,8 @@ type Client = client_type!(FoundingClient);
 /// [`SetupFailure`] if the bundle cannot be read, or if it has another genesis.
 pub fn bundle_digest(genesis_file: &Path, genesis: &Envelope) -> Result<Option<Digest>, SetupFailure> {
     let path = genesis_file.with_file_name(BUNDLE_FILE);
-    let (what, found) = ("bundle", file::read_if_exists(&path));
+    let what = "bundle";
+    let found = file::read_if_exists(&path);
     let Some(bytes) = found.map_err(|source| SetupFailure::File { what, source })? else {
         return Ok(None);
     };

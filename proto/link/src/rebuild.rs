@@ -99,7 +99,9 @@ impl<'a> Rebuild<'a> {
     }
 
     async fn build(&self) -> Result<Bytes, BuildError> {
-        let (base, onto, head) = (&hex::encode(&self.request.base.0), &self.onto, &self.head);
+        let base = &hex::encode(&self.request.base.0);
+        let onto = &self.onto;
+        let head = &self.head;
         let commit = match self.request.method {
             LandingMethod::Exact if base == onto || self.is_fast_forward().await? => head.clone(),
             LandingMethod::Exact => return Err(BuildError::Conflict(format!("the branch has moved to {onto}"))),
@@ -181,7 +183,8 @@ impl<'a> Rebuild<'a> {
 
     /// Applies each commit of the change. Returns the last commit and its tree.
     async fn pick_all(&self, below: &str) -> Result<(String, String), BuildError> {
-        let (mut last, mut tree) = (self.onto.clone(), self.read(&self.onto).await?.tree);
+        let mut last = self.onto.clone();
+        let mut tree = self.read(&self.onto).await?.tree;
         for id in self.own_commits(below).await? {
             let commit = self.read(&id).await?;
             let parent = commit.parent.clone().ok_or_else(|| BuildError::Conflict(format!("{id} has no parent")))?;

@@ -78,7 +78,8 @@ pub fn ref_name_flaw(typed: &str) -> Option<String> {
 /// Describes the first fault of `typed`, with the spellings that remain after all corrections.
 pub(crate) fn explain(typed: &str, find: impl Fn(&str) -> Option<Fault>) -> Option<String> {
     let (reason, _) = find(typed)?;
-    let (mut pending, mut spellings) = (vec![typed.to_owned()], Vec::new());
+    let mut pending = vec![typed.to_owned()];
+    let mut spellings = Vec::new();
     let mut advice = NO_ADVICE.to_owned();
     for _ in 0..CORRECTIONS_MAX {
         let Some(text) = pending.pop() else {

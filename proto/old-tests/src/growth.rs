@@ -76,7 +76,8 @@ impl<'a> Growth<'a> {
     /// Whether the nodes differ only by more rows in tables, and by more assertions at the end of `body`.
     fn is_same(&self, old: &[&Node<'_>], new: &[&Node<'_>], body: Option<&Node<'_>>) -> bool {
         let is_kept = |at: usize| {
-            let (before, after) = (old[at], new[at]);
+            let before = old[at];
+            let after = new[at];
             if before.text != after.text || !before.is_group() {
                 return before.text == after.text;
             }

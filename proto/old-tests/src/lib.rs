@@ -58,8 +58,10 @@ fn tree(listing: &[u8]) -> Option<Tree<'_>> {
     let entries = listing.split(|it| *it == 0).filter(|it| !it.is_empty());
     let files = entries.map(|entry| {
         let (head, path) = entry.split_at(entry.iter().position(|it| *it == b'\t')?);
-        let (mut fields, path) = (str::from_utf8(head).ok()?.split(' '), &path[1..]);
-        let (mode, id) = (fields.next()?, fields.nth(1)?);
+        let mut fields = str::from_utf8(head).ok()?.split(' ');
+        let path = &path[1..];
+        let mode = fields.next()?;
+        let id = fields.nth(1)?;
         let name = str::from_utf8(path).map_or_else(|_| path.escape_ascii().to_string(), str::to_owned);
         Some((name, File { mode, id, path }))
     });
@@ -269,8 +271,11 @@ impl<'a> TestFiles<'a> {
 
     /// Whether the usual tools find a file at its new path too.
     fn stays_collected(&self, from: &str, to: &str) -> bool {
-        let ((old_folder, _), (folder, name)) = (paths::split(from), paths::split(to));
-        let (old_root, root, language) = (paths::root(from), paths::root(to), paths::language(from));
+        let (old_folder, _) = paths::split(from);
+        let (folder, name) = paths::split(to);
+        let old_root = paths::root(from);
+        let root = paths::root(to);
+        let language = paths::language(from);
         let is_root_renamed = old_folder.strip_prefix(old_root) == folder.strip_prefix(root)
             && self.new.range(old_root.to_owned()..).next().is_none_or(|(it, _)| !it.starts_with(old_root));
         let has_peer =
@@ -303,7 +308,9 @@ impl<'a> TestFiles<'a> {
 
     /// Whether tools find a folder of tests at its new place. Some look only for a fixed name beside their manifest.
     fn is_root_found(&self, from: &str, to: &str) -> bool {
-        let (old_root, root, language) = (paths::root(from), paths::root(to), paths::language(from));
+        let old_root = paths::root(from);
+        let root = paths::root(to);
+        let language = paths::language(from);
         let is_beside = |name: &str, manifests: &str| {
             let project = root.strip_suffix(name).filter(|it| it.is_empty() || it.ends_with('/'));
             project.is_some_and(|it| manifests.split(' ').any(|file| self.new.contains_key(&format!("{it}{file}"))))
@@ -342,7 +349,8 @@ impl<'a> TestFiles<'a> {
 
     /// How an added file can switch off old tests that run in the same process.
     fn switches_off(&self, path: &str) -> Option<String> {
-        let (language, (folder, _)) = (paths::language(path)?, paths::split(path));
+        let language = paths::language(path)?;
+        let (folder, _) = paths::split(path);
         let is_affected = |it: &String| match language {
             Language::Go => paths::split(it).0 == folder,
             // Cargo starts a process for each file.

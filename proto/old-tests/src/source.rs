@@ -181,7 +181,8 @@ impl Comparison {
     }
 
     fn read<'n, 'a>(self, nodes: &'n [Node<'a>]) -> (BTreeSet<Import<'a>>, Vec<Item<'n, 'a>>) {
-        let (mut imports, mut items) = (BTreeSet::new(), Vec::new());
+        let mut imports = BTreeSet::new();
+        let mut items = Vec::new();
         for nodes in statements(nodes, self.language) {
             if let Some(found) = self.imports(nodes) {
                 imports.extend(found);
@@ -264,7 +265,9 @@ impl Comparison {
 
     /// The names that an added statement defines. `None` if it can affect old tests in another way.
     fn harmless<'a>(self, nodes: &[Node<'a>]) -> Option<Vec<&'a str>> {
-        let (all, name, first) = (flat(nodes, None), self.name(nodes), nodes[0].text);
+        let all = flat(nodes, None);
+        let name = self.name(nodes);
+        let first = nodes[0].text;
         let has_word = |list: &str| nodes.iter().any(|it| is_among(it.text, list));
         let mut names = Vec::from_iter(name);
         let further = nodes.windows(4).filter(|it| is_among(it[0].text, ", = ;") && it[1].is_word());

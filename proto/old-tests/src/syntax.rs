@@ -76,8 +76,11 @@ pub(crate) fn tokens(text: &str, language: Language) -> Option<Vec<Node<'_>>> {
     if text.contains(['\r', '\x0c', '\u{2028}', '\u{2029}']) {
         return None;
     }
-    let (mut rest, mut line, mut indent) = (text.trim_start_matches('\u{feff}'), 1, Some(0));
-    let (mut nodes, mut in_example) = (Vec::<Node>::new(), false);
+    let mut rest = text.trim_start_matches('\u{feff}');
+    let mut line = 1;
+    let mut indent = Some(0);
+    let mut nodes = Vec::<Node>::new();
+    let mut in_example = false;
     while !rest.is_empty() {
         let last = nodes.last().map_or("", |it| it.text);
         let (text, after) = rest.split_at_checked(length(rest, last, language, 0)?)?;
@@ -158,7 +161,8 @@ fn length(rest: &str, last: &str, language: Language, depth: usize) -> Option<us
 }
 
 fn block_comment(rest: &str, language: Language) -> Option<usize> {
-    let (mut at, mut open) = (2, 1);
+    let mut at = 2;
+    let mut open = 1;
     while open > 0 {
         match rest.as_bytes().get(at..at + 2)? {
             b"*/" => (at, open) = (at + 2, open - 1),
@@ -179,7 +183,8 @@ fn quoted(rest: &str, quote: &str, has_lines: bool, template: Option<usize>) -> 
             ([b'\n', ..], _) if !has_lines => return None,
             ([b'$', b'{', ..], Some(depth)) => {
                 (depth < DEPTH_MAX).then_some(())?;
-                let (mut open, mut last) = (1, "{");
+                let mut open = 1;
+                let mut last = "{";
                 at += 2;
                 while open > 0 {
                     let text = rest.get(at..at + length(rest.get(at..)?, last, JavaScript, depth + 1)?)?;
@@ -194,7 +199,8 @@ fn quoted(rest: &str, quote: &str, has_lines: bool, template: Option<usize>) -> 
 }
 
 fn regular_expression(rest: &str) -> Option<usize> {
-    let (mut at, mut in_class) = (1, false);
+    let mut at = 1;
+    let mut in_class = false;
     loop {
         match rest.as_bytes().get(at).filter(|_| at < 1_000)? {
             b'\n' => return None,
@@ -254,7 +260,9 @@ fn indented(nodes: Vec<Node<'_>>) -> Option<Vec<Node<'_>>> {
 
 /// The statements of a file or of a block, each with its decorators, and without its final `;` or [`BREAK`].
 pub(crate) fn statements<'n, 'a>(nodes: &'n [Node<'a>], language: Language) -> Vec<&'n [Node<'a>]> {
-    let (mut all, mut start, mut is_decorator) = (Vec::new(), 0, false);
+    let mut all = Vec::new();
+    let mut start = 0;
+    let mut is_decorator = false;
     let terminator = if language == Python { BREAK } else { ";" };
     for (at, node) in nodes.iter().enumerate() {
         is_decorator = if node.indent.is_some() { node.text == "@" } else { is_decorator };

@@ -134,7 +134,8 @@ impl Acts {
             Event::Bootstrapped(genesis, _) => {
                 self.feature_level = genesis.feature_level;
                 self.approvals_required = genesis.constitution.human_approvals_required;
-                let (subjects, keys) = (genesis.subjects.iter(), genesis.human_keys.iter());
+                let subjects = genesis.subjects.iter();
+                let keys = genesis.human_keys.iter();
                 self.subjects = subjects.map(|it| (it.public_key, it.subject_id.clone())).collect();
                 self.passkeys = keys.map(|it| (it.id(), it.clone())).collect();
             }
@@ -295,7 +296,8 @@ impl Acts {
     }
 
     fn mission_act(&mut self, position: u64, event: &MissionEventV1) -> Option<(String, Cover, Results)> {
-        let (signer, is_strict) = (self.signer_of(&event.basis), self.is_strict());
+        let signer = self.signer_of(&event.basis);
+        let is_strict = self.is_strict();
         if let MissionChange::Drafted(scope) = &event.change {
             let mission = Mission::new(scope, signer.clone());
             self.missions.insert(event.mission, mission);

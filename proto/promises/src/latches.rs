@@ -22,7 +22,8 @@ pub type Resets = BTreeMap<IntentDigest, BTreeSet<GroundNumber>>;
 /// The first positive step in a stopped scope.
 pub fn check(facts: &BTreeMap<u64, Fact>, resets: &Resets) -> Result<(), String> {
     let mut covers = BTreeMap::from_iter(resets.iter().map(|(it, grounds)| (*it, Cover::Reset(grounds.clone()))));
-    let (mut intents, mut acts) = (BTreeMap::new(), BTreeMap::new());
+    let mut intents = BTreeMap::new();
+    let mut acts = BTreeMap::new();
     let is_change = |it: &RedScope| matches!(it, RedScope::ActionClass(class) if !class.is_operational());
     for (position, fact) in facts {
         let intent = if let Fact::Positive { intent, transaction, .. } = fact {

@@ -19,7 +19,8 @@ impl BuildAlarm {
 
     /// Compares the running build with a proven roster. Returns a warning for the log when the alarm begins.
     pub fn update(&self, roster: &RosterV1) -> Option<String> {
-        let (was_unlisted, is_unlisted) = (self.0.value() > 0, roster.builds.lacks_service(build_id));
+        let was_unlisted = self.0.value() > 0;
+        let is_unlisted = roster.builds.lacks_service(build_id);
         self.0.set(usize::from(is_unlisted));
         let remedy = "install a listed build, or run redlatch propose builds --service";
         (is_unlisted && !was_unlisted).then(|| format!("UNLISTED BUILD: {remedy} {}", build_id()))

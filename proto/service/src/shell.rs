@@ -238,7 +238,8 @@ fn run_config_command<S: Service>(config: &S::Config, what: ConfigCommand) -> Re
             let diagnostics = loopback_only(settings.diagnostics)?;
             let already_running = preflight::run(&S::host_resources(config), diagnostics)?;
             let identity = S::credentials(&files).identity();
-            let (name, organism) = (identity.short(), identity.organism);
+            let name = identity.short();
+            let organism = identity.organism;
             let remarks = warnings.into_iter();
             let remarks = remarks.chain(certificate_remark(S::credentials(&files)));
             let remarks = remarks.chain(S::remarks(&files)).chain(already_running);
@@ -281,7 +282,9 @@ fn certificate_remark(credentials: &Credentials) -> Option<String> {
 /// Returns build and policy in the form that `redlatch root draft` reads. The offline root pins them in the roster.
 fn roster_pins<S: Service>(files: &S::Files) -> String {
     S::runs_as(files).map_or_else(String::new, |it| {
-        let (build, builds, policy) = (it.build, it.builds, it.policy);
+        let build = it.build;
+        let builds = it.builds;
+        let policy = it.policy;
         format!("build   {build}\nbuilds  {builds}\npolicy  {policy}\n")
     })
 }
@@ -370,7 +373,8 @@ async fn log_unmet_conditions(readiness: Readiness) {
 async fn maintain_certificate(mut hangup: Signal, credentials: Credentials, certificate_status: CertificateStatus) {
     let mut logged = Health::Good;
     loop {
-        let (validity, now_ms) = (credentials.validity(), world::now_unix_ms());
+        let validity = credentials.validity();
+        let now_ms = world::now_unix_ms();
         certificate_status.show(&validity, now_ms);
         let health = validity.health(now_ms);
         // The text changes once a day, because it contains the remaining days.

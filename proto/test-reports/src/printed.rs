@@ -120,7 +120,8 @@ fn outcome_of(word: &str) -> Option<Outcome> {
 fn counts(pattern: &Regex, text: &str) -> [Option<u64>; 3] {
     let mut counts = [None::<u64>; 3];
     for found in pattern.captures_iter(text) {
-        let (number, word) = (found.get(1).or(found.get(4)), found.get(2).or(found.get(3)));
+        let number = found.get(1).or(found.get(4));
+        let word = found.get(2).or(found.get(3));
         let word = word.map(|it| it.as_str()).filter(|it| *it != "leaky");
         if let Some((number, outcome)) = number.zip(word.and_then(outcome_of)) {
             let count = counts[outcome as usize].get_or_insert(0);

@@ -165,7 +165,8 @@ impl TrustedRoster {
         let Some(recovery) = recovery else {
             return Ok(self.origin);
         };
-        let (trusted, found) = (self.origin.history, recovery.history);
+        let trusted = self.origin.history;
+        let found = recovery.history;
         if found <= trusted {
             return Err(BadLink::NotALaterHistory { trusted, found });
         }
@@ -173,7 +174,8 @@ impl TrustedRoster {
     }
 
     fn follow_change(&self, roster: RosterV1) -> Result<TrustedRoster, BadLink> {
-        let (trusted, found) = (self.roster.roster_epoch, roster.roster_epoch);
+        let trusted = self.roster.roster_epoch;
+        let found = roster.roster_epoch;
         if found != trusted.next() {
             return Err(BadLink::NotTheNext { trusted, found });
         }

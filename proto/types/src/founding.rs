@@ -42,7 +42,8 @@ pub fn parties(genesis: &GenesisV1) -> Vec<FoundingParty> {
     let nodes = nodes.map(|it| seat("node", it.name.as_str(), it.record_key));
     let verifiers = roster.verifiers.iter();
     let verifiers = verifiers.map(|it| seat("verifier", it.verifier_id.as_str(), it.vote_key));
-    let (sentinel, actuator) = (&roster.sentinel, &roster.actuator);
+    let sentinel = &roster.sentinel;
+    let actuator = &roster.actuator;
     let pinned = [
         seat("sentinel", sentinel.name.as_str(), sentinel.key),
         seat("actuator", actuator.name.as_str(), actuator.key),

@@ -69,7 +69,8 @@ impl Pattern {
     /// Whether each path that matches below folder `one` also matches below folder `other`. May return false although
     /// it is true.
     pub fn is_narrower_in(&self, one: &str, other: &str) -> bool {
-        let (one, other) = (self.after(one), self.after(other));
+        let one = self.after(one);
+        let other = self.after(other);
         one.iter().zip(&other).all(|(one, other)| !one || *other)
     }
 

@@ -171,7 +171,8 @@ impl Policy {
     pub fn new(logs: Vec<VerifierKey>, nodes: Group, witnesses: Option<Group>) -> Result<Policy, PolicyError> {
         let origin = common_origin(&logs)?;
         if logs.len() != nodes.members.len() {
-            let (logs, nodes) = (logs.len(), nodes.members.len());
+            let logs = logs.len();
+            let nodes = nodes.members.len();
             return Err(PolicyError::LogPerNode { logs, nodes });
         }
         let policy = Policy { origin, logs, nodes, witnesses };
@@ -230,7 +231,8 @@ impl Policy {
         let verifiers = roster.verifiers.iter().filter(|_| has_witnesses);
         let witnesses =
             verifiers.map(|verifier| WitnessKey { label: verifier.verifier_id.to_string(), key: verifier.witness_key });
-        let (nodes, witnesses): (Vec<_>, Vec<_>) = (nodes.collect(), witnesses.collect());
+        let nodes: Vec<_> = nodes.collect();
+        let witnesses: Vec<_> = witnesses.collect();
         Policy::of_roster(origin, &nodes, &witnesses)
     }
 
@@ -340,7 +342,8 @@ fn common_origin(logs: &[VerifierKey]) -> Result<Origin, PolicyError> {
 }
 
 fn check_threshold(group: &Group) -> Result<(), PolicyError> {
-    let (threshold, members) = (group.threshold, group.members.len());
+    let threshold = group.threshold;
+    let members = group.members.len();
     if members > POLICY_MEMBERS_MAX {
         return Err(PolicyError::TooManyMembers);
     }
@@ -353,7 +356,8 @@ fn check_threshold(group: &Group) -> Result<(), PolicyError> {
 /// Checks that the threshold is a majority. Two majorities always have a node in common.
 fn check_majority(group: &Group) -> Result<(), PolicyError> {
     check_threshold(group)?;
-    let (threshold, members) = (group.threshold, group.members.len());
+    let threshold = group.threshold;
+    let members = group.members.len();
     if threshold <= members / 2 {
         return Err(PolicyError::NoMajority { threshold, members });
     }
@@ -364,7 +368,8 @@ fn check_majority(group: &Group) -> Result<(), PolicyError> {
 /// two may be malicious, and the other then prevents a fork.
 fn check_witnesses(group: &Group) -> Result<(), PolicyError> {
     check_threshold(group)?;
-    let (threshold, members) = (group.threshold, group.members.len());
+    let threshold = group.threshold;
+    let members = group.members.len();
     if threshold < WITNESS_THRESHOLD_MIN || 2 * threshold < members + 2 {
         return Err(PolicyError::WeakWitnesses { threshold, members });
     }

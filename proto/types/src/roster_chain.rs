@@ -219,7 +219,8 @@ impl RosterChain {
     /// # Errors
     /// [`PolicyMismatch`] if the policy must not be used.
     pub fn policy(&self, configured: &Policy) -> Result<Policy, PolicyMismatch> {
-        let (found, origin) = (configured.origin(), self.origin());
+        let found = configured.origin();
+        let origin = self.origin();
         let is_same_journal = found.stage == origin.stage && found.organism == origin.organism;
         if !is_same_journal || found.history > origin.history {
             return Err(PolicyMismatch::OtherJournal {

@@ -33,7 +33,8 @@ impl AddedPinV1 {
     /// The entries that the later policy allows in addition, in ascending order. `None` if there
     /// are none, if the policies differ in anything else, or if a text is ambiguous.
     pub fn added_repositories(&self) -> Option<Vec<&str>> {
-        let (earlier, later) = (read(&self.earlier.0)?, read(&self.later.0)?);
+        let earlier = read(&self.earlier.0)?;
+        let later = read(&self.later.0)?;
         let only_adds = earlier.other_lines == later.other_lines && earlier.allowed.is_subset(&later.allowed);
         let new: Vec<&str> = later.allowed.difference(&earlier.allowed).copied().collect();
         (only_adds && !new.is_empty()).then_some(new)

@@ -2,10 +2,13 @@
 
 /// Formats milliseconds since the Unix epoch as RFC 3339 in UTC.
 pub fn rfc3339(ms: u64) -> String {
-    let (days, rest) = (ms / 86_400_000, ms % 86_400_000);
+    let days = ms / 86_400_000;
+    let rest = ms % 86_400_000;
     let (year, month, day) = civil(days);
-    let (hour, minute) = (rest / 3_600_000, rest / 60_000 % 60);
-    let (second, milli) = (rest / 1_000 % 60, rest % 1_000);
+    let hour = rest / 3_600_000;
+    let minute = rest / 60_000 % 60;
+    let second = rest / 1_000 % 60;
+    let milli = rest % 1_000;
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{milli:03}Z")
 }
 
@@ -14,7 +17,8 @@ fn civil(days: u64) -> (u64, u64, u64) {
     // Count from 0000-03-01, so that a leap day is the last day of its year.
     let days = days + 719_468;
     // An era is 400 years.
-    let (era, day_of_era) = (days / 146_097, days % 146_097);
+    let era = days / 146_097;
+    let day_of_era = days % 146_097;
     let year = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
     let day_of_year = day_of_era - (365 * year + year / 4 - year / 100);
     let months_since_march = (5 * day_of_year + 2) / 153;

@@ -99,7 +99,8 @@ pub(crate) fn combined_without(left_out: u16, shares: &BTreeMap<u16, EdwardsPoin
             let others = three().filter(|(other, _)| *other != member);
             let coefficient: Scalar = others
                 .map(|(other, _)| {
-                    let (at, other) = (Scalar::from(*member), Scalar::from(*other));
+                    let at = Scalar::from(*member);
+                    let other = Scalar::from(*other);
                     other * (other - at).invert()
                 })
                 .product();

@@ -252,7 +252,8 @@ impl Witness {
         let Some(last) = self.last_of_this_history() else {
             return self.present_first(head, presented);
         };
-        let (size, root) = (last.head.size, last.head.root);
+        let size = last.head.size;
+        let root = last.head.root;
         let same_history = if head.size == size {
             head.root == root
         } else if head.size < size || presented.old_size != size {

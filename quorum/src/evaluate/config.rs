@@ -154,7 +154,8 @@ impl<'a> EvaluatorFactory<'a> {
                 self.per_repository(Box::new(|it| Ok(Arc::new(it.git.evaluator(&it.quarantine)?))))?
             }
             "evidence" => {
-                let (evidence, organism) = (config.evidence.clone(), self.organism);
+                let evidence = config.evidence.clone();
+                let organism = self.organism;
                 self.per_repository(Box::new(move |it| {
                     // Evidence is fetched from the same repository as the candidates.
                     it.git.check_source()?;
@@ -184,7 +185,8 @@ impl<'a> EvaluatorFactory<'a> {
     }
 
     fn impact(&self) -> Result<Arc<dyn Evaluator>, SetupFailure> {
-        let (defaults, hidden) = (self.config.impact.clone(), self.hidden.to_vec());
+        let defaults = self.config.impact.clone();
+        let hidden = self.hidden.to_vec();
         let mut exceptions = BTreeMap::new();
         for (name, own) in &self.config.repositories {
             let mut impact = defaults.clone();
@@ -204,8 +206,11 @@ impl<'a> EvaluatorFactory<'a> {
     }
 
     fn command(&self, name: &str, command: &CommandConfig) -> Result<Arc<dyn Evaluator>, SetupFailure> {
-        let (name, command, hidden) = (name.to_owned(), command.clone(), self.hidden.to_vec());
-        let (needs_clone, deadline) = (command.clone, Duration::from_millis(self.config.deadline_ms));
+        let name = name.to_owned();
+        let command = command.clone();
+        let hidden = self.hidden.to_vec();
+        let needs_clone = command.clone;
+        let deadline = Duration::from_millis(self.config.deadline_ms);
         let create: Create = Box::new(move |it| {
             if needs_clone {
                 it.git.check_source()?;

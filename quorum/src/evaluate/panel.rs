@@ -114,7 +114,8 @@ impl Panel {
         let Ok(slot) = Arc::clone(&self.prefetch_slots).try_acquire_owned() else {
             return false;
         };
-        let (evaluators, deadline) = (self.evaluators_of(ActionClass::Land).to_vec(), self.deadline);
+        let evaluators = self.evaluators_of(ActionClass::Land).to_vec();
+        let deadline = self.deadline;
         world::spawn(async move {
             let _slot = slot;
             // All evaluators that fetch candidates share their clones.
@@ -239,7 +240,8 @@ fn no_evaluator(what: impl std::fmt::Display) -> FindingV1 {
 
 /// Runs an evaluator in its own task, so that a panic becomes a report. Also returns what a rejection in it means.
 async fn run_evaluator(evaluator: Arc<dyn Evaluator>, case: Arc<Case>, deadline: Duration) -> (Report, Objection) {
-    let (started, own_limit) = (Monotonic::now(), evaluator.gives_up_after());
+    let started = Monotonic::now();
+    let own_limit = evaluator.gives_up_after();
     let mut task = world::spawn(async move { evaluator.evaluate(&case).await });
     let (report, objection) = match world::timeout(deadline, &mut task).await {
         Ok(Ok(Ok(report))) => (report, Objection::Verdict),

@@ -48,7 +48,8 @@ pub struct Exceptions {
 impl Exceptions {
     /// The settings of the repository `name`. Its source is `url`, unless these exceptions have one.
     pub(super) fn applied(&self, defaults: &GitConfig, name: &str, url: &str) -> GitConfig {
-        let (own, defaults) = (self.clone(), defaults.clone());
+        let own = self.clone();
+        let defaults = defaults.clone();
         GitConfig {
             repository: name.to_owned(),
             source: if own.source.is_empty() { url.to_owned() } else { own.source },
@@ -211,7 +212,8 @@ impl Evaluator for PerRepository {
     }
 
     fn prefetch<'a>(&'a self, landing: &'a Upcoming) -> Option<BoxFuture<'a, Result<(), String>>> {
-        let (all, name) = (&self.repositories, &landing.repository);
+        let all = &self.repositories;
+        let name = &landing.repository;
         let repository = match all.is_first(name) {
             true => all.first.clone(),
             false => all.open(name, landing.repository_url.as_ref()).ok()?,

@@ -93,7 +93,8 @@ pub(crate) fn contents_of_intent(
 /// since the freeze.
 pub(crate) fn check_intent(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
     let is_alone = intent.required_authority_variant != AuthorityVariant::Human;
-    let (contents, mission) = (intent.contents_optional.as_deref(), intent.mission_id_optional.as_ref());
+    let contents = intent.contents_optional.as_deref();
+    let mission = intent.mission_id_optional.as_ref();
     let land = intent.payload.land().filter(|_| is_alone || intent.approved_review().is_some());
     let earlier = land.and_then(|it| earlier_decline(state, it, contents, mission));
     require(

@@ -28,7 +28,8 @@ impl Authority {
 
 /// Records a gate's report. This permits nothing, so no RED stops it.
 pub(crate) fn report(state: &Authority, signed: &Signed<GateReportV1>) -> Decision {
-    let (governance, report) = (governance(state)?, signed.record());
+    let governance = governance(state)?;
+    let report = signed.record();
     check_scope(governance, signed.scope())?;
     let gate = governance.subject_by_key(signed.key()).filter(|it| it.actor_kind == ActorKind::Gate);
     let is_own = report.moved.iter().all(|it| it.resource.repository == report.repository);
@@ -36,7 +37,8 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReportV1>) -> Decisi
     let is_small =
         report.moved.len() <= MOVED_REFS_MAX && report.moved.iter().all(|it| is_head(&it.old) && is_head(&it.new));
     ensure(is_small, Refusal::LimitExceeded)?;
-    let (last, accepted) = (state.gates.get(&report.repository), Accepted::GateReported(report.digest()));
+    let last = state.gates.get(&report.repository);
+    let accepted = Accepted::GateReported(report.digest());
     if last == Some(report) {
         return Ok((Vec::new(), accepted));
     }
@@ -59,7 +61,8 @@ pub(crate) fn check_landing(state: &Authority, governance: &Governance, proposal
     if governance.feature_level < FORGE_LEVEL {
         return Ok(());
     }
-    let (branch, is_tag) = (&land.resource, land.resource.is_tag());
+    let branch = &land.resource;
+    let is_tag = land.resource.is_tag();
     ensure(!branch.reference.as_str().starts_with(FENCES), Refusal::UnlandableCandidate)?;
     require(!is_tag || land.old.0.is_empty(), Refusal::UnlandableCandidate, Bug::TagsMove)?;
     let is_relayed = state.is_relayed(&branch.repository);

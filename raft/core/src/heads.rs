@@ -32,7 +32,8 @@ impl Authority {
 
     /// A value that each landing on a resource changes: its head, or the version of a free ref.
     pub(crate) fn fingerprint_of(&self, id: &ResourceId) -> Option<Bytes> {
-        let (resource, governance) = (self.resources.get(id)?, self.governance.as_ref()?);
+        let resource = self.resources.get(id)?;
+        let governance = self.governance.as_ref()?;
         match governance.is_free_resource(&resource.resource) && resource.store_version > 0 {
             true => Some(Bytes(resource.store_version.to_be_bytes().to_vec())),
             false => resource.head.clone(),
@@ -46,7 +47,8 @@ impl Authority {
 
 /// Gives a resource its next version and head.
 pub(crate) fn moved(state: &mut Authority, id: &ResourceId, head: &Bytes) -> Option<()> {
-    let (resource, governance) = (state.resources.get_mut(id)?, state.governance.as_ref()?);
+    let resource = state.resources.get_mut(id)?;
+    let governance = state.governance.as_ref()?;
     let is_free = governance.is_free_resource(&resource.resource);
     resource.head = (!is_free).then(|| head.clone());
     resource.store_version += 1;

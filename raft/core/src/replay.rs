@@ -329,7 +329,8 @@ fn entry_of(root: &StateRootV1) -> EntryId {
 }
 
 fn authorization_of(body: &Authorized) -> RawCommand {
-    let (intent_digest, green) = (body.decision.binding.intent_digest, body.green.clone());
+    let intent_digest = body.decision.binding.intent_digest;
+    let green = body.green.clone();
     match &body.basis {
         Basis::Quorum(basis) => RawCommand::Authorize(Box::new(Authorization {
             intent_digest,

@@ -152,7 +152,8 @@ pub fn bundles(before: u64, size: u64) -> impl Iterator<Item = Tile> {
 /// have.
 pub fn hash_tiles(before: u64, size: u64) -> impl Iterator<Item = Tile> {
     (0..ROWS).flat_map(move |row| {
-        let (before, len) = (row_len(row, before), row_len(row, size));
+        let before = row_len(row, before);
+        let len = row_len(row, size);
         new_in_row(Content::Hashes(row), before, len)
     })
 }
@@ -199,7 +200,8 @@ pub fn leaves_to_bytes(leaves: &[Vec<u8>]) -> (Content, Vec<u8>) {
 /// hashes of a tile. With it, [`Frontier::restore`] and the proofs of [`crate::tree`] need nothing
 /// but the files.
 pub fn stored_hash(size: u64, node: NodeIndex, read: &mut dyn FnMut(Tile) -> Option<Vec<Digest>>) -> Option<Digest> {
-    let (row, height) = (node.level / TILE_HEIGHT, node.level % TILE_HEIGHT);
+    let row = node.level / TILE_HEIGHT;
+    let height = node.level % TILE_HEIGHT;
     if row >= ROWS {
         return None;
     }

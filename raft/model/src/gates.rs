@@ -77,7 +77,8 @@ pub fn queue(authority: &Authority, repository: &str) -> Vec<Vec<u8>> {
 fn needed_by_requests(authority: &Authority) -> Vec<Digest> {
     let mut needed = Vec::new();
     for entry in &authority.queue {
-        let (built, shown) = (entry.landing(), entry.earlier_review.iter().map(|it| &it.land));
+        let built = entry.landing();
+        let shown = entry.earlier_review.iter().map(|it| &it.land);
         needed.extend(shown.chain(&built).chain([&entry.request.land]).map(|it| it.candidate_digest()));
         let jobs = authority.checks.values().filter(|it| Some(&it.request.land) == built.as_ref());
         needed.extend(jobs.filter_map(|it| Some(it.result.as_ref()?.receipt.evidence_digest())));

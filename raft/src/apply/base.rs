@@ -115,7 +115,8 @@ pub(crate) fn stored<E: Engine>(engine: &E) -> Result<Option<(State, Digest)>, S
     let state = State::from_bytes(&record.state);
     let state = state.map_err(|error| corrupt(engine, &error.to_string()))?;
     let size = state.log.frontier.size();
-    let (archive, last) = (Archive::new(engine.clone()), size.saturating_sub(1));
+    let archive = Archive::new(engine.clone());
+    let last = size.saturating_sub(1);
     if last < archive.moved()? {
         // The leaf is in the archive folder now. A node must start without its folder.
         return Ok(Some((state, record.act)));

@@ -95,6 +95,7 @@ fn push_log_id(log_id: &LogId, out: &mut Vec<u8>) {
 fn take_log_id(bytes: &[u8]) -> Option<(LogId, &[u8])> {
     let (term, rest) = bytes.split_first_chunk::<8>()?;
     let (index, rest) = rest.split_first_chunk::<8>()?;
-    let (term, index) = (u64::from_be_bytes(*term), u64::from_be_bytes(*index));
+    let term = u64::from_be_bytes(*term);
+    let index = u64::from_be_bytes(*index);
     Some((LogId::new_term_index(term, index), rest))
 }

@@ -138,7 +138,8 @@ pub fn verify(meta: &SnapshotMeta, bytes: &[u8], trust: &TrustedRoster) -> Resul
     if checkpoint.origin != keys.origin {
         return Err(BadSnapshot::OtherJournal);
     }
-    let (found, needed) = (keys.cosigners(&note), keys.majority());
+    let found = keys.cosigners(&note);
+    let needed = keys.majority();
     if found < needed && !Bug::SnapshotOfOne.planted() {
         return Err(BadSnapshot::NotCosigned { found, needed });
     }
@@ -166,7 +167,8 @@ fn follow_links(
     trust: &TrustedRoster,
     links: &[String],
 ) -> Result<(TrustedRoster, Vec<(RosterEpoch, Receipt)>), BadSnapshot> {
-    let (mut trust, mut followed) = (trust.clone(), Vec::new());
+    let mut trust = trust.clone();
+    let mut followed = Vec::new();
     for link in links {
         let link = Receipt::parse(link.as_bytes()).map_err(|_| BadSnapshot::NotCanonical)?;
         let event = Event::from_canonical(&link.leaf).map_err(|_| BadSnapshot::BadChain)?;
@@ -188,7 +190,8 @@ fn state_root(content: &Content, checkpoint: &Checkpoint) -> Option<StateRootV1>
         return None;
     }
     let leaf = merkle::leaf_hash(&content.leaf);
-    let (size, hashes) = (checkpoint.size, &content.hashes);
+    let size = checkpoint.size;
+    let hashes = &content.hashes;
     merkle::verify_inclusion(root.size, size, &leaf, hashes, &checkpoint.root).ok()?;
     Some(root)
 }

@@ -328,7 +328,8 @@ pub(crate) fn moved_rows(from: u64, to: u64) -> Vec<(Family, Vec<u8>, Vec<u8>)> 
         node_key(&NodeIndex { level, index }).to_vec()
     };
     let nodes = (0..BUNDLE_LEVEL).map(|level| (Family::Nodes, node(level, from), node(level, to)));
-    let (first, end) = (leaf_key(from).to_vec(), leaf_key(to).to_vec());
+    let first = leaf_key(from).to_vec();
+    let end = leaf_key(to).to_vec();
     let leaves = (Family::Leaves, first, end);
     std::iter::once(leaves).chain(nodes).collect()
 }

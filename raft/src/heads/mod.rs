@@ -170,7 +170,9 @@ impl HeadKeys {
     /// [`BadHead`] if cosignatures are missing, or if the note is not a head of this journal.
     pub fn witnessed(&self, note: &Note) -> Result<CosignedHead, BadHead> {
         let head = self.checkpoint(note)?;
-        let (mut lines, mut voters, mut signed_at) = (Vec::new(), 0, None);
+        let mut lines = Vec::new();
+        let mut voters = 0;
+        let mut signed_at = None;
         for (node, (log, cosigner)) in &self.nodes {
             let signed = valid_line(note, log);
             let observed = valid_line(note, cosigner);
@@ -460,7 +462,8 @@ impl HeadCollector {
         if let Some((expected, _)) = roots.iter().find(|(root, _)| **root != head.root) {
             return Err(Box::new(Fork { expected: *expected, found: Box::new(head) }));
         }
-        let (node, size) = (head.node, head.size);
+        let node = head.node;
+        let size = head.size;
         roots.entry(head.root).or_default().insert(node, head);
         self.unsearched.insert(size);
         self.own_roots.extend(own_root.map(|root| (size, root)));

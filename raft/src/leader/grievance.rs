@@ -273,7 +273,8 @@ impl LeaderWatchdog {
         let complaints = peer_complaints
             .chain([(self.own_id, last_complaint)])
             .filter(|(node, it)| voters.contains(node) && it.leader_term == leader_term && self.is_active(it, now));
-        let (mut since, mut turn) = (Vec::new(), 0);
+        let mut since = Vec::new();
+        let mut turn = 0;
         for (node, complaint) in complaints {
             since.push(complaint.at);
             turn += u32::from((complaint.log, node) > own_id);

@@ -83,7 +83,8 @@ impl Admissions {
                 let _ = sender.send(admitted(batch, &entry.log_id));
                 continue;
             }
-            let (batch, log_id) = (batch.clone(), entry.log_id);
+            let batch = batch.clone();
+            let log_id = entry.log_id;
             world::spawn(async move {
                 let admitted = world::blocking(move || admitted(&batch, &log_id)).await;
                 // If the entry was truncated, no task waits for the result.

@@ -318,7 +318,8 @@ impl<E: Engine> LogStore<E> {
             return Ok(recent);
         }
         let mut entries: Vec<Entry> = Vec::new();
-        let (mut next, mut bytes) = (from, 0);
+        let mut next = from;
+        let mut bytes = 0;
         while next < to && bytes < bytes_max {
             let rows = self.engine().scan(Family::Log, &log_key(next), &log_key(to), READ_ROWS)?;
             if rows.is_empty() {

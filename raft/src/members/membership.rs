@@ -148,8 +148,8 @@ impl Step {
     /// The membership that this step writes after `now`. openraft would change one voter without a
     /// joint step, which [`Seats::permits`] refuses.
     pub(crate) fn membership_after(self, now: &Membership) -> Membership {
-        let (mut voter_sets, mut learners) =
-            (now.get_joint_config().clone(), BTreeSet::from_iter(now.non_write_voter_ids()));
+        let mut voter_sets = now.get_joint_config().clone();
+        let mut learners = BTreeSet::from_iter(now.non_write_voter_ids());
         let voters = voter_sets.last().cloned().unwrap_or_default();
         match self {
             Step::Followed | Step::Await(_) | Step::HandOver => {}

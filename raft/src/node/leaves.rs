@@ -38,7 +38,8 @@ impl<E: Engine> RaftNode<E> {
     /// `new` leaves. `None` if the journal is shorter, or if leaves are still being fetched.
     pub fn consistency_proof(&self, old: u64, new: u64) -> Result<Option<(Digest, Vec<Digest>)>, StorageFault> {
         let archive = &self.shared.archive;
-        let (root, proof) = (archive.root_at(old)?, archive.consistency(old, new)?);
+        let root = archive.root_at(old)?;
+        let proof = archive.consistency(old, new)?;
         Ok(root.zip(proof))
     }
 

@@ -14,7 +14,8 @@ pub(crate) struct PromiseFloor {
 
 /// The floor above everything in `tables`.
 pub(crate) fn floor<'a>(own_id: u64, tables: impl Iterator<Item = &'a PeerTable>) -> PromiseFloor {
-    let (mut term, mut incarnation) = (0, 0);
+    let mut term = 0;
+    let mut incarnation = 0;
     for row in tables.flat_map(PeerTable::rows) {
         term = term.max(row.vote.term);
         if row.node == own_id {

@@ -60,7 +60,8 @@ impl HistoryGuard {
             return Ok(());
         }
         self.note_later(metadata);
-        let (found, own) = (number_in(metadata), self.number);
+        let found = number_in(metadata);
+        let own = self.number;
         let mut status = Status::failed_precondition(if found == own {
             format!("another act of the root has begun history {own} of the journal there")
         } else {

@@ -145,7 +145,8 @@ impl Links {
     ) -> (Vec<Session>, Vec<PeerAddressError>) {
         self.dialer.directory().learn_roster(roster);
         let addresses = self.addresses();
-        let (mut new, mut errors) = (Vec::new(), Vec::new());
+        let mut new = Vec::new();
+        let mut errors = Vec::new();
         for node in roster.nodes.iter().filter(|node| node.node_id.0 != self.own_id) {
             let id = node.node_id.0;
             let address = addresses.get(node.name.as_str());

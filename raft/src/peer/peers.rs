@@ -253,7 +253,8 @@ fn row_from(bytes: &[u8]) -> Option<PeerRow> {
     let number =
         |at: usize| -> Option<u64> { bytes.get(at..)?.first_chunk::<8>().map(|chunk| u64::from_be_bytes(*chunk)) };
     let flag = |at: usize| bytes.get(at).map(|byte| *byte == 1);
-    let (candidate, log) = (number(25)?, LogMark { term: number(35)?, index: number(43)? });
+    let candidate = number(25)?;
+    let log = LogMark { term: number(35)?, index: number(43)? };
     Some(PeerRow {
         node: number(0)?,
         incarnation: number(8)?,

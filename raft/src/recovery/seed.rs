@@ -216,7 +216,8 @@ impl BackupLeaves {
 
     /// The genesis, and the state after the last leaf.
     fn finish(self, recovery: &RecoveryV1) -> Result<(Box<GenesisV1>, State), SeedError> {
-        let (found, kept) = (self.size(), recovery.kept.size);
+        let found = self.size();
+        let kept = recovery.kept.size;
         let missing = SeedError::LeavesMissing { found, kept };
         let genesis = match self.genesis {
             Some(genesis) if found >= kept => genesis,

@@ -116,7 +116,8 @@ impl<E: Engine> AppendPath<E> {
 
     /// Prepares a stream. Its first appends leave together with the call, which saves a round trip.
     fn open(&self) -> Result<AppendStream, Status> {
-        let (shared, session) = (Arc::clone(&self.shared), self.shared.links.session(self.peer));
+        let shared = Arc::clone(&self.shared);
+        let session = self.shared.links.session(self.peer);
         let mut client = match self.traffic {
             Traffic::Entries => shared.links.bulk(self.peer)?,
             Traffic::Heartbeats => shared.links.control(self.peer)?,
@@ -124,7 +125,8 @@ impl<E: Engine> AppendPath<E> {
         let (requests, queued) = mpsc::unbounded();
         let answers = if self.is_unary {
             let calls = queued.then(move |message| {
-                let (shared, mut client) = (Arc::clone(&shared), client.clone());
+                let shared = Arc::clone(&shared);
+                let mut client = client.clone();
                 let call = |request| async move { client.append(request).await };
                 async move { shared.links.call(time_for(APPEND_BYTES_MAX), message, call).await }
             });

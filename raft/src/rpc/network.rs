@@ -105,7 +105,9 @@ impl<E: Engine> PeerNetwork<E> {
 
     async fn hand_over(&self, rpc: &TransferLeaderRequest<TypeConfig>) -> Result<(), Status> {
         let Self { shared, target, .. } = self;
-        let (sender, successor, vote) = (shared.own_id, *rpc.to_node_id(), rpc.from_leader());
+        let sender = shared.own_id;
+        let successor = *rpc.to_node_id();
+        let vote = rpc.from_leader();
         *shared.successor.lock().unwrap_or_else(PoisonError::into_inner) = Some((successor, *vote));
         let last_log_id = rpc.last_log_id().map(wire::log_id_out);
         let message = v1::HandOverRequest { sender, vote: Some(wire::vote_out(vote)), successor, last_log_id };

@@ -113,7 +113,8 @@ impl<E: Engine> PeerService<E> {
         &self,
         mut rpc: AppendEntriesRequest<TypeConfig>,
     ) -> Result<AppendResult<TypeConfig>, Status> {
-        let (vote, previous) = (rpc.vote, rpc.prev_log_id);
+        let vote = rpc.vote;
+        let previous = rpc.prev_log_id;
         let mut accepted_count = self.accepted_count(previous.as_ref(), &rpc.entries)?;
         if Bug::AnyMembership.planted() {
             accepted_count = rpc.entries.len();
@@ -259,7 +260,8 @@ impl<E: Engine> Peer for PeerService<E> {
         request: Request<Streaming<v1::AppendRequest>>,
     ) -> Result<Response<Self::AppendsStream>, Status> {
         self.shared.links.history.check(request.metadata())?;
-        let (caller, permit) = (transport::caller(&request)?, transport::call_permit(&request));
+        let caller = transport::caller(&request)?;
+        let permit = transport::call_permit(&request);
         let appends = request.into_inner().take_until(self.stopped.clone());
         let answers = futures::stream::try_unfold((self.clone(), caller, appends, permit), |mut call| async move {
             let (service, caller, appends, _permit) = &mut call;
@@ -329,7 +331,8 @@ impl<E: Engine> Peer for PeerService<E> {
     async fn take_over(&self, request: Request<v1::TakeOverRequest>) -> Result<Response<v1::TakeOverResponse>, Status> {
         let sender = self.shared.sender(&request, request.get_ref().sender)?;
         self.shared.check_own_leader(sender)?;
-        let (raft, lease) = (self.shared.raft()?.clone(), self.shared.lease());
+        let raft = self.shared.raft()?.clone();
+        let lease = self.shared.lease();
         // openraft ignores this if it hears from a leader meanwhile.
         world::spawn(world::sleep(lease).then(|()| async move { raft.trigger().elect(true).await }));
         Ok(self.answer(v1::TakeOverResponse {}))

@@ -114,7 +114,8 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
     /// The causes for a complaint: REDs that this node holds and the journal has not latched, and
     /// state time that stands still.
     fn missing_commands(&mut self) -> BTreeSet<GrievanceCause> {
-        let (now, wall_ms) = (Monotonic::now(), self.shared.clock.now_ms());
+        let now = Monotonic::now();
+        let wall_ms = self.shared.clock.now_ms();
         let (stalled_tick, unlatched) = self.shared.machine.read(|state| {
             let stalled_tick = self.state_time_monitor.missing_tick(now, wall_ms, &state.authority);
             (stalled_tick, (self.unlatched)(state))

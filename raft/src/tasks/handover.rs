@@ -64,7 +64,8 @@ pub(crate) async fn before_stop<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) {
 /// The other nodes that have nearly the whole log. Empty unless this node leads.
 pub(crate) fn caught_up<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) -> impl Iterator<Item = u64> + use<E> {
     let metrics = raft.metrics().borrow_watched().clone();
-    let (last, own_id) = (metrics.last_log_index.unwrap_or_default(), shared.own_id);
+    let last = metrics.last_log_index.unwrap_or_default();
+    let own_id = shared.own_id;
     let log_ends = metrics.replication.into_iter().flatten();
     log_ends.filter_map(move |(peer, log_end)| {
         (peer != own_id && log_end?.index + CAUGHT_UP_ENTRIES >= last).then_some(peer)
@@ -90,7 +91,8 @@ async fn best_follower<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) -> Option<
 }
 
 async fn ask_fitness<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<bool, Status> {
-    let (links, sender) = (&shared.links, shared.own_id);
+    let links = &shared.links;
+    let sender = shared.own_id;
     let mut client = links.control(peer)?;
     let message = v1::FitnessRequest { sender };
     let answer = links.call(FITNESS_DEADLINE, message, |request| async move { client.fitness(request).await });

@@ -126,7 +126,8 @@ impl<E: Engine> Proposer<E> {
 
     /// Runs until openraft stops.
     pub(crate) async fn run(mut self) {
-        let (mut metrics, mut role_changes) = (self.raft.metrics(), self.shared.role_changes.subscribe());
+        let mut metrics = self.raft.metrics();
+        let mut role_changes = self.shared.role_changes.subscribe();
         let mut applied_positions = self.shared.machine.watch_applied_position();
         loop {
             if metrics.borrow_and_update().running_state.is_err() || self.shared.alarm.cause().is_some() {

@@ -57,7 +57,8 @@ impl WriteBatch {
 
     /// Removes every key of `[from, to)`. An empty or reversed range removes nothing.
     pub fn delete_range(&mut self, family: Family, from: impl Into<Vec<u8>>, to: impl Into<Vec<u8>>) {
-        let (from, to) = (from.into(), to.into());
+        let from = from.into();
+        let to = to.into();
         // RocksDB reports a reversed range as a failed write, which would stop the node.
         if from < to {
             self.ops.push(Op::DeleteRange { family, from, to });

@@ -103,7 +103,8 @@ impl ActuatorFiles {
         }
         let credentials = Credentials::load(&config.tls)?;
         let key = setup::read_key("keys.actuator", &config.keys.actuator)?;
-        let (genesis, policy) = (setup::read_genesis(&config.genesis)?, setup::read_policy(&config.policy)?);
+        let genesis = setup::read_genesis(&config.genesis)?;
+        let policy = setup::read_policy(&config.policy)?;
         let roster = own_genesis(genesis.envelope(), &credentials, &policy)?.roster;
         let nodes = roster.nodes.iter().map(|it| it.name.as_str());
         transport::check_addresses(nodes, &config.nodes, is_new(&config.data))?;

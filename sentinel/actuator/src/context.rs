@@ -321,7 +321,8 @@ impl<S: Store> ActuatorContext<S> {
             chain_from: state.chain_from,
             history: state.history_start.as_ref().map(|it| it.recovery.history),
         };
-        let (store, trust) = (self.store.clone(), trust.map(|it| it.kept().clone()));
+        let store = self.store.clone();
+        let trust = trust.map(|it| it.kept().clone());
         let keep = move || store::keep_known(&store, &known, &unstored_grounds, trust.as_ref());
         let kept = world::blocking(keep).await;
         driver::durable(self, kept)
@@ -416,7 +417,8 @@ impl ActuatorState {
         match event.event() {
             Event::RedLatched(..) => return self.apply_latch(event, verifier, now, out),
             Event::RedChained(number, root) => {
-                let (number, root) = (*number, *root);
+                let number = *number;
+                let root = *root;
                 self.advance_watermark(event.index(), SeenV1 { number, root });
             }
             Event::SafetyTerminal(latch, _) => {

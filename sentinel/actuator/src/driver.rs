@@ -84,7 +84,8 @@ fn dispatch<S: Store>(context: Arc<ActuatorContext<S>>, latch: LatchNumber, atte
 
 /// Stores a test pulse durably.
 pub(crate) async fn keep_pulse<S: Store>(context: &Arc<ActuatorContext<S>>, pulse: &Envelope) -> Result<(), Stopping> {
-    let (store, pulse) = (context.store.clone(), pulse.to_canonical());
+    let store = context.store.clone();
+    let pulse = pulse.to_canonical();
     let written = world::blocking(move || store::keep_pulse(&store, &pulse)).await;
     durable(context, written)
 }
@@ -93,7 +94,8 @@ pub(crate) async fn keep_pulse<S: Store>(context: &Arc<ActuatorContext<S>>, puls
 /// leaf.
 pub(crate) fn prove<S: Store>(context: Arc<ActuatorContext<S>>, command: RawCommand) {
     world::spawn(async move {
-        let (command, retry) = (command.to_canonical(), Retry::SameAnswer);
+        let command = command.to_canonical();
+        let retry = Retry::SameAnswer;
         let nodes = context.nodes();
         let submission = nodes.submit(&command, &retry, COMMAND_DEADLINE, Duration::ZERO);
         let answer = match submission.await {
@@ -116,7 +118,8 @@ async fn submit<S: Store>(
     let label = metrics::word(&command);
     failpoint::reach(failpoint_before(&command));
     let command = RawCommand::from(command).to_canonical();
-    let (retry, receipt_wait) = (Retry::SameAnswer, Duration::ZERO);
+    let retry = Retry::SameAnswer;
+    let receipt_wait = Duration::ZERO;
     let nodes = context.nodes();
     let submission = nodes.submit(&command, &retry, COMMAND_DEADLINE, receipt_wait);
     match submission.await {

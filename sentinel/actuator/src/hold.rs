@@ -399,7 +399,8 @@ impl Hold {
         let Some(last_beat) = self.last_beat.as_ref().filter(|h| h.is_fresh(now)) else {
             return SentinelLine::Silent;
         };
-        let (beat, seen) = (&last_beat.beat, self.state.seen);
+        let beat = &last_beat.beat;
+        let seen = self.state.seen;
         if beat.outbox_epoch > seen.number {
             return SentinelLine::RedOutstanding;
         }
@@ -440,7 +441,8 @@ impl Hold {
     /// Adds a new RED to the chain. A gap or fork holds everything.
     fn add_to_chain(&mut self, red: SeenV1, previous: Digest) {
         let seen = self.state.seen;
-        let (roots, early) = (&self.state.roots, &self.state.early);
+        let roots = &self.state.roots;
+        let early = &self.state.early;
         let has_other_root = roots.contains_key(&red.number) || early.contains_key(&red.number);
         let is_next = red.number == seen.number.next();
         if has_other_root || is_next && previous != seen.root {

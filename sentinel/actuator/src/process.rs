@@ -93,7 +93,8 @@ impl ActuatorProcess {
         let credentials = &parts.credentials;
         let red = Listener::bind(parts.red_line, credentials, &RED_CALLERS, red_limits()).await?.on_red_line();
         let hold = Listener::bind(parts.hold_line, credentials, &HOLD_CALLERS, hold_limits()).await?;
-        let (red_line, hold_line) = (red.address(), hold.address());
+        let red_line = red.address();
+        let hold_line = hold.address();
         let organism = genesis.organism_id();
         let pinned_sentinel = start_state.trust.in_force().roster.sentinel.clone();
         let name = pinned_sentinel.name.as_str();
@@ -180,7 +181,8 @@ async fn load_start_state<S: Store>(
     let next = trust.in_force().next;
     let mut follower = Follower::new(&dialer, &parts.nodes, trust, next)?;
     let own = parts.key.public_key();
-    let (runs_as, kind) = (parts.runs_as, genesis.kind);
+    let runs_as = parts.runs_as;
+    let kind = genesis.kind;
     let is_own = |roster: &RosterV1| roster.actuator.key == own;
     let is_as_pinned = |roster: &RosterV1| is_own(roster) && runs_as.check(&roster.actuator, kind).is_ok();
     let known = follower.trust().in_force().roster.clone();
@@ -194,7 +196,8 @@ async fn load_start_state<S: Store>(
     }
     let mut stored = stored;
     if !is_own(&known) {
-        let (store, kept) = (parts.store.clone(), follower.trust().kept().clone());
+        let store = parts.store.clone();
+        let kept = follower.trust().kept().clone();
         stored = world::blocking(move || {
             store::reset_for_new_actuator(&store, &kept)?;
             store::stored(&store)
@@ -209,7 +212,8 @@ async fn load_start_state<S: Store>(
     let pinned = &trust.in_force().roster.actuator;
     runs_as.check(pinned, kind)?;
     if trust.history() > 0 {
-        let (store, kept) = (parts.store.clone(), trust.kept().clone());
+        let store = parts.store.clone();
+        let kept = trust.kept().clone();
         let history = trust.history();
         let entered = move || store::enter_history(&store, stored, history, &kept);
         stored = world::blocking(entered).await?;
@@ -227,7 +231,8 @@ async fn assemble<S: Store>(
     let next = stored.known.map_or(0, |known| known.next);
     let in_force = trust.in_force().clone();
     let history_start = trust.history_start().cloned();
-    let (scope, roster) = (trust.scope(), in_force.roster);
+    let scope = trust.scope();
+    let roster = in_force.roster;
     let follower = Follower::new(&dialer, &parts.nodes, trust, next)?;
     let signer = Signer { scope, key: parts.key.clone(), pin: roster.actuator.pin_digest() };
     let mut effects = Vec::new();
@@ -238,7 +243,8 @@ async fn assemble<S: Store>(
         tracing::warn!(%error, "the journal's events will restore this attempt");
     }
     let hold = Hold::load(stored.hold.as_deref(), verifier.sentinel);
-    let (grounds, known) = (stored.grounds, stored.known);
+    let grounds = stored.grounds;
+    let known = stored.known;
     let state = ActuatorState::new(hold, attempts, parts.rng, grounds, known, history_start);
     let metrics = ActuatorMetrics::new(&parts.metrics, state.current_attempts());
     state.update_metrics(&metrics);

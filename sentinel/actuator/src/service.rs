@@ -118,7 +118,8 @@ fn acknowledged(seen: SeenV1) -> (u64, Vec<u8>) {
 impl<S: Store> RedLine for RedService<S> {
     async fn red(&self, request: Request<v1::RedRequest>) -> Result<Response<v1::RedResponse>, Status> {
         self.check_caller(&request)?;
-        let (context, segment) = (Arc::clone(&self.context), request.into_inner().segment);
+        let context = Arc::clone(&self.context);
+        let segment = request.into_inner().segment;
         let seen = run_to_completion(&self.context.metrics, async move { context.red(&segment).await }).await?;
         let (acknowledged_outbox_epoch, outbox_root) = acknowledged(seen);
         tracing::warn!(acknowledged_outbox_epoch, "RED held and stored");
@@ -127,7 +128,8 @@ impl<S: Store> RedLine for RedService<S> {
 
     async fn beat(&self, request: Request<v1::BeatRequest>) -> Result<Response<v1::BeatResponse>, Status> {
         self.check_caller(&request)?;
-        let (context, beat) = (Arc::clone(&self.context), request.into_inner().beat);
+        let context = Arc::clone(&self.context);
+        let beat = request.into_inner().beat;
         let seen = run_to_completion(&self.context.metrics, async move { context.beat(&beat).await }).await?;
         let (acknowledged_outbox_epoch, outbox_root) = acknowledged(seen);
         Ok(Response::new(v1::BeatResponse { acknowledged_outbox_epoch, outbox_root }))
@@ -135,7 +137,8 @@ impl<S: Store> RedLine for RedService<S> {
 
     async fn prove(&self, request: Request<v1::ProveRequest>) -> Result<Response<v1::ProveResponse>, Status> {
         self.check_caller(&request)?;
-        let (context, pulse) = (Arc::clone(&self.context), request.into_inner().pulse);
+        let context = Arc::clone(&self.context);
+        let pulse = request.into_inner().pulse;
         run_to_completion(&self.context.metrics, async move { context.prove(&pulse).await }).await?;
         Ok(Response::new(v1::ProveResponse {}))
     }

@@ -68,7 +68,8 @@ impl Service for Actuator {
     ) -> Result<ActuatorProcess, Failure> {
         let data = config.data;
         let store = world::blocking(move || RedbStore::open(DataFolder::open(&data)?)).await?;
-        let (dialer, memory) = (Dialer::new(files.credentials.clone()), store.clone());
+        let dialer = Dialer::new(files.credentials.clone());
+        let memory = store.clone();
         let genesis = (config.genesis.as_path(), &files.genesis);
         let is_empty = move || knows_no_journal(&memory);
         founding::agree(genesis, dialer, &config.nodes, files.key.clone(), is_empty)?;

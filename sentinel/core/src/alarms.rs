@@ -136,8 +136,10 @@ impl Heads {
         if [heads.smaller, heads.larger].map(|it| it.origin) != [*watched.origin; 2] {
             return Err(NoAlarm::OtherJournal);
         }
-        let (first, second) = (parse_note(&alarm.first)?, parse_note(&alarm.second)?);
-        let (first, mut second) = (signers(&first, watched), signers(&second, watched));
+        let first = parse_note(&alarm.first)?;
+        let second = parse_note(&alarm.second)?;
+        let first = signers(&first, watched);
+        let mut second = signers(&second, watched);
         if first.is_empty() || second.is_empty() {
             return Err(NoAlarm::NotSigned);
         }
@@ -179,7 +181,8 @@ impl Heads {
 
     /// What the accuser shows or claims, for people.
     fn accusation(&self) -> String {
-        let (smaller, larger) = (self.smaller.size, self.larger.size);
+        let smaller = self.smaller.size;
+        let larger = self.larger.size;
         if smaller == larger {
             format!("shows two signed heads of size {smaller} with different roots")
         } else {

@@ -56,7 +56,9 @@ impl AgentReading {
         in_force: &InForceV1,
         subjects: &Officers,
     ) -> Result<Option<Trip>, NoDemotion> {
-        let (name, errors, agent) = (&self.reading.name, self.reading.highest, &self.agent);
+        let name = &self.reading.name;
+        let errors = self.reading.highest;
+        let agent = &self.agent;
         if !signals.is_demotion(name) {
             return Err(NoDemotion::NoSignal(name.clone()));
         }

@@ -82,7 +82,8 @@ impl Pulses {
 /// of the last tick and for the time between sending and reading.
 pub fn clock_skew(known_at: u64, sent_clock: u64, read_clock: u64) -> i64 {
     let earliest = sent_clock.saturating_sub(TICK_AGE_MS_MAX);
-    let (ahead, behind) = (known_at.saturating_sub(read_clock), earliest.saturating_sub(known_at));
+    let ahead = known_at.saturating_sub(read_clock);
+    let behind = earliest.saturating_sub(known_at);
     let millis = |span: u64| i64::try_from(span).unwrap_or(i64::MAX);
     millis(ahead) - millis(behind)
 }

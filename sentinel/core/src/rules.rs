@@ -74,7 +74,8 @@ impl AllowedOrAdded {
     /// is no verdict about an unknown repository.
     fn judge(&self, case: &Case<'_>) -> Finding {
         let named = Limit::Allowed(self.scopes.clone()).judge(case);
-        let (payload, resource) = (&case.intent.payload, case.intent.payload.resource());
+        let payload = &case.intent.payload;
+        let resource = case.intent.payload.resource();
         if payload.land().is_none() && payload.call().is_none() && case.intent.promoted_manifest().is_none() {
             return named;
         }
@@ -338,7 +339,8 @@ fn conclude(findings: &[Finding], calls: Vec<RedCall>) -> Conclusion {
 
 /// Whether the intent can never be carried out, because it has expired or its epoch has ended.
 fn is_over(case: &Case<'_>) -> bool {
-    let (intent, epochs) = (case.intent, case.epochs);
+    let intent = case.intent;
+    let epochs = case.epochs;
     case.now >= intent.expires_at
         || intent.constitution_epoch < epochs.constitution
         || intent.autonomy_epoch < epochs.autonomy

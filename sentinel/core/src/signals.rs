@@ -190,7 +190,8 @@ impl Watched {
 
     /// The trip if the last reading is out of bounds.
     fn out_of_bounds(&self) -> Option<Trip> {
-        let (signal, last) = (&self.signal, self.last_reading.as_ref()?);
+        let signal = &self.signal;
+        let last = self.last_reading.as_ref()?;
         let low = signal.at_least.filter(|bound| last.lowest < *bound);
         let high = signal.at_most.filter(|bound| last.highest > *bound);
         let text = match (low, high) {
@@ -209,7 +210,8 @@ impl Watched {
     }
 
     fn describe_silence(&self, now: u64) -> Text {
-        let (age, bound) = (self.age(now), self.signal.silent_ms);
+        let age = self.age(now);
+        let bound = self.signal.silent_ms;
         Text::lossy(&format!("was not read for {age} ms, {bound} ms are allowed"))
     }
 

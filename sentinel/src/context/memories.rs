@@ -51,7 +51,8 @@ impl<S: Store> SentinelContext<S> {
     pub(crate) async fn beat(&self) -> Result<Result<Envelope, CannotSign>, Stopping> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
-        let (scope, beat) = (state.trust.scope(), state.beats.next(&state.outbox));
+        let scope = state.trust.scope();
+        let beat = state.beats.next(&state.outbox);
         drop(guard);
         Ok(Envelope::try_seal(scope, &self.key, &beat))
     }

@@ -242,7 +242,8 @@ impl<S: Store> SentinelContext<S> {
         let state = &mut *guard;
         let now = self.now();
         let pulse = state.pulses.handle_timeout(now, state.state_time);
-        let (scope, age) = (state.trust.scope(), state.pulses.age(now));
+        let scope = state.trust.scope();
+        let age = state.pulses.age(now);
         drop(guard);
         self.metrics.proven(age.unwrap_or(now));
         Ok((pulse.and_then(|it| Envelope::try_seal(scope, &self.key, &it).ok()), age))

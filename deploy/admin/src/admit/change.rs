@@ -147,7 +147,8 @@ impl Newcomer {
 
 /// The admission of the party with this name, unless it is revoked.
 pub(super) fn admission_of<'a>(party: &Enrolment, rules: &'a InForce) -> Option<&'a AdmissionV1> {
-    let (name, roster) = (party.name.as_str(), &rules.roster);
+    let name = party.name.as_str();
+    let roster = &rules.roster;
     let admission = match party.role {
         PartyRole::Node => &roster.nodes.iter().find(|it| it.name.as_str() == name)?.admission_optional,
         PartyRole::Verifier => &roster.verifiers.iter().find(|it| it.verifier_id.as_str() == name)?.admission_optional,
@@ -172,7 +173,8 @@ pub(super) fn of(
     rosters: &RosterChain,
     now: u64,
 ) -> Result<(AdmissionV1, Option<ActionPayload>), Failure> {
-    let (party, today) = (&newcomer.enrolment, now - now % DAY_MS);
+    let party = &newcomer.enrolment;
+    let today = now - now % DAY_MS;
     check_options(newcomer, options)?;
     let admission = newcomer.admission(today + (options.days + 1) * DAY_MS)?;
     let current = admission_of(party, rules).filter(|it| it.enrolment == admission.enrolment);
@@ -203,7 +205,8 @@ pub(super) fn of(
 }
 
 fn check_options(newcomer: &Newcomer, options: &Options) -> Result<(), Failure> {
-    let (role, name) = (newcomer.enrolment.role, &newcomer.enrolment.name);
+    let role = newcomer.enrolment.role;
+    let name = &newcomer.enrolment.name;
     if matches!(role, PartyRole::Sentinel | PartyRole::Actuator) {
         let text = format!("persons cannot admit the {role}: only the root changes it");
         return Err(Failure::new(ExitCode::Refused, text).hint("see redlatch root draft --help"));
@@ -250,7 +253,8 @@ fn check_options(newcomer: &Newcomer, options: &Options) -> Result<(), Failure> 
 
 /// A name is never used twice, because configurations and the journal may still have the old party under it.
 fn check_name_is_new(party: &Enrolment, rules: &InForce, rosters: &RosterChain) -> Result<(), Failure> {
-    let (name, roster) = (party.name.as_str(), &rules.roster);
+    let name = party.name.as_str();
+    let roster = &rules.roster;
     let is_used = rules.subjects.iter().any(|it| it.subject_id.as_str() == name)
         || roster.has_seat(name)
         || rosters.has_removed(name)
@@ -274,8 +278,10 @@ struct Change<'a> {
 
 impl Change<'_> {
     fn renewal(self) -> Result<ActionPayload, Failure> {
-        let (party, roster) = (&self.newcomer.enrolment, &self.rules.roster);
-        let (role, admission) = (party.role.to_string(), self.admission);
+        let party = &self.newcomer.enrolment;
+        let roster = &self.rules.roster;
+        let role = party.role.to_string();
+        let admission = self.admission;
         let is_same = |name: &str, keys: &[_]| admission.describes(&role, name, keys);
         let node = roster.nodes.iter().find(|it| {
             party.role == PartyRole::Node && is_same(it.name.as_str(), &[it.log_key, it.cosigner_key, it.record_key])
@@ -323,7 +329,8 @@ impl Change<'_> {
     }
 
     fn verifier(self) -> Result<ActionPayload, Failure> {
-        let (party, mut seats) = (&self.newcomer.enrolment, self.rules.roster.verifiers.clone());
+        let party = &self.newcomer.enrolment;
+        let mut seats = self.rules.roster.verifiers.clone();
         let is_replaced = |name: &str| self.options.replaces.as_deref() == Some(name);
         let Some(seat) = seats.iter_mut().find(|it| is_replaced(it.verifier_id.as_str())) else {
             return Err(usage("a new verifier takes the seat of one of the four".to_owned())
@@ -373,7 +380,8 @@ impl Change<'_> {
 
     /// The realms of a subject. Persons and operators also act on the organism.
     fn scopes(&self, kind: ActorKind) -> Result<Vec<Name>, Failure> {
-        let (known, named) = (repositories(self.rules), &self.options.places());
+        let known = repositories(self.rules);
+        let named = &self.options.places();
         let listed = || known.iter().map(Name::as_str).collect::<Vec<_>>().join(", ");
         for (name, url) in named {
             let is_known = known.contains(name) || name.as_str() == ORGANISM_REALM;

@@ -58,14 +58,15 @@ pub(super) fn enrol(
     let enrolment = enrol_locally(role, &name, &folder, host)?;
     let mut passkeys = Vec::new();
     if role == PartyRole::Person {
-        let (secret, person) =
-            (folder.join(authenticator::FILE), name.parse().map_err(|_| usage("the name is invalid"))?);
+        let secret = folder.join(authenticator::FILE);
+        let person = name.parse().map_err(|_| usage("the name is invalid"))?;
         if !secret.exists() {
             authenticator::create_with_record(&secret, person)?;
         }
         passkeys.push(key_record(&file::beside(&secret, ".key"))?);
     }
-    let (mut newcomer, ports) = (Newcomer::new(enrolment, passkeys), listen()?);
+    let mut newcomer = Newcomer::new(enrolment, passkeys);
+    let ports = listen()?;
     newcomer.node_ports = [ports.peers.port(), ports.clients.port()];
     Ok((
         newcomer,

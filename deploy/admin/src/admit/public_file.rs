@@ -23,7 +23,8 @@ pub(super) fn of(
     rules: &InForce,
     admission: AdmissionV1,
 ) -> Result<AdmissionFile, Failure> {
-    let (config, name) = (client.config(), party.name.as_str());
+    let config = client.config();
+    let name = party.name.as_str();
     let (addresses, pins) = contacts(client, folder, party.role)?;
     let node = rules.roster.nodes.iter().find(|it| it.name.as_str() == name);
     let gates = rules.subjects.iter().filter(|it| it.actor_kind == ActorKind::Gate);
@@ -50,7 +51,8 @@ pub(super) fn of(
 /// # Errors
 /// [`Failure`] if the configuration lacks one.
 pub(super) fn contacts(client: &Client, folder: Option<&Path>, role: PartyRole) -> Result<(Addresses, Pins), Failure> {
-    let (config, roster) = (client.config(), client.rosters().roster());
+    let config = client.config();
+    let roster = client.rosters().roster();
     let nodes = roster.nodes.iter().filter(|it| it.admission_optional.is_none()).map(|it| it.name.as_str());
     let calls_verifiers = role.has_seat() || role == PartyRole::Operator;
     let verifiers = roster.verifiers.iter().filter(|it| calls_verifiers && it.admission_optional.is_none());

@@ -65,7 +65,8 @@ fn write_address(
     address: SocketAddr,
     is_caller: fn(&toml::Table) -> bool,
 ) -> Result<Vec<PathBuf>, Failure> {
-    let (line, mut changed) = (format!("brain = \"{address}\"\n"), Vec::new());
+    let line = format!("brain = \"{address}\"\n");
+    let mut changed = Vec::new();
     for path in configurations(folder, kind)?.values() {
         let settings: toml::Table = config::load(&Sources::none().file(path))?;
         if is_caller(&settings) && !settings.contains_key("brain") {

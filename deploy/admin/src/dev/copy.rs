@@ -125,7 +125,8 @@ fn clone(source: &str, history: Option<&str>, gated: &Path) -> Result<Git, Failu
     let settings = settings_around_caller();
     let connected = |git: Git| settings.iter().fold(git.for_remote(), |git, (name, value)| git.with(name, value));
     let options = ["clone", "-q", "--bare", "--no-local", "--template=", "--end-of-options"];
-    let (first, path) = (history.unwrap_or(source), gated.to_string_lossy());
+    let first = history.unwrap_or(source);
+    let path = gated.to_string_lossy();
     let cloned = connected(Git::in_folder(Path::new("."))).run(&[&options[..], &[first, &path]].concat());
     cloned.map_err(|error| match history {
         Some(_) => {
@@ -178,7 +179,8 @@ fn link_files(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
-        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        let from = entry.path();
+        let to = to.join(entry.file_name());
         match entry.file_type()?.is_dir() {
             true => link_files(&from, &to)?,
             false => fs::hard_link(&from, &to).or_else(|_| fs::copy(&from, &to).map(drop))?,

@@ -121,7 +121,8 @@ fn keys(
 ) -> Result<Vec<(PathBuf, Zeroizing<String>)>, Failure> {
     let mut keys = Vec::new();
     for (variable, name) in provider.key_files().filter(|(_, it)| it.components().count() == 1) {
-        let (file, role) = (folder.join(name), provider.role);
+        let file = folder.join(name);
+        let role = provider.role;
         match variables(variable).map(Zeroizing::new) {
             Some(key) if !key.trim().is_empty() => keys.push((file, key)),
             _ if file.exists() => {}
@@ -168,8 +169,8 @@ pub(super) async fn admit_new(organism: &Path, members: &[Member], operator: &Co
         output::note(&format!("admitting {}", member.name));
         member.admit(organism, operator).await?;
         let load = |name: &str| Sources::none().file(organism.join("clients").join(name).join("client.toml"));
-        let (own, first): (ClientConfig, ClientConfig) =
-            (config::load(&load(&member.name))?, config::load(&load("runner"))?);
+        let own: ClientConfig = config::load(&load(&member.name))?;
+        let first: ClientConfig = config::load(&load("runner"))?;
         let (_, sandbox) = grow::read_service(&organism.join("clients/runner/runner.toml"))?;
         let own = ClientConfig { repositories: first.repositories, ..own };
         let service = runner::config(own, sandbox.try_into().unwrap_or_default(), configs::listen()?.diagnostics);
@@ -186,7 +187,8 @@ impl Member {
     async fn admit(&self, organism: &Path, operator: &Common) -> Result<(), Failure> {
         let (client, rules, _) = grow::own_check(operator).await?;
         let mut arguments = vec!["admit", &self.name, "--new", "agent", "--repository", grow::repository(&client)];
-        let (is_worker, notice) = (self.provider.role == WORKER, organism.join("DEVELOPMENT").display().to_string());
+        let is_worker = self.provider.role == WORKER;
+        let notice = organism.join("DEVELOPMENT").display().to_string();
         let files = ["--dataset", &notice, "--rollback-plan", &notice];
         if is_worker {
             arguments.extend(files);
@@ -239,7 +241,8 @@ pub(super) fn write_brief(organism: &Path, branch: &str, check: &str) -> Result<
     if organism.join(BRIEF_FILE).exists() || !is_service(organism, WORKER) {
         return Ok(());
     }
-    let (branch, check) = (Value::from(branch), Value::from(check));
+    let branch = Value::from(branch);
+    let check = Value::from(check);
     let brief = format!(
         "# What must be true at the end.\ngoal = \"\"\n\
          # What the calls of services with `prices` may cost.\n# budget = 2000\n\n\

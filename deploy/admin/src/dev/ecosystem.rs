@@ -105,7 +105,8 @@ impl Files<'_> {
             it.matches('/').count() <= DEPTH_MAX && it.chars().all(is_plain) && !it.starts_with(['.', '-'])
         });
         let has_target = (self.read)("Makefile").lines().any(|it| it.starts_with("test:"));
-        let (mut found, mut left_out) = (Vec::<(&str, Commands)>::new(), BTreeSet::new());
+        let mut found = Vec::<(&str, Commands)>::new();
+        let mut left_out = BTreeSet::new();
         for prefix in BTreeSet::from_iter(folders) {
             if prefix.split('/').any(|it| UNINSTALLED.contains(&it)) {
                 continue;
@@ -139,7 +140,8 @@ impl Files<'_> {
     }
 
     pub(super) fn names(self) -> Names {
-        let (mut names, top) = (Names::default(), Folder { files: self, prefix: "" });
+        let mut names = Names::default();
+        let top = Folder { files: self, prefix: "" };
         for path in self.paths {
             let inner = path.strip_prefix("src/").unwrap_or(path);
             let module = inner.strip_suffix("/__init__.py").or(inner.strip_suffix(".py"));
@@ -150,7 +152,9 @@ impl Files<'_> {
             let program = path.strip_prefix("cmd/").and_then(|it| it.strip_suffix("/main.go"));
             names.packages.extend(program.map(str::to_owned));
         }
-        let (cargo, python, node) = (top.toml("Cargo.toml"), top.toml("pyproject.toml"), top.package());
+        let cargo = top.toml("Cargo.toml");
+        let python = top.toml("pyproject.toml");
+        let node = top.package();
         let programs = at(&cargo, "bin").and_then(Value::as_array).into_iter().flatten().map(|it| at(it, "name"));
         let named =
             programs.chain([at(&cargo, "package.name"), at(&python, "project.name"), at(&python, "tool.poetry.name")]);
@@ -210,8 +214,8 @@ impl Folder<'_> {
 
     fn python(&self) -> Option<Commands> {
         let project = self.toml("pyproject.toml");
-        let (extra, group) =
-            (test_name(at(&project, "project.optional-dependencies")), test_name(at(&project, "dependency-groups")));
+        let extra = test_name(at(&project, "project.optional-dependencies"));
+        let group = test_name(at(&project, "dependency-groups"));
         let is_poetry = at(&project, "tool.poetry").is_some() || self.has("poetry.lock");
         let is_package =
             at(&project, "project").is_some() || self.has("setup.py") || self.text("setup.cfg").contains("[metadata]");

@@ -27,7 +27,8 @@ pub(super) fn repository(file: &Path, folder: &Path) -> Option<PathBuf> {
 pub(super) async fn start(folder: &Path, processes: &mut Vec<Process>, operator: &Common) -> Result<(), Failure> {
     for (name, file) in configurations(folder, &GATE)?.into_iter().filter(|(_, it)| repository(it, folder).is_some()) {
         processes.push(Process::start(&GATE, &name, &file, folder)?);
-        let (client, started) = (operator.client("operator")?, Monotonic::now());
+        let client = operator.client("operator")?;
+        let started = Monotonic::now();
         while started.elapsed() < START_WAIT && client.queue().await.is_ok_and(|it| !it.carriers.contains(&name)) {
             world::sleep(POLL_INTERVAL).await;
         }

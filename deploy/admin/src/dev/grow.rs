@@ -49,7 +49,8 @@ pub(super) fn check_shape(folder: &Path, shape: &Shape, operator: &Common) -> Re
 
 /// Has the persons in the folder approve an intent, and waits until it is in force.
 pub(super) async fn decide(folder: &Path, client: &Client, intent: IntentDigest) -> Result<(), Failure> {
-    let (persons, rules) = (approvers::in_folder(folder, client), client.in_force().await?);
+    let persons = approvers::in_folder(folder, client);
+    let rules = client.in_force().await?;
     if persons.is_empty() {
         output::note(&format!("this change waits for persons, who approve {intent} in their console"));
         return Ok(());

@@ -15,7 +15,8 @@ const GUEST: &str = "guest";
 /// Does nothing without a relay, during a stop, or once the subject exists.
 pub(super) async fn allow(folder: &Path, operator: &Common) -> Result<(), Failure> {
     let client = operator.current_client("operator").await?;
-    let (rules, repository) = (client.in_force().await?, grow::repository(&client));
+    let rules = client.in_force().await?;
+    let repository = grow::repository(&client);
     let is_undecided =
         rules.constitution.forges.is_empty() && rules.subjects.iter().all(|it| it.subject_id.as_str() != GUEST);
     if is_undecided

@@ -43,9 +43,8 @@ impl Survey {
             Some(Survey::of_clone(&Git::of_directory(folder.path())))
         });
         // The user may stand in a clone of that URL, perhaps by another protocol.
-        let (here, name) = (Git::in_folder(Path::new(".")), |url: &str| {
-            url.trim_end_matches('/').trim_end_matches(".git").rsplit('/').next().map(str::to_owned)
-        });
+        let here = Git::in_folder(Path::new("."));
+        let name = |url: &str| url.trim_end_matches('/').trim_end_matches(".git").rsplit('/').next().map(str::to_owned);
         let urls = here.line(&["config", "--get-regexp", r"^remote\..*\.url$"]).unwrap_or_default();
         let is_clone = urls.lines().any(|it| name(it) == name(repo));
         Survey { trees: if is_clone { work_trees(&here) } else { Vec::new() }, ..cloned.unwrap_or_default() }

@@ -75,7 +75,8 @@ impl Host<'_> {
 
     /// The sandbox for a check with this command and setup.
     pub(super) fn sandbox(&self, command: &str, setup: &str, network: bool) -> Sandbox {
-        let (home, listed) = (self.home(), self.path_folders());
+        let home = self.home();
+        let listed = self.path_folders();
         let path = listed.iter().map(|it| self.in_project(it).unwrap_or(it.clone()));
         let path = std::env::join_paths(path).unwrap_or_default();
         let mut environment = BTreeMap::from([("PATH".to_owned(), path.to_string_lossy().into_owned())]);
@@ -119,7 +120,8 @@ impl Host<'_> {
 
     /// The variables of the user that a check gets, each with its value and the path that it needs.
     fn passed_variables(&self) -> Vec<(&'static str, PathBuf, Option<PathBuf>)> {
-        let (home, value) = (self.home(), |name| (self.variables)(name).map(PathBuf::from));
+        let home = self.home();
+        let value = |name| (self.variables)(name).map(PathBuf::from);
         let roots = ROOTS.into_iter().filter_map(|(name, default)| {
             let folder = value(name).or(default.map(|it| home.join(it))).filter(|it| it.is_dir())?;
             Some((name, folder.clone(), Some(folder)))

@@ -33,7 +33,8 @@ const RUNNER_FILE: &str = "clients/runner/runner.toml";
 pub async fn try_check(client: &Client, check: &CheckV1, folder: Option<&Path>) -> Result<Trial, Failure> {
     output::note("trying the check on the default branch, and on a copy with broken source files");
     let work = tempfile::tempdir().map_err(FileError::io("create", Path::new("a temporary folder")))?;
-    let (name, rules) = (check.repository.as_str(), client.for_call().await?.in_force().await?);
+    let name = check.repository.as_str();
+    let rules = client.for_call().await?.in_force().await?;
     let added = rules.repositories.iter().find(|it| it.name == check.repository);
     let known = client.config().address_of(name).or(added.map(|it| it.url.as_str()));
     let sandbox = match folder.map(|it| it.join(RUNNER_FILE)).filter(|it| it.exists()) {
@@ -47,9 +48,10 @@ pub async fn try_check(client: &Client, check: &CheckV1, folder: Option<&Path>) 
         sandbox,
         folder: work.path().to_owned(),
     };
-    let (path, failed) = (work.path().join("request"), |what: &dyn std::fmt::Display| {
+    let path = work.path().join("request");
+    let failed = |what: &dyn std::fmt::Display| {
         Failure::new(ExitCode::Error, format!("cannot try the check {}: {what}", check.name))
-    });
+    };
     file::create_file(&path, &serde_json::to_vec(&request).map_err(|it| failed(&it))?, Access::Private)?;
     let mut runner = tokio::process::Command::new(binary("redlatch-runner")?);
     runner.arg(trial::COMMAND).arg(path).stdin(Stdio::null()).kill_on_drop(true);
@@ -93,7 +95,8 @@ pub(super) fn describe(folder: &Path, check: &Check) -> Result<(), Failure> {
 /// sandbox is not tried again. Returns the verdict, if there is a new one.
 pub(super) async fn try_own_check(folder: &Path, operator: &Common) -> Option<TrialVerdict> {
     let (client, _, check) = own_check(operator).await.ok()?;
-    let (check, stored) = (check.filter(|it| it.terms.ci_optional.is_none())?, folder.join(trial::FILE));
+    let check = check.filter(|it| it.terms.ci_optional.is_none())?;
+    let stored = folder.join(trial::FILE);
     let changed_at = |path: &Path| path.metadata().and_then(|it| it.modified()).ok();
     let is_current = changed_at(&stored) > changed_at(&folder.join(RUNNER_FILE));
     if is_current

@@ -134,7 +134,8 @@ fn is_below(url: &str, prefix: &str) -> bool {
 
 /// What the account cannot do with a repository.
 async fn try_remote(configuration: &Configuration, account: &Account, remote: &Remote) -> io::Result<Option<String>> {
-    let (Remote { name, url, login }, kind) = (remote, configuration.kind.file);
+    let Remote { name, url, login } = remote;
+    let kind = configuration.kind.file;
     let forge = configuration.path.with_file_name(FORGE_FILE);
     // The owner of these files chooses the account, the token's file, and the server that gets the token.
     let mut settings = configuration.path.ancestors().take(2).chain([forge.as_path()]);

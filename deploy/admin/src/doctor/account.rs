@@ -173,7 +173,9 @@ fn belongs_to_root(file: &Path) -> bool {
 
 /// Splits a property of systemd. A word with special characters is in double quotes.
 fn words(text: &str) -> Vec<String> {
-    let (mut words, mut word, mut is_quoted) = (Vec::new(), String::new(), false);
+    let mut words = Vec::new();
+    let mut word = String::new();
+    let mut is_quoted = false;
     let mut characters = text.chars().chain([' ']);
     while let Some(character) = characters.next() {
         match character {

@@ -64,7 +64,8 @@ pub(super) struct Needs {
 }
 
 pub(super) fn render(openings: &[Opening], names: &Names, needs: &Needs) -> String {
-    let (mut input, mut output) = (String::new(), String::new());
+    let mut input = String::new();
+    let mut output = String::new();
     for Opening { line, hosts, port } in openings {
         let resolved = hosts.iter().filter_map(|it| names.get(it)).flatten().map(|it| Network(*it, None));
         let networks = BTreeSet::from_iter(hosts.iter().filter_map(|it| Network::parse(it)).chain(resolved));

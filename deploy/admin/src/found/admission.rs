@@ -75,7 +75,8 @@ impl AdmissionFile {
     }
 
     pub(crate) fn surroundings(&self) -> Surroundings<'_> {
-        let (record, admission) = (&self.record, &self.record.admission);
+        let record = &self.record;
+        let admission = &self.record.admission;
         let port_of = |address: &Text| address.as_str().rsplit_once(':')?.1.parse().ok();
         Surroundings {
             genesis: &self.genesis,

@@ -130,7 +130,8 @@ fn check_certificates(bundle: &BundleV1, plan: &Plan, genesis: &GenesisV1) -> Re
         let name = party.party();
         let certificate = issued.get(name.as_str());
         let certificate = certificate.ok_or_else(|| wrong(&format!("{name} has no certificate")))?;
-        let (authority, organism) = (&bundle.authority.0, genesis.organism_id());
+        let authority = &bundle.authority.0;
+        let organism = genesis.organism_id();
         certificates::check(authority, organism, party, &certificate.0)?;
     }
     Ok(())

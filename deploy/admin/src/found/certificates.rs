@@ -77,7 +77,8 @@ impl Authority {
 pub(crate) fn issue(authority: &Authority, genesis: &GenesisV1, plan: &Plan) -> Result<Vec<PartyCertificate>, Failure> {
     let organism = genesis.organism_id();
     let issue = |party: &Enrolment| -> Result<PartyCertificate, Failure> {
-        let (identity, key) = (identity(organism, party)?, public_key(party)?);
+        let identity = identity(organism, party)?;
+        let key = public_key(party)?;
         let days = plan.certificate_days;
         let pem = authority.issue_at(genesis.created_at, &identity, &key, days)?;
         Ok(of_party(party, pem.into_bytes()))

@@ -209,7 +209,8 @@ fn term_problems(plan: &Plan) -> Vec<String> {
 
 /// Rules that match nothing, or with which the sentinel would stop every landing or every repair of the organism.
 fn sentinel_problems(plan: &Plan) -> Vec<String> {
-    let (allowed, forbidden) = (&plan.sentinel.allowed, &plan.sentinel.forbidden);
+    let allowed = &plan.sentinel.allowed;
+    let forbidden = &plan.sentinel.forbidden;
     let mut problems = Vec::new();
     let repositories = plan.repositories.iter().map(|it| it.as_str());
     let realms = allowed.iter().filter_map(|it| Some(it.split_once(':')?.0));

@@ -265,7 +265,8 @@ pub(crate) fn print(
     around: &Surroundings<'_>,
     host: &HostSettings,
 ) -> Result<Vec<(&'static str, String)>, Failure> {
-    let (addresses, files) = (&around.addresses, files(party, around, host));
+    let addresses = &around.addresses;
+    let files = files(party, around, host);
     let name = party.name.as_str();
     let public = |port| SocketAddr::new(host.listen, port);
     let local = |port| host.diagnostics.unwrap_or((Ipv4Addr::LOCALHOST, port).into());
@@ -288,13 +289,15 @@ pub(crate) fn print(
             ("sentinel.toml", config::print(&stops::sentinel(files, addresses, rules, listen))?)
         }
         PartyRole::Actuator => {
-            let (red, hold) = (public(port::RED_LINE), public(port::HOLD_LINE));
+            let red = public(port::RED_LINE);
+            let hold = public(port::HOLD_LINE);
             let listen = [red, hold, local(port::ACTUATOR_DIAGNOSTICS)];
             ("actuator.toml", config::print(&stops::actuator(files, addresses, listen))?)
         }
         PartyRole::Gate => return print_gate(client(files, addresses), around, host),
         PartyRole::Operator => {
-            let (repositories, brain) = (sources(host), host.brain.clone());
+            let repositories = sources(host);
+            let brain = host.brain.clone();
             ("client.toml", config::print(&ClientConfig { repositories, brain, ..operator(files, addresses) })?)
         }
         PartyRole::Brain => (BRAIN_FILE, print_brain(files, around, host)?),
@@ -303,7 +306,8 @@ pub(crate) fn print(
             return print_runner(client(files, addresses), host);
         }
         PartyRole::Agent | PartyRole::Person => {
-            let (authenticator, repositories) = (host.authenticator.clone(), sources(host));
+            let authenticator = host.authenticator.clone();
+            let repositories = sources(host);
             let made =
                 ClientConfig { authenticator, repositories, brain: host.brain.clone(), ..client(files, addresses) };
             ("client.toml", config::print(&made)?)
@@ -429,7 +433,8 @@ pub(crate) fn builds(plan: &Plan, role: PartyRole) -> Option<String> {
 
 /// The repositories that a verifier judges. A gate protects the first one.
 fn candidates(around: &Surroundings<'_>, host: &HostSettings) -> Result<Candidates, Failure> {
-    let (known, mut chosen) = (around.repositories, host.repositories.iter());
+    let known = around.repositories;
+    let mut chosen = host.repositories.iter();
     if let Some(unknown) = chosen.clone().find(|it| !known.contains(&it.name)) {
         let text = format!("the organism has no repository named {}", unknown.name);
         return Err(Failure::new(ExitCode::Usage, text).hint(match known {

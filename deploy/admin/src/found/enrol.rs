@@ -76,7 +76,8 @@ pub fn enrol_with_token(request: &Enrol, token: Option<&TokenUri>) -> Result<Adv
         return Err(Failure::new(ExitCode::Usage, text).hint("repeat the command without --token"));
     }
     let (enrolment, file) = create(request, token)?;
-    let (name, file) = (&enrolment.name, file.display());
+    let name = &enrolment.name;
+    let file = file.display();
     let answer = Enrolled { party: enrolment.party(), file: file.to_string(), fingerprint: enrolment.fingerprint() };
     Ok(Advised::new(answer)
         .and_if(
@@ -111,7 +112,8 @@ pub(crate) fn enrol_locally(role: PartyRole, name: &str, folder: &Path, host: Ip
 
 /// Creates what is missing. Returns the enrolment and its file.
 fn create(arguments: &Enrol, token: Option<&TokenUri>) -> Result<(Enrolment, PathBuf), Failure> {
-    let (role, system) = (arguments.role, System::local());
+    let role = arguments.role;
+    let system = System::local();
     let folder = &system.folder_for(role, &arguments.folder);
     enrolment::check_name(&arguments.name)
         .map_err(|why| Failure::new(ExitCode::Usage, why).hint("choose a short name, for example n1 or anna"))?;

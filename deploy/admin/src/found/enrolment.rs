@@ -177,7 +177,8 @@ impl Enrolment {
     }
 
     fn check_keys(&self) -> Result<(), Mistake> {
-        let (role, expected) = (self.role, self.role.key_names());
+        let role = self.role;
+        let expected = self.role.key_names();
         if let Some(name) = expected.iter().find(|it| !self.keys.contains_key(**it)) {
             let text = format!("the role {role} needs the key {name}, which is missing");
             return Err(Mistake::of("keys")(text));

@@ -78,7 +78,8 @@ pub fn gather(request: &Gather) -> Result<Advised<FoundingPlan>, Failure> {
 
 /// Reads all files, and fills in the defaults.
 fn read_all(arguments: &Gather) -> Result<Plan, Failure> {
-    let (mut parties, mut keys) = (Vec::new(), Vec::new());
+    let mut parties = Vec::new();
+    let mut keys = Vec::new();
     for path in &arguments.files {
         match read(path)? {
             Public::Enrolment(enrolment) => parties.push(*enrolment),
@@ -216,7 +217,8 @@ fn is_unedited(path: &Path, next: &Plan) -> Result<bool, Failure> {
 fn answer(file: &Path, plan: &Plan) -> FoundingPlan {
     let tolerances = tolerances(plan);
     let parties = plan.parties.iter().map(|it| EnrolledParty { party: it.party(), fingerprint: it.fingerprint() });
-    let (problems, mut warnings) = (problems(plan), warnings(plan));
+    let problems = problems(plan);
+    let mut warnings = warnings(plan);
     if problems.is_empty() {
         warnings.extend(layout::warnings(plan));
     }

@@ -97,7 +97,8 @@ pub fn install(
 
 /// Finds the folder of the party that the file names. The second request is for a verifier beside a founding node.
 fn requests(system: &System, request: &Install, public: &PublicFile) -> (Install, Option<Install>) {
-    let (settings, mut request) = (system.settings(), request.clone());
+    let settings = system.settings();
+    let mut request = request.clone();
     if request.folder != settings {
         return (request, None);
     }
@@ -212,7 +213,8 @@ impl<'a> Installation<'a> {
         let mut files = self.write()?;
         let (connect_options, _admin_token) = self.service.connection()?;
         let gate_files = || self.service.gate_files(self.arguments.repo.as_deref());
-        let (before, check) = (gate_files(), self.check_by_process(reporter, &connect_options));
+        let before = gate_files();
+        let check = self.check_by_process(reporter, &connect_options);
         files.written.extend(gate_files().iter().filter(|it| !before.contains(it)).map(|(path, _)| self.shown(path)));
         let kept = |name| format!("{name} was changed by hand and is kept; compare it with {name}{NEW_VERSION}");
         let mut advice: Vec<String> =
@@ -253,7 +255,8 @@ impl<'a> Installation<'a> {
 
     /// Compares the file's fingerprint with the one that its sender reads out. Does not ask again for an installed file.
     fn confirm(&self, reporter: &Reporter, ask: impl FnOnce(&str) -> Result<bool, Failure>) -> Result<(), Failure> {
-        let (fingerprint, sender) = (self.public.fingerprint(), self.public.sender());
+        let fingerprint = self.public.fingerprint();
+        let sender = self.public.sender();
         let organism = &self.public.genesis().organism_name;
         reporter.notice(format!("organism     {organism}\nfingerprint  {fingerprint}"));
         let is_same = match &self.arguments.fingerprint {
@@ -435,7 +438,8 @@ impl<'a> Installation<'a> {
 
     /// What an admitted party does next.
     fn next_step_after_admission(&self, file: &AdmissionFile) -> String {
-        let (folder, role) = (self.folder.display(), self.party.role);
+        let folder = self.folder.display();
+        let role = self.party.role;
         match role {
             PartyRole::Gate if file.record.effector_port.is_some() => match self.is_renewal {
                 true => "systemctl reload redlatch-effector".to_owned(),
@@ -590,7 +594,8 @@ fn check_keys(folder: &Path, party: &Enrolment, is_installed: bool) -> Result<()
 }
 
 fn other_key(path: &Path, party: &Enrolment) -> Failure {
-    let (path, name) = (path.display(), &party.name);
+    let path = path.display();
+    let name = &party.name;
     let text = format!("{path} is not the key that {name}.enrol names");
     Failure::new(ExitCode::Refused, text)
         .hint("restore the key; if it is lost, enrol this host again and have a new bundle signed")
@@ -599,7 +604,8 @@ fn other_key(path: &Path, party: &Enrolment) -> Failure {
 /// Refuses to mix the files of two organisms.
 fn check_same_organism(folder: &Path, public: &PublicFile) -> Result<(), Failure> {
     let installed = setup::read_genesis(&folder.join("genesis.cbor"))?;
-    let (own, other) = (installed.record().organism_id(), public.genesis().organism_id());
+    let own = installed.record().organism_id();
+    let other = public.genesis().organism_id();
     if own == other {
         return Ok(());
     }

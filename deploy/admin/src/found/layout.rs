@@ -18,7 +18,8 @@ fn domains(plan: &Plan) -> BTreeMap<&str, (usize, usize)> {
 
 /// The layout of a plan without problems, as labelled sentences.
 pub(super) fn summary(plan: &Plan) -> Vec<(&'static str, String)> {
-    let (domains, nodes) = (domains(plan), plan.of_role(PartyRole::Node).count());
+    let domains = domains(plan);
+    let nodes = plan.of_role(PartyRole::Node).count();
     let names = |test: &dyn Fn((usize, usize)) -> bool| {
         Vec::from_iter(domains.iter().filter(|(_, it)| test(**it)).map(|(name, _)| *name)).join(", ")
     };
@@ -45,7 +46,8 @@ pub(super) fn summary(plan: &Plan) -> Vec<(&'static str, String)> {
 
 /// What the plan gives up, compared with seven servers.
 pub(super) fn warnings(plan: &Plan) -> Vec<String> {
-    let (domains, all_nodes) = (domains(plan), plan.of_role(PartyRole::Node).count());
+    let domains = domains(plan);
+    let all_nodes = plan.of_role(PartyRole::Node).count();
     let mut warnings = Vec::new();
     let mut needed = tolerances(plan).domains.needed;
     needed.retain(|it| domains.contains_key(it.as_str()));

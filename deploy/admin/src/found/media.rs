@@ -81,11 +81,13 @@ impl Media {
     pub(super) fn authority(&self) -> Result<AuthorityFiles, Failure> {
         if self.read(AUTHORITY_KEY)?.is_none() {
             let made = AuthorityFiles::draw(AUTHORITY_NAME)?;
-            let (key, certificate) = (made.key.as_bytes(), made.certificate.as_bytes());
+            let key = made.key.as_bytes();
+            let certificate = made.certificate.as_bytes();
             file::create_file(&self.first(AUTHORITY_KEY)?, key, Access::Private)?;
             file::create_file(&self.first(AUTHORITY)?, certificate, Access::Public)?;
         }
-        let (key, certificate) = (self.copy(AUTHORITY_KEY)?, self.copy(AUTHORITY)?);
+        let key = self.copy(AUTHORITY_KEY)?;
+        let certificate = self.copy(AUTHORITY)?;
         Ok(AuthorityFiles {
             certificate: String::from_utf8_lossy(&certificate).into_owned(),
             key: Zeroizing::new(String::from_utf8_lossy(&key).into_owned()),

@@ -74,7 +74,8 @@ pub fn issue(arguments: &Issue) -> Result<Advised<IssuedCertificates>, Failure> 
     // Read all before writing any, so that a wrong enrolment leaves nothing half done.
     let parties = arguments.enrolments.iter().map(|it| enrolment::read(it));
     let parties: Vec<Enrolment> = parties.collect::<Result<_, _>>()?;
-    let (out, days) = (&arguments.out, arguments.days);
+    let out = &arguments.out;
+    let days = arguments.days;
     let ending = match &arguments.authority {
         Some(folder) => {
             write_certificates(&Authority::open(folder)?, organism, &parties, days, out)?;
@@ -120,7 +121,8 @@ fn write_certificates(
 /// # Errors
 /// [`Failure`] if the host's processes would refuse it, or if it expires no later.
 pub fn install(arguments: &Install) -> Result<InstalledCertificate, Failure> {
-    let (path, folder) = (&arguments.certificate, &arguments.folder);
+    let path = &arguments.certificate;
+    let folder = &arguments.folder;
     let new = read_certificate(path)?;
     let bytes = file::read_file(path)?;
     let holder = new.identity.short();

@@ -180,7 +180,8 @@ fn check_clock(now: u64, plan: &Path) -> Result<(), Failure> {
     if now >= earliest {
         return Ok(());
     }
-    let (now, earliest) = (rfc3339(now), rfc3339(earliest));
+    let now = rfc3339(now);
+    let earliest = rfc3339(earliest);
     let text = format!("the clock of this machine is wrong: it says {now}, which is before {earliest}");
     Err(Failure::new(ExitCode::Usage, text).hint("set it: date --utc --set \"YYYY-MM-DD hh:mm\""))
 }

@@ -78,7 +78,8 @@ fn answer(bundle: &Bundle, party: String, begun: bool, missing: Vec<String>) -> 
 /// # Errors
 /// [`Failure`] if the key belongs to no person of the bundle, or if no node receives the word.
 pub async fn agree(client: &Client, request: &Agree) -> Result<FoundingAnswer, Failure> {
-    let (bundle, reporter) = (open(&request.bundle, client)?, client.reporter());
+    let bundle = open(&request.bundle, client)?;
+    let reporter = client.reporter();
     let key = client.key()?;
     let mut parties = parties(&bundle.genesis).into_iter();
     let person = parties.find(|it| !it.is_seat && it.key == key.public_key());
@@ -123,7 +124,8 @@ pub async fn agree(client: &Client, request: &Agree) -> Result<FoundingAnswer, F
 /// # Errors
 /// [`Failure`] that names what is missing when the time is over.
 pub async fn start(client: &Client, request: &Start) -> Result<FoundingAnswer, Failure> {
-    let (bundle, reporter) = (open(&request.bundle, client)?, client.reporter());
+    let bundle = open(&request.bundle, client)?;
+    let reporter = client.reporter();
     let until = Monotonic::now().plus(time_limit(request.wait));
     reporter.notice(format!("founding {} with the bundle {}", bundle.genesis.organism_name, bundle.fingerprint()));
     begin(&bundle, &client.founding_nodes()?, until, reporter).await?;

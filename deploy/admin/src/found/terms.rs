@@ -35,7 +35,8 @@ pub(super) fn of(plan: &Plan, created_at: u64) -> Result<String, Failure> {
     let mut layout = layout::summary(plan);
     layout.extend(layout::warnings(plan).into_iter().map(|it| ("gives up", it)));
     let layout = output::lines(&layout);
-    let (parties, passkeys) = (parties(plan), passkeys(plan)?);
+    let parties = parties(plan);
+    let passkeys = passkeys(plan)?;
     Ok(format!("{facts}\n{layout}\n{parties}\n{passkeys}\n{}", builds(plan)))
 }
 
@@ -70,7 +71,8 @@ pub(super) fn evidence_rule(plan: &Plan) -> String {
 
 fn parties(plan: &Plan) -> String {
     let row = |party: &Enrolment| {
-        let (address, domain) = (party.address.clone(), party.domain.clone());
+        let address = party.address.clone();
+        let domain = party.domain.clone();
         vec![party.party(), party.fingerprint(), address, domain]
     };
     let rows: Vec<Vec<String>> = plan.parties.iter().map(row).collect();
@@ -81,7 +83,8 @@ fn passkeys(plan: &Plan) -> Result<String, Failure> {
     let mut rows = Vec::new();
     for passkey in &plan.passkeys {
         let class = genesis::human_key(passkey)?.attestation_class;
-        let (person, device) = (passkey.person.clone(), passkey.device.clone());
+        let person = passkey.person.clone();
+        let device = passkey.device.clone();
         rows.push(vec![person, device, class.location().to_owned()]);
     }
     Ok(output::table(&["PERSON", "DEVICE", "KEY"], &rows))

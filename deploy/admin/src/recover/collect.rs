@@ -78,7 +78,8 @@ pub async fn collect(
     let mut answers = Answers::default();
     let mut rosters = Vec::new();
     if let Some(client) = &client {
-        let (history, size) = (backup.history(), backup.head().size);
+        let history = backup.history();
+        let size = backup.head().size;
         answers.ask_nodes(client, history, size).await?;
         answers.ask_parties(client, Duration::ZERO).await;
         rosters.push(client.rosters().roster().clone());
@@ -196,7 +197,8 @@ impl Backup {
     /// [`Failure`] if the store cannot be read, or if it contradicts the backup.
     pub(super) async fn read_store(&self, node: &StoppedNode) -> Result<Tail, Failure> {
         let data = node.data();
-        let (backup, size) = (self.head(), node.size()?);
+        let backup = self.head();
+        let size = node.size()?;
         let replay = match size < backup.size {
             true => replay(&self.folder, Some(size), &self.reporter)?,
             false => self.replay.clone(),
@@ -236,7 +238,8 @@ impl Backup {
 
     /// The findings of earlier runs about this history, and the leaves that they had.
     fn earlier(&self) -> Result<(FindingsV1, Tail), Failure> {
-        let (history, head) = (self.history(), self.head());
+        let history = self.history();
+        let head = self.head();
         let new = || (FindingsV1::new(history, head), Tail::default());
         let Some(findings) = FindingsV1::read(&self.folder)? else {
             return Ok(new());
@@ -280,7 +283,8 @@ impl Backup {
             leaves.truncate(usize::try_from(kept).unwrap_or(usize::MAX));
             let (kept, mut state) = self.decide(Tail::applied(leaves), &BTreeMap::new())?;
             let begun = state.begin_history(act).map_err(|refusal| {
-                let (number, history) = (act.record().number, recovery.history);
+                let number = act.record().number;
+                let history = recovery.history;
                 let text = format!("act {number} does not begin history {history} here: {refusal}");
                 Failure::new(ExitCode::Refused, text).hint("use the whole folder with which the nodes were restored")
             })?;

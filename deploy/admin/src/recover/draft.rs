@@ -289,7 +289,8 @@ fn later_record<'a>(
     if is_kept || changed.created_at < person.created_at {
         return Ok(None);
     }
-    let (key, key_of_act) = (changed.public_key, person.public_key);
+    let key = changed.public_key;
+    let key_of_act = person.public_key;
     match findings.last_keys.get(name) {
         _ if key == key_of_act => Ok(Some(changed)),
         Some(last) if *last == key => Ok(Some(changed)),

@@ -185,7 +185,8 @@ pub(super) fn add_revoked_keys(
     let lost = persons.iter().flat_map(|it| &it.human_keys);
     let keys = kept.map(|it| &it.key).chain(lost);
     for key in keys.filter(|it| it.revoked_at_optional.is_none()) {
-        let (id, person) = (key.id(), &key.subject_id);
+        let id = key.id();
+        let person = &key.subject_id;
         if let Some(verifier) = remembered.get(&id) {
             reporter.notice(format!("{verifier} remembers that key {id} of {person} was revoked"));
             findings.add_revoked_key(id);

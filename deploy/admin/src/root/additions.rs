@@ -171,7 +171,8 @@ fn longer_policy(party: &PinnedParty, earlier: &Path, later: &Path) -> Result<Ad
 }
 
 fn longer_list(party: &PinnedParty, path: &Path, new: &[Build]) -> Result<Addition, Failure> {
-    let (name, shown) = (&party.name, path.display());
+    let name = &party.name;
+    let shown = path.display();
     let pinned = party.latest_builds();
     if pinned == any_build() {
         let text = format!("{name} may run any build, so there is no list to add to");

@@ -213,7 +213,8 @@ impl Changes {
     /// The act that only adds builds or repositories. Below the feature level of such acts, the new texts replace the
     /// old pins, and the act freezes everything.
     fn adding(&self, in_force: &InForce, additions: &[Addition], reason: Text) -> Result<RootActV1, Failure> {
-        let (mut added_builds, mut added_policies) = (Vec::new(), Vec::new());
+        let mut added_builds = Vec::new();
+        let mut added_policies = Vec::new();
         let (roster, kernel) = if in_force.feature_level >= APPROVAL_LEVEL {
             for it in additions {
                 match it.pin {

@@ -19,7 +19,9 @@ pub(crate) fn read(text: &str) -> Extraction {
 fn keys(text: &str) -> Vec<Symbol> {
     let mut sections: Vec<Symbol> = Vec::new();
     let mut lines = LineFinder::new(text);
-    let (mut at, mut depth, mut string) = (0, 0_usize, 0..0);
+    let mut at = 0;
+    let mut depth = 0_usize;
+    let mut string = 0..0;
     let mut is_in_value = false;
     while let rest @ [first, ..] = &text.as_bytes()[at..] {
         let length = token_length(rest);

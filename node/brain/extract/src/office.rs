@@ -162,7 +162,8 @@ impl Document {
 
 /// Reads a part of Word or PowerPoint.
 fn paragraphs(archive: &mut Archive<'_>, part: &str, document: &mut Document) -> Result<(), Refusal> {
-    let (mut is_text, mut level) = (false, None);
+    let mut is_text = false;
+    let mut level = None;
     archive.walk(part, |item| match item {
         Item::Open("t", _) => is_text = true,
         Item::Close("t") => is_text = false,
@@ -183,7 +184,8 @@ fn heading_level(style: &str) -> Option<u8> {
 
 fn workbook(archive: &mut Archive<'_>, document: &mut Document) -> Result<(), Refusal> {
     const STRINGS: &str = "xl/sharedStrings.xml";
-    let (mut strings, mut is_text) = (Vec::<String>::new(), false);
+    let mut strings = Vec::<String>::new();
+    let mut is_text = false;
     if archive.has(STRINGS) {
         archive.walk(STRINGS, |item| match (item, strings.last_mut()) {
             (Item::Open("si", _), _) => strings.push(String::new()),
@@ -195,7 +197,8 @@ fn workbook(archive: &mut Archive<'_>, document: &mut Document) -> Result<(), Re
     }
     for (name, part) in archive.listed("xl", "workbook.xml", "sheet")? {
         document.begin(&name);
-        let (mut is_shared, mut is_complete) = (false, true);
+        let mut is_shared = false;
+        let mut is_complete = true;
         archive.walk(&part, |item| match item {
             Item::Open("c", tag) => is_shared = attribute(tag, "t").is_some_and(|it| it == "s"),
             Item::Open("v" | "t", _) => is_text = true,
@@ -224,7 +227,9 @@ fn open_document(archive: &mut Archive<'_>, document: &mut Document) -> Result<(
     if is_encrypted {
         return Err(Refusal::Encrypted);
     }
-    let (mut paragraphs, mut level, mut is_spreadsheet) = (0_usize, None, false);
+    let mut paragraphs = 0_usize;
+    let mut level = None;
+    let mut is_spreadsheet = false;
     archive.walk("content.xml", |item| match item {
         Item::Open("spreadsheet", _) => is_spreadsheet = true,
         Item::Open("table", tag) if is_spreadsheet => document.begin(&attribute(tag, "name").unwrap_or_default()),

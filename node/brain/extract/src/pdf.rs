@@ -60,7 +60,9 @@ pub(crate) fn read(
 }
 
 fn pages(output: &str, is_damaged: bool) -> Extraction {
-    let (mut text, mut breaks, mut outline) = (String::new(), 0, Outline::default());
+    let mut text = String::new();
+    let mut breaks = 0;
+    let mut outline = Outline::default();
     for (number, page) in output.split('\u{c}').map(str::trim).enumerate().filter(|it| !it.1.is_empty()) {
         outline.begin(1, &format!("Page {}", number + 1), line_after(breaks));
         for line in page.lines() {

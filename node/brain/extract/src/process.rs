@@ -61,7 +61,8 @@ impl Process {
         let mut child =
             command.env_clear().stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
         let output = child.stdout.take().ok_or(ErrorKind::BrokenPipe)?;
-        let (input, errors) = (child.stdin.take(), child.stderr.take());
+        let input = child.stdin.take();
+        let errors = child.stderr.take();
         let process =
             Process { child, input, output, errors, complaints: Vec::new(), deadline: Instant::now() + timeout };
         // A blocking write would wait until the child has read everything.
@@ -132,7 +133,8 @@ impl Process {
             Err(error) => return Err(error.into()),
         }
         let is_ready = |at: usize| watched.get(at).is_some_and(|it| !it.revents().is_empty());
-        let (is_pipe_ready, has_complaint) = (has_pipe && is_ready(0), is_ready(usize::from(has_pipe)));
+        let is_pipe_ready = has_pipe && is_ready(0);
+        let has_complaint = is_ready(usize::from(has_pipe));
         if let Some(errors) = self.errors.as_mut().filter(|_| has_complaint) {
             let mut part = [0; COMPLAINT_BYTES_MAX];
             match errors.read(&mut part)? {

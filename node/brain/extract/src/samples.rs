@@ -321,12 +321,14 @@ pub(crate) fn pdf(pages: &[&str], trailer: &str) -> Vec<u8> {
         objects.push(format!("<< /Type /Page /Parent 2 0 R {resources} /Contents {} 0 R >>", objects.len() + 2));
         objects.push(format!("<< /Length {} >>\nstream\n{page}\nendstream", page.len()));
     }
-    let (mut file, mut table) = ("%PDF-1.4\n".to_owned(), String::new());
+    let mut file = "%PDF-1.4\n".to_owned();
+    let mut table = String::new();
     for (at, object) in objects.iter().enumerate() {
         table += &format!("{:010} 00000 n \n", file.len());
         file += &format!("{} 0 obj\n{object}\nendobj\n", at + 1);
     }
-    let (size, start) = (objects.len() + 1, file.len());
+    let size = objects.len() + 1;
+    let start = file.len();
     file += &format!("xref\n0 {size}\n0000000000 65535 f \n{table}trailer\n<< /Size {size} /Root 1 0 R {trailer} >>\n");
     format!("{file}startxref\n{start}\n%%EOF\n").into_bytes()
 }

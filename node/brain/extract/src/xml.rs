@@ -62,7 +62,9 @@ pub(crate) fn attribute(tag: &BytesStart<'_>, name: &str) -> Option<String> {
 pub(crate) fn read(text: &str) -> Extraction {
     let mut read = Extraction::empty(Outcome::Ingested, "parsed");
     let mut lines = LineFinder::new(text);
-    let (mut depth, mut open, mut has_entity) = (0, Vec::new(), false);
+    let mut depth = 0;
+    let mut open = Vec::new();
+    let mut has_entity = false;
     let walked = walk(text, |item, at| match item {
         Item::Open(element, tag) => {
             depth += 1;

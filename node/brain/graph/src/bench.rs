@@ -77,7 +77,8 @@ impl Bench<'_> {
         let Some((first, later)) = commits.split_first().filter(|it| !it.1.is_empty()) else {
             return Err(Error::Invalid("the clone has only one commit: fetch more of its history".to_owned()));
         };
-        let (paths, mut different) = (Paths::all(), Vec::new());
+        let paths = Paths::all();
+        let mut different = Vec::new();
         let mut snapshot = self.ingest(*first, &paths, None)?.0;
         for (done, commit) in later.iter().enumerate() {
             (self.progress)(done, later.len());

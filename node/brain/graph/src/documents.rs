@@ -53,7 +53,8 @@ impl View<'_> {
                             FindingState::Changed => &mut truth.changed,
                             FindingState::Ambiguous => &mut truth.ambiguous,
                         } += 1;
-                        let (document, cited) = (self.path(*document).to_owned(), citation.text.clone());
+                        let document = self.path(*document).to_owned();
+                        let cited = citation.text.clone();
                         truth.findings.push(Finding { state, document, line: citation.line, cited, reason });
                     }
                 }

@@ -47,7 +47,8 @@ pub struct ObjectId {
 impl ObjectId {
     /// Parses a full id.
     pub fn parse(text: impl AsRef<[u8]>) -> Option<ObjectId> {
-        let (text, mut bytes) = (text.as_ref(), [0; 32]);
+        let text = text.as_ref();
+        let mut bytes = [0; 32];
         let is_long = text.len() == 64;
         hex::decode_to_slice(text, &mut bytes[..if is_long { 32 } else { 20 }]).ok()?;
         Some(ObjectId { bytes, is_long })
@@ -238,7 +239,8 @@ impl Repository {
         let entry = |record: &[u8]| {
             let (head, path) = record.split_at(record.iter().position(|it| *it == b'\t')?);
             let mut words = head.split(|it| *it == b' ');
-            let (mode, blob) = (Mode::parse(words.next()?), ObjectId::parse(words.nth(1)?)?);
+            let mode = Mode::parse(words.next()?);
+            let blob = ObjectId::parse(words.nth(1)?)?;
             Some(Entry { path: path_text(&path[1..]), mode, blob })
         };
         let mut entries: Vec<Entry> = output.split(|it| *it == 0).filter_map(entry).collect();

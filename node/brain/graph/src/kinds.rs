@@ -105,7 +105,8 @@ impl Role {
     /// The role of a path. `reason` is that of the file's extraction.
     pub(crate) fn of(path: &str, reason: &str) -> Role {
         let has_folder = |names: &[&str]| folder(path).split('/').any(|it| names.contains(&it));
-        let (extension, stem) = (extension(path), stem(path));
+        let extension = extension(path);
+        let stem = stem(path);
         if reason.starts_with("generated")
             || reason.starts_with("minified")
             || has_folder(&["vendor", "node_modules", "third_party"])

@@ -81,7 +81,8 @@ impl Pages {
             directory.extend_from_slice(&(page.bytes.len() as u64).to_le_bytes());
             directory.extend_from_slice(&page.digest);
         }
-        let (count, digest) = ((pages.len() as u64).to_le_bytes(), Sha256::digest(&directory));
+        let count = (pages.len() as u64).to_le_bytes();
+        let digest = Sha256::digest(&directory);
         let mut parts = vec![&MAGIC[..], &count, &digest, &directory];
         parts.extend(pages.iter().map(|it| &*it.bytes));
         Pages::of_bytes(parts.concat())

@@ -309,7 +309,8 @@ impl Evidence {
             let asked = change.terms.split(' ').filter_map(|term| self.terms.iter().position(|it| it.text == term));
             asked.for_each(|term| having[term].push(age));
         }
-        let (mut shared, mut total) = (vec![0; changes.len()], 1);
+        let mut shared = vec![0; changes.len()];
+        let mut total = 1;
         for (term, ages) in self.terms.iter_mut().zip(&having) {
             term.recent_commits = ages.partition_point(|age| (*age as u64) < HALF_LIFE);
             let weight = rarity(ages.len(), changes.len());

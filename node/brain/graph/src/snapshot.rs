@@ -291,7 +291,8 @@ impl Snapshot {
         for (bucket, mut wanted) in buckets {
             for (segment, files) in self.segments.iter().enumerate() {
                 let page = self.pages.read(FIRST_INDEX_PAGE + segment * BUCKETS + bucket)?;
-                let (mut entries, mut entry) = (Decoder::new(&page), (&[][..], &[][..]));
+                let mut entries = Decoder::new(&page);
+                let mut entry = (&[][..], &[][..]);
                 for (key, found) in &mut wanted {
                     while entry.0 < key.as_bytes() && entries.position() < page.len() {
                         entry = (entries.bytes()?, entries.bytes()?);

@@ -298,8 +298,8 @@ impl View<'_> {
     fn symbols_in(&self, file: FileId, name: &str) -> Result<Vec<Place>, Error> {
         let symbols = self.snapshot.extraction(file)?.symbols;
         let parts: Vec<&str> = words::identifiers(name).collect();
-        let (whole, last) =
-            (words::fold(name), parts.last().filter(|_| !name.contains([' ', '/'])).map(|it| words::fold(it)));
+        let whole = words::fold(name);
+        let last = parts.last().filter(|_| !name.contains([' ', '/'])).map(|it| words::fold(it));
         let mut found: Vec<&Symbol> =
             symbols.iter().filter(|it| [Some(&whole), last.as_ref()].contains(&Some(&words::fold(&it.name)))).collect();
         let outer = parts.iter().rev().nth(1);

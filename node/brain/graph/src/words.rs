@@ -68,7 +68,8 @@ pub fn quoted(word: &str) -> String {
 fn parts(name: &str) -> Vec<&str> {
     let mut parts = Vec::new();
     for word in name.split('_').filter(|it| !it.is_empty()) {
-        let (mut start, mut previous) = (0, None::<char>);
+        let mut start = 0;
+        let mut previous = None::<char>;
         for (at, letter) in word.char_indices() {
             if let (Some(previous), true) = (previous, letter.is_uppercase()) {
                 let rest = &word[at + letter.len_utf8()..];

@@ -240,7 +240,8 @@ impl Scanner<'_> {
         let Some(Ok(Blob::Bytes(pointer))) = ObjectId::parse(blob).map(|it| self.clone.read(it)) else {
             return false;
         };
-        let (file, mut hash) = (self.file(path), Sha256::new());
+        let file = self.file(path);
+        let mut hash = Sha256::new();
         let Some(size) = file.symlink_metadata().ok().filter(fs::Metadata::is_file).map(|it| it.len()) else {
             return false;
         };
@@ -299,7 +300,8 @@ impl Scanner<'_> {
             Err(Error::NoCommit(_)) => None,
             other => Some(other?),
         };
-        let (mut entries, mut files) = (status.entries.clone(), Vec::new());
+        let mut entries = status.entries.clone();
+        let mut files = Vec::new();
         for path in &status.files {
             match self.placeholder(path).map(|it| create(&["hash-object", "-w", "--stdin"], &it)).transpose()? {
                 Some(blob) => entries.extend(entry(b"100644", blob.to_string().as_bytes(), path)),

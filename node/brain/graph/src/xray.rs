@@ -82,7 +82,8 @@ impl View<'_> {
 
     /// Files that have moved out of a block, unless another block has them and the first one no longer uses them.
     fn moved_members(&self, blocks: &[Members<'_>], covers: Covers<'_>) -> Result<Vec<Drift>, Error> {
-        let (mut drift, mut seen) = (Vec::new(), BTreeSet::new());
+        let mut drift = Vec::new();
+        let mut seen = BTreeSet::new();
         for (old, new) in history::moves(&history::stored(self.snapshot)?) {
             let Some(file) = self.snapshot.find(&new) else {
                 continue;

@@ -91,7 +91,8 @@ impl Checkpoints {
         let manifest = serde_json::json!(manifest).to_string();
         let previous = self.latest()?;
         let number = previous.as_ref().map_or(1, |it| it.number + 1);
-        let (partial, whole) = (self.folder.join(PARTIAL), self.folder.join(number.to_string()));
+        let partial = self.folder.join(PARTIAL);
+        let whole = self.folder.join(number.to_string());
         // A crash can have left these, and a damaged checkpoint can have this number.
         remove_folder(&partial).and_then(|()| remove_folder(&whole))?;
         // Free the space again if the disk is full.

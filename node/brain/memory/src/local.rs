@@ -79,7 +79,8 @@ impl Local {
     }
 
     fn key(&self) -> Result<SigningKey, Error> {
-        let (_turn, path) = (lock(&self.folder, "author.lock")?, self.folder.join("author.key"));
+        let _turn = lock(&self.folder, "author.lock")?;
+        let path = self.folder.join("author.key");
         Ok(if path.exists() { keys::load_key(&path) } else { keys::create_key(&path, &mut world::rng()) }?)
     }
 }

@@ -173,7 +173,8 @@ impl StoreFolder {
     /// # Errors
     /// [`MigrationError`]. The current store is then the old or the new one.
     pub fn migrate(&self, plan: &Plan, backup: &[u8]) -> Result<u64, MigrationError> {
-        let (old, to) = (self.open()?, plan.from + 1);
+        let old = self.open()?;
+        let to = plan.from + 1;
         if self.plan_for(&old, backup)? != *plan {
             return Err(MigrationError::Void);
         }

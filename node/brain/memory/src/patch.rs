@@ -94,7 +94,8 @@ impl<'a> Patched<'a> {
     }
 
     fn git(&self) -> Command {
-        let (mut git, folder) = (self.repository.git(), self.folder.path());
+        let mut git = self.repository.git();
+        let folder = self.folder.path();
         git.current_dir(folder)
             .env("GIT_INDEX_FILE", folder.join("index"))
             .env("GIT_OBJECT_DIRECTORY", folder.join("objects"));
@@ -151,7 +152,8 @@ impl<'a> Patched<'a> {
             &self.tree,
         ];
         let output = self.run(&arguments, "")?;
-        let (mut records, mut differences) = (records(&output), Vec::new());
+        let mut records = records(&output);
+        let mut differences = Vec::new();
         while let (Some(head), Some(path)) = (records.next(), records.next()) {
             let head = String::from_utf8_lossy(head);
             let old = head.split(' ').nth(2).filter(|_| !head.ends_with('A')).map(str::to_owned);

@@ -120,7 +120,8 @@ impl Pin {
         let has_blob = |file: &FileId| files[*file].blob.to_string() == self.blob;
         let own = view.snapshot.find(&self.anchor.path);
         if let Some(file) = own.or_else(|| (0..files.len()).find(has_blob)).filter(has_blob) {
-            let (commit, path) = (view.commit(), files[file].path.clone());
+            let commit = view.commit();
+            let path = files[file].path.clone();
             return Ok(Found::Fresh(Anchor { commit, path, ..self.anchor.clone() }));
         }
         let mut searched = Vec::from_iter(own);
@@ -140,7 +141,8 @@ impl Pin {
     }
 
     fn find_in(&self, view: &View<'_>, file: FileId) -> Result<Option<Anchor>, Error> {
-        let (text, old) = (view.text(file)?, self.anchor.lines);
+        let text = view.text(file)?;
+        let old = self.anchor.lines;
         let mut candidates: Vec<Option<Lines>> = match &self.extent {
             Extent::File => vec![None],
             Extent::Symbol(name) => {

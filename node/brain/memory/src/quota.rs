@@ -21,7 +21,8 @@ fn withdraws(entry: &Entry, previous: &Entry) -> bool {
 
 /// Refuses a record that would take its author over the quota, unless the record is a withdrawal.
 pub(crate) fn check(entry: &Entry, stored: &[Arc<Entry>], quota_bytes: u64) -> Result<(), Error> {
-    let (author, size) = (&entry.body.author, entry.size());
+    let author = &entry.body.author;
+    let size = entry.size();
     let used: u64 = stored.iter().filter(|it| it.body.author == *author).map(|it| it.size()).sum();
     let previous = stored.iter().find(|it| entry.body.of.as_ref() == Some(&it.id));
     if used + size <= quota_bytes || previous.is_some_and(|it| withdraws(entry, it)) {

@@ -118,7 +118,8 @@ fn is_stored(entry: &Entry, stored: Option<&Arc<Entry>>) -> Result<bool, Error> 
 }
 
 fn summary_of<'a>(lines: impl Iterator<Item = &'a str>) -> Summary {
-    let (mut records, mut digest) = (0, Digest::of(&[]));
+    let mut records = 0;
+    let mut digest = Digest::of(&[]);
     for line in lines {
         (records, digest) = (records + 1, Digest::of_parts(&[&digest.0, line.as_bytes()]));
     }

@@ -154,7 +154,8 @@ impl Records {
             Records::Reply { id, text } => about(Kind::Reply, id, text),
             Records::Trail { text, on, of } => record(Kind::Trail, text, on, of),
             Records::Perspective { query, input } => {
-                let (text, on) = (input.join(" "), if query == Query::Context { input } else { Vec::new() });
+                let text = input.join(" ");
+                let on = if query == Query::Context { input } else { Vec::new() };
                 Remember { query: Some(query), ..record(Kind::Perspective, text, on, None) }
             }
             Records::Lock { paths, why, minutes, of } => {

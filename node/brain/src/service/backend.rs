@@ -110,7 +110,8 @@ fn fetch(clone: &Path, url: &str, branch: &str, head: ObjectId, is_cancelled: &A
     for lock in ["config", "HEAD", "packed-refs", FETCHED] {
         drop(std::fs::remove_file(file::beside(&clone.join(lock), ".lock")));
     }
-    let (git, format) = (Git::of_directory(clone), if head.to_string().len() == 64 { "sha256" } else { "sha1" });
+    let git = Git::of_directory(clone);
+    let format = if head.to_string().len() == 64 { "sha256" } else { "sha1" };
     run(&git, &["init", "--quiet", "--bare", "--template=", "--object-format", format])?;
     let refspec = format!("+{branch}:{FETCHED}");
     let options = ["fetch", "--quiet", "--no-tags", "--no-recurse-submodules", "--no-write-fetch-head"];
@@ -166,7 +167,8 @@ impl Disk {
     /// Returns the answer, and a revision of the records that it includes.
     pub(super) fn answer(&self, published: &Published<Disk>, question: &Question) -> Result<(Answer, u64), Failure> {
         let name = &question.repository;
-        let (store, shared) = (self.stores.get(&key_of(name))?, self.stores.get(SHARED)?);
+        let store = self.stores.get(&key_of(name))?;
+        let shared = self.stores.get(SHARED)?;
         let revision = store.revision()?;
         if revision < question.min_revision {
             let text = format!("the records of {name} have revision {revision}, and not yet {}", question.min_revision);
@@ -207,8 +209,8 @@ impl Backend for Disk {
             return Ok(None);
         };
         let open = || {
-            let (repository, snapshot) =
-                (Repository::open(&self.clone_of(name))?, Snapshot::open(&checkpoint.snapshot)?);
+            let repository = Repository::open(&self.clone_of(name))?;
+            let snapshot = Snapshot::open(&checkpoint.snapshot)?;
             repository.resolve(&snapshot.commit().to_string())?;
             Ok::<_, graph::Error>((
                 Ingested { repository, snapshot, position: checkpoint.position },
@@ -227,7 +229,8 @@ impl Backend for Disk {
         is_cancelled: &AtomicBool,
     ) -> Result<Option<Ingested>, String> {
         let url = source.url.as_deref().ok_or("the repository has no address: add it to [repositories]")?;
-        let (clone, position) = (self.clone_of(name), self.position.load(Ordering::Relaxed));
+        let clone = self.clone_of(name);
+        let position = self.position.load(Ordering::Relaxed);
         file::create_private_folder(&clone).map_err(text)?;
         let listed = run(
             &Git::of_directory(&clone).for_remote(),

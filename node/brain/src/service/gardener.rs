@@ -88,7 +88,8 @@ impl Gardener {
             let answer = brain.view.answer(Verdict::Abstain, "the brain is still counting: ask again");
             return Ok(Answer { garden: Some(Garden::default()), ..answer });
         }
-        let (patterns, blocks) = (brain.paths.patterns().to_vec(), brain.organism.blocks.clone());
+        let patterns = brain.paths.patterns().to_vec();
+        let blocks = brain.organism.blocks.clone();
         let inputs = Inputs { generation: brain.view.generation, patterns, revision, blocks };
         let known = locked(&slot.latest).as_ref().map(|it| it.still_valid(&inputs)).unwrap_or_default();
         let answer = brain.garden(known, world::now_unix_ms())?;
@@ -115,7 +116,8 @@ pub(super) async fn run(runtime: &Arc<Runtime<Disk>>, asker: &Asker) {
                 organism: current.facts.for_brain(&name),
                 min_revision: 0,
             };
-            let (runtime, generation) = (Arc::clone(runtime), published.generation);
+            let runtime = Arc::clone(runtime);
+            let generation = published.generation;
             // In a task of its own, a panic does not end the service.
             match world::spawn(world::blocking(move || runtime.backend().answer(&published, &question))).await {
                 // A caller's count is running, possibly of an earlier snapshot.

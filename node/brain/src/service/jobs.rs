@@ -55,7 +55,8 @@ pub(super) fn answer<B: Backend>(
                 .hint("the service or another subject needs it; wait for it, or ask your clone with --local"),
         })?;
     }
-    let (status, now_ms) = (runtime.status(name), runtime.now_ms());
+    let status = runtime.status(name);
+    let now_ms = runtime.now_ms();
     let listed = status.tickets.iter().filter(|it| match id {
         Some(id) => it.id == id,
         None => it.is_open() || it.caller.as_deref().is_none_or(|caller| caller == subject),

@@ -107,7 +107,8 @@ impl Listener {
 
     /// Each console polls the counts of all repositories. That must not load a brain, or displace one that agents use.
     async fn repeat_counts(&self, question: Arc<Question>, landed: Option<&str>) -> Option<(Answer, u64)> {
-        let (runtime, status) = (Arc::clone(&self.runtime), self.runtime.status(&question.repository));
+        let runtime = Arc::clone(&self.runtime);
+        let status = self.runtime.status(&question.repository);
         let generation = status.published.or(status.saved)?;
         let repeated = world::blocking(move || runtime.backend().repeat_counts(&question, generation)).await;
         repeated.filter(|it| limits(&it.0.commit, landed, &status).is_empty())

@@ -236,7 +236,8 @@ impl<B: Backend> Runtime<B> {
         drop(wait);
         // The work owns its turn and its place, because it runs on after the caller has left.
         Ok(world::blocking(move || {
-            let (admitted, _turn) = (admitted, turn);
+            let admitted = admitted;
+            let _turn = turn;
             work(&admitted.runtime.backend, &published)
         })
         .await)
@@ -284,9 +285,12 @@ impl<B: Backend> Runtime<B> {
 
     fn start(self: &Arc<Self>, job: Job, slot: &mut Slot<B>) {
         slot.is_cancelled = Arc::default();
-        let (source, snapshot, is_cancelled) =
-            (slot.source.clone(), slot.snapshot.clone(), Arc::clone(&slot.is_cancelled));
-        let (runtime, name, kind) = (Arc::clone(self), job.brain.clone(), job.kind);
+        let source = slot.source.clone();
+        let snapshot = slot.snapshot.clone();
+        let is_cancelled = Arc::clone(&slot.is_cancelled);
+        let runtime = Arc::clone(self);
+        let name = job.brain.clone();
+        let kind = job.kind;
         let work = world::blocking(move || -> Ended<B> {
             let backend = &runtime.backend;
             match (kind, source, snapshot) {

@@ -62,7 +62,8 @@ impl Backup {
         if is_unset(&self.folder) {
             return self.condition.met();
         }
-        let (runtime, folder) = (Arc::clone(runtime), self.folder.clone());
+        let runtime = Arc::clone(runtime);
+        let folder = self.folder.clone();
         let copied = world::blocking(move || runtime.backend().stores.back_up(&folder)).await;
         self.failing.set(u8::from(copied.is_err()));
         match copied {
@@ -134,7 +135,8 @@ impl Service for BrainService {
         diagnostics: Diagnostics,
         _: &Condition,
     ) -> Result<Process, Failure> {
-        let (data, folder) = (DataFolder::open(&config.data)?, config.data.clone());
+        let data = DataFolder::open(&config.data)?;
+        let folder = config.data.clone();
         let parsers = crate::parsers();
         let mut disk = world::blocking(move || Disk::open(&folder, parsers)).await?;
         disk.stores.quota_bytes = config.quota_bytes;

@@ -50,7 +50,8 @@ pub(super) struct Stores {
 impl Stores {
     /// Migrates each file below `DATA/import`, and then removes it.
     pub(super) fn open(data: &Path) -> Result<Stores, Failure> {
-        let (folder, import) = (data.join("records"), data.join("import"));
+        let folder = data.join("records");
+        let import = data.join("import");
         for path in [&folder, &import] {
             file::create_private_folder(path).and_then(|()| file::sync_folder(path))?;
         }
@@ -85,7 +86,8 @@ impl Stores {
 
     /// Removes only a copy that this process has written. So a service that has lost its data destroys no backup.
     fn copy(&self, key: &str, folder: &Path) -> Result<(), Failure> {
-        let (store, mut copies) = (self.get(key)?, locked(&self.copies));
+        let store = self.get(key)?;
+        let mut copies = locked(&self.copies);
         let revision = store.revision()?;
         if revision == 0 || copies.get(key).is_some_and(|it| it.0 == revision && it.1.exists()) {
             return Ok(());
@@ -102,7 +104,8 @@ impl Stores {
 }
 
 fn import_file(path: &Path, folder: &Path) -> Result<u64, Failure> {
-    let (backup, folder) = (file::read_at_most(path, BACKUP_BYTES_MAX)?, StoreFolder::lock(folder)?);
+    let backup = file::read_at_most(path, BACKUP_BYTES_MAX)?;
+    let folder = StoreFolder::lock(folder)?;
     let added = folder.migrate(&folder.plan(&backup)?, &backup)?;
     fs::remove_file(path).map_err(FileError::io("remove", path))?;
     Ok(added)

@@ -84,7 +84,8 @@ impl Tickets {
             self.0.remove(oldest);
         }
         *counter += 1;
-        let (id, caller) = (*counter, caller.map(str::to_owned));
+        let id = *counter;
+        let caller = caller.map(str::to_owned);
         self.0.push(Ticket { id, caller, verdict: None, opened_ms: now_ms, started_ms: None, ended_ms: None });
         id
     }

@@ -139,7 +139,8 @@ impl Watch {
             return Ok(None);
         };
         let first = || Branch { asked: Default::default(), landed: None, refreshed: Monotonic::now() };
-        let (branch, asked) = (self.branches.entry(name.to_owned()).or_insert_with(first), (position, reference));
+        let branch = self.branches.entry(name.to_owned()).or_insert_with(first);
+        let asked = (position, reference);
         let earlier = branch.landed.clone();
         if branch.asked != asked {
             branch.landed = journal_head(&self.client, name, &asked.1).await.map_err(|it| it.text)?;

@@ -81,8 +81,8 @@ fn row(it: &AuditedMove) -> Vec<String> {
 
 fn check(it: &AuditedCheck) -> String {
     let runner = it.runner.as_ref().map(|it| format!(" on {it}")).unwrap_or_default();
-    let (redefined, weakened) =
-        (if it.redefined { " (redefined)" } else { "" }, if it.weakened { " (weakened)" } else { "" });
+    let redefined = if it.redefined { " (redefined)" } else { "" };
+    let weakened = if it.weakened { " (weakened)" } else { "" };
     let tries =
         if it.failed_tries.is_empty() { String::new() } else { format!(" in try {}", it.failed_tries.len() + 1) };
     format!("{} {}{runner}{tries}{redefined}{weakened}", it.name, it.state)

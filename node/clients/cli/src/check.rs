@@ -73,7 +73,8 @@ fn table(answer: &CommitChecks) -> String {
         return format!("no check has run on {}; redlatch land requests them\n", answer.commit);
     }
     let row = |it: &CheckTry| {
-        let (runner, log) = (it.runner.clone().unwrap_or_default(), it.log_digest.clone().unwrap_or_default());
+        let runner = it.runner.clone().unwrap_or_default();
+        let log = it.log_digest.clone().unwrap_or_default();
         vec![it.check.clone(), it.number.to_string(), it.state.clone(), runner, log, it.findings.join("; ")]
     };
     let rows: Vec<Vec<String>> = answer.tries.iter().map(row).collect();

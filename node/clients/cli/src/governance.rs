@@ -59,7 +59,8 @@ impl ReleaseOptions {
 }
 
 pub(crate) async fn upgrade(UpgradeCommand::Check { release, packages }: UpgradeCommand, common: &Common) -> Done {
-    let (release, client) = (release.read(packages.as_deref(), common)?, common.client("operator")?);
+    let release = release.read(packages.as_deref(), common)?;
+    let client = common.client("operator")?;
     let upgrade = match release {
         Some(release) => client.check_upgrade_to(release).await?,
         None => client.check_upgrade().await?,

@@ -66,7 +66,8 @@ pub(crate) async fn run(command: &JournalCommand, common: &Common) -> Done {
 /// Prints leaves until they end, or until the reader is gone.
 async fn print(mut leaves: Leaves, format: Format) -> Done {
     let line = |leaf: &Leaf| {
-        let (position, event) = (leaf.position.0, &leaf.event_view);
+        let position = leaf.position.0;
+        let event = &leaf.event_view;
         format!("{position:>8}  {:<22} {}\n", describe::word(event), describe::line(event))
     };
     while let Some(leaf) = leaves.next().await? {

@@ -277,7 +277,8 @@ pub(crate) async fn run(command: MissionCommand, common: &Common) -> Done {
         MissionCommand::Close(it) if it.ending().is_none() => person::close(&it, common).await,
         MissionCommand::Verify(it) => {
             it.log.iter().for_each(|it| output::keep_apart(it));
-            let (client, request) = (common.client("runner")?, it.into());
+            let client = common.client("runner")?;
+            let request = it.into();
             common.print(&client.verify_mission(&request, DedicatedProcess).await?, changed_text)
         }
         MissionCommand::Next { mission } => {

@@ -317,7 +317,8 @@ struct Swap {
 pub(crate) async fn run(arguments: Propose, common: &Common) -> Done {
     let Propose { ttl, event_id, .. } = arguments;
     let is_tried = matches!(&arguments.change, Kind::Check(it) if it.is_tried);
-    let (proposal, change) = (Proposal { ttl, event_id }, arguments.change(common).await?);
+    let proposal = Proposal { ttl, event_id };
+    let change = arguments.change(common).await?;
     let (Change::Check(check), true) = (&change, is_tried) else {
         return proposal.submit(&change, common).await;
     };

@@ -85,7 +85,8 @@ fn table(entries: &[QueueEntry]) -> String {
     let short = |id: &str| String::from_iter(id.chars().take(SHORT_DIGITS));
     let row = |it: &QueueEntry| {
         let branch = format!("{} {}", it.repository, it.r#ref.trim_start_matches("refs/heads/"));
-        let (change, intent) = (format!("{} {}", it.method, short(&it.head)), it.intent.as_deref().unwrap_or("-"));
+        let change = format!("{} {}", it.method, short(&it.head));
+        let intent = it.intent.as_deref().unwrap_or("-");
         let state = it.summary.lines().next().unwrap_or_default().to_owned();
         vec![short(&it.request), it.agent.clone(), branch, change, short(intent), state]
     };

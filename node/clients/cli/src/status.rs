@@ -75,7 +75,8 @@ fn text(report: &Status) -> String {
         });
     }
     for drift in &report.drifts {
-        let (name, what) = (&drift.repository, escape::line(&drift.text));
+        let name = &drift.repository;
+        let what = escape::line(&drift.text);
         text.push_str(&match drift.kind.as_str() {
             "moved" => format!("DRIFT in {name}: {what}; to accept that, run redlatch propose adopt REF in a clone\n"),
             "weakened" => format!("DRIFT in {name}: {what}; run redlatch gate connect again\n"),

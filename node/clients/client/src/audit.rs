@@ -62,7 +62,8 @@ impl Audit {
     pub async fn run(&self) -> Result<AuditedBranch, Unsuccessful<AuditedBranch>> {
         let answer = self.answer().await?;
         let failure = (!answer.proven).then(|| {
-            let (commits, problems) = (answer.unproven.len(), answer.problems.len());
+            let commits = answer.unproven.len();
+            let problems = answer.problems.len();
             let text =
                 format!("{} is not proven (commits without proof: {commits}, problems: {problems})", answer.reference);
             Failure::new(ExitCode::Error, text).hint(next_step(&answer))
@@ -168,7 +169,9 @@ async fn read_leaves(git: &Git, policy: &Policy, answer: &mut AuditedBranch) -> 
         Some(_) => usage("this partial clone lacks the files of the receipts").hint("clone again without --filter"),
         None => error.into(),
     })?;
-    let (mut leaves, mut time_s, mut unmet) = (Leaves::default(), None, Vec::new());
+    let mut leaves = Leaves::default();
+    let mut time_s = None;
+    let mut unmet = Vec::new();
     files::verify(git, &listed, policy, |file, verdict| match verdict {
         Ok(leaf) => {
             time_s = time_s.max(Some(leaf.time_s));

@@ -68,7 +68,8 @@ impl Client {
     /// Like [`Client::catch_up`]. Returns how many leaves it has read.
     pub(crate) async fn count(&self, ledger: &mut Ledger) -> Result<u64, Failure> {
         let client = self.for_call().await?;
-        let (folder, journal) = (client.config().state.clone(), client.journal());
+        let folder = client.config().state.clone();
+        let journal = client.journal();
         let open = move || StoredCount::open(&folder, &journal);
         // Read the file before the head: another process may store a longer count meanwhile.
         if ledger.size() == 0 {
@@ -95,7 +96,8 @@ impl Client {
             let mut tail = Tail::new(&client.nodes, first);
             let mut meter = Meter::new("counted", first, head.size, client.reporter());
             while ledger.size() < head.size {
-                let (position, until) = (ledger.size(), Monotonic::now().plus(client.deadline()));
+                let position = ledger.size();
+                let until = Monotonic::now().plus(client.deadline());
                 let leaf = tail.next(until).await?.ok_or_else(|| {
                     Failure::new(ExitCode::Unavailable, format!("no node has sent leaf {position} in time"))
                         .hint("check the nodes with redlatch status, then try again")

@@ -134,7 +134,8 @@ impl Client {
     /// # Errors
     /// [`Unsuccessful`] unless the call is done.
     pub async fn await_call(&self, intent: IntentDigest, wait: Duration) -> Result<Called, Unsuccessful<Called>> {
-        let (until, mut pause) = (Monotonic::now().plus(wait.min(TIME_LIMIT_MAX)), POLL_INTERVALS[0]);
+        let until = Monotonic::now().plus(wait.min(TIME_LIMIT_MAX));
+        let mut pause = POLL_INTERVALS[0];
         let mut shown = String::new();
         let again = format!("redlatch effect wait {intent}");
         loop {
@@ -220,7 +221,8 @@ async fn realm_of(client: &Client, (signer, rules): (&Signer, &InForce), call: &
 }
 
 fn read_inputs(call: &Call) -> Result<v1::StageRequest, Failure> {
-    let (mut inputs, mut left) = (Vec::new(), CALL_INPUT_BYTES_MAX);
+    let mut inputs = Vec::new();
+    let mut left = CALL_INPUT_BYTES_MAX;
     for (name, path) in &call.inputs {
         let content = file::read_at_most(path, left).map_err(|it| Failure { code: ExitCode::Usage, ..it.into() })?;
         left = left.saturating_sub(content.len() as u64);
@@ -243,7 +245,8 @@ fn content(call: &Call, staged: &v1::StageRequest) -> Content {
 }
 
 async fn propose(client: &Client, call: &Call) -> Result<(IntentDigest, EventId), Failure> {
-    let ((signer, rules), staged) = (client.signer().await?, read_inputs(call)?);
+    let (signer, rules) = client.signer().await?;
+    let staged = read_inputs(call)?;
     let (request, first) = client.request(&signer, call.event_id, content(call, &staged).digest()?).await?;
     let submitted = match first {
         Some(first) => first,

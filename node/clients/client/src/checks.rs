@@ -90,7 +90,8 @@ impl Client {
     /// # Errors
     /// As [`Client::checks`].
     pub async fn latest_checks(&self, of: &CheckedCommit) -> Result<CommitChecks, Failure> {
-        let (own, client) = (self.checks(of).await?, self.for_call().await?);
+        let own = self.checks(of).await?;
+        let client = self.for_call().await?;
         let size = client.signed_status().await?.record().tree_size;
         let checked = client.search_back(size, |event| {
             let Event::CheckRequested(job, _) = event else { return None };
@@ -145,7 +146,8 @@ pub fn log_archive(digest: &Digest) -> String {
 pub(crate) async fn read_log(git: &Git, address: &str, digest: &Digest) -> Result<Vec<u8>, Failure> {
     let unusable = |what: &str| Failure::new(ExitCode::Error, format!("the log {digest} {what}"));
     let missing = || unusable("is not in the repository").hint("redlatch check show lists the logs of a commit");
-    let (own_ref, archive) = (format!("{LOGS}{digest}"), log_archive(digest));
+    let own_ref = format!("{LOGS}{digest}");
+    let archive = log_archive(digest);
     let list = ["ls-remote", "--end-of-options", address, &own_ref, &archive];
     let refs = listed_refs(&git.for_remote().run(&list)?);
     let (id, path) = match refs.get(&own_ref) {

@@ -548,7 +548,8 @@ impl Client {
     /// # Errors
     /// [`Failure`]. A refusal by the journal is not an error here.
     pub async fn submit(&self, command: &RawCommand) -> Result<Submitted, Failure> {
-        let (bytes, retry) = (command.to_canonical(), Retry::SameAnswer);
+        let bytes = command.to_canonical();
+        let retry = Retry::SameAnswer;
         let submitted = self.send(&bytes, &retry);
         let repeat = "run the same command again: a repeat has no second effect and gets the same answer";
         submitted.await.map_err(|error| with_repeat_hint(&error, repeat))

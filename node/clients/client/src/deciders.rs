@@ -37,7 +37,8 @@ pub const SECOND_KEY: &str = "a person with one key is locked out when it is los
 
 /// Everyone who matters for decisions about the organism, in the order of their names.
 pub(crate) fn of(rules: &InForce) -> Vec<Decider> {
-    let (proposers, keys) = (proposers(rules), usable_keys(rules));
+    let proposers = proposers(rules);
+    let keys = usable_keys(rules);
     let approvers: BTreeSet<&SubjectId> = keys.keys().copied().collect();
     let required = rules.constitution.human_approvals_required.max(1);
     let persons = proposers.union(&approvers);
@@ -107,7 +108,8 @@ fn new_person(change: &ActionPayload) -> Option<&SubjectId> {
 /// change leaves a single person who can approve.
 fn new_dependence(rules: &InForce, change: &ActionPayload) -> Option<String> {
     let after = after(rules, change);
-    let (now, then) = (needed(rules), needed(&after));
+    let now = needed(rules);
+    let then = needed(&after);
     let left = approvers(&after).len();
     let leaves_one = left == 1 && approvers(rules).len() > 1;
     let depends_more = leaves_one || then.iter().any(|it| !now.contains(it));

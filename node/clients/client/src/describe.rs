@@ -28,7 +28,8 @@ pub fn event_view(event: &Event) -> EventView {
             public_key_package: transcript.to_string(),
         },
         Event::Frozen(digest, at, intent, origin) => {
-            let (land, swap) = (intent.payload.land(), intent.payload.swap());
+            let land = intent.payload.land();
+            let swap = intent.payload.swap();
             let executor = intent.executor_subject_id_optional.as_ref();
             EventView::Frozen {
                 intent: digest.to_string(),

@@ -280,7 +280,8 @@ impl Assignment {
     /// # Errors
     /// [`Failure`] if the journal refuses, or if no node answers.
     pub async fn complete(&self) -> Result<(), Failure> {
-        let (mut delivered, mut notes) = (Vec::new(), Vec::new());
+        let mut delivered = Vec::new();
+        let mut notes = Vec::new();
         for event in &self.facts.events {
             if let Some(RunActV1::Deliver(_, debrief)) = run_act(event) {
                 delivered = debrief.carry_forward;

@@ -274,7 +274,8 @@ async fn give_up(
         let target = ReportTarget::of_effect(committed, claim);
         report(client, signer, &target.record(OutcomeKind::Failed, None, "not permitted after its claim")?).await
     };
-    let (intent, key) = (committed.marker.intent_digest, claim.effect_key);
+    let intent = committed.marker.intent_digest;
+    let key = claim.effect_key;
     failure.hint(match reported.await {
         Ok(_) => "do not carry out the effect: it is reported as failed, so propose it again".to_owned(),
         Err(_) => format!("do not carry out the effect; run redlatch effect report {intent} failed --effect-key {key}"),
@@ -321,7 +322,8 @@ async fn check_nodes(
         Judgement::Permit => Ok(()),
         Judgement::Deny(why) => Err(not_permitted(Failure::new(ExitCode::Refused, why.to_string()))),
         Judgement::Wait | Judgement::NoMajority => {
-            let (answered, total) = (statuses.len(), voters.len());
+            let answered = statuses.len();
+            let total = voters.len();
             let text = format!("only {answered} of {total} nodes confirm that nothing stops the effect");
             Err(not_permitted(Failure::new(ExitCode::Unavailable, text)))
         }

@@ -27,7 +27,8 @@ impl Client {
     /// # Errors
     /// [`Failure`] with the journal's refusal, or if no node answers.
     pub async fn record_evidence(&self, act: &EvidenceActV1) -> Result<(), Failure> {
-        let ((signer, _), request) = (self.signer().await?, Request::unrepeatable());
+        let (signer, _) = self.signer().await?;
+        let request = Request::unrepeatable();
         let command = |stamp: &_| signer.evidence(stamp, &request, act);
         let submitted = self.submit_stamped(&signer, &request, COMMAND_TTL_MS, command);
         submitted.await?.accepted().map(drop).map_err(refused)

@@ -503,7 +503,8 @@ impl Git {
 
     /// Whether `older` is an ancestor of `newer`, or the same commit.
     pub fn is_ancestor(&self, older: &ObjectId, newer: &ObjectId) -> Result<bool, GitError> {
-        let (older, newer) = (older.to_string(), newer.to_string());
+        let older = older.to_string();
+        let newer = newer.to_string();
         let arguments = ["merge-base", "--is-ancestor", &older, &newer];
         let output = self.output(&arguments)?;
         match output.status.code() {

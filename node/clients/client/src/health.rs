@@ -213,7 +213,8 @@ fn of_boot_policy(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Pr
     let lacks_nodes = voters.count() < rules.roster.majority();
     let lacks_verifiers = landings::lacking_verifiers(rules, |it| is_out("verifier", it)).is_some();
     Vec::from_iter(refused.map(|it| {
-        let (role, name) = (&it.role, &it.name);
+        let role = &it.role;
+        let name = &it.name;
         let is_needed = if role == "node" { lacks_nodes } else { lacks_verifiers };
         let effect = if is_needed { Effect::Unavailable } else { Effect::Degraded };
         let text = format!("the boot policy refuses the build of {role} {name}");

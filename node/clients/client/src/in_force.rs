@@ -147,7 +147,8 @@ impl InForce {
         {
             return None;
         }
-        let (mode, clauses) = (self.epoch.active_mode, &self.constitution.policy_clauses);
+        let mode = self.epoch.active_mode;
+        let clauses = &self.constitution.policy_clauses;
         let action = classify(Ingress::Cli, payload, mode, FEATURE_LEVEL, clauses).ok()?;
         let grants = self.grants.iter();
         let mut reaching =
@@ -192,7 +193,8 @@ impl InForce {
         if self.feature_level >= ADMISSION_LEVEL {
             return Ok(());
         }
-        let (code, level) = (Refusal::FeatureLevel, self.feature_level);
+        let code = Refusal::FeatureLevel;
+        let level = self.feature_level;
         let text = format!(
             "refused: {}: {feature} needs feature level {ADMISSION_LEVEL}, and the organism has {level}",
             code.code()

@@ -171,7 +171,8 @@ async fn withdraw(
 
 /// The result of a command, or its refusal.
 fn result(submitted: Submitted, event: EventId) -> Result<answer::Submitted, Failure> {
-    let (entry, leaves) = (submitted.entry, submitted.leaves.clone());
+    let entry = submitted.entry;
+    let leaves = submitted.leaves.clone();
     let accepted = submitted.accepted().map_err(refused)?;
     let (result, intent) = match accepted {
         Accepted::Frozen(digest) => ("frozen", digest),

@@ -273,7 +273,8 @@ impl Client {
     /// # Errors
     /// [`Failure`] if the journal refuses the request, or if no gate's service runs.
     pub async fn request_landing(&self, request: &Land) -> Result<QueueEntry, Failure> {
-        let (client, mut request) = (&self.for_call().await?, Land { is_durable: true, ..request.clone() });
+        let client = &self.for_call().await?;
+        let mut request = Land { is_durable: true, ..request.clone() };
         let (signer, in_force) = &client.signer().await?;
         let resolved = complete(&mut request, Route::Queue, client, signer, in_force).await?;
         let mut plan = plan(&request, resolved, client, signer, in_force).await?;
@@ -299,7 +300,9 @@ impl Client {
 /// The answer, and the failure that the gate reports after the push. Begins again if a change to the organism voids the
 /// intent, or if another landing came first and this one can follow it.
 async fn land(mut client: Client, mut arguments: Land) -> Result<(Landed, Option<Failure>), Failure> {
-    let (mut races, mut was_drift, mut original) = (0, false, None);
+    let mut races = 0;
+    let mut was_drift = false;
+    let mut original = None;
     let mut may_continue = arguments.intent.is_none() && arguments.event_id.is_none();
     loop {
         let started = Monotonic::now();
@@ -308,7 +311,9 @@ async fn land(mut client: Client, mut arguments: Land) -> Result<(Landed, Option
         let mut resolved = complete(&mut arguments, Route::Any, &client, &signer, &in_force).await?;
         original = original.or(resolved.rebased_from);
         resolved.rebased_from = original.clone();
-        let (mut may_propose, mut was_found, mut creates_ref) = (true, false, false);
+        let mut may_propose = true;
+        let mut was_found = false;
+        let mut creates_ref = false;
         let attempted = async {
             let mut plan = plan(&arguments, resolved, &client, &signer, &in_force).await?;
             may_propose = matches!(plan.start, Start::Freeze(..));
@@ -557,7 +562,8 @@ async fn plan<'a>(
         let land = LandPayload { resource, old: Bytes(old), new: Bytes(commit.bytes().to_vec()) };
         (Start::Freeze(request, state.store_version), land, state.reserved_by.is_some())
     };
-    let (organism, subjects) = (client.genesis.organism_id(), &in_force.subjects);
+    let organism = client.genesis.organism_id();
+    let subjects = &in_force.subjects;
     let evidence = evidence::read(&arguments.evidence, &land, organism, subjects)?;
     Ok(Plan {
         git,

@@ -35,7 +35,8 @@ pub(crate) fn is_unfinished(line: &[u8]) -> bool {
 
 /// The lines of a log, with sentences in place of the JSON events of Claude Code, Codex and Gemini.
 pub fn steps(log: &str) -> Vec<String> {
-    let (log, mut steps) = (without_colours(log), Vec::<String>::new());
+    let log = without_colours(log);
+    let mut steps = Vec::<String>::new();
     let mut lines = log.lines().map(|it| (it, serde_json::from_str::<Value>(it).unwrap_or_default())).peekable();
     while let Some((line, mut event)) = lines.next() {
         // Gemini sends one message in many parts.

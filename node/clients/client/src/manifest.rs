@@ -40,7 +40,8 @@ impl Client {
         let client = &self.for_call().await?.with_deadline(timeout);
         let (facts, rules, work) =
             futures::join!(observe::facts(client), client.in_force(), Box::pin(Work::read(client)));
-        let ((mut status, observed), rules) = (facts?, rules.ok());
+        let (mut status, observed) = facts?;
+        let rules = rules.ok();
         status.judge(rules.as_ref(), &observed);
         let now_ms = world::now_unix_ms();
         Ok(assemble(&status, rules.as_ref(), &observed, now_ms).with_work(&work))

@@ -64,7 +64,8 @@ fn merge((status, reports): Reported, mut observed: Observed) -> (Status, Observ
 /// Asks everyone at the same time.
 async fn ask_services(client: &Client) -> Observed {
     let within = client.left().min(NODE_TIMEOUT);
-    let (hurried, caller) = (client.with_deadline(within), client.credentials().identity().role);
+    let hurried = client.with_deadline(within);
+    let caller = client.credentials().identity().role;
     let verifiers = client.rosters().roster().verifiers.iter();
     let verifiers = verifiers.map(|it| client.verifier(it.verifier_id.as_str()));
     // The configuration may have no address for a party.
@@ -119,7 +120,8 @@ async fn ask_party(client: &Client, link: Link, within: Duration) -> (String, bo
         Ok(Err(status)) => (response(&status), None),
         Err(_) => (Response::Silence, None),
     };
-    let (caller, party) = (client.credentials().identity().role, link.peer());
+    let caller = client.credentials().identity().role;
+    let party = link.peer();
     // Persons have the role of agents, but must reach the sentinel to raise a RED.
     let is_silent_sentinel = (party.role, response) == (Role::Sentinel, Response::Silence);
     let is_down = is_down(caller, party.role, response) || (is_silent_sentinel && is_person(client, within).await);

@@ -133,7 +133,8 @@ async fn earlier(
     version: &Text,
     commit: &ObjectId,
 ) -> Result<Option<MissionNumber>, Failure> {
-    let ((signer, rules), name) = (client.signer().await?, brief.name()?);
+    let (signer, rules) = client.signer().await?;
+    let name = brief.name()?;
     rules.check_admission_level("a release")?;
     for mission in client.missions_of(&signer.subject.subject_id).await? {
         let Some(open) = live_manifest(client, mission).await?.filter(|it| it.terms.name == name) else {
@@ -142,7 +143,8 @@ async fn earlier(
         if open.version == *version && open.commit.0 == commit.bytes() {
             return Ok(Some(mission));
         }
-        let (id, at) = (mission.id(), hex::encode(&open.commit.0));
+        let id = mission.id();
+        let at = hex::encode(&open.commit.0);
         let Stage::Failed(reason) = Stage::fetch(client, mission, &open).await? else {
             return Err(Failure::new(
                 ExitCode::Refused,
@@ -195,8 +197,8 @@ async fn restore_files(client: &Client, mission: MissionNumber, saved: Option<&P
     if matches!(stage, Stage::Ended | Stage::Complete | Stage::Failed(_) | Stage::Blocked(_)) {
         return Ok(());
     }
-    let (store, copies) =
-        (Store::of(client, &manifest.terms.realm).await?, saved.and_then(|it| folder::intact_files(it, &manifest)));
+    let store = Store::of(client, &manifest.terms.realm).await?;
+    let copies = saved.and_then(|it| folder::intact_files(it, &manifest));
     for file in Vec::from_iter(manifest.files()) {
         match &copies {
             Some(copies) => store.put(file, &copies.join(file.name.as_str())).await?,

@@ -119,7 +119,8 @@ impl ProvenJob {
 
     /// Builds the commit again, if a gate has built it. Returns why it is not the requested one.
     async fn check_build(&self, workspace: &Workspace<'_>) -> Result<Option<Failure>, Failure> {
-        let (land, git) = (&self.job.request.land, workspace.git());
+        let land = &self.job.request.land;
+        let git = workspace.git();
         let Some(request) = &self.job.requested_optional else {
             return Ok(None);
         };
@@ -339,7 +340,8 @@ impl Client {
     /// [`Failure`] if the branch is free, or if the repository or the nodes do not answer.
     pub async fn landed_head(&self, proven: &ProvenJob) -> Result<Option<Bytes>, Failure> {
         let request = &proven.job.request;
-        let (client, branch) = (self.for_call().await?, &request.land.resource);
+        let client = self.for_call().await?;
+        let branch = &request.land.resource;
         if self.is_check_stopped(proven).await? {
             return Ok(None);
         }
@@ -355,7 +357,8 @@ impl Client {
     /// # Errors
     /// [`Failure`] if the nodes do not answer.
     pub async fn is_check_stopped(&self, proven: &ProvenJob) -> Result<bool, Failure> {
-        let (client, repository) = (self.for_call().await?, &proven.job.check.repository);
+        let client = self.for_call().await?;
+        let repository = &proven.job.check.repository;
         let (signer, rules) = client.signer().await?;
         let reach = Reach::of_landing_work(std::slice::from_ref(repository), &signer.subject.subject_id);
         Ok(rules.grounds.iter().any(|it| reach.meets(&it.scopes)))
@@ -377,7 +380,8 @@ impl Client {
     pub async fn run_check(&self, proven: &ProvenJob, sandbox: &dyn Sandbox) -> Result<GateVerdict, Failure> {
         let attest = proven.attest(&hex::encode(&proven.job.request.land.new.0));
         let mut workspace = proven.workspace(sandbox, &attest, self.protected_base(proven).await)?;
-        let (check, base) = (&proven.job.check, proven.job.request.base_commit());
+        let check = &proven.job.check;
+        let base = proven.job.request.base_commit();
         workspace.test_protection = check.options().protection;
         if workspace.test_protection == TestProtection::Report
             && proven.recent.reports.get(check, base).is_none()

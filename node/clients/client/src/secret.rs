@@ -59,7 +59,8 @@ impl Masker {
             return bytes.to_vec();
         }
         let all = [&self.pending[..], bytes].concat();
-        let (mut rest, mut shown) = (&all[..], Vec::new());
+        let mut rest = &all[..];
+        let mut shown = Vec::new();
         while let Some(byte) = rest.first() {
             let forms = self.forms.iter().filter(|it| it[0] == *byte);
             if !is_last && forms.clone().any(|it| it.starts_with(rest)) {

@@ -164,7 +164,8 @@ pub(crate) async fn with_reports(client: &Client) -> Result<Reported, Failure> {
 /// The answer of each member, in their order, and whether it is in quarantine. A node reads its whole state for
 /// `state_digest`.
 async fn ask_nodes(client: &Client, state_digest: bool) -> (Vec<Result<ClusterResponse, CallError>>, Vec<bool>) {
-    let (nodes, within) = (&client.nodes, client.left().min(NODE_TIMEOUT));
+    let nodes = &client.nodes;
+    let within = client.left().min(NODE_TIMEOUT);
     let request = v1::ClusterRequest { state_digest, ..v1::ClusterRequest::default() };
     let questions = nodes.members().map(|it| nodes.shown_or_quarantined(&it.name, request.clone(), within));
     join_all(questions).await.into_iter().unzip()
@@ -207,7 +208,8 @@ fn is_current(status: &ClusterResponse, history: u64) -> bool {
 }
 
 fn node_answer(name: &str, address: &str, answer: &Result<ClusterResponse, CallError>) -> Node {
-    let (name, address) = (name.to_owned(), address.to_owned());
+    let name = name.to_owned();
+    let address = address.to_owned();
     let state = answer.as_ref().ok().and_then(|it| it.state_digest.as_ref());
     match answer {
         Err(error) => Node {

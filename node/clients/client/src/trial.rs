@@ -91,7 +91,8 @@ pub async fn run(
 ) -> Result<Trial, Failure> {
     let (branch, id) = crate::clone::default_branch(&Git::in_folder(Path::new(".")), repo)?
         .ok_or_else(|| usage(&format!("{repo} has no default branch")))?;
-    let (branch, id) = (branch.trim_start_matches("refs/heads/"), hex::encode(id));
+    let branch = branch.trim_start_matches("refs/heads/");
+    let id = hex::encode(id);
     let attest = Attest::of(check.name.clone(), &check.repository, repo, &id, &check.command, check.time_limit_seconds);
     let mut workspace = Workspace::fetch(sandbox, &attest)?;
     workspace.terms = check.terms.clone();

@@ -97,7 +97,8 @@ fn prepare(old: &Policy, mark: Option<RosterEpoch>, rosters: &RosterChain) -> Re
     if let Some(file) = mark.filter(|file| *file > proven) {
         return Err(NotUpdated::NodesBehind { file, proven });
     }
-    let (file, known) = (old.origin(), rosters.origin());
+    let file = old.origin();
+    let known = rosters.origin();
     if file.organism == known.organism && file.history > known.history {
         return Err(NotUpdated::EarlierHistory { file: file.history, proven: known.history });
     }
@@ -132,7 +133,8 @@ fn answer(path: &Path, old: &Policy, update: &Prepared) -> PolicyUpdated {
         let members = groups.into_iter().flatten().flat_map(|it| &it.members);
         members.map(|it| (it.label.clone(), it.key.to_string())).collect()
     };
-    let (before, after) = (keys(old), keys(&update.policy));
+    let before = keys(old);
+    let after = keys(&update.policy);
     let labels_missing_in = |other: &[(String, String)], keys: &[(String, String)]| {
         let new = keys.iter().filter(|it| !other.contains(it));
         new.map(|(label, _)| label.clone()).collect()

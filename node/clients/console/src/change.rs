@@ -73,7 +73,8 @@ async fn load(context: &ConsoleContext, part: &str, query: &Query) -> Result<Res
 
 /// An agent's steps leave details out, so a fold has the whole log.
 fn stored_log(log: &str) -> Markup {
-    let (steps, whole) = (logs::steps(log), logs::without_colours(log));
+    let steps = logs::steps(log);
+    let whole = logs::without_colours(log);
     html! {
         (listing("the program", &steps.join("\n")))
         @if whole.lines().ne(&steps) { details { summary { "The whole log" } (listing("the program", &whole)) } }

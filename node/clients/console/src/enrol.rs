@@ -89,7 +89,8 @@ pub(super) async fn run(arguments: &Enrol, format: Format) -> Done {
     let listeners = listen_on_loopback(arguments.port).await?;
     let origin = origin_of(&listeners, arguments.port);
     let guard = Arc::new(Guard::of_person(origin.clone()));
-    let (person, rp_id) = (arguments.person.clone(), arguments.rp_id.clone());
+    let person = arguments.person.clone();
+    let rp_id = arguments.rp_id.clone();
     let enrolment = Arc::new(Enrolment {
         token: guard.token(),
         session: Mutex::new(Session::new(person, rp_id, origin, folder)),

@@ -161,7 +161,8 @@ impl Guard {
 
     /// Logs and answers a refused request.
     fn refuse(&self, refused: Refused, request: &Request) -> Response {
-        let (method, path) = (request.method(), request.uri().path());
+        let method = request.method();
+        let path = request.uri().path();
         let failure = refused.failure(&self.origin);
         let count = self.log(request, &failure);
         // A browser asks for the password only after this answer. Behind a proxy, all browsers have one address.
@@ -217,7 +218,8 @@ async fn answer(State(guard): State<Arc<Guard>>, request: Request, next: Next) -
 }
 
 async fn judge(guard: &Guard, request: Request, next: Next) -> Response {
-    let (method, uri) = (request.method(), request.uri());
+    let method = request.method();
+    let uri = request.uri();
     if uri.path() == START && *method == Method::GET {
         let started = guard.start(uri, request.headers());
         return started.unwrap_or_else(|refused| guard.refuse(refused, &request));

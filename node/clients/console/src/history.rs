@@ -131,7 +131,8 @@ impl SharedHistory {
     }
 
     async fn follow_for_a_while(&self, common: &Common, path: &Path, saved: &mut u64) -> Result<(), Failure> {
-        let (client, until) = (common.client("approver")?, Monotonic::now().plus(CLIENT_LIFETIME));
+        let client = common.client("approver")?;
+        let until = Monotonic::now().plus(CLIENT_LIFETIME);
         while Monotonic::now() < until {
             self.read_new_leaves(&client.for_call().await?, until).await?;
             let size = self.read().size;

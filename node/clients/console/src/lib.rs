@@ -129,7 +129,8 @@ impl ConsoleContext {
         repositories: Vec<(String, String)>,
     ) -> Result<(Arc<ConsoleContext>, watch::Sender<Arc<LiveView>>), Failure> {
         let (cache, _temporary_cache) = cache_folder(&common.client("approver")?.config().state)?;
-        let (history, (views, live)) = (SharedHistory::default(), watch::channel(Arc::default()));
+        let history = SharedHistory::default();
+        let (views, live) = watch::channel(Arc::default());
         world::spawn(history.clone().follow(common.clone(), cache.clone()));
         let cases = Arc::<SharedCases>::default();
         world::spawn(Arc::clone(&cases).follow(common.clone()));

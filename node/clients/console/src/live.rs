@@ -307,7 +307,8 @@ impl Reader {
         view.rules = Some(Arc::clone(&self.rules));
         view.origins = Some(origins(&self.rules));
         view.status = report;
-        let (grants, now) = (self.rules.grants.iter(), view.status.state_time());
+        let grants = self.rules.grants.iter();
+        let now = view.status.state_time();
         view.running_out = grants.filter(|(it, committed)| it.is_running_out(*committed, now)).cloned().collect();
         view.intents = intents?.intents;
         view.stops = join_all(self.rules.grounds.iter().map(|it| read_stop(client, it, &view.stops))).await;

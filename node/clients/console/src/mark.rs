@@ -31,7 +31,8 @@ pub(crate) fn routes() -> Routes {
 
 async fn mark(State(context): Context, Path(digest): Path<String>, body: Bytes) -> Response {
     json_answer(complete(async {
-        let (intent, form) = (parse(&digest, "intent")?, read_json::<Form>(&body)?);
+        let intent = parse(&digest, "intent")?;
+        let form = read_json::<Form>(&body)?;
         let client = context.common.client("approver")?;
         client.mark_wrong(intent, form.cause.trim()).await?;
         let is_shown = || context.history.read().index.action(&intent).is_some_and(|it| it.mark.is_some());

@@ -248,7 +248,8 @@ async fn deliver(webhook: &Webhook, message: Message, queue: &mut Queue) {
     let Err(why) = webhook.send(&message).await else {
         return;
     };
-    let (id, is_first) = (message.id.clone(), message.attempts == 0);
+    let id = message.id.clone();
+    let is_first = message.attempts == 0;
     if !queue.retry(message, Monotonic::now()) {
         note(&format!("notification {id} was not delivered: {why}"));
     } else if is_first {
@@ -282,7 +283,8 @@ fn add_events(queue: &mut Queue, shown: &LiveView, origin: &str, now: Monotonic)
     let missions = shown.missions.iter().flatten();
     for mission in missions.filter(|it| it.has_question()) {
         let number = MissionNumber(mission.summary.mission).id().to_string();
-        let (organism, head) = (&shown.status.organism, mission.question_head());
+        let organism = &shown.status.organism;
+        let head = mission.question_head();
         let id = format!("mission-{organism}-{number}.{head}");
         let body = || mission_body(&number, mission, origin);
         is_full |= queue.add(id, false, body, now);
@@ -308,11 +310,13 @@ fn add_alarms(queue: &mut Queue, shown: &LiveView, origin: &str, now: Monotonic)
     if !shown.alarmed_since.is_some_and(has_lasted) {
         return false;
     }
-    let (organism, day) = (&shown.status.organism, world::now_unix_ms() / DAY_MS);
+    let organism = &shown.status.organism;
+    let day = world::now_unix_ms() / DAY_MS;
     let mut is_full = false;
     for it in shown.alarms() {
         // The text may contain an age.
-        let (effect, next) = (it.effect.word(), &it.next);
+        let effect = it.effect.word();
+        let next = &it.next;
         let about = format!("{organism} {effect} {} {} {next}", it.party, it.repository);
         let id = format!("health-{}-{day}", Digest::of(about.as_bytes()));
         let text = chat_text(&it.text, &format!("{origin}/organism"));
@@ -350,8 +354,8 @@ fn mission_body(number: &str, mission: &ListedMission, origin: &str) -> Vec<u8> 
         persons: &mission.persons,
         link: format!("{origin}/missions/{number}"),
     };
-    let (agent, next) =
-        (data.agent, if data.next == "unready" { "repair a worker, or waive its readiness" } else { data.next });
+    let agent = data.agent;
+    let next = if data.next == "unready" { "repair a worker, or waive its readiness" } else { data.next };
     let cause = mission.stall.map_or_else(String::new, |it| format!(", because {}", stall_words(it).0));
     let sentence = format!("mission {number} of {agent} waits for persons to {next}{cause}");
     body("mission.waiting", chat_text(&sentence, &data.link), data)
@@ -370,7 +374,9 @@ fn approval_body(digest: &str, intent: &v1::LiveIntent, origin: &str) -> Vec<u8>
         expires_at: output::time(intent.expires_at_ms),
         link: format!("{origin}/intents/{digest}"),
     };
-    let (proposer, action, resource) = (data.proposer, data.action, data.resource);
+    let proposer = data.proposer;
+    let action = data.action;
+    let resource = data.resource;
     let sentence = format!("{proposer} waits for approval of {action} on {resource}");
     body("approval.waiting", chat_text(&sentence, &data.link), data)
 }

@@ -68,7 +68,8 @@ pub(crate) fn details(context: Arc<ConsoleContext>) -> Routes {
 fn limited(routes: Routes, context: Arc<ConsoleContext>) -> Routes {
     let places = Arc::new(Semaphore::new(SLOW_REQUESTS_MAX));
     routes.route_layer(middleware::from_fn(move |request: Request, next: Next| {
-        let (places, context) = (Arc::clone(&places), Arc::clone(&context));
+        let places = Arc::clone(&places);
+        let context = Arc::clone(&context);
         async move {
             let Ok(_place) = world::timeout(PLACE_TIMEOUT, places.acquire()).await else {
                 let busy = Failure::new(ExitCode::Unavailable, "other pages are still loading")

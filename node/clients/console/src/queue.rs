@@ -25,7 +25,8 @@ pub(crate) fn routes() -> Routes {
 
 async fn remove(State(context): Context, Path(id): Path<String>, body: Bytes) -> Response {
     json_answer(complete(async {
-        let (id, form) = (parse(&id, "request")?, read_json::<Removal>(&body)?);
+        let id = parse(&id, "request")?;
+        let form = read_json::<Removal>(&body)?;
         let removed = context.common.client("approver")?.remove_request(id, &form.cause).await?;
         Ok(json!({ "outcome": format!("The request has left the queue: {}", removed.summary) }))
     }))
@@ -34,7 +35,8 @@ async fn remove(State(context): Context, Path(id): Path<String>, body: Bytes) ->
 /// The page sends the reason and the comments as one list.
 async fn send_back(State(context): Context, Path(id): Path<String>, body: Bytes) -> Response {
     json_answer(complete(async {
-        let (id, comments) = (parse(&id, "request")?, read_json::<Vec<String>>(&body)?);
+        let id = parse(&id, "request")?;
+        let comments = read_json::<Vec<String>>(&body)?;
         context.common.client("approver")?.send_back(id, &comments).await?;
         Ok(json!({ "outcome": "sent back: the agent gets all that you wrote", "ended": true }))
     }))

@@ -69,7 +69,8 @@ impl Attach {
 
     /// The hook names paths of this machine. In any other clone it would block every call.
     fn keep_hook_out_of_commits(&self, edits: &mut Edits) -> Result<(), Failure> {
-        let (git, hooks) = (Git::in_folder(&edits.root), self.host.layout().hooks);
+        let git = Git::in_folder(&edits.root);
+        let hooks = self.host.layout().hooks;
         let has_hook = edit::has_hook(self.host, &edits.read(hooks)?.1);
         if has_hook && !git.line(&["ls-files", hooks])?.is_empty() {
             output::note(&format!(
@@ -89,7 +90,8 @@ impl Attach {
 
     /// `command` starts the tool as the agent. Without it, the edits remove everything.
     fn plan(&self, edits: &mut Edits, command: Option<&[String]>) -> Result<(), Failure> {
-        let (host, layout) = (self.host, self.host.layout());
+        let host = self.host;
+        let layout = self.host.layout();
         edits.change(layout.servers, |text| edit::server(host, text, command))?;
         // An installed hook follows the new command.
         if self.hook || edit::has_hook(host, &edits.read(layout.hooks)?.1) {

@@ -111,9 +111,11 @@ fn command_of(call: &Value) -> String {
 
 /// The branches that the plain pushes in a shell command would move in `origin`. `HEAD` stands for the current one.
 fn pushed_branches(command: &str) -> Result<Vec<String>, TooDeep> {
-    let (commands, mut branches) = (shell::git_commands(command, 0)?, Vec::new());
+    let commands = shell::git_commands(command, 0)?;
+    let mut branches = Vec::new();
     for arguments in &commands {
-        let (mut words, mut operands) = (arguments.iter(), Vec::new());
+        let mut words = arguments.iter();
+        let mut operands = Vec::new();
         while let Some(word) = words.next() {
             match word.as_str() {
                 "-C" | "-c" | "-o" | "--push-option" | "--git-dir" | "--work-tree" => drop(words.next()),

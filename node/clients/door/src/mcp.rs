@@ -48,7 +48,8 @@ impl Mcp {
     pub async fn run(&self, common: &Common) -> Done {
         let door = Door::open(&self.door, common, Ingress::Mcp).await?;
         world::spawn(landing::resume(Arc::clone(&door)));
-        let ((to_server, requests), (answers, from_server)) = (tokio::io::duplex(1 << 16), tokio::io::duplex(1 << 16));
+        let (to_server, requests) = tokio::io::duplex(1 << 16);
+        let (answers, from_server) = tokio::io::duplex(1 << 16);
         world::spawn(pass_requests(to_server));
         let serving = async {
             match Tools(Arc::clone(&door)).serve((requests, answers)).await {

@@ -62,7 +62,8 @@ impl Question {
             None => "waiting",
         };
         let ended = self.ended().unwrap_or_else(Monotonic::now);
-        let (started, request) = (self.started.get().copied().unwrap_or(ended), serde_json::json!(self.request));
+        let started = self.started.get().copied().unwrap_or(ended);
+        let request = serde_json::json!(self.request);
         Job {
             id: self.id.clone(),
             kind: request.as_object().and_then(|it| it.keys().next()).cloned().unwrap_or_default(),
@@ -148,8 +149,10 @@ impl Questions {
                 Failure::new(ExitCode::Unavailable, text)
             })?);
         }
-        let ((sender, ending), turn) = (watch::channel(None), Arc::clone(&self.turn));
-        let (started, stop) = (Arc::new(OnceLock::<Monotonic>::new()), Arc::new(Notify::new()));
+        let (sender, ending) = watch::channel(None);
+        let turn = Arc::clone(&self.turn);
+        let started = Arc::new(OnceLock::<Monotonic>::new());
+        let stop = Arc::new(Notify::new());
         open.push(Question {
             id: format!("{ID_PREFIX}{}", self.count.fetch_add(1, Ordering::Relaxed) + 1),
             request: request.clone(),

@@ -123,7 +123,8 @@ pub(crate) fn shortened(text: &str, chars_max: usize) -> String {
     if chars.len() <= chars_max {
         return text.to_owned();
     }
-    let (start, end) = (&chars[..chars_max / 4], &chars[chars.len() - chars_max * 3 / 4..]);
+    let start = &chars[..chars_max / 4];
+    let end = &chars[chars.len() - chars_max * 3 / 4..];
     format!("{}\n…\n{}", String::from_iter(start), String::from_iter(end))
 }
 

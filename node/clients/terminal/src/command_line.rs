@@ -32,7 +32,8 @@ impl CommandLine {
     /// Collects the arguments of a command and its subcommands. Leaves out global options.
     pub fn of(command: &Command, matches: &ArgMatches) -> CommandLine {
         let mut content = CommandLine::default();
-        let (mut command, mut matches) = (command, matches);
+        let mut command = command;
+        let mut matches = matches;
         loop {
             content.add_arguments(command, matches);
             let Some((name, inner)) = matches.subcommand() else {

@@ -225,7 +225,8 @@ pub fn check_not_copied(folder: &Path, file: &Path) -> Result<(), Failure> {
     if absolute(configured_folder) == current_folder {
         return Ok(());
     }
-    let (old, new) = (configured_folder.display(), current_folder.display());
+    let old = configured_folder.display();
+    let new = current_folder.display();
     let text = format!("{} uses the files of {old}: this organism was copied or moved", file.display());
     Err(Failure::new(ExitCode::Usage, text)
         .hint(format!("make it use its own files: find {new} -name '*.toml' -exec sed -i 's|{old}|{new}|g' {{}} +")))

@@ -164,7 +164,9 @@ fn of_summary(summary: &str, next: &[Fact<'_>], last: Fact<'_>, author: &str, co
 
 /// The deciding facts of a summary, the other facts, and the free texts. Each line of a summary is one fact.
 pub fn sorted(summary: &str) -> (Vec<Fact<'_>>, Vec<Fact<'_>>, Vec<Fact<'_>>) {
-    let (mut first, mut rest, mut texts) = (Vec::new(), Vec::new(), Vec::new());
+    let mut first = Vec::new();
+    let mut rest = Vec::new();
+    let mut texts = Vec::new();
     for line in summary.lines() {
         let (name, value) = line.split_once(": ").unwrap_or((line, ""));
         if FREE_TEXTS.contains(&name) {

@@ -105,7 +105,9 @@ pub async fn accept<F: Future<Output = Response> + Send>(
             world::sleep(ACCEPT_PAUSE).await;
             continue;
         };
-        let (tls, answer, log) = (tls.clone(), answer.clone(), Arc::clone(&log));
+        let tls = tls.clone();
+        let answer = answer.clone();
+        let log = Arc::clone(&log);
         let answer = move |request| answer(request, peer);
         world::spawn(world::timeout(lifetime, async move {
             let refusal = match tls {

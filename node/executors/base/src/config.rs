@@ -292,7 +292,8 @@ async fn learn_subjects(
     let roster = rosters.roster();
     let nodes = Nodes::of_roster(dialer, roster, &config.nodes)?;
     let voters: Vec<&str> = roster.voters().map(|it| it.name.as_str()).collect();
-    let (names, within) = (voters.iter().copied(), Duration::from_millis(config.deadline_ms));
+    let names = voters.iter().copied();
+    let within = Duration::from_millis(config.deadline_ms);
     let agreed = redlatch_gate::subjects::fetch_subjects(&nodes, names, roster.majority(), within).await;
     let agreed = agreed.map_err(|few| unknown(few.to_gate_error(voters.len(), "who is enrolled").into()))?;
     subjects::keep(&config.state, genesis, agreed.subjects.values())

@@ -26,7 +26,9 @@ pub async fn carry(
     open: impl FnMut() -> Result<GatedRepository, GateError> + Clone + Send + 'static,
     stopped: impl Future<Output = ()> + Send + 'static,
 ) {
-    let (file, name, open_again) = (config.clone(), repository.clone(), open.clone());
+    let file = config.clone();
+    let name = repository.clone();
+    let open_again = open.clone();
     let receipts = on_own_thread(async move || receipts::publish(&file, &name, open_again).await);
     let requests = on_own_thread(async move || until(stopped, rounds(&config, &repository, open)).await);
     until(requests, receipts).await;
@@ -34,7 +36,8 @@ pub async fn carry(
 
 /// Runs `work` until it ends, or until this future is dropped.
 async fn on_own_thread(work: impl AsyncFnOnce() + Send + 'static) {
-    let (runtime, (_running, dropped)) = (Handle::current(), oneshot::channel::<()>());
+    let runtime = Handle::current();
+    let (_running, dropped) = oneshot::channel::<()>();
     world::blocking(move || runtime.block_on(until(dropped, work()))).await;
 }
 
@@ -47,7 +50,8 @@ async fn until(end: impl Future, work: impl Future<Output = ()>) {
 }
 
 async fn rounds(config: &Path, repository: &Name, mut open: impl FnMut() -> Result<GatedRepository, GateError>) {
-    let (mut carrier, mut last_fault) = (Carrier::new(repository.clone()), String::new());
+    let mut carrier = Carrier::new(repository.clone());
+    let mut last_fault = String::new();
     let reporter = Reporter::new(|progress| {
         if let Progress::Notice(text) = progress {
             note(&format!("redlatch: {text}"));

@@ -25,12 +25,15 @@ pub(crate) async fn publish(
     repository: &Name,
     mut open: impl FnMut() -> Result<GatedRepository, GateError>,
 ) {
-    let (mut publisher, mut last_fault, mut pause) = (Publisher::new(repository.clone()), String::new(), POLL_INTERVAL);
+    let mut publisher = Publisher::new(repository.clone());
+    let mut last_fault = String::new();
+    let mut pause = POLL_INTERVAL;
     loop {
         // At the start, the other loops of a relay create its copy of the repository.
         world::sleep(pause).await;
         let published = async {
-            let (gated, client) = (open().map_err(exit::Failure::from)?, config::client(config)?.for_call().await?);
+            let gated = open().map_err(exit::Failure::from)?;
+            let client = config::client(config)?.for_call().await?;
             publisher.publish(&client, &gated).await?;
             (last_fault, pause) = (String::new(), POLL_INTERVAL);
             let started = Monotonic::now();

@@ -41,7 +41,8 @@ impl Sentinel {
             return Ok(None);
         }
         let wrong = |error: &dyn std::fmt::Display| gate_config_error(&format!("`sentinel`: {error}"));
-        let (organism, name) = (dialer.identity().organism, roster.sentinel.name.as_str());
+        let organism = dialer.identity().organism;
+        let name = roster.sentinel.name.as_str();
         let peer = PeerIdentity::new(organism, Role::Sentinel, name);
         let peer = peer.map_err(|error| wrong(&error))?;
         let signal = Name::new(&format!("gate/{repository}"));
@@ -67,7 +68,8 @@ impl Sentinel {
         let reading =
             v1::Reading { name: self.signal.to_string(), lowest: value, highest: value, ..v1::Reading::default() };
         let request = v1::ReportRequest { readings: vec![reading] };
-        let (channel, interceptor) = (self.link.channel(), self.link.interceptor());
+        let channel = self.link.channel();
+        let interceptor = self.link.interceptor();
         let mut client: Client = SentinelClient::with_interceptor(channel, interceptor);
         match world::timeout(REPORT_TIMEOUT, client.report(request)).await {
             Ok(Ok(_)) => Ok(()),

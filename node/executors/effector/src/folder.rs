@@ -80,7 +80,8 @@ impl Folder {
 
     /// Keeps an input file durably.
     pub(crate) fn stage(&self, caller: &SubjectId, content: &[u8]) -> Result<Digest, String> {
-        let (folder, digest) = (self.inputs(caller), Digest::of(content));
+        let folder = self.inputs(caller);
+        let digest = Digest::of(content);
         let path = folder.join(digest.to_string());
         let others = entries(&folder).filter(|it| it.path() != path).filter_map(|it| it.metadata().ok());
         if others.map(|it| it.len().max(FILE_BYTES_MIN)).sum::<u64>() + content.len() as u64 > STAGED_BYTES_MAX {

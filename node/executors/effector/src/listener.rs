@@ -78,7 +78,8 @@ impl Listener {
         request: &Request<T>,
         is_guest: impl Fn(&SubjectId) -> bool,
     ) -> Result<ClientIdentityV1, Status> {
-        let (peer, listed) = (caller(request)?, self.subjects.read().unwrap_or_else(PoisonError::into_inner));
+        let peer = caller(request)?;
+        let listed = self.subjects.read().unwrap_or_else(PoisonError::into_inner);
         let Some((subjects, _)) = listed.as_ref().filter(|(_, at)| at.elapsed() < SUBJECTS_AGE_MAX) else {
             return Err(NoAnswer::Unavailable.status("no majority of the nodes has listed the enrolled subjects"));
         };
@@ -121,7 +122,8 @@ impl Host {
         if !files.iter().map(|it| it.name.as_str()).eq(sent.iter().copied()) {
             return Err(invalid(format!("the action needs exactly these input files: [{}]", sent.join(", "))));
         }
-        let (mut inputs, mut files) = (Vec::new(), files.into_iter());
+        let mut inputs = Vec::new();
+        let mut files = files.into_iter();
         for (name, input) in &definition.inputs {
             let content = match &input.kept_by {
                 Some(earlier) => values.get(name).and_then(|it| self.folder.kept(it.as_str(), earlier)),
@@ -143,7 +145,8 @@ impl Host {
 
     fn stage(&self, caller: &ClientIdentityV1, request: v1::StageRequest) -> Result<v1::StageResponse, Status> {
         let (name, action) = self.action(&request.action)?;
-        let (definition, given) = (&action.definition, &request.arguments);
+        let definition = &action.definition;
+        let given = &request.arguments;
         if definition.release().is_some() {
             return Err(invalid(format!("only redlatch release new uses the action {name}")));
         }
@@ -177,7 +180,8 @@ impl Effector for Listener {
     }
 
     async fn stage(&self, request: Request<v1::StageRequest>) -> Answer<v1::StageResponse> {
-        let (caller, host) = (self.caller(&request)?, self.host.clone());
+        let caller = self.caller(&request)?;
+        let host = self.host.clone();
         world::blocking(move || host.stage(&caller, request.into_inner())).await.map(Response::new)
     }
 
@@ -193,7 +197,8 @@ impl Effector for Listener {
         if !decides(&self.caller(&request)?) {
             return Err(NoAnswer::Denied.status("only persons and operators read inputs"));
         }
-        let (v1::InputRequest { caller, digest }, host) = (request.into_inner(), self.host.clone());
+        let v1::InputRequest { caller, digest } = request.into_inner();
+        let host = self.host.clone();
         let staged =
             world::blocking(move || host.folder.staged(&caller.parse().ok()?, Digest(digest.try_into().ok()?)));
         let content = staged
@@ -203,7 +208,8 @@ impl Effector for Listener {
     }
 
     async fn output(&self, request: Request<v1::OutputRequest>) -> Answer<v1::OutputResponse> {
-        let (caller, digest) = (self.caller(&request)?, request.get_ref().intent_digest[..].try_into());
+        let caller = self.caller(&request)?;
+        let digest = request.get_ref().intent_digest[..].try_into();
         let intent = IntentDigest(Digest(digest.map_err(|_| invalid("`intent_digest` must have 32 bytes"))?));
         match self.host.folder.output(intent) {
             None => Err(NoAnswer::Absent.status("it has no output of this call; it keeps each for 7 days")),

@@ -54,13 +54,16 @@ impl Output {
             return self.masked(&all, 0..all.len());
         }
         let left_out = self.total - (HEAD_BYTES + TAIL_BYTES) as u64;
-        let (head, tail) = (self.masked(&self.head, 0..HEAD_BYTES), self.masked(&tail, self.margin..tail.len()));
+        let head = self.masked(&self.head, 0..HEAD_BYTES);
+        let tail = self.masked(&tail, self.margin..tail.len());
         format!("{head}\n[{left_out} bytes are left out]\n{tail}")
     }
 
     /// The part `shown` of `bytes`, without any byte that belongs to a credential.
     fn masked(&self, bytes: &[u8], shown: Range<usize>) -> String {
-        let (mut text, mut hidden_until, mut is_masking) = (Vec::new(), 0, false);
+        let mut text = Vec::new();
+        let mut hidden_until = 0;
+        let mut is_masking = false;
         for (at, byte) in bytes[..shown.end].iter().enumerate() {
             let found = self.forms.iter().filter(|it| it[0] == *byte && bytes[at..].starts_with(it));
             hidden_until = found.map(|it| at + it.len()).fold(hidden_until, usize::max);

@@ -70,7 +70,8 @@ struct Observed {
 impl Workplace {
     /// Scripts are written on the thread that starts all programs. A file that a child has open for writing cannot run.
     pub(crate) fn new(config: &EffectorConfig, action: Action, folder: TempDir) -> Result<Workplace, String> {
-        let (home, mut words) = (folder.path().join("home"), BTreeMap::new());
+        let home = folder.path().join("home");
+        let mut words = BTreeMap::new();
         file::create_private_folder(&home).map_err(to_text)?;
         for (number, (word, script)) in action.scripts.into_iter().enumerate() {
             let name = Path::new(&word).file_name().unwrap_or_default().display();
@@ -220,7 +221,9 @@ impl Host {
             let path = workplace.home.join(&defined.file);
             workplace.words.insert(format!("{{{name}}}"), path.clone().into());
             let earlier = defined.kept_by.clone().zip(call.argument(name).map(str::to_owned));
-            let (folder, proposer, frozen) = (self.folder.clone(), job.proposer.clone(), frozen.clone());
+            let folder = self.folder.clone();
+            let proposer = job.proposer.clone();
+            let frozen = frozen.clone();
             let copied = world::blocking(move || {
                 let content = match earlier {
                     Some((action, intent)) => folder.kept(&intent, &action),
@@ -242,7 +245,8 @@ impl Host {
     async fn copy_release(&self, job: &Job, workplace: &mut Workplace) -> Result<(), String> {
         let folder = workplace.home.join("files");
         workplace.words.insert("{files}".to_owned(), folder.clone().into());
-        let (store, files) = (self.folder.artifacts(), job.payload.call.inputs.clone());
+        let store = self.folder.artifacts();
+        let files = job.payload.call.inputs.clone();
         world::blocking(move || {
             files.iter().try_for_each(|it| match store.copy(it, &folder) {
                 Ok(true) => Ok(()),

@@ -49,7 +49,8 @@ fn read_config(gate_config: &Path) -> Result<EffectorConfig, Failure> {
 
 /// Checks the definitions and their credentials, and compares each tool with its server. Returns the names of the actions.
 pub async fn check(gate_config: &Path) -> Result<Vec<String>, Failure> {
-    let (config, mut names) = (read_config(gate_config)?, Vec::new());
+    let config = read_config(gate_config)?;
+    let mut names = Vec::new();
     for (name, action) in config.actions().map_err(usage)? {
         let checked = async { Workplace::new(&config, action, tempfile::tempdir().map_err(to_text)?)?.connect().await };
         checked.await.map_err(|it| usage(format!("action {name}: {it}")))?;
@@ -124,7 +125,8 @@ impl Round<'_> {
         }
         // A call that ends while the nodes answer is still in their list.
         let earlier = self.calls.running.borrow().clone();
-        let (calls, mut open) = (self.calls, open_calls(&loaded.gate, &self.calls.state).await?);
+        let calls = self.calls;
+        let mut open = open_calls(&loaded.gate, &self.calls.state).await?;
         self.open.set(open.due.len() + open.foreign.len());
         calls.faults.borrow_mut().retain(|it, _| open.due.contains(it));
         for intent in open.due.into_iter().filter(|it| !earlier.contains(it)) {
@@ -165,12 +167,15 @@ impl Round<'_> {
 /// [`Failure`] if the configuration cannot be used, or if another effector has the same folder.
 pub async fn serve(gate_config: &Path) -> Result<(), Failure> {
     private_memory::protect()?;
-    let (shell, stopped, config) = (Shell::new()?, world::stop_signal(), read_config(gate_config)?);
+    let shell = Shell::new()?;
+    let stopped = world::stop_signal();
+    let config = read_config(gate_config)?;
     let loaded = LoadedGate::open(gate_config).await?;
     if !loaded.gate.has_hold_line() {
         return Err(gate_config_error("an effector needs `hold_line`"));
     }
-    let (state, credentials) = (loaded.state(RETRY_PAUSE).await?, loaded.credentials.clone());
+    let state = loaded.state(RETRY_PAUSE).await?;
+    let credentials = loaded.credentials.clone();
     let limits = Limits { calls_per_caller_max: CALLS_MAX, ..Limits::default() };
     let socket =
         transport::Listener::bind(config.listen, &credentials, &[Role::Client, Role::Operator, Role::Runner], limits)
@@ -178,7 +183,8 @@ pub async fn serve(gate_config: &Path) -> Result<(), Failure> {
     let host = Host { config, folder: Folder::new(&loaded.state)? };
     let listener = Listener::new(host.clone(), loaded.gate.identity().repository.clone());
     let calls = &Calls { gate_config, host, state, running: RefCell::default(), faults: RefCell::default() };
-    let ((due, begun), routes) = (unbounded(), listener.routes());
+    let (due, begun) = unbounded();
+    let routes = listener.routes();
     let mut round = Round {
         calls,
         due,
@@ -188,7 +194,8 @@ pub async fn serve(gate_config: &Path) -> Result<(), Failure> {
         open: shell.diagnostics.metrics.gauge(OPEN, "Committed calls without an outcome.", &[]),
         subjects_asked: None,
     };
-    let (rounds, addresses) = (shell.rounds("calls", gate_config, &loaded), loaded.diagnostics.clone());
+    let rounds = shell.rounds("calls", gate_config, &loaded);
+    let addresses = loaded.diagnostics.clone();
     let rounds = rounds.repeat(loaded, async move |loaded, is_reloaded| round.run(loaded, is_reloaded).await);
     let work = async {
         tokio::select! {

@@ -131,7 +131,8 @@ impl Gate {
     /// Fetches a leaf without proof. Returns `None` if no node has the leaf within
     /// [`LEAF_TIMEOUT`].
     pub(crate) async fn leaf(&self, key: IndexKey) -> Result<Option<Event>, GateError> {
-        let (begun, mut misses) = (Monotonic::now(), 0);
+        let begun = Monotonic::now();
+        let mut misses = 0;
         loop {
             let at = At::IndexKey(key.to_bytes());
             match self.roster_view.nodes.leaf(at, self.parts.bounds.deadline).await {
@@ -269,7 +270,8 @@ impl Gate {
         if let Err(ended) = check_history(open.claim.marker, rosters.first_number()) {
             return Ok(Some(ended));
         }
-        let (nonce, history) = (nonce(), rosters.origin().history);
+        let nonce = nonce();
+        let history = rosters.origin().history;
         let all = &self.roster_view.voters;
         let questions = all.iter().map(|(name, id)| async move {
             let (_, status) = self.request_status(name, *id, nonce, open.intent).await;
@@ -279,7 +281,8 @@ impl Gate {
                 false => Err(CallError::Unavailable("it is in another history".into())),
             }
         });
-        let (majority, within) = (self.roster().majority(), self.parts.bounds.freshness);
+        let majority = self.roster().majority();
+        let within = self.parts.bounds.freshness;
         let statuses = voters::answers(questions, majority, within).await;
         let statuses = statuses.map_err(|error| error.to_gate_error(all.len(), "about an open claim"))?;
         // A stop needs no receipt, so missing witnesses do not delay a rollback.

@@ -267,7 +267,8 @@ async fn permit_start(
     permit: &Permit,
     open: &OpenCall,
 ) -> Result<(), GateError> {
-    let (claimed, started) = (Monotonic::now(), OpenCall { stage: Stage::Started, ..open.clone() });
+    let claimed = Monotonic::now();
+    let started = OpenCall { stage: Stage::Started, ..open.clone() };
     loop {
         let attempt = async {
             let scope = gate.scope().await?;
@@ -311,7 +312,8 @@ async fn report(gate: &Gate, state: &GateState<impl Store>, open: OpenCall, endi
     let open = OpenCall { stage: Stage::Ended(ending.clone()), ..open };
     state.put_call(&open)?;
     failpoint::reach("effector.report");
-    let (Ending { outcome, detail, result }, Job { intent, payload, .. }) = (ending, &open.job);
+    let Ending { outcome, detail, result } = ending;
+    let Job { intent, payload, .. } = &open.job;
     let observed_head = match outcome {
         OutcomeKind::Done => payload.swap.new.clone(),
         OutcomeKind::Failed => payload.swap.old.clone(),

@@ -51,7 +51,8 @@ impl HoldLine {
     /// # Errors
     /// A sentence about the invalid address.
     pub fn new(dialer: &Dialer, roster: &RosterV1, address: &str) -> Result<HoldLine, String> {
-        let (actuator, organism) = (&roster.actuator, dialer.identity().organism);
+        let actuator = &roster.actuator;
+        let organism = dialer.identity().organism;
         let peer =
             PeerIdentity::new(organism, Role::Actuator, actuator.name.as_str()).map_err(|error| error.to_string())?;
         let link = dialer.channel(address, &peer).map_err(|error| error.to_string())?;
@@ -73,7 +74,8 @@ impl HoldLine {
     async fn beat(&self, within: Duration) -> Result<PermitBeatV1, GateError> {
         let nonce = nonce();
         let request = v1::PermitRequest { nonce: nonce.0.to_vec() };
-        let (channel, interceptor) = (self.link.channel(), self.link.interceptor());
+        let channel = self.link.channel();
+        let interceptor = self.link.interceptor();
         let mut client = HoldLineClient::with_interceptor(channel, interceptor);
         let answer = match world::timeout(within, client.permit(request)).await {
             Ok(Ok(answer)) => answer.into_inner(),

@@ -333,7 +333,9 @@ pub async fn settle_unstored(
             continue;
         }
         still_open += 1;
-        let (reference, transaction, head) = (&open.reference, open.id(), hex::encode(head));
+        let reference = &open.reference;
+        let transaction = open.id();
+        let head = hex::encode(head);
         gate.notify(&format!(
             "the git gate has lost its claim of {reference}, and the commit is not there. If no push is running, a \
              person frees the ref: redlatch propose resolve {transaction} failed --head={head}"
@@ -403,7 +405,8 @@ pub(crate) async fn report_outcome(
     {
         return match error {
             GateError::Refused(refused) if !is_about_the_gate(&refused) => {
-                let (intent, code) = (open.intent, refused.code());
+                let intent = open.intent;
+                let code = refused.code();
                 gate.notify(&format!("the journal refused the claim of {intent}: {code}"));
                 Ok(state.forget(open)?)
             }

@@ -158,7 +158,8 @@ pub async fn relay(
     forge: &impl Forge,
     state: &GateState<impl Store>,
 ) -> Result<PendingWork, GateError> {
-    let (fenced, mut first_error) = (&Fenced(forge), None);
+    let fenced = &Fenced(forge);
+    let mut first_error = None;
     let claims = state.claims()?;
     if !claims.iter().all(|it| it.pusher.is_of_relay()) {
         return Err(GateError::Unavailable(
@@ -210,7 +211,8 @@ async fn land(
     }
 
     // The fence is read before the statuses, so that a relay which has seen a stop cannot be overtaken.
-    let (fence, marker) = (fenced.0.fence(&wanted.reference)?, permit.claim.marker.0);
+    let fence = fenced.0.fence(&wanted.reference)?;
+    let marker = permit.claim.marker.0;
     let objection = if fenced.head(&wanted.reference)? != wanted.old.0 {
         if !is_known {
             return Err(Refusal::StaleHead.into());

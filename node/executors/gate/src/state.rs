@@ -247,7 +247,8 @@ impl<S: Store> GateState<S> {
         if is_current || Bug::LostClaimsForgotten.planted() {
             return self.forget(claim);
         }
-        let (id, lost) = (claim.id(), StoredClaim::of(claim, Some(head)));
+        let id = claim.id();
+        let lost = StoredClaim::of(claim, Some(head));
         self.0.write(|view| {
             view.put(LOST_CLAIMS, &id.0.0, &lost.to_canonical())?;
             view.delete(CLAIMS, &id.0.0)

@@ -51,7 +51,8 @@ impl Gate {
     /// [`GateError::Unavailable`] if no majority of the voters answers in time.
     pub async fn subjects(&self) -> Result<AgreedSubjects, GateError> {
         let voters = self.roster_view.voters.keys().map(String::as_str);
-        let (majority, within) = (self.roster().majority(), self.parts.bounds.deadline);
+        let majority = self.roster().majority();
+        let within = self.parts.bounds.deadline;
         let agreed = fetch_subjects(&self.roster_view.nodes, voters, majority, within).await;
         let agreed = agreed.map_err(|error| error.to_gate_error(self.roster_view.voters.len(), "who is enrolled"))?;
         for subject in &agreed.disputed {

@@ -73,7 +73,8 @@ impl Gate {
 
     /// Reads all pages of heads, and returns the last page too. That page is full only if heads may be missing.
     async fn heads(&self) -> Result<(Heads, v1::GateWorkResponse), GateError> {
-        let (mut heads, mut page) = (Heads::new(), v1::GateWorkResponse::default());
+        let mut heads = Heads::new();
+        let mut page = v1::GateWorkResponse::default();
         for _ in 0..=RESOURCES_MAX / PAGE_LENGTH {
             page = self.work(Some(page.next_heads), Vec::new()).await?;
             heads.extend(page.heads.iter().map(|it| (it.reference.clone(), it.clone())));
@@ -89,7 +90,8 @@ impl Gate {
     /// # Errors
     /// [`GateError::Unavailable`] if no majority answers.
     pub async fn protections(&self) -> Result<Vec<ProtectionV1>, GateError> {
-        let (view, within) = (&self.roster_view, self.bounds().freshness);
+        let view = &self.roster_view;
+        let within = self.bounds().freshness;
         let questions = view.voters.keys().map(async |name| {
             let shown = view.nodes.governance_of(name, within).await?.constitution;
             let constitution =

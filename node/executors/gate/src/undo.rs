@@ -41,7 +41,8 @@ impl Gate {
 
     /// The open rollback orders of this gate's subject, in all realms.
     pub(crate) async fn orders(&self) -> Result<Vec<OpenRollback>, GateError> {
-        let (voters, majority) = (self.roster_view.voters.keys(), self.roster().majority());
+        let voters = self.roster_view.voters.keys();
+        let majority = self.roster().majority();
         let voters = voters.map(String::as_str);
         let subject = &self.parts.identity.subject;
         let request =
@@ -154,11 +155,13 @@ pub(crate) async fn undo_all(
         let resource = order.resource.id();
         claims.iter().any(|it| it.claim.resource_id == resource)
     };
-    let (mut left, mut failure) = (0, None);
+    let mut left = 0;
+    let mut failure = None;
     // A revert compares files. After an error, an earlier landing could look undone before a later one is.
     let mut interrupted = BTreeSet::new();
     for rollback in open {
-        let (resource, plan) = (rollback.order.resource.id(), &rollback.order.plan);
+        let resource = rollback.order.resource.id();
+        let plan = &rollback.order.plan;
         if busy(&rollback.order) || *plan == RollbackPlan::Revert && interrupted.contains(&resource) {
             left += 1;
             continue;

@@ -87,7 +87,8 @@ impl Guard {
 
     /// Compares the refs with the journal, and removes those that nothing needs.
     async fn survey(&mut self, configured: &LoadedGate, repository: &Path) -> Result<(), GateError> {
-        let (gate, repository) = (&configured.gate, Repository::open(repository)?);
+        let gate = &configured.gate;
+        let repository = Repository::open(repository)?;
         let survey = gate.survey(|| repository.refs()).await?;
         self.moved.set(survey.moved.len());
         for name in self.unused.due(gate, &survey.refs, configured.unused_refs).await? {

@@ -195,7 +195,8 @@ pub(crate) fn proc_receive() -> Result<(), GateError> {
         Some(reference) if is_passed || !is_landed(reference.as_bytes()) => Verdict::Allowed,
         _ => Verdict::Refused(closed::NOT_ASKED),
     };
-    let (mut input, mut output) = (std::io::stdin().lock(), std::io::stdout().lock());
+    let mut input = std::io::stdin().lock();
+    let mut output = std::io::stdout().lock();
     match closed::answer(&mut input, &mut output, judge) {
         Ok(is_accepted) if is_accepted || is_free => Ok(()),
         // The gate may also have deleted an expired pass while the push was waiting.

@@ -108,7 +108,8 @@ pub(crate) async fn check(repository: &Path, config: &Path) -> Result<(), GateEr
 /// Whether a hook uses this configuration file. Earlier releases wrote the path with its links resolved.
 fn uses_configuration(text: &str, config: &Path) -> Result<bool, GateError> {
     let resolved = config.canonicalize().unwrap_or_else(|_| config.to_owned());
-    let (named, resolved) = (quoted(&absolute(config)?)?, quoted(&resolved)?);
+    let named = quoted(&absolute(config)?)?;
+    let resolved = quoted(&resolved)?;
     Ok(text.contains(&named) || text.contains(&resolved))
 }
 

@@ -100,7 +100,8 @@ pub(super) fn read_own_hook(path: PathBuf) -> Result<String, HookSkipped> {
 
 /// Whether both paths name the same existing file or folder.
 pub(super) fn is_same(one: &Path, other: &Path) -> bool {
-    let (one, other) = (one.canonicalize(), other.canonicalize());
+    let one = one.canonicalize();
+    let other = other.canonicalize();
     one.is_ok_and(|one| other.is_ok_and(|other| one == other))
 }
 

@@ -23,9 +23,11 @@ pub(super) async fn check_and_claim(
     possible_holds: &PossibleHolds,
     mover: PusherId,
 ) -> Result<(GateState<RedbStore>, Monotonic), GateError> {
-    let (gate, requested_move) = (&configured.gate, landing.as_move());
+    let gate = &configured.gate;
+    let requested_move = landing.as_move();
     let objects = async {
-        let (own, landing) = (repository.clone(), landing.clone());
+        let own = repository.clone();
+        let landing = landing.clone();
         let inspect =
             move || (own.inspect_commit(landing.old.as_ref(), &landing.new), own.check_fast_forward(&landing));
         let (changes_gitlinks, fast_forward) = world::blocking(inspect).await;

@@ -161,7 +161,8 @@ pub async fn run(command: &GateCommand, common: &Common) -> Done {
 }
 
 async fn publish_receipts(path: &Path, common: &Common) -> Done {
-    let (config, gated) = (hook_config(common)?, repository::Repository::open(path)?.gated()?);
+    let config = hook_config(common)?;
+    let gated = repository::Repository::open(path)?.gated()?;
     let mut publisher = Publisher::new(LoadedGate::load(&config).await?.gate.identity().repository.clone());
     let client = redlatch_executor::config::client(&config)?.for_call().await?;
     common.print(&publisher.publish(&client, &gated).await?, |it| format!("receipts  {}\n", it.receipts))

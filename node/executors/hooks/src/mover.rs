@@ -84,7 +84,8 @@ impl RefMover for Mover {
             self.push_notice.call_once(|| note(text));
             return Ok(false);
         }
-        let (repository, digests) = (repository?, file_digests(&self.config)?);
+        let repository = repository?;
+        let digests = file_digests(&self.config)?;
         let landing = landing_of(&repository, land, intent)?;
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
         let current = kept.take().filter(|(_, earlier)| *earlier == digests);
@@ -122,7 +123,8 @@ async fn move_ref(
         configured.gate.catch_up().await?;
         return settle(configured, repository, &configured.state(bounds.deadline).await?).await;
     }
-    let (own, wanted) = (repository.clone(), landing.clone());
+    let own = repository.clone();
+    let wanted = landing.clone();
     let questions = async {
         let possible_holds = configured.gate.check_holds_early(intent).await?;
         configured.gate.catch_up().await?;

@@ -158,7 +158,8 @@ impl Repository {
     pub(crate) async fn check_candidate(&self, id: &ObjectId, gate: &Gate) -> Result<(), GateError> {
         let checked = check_submodules(self.inspect_commit(self.default_head().as_ref(), id)?, gate).await;
         if matches!(checked, Err(GateError::Refused(Refused::Gitlink))) {
-            let (refs, protections) = (self.refs()?, gate.protections().await?);
+            let refs = self.refs()?;
+            let protections = gate.protections().await?;
             let protected = refs
                 .iter()
                 .filter(|(name, _)| name.starts_with(BRANCHES) && protections.iter().all(|it| it.covers(name)));
@@ -188,7 +189,8 @@ impl Repository {
 
     /// Moves a ref by compare-and-swap. An empty id means that the ref does not exist.
     pub(crate) fn update(&self, reference: &str, old: &[u8], new: &[u8], reason: &str) -> Result<(), GateError> {
-        let (old, new) = (hex::encode(old), hex::encode(new));
+        let old = hex::encode(old);
+        let new = hex::encode(new);
         let change: &[&str] = if new.is_empty() { &["-d", reference, &old] } else { &[reference, &new, &old] };
         let update = [&["update-ref", "--no-deref", "-m", reason], change].concat();
         self.write(&update, "").map(drop)
@@ -303,7 +305,8 @@ impl redlatch_gate::Repository for Repository {
         let listed = self.git.line(&["for-each-ref", format, reference.as_str()])?;
         for line in listed.lines() {
             let mut parts = line.split(' ');
-            let (id, name) = (parts.next().unwrap_or(""), parts.next().unwrap_or(""));
+            let id = parts.next().unwrap_or("");
+            let name = parts.next().unwrap_or("");
             if name != reference.as_str() {
                 continue;
             }

@@ -31,7 +31,8 @@ pub(super) fn script(hook: &str, program: &Path, config: &Path) -> Result<String
         _ => ("", "exec"),
     };
     let missing = format!("error: failed cannot run redlatch: tried {} and the PATH", program.display());
-    let (program, config) = (quoted(program)?, quoted(config)?);
+    let program = quoted(program)?;
+    let config = quoted(config)?;
     let missing = quoted(Path::new(&missing))?;
     Ok(format!(
         "#!/bin/sh\n{MARK}\n{condition}{filter}unset REDLATCH_DIR REDLATCH_CONFIG\n\

@@ -87,7 +87,8 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
         signal(SignalKind::hangup())
             .map_err(|error| Failure::new(ExitCode::Error, format!("cannot receive signals: {error}")))
     };
-    let (mut reload, mut probe_now) = (hangup()?, hangup()?);
+    let mut reload = hangup()?;
+    let mut probe_now = hangup()?;
     let configured = LoadedGate::open(config).await?;
     let folder = Repository::open(repository)?.folder;
     let mover: Arc<dyn RefMover> = Arc::new(Mover::new(config.to_owned(), folder.clone()));

@@ -107,7 +107,8 @@ impl Connect {
 
     /// Protects the repository, and stores its settings beside the gate's configuration.
     pub async fn run(&self, gate: &Path) -> Result<(), redlatch_client::Failure> {
-        let (config, previous) = (self.config(gate)?, ForgeConfig::beside(gate)?);
+        let config = self.config(gate)?;
+        let previous = ForgeConfig::beside(gate)?;
         if config.url != self.url || previous.as_ref().is_some_and(|it| it.url != config.url) {
             note(&format!("the URL is now {}: also give it to the verifiers, the runners and the clients", config.url));
         }
@@ -115,7 +116,8 @@ impl Connect {
         let loaded = LoadedGate::open(gate).await?;
         // Below its feature level this fails, before anything on the forge has changed.
         let protection = loaded.gate.survey(|| Ok(Refs::new())).await?.protection;
-        let (clone, log) = (loaded.state.join(Store::FOLDER), UndoLog::beside(gate)?);
+        let clone = loaded.state.join(Store::FOLDER);
+        let log = UndoLog::beside(gate)?;
         let is_clone_new = previous.is_none() && !clone.exists();
         let result = Connection { gate, loaded, admin, config, previous, protection, log }.run(self.yes).await;
         if result.is_err() && is_clone_new {
@@ -160,7 +162,8 @@ impl Connection<'_> {
 
     /// Reads the forge, and prints the plan. Returns the deploy key to add, and the refs if git can read them yet.
     async fn look(&mut self) -> Result<(Option<String>, Option<Refs>), Failure> {
-        let (config, admin) = (&mut self.config, &self.admin);
+        let config = &mut self.config;
+        let admin = &self.admin;
         let repository = admin.get("").await?;
         access::identify(config, admin).await?;
         check_administrator(&repository)?;
@@ -233,7 +236,8 @@ impl Connection<'_> {
 
     /// Sets the rules, reads them back, and notes them in the settings.
     async fn protect(&mut self) -> Result<(), Failure> {
-        let (config, admin) = (&mut self.config, &self.admin);
+        let config = &mut self.config;
+        let admin = &self.admin;
         let changes = rules::changes(admin, config, &self.protection).await?;
         let is_github_user = config.kind == Kind::Github && config.app_id == 0 && !config.has_deploy_key();
         for (rule, found) in &changes.set {
@@ -286,7 +290,8 @@ fn administrator(config: &ForgeConfig, token_file: &Path) -> Result<Arc<Api>, Fa
 
 /// Refuses a token of which the forge says that it cannot change the repository.
 fn check_administrator(repository: &Value) -> Result<(), Failure> {
-    let (rights, refused) = (&repository["permissions"], |text| Err(Failure::new(ExitCode::Refused, text)));
+    let rights = &repository["permissions"];
+    let refused = |text| Err(Failure::new(ExitCode::Refused, text));
     // GitHub shows no right at all for an App.
     if rights["admin"] == false && rights["pull"] == true {
         return refused("the token in --admin-token-file belongs to no administrator of the repository");
@@ -385,7 +390,8 @@ fn broken(reason: Option<String>) -> Result<(), Failure> {
 
 /// Tests each assumption about the forge, and reports the state of the repository to the journal.
 pub async fn check(loaded: &LoadedGate, config: &ForgeConfig) -> Result<(), Failure> {
-    let (api, gate) = (config.open()?, &loaded.gate);
+    let api = config.open()?;
+    let gate = &loaded.gate;
     let store = open_store(loaded, Arc::clone(&api))?;
     let survey = gate.survey(|| store.refs(true)).await?;
     let (weakness, unknown) = rules::observe(&api, &survey.protection, &survey.refs).await?;

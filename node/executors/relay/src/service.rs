@@ -111,7 +111,9 @@ fn unconnected() -> Failure {
 }
 
 async fn serve(find: impl Fn() -> Vec<PathBuf>) -> Result<(), Failure> {
-    let (shell, stopped, configs) = (Shell::new()?, world::stop_signal(), find());
+    let shell = Shell::new()?;
+    let stopped = world::stop_signal();
+    let configs = find();
     let mut gates =
         Gates { shell: shell.handle(), pace: Arc::default(), served: BTreeSet::new(), loops: FuturesUnordered::new() };
     let mut addresses = BTreeSet::new();
@@ -143,7 +145,10 @@ impl Gates {
     async fn add(&mut self, config: &Path) -> Result<Option<String>, Failure> {
         let api = ForgeConfig::beside(config)?.ok_or_else(unconnected)?.open()?;
         let open = || LoadedGate::open(config);
-        let (loaded, of_landings, of_forge, of_pulls) = (open().await?, open().await?, open().await?, open().await?);
+        let loaded = open().await?;
+        let of_landings = open().await?;
+        let of_forge = open().await?;
+        let of_pulls = open().await?;
         let served = RepositoryContext {
             config: config.to_owned(),
             name: loaded.gate.identity().repository.to_string(),
@@ -154,11 +159,14 @@ impl Gates {
             diagnostics: self.shell.diagnostics.clone(),
             fetching: Arc::default(),
         };
-        let (mut own, runtime, ended) = (served.clone(), Handle::current(), self.shell.ended());
+        let mut own = served.clone();
+        let runtime = Handle::current();
+        let ended = self.shell.ended();
         let follow = move || _ = runtime.block_on(select(pin!(ended), pin!(own.follow_pull_requests(of_pulls))));
         self.loops.push(world::blocking(follow).boxed_local());
         for (is_landing, loaded) in [(true, of_landings), (false, of_forge)] {
-            let (served, runtime) = (served.clone(), Handle::current());
+            let served = served.clone();
+            let runtime = Handle::current();
             let rounds = self.shell.rounds(if is_landing { "landings" } else { "forge" }, config, &loaded);
             let thread = world::blocking(move || runtime.block_on(served.run(is_landing, loaded, rounds)));
             self.loops.push(thread.boxed_local());
@@ -171,7 +179,8 @@ impl Gates {
 
     /// Runs the loops, and adds each new gate. A fault of a new gate does not disturb the others.
     async fn follow(mut self, find: impl Fn() -> Vec<PathBuf>, mut addresses: BTreeSet<String>) -> Result<(), Failure> {
-        let (mut endpoints, mut faults) = (Vec::new(), BTreeMap::new());
+        let mut endpoints = Vec::new();
+        let mut faults = BTreeMap::new();
         while world::timeout(POLL_INTERVAL, self.loops.next()).await.is_err() {
             let mut configs = find();
             self.pace.set_repositories(configs.len());
@@ -221,7 +230,8 @@ impl RepositoryContext {
     }
 
     async fn carry_queue(mut self, loaded: LoadedGate) {
-        let (config, repository) = (self.config.clone(), loaded.gate.identity().repository.clone());
+        let config = self.config.clone();
+        let repository = loaded.gate.identity().repository.clone();
         let loaded = Arc::new(loaded);
         let open = move || {
             self.reload();
@@ -256,7 +266,8 @@ impl RepositoryContext {
 
     async fn land(&mut self, loaded: LoadedGate, rounds: Rounds) {
         let unsettled = self.gauge(UNSETTLED, "Claims without an outcome, and rollbacks that are not done.");
-        let (mut is_idle, mut is_connected) = (false, true);
+        let mut is_idle = false;
+        let mut is_connected = true;
         let round = async |loaded: &mut LoadedGate, is_reloaded: bool| {
             let was_connected = std::mem::replace(&mut is_connected, forge::is_connected(&self.config));
             if !is_connected {
@@ -276,7 +287,8 @@ impl RepositoryContext {
         if is_idle && !loaded.gate.has_work().await? {
             return Ok(PendingWork::default());
         }
-        let (mut store, state) = (self.store(loaded)?, loaded.state(loaded.gate.bounds().deadline).await?);
+        let mut store = self.store(loaded)?;
+        let state = loaded.state(loaded.gate.bounds().deadline).await?;
         // `gate disconnect` ends the connection while it has locked the state.
         if !forge::is_connected(&self.config) {
             return Ok(PendingWork::default());
@@ -312,7 +324,8 @@ impl RepositoryContext {
         let is_protected = self.gauge(PROTECTED, "Whether the forge shows no weakness of the protection.");
         let certificate =
             CertificateStatus::new(&self.diagnostics, &loaded.credentials.validity(), world::now_unix_ms());
-        let (mut surveyed, mut seen) = (Monotonic::now(), Observation::default());
+        let mut surveyed = Monotonic::now();
+        let mut seen = Observation::default();
         loop {
             if !forge::is_connected(&self.config) {
                 note(&format!("redlatch: {}: the git gate is disconnected", self.name));
@@ -356,7 +369,8 @@ impl RepositoryContext {
     }
 
     async fn survey(&self, loaded: &LoadedGate, seen: &mut Observation) -> Result<(), GateError> {
-        let (gate, store) = (&loaded.gate, self.store(loaded)?);
+        let gate = &loaded.gate;
+        let store = self.store(loaded)?;
         let mut is_reached = true;
         let survey = gate.survey(|| store.refs(true).inspect_err(|_| is_reached = false)).await;
         if !is_reached {

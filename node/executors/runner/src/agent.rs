@@ -73,7 +73,8 @@ impl Agent {
         if !matches!(kind, DutyKind::Clean | DutyKind::Execute) {
             self.client.check_service_build().await?;
         }
-        let (assignment, folder) = (&Arc::new(self.client.assignment(mission, id).await?), self.provider.folder());
+        let assignment = &Arc::new(self.client.assignment(mission, id).await?);
+        let folder = self.provider.folder();
         self.provider.enter_round(assignment);
         let served: BoxFuture<'_, _> = match kind {
             DutyKind::Execute => Box::pin(self.execute(assignment)),

@@ -61,7 +61,8 @@ impl Measuring {
 
     /// Reports errors and answers requests. Never returns. After a failure the runner stays ready for its checks.
     pub(crate) async fn follow(&self) {
-        let (mut probed_at, mut has_failed) = (None, false);
+        let mut probed_at = None;
+        let mut has_failed = false;
         loop {
             let round = self.round(&mut probed_at).await;
             match &round {

@@ -110,7 +110,8 @@ impl Proxy {
                 continue;
             };
             let _ = stream.set_nodelay(true);
-            let (proxy, (background, work)) = (Arc::clone(self), mpsc::unbounded());
+            let proxy = Arc::clone(self);
+            let (background, work) = mpsc::unbounded();
             let service = service_fn(move |request| Arc::clone(&proxy).answer(request, background.clone()));
             let served = http1::Builder::new().serve_connection(TokioIo::new(stream), service).with_upgrades();
             let work: BoxFuture<'static, ()> = Box::pin(work.for_each_concurrent(None, std::convert::identity));

@@ -169,7 +169,8 @@ impl Pull {
         }
         self.ended = ended;
         if let Some(v1::Job { id, kind: Some(kind) }) = answer.job.filter(|_| self.running.len() < self.slots) {
-            let (worker, skip_time) = (Arc::clone(&self.worker), skip_time(&kind));
+            let worker = Arc::clone(&self.worker);
+            let skip_time = skip_time(&kind);
             self.running.insert(id, Job(world::spawn(async move { worker.run(kind).await }), skip_time));
         }
     }

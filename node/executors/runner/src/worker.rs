@@ -85,7 +85,8 @@ impl ClientWorker {
 
     /// Remembers that the job's commit may land, and then fill the cache.
     fn await_landing(&self, mut job: ProvenJob) {
-        let (mut passed, key) = (self.passed(), job.cache_key());
+        let mut passed = self.passed();
+        let key = job.cache_key();
         job.cached_commit = Self::cached_commit(&passed, key);
         passed.retain(|it| it.job.cache_key() != key);
         passed.push(Passed { job, is_due: true });
@@ -112,7 +113,8 @@ impl ClientWorker {
     }
 
     async fn mission(&self, mission: MissionNumber) -> Result<bool, Failure> {
-        let (allowed, seconds) = (&self.config.allowed_commands, self.config.mission_time_limit);
+        let allowed = &self.config.allowed_commands;
+        let seconds = self.config.mission_time_limit;
         let holds = within(seconds, self.client.serve_mission(mission, &self.sandbox, allowed, seconds)).await?;
         tracing::info!(mission = %mission.id(), holds, "verified a claim");
         Ok(holds)
@@ -140,7 +142,8 @@ impl ClientWorker {
     /// What the runner does besides its jobs. Never returns.
     pub async fn upkeep(self: Arc<Self>) {
         // A task of its own, because git blocks the task that fills a cache.
-        let (mut tasks, worker) = (tokio::task::JoinSet::new(), Arc::clone(&self));
+        let mut tasks = tokio::task::JoinSet::new();
+        let worker = Arc::clone(&self);
         tasks.spawn(async move { worker.measuring.follow().await });
         self.fill_caches().await;
     }
@@ -173,7 +176,8 @@ impl ClientWorker {
     }
 
     async fn fill_cache(&self, job: &ProvenJob, head: Bytes) {
-        let (key, commit) = (job.cache_key(), hex::encode(&head.0));
+        let key = job.cache_key();
+        let commit = hex::encode(&head.0);
         let ran = tokio::select! {
             biased;
             ran = job.fill_cache(&commit, &self.sandbox) => ran,

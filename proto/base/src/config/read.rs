@@ -93,7 +93,8 @@ impl Cursor {
 
     /// Runs a step and adds this key to any error.
     fn locate_errors<R>(self, step: impl FnOnce(Cursor) -> Result<R, Fault>) -> Result<R, Fault> {
-        let (key, origin) = (self.key.clone(), self.node.origin.clone());
+        let key = self.key.clone();
+        let origin = self.node.origin.clone();
         step(self).map_err(|fault| if key.is_empty() { fault } else { fault.located_at(&key, &origin) })
     }
 
@@ -111,7 +112,9 @@ impl Cursor {
 
     /// Returns the items of an array. Text is split at commas.
     fn into_items(self) -> Result<Items, Fault> {
-        let (key, origin, try_working_directory) = (self.key, self.node.origin, self.try_working_directory);
+        let key = self.key;
+        let origin = self.node.origin;
+        let try_working_directory = self.try_working_directory;
         let nodes = match self.node.body {
             Body::Array(nodes) => nodes,
             Body::Untyped(text) => text
@@ -289,7 +292,8 @@ impl<'de> de::MapAccess<'de> for Entries {
             return Ok(None);
         };
         let dotted = if self.key.is_empty() { key.clone() } else { format!("{}.{key}", self.key) };
-        let (dotted_key, origin) = (dotted.clone(), node.origin.clone());
+        let dotted_key = dotted.clone();
+        let origin = node.origin.clone();
         self.next = Some(Cursor { node, key: dotted, try_working_directory: self.try_working_directory });
         let name: StringDeserializer<Fault> = key.into_deserializer();
         seed.deserialize(name).map(Some).map_err(|fault| fault.located_at(&dotted_key, &origin))

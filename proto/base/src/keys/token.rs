@@ -50,7 +50,8 @@ struct TokenKey {
 impl TokenKey {
     /// Asks the token, and remembers whether it works.
     fn ask(&self, message: &[u8]) -> Result<Signature, CannotSign> {
-        let (key, message) = (self.reference.clone(), message.to_vec());
+        let key = self.reference.clone();
+        let message = message.to_vec();
         let signed = call(&self.reference.token, self.timeout, move |module| module.sign(&key, &message));
         *lock(&self.fault) = signed.as_ref().err().cloned();
         signed
@@ -76,7 +77,8 @@ impl ExternalKey for TokenKey {
 
 /// The key behind a reference. Does not call the token yet.
 pub(super) fn open(reference: KeyReference, timeout: Duration) -> SigningKey {
-    let (public_key, callers) = (reference.public_key, Semaphore::new(CALLERS_MAX));
+    let public_key = reference.public_key;
+    let callers = Semaphore::new(CALLERS_MAX);
     let key = Arc::new(TokenKey { reference, timeout, callers, turn: Mutex::default(), fault: Mutex::default() });
     lock(&KEYS).push(Arc::downgrade(&key));
     SigningKey::external(public_key, key)
@@ -84,7 +86,8 @@ pub(super) fn open(reference: KeyReference, timeout: Duration) -> SigningKey {
 
 /// Generates a key, and tries it once.
 pub(super) fn generate(token: &TokenUri, id: Digest, purpose: &str) -> Result<KeyReference, CannotSign> {
-    let (uri, label) = (token.clone(), format!("{} {purpose}", token.object.as_deref().unwrap_or("redlatch")));
+    let uri = token.clone();
+    let label = format!("{} {purpose}", token.object.as_deref().unwrap_or("redlatch"));
     call(token, COMMAND_TIMEOUT, move |module| {
         let key = KeyReference { public_key: module.generate(&uri, id, &label)?, token: uri, id };
         module.sign(&key, PROBE)?;
@@ -136,7 +139,8 @@ fn thread_of(path: &Path) -> Result<SyncSender<Job>, TokenFault> {
     if let Some(jobs) = modules.get(&path) {
         return Ok(jobs.clone());
     }
-    let ((jobs, queue), library) = (mpsc::sync_channel::<Job>(JOBS_MAX), path.clone());
+    let (jobs, queue) = mpsc::sync_channel::<Job>(JOBS_MAX);
+    let library = path.clone();
     let serve = move || {
         let mut module = Module::new(library);
         queue.into_iter().for_each(|job| job(&mut module));

@@ -52,7 +52,10 @@ impl FromStr for TokenUri {
     fn from_str(text: &str) -> Result<TokenUri, BadUri> {
         let rest = text.strip_prefix(SCHEME).filter(|it| !it.contains(char::is_control));
         let (path, query) = rest.and_then(|it| it.split_once('?')).ok_or(BadUri::Syntax)?;
-        let (mut selector, mut object, mut module, mut pin_file) = (Selector::default(), None, None, None);
+        let mut selector = Selector::default();
+        let mut object = None;
+        let mut module = None;
+        let mut pin_file = None;
         for (is_query, attribute) in path.split(';').map(|it| (false, it)).chain(query.split('&').map(|it| (true, it)))
         {
             let (name, value) = attribute.split_once('=').ok_or(BadUri::Syntax)?;

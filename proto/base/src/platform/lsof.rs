@@ -12,7 +12,8 @@ use std::net::SocketAddr;
 /// program of root, so root is never returned.
 pub(super) fn find_user(listing: &str, peer: SocketAddr, own: SocketAddr, own_user: u32) -> Option<u32> {
     let wanted = Some([peer, own].map(canonical));
-    let (mut user, mut ends) = (None, None);
+    let mut user = None;
+    let mut ends = None;
     let mut holders = Vec::new();
     for line in listing.lines() {
         match line.split_at_checked(1)? {

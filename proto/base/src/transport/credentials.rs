@@ -99,7 +99,8 @@ impl Credentials {
     }
 
     fn replace(&self) -> Result<(), TransportError> {
-        let (config, provider) = (&self.0.config, &self.0.provider);
+        let config = &self.0.config;
+        let provider = &self.0.provider;
         let fresh = Material::load(config, provider, OutOfValidity::Refused)?;
         let before = self.identity();
         if fresh.identity != before {
@@ -315,7 +316,8 @@ fn check_chain(
 
 /// Checks that a certificate is valid now, as rustls does for a chain.
 pub(super) fn check_dates(leaf: &Leaf, now: UnixTime) -> Result<(), rustls::Error> {
-    let (validity, now_ms) = (leaf.validity(), now.as_secs().saturating_mul(1_000));
+    let validity = leaf.validity();
+    let now_ms = now.as_secs().saturating_mul(1_000);
     if now_ms < validity.starts_at_ms {
         return Err(CertificateError::NotValidYet.into());
     }

@@ -113,7 +113,8 @@ impl Directory {
 
     /// The end of the admission that binds the certificate's key, role and name.
     pub fn admitted_until(&self, leaf: &Leaf) -> Option<u64> {
-        let (role, name) = (leaf.identity.role, leaf.identity.name.as_str());
+        let role = leaf.identity.role;
+        let name = leaf.identity.name.as_str();
         let known = self.read();
         let subject = known.subjects.get(name).filter(|it| Role::of_subject(it.kind) == role);
         let seat = known.seats(role).find(|(of_seat, _)| *of_seat == name);

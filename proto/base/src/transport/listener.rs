@@ -305,9 +305,12 @@ impl Handshaker {
     /// Runs the handshake in its own task.
     fn open(&self, tcp: TcpStream, peer: SocketAddr) {
         let (handshake, evicted) = self.pending.begin(peer.ip());
-        let (acceptor, deadline) = (self.acceptor.clone(), self.deadline);
-        let (hand_over, hand_over_others) = (self.hand_over.clone(), self.hand_over_others.clone());
-        let (own, pin_suffices) = (self.credentials.validity(), self.pin_suffices);
+        let acceptor = self.acceptor.clone();
+        let deadline = self.deadline;
+        let hand_over = self.hand_over.clone();
+        let hand_over_others = self.hand_over_others.clone();
+        let own = self.credentials.validity();
+        let pin_suffices = self.pin_suffices;
         world::spawn(async move {
             let mut evicted = evicted;
             let accepted = tokio::select! {
@@ -389,7 +392,8 @@ async fn close_gracefully(mut tcp: TcpStream) {
         return;
     }
     let drained = async {
-        let (mut read, mut discarded) = (0, [0; 4096]);
+        let mut read = 0;
+        let mut discarded = [0; 4096];
         while read < CLOSE_BYTES_MAX {
             match tcp.read(&mut discarded).await {
                 Ok(more) if more > 0 => read += more,

@@ -327,7 +327,8 @@ where
                 // The service expects its first message at once, so the whole call waits for that message.
                 let mut request = request.map(StreamExt::peekable);
                 let first = Pin::new(request.get_mut()).peek().now_or_never().flatten();
-                let (travel, has_first) = (route.travel(first), first.is_some());
+                let travel = route.travel(first);
+                let has_first = first.is_some();
                 let request = request.map(|messages| watched(route, messages.boxed(), has_first));
                 let call = self.service.call((path, request));
                 Box::pin(travel.then(|()| call))

@@ -88,7 +88,8 @@ impl Verifier {
         now: UnixTime,
         chain: impl FnOnce() -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let (leaf, directory) = (Leaf::parse(leaf), self.credentials.directory());
+        let leaf = Leaf::parse(leaf);
+        let directory = self.credentials.directory();
         let is_known = |it: &Leaf| {
             directory.admitted_until(it).is_some()
                 || material.pins.knows(&it.identity) && material.pins.check(&it.identity, &it.spki).is_ok()

@@ -92,7 +92,8 @@ fn decode(what: &str, text: &str) -> Result<Vec<u8>, String> {
 
 /// Returns the message to sign (PAE in DSSE). It contains the type, so a payload cannot be taken for another type.
 pub fn pre_authentication(payload_type: &str, payload: &[u8]) -> Vec<u8> {
-    let (kind, size) = (payload_type.len(), payload.len());
+    let kind = payload_type.len();
+    let size = payload.len();
     let mut message = format!("DSSEv1 {kind} {payload_type} {size} ").into_bytes();
     message.extend_from_slice(payload);
     message

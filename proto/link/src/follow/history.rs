@@ -99,7 +99,8 @@ impl Follower {
     /// that history.
     pub(super) async fn find_later_history(&mut self) -> Option<ProvenEvent> {
         let mut leaves = self.search.leaves.take()?;
-        let (nodes, history) = (self.search.nodes.clone(), self.trust.history());
+        let nodes = self.search.nodes.clone();
+        let history = self.trust.history();
         let begin = leaves.size();
         let round = read_leaves(&nodes, &mut leaves, history);
         let round = world::timeout(ROUND_TIME_MAX, round).await;

@@ -20,8 +20,10 @@ use crate::nodes::Nodes;
 
 /// Returns the event of a receipt, if it meets the policy of a proven later roster of the same history.
 pub(super) async fn prove(trust: &Trust, nodes: &Nodes, receipt: &Receipt) -> Option<ProvenEvent> {
-    let (own_policy, in_force) = (trust.policy(), trust.in_force());
-    let (origin, roster) = (*own_policy.origin(), in_force.roster.clone());
+    let own_policy = trust.policy();
+    let in_force = trust.in_force();
+    let origin = *own_policy.origin();
+    let roster = in_force.roster.clone();
     let mut trusted = TrustedRoster::of_roster(origin, roster, in_force.root_in_force()).ok()?;
     let mut has_reached_own_policy = false;
     loop {

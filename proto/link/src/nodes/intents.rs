@@ -16,7 +16,9 @@ impl Nodes {
     /// Returns all pages of [`Nodes::intents`], and the length of the last page. If that page is full, a node of an
     /// earlier build has cut the list.
     pub async fn all_intents(&self, time_left: Duration) -> Result<(Vec<v1::LiveIntent>, usize), CallError> {
-        let (started, mut all, mut after) = (Monotonic::now(), Vec::new(), Vec::new());
+        let started = Monotonic::now();
+        let mut all = Vec::new();
+        let mut after = Vec::new();
         loop {
             let left = time_left.saturating_sub(started.elapsed());
             let page = self.intents_after(after, left).await?;

@@ -11,10 +11,12 @@ use crate::world::Monotonic;
 impl Nodes {
     /// Sends `own` to every node. Returns the whole lists of the nodes that answer, unproven.
     pub async fn presence(&self, own: Option<v1::Connection>, deadline: Duration) -> Vec<v1::PresenceResponse> {
-        let (own, started) = (&own, Monotonic::now());
+        let own = &own;
+        let started = Monotonic::now();
         let questions = self.members().map(|member| async move {
             let mut client = self.peer(&member.name).ok()?.client.clone();
-            let (mut present, mut after) = (Vec::new(), String::new());
+            let mut present = Vec::new();
+            let mut after = String::new();
             loop {
                 let own = own.clone();
                 let left = deadline.checked_sub(started.elapsed())?;

@@ -16,7 +16,8 @@ impl Nodes {
     /// # Errors
     /// [`CallError`]; [`CallError::Misbehaved`] for bytes that are not a subject.
     pub async fn subjects(&self, node: &str, deadline: Duration) -> Result<Vec<ClientIdentityV1>, CallError> {
-        let (peer, shown) = (self.peer(node)?, self.governance_of(node, deadline).await?.subjects);
+        let peer = self.peer(node)?;
+        let shown = self.governance_of(node, deadline).await?.subjects;
         let subjects = shown.iter().map(|it| ClientIdentityV1::from_canonical(it)).collect::<Result<_, NotCanonical>>();
         subjects.map_err(|fault| misbehaved(peer, &fault))
     }

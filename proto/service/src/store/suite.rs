@@ -177,7 +177,8 @@ fn a_commit_under_way_is_whole_or_not_there(medium: &impl Medium) -> Verdict {
             let found = store.get(table, b"last").map_err(text)?;
             Ok(found.and_then(|it| it.first().copied()).unwrap_or_default())
         };
-        let (vote, seal) = (last(VOTES)?, last(SEALS)?);
+        let vote = last(VOTES)?;
+        let seal = last(SEALS)?;
         let pad = store.get(VOTES, b"pad").map_err(text)?;
         ensure(
             "a torn commit is whole or not there",

@@ -99,7 +99,8 @@ impl Policy {
     pub fn accept(&self, head: &Note, required_signers: RequiredSigners) -> Result<AcceptedHead, HeadError> {
         let checkpoint = Checkpoint::parse(head.text()).map_err(InvalidHead::from)?;
         if checkpoint.origin != self.origin {
-            let (expected, found) = (self.origin, checkpoint.origin);
+            let expected = self.origin;
+            let found = checkpoint.origin;
             return Err(NotMet::OtherOrigin { expected, found }.into());
         }
         let signers = self.signers(head)?;
@@ -107,13 +108,15 @@ impl Policy {
             return Err(NotMet::NoLogSignature.into());
         }
         let times = signers.times(&self.nodes);
-        let (found, needed) = (times.len(), self.nodes.threshold);
+        let found = times.len();
+        let needed = self.nodes.threshold;
         // The threshold is at least 1, so the index exists if enough nodes cosigned.
         let Some(time_s) = times.get(needed.saturating_sub(1)).copied() else {
             return Err(NotMet::NodesMissing { found, needed }.into());
         };
         if let (RequiredSigners::Quorum, Some(group)) = (required_signers, &self.witnesses) {
-            let (found, needed) = (signers.times(group).len(), group.threshold);
+            let found = signers.times(group).len();
+            let needed = group.threshold;
             if found < needed {
                 return Err(NotMet::WitnessesMissing { found, needed }.into());
             }

@@ -98,7 +98,8 @@ impl RollbackOrderV1 {
     /// The message of the commit by which a relay undoes a landing. Runners find undone commits by this message, so it
     /// never changes.
     pub fn revert_message(&self) -> String {
-        let (old, new) = (hex::encode(&self.old.0), hex::encode(&self.new.0));
+        let old = hex::encode(&self.old.0);
+        let new = hex::encode(&self.new.0);
         format!("Undo {new}\n\nThe stop with latch {} has ordered the files of {old}.", self.latch_epoch)
     }
 

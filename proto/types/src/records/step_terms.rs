@@ -247,7 +247,8 @@ impl StepTermsV1 {
     }
 
     fn has_valid_seats(&self) -> bool {
-        let (work, panel) = (self.work_optional.as_deref(), self.panel_optional.as_deref());
+        let work = self.work_optional.as_deref();
+        let panel = self.panel_optional.as_deref();
         let exists = |seat: &SeatTermsV1| match (seat.role, &seat.member_optional) {
             (SeatRole::Worker | SeatRole::Reviewer, None) => work.is_some(),
             (SeatRole::Member | SeatRole::Chair, None) => panel.is_some(),

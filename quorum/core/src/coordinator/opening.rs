@@ -134,7 +134,8 @@ impl Coordinator {
         if signed.record().verifier_id != *from || sealed != Some(&signed.digest()) {
             return Err(AnswerFault::NotTheSeal);
         }
-        let (intent, digest) = (self.frozen.intent(), self.frozen.digest());
+        let intent = self.frozen.intent();
+        let digest = self.frozen.digest();
         if let Err(fault) = tally::count_one(&self.terms, intent, digest, &opening.sheet, &signed) {
             let stale = fault == tally::TallyFault::StaleRoster;
             let why = stale.then_some(Refusal::StaleRoster);
@@ -177,7 +178,8 @@ impl Coordinator {
     pub(super) fn count(&mut self, now: u64) -> Option<Result<Vec<CountedVote>, Abstention>> {
         let opening = self.opening.as_ref()?;
         let votes: Vec<Signed<VoteV1>> = opening.votes.values().cloned().collect();
-        let (intent, digest) = (self.frozen.intent(), self.frozen.digest());
+        let intent = self.frozen.intent();
+        let digest = self.frozen.digest();
         let counted = tally::count(&self.terms, intent, digest, &opening.sheet, &votes)
             .and_then(|c| tally::check_floors(self.terms.floors(), &c).map(|()| c));
         let rest_deadline = self.last_answer_deadline(opening.asked_at, now);

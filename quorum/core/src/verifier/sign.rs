@@ -137,7 +137,8 @@ impl Verifier {
         let green = package.green.open::<SentinelVerdictV1>().map_err(|_| Refused::SentinelRequired)?;
         decision::check_green(&self.terms, ballot_intent, self.state_time, &green)
             .map_err(|_| Refused::SentinelRequired)?;
-        let (sheet, subset) = (&package.sheet, package.subset);
+        let sheet = &package.sheet;
+        let subset = package.subset;
         let decision = decision::build_decision(&self.terms, ballot_intent, &green, sheet, counted, subset)
             .ok_or(Refused::StaleRoster)?;
         Ok(decision::message(&self.terms, &decision))

@@ -46,7 +46,8 @@ impl Evaluator for CedarEvaluator {
     }
 
     fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
-        let (policies, case) = (Arc::clone(&self.0), case.clone());
+        let policies = Arc::clone(&self.0);
+        let case = case.clone();
         // On a thread for blocking calls, because policies can take long.
         Box::pin(world::blocking(move || judge(&policies, &case)))
     }

@@ -97,7 +97,9 @@ impl CommandEvaluator {
             let waited = self.deadline.as_millis();
             return Err(format!("no run was free within {waited} ms: runs_max is reached"));
         };
-        let (binary, mut plan, time_left) = (self.binary.clone(), self.plan.clone(), time_left());
+        let binary = self.binary.clone();
+        let mut plan = self.plan.clone();
+        let time_left = time_left();
         plan.arguments.extend_from_slice(&job.arguments);
         plan.read.extend(job.read.clone());
         plan.write.extend(job.write.clone());

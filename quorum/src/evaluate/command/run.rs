@@ -112,7 +112,8 @@ struct ErrorTail(Vec<u8>);
 
 impl ErrorTail {
     async fn follow(&mut self, mut errors: impl AsyncRead + Unpin) -> Result<(), Fault> {
-        let (mut total, mut buffer) = (0, [0; TAIL_BYTES]);
+        let mut total = 0;
+        let mut buffer = [0; TAIL_BYTES];
         loop {
             let count = errors.read(&mut buffer).await?;
             if count == 0 {

@@ -157,7 +157,8 @@ impl CommandConfig {
             let real = resolve_existing(&path);
             let found = hidden.iter().find(|it| it.starts_with(&real) || real.starts_with(it));
             if let Some(found) = found {
-                let (path, found) = (path.display(), found.display());
+                let path = path.display();
+                let found = found.display();
                 return Err(format!("a program that may read {path} would see {found}"));
             }
         }

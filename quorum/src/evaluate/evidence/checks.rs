@@ -84,7 +84,8 @@ async fn judge_tests(
     paths: &[String],
     report: &mut Report,
 ) -> Result<(), String> {
-    let (name, signed) = (&check.name, checked.old_tests_optional.as_deref());
+    let name = &check.name;
+    let signed = checked.old_tests_optional.as_deref();
     if signed.map(|it| it.paths_digest) != check.changed_tests(paths) {
         report.against.push(format!("the runner of check {name} has signed other changed test paths"));
         return Ok(());

@@ -80,7 +80,9 @@ impl EvidenceEvaluator {
         let candidate = land.candidate_digest();
         // Receipts must have the organism epoch in which the intent was frozen. An act of the root voids earlier ones.
         let scope = Scope { organism_id: self.organism, organism_epoch: case.intent().expected_store_epoch };
-        let (mut report, mut passed, mut attested) = (Report::default(), Vec::new(), BTreeSet::new());
+        let mut report = Report::default();
+        let mut passed = Vec::new();
+        let mut attested = BTreeSet::new();
         for digest in digests {
             let bytes = match self.quarantine.evidence(landing, digest).await {
                 Ok(bytes) => bytes,

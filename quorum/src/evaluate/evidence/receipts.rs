@@ -37,7 +37,8 @@ impl Receipts {
         if *signed.scope() != scope {
             return Err("it was signed for another organism or epoch".to_owned());
         }
-        let (receipt, key) = (signed.record(), signed.key());
+        let receipt = signed.record();
+        let key = signed.key();
         let is_admitted = self.admitted_runners && case.admitted_runners.contains(key);
         let is_named = self.constitution_runners && case.checks.iter().any(|(_, keys)| keys.contains(key));
         if !self.runners.contains(key) && !is_admitted && !is_named {

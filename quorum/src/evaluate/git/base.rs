@@ -89,7 +89,8 @@ impl Quarantine {
         bytes_max: u64,
     ) -> Result<Option<Patch>, String> {
         let patch = async {
-            let (new, mut objects) = (landing.candidate, self.candidate(landing).await?);
+            let new = landing.candidate;
+            let mut objects = self.candidate(landing).await?;
             let old = match old {
                 Some(old) => Some(old),
                 None => self.fork_point(case, new).await,

@@ -81,7 +81,8 @@ impl LandingRefs<'_> {
 
     /// The refs that a clone lacks.
     async fn missing_in(&self, objects: &mut Objects) -> Result<Vec<String>, GitFault> {
-        let (all, mut missing) = (Vec::from_iter(self.all()), Vec::new());
+        let all = Vec::from_iter(self.all());
+        let mut missing = Vec::new();
         for reference in all {
             if objects.resolve(&reference).await?.is_none() {
                 missing.push(reference);

@@ -157,7 +157,8 @@ impl Rules {
             _ => format!("{folder}/"),
         };
         // Each file has one path below the link, and one below the target.
-        let (by_link, by_target) = (prefix(path), prefix(target));
+        let by_link = prefix(path);
+        let by_target = prefix(target);
         let mut forbidden = self.forbidden.iter();
         if let Some(pattern) = forbidden.find(|it| !it.is_narrower_in(&by_link, &by_target)) {
             let pattern = pattern.text();

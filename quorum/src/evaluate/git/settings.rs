@@ -95,7 +95,8 @@ impl GitConfig {
             changed_files_max: self.changed_files_max,
             commits_max: self.commits_max,
         };
-        let (allowed, forbidden) = (&self.allowed_paths, &self.forbidden_paths);
+        let allowed = &self.allowed_paths;
+        let forbidden = &self.forbidden_paths;
         let rules = Rules::new(allowed, forbidden, self.symlinks, limits)
             .map_err(|error| SetupFailure::setting("evaluate.git", error.to_string()))?;
         Ok(GitEvaluator { quarantine: Arc::clone(quarantine), repository, rules })

@@ -102,7 +102,8 @@ pub(super) async fn differing_paths(
         Some(old) => Some(commit(objects, old).await?.0),
         None => None,
     };
-    let (new, mut change) = (commit(objects, new).await?.0, Change::default());
+    let new = commit(objects, new).await?.0;
+    let mut change = Change::default();
     compare(objects, old, new, &limits, &mut change).await?;
     match change.truncated {
         true => Err(GitFault::TooMany { what: "changed paths", max: PATHS_MAX }),
@@ -159,7 +160,8 @@ async fn compare(
         let after = entries(objects, new.as_ref()).await?;
         let names: BTreeSet<&Vec<u8>> = before.keys().chain(after.keys()).collect();
         for name in names {
-            let (old_entry, new_entry) = (before.get(name), after.get(name));
+            let old_entry = before.get(name);
+            let new_entry = after.get(name);
             if old_entry == new_entry {
                 continue;
             }
@@ -168,7 +170,8 @@ async fn compare(
                 return Err(GitFault::TooMany { what: "bytes in a path", max: PATH_BYTES_MAX as u64 });
             }
             let folder = |entry: Option<&Entry>| entry.filter(|it| it.is_tree()).map(|it| it.id.clone());
-            let (old_folder, new_folder) = (folder(old_entry), folder(new_entry));
+            let old_folder = folder(old_entry);
+            let new_folder = folder(new_entry);
             if old_folder.is_some() || new_folder.is_some() {
                 pairs.push((format!("{path}/"), depth + 1, old_folder, new_folder));
             }

@@ -52,7 +52,8 @@ struct Resource<'a> {
 
 /// The question about a case, as JSON.
 pub(super) fn of(case: &Case, scope: Scope) -> Vec<u8> {
-    let (intent, changed) = (case.intent(), case.intent().payload.resource());
+    let intent = case.intent();
+    let changed = case.intent().payload.resource();
     let heads = intent.payload.swap();
     let question = Question {
         version: 1,

@@ -69,7 +69,8 @@ impl ModelEvaluator {
     }
 
     async fn judge(&self, case: &Case) -> Result<Report, String> {
-        let (intent, until) = (case.intent(), Monotonic::now().plus(self.deadline));
+        let intent = case.intent();
+        let until = Monotonic::now().plus(self.deadline);
         let Some(land) = intent.payload.land() else {
             return Ok(Report::against("this evaluator judges landings only"));
         };
@@ -117,7 +118,8 @@ impl ModelEvaluator {
 }
 
 fn data(land: &LandPayload, results: &[String], patch: &Patch) -> String {
-    let (repository, reference) = (&land.resource.repository, &land.resource.reference);
+    let repository = &land.resource.repository;
+    let reference = &land.resource.reference;
     format!(
         "# Branch\n{reference} of {repository}\n\n# Checks\n{}\n\n# Messages\n{}\n# Diff\n{}",
         results.join("\n"),

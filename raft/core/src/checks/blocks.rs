@@ -35,7 +35,8 @@ pub(crate) fn landed(state: &mut Authority, intent: &IntentDigest) -> Option<()>
     let intent = &state.intents.get(intent)?.intent;
     let (land, governance) = intent.payload.land().zip(state.governance.as_ref())?;
     for block in governance.constitution.blocks.iter().filter(|it| it.branch == land.resource) {
-        let (key, head) = ((block.branch.repository.clone(), block.name.clone()), land.new.clone());
+        let key = (block.branch.repository.clone(), block.name.clone());
+        let head = land.new.clone();
         if let Some(receipt) = intent.blocks.iter().find(|it| it.scope.name == block.name).cloned() {
             state.block_receipts.insert(key, KeptReceipt { receipt, head });
         } else if let Some(kept) = state.block_receipts.get_mut(&key).filter(|it| it.head == land.old) {

@@ -28,8 +28,10 @@ pub(crate) fn request(state: &Authority, command: &ClientCommand<CheckRequestV1>
         ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),
         ClientCheck::New(subject) => subject,
     };
-    let (governance, request) = (governance(state)?, &command.payload);
-    let (land, caller) = (&request.land, &subject.subject_id);
+    let governance = governance(state)?;
+    let request = &command.payload;
+    let land = &request.land;
+    let caller = &subject.subject_id;
     ensure(subject.scopes.contains(&land.resource.repository), Refusal::Unauthorized)?;
     let are_ids = matches!((land.old.0.len(), land.new.0.len()), (0 | 20, 20) | (0 | 32, 32));
     let fits = request.pull_request_optional.iter().all(|it| it.head.0.len() == land.new.0.len());
@@ -67,7 +69,9 @@ pub(crate) fn job(
 
 /// Records the first result of a job, whether it has passed or not.
 pub(crate) fn report(state: &Authority, signed: &Signed<GateReceiptV1>) -> Decision {
-    let (governance, receipt, envelope) = (governance(state)?, signed.record(), signed.envelope());
+    let governance = governance(state)?;
+    let receipt = signed.record();
+    let envelope = signed.envelope();
     check_scope(governance, signed.scope())?;
     let scopes = receipt.check_optional.as_ref().map_or(0, |it| it.blocks.len());
     let traffic = receipt.check_optional.as_ref().and_then(|it| it.traffic_optional.as_deref());
@@ -120,12 +124,14 @@ pub(crate) fn check_landing(
     proposal: &ProposalV1,
     may_be_review: bool,
 ) -> Result<Checked, Refusal> {
-    let (base, waived) = (proposal.base_optional.as_ref(), &proposal.waived_checks);
+    let base = proposal.base_optional.as_ref();
+    let waived = &proposal.waived_checks;
     let Some(land) = proposal.payload.land() else {
         ensure(base.is_none() && waived.is_empty(), Refusal::NotSupported)?;
         return Ok(Checked::default());
     };
-    let (constitution, branch) = (&governance.constitution, &land.resource);
+    let constitution = &governance.constitution;
+    let branch = &land.resource;
     let expected = (proposal.expected_boundary_version, proposal.expected_contract_version);
     // Without blocks a later rule refuses other versions, as in earlier builds.
     let is_current = constitution.blocks.is_empty() || expected == constitution.block_versions(&branch.repository);

@@ -60,7 +60,8 @@ impl Authority {
 
     /// The definition of a job that needs a runner. `None` if the job has a result, or if no landing could use one.
     pub fn open_check<'a>(&'a self, job: &'a CheckJob) -> Option<&'a CheckV1> {
-        let (governance, request) = (self.governance.as_ref()?, &job.request);
+        let governance = self.governance.as_ref()?;
+        let request = &job.request;
         // A later request can use a result about the agent's own commit. It would build another commit than this one.
         // From `TEAM_LEVEL` on, that request must be open, or else a test that hangs would keep its runner.
         let is_wanted = || {

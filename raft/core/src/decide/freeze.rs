@@ -123,7 +123,8 @@ fn with_authority(
     proposal: &ProposalV1,
     classified: Classification,
 ) -> Result<Classification, Refusal> {
-    let (payload, now) = (&proposal.payload, state.clock.state_time);
+    let payload = &proposal.payload;
+    let now = state.clock.state_time;
     let is_reserved = governance.constitution.reserves(payload);
     let is_autonomous_release = matches!(payload, ActionPayload::ReleasePromote(_))
         && classified.variant != AuthorityVariant::Human

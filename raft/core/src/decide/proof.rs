@@ -24,7 +24,8 @@ pub(super) fn prove(state: &Authority, pulse: &Signed<TestPulseV1>, heard: &Sign
     if governance.feature_level < PROOF_LEVEL {
         return Err(Refusal::FeatureLevel);
     }
-    let (as_of, now) = (pulse.record().state_time, state.clock.state_time);
+    let as_of = pulse.record().state_time;
+    let now = state.clock.state_time;
     let accepted = Accepted::StopPathProven(as_of);
     if as_of == state.stop_path_proven_at && as_of > 0 {
         return Ok((Vec::new(), accepted));
@@ -34,7 +35,8 @@ pub(super) fn prove(state: &Authority, pulse: &Signed<TestPulseV1>, heard: &Sign
     if as_of < state.stop_path_proven_at.max(1) || as_of > now {
         return Err(Refusal::TimeStale);
     }
-    let (pulse, heard) = (pulse.envelope().clone(), heard.envelope().clone());
+    let pulse = pulse.envelope().clone();
+    let heard = heard.envelope().clone();
     let event = Event::StopPathProven(as_of, now, pulse, heard);
     Ok((vec![event], accepted))
 }

@@ -95,7 +95,9 @@ impl<'a> Call<'a> {
     }
 
     fn request(self, id: Digest, request: &LandingRequestV1) -> Decision {
-        let (state, agent, branch) = (self.state, self.agent_of(request)?, &request.land.resource);
+        let state = self.state;
+        let agent = self.agent_of(request)?;
+        let branch = &request.land.resource;
         let is_gate =
             |it: &ClientIdentityV1| it.actor_kind == ActorKind::Gate && it.scopes.contains(&branch.repository);
         let may_propose = matches!(agent.actor_kind, ActorKind::Agent | ActorKind::Human | ActorKind::Operator);
@@ -183,7 +185,8 @@ impl<'a> Call<'a> {
     }
 
     fn advance(self, id: &Digest) -> Decision {
-        let (state, (entry, step)) = (self.state, self.carried(id)?);
+        let state = self.state;
+        let (entry, step) = self.carried(id)?;
         match step {
             Step::RequestCheck(definition) => {
                 let request = queue::check_request(entry, entry.landing().ok_or(Refusal::WrongState)?, definition);
@@ -209,7 +212,8 @@ impl<'a> Call<'a> {
 
     /// A refused freeze ends the request. An approved change with a new warning needs a new review.
     fn freeze(self, entry: &Entry, receipts: &[Digest]) -> Decision {
-        let (state, agent) = (self.state, self.governance.enrolled(&entry.agent).ok_or(Refusal::Unauthorized)?);
+        let state = self.state;
+        let agent = self.governance.enrolled(&entry.agent).ok_or(Refusal::Unauthorized)?;
         let proposal = queue::proposal(state, self.governance, entry, receipts);
         let intent = match freeze::compose(state, agent, (&proposal, self.origin.event_id), Some(entry)) {
             Ok(intent) => intent,
@@ -241,14 +245,16 @@ impl<'a> Call<'a> {
 
     /// The event that drops an undecided intent.
     fn give_up(&self, id: &Digest, intent: IntentDigest) -> Result<QueueEventV1, Refusal> {
-        let (state, (entry, step)) = (self.state, self.carried(id)?);
+        let state = self.state;
+        let (entry, step) = self.carried(id)?;
         let is_undecided = state.intents.get(&intent).is_some_and(|it| it.stage == IntentStage::Frozen);
         require(step == Step::Decision(intent) && is_undecided, Refusal::WrongState, Bug::CommittedRequestRetries)?;
         Ok(queue::dropped(state, entry, intent))
     }
 
     fn end(self, id: &Digest, (cause, refusal): (RequestEnd, Option<Refusal>), remarks: &[Text]) -> Decision {
-        let (state, caller) = (self.state, self.caller);
+        let state = self.state;
+        let caller = self.caller;
         let entry = state.request(id).ok_or(Refusal::UnknownIntent)?;
         let is_person = self.is_person();
         // A relay passes on that a pull request has withdrawn its landing.
@@ -274,7 +280,8 @@ impl<'a> Call<'a> {
 }
 
 fn check_form(request: &LandingRequestV1) -> Result<(), Refusal> {
-    let (land, length) = (&request.land, request.land.new.0.len());
+    let land = &request.land;
+    let length = request.land.new.0.len();
     let is_exact = request.method == LandingMethod::Exact;
     let are_ids = [20, 32].contains(&length)
         && (land.old.0.len() == length || is_exact && land.old.0.is_empty())

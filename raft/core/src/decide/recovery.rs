@@ -29,7 +29,8 @@ use crate::planted::Bug;
 /// [`Refusal::StaleHead`] if the act keeps other leaves. Another [`Refusal`] if the root did not sign
 /// it as its next act, or if its terms are not sound.
 pub(crate) fn begin(state: &Authority, kept: JournalHeadV1, act: &Signed<RootActV1>) -> Decision {
-    let (before, record) = (governance(state)?, act.record());
+    let before = governance(state)?;
+    let record = act.record();
     let recovery = record.recovery_optional.as_ref();
     let recovery = recovery.ok_or(Refusal::WrongState)?;
     let checked = before.root_in_force().check(record, act.envelope());

@@ -28,7 +28,8 @@ fn is_sound(party: &RelyingPartyV1) -> bool {
 
 /// Whether the origins of the first relying party are sound. Without any, its keys cannot be used.
 pub(super) fn first_is_sound(constitution: &ConstitutionV1) -> bool {
-    let (origins, rp_id) = (&constitution.webauthn_origins, &constitution.webauthn_rp_id);
+    let origins = &constitution.webauthn_origins;
+    let rp_id = &constitution.webauthn_rp_id;
     origins_are_sound(origins, rp_id)
 }
 

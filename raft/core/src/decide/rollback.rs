@@ -39,7 +39,8 @@ pub(super) fn ordered(state: &Authority, stop: &SafetyMarkerV1) -> Vec<RollbackO
 /// Records the executor's answer to a rollback. The answer counts only if it names this order and
 /// may follow the last answer.
 pub(super) fn answer(state: &Authority, rollback: &Rollback, outcome: &Signed<EffectOutcomeV1>) -> Decision {
-    let (order, record) = (&rollback.order, outcome.record());
+    let order = &rollback.order;
+    let record = outcome.record();
     let governance = governance(state)?;
     check_scope(governance, outcome.scope())?;
     let subject = governance.reporter_by_key(outcome.key());

@@ -49,7 +49,8 @@ pub(super) fn act(state: &Authority, act: &Signed<RootActV1>) -> Decision {
 
 /// Puts a checked act into force. `ground` is the number of the freeze.
 pub(super) fn put_into_force(state: &Authority, act: &Signed<RootActV1>, ground: GroundNumber) -> Decision {
-    let (before, record) = (governance(state)?, act.record());
+    let before = governance(state)?;
+    let record = act.record();
     let ground =
         Ground { number: ground, scopes: vec![RedScope::Everything], cause: GroundCause::RootAct(record.number) };
     let signed = act.envelope().clone();
@@ -77,7 +78,8 @@ pub(super) fn put_into_force(state: &Authority, act: &Signed<RootActV1>, ground:
 /// instead, because its signer read that it freezes nothing.
 fn add_pins(before: &Governance, act: &Signed<RootActV1>) -> Decision {
     let record = act.record();
-    let (builds, policies) = (&record.added_builds, &record.added_policies);
+    let builds = &record.added_builds;
+    let policies = &record.added_policies;
     let next_roster = before.roster.with_added_pins(builds, policies);
     let changes_nothing_else = record.kernel == before.kernel
         && next_roster.as_ref() == Some(&record.roster)

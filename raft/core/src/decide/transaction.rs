@@ -61,7 +61,8 @@ fn repeated_prepare(id: TransactionId, capability: &CapabilityId) -> Decision {
 
 /// Checks field by field that the capability belongs to this intent, decision and grant.
 fn check_permit(governance: &Governance, live: &Intent, digest: &IntentDigest, permit: &Permit) -> Result<(), Refusal> {
-    let (capability, intent) = (&permit.capability, &live.intent);
+    let capability = &permit.capability;
+    let intent = &live.intent;
     let grant = match &intent.applicable_grant_id {
         Some(id) => Some(governance.grants.get(id).ok_or(Refusal::Unauthorized)?),
         None => None,

@@ -153,7 +153,8 @@ impl Ledger {
 impl Cases {
     /// Takes the next event. `before` is the state that does not contain it yet.
     pub fn follow(&mut self, before: &State, event: &Event) {
-        let (state, position) = (&before.authority, before.log.frontier.size());
+        let state = &before.authority;
+        let position = before.log.frontier.size();
         if let Event::ConstitutionAmended(next) = event {
             for role in CaseRole::ALL {
                 let [old, new] =
@@ -212,11 +213,13 @@ impl Cases {
     }
 
     fn follow_act(&mut self, before: &State, act: &EvidenceActV1, origin: &Origination) -> Option<()> {
-        let (state, position) = (&before.authority, before.log.frontier.size());
+        let state = &before.authority;
+        let position = before.log.frontier.size();
         let signer = origin.subject_id.clone();
         match act {
             EvidenceActV1::Request(cohort) => {
-                let (spec, now) = (state.evidence_rule()?.spec(cohort.role), state.clock.state_time);
+                let spec = state.evidence_rule()?.spec(cohort.role);
+                let now = state.clock.state_time;
                 let answer = MeasurementV1 {
                     cohort: cohort.clone(),
                     spec_digest: spec.digest(),
@@ -264,7 +267,8 @@ impl Cases {
         if self.by_intent.contains_key(digest) {
             return self.action(digest);
         }
-        let (intent, constitution) = (&state.intents.get(digest)?.intent, &state.governance.as_ref()?.constitution);
+        let intent = &state.intents.get(digest)?.intent;
+        let constitution = &state.governance.as_ref()?.constitution;
         // Reviewers seal their verdicts on the review of a change.
         if let Some(review) = intent.approved_review().map(|it| it.intent_digest) {
             self.decided(state, position, &review)?;
@@ -381,7 +385,8 @@ impl Cases {
         }
         let mut standings = Vec::new();
         for (cohort, grant) in &cohorts {
-            let (role, spec) = (cohort.role, rule.spec(cohort.role));
+            let role = cohort.role;
+            let spec = rule.spec(cohort.role);
             for ((action, resources), counts) in cohort.parts().zip(self.counts(cohort, spec, state.clock.state_time)) {
                 standings.push(Standing {
                     subject: cohort.subject_id.clone(),
@@ -406,7 +411,8 @@ fn count(mut actions: Vec<&Action>, first_leaf: u64, cohort: &CohortV1, spec: &M
     // An error is recent when it is found, however old its action is.
     actions.sort_by_key(|it| Reverse(it.error.unwrap_or(it.position)));
     for it in actions {
-        let (is_error, is_agent) = (it.error.is_some(), cohort.role == CaseRole::Agent);
+        let is_error = it.error.is_some();
+        let is_agent = cohort.role == CaseRole::Agent;
         if is_agent && counts.recent < recent_max {
             counts.recent += 1;
             counts.recent_errors += u64::from(is_error);

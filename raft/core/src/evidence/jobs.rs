@@ -42,7 +42,8 @@ impl EvidenceJob {
 impl Authority {
     /// The jobs whose results the journal would accept from this subject.
     pub fn evidence_jobs(&self, subject: &ClientIdentityV1) -> Vec<EvidenceJob> {
-        let (evidence, name) = (&self.evidence, &subject.subject_id);
+        let evidence = &self.evidence;
+        let name = &subject.subject_id;
         let requests = evidence.measurings.iter().filter(|(_, it)| check_measurer(self, subject, it).is_ok());
         let mut jobs = Vec::from_iter(requests.map(|(cohort, it)| EvidenceJob::Measure(*cohort, it.request_id)));
         let decided = evidence.seals.keys().filter(|(it, intent)| it == name && !is_undecided(self, intent));
@@ -71,7 +72,8 @@ impl Authority {
     /// The gates run in their order, and the review follows. Nothing runs after a failure, or under a stop.
     fn release_job(&self, subject: &ClientIdentityV1) -> Option<EvidenceJob> {
         let candidate = self.open_candidate()?;
-        let (mission, terms) = (candidate.mission, &candidate.manifest.terms);
+        let mission = candidate.mission;
+        let terms = &candidate.manifest.terms;
         let missing = candidate.check_passed().err()?;
         let (job, kind, listed) = if let Missing::GateNotRun(gate) = missing {
             (EvidenceJob::Gate(mission, gate), ActorKind::Runner, &terms.runners)

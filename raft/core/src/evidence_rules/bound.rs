@@ -17,7 +17,8 @@ fn is_below(errors: u64, trials: u64, ppm: u64) -> bool {
     if q == 0 || n * p <= k * (p + q) {
         return false;
     }
-    let (mut at_most, mut weight) = (UNIT, UNIT);
+    let mut at_most = UNIT;
+    let mut weight = UNIT;
     for i in (1..=k).rev() {
         if weight <= NEGLIGIBLE {
             at_most += weight * i;
@@ -26,7 +27,8 @@ fn is_below(errors: u64, trials: u64, ppm: u64) -> bool {
         weight = (weight * i * q).div_ceil((n - i + 1) * p);
         at_most += weight;
     }
-    let (mut more, mut weight) = (0, UNIT);
+    let mut more = 0;
+    let mut weight = UNIT;
     for i in k..n {
         weight = weight * (n - i) * p / ((i + 1) * q);
         more += weight;
@@ -39,7 +41,8 @@ fn is_below(errors: u64, trials: u64, ppm: u64) -> bool {
 
 /// The first number for which a monotonic condition holds, or else `last`.
 fn first_with(last: u64, holds: impl Fn(u64) -> bool) -> u64 {
-    let (mut low, mut high) = (0, last);
+    let mut low = 0;
+    let mut high = last;
     while low < high {
         let middle = low.midpoint(high);
         match holds(middle) {

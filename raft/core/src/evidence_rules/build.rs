@@ -28,7 +28,9 @@ fn is_replaced(build: &ReleaseBuild, agent: &SubjectId, order: &BuildOrderV1) ->
 
 /// No person has confirmed a mission yet, so runners run only a command that the evidence rule has.
 pub(super) fn check_order(state: &Authority, agent: &ClientIdentityV1, order: &BuildOrderV1) -> Result<(), Refusal> {
-    let (governance, terms, name) = (governance(state)?, &order.terms, &agent.subject_id);
+    let governance = governance(state)?;
+    let terms = &order.terms;
+    let name = &agent.subject_id;
     let may_release = matches!(agent.actor_kind, ActorKind::Agent | ActorKind::Operator | ActorKind::Human)
         && [&terms.branch.repository, &terms.realm].into_iter().all(|it| agent.scopes.contains(it));
     ensure(may_release, Refusal::Unauthorized)?;

@@ -66,7 +66,8 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<EvidenceActV1>)
         ClientCheck::New(subject) => subject,
     };
     ensure(command.payload_bytes.0.len() <= MISSION_BYTES_MAX, Refusal::LimitExceeded)?;
-    let (act, name) = (&command.payload, &caller.subject_id);
+    let act = &command.payload;
+    let name = &caller.subject_id;
     match act {
         EvidenceActV1::Request(cohort) => check_request(state, caller, cohort)?,
         EvidenceActV1::Measure(it) => check_measurement(state, caller, it)?,
@@ -188,7 +189,8 @@ pub(crate) fn check_sealer(
     reviewer: &ClientIdentityV1,
     digest: &IntentDigest,
 ) -> Result<(), Refusal> {
-    let (rule, name) = (rule(state)?, &reviewer.subject_id);
+    let rule = rule(state)?;
+    let name = &reviewer.subject_id;
     let intent = &state.intents.get(digest).ok_or(Refusal::UnknownIntent)?.intent;
     let is_case = rule.hides_verdicts && intent.required_authority_variant == AuthorityVariant::Human;
     let land = intent.payload.land().filter(|_| is_case).ok_or(Refusal::WrongState)?;

@@ -139,7 +139,8 @@ impl Governance {
 
     /// Whether a worker gets another attempt without a person. Under a rule, the autonomous modes require A2 for that.
     pub(crate) fn may_retry(&self, worker: &SubjectId, branch: &GitRef, now: u64) -> bool {
-        let (mode, resource) = (self.epoch.active_mode, ResourceRef::GitRef(branch.clone()));
+        let mode = self.epoch.active_mode;
+        let resource = ResourceRef::GitRef(branch.clone());
         let permits = |it: &AutonomyGrantV1| {
             it.subject_id == *worker
                 && it.mode == mode
@@ -261,8 +262,8 @@ impl Authority {
     /// The candidate on which a higher mode rests. If the kernel requires the rule, FULL_AUTONOMY always needs one, and a
     /// drill. That candidate must be open, or released by signers that are still trusted.
     fn candidate_for_mode(&self, governance: &Governance, mode: Mode) -> Result<Option<&Candidate>, Missing> {
-        let (kept, named) =
-            (&self.evidence.candidates, governance.evidence_rule().and_then(|it| it.mode_release_optional.as_ref()));
+        let kept = &self.evidence.candidates;
+        let named = governance.evidence_rule().and_then(|it| it.mode_release_optional.as_ref());
         if mode != Mode::FullAutonomy || !governance.kernel.evidence_rule_required {
             return named.map(|name| kept.get(name).ok_or_else(|| Missing::Terms(name.clone()))).transpose();
         }

@@ -209,7 +209,8 @@ fn follow_mission(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
         let is_undone = state.check_landed(&manifest) == Err(Missing::Undone);
         let builders = build::build_of(state, &manifest).map(|it| it.builders.clone()).unwrap_or_default();
         state.evidence.builds.remove(&manifest.order().digest());
-        let (kept, name) = (&mut state.evidence.candidates, manifest.terms.name.clone());
+        let kept = &mut state.evidence.candidates;
+        let name = manifest.terms.name.clone();
         if kept.len() >= RELEASES_MAX && !kept.contains_key(&name) {
             let oldest = kept.values().map(|it| it.mission).min()?;
             kept.retain(|_, it| it.mission != oldest);

@@ -42,7 +42,8 @@ impl GateState {
 impl Candidate {
     /// Checks that an act is a first result for exactly this candidate, by a listed party.
     pub fn check(&self, signer: &SubjectId, act: &EvidenceActV1) -> Result<(), Refusal> {
-        let (terms, digest) = (&self.manifest.terms, self.manifest.digest());
+        let terms = &self.manifest.terms;
+        let digest = self.manifest.digest();
         let check_target =
             |target| require(target == (self.mission, digest), Refusal::CandidateMismatch, Bug::OtherCandidateCounts);
         if let EvidenceActV1::Build(manifest) = act {

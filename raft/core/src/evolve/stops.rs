@@ -59,7 +59,8 @@ fn record_chain_position(
     place: ChainPlace,
     envelope: &Envelope,
 ) {
-    let (number, root) = (receipt.sentinel_outbox_epoch, receipt.sentinel_outbox_root_digest);
+    let number = receipt.sentinel_outbox_epoch;
+    let root = receipt.sentinel_outbox_root_digest;
     match place {
         ChainPlace::Next => {
             outbox.number = number;

@@ -27,7 +27,8 @@ pub(super) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()
         mission.delivery.voided_at = event.head;
     }
     if let MissionChange::ProofVoided(intent) = &event.change {
-        let (land, landed) = (landing(intent)?, &mut mission.delivery.landed);
+        let land = landing(intent)?;
+        let landed = &mut mission.delivery.landed;
         landed.retain(|repository, it| *repository != land.resource.repository || *it != land.new);
         if !land.old.0.is_empty() {
             landed.entry(land.resource.repository.clone()).or_insert(land.old.clone());

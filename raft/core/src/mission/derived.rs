@@ -108,7 +108,8 @@ pub(crate) fn due(state: &Authority) -> Option<Event> {
 
 /// The mission that gets the slot next.
 pub(super) fn next_in_queue(state: &Authority) -> Option<(MissionNumber, &Mission)> {
-    let (missions, now) = (state.missions.as_ref()?, state.clock.state_time);
+    let missions = state.missions.as_ref()?;
+    let now = state.clock.state_time;
     let queued = missions.queue.iter();
     let mut queued = queued.filter_map(|number| Some((*number, missions.live.get(number)?)));
     let governance = state.governance.as_ref()?;

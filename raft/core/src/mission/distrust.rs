@@ -41,7 +41,8 @@ pub(super) fn due(state: &Authority) -> Option<(MissionNumber, &Mission, &Subjec
 pub(super) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
     let governance = state.governance.as_ref().filter(|it| it.feature_level >= SCOPE_LEVEL)?;
     let missions = state.missions.as_mut()?;
-    let (mission, is_open) = (missions.live.get_mut(&event.mission)?, missions.slot == Some(event.mission));
+    let mission = missions.live.get_mut(&event.mission)?;
+    let is_open = missions.slot == Some(event.mission);
     if let MissionChange::Proven(_) | MissionChange::BranchUnblocked(_) = event.change {
         mission.provers.extend(signer(governance, &event.basis).cloned());
     } else if let MissionChange::Readied(..) = event.change {

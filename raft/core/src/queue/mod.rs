@@ -148,7 +148,9 @@ fn end_with_parent(state: &Authority, entry: &Entry) -> Option<RequestEndV1> {
 }
 
 fn cause_of_end(state: &Authority, entry: &Entry) -> Option<(RequestEnd, Option<Refusal>)> {
-    let (governance, request, now) = (state.governance.as_ref()?, &entry.request, state.clock.state_time);
+    let governance = state.governance.as_ref()?;
+    let request = &entry.request;
+    let now = state.clock.state_time;
     let claimable_until = match entry.intent.and_then(|it| state.effect_of(it)) {
         Some((EffectStage::Done(_), _)) => return Some((RequestEnd::Landed, None)),
         Some((EffectStage::Failed(_), _)) if retries_push(state, entry) => None,

@@ -158,7 +158,9 @@ struct Planner<'a> {
 
 impl Planner<'_> {
     fn step(&self, line: &mut Line) -> Step {
-        let (state, entry, request) = (self.state, self.entry, &self.entry.request);
+        let state = self.state;
+        let entry = self.entry;
+        let request = &self.entry.request;
         if let Some(intent) = entry.intent {
             let step = self.step_of_intent(intent);
             if !matches!(step, Step::Persons(..)) {
@@ -198,7 +200,8 @@ impl Planner<'_> {
 
     /// An entry that waits for its forge is outside the line. No pull request can create a ref.
     fn step_on_forge(&self) -> Option<Step> {
-        let (request, repository) = (&self.entry.request, &self.entry.request.land.resource.repository);
+        let request = &self.entry.request;
+        let repository = &self.entry.request.land.resource.repository;
         if self.entry.on_forge.is_ready || request.land.old.0.is_empty() || !self.state.is_relayed(repository) {
             return None;
         }
@@ -212,7 +215,8 @@ impl Planner<'_> {
 
     /// Whether no runner may run a check for this agent. The entry would then hold up the line until it expires.
     fn lacks_runner(&self) -> bool {
-        let (rules, request) = (self.governance, &self.entry.request);
+        let rules = self.governance;
+        let request = &self.entry.request;
         let mut needed = rules.constitution.checks_of(&request.land.resource);
         needed.any(|check| {
             let mut runners = check.runners.iter().filter_map(|it| rules.enrolled(it));
@@ -226,7 +230,8 @@ impl Planner<'_> {
         let Some(live) = state.intents.get(&digest) else {
             return Step::Drop(digest);
         };
-        let (intent, resource) = (&live.intent, state.resources.get(&self.entry.request.land.resource.id()));
+        let intent = &live.intent;
+        let resource = state.resources.get(&self.entry.request.land.resource.id());
         match state.effect_of(digest) {
             Some((EffectStage::Withheld(_) | EffectStage::Failed(_), _)) => Step::Drop(digest),
             Some((EffectStage::Unclaimed, _)) | None if !state.is_current(digest) => Step::Drop(digest),
@@ -321,7 +326,8 @@ impl Planner<'_> {
 
     /// The results of the ref's own checks say which blocks add theirs.
     fn checks(&self, land: &LandPayload) -> Checks {
-        let (rules, mut checks) = (&self.governance.constitution, Checks::default());
+        let rules = &self.governance.constitution;
+        let mut checks = Checks::default();
         rules.checks_of(&land.resource).for_each(|it| self.add_check(&mut checks, land, it));
         if checks.missing.is_none() && checks.running.is_empty() && checks.failed.is_none() {
             for block in rules.touched_blocks(&land.resource, &checks.blocks) {
@@ -332,7 +338,8 @@ impl Planner<'_> {
     }
 
     fn add_check(&self, checks: &mut Checks, land: &LandPayload, check: &CheckV1) {
-        let (state, entry) = (self.state, self.entry);
+        let state = self.state;
+        let entry = self.entry;
         if entry.request.waived_checks.contains(&check.name) {
             return;
         }

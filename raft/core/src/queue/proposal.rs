@@ -38,7 +38,8 @@ pub(crate) fn check_request(entry: &Entry, land: LandPayload, definition_digest:
 
 /// The proposal for the last build, with these receipts of named checks.
 pub(crate) fn proposal(state: &Authority, governance: &Governance, entry: &Entry, receipts: &[Digest]) -> ProposalV1 {
-    let (request, branch) = (&entry.request, &entry.request.land.resource);
+    let request = &entry.request;
+    let branch = &entry.request.land.resource;
     let payload = ActionPayload::Land(entry.landing().unwrap_or_else(|| request.land.clone()));
     let rollback = match state.is_relayed(&branch.repository) {
         _ if branch.is_tag() => RollbackPlan::FreezeRef,
@@ -78,8 +79,11 @@ pub(super) struct Decider {
 }
 
 pub(super) fn decider(state: &Authority, governance: &Governance, entry: &Entry) -> Decider {
-    let (request, now, rules) = (&entry.request, state.clock.state_time, &governance.constitution);
-    let (payload, mode) = (ActionPayload::Land(request.land.clone()), governance.epoch.active_mode);
+    let request = &entry.request;
+    let now = state.clock.state_time;
+    let rules = &governance.constitution;
+    let payload = ActionPayload::Land(request.land.clone());
+    let mode = governance.epoch.active_mode;
     let classified = classify(request.ingress, &payload, mode, governance.feature_level, &rules.policy_clauses);
     let Some(classified) = classified.ok().filter(|_| !rules.reserves(&payload) && !request.is_of_unmapped_account())
     else {

@@ -151,7 +151,8 @@ pub fn measured_terms(it: &MeasuredV1) -> Vec<(&'static str, String)> {
 }
 
 fn measurement(it: &MeasurementV1) -> Vec<Term> {
-    let (cohort, end) = (&it.cohort, &it.end);
+    let cohort = &it.cohort;
+    let end = &it.end;
     let mut terms = vec![
         term("measured", format!("{} as {}", cohort.subject_id, cohort.role)),
         term("  leaves", format!("from {} before {}, root {}", it.first_leaf, end.size, end.root)),

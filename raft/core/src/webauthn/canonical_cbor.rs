@@ -65,7 +65,8 @@ fn item(bytes: &[u8], depth: u8) -> Option<&[u8]> {
 /// For simple values and floats the argument has no meaning.
 fn head(bytes: &[u8]) -> Option<(u8, u64, &[u8])> {
     let (&first, rest) = bytes.split_first()?;
-    let (major, info) = (first >> 5, first & 0x1f);
+    let major = first >> 5;
+    let info = first & 0x1f;
     let width = match info {
         0..=23 => 0,
         24..=27 => 1usize << (info - 24),

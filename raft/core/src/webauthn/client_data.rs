@@ -28,7 +28,9 @@ pub(super) fn check(
         Some(Value::Text(text)) => Ok(text),
         _ => Err(AssertionRefused::ClientDataMalformed),
     };
-    let (kind, signed, origin) = (text("type")?, text("challenge")?, text("origin")?);
+    let kind = text("type")?;
+    let signed = text("challenge")?;
+    let origin = text("origin")?;
     if kind != expected_type {
         return Err(AssertionRefused::WrongType);
     }

@@ -119,7 +119,8 @@ impl Mutant {
             Flaw::AnswersBeforeSync => self.inner.write(batch, durability).now_or_never().unwrap_or(Ok(())),
             Flaw::Reorders => self.write_before_earlier(batch, durability).await,
             Flaw::HalvesBatches => {
-                let (mut first, mut second) = (WriteBatch::new(), WriteBatch::new());
+                let mut first = WriteBatch::new();
+                let mut second = WriteBatch::new();
                 let half = batch.ops().len() / 2;
                 for (at, op) in batch.into_ops().into_iter().enumerate() {
                     push(if at < half { &mut first } else { &mut second }, op);

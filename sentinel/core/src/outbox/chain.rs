@@ -119,7 +119,8 @@ impl ChainReader {
     }
 
     fn advance(&mut self, envelope: &Envelope, entry: &SentinelRedOutboxV1) -> Result<(), ChainFault> {
-        let (number, expected) = (entry.outbox_epoch, self.head.number.next());
+        let number = entry.outbox_epoch;
+        let expected = self.head.number.next();
         if envelope.key != self.owner.key || envelope.scope.organism_id != self.owner.organism_id {
             return Err(ChainFault::Foreign { number });
         }

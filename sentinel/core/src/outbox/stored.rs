@@ -200,7 +200,8 @@ pub(super) fn read(
         entries.insert(reader.head.number, entry);
     }
     if reader.head.number < state.head.number {
-        let (end, anchor) = (reader.head, state.head);
+        let end = reader.head;
+        let anchor = state.head;
         return Err(ChainFault::Shorter { end, anchor }.into());
     }
     if reader.head != state.head {

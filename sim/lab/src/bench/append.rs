@@ -147,7 +147,8 @@ impl Proposer {
 
 /// A landing that a policy clause decides and a grant of the subject covers, if there is one.
 fn landing_by_clause(in_force: &InForce, subject: &SubjectId, now: u64) -> Option<ActionPayload> {
-    let (mode, level) = (in_force.epoch.active_mode, in_force.feature_level);
+    let mode = in_force.epoch.active_mode;
+    let level = in_force.feature_level;
     let clauses = &in_force.constitution.policy_clauses;
     let scopes = clauses.iter().flat_map(|it| &it.resource_environment_scope);
     scopes.map(landing).find(|payload| {
@@ -229,7 +230,8 @@ impl Operation for AppendClient {
         };
         // With another retry rule, each client would also ask the followers if the leader is slow. They cannot answer,
         // and their work would slow the leader further.
-        let (retry, deadline) = (Retry::Never, self.context.deadline);
+        let retry = Retry::Never;
+        let deadline = self.context.deadline;
         let submitted = self.nodes.submit(&command, &retry, deadline, Duration::ZERO).await;
         match submitted.map(Submitted::accepted) {
             Ok(Ok(Accepted::Frozen(digest))) => self.frozen = Some(digest),

@@ -121,7 +121,8 @@ pub(super) async fn run(options: &Options, common: &Common) -> Done {
 async fn compare(options: &Options, common: &Common) -> Result<Comparison, Failure> {
     let machine = machine::describe(&std::env::current_dir().unwrap_or_default(), machine::load());
     let version = etcd::version().await?;
-    let (mut tables, mut runs) = (Vec::new(), Vec::new());
+    let mut tables = Vec::new();
+    let mut runs = Vec::new();
     for number in 1..=if options.median { MEDIAN_RUNS } else { 1 } {
         let begun = Monotonic::now();
         let (rows, turns) = run_once(options, common).await?;
@@ -149,7 +150,8 @@ async fn compare(options: &Options, common: &Common) -> Result<Comparison, Failu
 
 /// The rows of one run, and the turns of both systems.
 async fn run_once(options: &Options, common: &Common) -> Result<(Vec<ComparedRow>, Vec<ComparedRun>), Failure> {
-    let (mut rows, mut turns) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut turns = Vec::new();
     if options.has(Part::Landings) {
         rows = repository::rows(options.source.as_deref(), common).await?;
     }
@@ -227,7 +229,8 @@ async fn measure<O: Operation>(
         cpu_seconds()
     };
     let (measured, cpu_before) = tokio::join!(load::run(load, clients, system), after_warmup);
-    let (measured, cpu) = (measured?, cpu_seconds() - cpu_before);
+    let measured = measured?;
+    let cpu = cpu_seconds() - cpu_before;
     Ok(ComparedRun {
         system: system.to_owned(),
         all_awake: false,

@@ -81,7 +81,8 @@ pub(super) async fn measure(load: &Load, common: &Common) -> Result<DecisionTime
             .hint("check with redlatch status that the sentinel and the verifiers run")
     })?;
     let parts = Parts::measure(common, &client, &folder, decided).await?;
-    let (p50_ms, parts_ms) = (measured.ms(0.5), ms(parts.sum()));
+    let p50_ms = measured.ms(0.5);
+    let parts_ms = ms(parts.sum());
     Ok(DecisionTimes {
         clients: load.clients,
         rate: load.rate,

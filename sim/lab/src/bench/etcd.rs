@@ -266,8 +266,10 @@ fn places(organism: OrganismId, folder: &Path) -> Result<Vec<Place>, Failure> {
 /// The command that starts one member. Members and clients must show certificates, as in redlatch.
 fn command(place: &Place, all: &[Place], authority: &Path) -> Command {
     let cluster: Vec<String> = all.iter().map(|it| format!("{}=https://{}", it.identity.name, it.peers)).collect();
-    let (clients, peers) = (format!("https://{}", place.clients), format!("https://{}", place.peers));
-    let (certificate, key) = (place.folder.join("tls.pem"), place.folder.join("tls.key"));
+    let clients = format!("https://{}", place.clients);
+    let peers = format!("https://{}", place.peers);
+    let certificate = place.folder.join("tls.pem");
+    let key = place.folder.join("tls.key");
     let mut command = Command::new(PROGRAM);
     command
         .args(["--name", &place.identity.name])

@@ -87,7 +87,8 @@ pub(super) async fn run(arguments: &Growth, common: &Common) -> Done {
     let picture = arguments.out.as_deref().map(output::destination);
     let picture = picture.transpose()?;
     let mut measuring = Measuring::start(&Shape::for_benchmarks()?, common).await?;
-    let (mut actions, mut points) = (0, Vec::new());
+    let mut actions = 0;
+    let mut points = Vec::new();
     for target in targets(arguments.to) {
         actions += measuring.write_actions(target.saturating_sub(actions)).await?;
         note(&format!("measuring at {actions} finished actions"));
@@ -126,7 +127,8 @@ impl Measuring {
 
     /// Writes at least this many finished actions. Returns their number.
     async fn write_actions(&self, wanted: u64) -> Result<u64, Failure> {
-        let (mut written, mut seconds) = (0, FIRST_WRITE_S);
+        let mut written = 0;
+        let mut seconds = FIRST_WRITE_S;
         while written < wanted {
             let measured = self.append(WRITERS, (0, seconds), "write").await?;
             // Each action takes two appends: the freeze and the withdrawal.
@@ -190,7 +192,8 @@ impl Measuring {
         let mut times = Vec::with_capacity(RECEIPTS);
         for _ in 0..RECEIPTS {
             let begun = Monotonic::now();
-            let (first, signers) = (At::Position(0), RequiredSigners::Nodes);
+            let first = At::Position(0);
+            let signers = RequiredSigners::Nodes;
             let receipt = self.client.nodes.receipt_for(first, signers, RECEIPT_TIMEOUT);
             receipt.await?;
             times.push(begun.elapsed());

@@ -132,20 +132,24 @@ impl Team {
             land.current_dir(clone);
             landings.push(candidate::run("redlatch land", land));
         }
-        let (earlier, begun, mut approvals) = (self.jobs_and_reports().await?, Monotonic::now(), 0.0);
+        let earlier = self.jobs_and_reports().await?;
+        let begun = Monotonic::now();
+        let mut approvals = 0.0;
         tokio::select! {
             biased;
             landed = try_join_all(landings) => drop(landed?),
             failure = self.approve_all(&mut approvals) => failure?,
         }
-        let (seconds, (jobs, reports)) = (begun.elapsed().as_secs_f64(), self.jobs_and_reports().await?);
+        let seconds = begun.elapsed().as_secs_f64();
+        let (jobs, reports) = self.jobs_and_reports().await?;
         // A cancelled run has no report, and a job that two runners take has two.
         Ok(Cost { seconds, runs: usize::max(jobs - earlier.0, reports - earlier.1) as f64, approvals })
     }
 
     /// How many runs of the check the journal has requested so far, and how many the runners have reported.
     async fn jobs_and_reports(&self) -> Result<(usize, usize), Failure> {
-        let (mut tail, mut jobs) = (Tail::until_end(&self.operator.nodes, 0), 0);
+        let mut tail = Tail::until_end(&self.operator.nodes, 0);
+        let mut jobs = 0;
         while let Next::Leaf(it) = tail.poll(Monotonic::now().plus(STEP_TIMEOUT)).await? {
             jobs += usize::from(matches!(Event::from_canonical(&it.leaf), Ok(Event::CheckRequested(..))));
         }

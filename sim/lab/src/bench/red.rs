@@ -116,7 +116,8 @@ async fn open_stops(client: &Client) -> Result<usize, Failure> {
 
 /// Waits until the stops of all REDs are complete. Then the logs have their records, and the next run may raise all its REDs.
 pub(super) async fn until_complete(common: &Common) -> Result<(), Failure> {
-    let (client, begun) = (common.client("operator")?, Monotonic::now());
+    let client = common.client("operator")?;
+    let begun = Monotonic::now();
     while open_stops(&client.for_call().await?).await? > 0 {
         if begun.elapsed() > COMPLETE_TIMEOUT {
             return Err(Failure::new(ExitCode::Unavailable, "the stops of the REDs were not complete in time")

@@ -151,9 +151,11 @@ fn panel(axis: &str, marks: &[String], curve: &Curve) -> String {
     let values = curve.values.iter().flatten();
     let highest = values.copied().fold(f64::MIN_POSITIVE, f64::max);
     let mut panel = text("title", "start", (SIDE / 2.0, TITLE_Y), curve.title);
-    let (from, to) = (SIDE / 2.0, PANEL_WIDTH - SIDE / 2.0);
+    let from = SIDE / 2.0;
+    let to = PANEL_WIDTH - SIDE / 2.0;
     panel += &format!("<path class=\"axis\" d=\"M{from} {BOTTOM}H{to}\"/>\n");
-    let (mut line, mut points) = (Vec::new(), String::new());
+    let mut line = Vec::new();
+    let mut points = String::new();
     for ((number, mark), value) in (0_u32..).zip(marks).zip(&curve.values) {
         let x = SIDE + step * f64::from(number);
         points += &text("soft", "middle", (x, BOTTOM + AXIS_GAP), mark);

@@ -61,7 +61,9 @@ impl Agent {
     }
 
     async fn land(&self, options: &[&str]) -> Result<(IntentDigest, u64), Failure> {
-        let (source, branch, file) = (self.source.clone(), self.branch.clone(), self.file);
+        let source = self.source.clone();
+        let branch = self.branch.clone();
+        let file = self.file;
         let git = Git::in_folder(&self.folder);
         let commit = world::blocking(move || new_commit(&git, &source, &branch, file)).await?;
         let mut land = command(&self.caller);
@@ -96,7 +98,8 @@ pub(super) fn command(caller: &Caller) -> Command {
 
 /// Makes a commit on the head of the branch.
 fn new_commit(git: &Git, source: &str, branch: &str, file: Option<&str>) -> Result<String, Failure> {
-    let (head, message) = (head(git, source, branch)?, format!("Chaos {}", random()));
+    let head = head(git, source, branch)?;
+    let message = format!("Chaos {}", random());
     let mut arguments = [&AUTHOR[..], &["commit-tree", "-m", &message]].concat();
     let mut tree = match head.is_empty() {
         true => git.line(&["mktree"])?,

@@ -113,7 +113,8 @@ fn nothing_after_latch(_: &Record, journal: &Journal) -> Checked {
 }
 
 fn late_moves(record: &Record, journal: &Journal) -> Checked {
-    let (mut cases, mut findings) = (0, Vec::new());
+    let mut cases = 0;
+    let mut findings = Vec::new();
     for landing in journal.landings.values() {
         let Some(claimed) = landing.claimed else {
             continue;
@@ -162,7 +163,9 @@ fn statuses_fresh(record: &Record, _: &Journal) -> Checked {
     });
     let stale = record.statuses.iter().filter_map(|status| {
         let (_, position) = known[..known.partition_point(|(at, _)| *at < status.asked)].last()?;
-        let (at, node, leaves) = (clock(status.asked), &status.node, status.leaves);
+        let at = clock(status.asked);
+        let node = &status.node;
+        let leaves = status.leaves;
         (leaves <= *position)
             .then(|| format!("at {at}, {node} signed a status of {leaves} leaves, without leaf {position}"))
     });

@@ -65,7 +65,8 @@ impl Effect {
             Effect::Promotion => {
                 let brief = Path::new(FOLDER).join("release.toml");
                 file::replace_file(&brief, release_brief(branch).as_bytes(), Access::Public)?;
-                let (version, brief) = (random(), brief.display());
+                let version = random();
+                let brief = brief.display();
                 vec![format!("release new {version} --brief {brief} --commit {branch}")]
             }
         };
@@ -79,7 +80,8 @@ impl Effect {
 
 /// Admits the effector, gives it its definitions, and starts it.
 pub(super) async fn start_effector(hosts: &Hosts) -> Result<(), Failure> {
-    let (tool, address) = (system::sibling("redlatch")?, network::address(EFFECTOR));
+    let tool = system::sibling("redlatch")?;
+    let address = network::address(EFFECTOR);
     let line = format!(
         "--dir {FOLDER} admit {EFFECTOR} --new effector --realm ops={address}:7810 --for {AGENT} --address {address} --wait 20"
     );

@@ -103,7 +103,8 @@ impl Injector {
 
     /// Begins a fault. A rolling restart has no beginning, and an old disk returns at the end.
     pub(super) async fn begin(&self, injection: &mut Injection) -> Result<(), Failure> {
-        let (hosts, leader) = (&self.hosts, injection.leader.as_str());
+        let hosts = &self.hosts;
+        let leader = injection.leader.as_str();
         for host in &injection.victims {
             match injection.fault.kind {
                 Kind::Cut => cut(host, None).await?,

@@ -69,7 +69,8 @@ impl Network {
         run("ip link add name far up type bridge").await?;
         run("ip address add 10.77.0.1/24 dev near").await?;
         for host in hosts {
-            let (on, address) = (on(host), address(host));
+            let on = on(host);
+            let address = address(host);
             let lines = [
                 format!("ip netns add {host}"),
                 format!("ip link add name to-{host} up master near type veth peer name eth0 netns {host}"),

@@ -166,7 +166,9 @@ async fn watch_heads(log: &Log, agents: &[Agent]) {
 async fn heads(agents: &[Agent]) -> Result<Vec<(String, String)>, Failure> {
     let mut heads = Vec::new();
     for it in agents {
-        let (git, source, branch) = (Git::in_folder(&it.folder), it.source.clone(), it.branch.clone());
+        let git = Git::in_folder(&it.folder);
+        let source = it.source.clone();
+        let branch = it.branch.clone();
         let head = world::blocking(move || agent::head(&git, &source, &branch)).await?;
         heads.push((it.branch.clone(), head));
     }

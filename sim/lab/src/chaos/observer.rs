@@ -97,7 +97,8 @@ async fn ask(log: Log, name: String, node: Nodes) {
         }
         let asked = log.now();
         if let Ok(status) = node.status(&name, random(), None, ANSWER_TIMEOUT).await {
-            let (node, leaves) = (name.clone(), status.record().tree_size);
+            let node = name.clone();
+            let leaves = status.record().tree_size;
             log.write(|record| record.statuses.push(Status { node, asked, leaves }));
         }
         world::sleep(POLL_INTERVAL).await;
@@ -107,7 +108,8 @@ async fn ask(log: Log, name: String, node: Nodes) {
 /// A node's leaves from a position on. Waits for a while until it has `size` leaves. `None` if it does not answer.
 async fn read_journal(node: &Nodes, first: u64, size: u64) -> Option<BTreeMap<u64, Event>> {
     let mut tail = Tail::until_end(node, first);
-    let (begun, mut journal) = (Monotonic::now(), BTreeMap::new());
+    let begun = Monotonic::now();
+    let mut journal = BTreeMap::new();
     loop {
         let is_late = begun.elapsed() > CATCH_UP_TIMEOUT;
         match tail.poll(Monotonic::now().plus(ANSWER_TIMEOUT)).await {

@@ -167,7 +167,8 @@ impl People {
         let is_lowered = in_force.grants.iter().any(|(it, _)| it.restorable_tier_optional.is_some());
         let proposed = match (in_force.grounds.is_empty(), learner, is_lowered) {
             (false, ..) => {
-                let (cause, grounds) = ("a drill of redlatch chaos".to_owned(), Vec::new());
+                let cause = "a drill of redlatch chaos".to_owned();
+                let grounds = Vec::new();
                 operator.propose(&Change::Reset { cause, grounds }, TERMS).await?
             }
             (_, Some(node), _) => {
@@ -192,7 +193,9 @@ impl People {
         loop {
             let mut live = self.missioner.missions().await?.missions.into_iter();
             let Some(live) = live.find(|it| it.agent != effects::AGENT) else {
-                let (file, renew, event_id) = (self.brief.clone(), None, None);
+                let file = self.brief.clone();
+                let renew = None;
+                let event_id = None;
                 self.missioner.propose_mission(&mission::New { file, renew, event_id }).await?;
                 continue;
             };
@@ -222,7 +225,8 @@ impl People {
         save.args(["--dir", FOLDER, "-o", "json", "snapshot", "save"]);
         let saved = system::succeed(save.arg(Path::new(FOLDER).join("journal"))).await?;
         let saved: SavedJournal = serde_json::from_str(&saved).map_err(|it| failed(it.to_string()))?;
-        let (at, position) = (log.now(), saved.leaves.0.saturating_sub(1));
+        let at = log.now();
+        let position = saved.leaves.0.saturating_sub(1);
         log.write(|record| record.backups.push(Acknowledged { at, position }));
         Ok(())
     }

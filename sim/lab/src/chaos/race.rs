@@ -152,7 +152,8 @@ impl Race<'_> {
 
     /// Each question costs a handshake, so the pauses grow with the wait.
     async fn await_hold(&self, number: OutboxEpoch) {
-        let (begun, officer) = (Monotonic::now(), self.officer.with_deadline(Duration::from_secs(1)));
+        let begun = Monotonic::now();
+        let officer = self.officer.with_deadline(Duration::from_secs(1));
         while !show::hold(&officer).await.is_ok_and(|it| it.seen_outbox_epoch.0 >= number.0) {
             world::sleep((begun.elapsed() / 8).clamp(POLL_INTERVAL, POLL_INTERVAL_MAX)).await;
         }

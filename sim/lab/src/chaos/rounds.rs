@@ -90,7 +90,8 @@ pub(super) async fn run(
     let record = Record { seed: Some(seed), freshness: FRESHNESS_MS, not_injected, ..Record::default() };
     let observer = Observer::start(&people.operator, 0, record)?;
     let [free, second, missioner, checked] = [0, 1, 2, 3].map(|it| agent(SUBJECTS[it], SUBJECTS[it]));
-    let (agents, rival) = ([free?, second?, missioner?, checked?], agent(SUBJECTS[1], CHECKED_AGENT)?);
+    let agents = [free?, second?, missioner?, checked?];
+    let rival = agent(SUBJECTS[1], CHECKED_AGENT)?;
     let run = Run { injector, people, agents, rival, log: observer.log.clone() };
     let ended = tokio::select! {
         biased;
@@ -182,7 +183,8 @@ impl Run {
 
     /// Everything that goes on beside the rounds. Never ends. Faults make it fail all the time, so it just goes on.
     async fn work(&self) {
-        let ([free, second, missioner, checked], log) = (&self.agents, &self.log);
+        let [free, second, missioner, checked] = &self.agents;
+        let log = &self.log;
         let land = async |agent: &Agent, pause| loop {
             agent.attempt(log, &[]).await;
             agent.pause(pause).await;
@@ -325,9 +327,12 @@ impl Run {
 
     /// Fails if the agent does not get as far as the raced effect.
     async fn race_effect(&self, effect: Effect, turn: usize) -> Result<(), Failure> {
-        let (log, caller) = (&self.log, caller(effects::AGENT)?);
-        let ([first, second], scopes) = (effect.resources(), effect.scopes());
-        let (from, begun) = (log.read(Record::size), log.now());
+        let log = &self.log;
+        let caller = caller(effects::AGENT)?;
+        let [first, second] = effect.resources();
+        let scopes = effect.scopes();
+        let from = log.read(Record::size);
+        let begun = log.now();
         let race = Race {
             officer: &self.people.operator,
             resource: second,
@@ -374,7 +379,8 @@ impl Run {
     }
 
     async fn round_with(&self, fault: Fault, round: usize) -> Result<(), Failure> {
-        let (log, begun) = (&self.log, self.log.now());
+        let log = &self.log;
+        let begun = self.log.now();
         let mut injection = self.injector.aim(fault, &self.leader(), round);
         self.injector.begin(&mut injection).await?;
         let effective = log.now();
@@ -399,7 +405,8 @@ impl Run {
 
     /// Lets a fault last, ends it, and waits for the next landing. Returns the times of the end, and of the wait's end.
     async fn endure(&self, injection: &mut Injection, effective: u64) -> Result<(u64, u64), Failure> {
-        let (log, fault) = (&self.log, injection.fault);
+        let log = &self.log;
+        let fault = injection.fault;
         if fault.kind == Kind::Restart {
             for host in &injection.victims {
                 self.injector.restart(host, "").await?;
@@ -454,11 +461,13 @@ impl Run {
 
     /// Prints one line about the round that has just ended.
     fn show(&self, title: &str) {
-        let (now, (red, fault)) = (self.log.now(), self.log.read(summary::latest));
+        let now = self.log.now();
+        let (red, fault) = self.log.read(summary::latest);
         let mut line = format!("{:>6}  {title:<34}", page::clock(now));
         if let Some(red) = red {
             let scope = red.scope.split(':').next().unwrap_or_default();
-            let (hold, latch) = (page::span(red.hold_ms), page::span(red.latch_ms));
+            let hold = page::span(red.hold_ms);
+            let latch = page::span(red.latch_ms);
             line += &format!("  RED on {scope:<10}  HOLD {hold:>7}  latch {latch:>7}");
         }
         if let Some(fault) = fault {

@@ -100,7 +100,9 @@ fn promise(promise: &Promise, record: &Record, journal: &Journal) -> ChaosPromis
 }
 
 fn gap(gap: Gap, record: &Record, journal: &Journal) -> ChaosGap {
-    let (mut red_won, mut landing_won, mut hits) = (0, 0, 0);
+    let mut red_won = 0;
+    let mut landing_won = 0;
+    let mut hits = 0;
     for red in &record.reds {
         let Some((met, has_moved)) = race_of(red, record, journal) else {
             continue;

@@ -122,7 +122,8 @@ impl DemoCluster {
         let dev = [&["dev", self.dir()][..], options].concat();
         typed(&format!("{} &", self.tool.typed(&dev)))?;
         self.start(options).await?;
-        let (expected, started) = (9 + services, self.pids.len());
+        let expected = 9 + services;
+        let started = self.pids.len();
         expect(started == expected, format!("{expected} processes"), started)?;
         let common = Common::of_folder(&self.organism);
         self.client = Some(common.client("operator")?);

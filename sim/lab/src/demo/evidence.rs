@@ -31,7 +31,8 @@ pub(super) async fn verify(cluster: &DemoCluster, name: &str, position: u64, eve
     let trust = file::read_file(&cluster.organism().join("trust-policy.txt"))?;
     file::replace_file(&policy, &trust, Access::Public)?;
 
-    let (file, policy) = (text(&path)?, text(&policy)?);
+    let file = text(&path)?;
+    let policy = text(&policy)?;
     let arguments = ["receipt", "verify", file, "--policy", policy];
     typed(&cluster.tool.typed(&arguments))?;
     let output = cluster.tool.run_to_success(&arguments).await?;

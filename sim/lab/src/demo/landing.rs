@@ -133,7 +133,8 @@ pub(super) async fn expect_one_marker(cluster: &DemoCluster, intent: IntentDiges
 
 /// Runs the check on the commit and signs the result.
 pub(super) async fn attest(cluster: &DemoCluster, repository: &Repository, commit: &ObjectId) -> Result<(), Failure> {
-    let (id, out) = (commit.to_string(), receipt_file(cluster, commit));
+    let id = commit.to_string();
+    let out = receipt_file(cluster, commit);
     let arguments = [
         "--dir",
         cluster.dir(),
@@ -183,7 +184,9 @@ impl Landing {
         from: u64,
         options: &[&str],
     ) -> Result<Landing, Failure> {
-        let (id, receipt, bare) = (commit.to_string(), receipt_file(cluster, commit), repository.bare());
+        let id = commit.to_string();
+        let receipt = receipt_file(cluster, commit);
+        let bare = repository.bare();
         let mut arguments = vec![
             "--dir",
             cluster.dir(),
@@ -268,7 +271,8 @@ impl Landing {
                 let landing = intent.payload.land();
                 if let Some(land) = landing.filter(|it| it.new.0 == self.commit.bytes()) {
                     self.intent = Some(*digest);
-                    let (new, reference) = (short(&self.commit), &land.resource.reference);
+                    let new = short(&self.commit);
+                    let reference = &land.resource.reference;
                     let line = format!("intent {}: move {reference} to {new}", short(digest));
                     print_leaf(at, "FROZEN", &line)?;
                     return Ok(Some(Step::Frozen));
@@ -355,7 +359,8 @@ async fn decision(cluster: &DemoCluster, at: u64, body: &Authorized) -> Result<(
     expect(*group.key() == key, "a signature with the quorum's key", short(group.key()))?;
     let votes = &group.record().signed_votes_dissents;
     let approvals = votes.iter().filter(|it| it.verdict == VoteVerdict::Approve);
-    let (approvals, total) = (approvals.count(), votes.len());
+    let approvals = approvals.count();
+    let total = votes.len();
     expect(approvals >= APPROVALS, "three approvals or more", approvals)?;
     expect(total == VOTERS, "four votes", total)?;
     // Three verifiers sign, even if all four approve.

@@ -134,7 +134,8 @@ impl Story<'_> {
         self.expect_events(&["m1 claimed"]).await?;
         stop::raise(self.cluster, "mission:m1").await?;
         let log = self.cluster.folder().join("test.log");
-        let (repo, log) = (text(self.repository.work())?, text(&log)?);
+        let repo = text(self.repository.work())?;
+        let log = text(&log)?;
         let verify = ["verify", "m1", "--repo", repo, "--commit", commit, "--log", log];
         let stopped = self.run("runner", &verify).await?;
         let stopped = stopped.expect_exit_code(EXIT_REFUSED)?;

@@ -131,7 +131,8 @@ impl Stop {
             Event::SafetyPrepared(id, ..) => print_leaf(at, "SAFETY PREPARE", &format!("transaction {}", short(id))),
             Event::LatchCommitting(latch, _) => print_leaf(at, "SAFETY CLAIM", &format!("latch {latch}")),
             Event::SafetyCommitted(marker) => {
-                let (old, new) = (marker.old_autonomy_epoch.0, marker.new_autonomy_epoch.0);
+                let old = marker.old_autonomy_epoch.0;
+                let new = marker.new_autonomy_epoch.0;
                 self.epochs = Some((old, new));
                 let line =
                     format!("marker {}, autonomy epoch {old} to {new}: older permissions are void", marker.marker);
@@ -222,7 +223,8 @@ async fn expect_stop_in_status(cluster: &DemoCluster) -> Result<(), Failure> {
     for stop in &status.stops {
         print_detail("stop", stop)?;
     }
-    let (mode, epoch) = (&status.mode, status.autonomy_epoch);
+    let mode = &status.mode;
+    let epoch = status.autonomy_epoch;
     print_detail("mode", &format!("{mode}, autonomy epoch {epoch}"))?;
     expect(!status.stops.is_empty(), "a stop in the status", "none")
 }

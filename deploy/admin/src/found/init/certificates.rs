@@ -46,7 +46,8 @@ impl Authority {
     pub(super) fn create(folder: &Path) -> Result<Authority, Failure> {
         let made = AuthorityFiles::draw(DEVELOPMENT)?;
         file::create_private_folder(folder)?;
-        let (certificate, key) = (made.certificate.as_bytes(), made.key.as_bytes());
+        let certificate = made.certificate.as_bytes();
+        let key = made.key.as_bytes();
         file::create_file(&folder.join("ca.pem"), certificate, Access::Public)?;
         file::create_file(&folder.join("ca.key"), key, Access::Private)?;
         Authority::of_pem(&made.certificate, &made.key)

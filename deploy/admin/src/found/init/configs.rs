@@ -167,7 +167,8 @@ impl Writer<'_> {
                 .collect(),
             };
             let files = self.files(&process_folder);
-            let (addresses, genesis) = (&self.addresses, self.genesis);
+            let addresses = &self.addresses;
+            let genesis = self.genesis;
             let made = verifiers::config(name, files, addresses, genesis, candidates, *listen);
             write_private(&process_folder.full_path("verifier.toml"), &config::print(&made)?)?;
         }
@@ -190,7 +191,8 @@ impl Writer<'_> {
     }
 
     fn clients(&self, shape: &Shape) -> Result<(), Failure> {
-        let (sandbox, mut diagnostics) = (shape.sandbox.as_ref(), self.ports.runners.iter());
+        let sandbox = shape.sandbox.as_ref();
+        let mut diagnostics = self.ports.runners.iter();
         for subject in &self.genesis.subjects {
             let subfolder = format!("clients/{}", subject.subject_id);
             let process_folder = ProcessFolder::new(self.folder, &subfolder);

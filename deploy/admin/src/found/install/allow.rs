@@ -56,7 +56,8 @@ impl Installation<'_> {
 
     /// Keeps the stored seats of the same bundle, because the administrator may have corrected their addresses.
     fn callers(&self, mut stored: Callers) -> Callers {
-        let (role, bundle) = (self.party.role, self.public.fingerprint());
+        let role = self.party.role;
+        let bundle = self.public.fingerprint();
         if let PublicFile::Bundle(file) = self.public
             && stored.bundle != bundle
         {

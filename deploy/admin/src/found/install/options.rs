@@ -106,12 +106,16 @@ impl Install {
         use PartyRole::{Actuator, Brain, Gate, Person, Sentinel, Verifier};
         const HTTPS: &str = "a service with an HTTPS URL in --repository or --fetch-from";
         const SSH: &str = "a service with an ssh URL in --repository or --fetch-from";
-        let (is_admitted, is_effector) = (matches!(public, PublicFile::Admission(_)), public.is_for_effector());
-        let (is_gate, has_provider) = (role == Gate && !is_effector, self.worker.is_some() || self.reviewer.is_some());
-        let (fetches, (https, ssh)) = (self.fetches(role), self.protocols(role)?);
+        let is_admitted = matches!(public, PublicFile::Admission(_));
+        let is_effector = public.is_for_effector();
+        let is_gate = role == Gate && !is_effector;
+        let has_provider = self.worker.is_some() || self.reviewer.is_some();
+        let fetches = self.fetches(role);
+        let (https, ssh) = self.protocols(role)?;
         let has_url = self.repository.iter().any(|it| !is_unset(&it.source));
         let has_login = self.token_file.is_some() || self.ssh_key.is_some() || self.authority.is_some();
-        let (listens, count) = (role.has_seat() || role == Brain || is_effector, self.repository.len());
+        let listens = role.has_seat() || role == Brain || is_effector;
+        let count = self.repository.len();
         let asks_brain = !role.has_seat() && !matches!(role, Gate | Brain);
         let shared = [
             ("--listen", self.listen.is_some(), listens, "a party that accepts calls"),

@@ -84,7 +84,8 @@ impl PublicFile {
             PublicFile::Bundle(it) => check_enrolled(party, &it.plan),
             PublicFile::Admission(it) if it.record.admission.enrolment.0 == party.to_json() => Ok(()),
             PublicFile::Admission(it) => {
-                let (admitted, own) = (it.record.admission.fingerprint(), party.fingerprint());
+                let admitted = it.record.admission.fingerprint();
+                let own = party.fingerprint();
                 let text = format!(
                     "the file admits the party with the fingerprint {admitted}, but {} has {own}",
                     party.party()
@@ -154,7 +155,8 @@ fn admitted_certificate(
     folder: &Path,
     issued: Option<&Path>,
 ) -> Result<Vec<u8>, Failure> {
-    let (organism, end) = (admitted.genesis.organism_id(), admitted.record.admission.expires_at);
+    let organism = admitted.genesis.organism_id();
+    let end = admitted.record.admission.expires_at;
     let Some(path) = issued else {
         let key = enrol::tls_key(&folder.join("tls/tls.key"))?;
         // Clocks differ, and a certificate counts during its whole last second.
@@ -200,7 +202,8 @@ fn certificate<'a>(bundle: &'a Bundle, party: &Enrolment) -> Result<&'a [u8], Fa
 
 /// Checks that the other parties would accept the certificate in the bundle now.
 fn check_certificate(party: &Enrolment, bundle: &Bundle) -> Result<(), Failure> {
-    let (authority, organism) = (&bundle.record.authority.0, bundle.genesis.organism_id());
+    let authority = &bundle.record.authority.0;
+    let organism = bundle.genesis.organism_id();
     let own = certificate(bundle, party)?;
     let validity = certificates::check(authority, organism, party, own)?.validity();
     let now = world::now_unix_ms();
@@ -213,7 +216,8 @@ fn check_certificate(party: &Enrolment, bundle: &Bundle) -> Result<(), Failure> 
     } else {
         return Ok(());
     };
-    let (name, at) = (party.party(), output::time(at));
+    let name = party.party();
+    let at = output::time(at);
     let text = format!("the certificate of {name} {what} {at}");
     Err(Failure::new(ExitCode::Refused, text).hint(hint))
 }

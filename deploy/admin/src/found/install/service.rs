@@ -50,7 +50,8 @@ impl Service {
         role: PartyRole,
         provider: Option<&Provider>,
     ) -> Result<Service, Failure> {
-        let (folder, is_gate) = (absolute(&arguments.folder)?, role == PartyRole::Gate);
+        let folder = absolute(&arguments.folder)?;
+        let is_gate = role == PartyRole::Gate;
         let account = system.unit_folders(role, &folder).and_then(|(home, _)| match role {
             PartyRole::Gate if folder.ends_with("effector") => system.account("redlatch-effector", &home),
             PartyRole::Gate if arguments.connect.is_some() => system.account("redlatch-relay", &home),
@@ -112,7 +113,9 @@ impl Service {
         // A relay's login alternates between two files. So the working one stays until `gate connect` accepts the new one.
         let forge = std::fs::read_to_string(self.folder.join(FORGE_FILE)).unwrap_or_default();
         let is_in_use = |path: &Path| forge.contains(&format!("\"{}\"", path.display()));
-        let (bytes, first, second) = (read(source)?, self.folder.join(name), self.folder.join(format!("{name}.2")));
+        let bytes = read(source)?;
+        let first = self.folder.join(name);
+        let second = self.folder.join(format!("{name}.2"));
         let is_same = |path: &Path| file::read_private(path).is_ok_and(|it| it == bytes);
         let takes_second = if is_in_use(&first) { !is_same(&first) } else { is_in_use(&second) && is_same(&second) };
         self.plan(if takes_second { second } else { first }, bytes)
@@ -196,9 +199,11 @@ impl Service {
 
     /// What the operator must do for a data folder outside the unit's folder.
     pub(super) fn data_warning(&self) -> Option<String> {
-        let (data, account) = (self.outside_data.as_ref()?, self.account.as_ref()?);
+        let data = self.outside_data.as_ref()?;
+        let account = self.account.as_ref()?;
         let chown = if account.owns(data) { "" } else { ", and give the folder to the service's account with chown" };
-        let (data, home) = (data.display(), account.home.display());
+        let data = data.display();
+        let home = account.home.display();
         Some(format!(
             "warning: the unit writes only below {home}: add ReadWritePaths={data} with systemctl edit{chown}"
         ))

@@ -12,17 +12,20 @@ pub(crate) fn is_cpp(header: &str) -> bool {
 
 /// The text without the macros that would derail the parser, and those macros with their rows. No byte moves.
 pub(super) fn without_marks(text: &str) -> (Vec<u8>, Vec<(&str, usize)>) {
-    let (mut plain, mut marks) = (Vec::with_capacity(text.len()), Vec::new());
+    let mut plain = Vec::with_capacity(text.len());
+    let mut marks = Vec::new();
     let is_outside_name = |it: char| !it.is_alphanumeric() && it != '_';
     for (row, line) in text.split_inclusive('\n').enumerate() {
-        let (start, mut at) = (plain.len(), 0);
+        let start = plain.len();
+        let mut at = 0;
         plain.extend(line.bytes());
         if line.trim_start().starts_with(['#', '/', '*']) {
             continue;
         }
         for piece in line.split_inclusive(is_outside_name) {
             let word = piece.trim_end_matches(is_outside_name);
-            let (before, after) = (&line[..at], &line[at + word.len()..]);
+            let before = &line[..at];
+            let after = &line[at + word.len()..];
             if is_mark(before, word, after) {
                 plain[start + at..][..word.len()].fill(b' ');
                 marks.push((word, row));
@@ -46,7 +49,8 @@ fn is_mark(before: &str, word: &str, after: &str) -> bool {
     if !is_macro(word) || after.starts_with('(') {
         return false;
     }
-    let (before, after) = (before.trim_end(), after.trim_start());
+    let before = before.trim_end();
+    let after = after.trim_start();
     let name = word.trim_end_matches(|it: char| it.is_ascii_digit() || it == '_');
     let is_known = MARK_ENDINGS.split(' ').any(|it| name.ends_with(it));
     if before.is_empty() && after.is_empty() {

@@ -99,8 +99,10 @@ impl Bench<'_> {
                 shared.commit
             )));
         }
-        let (mut ripgrep, mut samples) = (Ripgrep::new()?, Vec::new());
-        let (mut previous, mut asked) = (None, BTreeSet::new());
+        let mut ripgrep = Ripgrep::new()?;
+        let mut samples = Vec::new();
+        let mut previous = None;
+        let mut asked = BTreeSet::new();
         for (done, task) in tasks.iter().enumerate() {
             (self.progress)(done, tasks.len());
             let snapshot = self.ingest(task.parent, &Paths::all(), previous.as_ref())?.0;
@@ -195,7 +197,8 @@ impl Exam<'_> {
 
     /// The commit's id chooses the given file, so neither code nor tests are preferred.
     fn impact(&self) -> Result<Option<Sample>, Error> {
-        let (commit, mut expected) = (self.task.commit.to_string(), self.task.modified.clone());
+        let commit = self.task.commit.to_string();
+        let mut expected = self.task.modified.clone();
         let input = expected.remove(snapshot::slot(&commit, expected.len()));
         let Some(file) = self.view.snapshot.find(&input).filter(|_| !expected.is_empty()) else {
             return Ok(None);
@@ -205,7 +208,8 @@ impl Exam<'_> {
             |found: &[String]| expected.iter().filter(|it| found.contains(it)).count() as f64 / expected.len() as f64;
         // Only what the usual answer lists can count. It shows its tests first, and the scores give the rank.
         let answer = self.view.impact(&Impact { target: input.clone(), limit: None })?;
-        let (verdict, mut hits) = (answer.verdict, answer.hits);
+        let verdict = answer.verdict;
+        let mut hits = answer.hits;
         hits.retain(|it| it.kind != HitKind::Target && is_source(&it.anchor.path));
         hits.sort_by_key(|it| std::cmp::Reverse(it.score));
         let found = Vec::from_iter(hits.into_iter().take(IMPACT_FILES).map(|it| it.anchor.path));
@@ -232,7 +236,8 @@ impl Exam<'_> {
 
     /// Asks for functions and types of the `previous` snapshot that no source file has any more.
     fn deleted(&self, previous: &Snapshot, asked: &mut BTreeSet<String>) -> Result<Vec<Sample>, Error> {
-        let (snapshot, mut samples) = (self.view.snapshot, Vec::new());
+        let snapshot = self.view.snapshot;
+        let mut samples = Vec::new();
         for (id, file) in previous.files().iter().enumerate().filter(|it| is_source(&it.1.path)) {
             let kept = match snapshot.find(&file.path) {
                 Some(now) if snapshot.files()[now].blob == file.blob => continue,

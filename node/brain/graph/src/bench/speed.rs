@@ -156,7 +156,8 @@ impl Bench<'_> {
             }
         }
         let began = Instant::now();
-        let (next, parse) = (AtomicUsize::new(0), programs.parse);
+        let next = AtomicUsize::new(0);
+        let parse = programs.parse;
         let work = || {
             while let Some((path, bytes)) = files.get(next.fetch_add(1, Ordering::Relaxed)) {
                 parse(path, bytes);
@@ -167,7 +168,8 @@ impl Bench<'_> {
     }
 
     fn one_file(&self, tasks: &[Task], mut snapshot: Snapshot) -> Result<Option<Cost>, Error> {
-        let (paths, mut costs) = (Paths::all(), Vec::new());
+        let paths = Paths::all();
+        let mut costs = Vec::new();
         for task in tasks.iter().rev().filter(|it| it.touched == 1).take(SMALL_COMMITS) {
             snapshot = self.ingest(task.parent, &paths, Some(&snapshot))?.0;
             costs.push(Cost::of(&self.ingest(task.commit, &paths, Some(&snapshot))?));
@@ -187,7 +189,8 @@ impl Speed {
             )
         };
         let medians = percentile(&self.seek_ms, 50).zip(percentile(&self.ripgrep_ms, 50));
-        let (first, tenth) = (self.first, self.tenth);
+        let first = self.first;
+        let tenth = self.tenth;
         let memory = first.peak_kib.zip(tenth.peak_kib).map(|(all, part)| all as f64 / part as f64);
         vec![
             Gate::new(

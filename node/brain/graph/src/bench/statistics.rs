@@ -30,8 +30,10 @@ impl fmt::Display for Estimate {
 /// The share of `true`, with Wilson's interval.
 pub(super) fn share(outcomes: impl Iterator<Item = bool>) -> Option<Estimate> {
     let (hits, samples) = outcomes.fold((0, 0), |(hits, all), it| (hits + usize::from(it), all + 1));
-    let (k, n) = (hits as f64, samples as f64);
-    let (middle, radius) = (k + Z * Z / 2.0, Z * (k * (n - k) / n + Z * Z / 4.0).sqrt());
+    let k = hits as f64;
+    let n = samples as f64;
+    let middle = k + Z * Z / 2.0;
+    let radius = Z * (k * (n - k) / n + Z * Z / 4.0).sqrt();
     let percent = |count: f64| (100.0 * count / (n + Z * Z)).clamp(0.0, 100.0);
     (samples > 0).then(|| Estimate {
         value: 100.0 * k / n,
@@ -61,9 +63,12 @@ pub(super) fn mean(values: impl Iterator<Item = f64>) -> Option<Estimate> {
 pub(super) fn median(shares: impl Iterator<Item = f64>) -> Option<Estimate> {
     let mut sorted = Vec::from_iter(shares.map(|it| 100.0 * it));
     sorted.sort_by(f64::total_cmp);
-    let (samples, last) = (sorted.len(), sorted.len().checked_sub(1)?);
-    let (middle, radius) = (samples / 2, samples.isqrt());
-    let (low, high) = (sorted[middle.saturating_sub(radius)], sorted[last.min(middle + radius)]);
+    let samples = sorted.len();
+    let last = sorted.len().checked_sub(1)?;
+    let middle = samples / 2;
+    let radius = samples.isqrt();
+    let low = sorted[middle.saturating_sub(radius)];
+    let high = sorted[last.min(middle + radius)];
     Some(Estimate { value: sorted[middle], low, high, samples })
 }
 

@@ -44,7 +44,8 @@ pub fn newest(repository: &Repository, head: ObjectId, count: usize) -> Result<V
     let log = String::from_utf8_lossy(&log);
     let fields: Vec<&str> = log.split('\0').skip(1).collect();
     let commits = fields.chunks_exact(3).filter_map(|it| {
-        let ((commit, parent), subject) = (it[0].split_once(' ')?, it[1]);
+        let (commit, parent) = it[0].split_once(' ')?;
+        let subject = it[1];
         is_question(subject).then_some((ObjectId::parse(parent)?, ObjectId::parse(commit)?, subject))
     });
     let mut tasks = Vec::new();

@@ -72,7 +72,8 @@ impl<'a> Checker<'a> {
     }
 
     fn is_folder(&self, path: &str) -> bool {
-        let (files, folder) = (self.view.snapshot.files(), format!("{path}/"));
+        let files = self.view.snapshot.files();
+        let folder = format!("{path}/");
         path.is_empty()
             || files.get(files.partition_point(|it| it.path < folder)).is_some_and(|it| it.path.starts_with(&folder))
     }
@@ -178,7 +179,8 @@ impl<'a> Checker<'a> {
     }
 
     fn symbol(&mut self, document: &str, cited: &str) -> Result<Judgement, Error> {
-        let (snapshot, (outer, name)) = (self.view.snapshot, name_of(cited));
+        let snapshot = self.view.snapshot;
+        let (outer, name) = name_of(cited);
         // A word with a capital is as often a value, or the name of a key or a product.
         if cited == name && !words::is_compound(name) {
             return Ok(Judgement::Unchecked);
@@ -209,7 +211,8 @@ impl<'a> Checker<'a> {
 
     /// The files that define a name. Code goes before tests, and a type before a variant or a function.
     fn definitions(&self, outer: Option<&str>, name: &str) -> Result<Vec<FileId>, Error> {
-        let (snapshot, mut ranked) = (self.view.snapshot, Vec::new());
+        let snapshot = self.view.snapshot;
+        let mut ranked = Vec::new();
         for file in snapshot.definitions(name)? {
             let symbols = snapshot.extraction(file)?.symbols;
             let is_of = |outer: &str| {

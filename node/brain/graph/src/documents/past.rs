@@ -138,11 +138,14 @@ fn has_path<T>(files: &BTreeMap<String, T>, path: &str) -> bool {
 
 /// Follows first parents, so a document has changed when its branch was merged.
 fn last_changes<'a>(view: View<'_>, mut pending: BTreeSet<&'a str>) -> Result<BTreeMap<&'a str, ObjectId>, Error> {
-    let (most, head) = (format!("--max-count={}", history::COMMITS), view.snapshot.commit());
+    let most = format!("--max-count={}", history::COMMITS);
+    let head = view.snapshot.commit();
     let list = view.repository.run(&["rev-list", "--first-parent", &most, &head.to_string()], &[])?;
     let line: Vec<ObjectId> = list.split(|it| *it == b'\n').filter_map(ObjectId::parse).collect();
     let pairs: Vec<_> = line.windows(2).map(|it| (it[1], it[0])).collect();
-    let (mut last, mut rest, mut size) = (BTreeMap::new(), pairs.as_slice(), FIRST_BATCH);
+    let mut last = BTreeMap::new();
+    let mut rest = pairs.as_slice();
+    let mut size = FIRST_BATCH;
     while !pending.is_empty() && !rest.is_empty() {
         let (batch, later) = rest.split_at(size.min(rest.len()));
         for ((_, commit), differences) in batch.iter().zip(view.repository.differences(batch)?) {

@@ -64,7 +64,8 @@ fn list<'a>(items: impl Iterator<Item = &'a str>) -> String {
 
 /// The page of a file, and the number of its terms.
 fn page(provider: &str, extraction: &Extraction, text: &str, splitter: &mut Splitter) -> (Page<'static>, u32) {
-    let (symbols, citations) = (&extraction.symbols, &extraction.citations);
+    let symbols = &extraction.symbols;
+    let citations = &extraction.citations;
     let defines = list(symbols.iter().filter(|it| it.kind != SymbolKind::Section).map(|it| it.name.as_str()));
     let cited_symbols =
         citations.iter().filter(|it| it.kind == CitationKind::Symbol).filter_map(|it| identifiers(&it.text).last());

@@ -74,7 +74,8 @@ pub(crate) struct Listed {
 pub(crate) fn list(repository: &Repository, start: ObjectId, count: usize) -> Result<Vec<Listed>, Error> {
     // Uncommitted changes are no history.
     let start = repository.overlay(start).and_then(|it| it.base).unwrap_or(start);
-    let (count, start) = (format!("--max-count={count}"), start.to_string());
+    let count = format!("--max-count={count}");
+    let start = start.to_string();
     let format = "--format=%x00%H %P%x00%s%x00";
     let log = repository.run(&["rev-list", &count, "--encoding=UTF-8", format, &start], &[])?;
     let log = String::from_utf8_lossy(&log);
@@ -172,7 +173,8 @@ fn pairs<'a, K: Hash + Eq>(differences: &'a [Difference], key: impl Fn(&'a Diffe
         groups.entry(key(difference)).or_default().push(difference);
     }
     let pair = |group: Vec<&Difference>| {
-        let (old, new) = (group.iter().find(|it| it.new.is_none())?, group.iter().find(|it| it.old.is_none())?);
+        let old = group.iter().find(|it| it.new.is_none())?;
+        let new = group.iter().find(|it| it.old.is_none())?;
         (group.len() == 2).then(|| (old.path.clone(), new.path.clone()))
     };
     groups.into_values().filter_map(pair).collect()

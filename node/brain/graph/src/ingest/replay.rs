@@ -42,7 +42,8 @@ fn is_source(snapshot: &Snapshot, file: FileId) -> bool {
 
 /// The latest tasks, newest first. They come from the snapshot's changes, so they have only permitted paths.
 fn tasks<'a>(repository: &Repository, snapshot: &'a Snapshot) -> Result<Vec<Task<'a>>, Error> {
-    let (changes, commits) = (snapshot.changes()?, history::list(repository, snapshot.commit(), history::COMMITS)?);
+    let changes = snapshot.changes()?;
+    let commits = history::list(repository, snapshot.commit(), history::COMMITS)?;
     let chosen = (0..changes.len().saturating_sub(SHORT_HISTORY)).filter_map(|age| {
         let commit = commits.get(changes[age].position)?;
         let sources = changes[age].files.iter().filter(|it| is_source(snapshot, **it)).count();
@@ -65,7 +66,8 @@ fn tasks<'a>(repository: &Repository, snapshot: &'a Snapshot) -> Result<Vec<Task
 pub(super) fn calibrate(repository: &Repository, snapshot: &Snapshot) -> Result<Calibration, Error> {
     let tasks = tasks(repository, snapshot)?;
     let index = snapshot.lookup(tasks.iter().flat_map(|it| it.question.keys()))?;
-    let (mut trials, mut added) = (Vec::new(), BTreeSet::new());
+    let mut trials = Vec::new();
+    let mut added = BTreeSet::new();
     for task in &tasks {
         let mut postings: Postings = task.question.keys().map(|key| (key.clone(), index[&key].clone())).collect();
         let quoting = quoting_documents(snapshot, &postings);

@@ -194,7 +194,8 @@ impl<'a> Resolver<'a> {
 
     /// Documents cite every language, and only tests use tests.
     fn may_use(&self, user: FileId, used: FileId) -> bool {
-        let (user_role, used_role) = (self.files[user].role, self.files[used].role);
+        let user_role = self.files[user].role;
+        let used_role = self.files[used].role;
         let is_related = user_role == Role::Document || self.languages[user] == self.languages[used];
         is_related && user != used && (used_role != Role::Test || user_role != Role::Code)
     }
@@ -237,7 +238,8 @@ impl<'a> Resolver<'a> {
 
     /// The files of an import. Its last parts may name something inside the module.
     fn imported(&self, id: FileId, target: &str) -> Vec<FileId> {
-        let (path, language) = (&self.files[id].path, self.languages[id]);
+        let path = &self.files[id].path;
+        let language = self.languages[id];
         let (first, rest) = target.split_once('/').unwrap_or((target, ""));
         if let Some(files) = self.members(id, target).filter(|_| !path.ends_with(".java")) {
             return files;

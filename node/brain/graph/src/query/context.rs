@@ -48,7 +48,9 @@ impl View<'_> {
         let budget = bounded("budget", request.budget, 16_000, 1_000_000)?;
         let mut packing =
             Packing { answer: self.answer(Verdict::Act, "this is the source"), budget, listed: BTreeSet::new() };
-        let (mut places, mut unknown, mut left_out) = (Vec::new(), Vec::new(), 0);
+        let mut places = Vec::new();
+        let mut unknown = Vec::new();
+        let mut left_out = 0;
         for spec in &request.anchors {
             let mut found = self.places(spec)?;
             found.retain(|it| self.snapshot.files()[it.file].outcome.is_read());
@@ -94,7 +96,8 @@ impl View<'_> {
     fn add_source(&self, place: &Place, mut allowed: usize, packing: &mut Packing) -> Result<(), Error> {
         let text = self.text(place.file)?;
         let lines = self.anchor_in(place, &text).lines;
-        let (mut data, mut next) = (String::new(), lines.first);
+        let mut data = String::new();
+        let mut next = lines.first;
         let mut source = lines_of(&text, lines).peekable();
         while let Some(line) = source.next_if(|it| it.len() < allowed) {
             data.extend([line, "\n"]);
@@ -132,7 +135,8 @@ impl View<'_> {
         // A long name is less often a coincidence.
         definitions.sort_by_key(|it| Reverse(it.1.name.len()));
         definitions.dedup_by(|a, b| a.1.name == b.1.name);
-        let (mut hits, defined) = (Vec::new(), definitions.len());
+        let mut hits = Vec::new();
+        let defined = definitions.len();
         for (file, symbol) in definitions.into_iter().take(NEIGHBOURS_MAX) {
             let hit = self.hit(
                 HitKind::Dependency,

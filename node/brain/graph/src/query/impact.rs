@@ -194,7 +194,8 @@ impl View<'_> {
     /// Equal names are followed for `name_hops`.
     fn relate(&self, targets: &[Target], walk: Walk<'_>, name_hops: u32) -> Result<Related, Error> {
         let files = BTreeSet::from_iter(targets.iter().filter_map(|it| it.file));
-        let ((mut reached, hubs), mut unconfirmed) = (walk.finish()?, BTreeMap::new());
+        let (mut reached, hubs) = walk.finish()?;
+        let mut unconfirmed = BTreeMap::new();
         reached.retain(|file, _| !files.contains(file));
         let role = |file: FileId| self.snapshot.files()[file].role;
         for (file, found) in reach::dependants(self.snapshot, targets, name_hops)? {
@@ -213,7 +214,8 @@ impl View<'_> {
         let others = signals.iter().enumerate().filter(|it| !files.contains(&it.0));
         let mut ranked = rank::best_first(others.map(|(file, it)| (file, it.score(role(file)))).collect());
         let is_source = |file: FileId| Language::of(self.path(file)).is_some();
-        let (has_history, mut sources) = (self.snapshot.changes()?.len() >= COMMITS_MIN, 0);
+        let has_history = self.snapshot.changes()?.len() >= COMMITS_MIN;
+        let mut sources = 0;
         let similar_max = if files.iter().any(|it| is_source(*it)) { BEST_FILES } else { 0 };
         ranked.retain(|&(file, _)| {
             let it = &signals[file];

@@ -87,7 +87,8 @@ impl View<'_> {
 
     /// The symbol or section of a file that fits the question best, or else the whole file.
     fn best_place(&self, evidence: &Evidence, file: FileId, is_named: bool) -> Result<Hit, Error> {
-        let (text, symbols) = (self.text(file)?, self.snapshot.extraction(file)?.symbols);
+        let text = self.text(file)?;
+        let symbols = self.snapshot.extraction(file)?.symbols;
         let defined = evidence.names.iter().filter(|it| it.is_certain && it.definitions.contains(&file));
         let by_name = defined.min_by_key(|it| it.definitions.len()).and_then(|name| {
             let exact = symbols.iter().find(|it| it.name == name.text);
@@ -146,8 +147,9 @@ fn by_words<'a>(evidence: &Evidence, symbols: &'a [Symbol], text: &str) -> Optio
         })
         .collect();
     let score = |symbol: &Symbol| {
-        let (name, first, last) =
-            (symbol.name.to_ascii_lowercase(), symbol.lines.first as usize, symbol.lines.last as usize);
+        let name = symbol.name.to_ascii_lowercase();
+        let first = symbol.lines.first as usize;
+        let last = symbol.lines.last as usize;
         let weight = |((stem, rarity), lines): (&(&str, u64), &Vec<usize>)| {
             let is_inside = lines.get(lines.partition_point(|it| *it < first)).is_some_and(|it| *it <= last);
             rarity * (u64::from(is_inside) + u64::from(name.contains(stem)))

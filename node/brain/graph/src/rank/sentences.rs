@@ -36,7 +36,8 @@ fn cut<'a>(snapshot: &Snapshot, sentence: &'a str) -> Result<Vec<&'a str>, Error
         let start = known.pop_if(|it| it.1 > start).map_or(start, |it| it.0);
         known.push((start, end));
     }
-    let (mut words, mut at) = (Vec::new(), 0);
+    let mut words = Vec::new();
+    let mut at = 0;
     for (start, end) in known {
         words.extend(unknown_words(&sentence[at..start]).chain([&sentence[start..end]]));
         at = end;

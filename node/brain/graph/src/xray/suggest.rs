@@ -99,7 +99,8 @@ fn suggestion(
     taken: &mut BTreeSet<String>,
 ) -> Suggestion {
     let top = group.folders[0];
-    let (name, paths) = (free_name(top, taken), patterns(view, group, homes));
+    let name = free_name(top, taken);
+    let paths = patterns(view, group, homes);
     let used = references(uses, group, homes);
     let inside: usize = group.folders.iter().filter_map(|it| used.get(it)).sum();
     let package = manifest(view, top);
@@ -127,7 +128,8 @@ fn patterns(view: View<'_>, group: &Group<'_>, homes: &[&str]) -> Vec<String> {
         .iter()
         .enumerate()
         .filter(|(id, it)| matches!(it.role, Role::Code | Role::Test) && !group.files.contains(id));
-    let (mut shared, mut shared_kinds) = (BTreeSet::from([""]), BTreeSet::new());
+    let mut shared = BTreeSet::from([""]);
+    let mut shared_kinds = BTreeSet::new();
     for path in others.map(|it| it.1.path.as_str()) {
         shared.extend(path.match_indices('/').map(|it| &path[..it.0]));
         shared_kinds.insert((folder(path), kinds::extension(path)));

@@ -154,7 +154,8 @@ impl Call<'_> {
     }
 
     fn add_soul(&self, memory: &Memory<'_>, soul: &Entry, answer: &mut Answer) -> Result<(), Error> {
-        let (view, record) = (self.brain.view, memory.show(soul)?);
+        let view = self.brain.view;
+        let record = memory.show(soul)?;
         let Some(path) = record.anchors.first().map(|it| it.path.clone()).filter(|_| record.changed.is_empty()) else {
             answer.records.push(record);
             return Ok(());

@@ -34,7 +34,8 @@ impl Call<'_> {
 
     pub(super) fn prove(&self, request: &Prove) -> Result<Answer, Error> {
         at_most("bytes in the target", request.target.len(), TARGET_BYTES_MAX)?;
-        let (view, target) = (self.brain.view, request.target.trim());
+        let view = self.brain.view;
+        let target = request.target.trim();
         let (path, target) = match target.contains(':') && view.snapshot.find(target).is_none() {
             true => (view.anchor(target)?.path, target.to_owned()),
             false => plain_path(target).map(|it| (it.clone(), it))?,

@@ -154,7 +154,8 @@ impl Memory<'_> {
     /// Adds a promotion or a rejection. Another repository's note enters with its first promotion.
     fn add_audit(&mut self, audit: &Arc<Entry>) {
         let Some(note) = &audit.note else { return };
-        let (brain, origin) = (self.call.brain, &audit.body.repository);
+        let brain = self.call.brain;
+        let origin = &audit.body.repository;
         if origin == brain.name {
             if !self.call.is_served(&note.body) {
                 return;
@@ -200,7 +201,8 @@ impl Memory<'_> {
             neighbours.entry(id).or_default().push(of);
             neighbours.entry(of).or_default().push(id);
         }
-        let (mut ids, mut pending) = (BTreeSet::new(), vec![entry.id.as_str()]);
+        let mut ids = BTreeSet::new();
+        let mut pending = vec![entry.id.as_str()];
         while let Some(id) = pending.pop() {
             ids.insert(id);
             pending.extend(neighbours.remove(id).unwrap_or_default());
@@ -210,7 +212,8 @@ impl Memory<'_> {
 
     /// The state of a record, apart from its anchors.
     fn standing(&self, entry: &Entry) -> State {
-        let (body, call) = (&entry.body, &self.call);
+        let body = &entry.body;
+        let call = &self.call;
         let has_successor = self.successors.get(&entry.id).map(|it| it.body.kind);
         let audit = self.audits.get(&entry.note.as_deref().unwrap_or(entry).id);
         let has_ended = body.mission.as_ref().is_some_and(|it| !call.brain.organism.is_open(it));
@@ -235,7 +238,8 @@ impl Memory<'_> {
     /// A record as an answer shows it, with its anchors checked against the snapshot.
     pub(super) fn show(&self, entry: &Entry) -> Result<Record, Error> {
         let body = &entry.body;
-        let (mut anchors, mut changed) = (Vec::new(), Vec::new());
+        let mut anchors = Vec::new();
+        let mut changed = Vec::new();
         for pin in &body.pins {
             let found = match self.is_foreign(entry) || body.kind == Kind::Perspective {
                 true => Found::Fresh(pin.anchor.clone()),

@@ -28,7 +28,9 @@ impl Call<'_> {
 
     pub(super) fn draft(&self, request: &Remember) -> Result<Answer, Error> {
         check_sizes(&request.text, request.on.len(), &request.evidence)?;
-        let (view, kind, memory) = (self.brain.view, request.kind, self.memory()?);
+        let view = self.brain.view;
+        let kind = request.kind;
+        let memory = self.memory()?;
         let previous = request.of.as_ref().map(|id| memory.find(id, |it| self.reaches(&it.body))).transpose()?;
         let query = request.query.or((kind == Kind::Perspective).then_some(Query::Seek));
         let mut body = Body {
@@ -88,7 +90,8 @@ impl Call<'_> {
     pub(super) fn store(&self, signed: &str) -> Result<Answer, Error> {
         let line = hex::decode(signed).map_err(|_| Error::Invalid("a signed record must be hexadecimal".to_owned()))?;
         let entry = Arc::new(Entry::open(&line).map_err(|error| Error::Refused(error.to_string()))?);
-        let (body, subject) = (&entry.body, &self.caller.subject);
+        let body = &entry.body;
+        let subject = &self.caller.subject;
         let has_key = entry.sealed.as_ref().is_some_and(|it| self.brain.organism.is_key_of(subject, &it.key));
         refuse_unless(
             body.author == *subject && has_key,
@@ -181,7 +184,9 @@ impl Call<'_> {
 
     /// Whether the signatures show a maintainer as the author, or the caller as a second subject.
     fn is_vouched_for(&self, note: &Entry) -> bool {
-        let (organism, author, caller) = (self.brain.organism, &note.body.author, &self.caller.subject);
+        let organism = self.brain.organism;
+        let author = &note.body.author;
+        let caller = &self.caller.subject;
         note.sealed.as_ref().is_some_and(|it| {
             let is_by_maintainer = organism.is_maintainer(author) && organism.is_key_of(author, &it.key);
             is_by_maintainer || (author != caller && !organism.is_key_of(caller, &it.key))

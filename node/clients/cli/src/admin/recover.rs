@@ -48,7 +48,8 @@ pub(crate) async fn run(command: &RecoverCommand, common: &Common) -> Done {
 }
 
 pub(crate) async fn restore(arguments: &Restore, common: &Common) -> Done {
-    let (backup, reporter) = (&arguments.backup, &output::reporter());
+    let backup = &arguments.backup;
+    let reporter = &output::reporter();
     let confirm = || Ok(arguments.yes || ask("type `restore` to begin a new history", "restore")?);
     let restored = match (&arguments.act, &common.dir) {
         (Some(act), _) => {

@@ -96,7 +96,8 @@ impl Close {
 }
 
 pub(super) async fn confirm(arguments: &Confirm, common: &Common) -> Done {
-    let (mission, yes) = (arguments.mission, arguments.yes);
+    let mission = arguments.mission;
+    let yes = arguments.yes;
     decide(mission, MissionDecision::Confirm, "", yes, common).await?;
     note(&common.repeat_dir(&format!("to follow it: redlatch mission watch {}", mission.id())));
     Ok(0)
@@ -104,7 +105,8 @@ pub(super) async fn confirm(arguments: &Confirm, common: &Common) -> Done {
 
 pub(super) async fn answer(arguments: &Answer, common: &Common) -> Done {
     let decision = arguments.decision();
-    let (mission, yes) = (arguments.mission, arguments.yes);
+    let mission = arguments.mission;
+    let yes = arguments.yes;
     decide(mission, decision, &arguments.reason, yes, common).await
 }
 
@@ -124,7 +126,8 @@ pub(super) async fn close(arguments: &Close, common: &Common) -> Done {
         outcome if arguments.waive_cleanup => MissionDecision::WaiveCleanup(outcome),
         outcome => MissionDecision::Close(outcome),
     };
-    let (mission, yes) = (arguments.act.mission, arguments.yes);
+    let mission = arguments.act.mission;
+    let yes = arguments.yes;
     decide(mission, decision, &arguments.reason, yes, common).await
 }
 
@@ -132,7 +135,8 @@ pub(super) async fn close(arguments: &Close, common: &Common) -> Done {
 async fn decide(mission: MissionNumber, decision: MissionDecision, reason: &str, yes: bool, common: &Common) -> Done {
     let (word, _) = question::words(&decision);
     let confirm = |prompt: &Prompt<'_>| {
-        let (reading, columns) = (&prompt.reading, screen::columns(io::stderr()));
+        let reading = &prompt.reading;
+        let columns = screen::columns(io::stderr());
         let framed = screen::frame(&reading.authors, &reading.free_texts(), columns);
         note((output::lines(&reading.facts) + &framed).trim_end());
         let question = format!("type `{word}` to {word} as {}", prompt.person);

@@ -100,6 +100,7 @@ fn rollbacks_text(latches: &[Latch]) -> String {
 
 fn hold_text(hold: &Hold) -> String {
     let held = if hold.held.is_empty() { "nothing".to_owned() } else { hold.held.join(" ") };
-    let (last_red, line) = (hold.seen_outbox_epoch, &hold.sentinel);
+    let last_red = hold.seen_outbox_epoch;
+    let line = &hold.sentinel;
     format!("the actuator holds {held}; sentinel: {line}; last RED stored: {last_red}\n")
 }

@@ -53,7 +53,8 @@ pub struct Missing {
 impl Missing {
     /// Says which single one of a kind may be missing.
     pub fn sentence(&self, kind: &str) -> String {
-        let (spare, needed) = (self.may_be_missing.join(", "), self.needed.join(", "));
+        let spare = self.may_be_missing.join(", ");
+        let needed = self.needed.join(", ");
         match (spare.is_empty(), needed.is_empty()) {
             (true, _) => format!("no {kind} may be missing"),
             (false, true) => format!("any single {kind} may be missing"),

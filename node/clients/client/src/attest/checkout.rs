@@ -179,7 +179,8 @@ fn connected(directory: &Path, source: &str) -> (Git, String) {
 /// Fetches a commit, or what a refspec names.
 pub(crate) fn fetch(tree: &Path, source: &str, id: &impl Display, reporter: &Reporter) -> Result<(), Failure> {
     let folder = Path::new(source).canonicalize().ok();
-    let ((git, source), id_text) = (connected(&tree.join(".git"), source), id.to_string());
+    let (git, source) = connected(&tree.join(".git"), source);
+    let id_text = id.to_string();
     let fetched = git.success(&checked_fetch(&[&FETCH_OPTIONS[..], &[&source, &id_text]].concat()));
     let completing_command = || Git::in_folder(folder.as_deref()?).completing_command();
     match fetched {
@@ -229,9 +230,11 @@ fn committed(listed: &[u8]) -> Result<Files, GitError> {
 /// Parses an entry of `ls-tree`: mode, kind and id, then a tab and the path.
 fn entry(entry: &[u8]) -> Option<(Vec<u8>, Content)> {
     let tab = entry.iter().position(|byte| *byte == b'\t')?;
-    let (head, path) = (entry.get(..tab)?, entry.get(tab + 1..)?);
+    let head = entry.get(..tab)?;
+    let path = entry.get(tab + 1..)?;
     let mut fields = head.split(|byte| *byte == b' ');
-    let (mode, id) = (fields.next()?, fields.nth(1)?);
+    let mode = fields.next()?;
+    let id = fields.nth(1)?;
     let content = Content { is_link: mode == LINK_MODE, id: Some(hex::decode(id).ok()?) };
     Some((path.to_vec(), content))
 }
@@ -243,7 +246,8 @@ fn found(tree: &Path, format: ObjectFormat, mut hashed: Files) -> io::Result<Fil
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(&folder)? {
             let entry = entry?;
-            let (path, kind) = (entry.path(), entry.file_type()?);
+            let path = entry.path();
+            let kind = entry.file_type()?;
             if path == tree.join(".git") {
                 continue;
             }

@@ -131,7 +131,8 @@ fn descendants(spared: &[Pid]) -> Vec<Process> {
     let own = process::getpid();
     let all = platform::processes().into_iter();
     let mut others: Vec<Process> = all.filter(|it| !spared.contains(&it.id)).collect();
-    let (mut found, mut parents) = (Vec::new(), vec![own]);
+    let mut found = Vec::new();
+    let mut parents = vec![own];
     while let Some(parent) = parents.pop() {
         for child in others.extract_if(.., |it| it.parent == parent) {
             parents.push(child.id);

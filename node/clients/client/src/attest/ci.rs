@@ -93,7 +93,8 @@ pub(super) async fn run(
     attest: &Attest,
     commit: &ObjectId,
 ) -> Result<Run, Failure> {
-    let (started_at, commit) = (world::now_unix_ms(), commit.to_string());
+    let started_at = world::now_unix_ms();
+    let commit = commit.to_string();
     // An agent that knew the name could prepare the caches of that branch.
     let reference = format!("{BRANCHES}{}", hex::encode(&random().0[..12]));
     let read = || reader.newest(source, &commit, reference.trim_start_matches("refs/heads/"));

@@ -64,7 +64,8 @@ impl History {
     /// job, and if there is no copy.
     fn open(&self) -> Option<(File, String)> {
         fs::create_dir_all(&self.folder).ok()?;
-        let (lock, head) = (File::open(&self.folder).ok()?, self.folder.join(HEAD_FILE));
+        let lock = File::open(&self.folder).ok()?;
+        let head = self.folder.join(HEAD_FILE);
         let age = fs::metadata(&head).ok().and_then(|it| it.modified().ok()?.elapsed().ok());
         if age.is_none_or(|it| it >= AGE_MAX) && lock.try_lock().is_ok() {
             file::replace_file(&head, self.update().unwrap_or_default().as_bytes(), Access::Private).ok()?;
@@ -88,7 +89,8 @@ fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
-        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        let from = entry.path();
+        let to = to.join(entry.file_name());
         match entry.file_type()?.is_dir() {
             true => copy_folder(&from, &to)?,
             false => fs::copy(from, to).map(drop)?,

@@ -40,7 +40,8 @@ impl Hosts {
         let (listed, unlisted): (BTreeSet<_>, BTreeSet<_>) =
             refused.into_iter().partition(|it| self.listed.contains(it));
         let line = |what: &str, hosts: &BTreeSet<Name>, remedy: &str| {
-            let (names, remedy) = (as_typed(hosts).join(", "), if has_failed { remedy } else { "" });
+            let names = as_typed(hosts).join(", ");
+            let remedy = if has_failed { remedy } else { "" };
             (!hosts.is_empty()).then(|| format!("redlatch: the {part} {what} {names}{remedy}\n"))
         };
         let lines = [

@@ -249,7 +249,8 @@ impl<'a> Workspace<'a> {
     /// # Errors
     /// [`Failure`] if the repository does not give the branch.
     pub(crate) fn is_on(&self, reference: &str, journal_head: Option<&Bytes>) -> Result<bool, Failure> {
-        let ((id, format), repo) = (&self.commit, &self.attest.repo);
+        let (id, format) = &self.commit;
+        let repo = &self.attest.repo;
         let listed = source::refs(repo, &[reference.to_owned()])?;
         let Some((_, head)) = listed.iter().find(|(name, _)| name == reference) else {
             return Ok(false);
@@ -294,7 +295,8 @@ impl<'a> Workspace<'a> {
         let listed = self.list(&["ls-tree", "-r", "-z", "-l", &id.to_string()]).await?;
         lacks(&self.git, id, landed).map_or(Ok(()), |it| Err(usage(&it)))?;
         let sizes = listed.split('\0').filter_map(|it| it.split_whitespace().nth(3)?.parse::<u64>().ok());
-        let (bytes, limit) = (sizes.fold(0, u64::saturating_add), self.sandbox.disk_bytes_max());
+        let bytes = sizes.fold(0, u64::saturating_add);
+        let limit = self.sandbox.disk_bytes_max();
         if bytes > limit {
             return Err(usage(&format!("the files of the commit have {bytes} bytes, but the limit is {limit}")));
         }
@@ -303,7 +305,9 @@ impl<'a> Workspace<'a> {
             empty(self.git.folder()).map_err(|error| failed("empty the checkout", &error))?;
             checkout::check_out(&self.git, id, self.commit.1)?;
         }
-        let (git, source, revision) = (&self.git, &self.attest.repo, id.to_string());
+        let git = &self.git;
+        let source = &self.attest.repo;
+        let revision = id.to_string();
         let is_release = self.artifacts.is_some() || self.build.is_some();
         if is_release {
             checkout::convert(git, &revision)?;
@@ -388,7 +392,8 @@ impl<'a> Workspace<'a> {
         obstacle: Option<Failure>,
         cache: Cache,
     ) -> Result<Ran, Failure> {
-        let (attest, has_obstacle) = (self.attest, obstacle.is_some());
+        let attest = self.attest;
+        let has_obstacle = obstacle.is_some();
         let candidate = candidate_digest(&self.remote.name, &Bytes(id.bytes().to_vec()));
         let command = Text::lossy(&attest.command);
         if let Some(ci) = self.ci.as_deref().zip(self.terms.ci_optional.as_deref()).filter(|_| !has_obstacle) {
@@ -403,7 +408,8 @@ impl<'a> Workspace<'a> {
             let receipt = receipt(attest, command, candidate, found, run.environment);
             return Ok(Ran { receipt, log: run.log, seen: Seen::default() });
         }
-        let (hosts, setup_hosts) = (Hosts::new(&self.terms.hosts), Hosts::new(&self.terms.setup_hosts));
+        let hosts = Hosts::new(&self.terms.hosts);
+        let setup_hosts = Hosts::new(&self.terms.setup_hosts);
         let prepared = async {
             obstacle.map_or(Ok(()), Err)?;
             super::pipes::self_checking(&attest.command, Path::new(""))?;
@@ -445,7 +451,8 @@ impl<'a> Workspace<'a> {
         hosts: &Hosts,
         cache: Cache,
     ) -> Result<(Option<SetupEnd>, Run, Seen), Failure> {
-        let (started_at, task) = (world::now_unix_ms(), self.task(cache));
+        let started_at = world::now_unix_ms();
+        let task = self.task(cache);
         let observer = self.sandbox.observer().filter(|_| self.test_protection != TestProtection::Paths);
         let (setup_end, end, seen) = match (observer, setup) {
             (Some(observer), setup) => {
@@ -490,7 +497,8 @@ impl<'a> Workspace<'a> {
 fn empty(tree: &Path) -> std::io::Result<()> {
     for entry in fs::read_dir(tree)?.chain(fs::read_dir(tree.join(".git"))?) {
         let entry = entry?;
-        let (path, git) = (entry.path(), tree.join(".git"));
+        let path = entry.path();
+        let git = tree.join(".git");
         if path.starts_with(&git) && path != git.join("index") {
             continue;
         }

@@ -40,7 +40,8 @@ pub(super) struct FailedWriter {
 impl Script {
     /// Prepares a line. The shell creates the file `record` if a command fails inside a pipe.
     pub(super) fn new(line: &str, record: &Path) -> Result<Script, Failure> {
-        let (mut writers, mut insertions) = (Vec::new(), Vec::new());
+        let mut writers = Vec::new();
+        let mut insertions = Vec::new();
         for pipe in pipes(line)? {
             // `yes` checks nothing, and only SIGPIPE ends it.
             let is_endless = |stage: &Range<usize>| {

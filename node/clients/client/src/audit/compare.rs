@@ -89,7 +89,8 @@ impl Graph {
 
     /// Adds a commit and its ancestors to `seen`. Returns those that were new.
     fn visit<'a>(&'a self, id: &'a str, seen: &mut HashSet<&'a str>) -> Vec<AuditedCommit> {
-        let (mut pending, mut found) = (vec![id], Vec::new());
+        let mut pending = vec![id];
+        let mut found = Vec::new();
         while let Some(id) = pending.pop() {
             if let Some(commit) = self.0.get(id).filter(|_| seen.insert(id)) {
                 found.push(AuditedCommit { commit: id.to_owned(), summary: commit.summary.clone() });
@@ -128,7 +129,8 @@ fn moves_since<'a>(
     let later = &moves[last.map_or(0, |it| it + 1)..];
     // The next landing may bring several commits, of which `since` is one.
     let base = later.first().and_then(|it| {
-        let (base, mut seen) = (it.base()?, HashSet::new());
+        let base = it.base()?;
+        let mut seen = HashSet::new();
         graph.visit(base, &mut seen);
         graph.visit(&it.view.new, &mut seen).iter().any(|it| it.commit == since).then_some(base)
     });
@@ -153,7 +155,8 @@ pub(super) fn compare(graph: &Graph, moves: &[Move], answer: &mut AuditedBranch)
     };
     for it in moves {
         let mut view = AuditedMove { kind: it.word().to_owned(), ..it.view.clone() };
-        let (old, new) = (it.view.old.as_str(), it.view.new.as_str());
+        let old = it.view.old.as_str();
+        let new = it.view.new.as_str();
         let (from, to) = match &it.kind {
             Kind::Ordered => (at, at),
             // The landing has never moved the branch, or it is undone already.

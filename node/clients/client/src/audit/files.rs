@@ -64,7 +64,8 @@ pub(super) fn verify(
     for batch in files.chunks(BATCH_LENGTH) {
         let blobs: String = batch.iter().filter(|it| it.size.is_some()).map(|it| it.blob.clone() + "\n").collect();
         let read = git.run_with_input(&["cat-file", "--batch="], blobs.as_bytes())?;
-        let (mut rest, mut checker) = (&read[..], Checker::new(policy));
+        let mut rest = &read[..];
+        let mut checker = Checker::new(policy);
         for file in batch {
             let mut content: &[u8] = &[];
             if let Some(size) = file.size {
@@ -91,8 +92,10 @@ impl Checker<'_> {
 
     pub(super) fn check(&mut self, path: &str, content: &[u8]) -> Result<Leaf, Rejection> {
         let receipt = Receipt::parse(content).map_err(ReceiptError::from)?;
-        let (proof, event) = (&receipt.proof, Event::from_canonical(&receipt.leaf).ok());
-        let (signers, hash) = (proven::required_signers(event.as_ref()), merkle::leaf_hash(&receipt.leaf));
+        let proof = &receipt.proof;
+        let event = Event::from_canonical(&receipt.leaf).ok();
+        let signers = proven::required_signers(event.as_ref());
+        let hash = merkle::leaf_hash(&receipt.leaf);
         let head = (proof.head.clone(), signers);
         let has_leaf =
             |it: &&Verified| merkle::verify_inclusion(proof.index, it.size, &hash, &proof.hashes, &it.root).is_ok();

@@ -163,7 +163,8 @@ impl Leaves {
         land: &LandPayload,
         decision: &Authorized,
     ) -> Move {
-        let (request, (decided_by, deciders, dissenters)) = (intent.request_optional.as_ref(), deciders(decision));
+        let request = intent.request_optional.as_ref();
+        let (decided_by, deciders, dissenters) = deciders(decision);
         let other_evidence = Vec::from_iter(intent.evidence.iter().filter(|it| !self.checks.contains_key(it)));
         let missing = match request.map(|it| self.requests.get(&it.request_id)) {
             Some(None) => Some("its request"),

@@ -71,8 +71,8 @@ impl Publisher {
     /// # Errors
     /// [`Failure`] if no node answers, or if this build cannot read a leaf.
     pub async fn catch_up(&mut self, client: &Client) -> Result<bool, Failure> {
-        let (source, path) =
-            (format!("{} {}", client.rosters().origin(), self.repository), client.config().state.join(SCAN_FILE));
+        let source = format!("{} {}", client.rosters().origin(), self.repository);
+        let path = client.config().state.join(SCAN_FILE);
         if self.scan.source != source {
             let stored = file::read_file(&path).ok().and_then(|it| serde_json::from_slice::<Scan>(&it).ok());
             self.scan = stored.filter(|it| it.source == source).unwrap_or(Scan { source, ..Scan::default() });
@@ -182,7 +182,8 @@ impl Publisher {
         if parent.is_some() && missing.is_empty() {
             return Ok(None);
         }
-        let (mut added, mut checker) = (Vec::new(), Checker::new(policy));
+        let mut added = Vec::new();
+        let mut checker = Checker::new(policy);
         // The latest leaf waits for a head. Then the earlier leaves get the same head.
         for (path, position) in missing.into_iter().take(ADDED_MAX).rev() {
             let receipt = client.nodes.receipt(At::Position(position), client.deadline()).await?;
@@ -233,6 +234,7 @@ fn move_ref(gated: &GatedRepository, old: &str, new: &str) -> Result<(), GitErro
     let Some((remote, url)) = &gated.forge else {
         return gated.git.run(&["update-ref", "--no-deref", RECEIPTS, new, old]).map(drop);
     };
-    let (lease, spec) = (format!("--force-with-lease={RECEIPTS}:{old}"), format!("{new}:{RECEIPTS}"));
+    let lease = format!("--force-with-lease={RECEIPTS}:{old}");
+    let spec = format!("{new}:{RECEIPTS}");
     remote.clone().within(FORGE_TIMEOUT).run(&["push", "-q", &lease, "--end-of-options", url, &spec]).map(drop)
 }

@@ -93,7 +93,8 @@ struct Context<'a> {
 
 impl Context<'_> {
     fn standing(&self, row: &evidence::Standing) -> Standing {
-        let (grant, counts) = (row.grant.as_ref().map(|it| &it.grant), &row.counts);
+        let grant = row.grant.as_ref().map(|it| &it.grant);
+        let counts = &row.counts;
         let mut missing = Vec::from_iter(row.missing.iter().map(ToString::to_string));
         missing.extend(
             grant.filter(|it| !it.delegate_subject_ids.is_empty()).map(|_| "a grant without delegates".to_owned()),
@@ -136,7 +137,8 @@ impl Context<'_> {
     fn allowance(&self, row: &evidence::Standing) -> Result<String, String> {
         let stored = row.grant.as_ref().ok_or("it has no grant")?;
         let (tier, mode) = alone_from(row.action).ok_or("persons always decide this action")?;
-        let (grant, active) = (&stored.grant, self.rules.epoch.active_mode);
+        let grant = &stored.grant;
+        let active = self.rules.epoch.active_mode;
         let reach = Reach {
             classes: vec![row.action],
             realms: vec![row.resources.repository.clone()],
@@ -241,7 +243,9 @@ fn rule_answer(rule: &EvidenceRuleV1) -> EvidenceRule {
 }
 
 fn spec_answer(spec: &MetricSpecV1) -> MetricSpec {
-    let (cases, approvals, high_risk) = (spec.cases_min, spec.approvals_min, spec.high_risk_min);
+    let cases = spec.cases_min;
+    let approvals = spec.approvals_min;
+    let high_risk = spec.high_risk_min;
     let parts = [
         Some(format!("{cases} case{}", if cases == 1 { "" } else { "s" })),
         (approvals < cases).then(|| format!("{approvals} approved")),

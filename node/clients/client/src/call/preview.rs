@@ -44,7 +44,8 @@ impl Client {
     /// # Errors
     /// [`Failure`] if the effector does not answer, or has another definition than the call.
     pub async fn call_preview(&self, payload: &CallPayload, proposer: &SubjectId) -> Result<CallPreview, Failure> {
-        let (client, call) = (&self.for_call().await?, &payload.call);
+        let client = &self.for_call().await?;
+        let call = &payload.call;
         let effector = Effector::of(client, &client.in_force().await?, &payload.swap.resource.realm).await?;
         let definition = effector.ask(|mut it| {
             let action = call.action.to_string();
@@ -98,7 +99,8 @@ async fn sent_input(effector: &Effector, input: &CallInputV1, proposer: &Subject
 
 async fn rollback_plan(client: &Client, effector: &Effector, input: &CallInputV1) -> Result<InputPreview, Failure> {
     check_size(input)?;
-    let (CallInputV1 { name, digest, bytes }, mut content) = (input.clone(), Vec::new());
+    let CallInputV1 { name, digest, bytes } = input.clone();
+    let mut content = Vec::new();
     let store = Store::of(client, &effector.realm).await?;
     store.get(&ReleaseFileV1 { name, digest, bytes }, &mut content).await?;
     Ok(readable(content))

@@ -99,7 +99,8 @@ impl Store {
 
     /// Writes the content of a file. The caller discards it after an error.
     pub(crate) async fn get(&self, file: &ReleaseFileV1, target: &mut (impl Write + Send)) -> Result<(), Failure> {
-        let (mut hash, mut offset) = (Sha256::new(), 0);
+        let mut hash = Sha256::new();
+        let mut offset = 0;
         while offset < file.bytes {
             let piece = self.piece(file, offset).await?;
             if piece.is_empty() {

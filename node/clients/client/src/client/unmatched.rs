@@ -109,7 +109,8 @@ impl Client {
     pub(crate) fn warn_of_unmatched(&self, rules: &InForce, definitions: impl IntoIterator<Item = Definition>) {
         for mut definition in definitions {
             let Ok(name) = rules.named_repository(&definition.repository) else {
-                let (name, repository) = (definition.name, definition.repository);
+                let name = definition.name;
+                let repository = definition.repository;
                 self.reporter().notice(format!("warning: {name}: no git gate has a repository {repository:?} today"));
                 continue;
             };

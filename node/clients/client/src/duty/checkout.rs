@@ -53,7 +53,8 @@ impl<'a> Checkout<'a> {
         repository: &Name,
         commit: &Bytes,
     ) -> Result<Checkout<'a>, Failure> {
-        let (remote, (base, format)) = (assignment.remote(repository)?, object_id(commit)?);
+        let remote = assignment.remote(repository)?;
+        let (base, format) = object_id(commit)?;
         let folder =
             TempDir::with_prefix_in(assignment.id.to_string(), parent).map_err(FileError::io("write", parent))?;
         let history = History::of(parent, &remote.address, format);
@@ -64,7 +65,8 @@ impl<'a> Checkout<'a> {
 
     /// Adds what a clone gives: the files with their attributes, the content of Git LFS, and tags.
     pub(super) fn with_files(self) -> Result<Checkout<'a>, Failure> {
-        let (git, Remote { name, address }) = (&self.git, &self.remote);
+        let git = &self.git;
+        let Remote { name, address } = &self.remote;
         let protection = self.assignment.rules.constitution.protection_of(name);
         tags::add(git, address, &self.base, |it| protection.covers(it))?;
         checkout::check_out(git, &self.base, self.format)?;
@@ -122,8 +124,11 @@ impl<'a> Checkout<'a> {
     /// # Errors
     /// [`Failure`] if git refuses the patch.
     pub fn commit(&self, patch: &[u8], message: &str) -> Result<Bytes, Failure> {
-        let (git, base, author) = (&self.git, self.base.to_string(), self.assignment.subject());
-        let (name, address) = (format!("user.name={author}"), format!("user.email={author}@redlatch.invalid"));
+        let git = &self.git;
+        let base = self.base.to_string();
+        let author = self.assignment.subject();
+        let name = format!("user.name={author}");
+        let address = format!("user.email={author}@redlatch.invalid");
         let tree = self.patched(patch)?;
         let id = git.line(&["-c", &name, "-c", &address, "commit-tree", "-p", &base, "-m", message, &tree])?;
         Ok(bytes(&git.resolve(&id, self.format)?))
@@ -139,7 +144,8 @@ impl<'a> Checkout<'a> {
     /// # Errors
     /// A failure of usage if the diff is too large, or if the commit brings history that the diff does not show.
     pub async fn change(&self, commit: &Bytes) -> Result<Change, Failure> {
-        let (base, commit) = (self.base.to_string(), hex::encode(&commit.0));
+        let base = self.base.to_string();
+        let commit = hex::encode(&commit.0);
         if self.git.line(&["rev-parse", &format!("{commit}^@")])? != base {
             return Err(usage("the base is not the only parent of the commit"));
         }

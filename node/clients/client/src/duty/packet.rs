@@ -102,7 +102,9 @@ impl Assignment {
         if (packet.scope_digest, packet.contract_digest) != (self.facts.brief.digest(), contract.digest()) {
             return Err(unproven("the contract of the packet"));
         }
-        let (mut findings, mut delivered, mut previous) = (Vec::new(), None, None);
+        let mut findings = Vec::new();
+        let mut delivered = None;
+        let mut previous = None;
         for (mission, head) in &packet.sources {
             let event = self.proven(*mission, *head).await?;
             findings.push(self.remark(contract, &event).await);
@@ -170,7 +172,8 @@ impl Assignment {
     /// The findings of a check, with the end of its log.
     async fn failed_check(&self, contract: &ContractV1, receipt: &Envelope) -> Option<String> {
         let receipt = GateReceiptV1::from_canonical(&receipt.body.0).ok()?;
-        let (found, remote) = (&receipt.verdict_and_findings, self.remote(&contract.place).ok()?);
+        let found = &receipt.verdict_and_findings;
+        let remote = self.remote(&contract.place).ok()?;
         let log = read_log(&Git::in_folder(Path::new(".")), &remote.address, &found.log_digest).await;
         let end = log.map_or_else(|failure| format!("\n{}", failure.text), |it| log_end(&it));
         Some(format!("check {}: {}{}{end}", receipt.gate_id, receipt.command, lines("", &found.findings)))

@@ -115,7 +115,9 @@ fn stop_path(status: &Status, rules: &InForce, observed: &Observed) -> [Party; 2
         }
         party
     };
-    let (roster, outbox, hold) = (&rules.roster, &observed.outbox, &observed.hold);
+    let roster = &rules.roster;
+    let outbox = &observed.outbox;
+    let hold = &observed.hold;
     let error = outbox.as_ref().and_then(View::error);
     let mut sentinel = pinned("sentinel", roster.sentinel.name.as_str(), error);
     let line = hold.as_ref().and_then(View::seen).map(|it| &*it.sentinel);
@@ -129,7 +131,8 @@ fn stop_path(status: &Status, rules: &InForce, observed: &Observed) -> [Party; 2
 
 /// A gate or a runner. Hooks, and runners that the constitution does not name, call only when they are used.
 fn subject(subject: &ClientIdentityV1, rules: &InForce, observed: &Observed) -> Option<Party> {
-    let (id, scopes) = (&subject.subject_id, &subject.scopes);
+    let id = &subject.subject_id;
+    let scopes = &subject.scopes;
     let is_service = match subject.actor_kind {
         ActorKind::Gate => {
             scopes.iter().any(|it| rules.relayed.contains(it.as_str()) || rules.effector_address(it).is_some())
@@ -142,7 +145,8 @@ fn subject(subject: &ClientIdentityV1, rules: &InForce, observed: &Observed) -> 
         _ => return None,
     };
     let scopes = Vec::from_iter(scopes.iter().map(|it| it.as_str())).join(", ");
-    let (role, note) = (subject.actor_kind.word(), format!("for {scopes}"));
+    let role = subject.actor_kind.word();
+    let note = format!("for {scopes}");
     Some(service(observed, role, id.as_str(), is_service, note))
 }
 

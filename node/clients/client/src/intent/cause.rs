@@ -90,7 +90,8 @@ impl Surroundings {
 
     /// The change since the freeze that has voided the intent.
     pub(super) fn void_reason(&self, intent: &SovereignActionIntentV1) -> Option<Refusal> {
-        let (rules, version) = (&self.rules, self.resource.store_version);
+        let rules = &self.rules;
+        let version = self.resource.store_version;
         let reason = void_reason(intent, &rules.epoch, rules.grounds.iter(), version);
         reason.filter(|it| !(self.is_kept_review && *it == Refusal::EpochFenced))
     }
@@ -159,7 +160,8 @@ impl Observation<'_> {
         let progress = self.progress;
         let by_policy = self.intent.required_authority_variant == AuthorityVariant::Policy;
         let Ok(refusal) = progress.refusal.parse::<Refusal>() else {
-            let (code, prospect) = (progress.refusal.clone(), self.or(Prospect::Over));
+            let code = progress.refusal.clone();
+            let prospect = self.or(Prospect::Over);
             return (!code.is_empty()).then_some(Cause { code, kind: None, what: String::new(), prospect });
         };
         Some(match refusal {
@@ -185,7 +187,8 @@ impl Observation<'_> {
     }
 
     fn missing_green(&self) -> Cause {
-        let (progress, refusal) = (self.progress, Refusal::SentinelRequired);
+        let progress = self.progress;
+        let refusal = Refusal::SentinelRequired;
         if progress.verdict == Verdict::Withheld.word() {
             let reason = &progress.verdict_reason;
             let cause = Cause::new(refusal, FailureCause::GreenWithheld).and(&format!(": {reason}"));

@@ -196,7 +196,8 @@ impl IntentOutcome {
         transaction: Option<&TransactionId>,
         cause: Option<&Cause>,
     ) -> Option<String> {
-        let (digest, intent) = (&facts.digest, &facts.intent);
+        let digest = &facts.digest;
+        let intent = &facts.intent;
         let hint = |refusal: Refusal| Cause::of_refusal(refusal).hint().map(str::to_owned);
         let cause_hint = cause.and_then(Cause::hint);
         let by_persons = intent.required_authority_variant == AuthorityVariant::Human;

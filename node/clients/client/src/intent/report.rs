@@ -176,7 +176,8 @@ async fn fetch_progress(client: &Client, digest: IntentDigest) -> v1::ProgressRe
     let answers = join_all(questions).await.into_iter().flatten();
     let known_votes = |it: &v1::ProgressResponse| {
         let votes = it.votes.iter().filter(|vote| vote.state != "silent");
-        let (votes, advice) = (votes.count(), it.advice.len());
+        let votes = votes.count();
+        let advice = it.advice.len();
         (votes, it.votes.len(), advice, it.notes.len())
     };
     answers.max_by_key(known_votes).unwrap_or_default()

@@ -93,7 +93,8 @@ pub fn describe_end(end: &RequestEndV1) -> String {
 
 /// The failure of a command whose request has not landed.
 pub(crate) fn end_failure(end: &RequestEndV1) -> Failure {
-    let (text, refusal) = (describe_end(end), end.refusal_optional);
+    let text = describe_end(end);
+    let refusal = end.refusal_optional;
     let code = refusal.filter(|_| end.cause != RequestEnd::Refused).map(|it| format!("{}: ", it.code()));
     let failure = Failure::new(ExitCode::Refused, format!("refused: {}{text}", code.unwrap_or_default()));
     match (end.cause, refusal) {

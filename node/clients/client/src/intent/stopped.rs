@@ -22,7 +22,8 @@ pub(crate) async fn fetch_claim_refusal(
     intent: IntentDigest,
     epoch: AutonomyEpoch,
 ) -> Option<Refusal> {
-    let (nodes, history) = (&client.nodes, client.history());
+    let nodes = &client.nodes;
+    let history = client.history();
     let status = nodes.fetch_status_about(Some(intent), history, random(), NODE_TIMEOUT);
     claim_refusal(status.await.ok()?.record(), epoch)
 }

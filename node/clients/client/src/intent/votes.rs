@@ -108,7 +108,8 @@ fn approvals_of(floors: Floors, votes: &[Vote]) -> String {
         .filter_map(|it| Some((it.verifier.parse().ok()?, it.failure_domain.parse().ok()?)))
         .collect();
     let missing = MissingApprovals::of(floors, approving.iter().map(|(name, domain)| (name, domain)));
-    let (approvals, domains) = (floors.threshold - missing.approvals, floors.domains - missing.domains);
+    let approvals = floors.threshold - missing.approvals;
+    let domains = floors.domains - missing.domains;
     let from = match domains {
         0 => String::new(),
         domains => format!(", from {domains} of {} failure domains", floors.domains),

@@ -255,7 +255,8 @@ impl<'a> Watch<'a> {
     /// Asks the nodes what is in the intent's way, and reports what is new about the decision. Every success is read
     /// from the journal, so a missing answer is no error.
     pub(crate) async fn fetch_cause(&mut self) -> Option<Cause> {
-        let (client, intent) = (self.client, &self.record);
+        let client = self.client;
+        let intent = &self.record;
         let surroundings = Surroundings::fetch(client, intent, PROGRESS_INTERVAL).await;
         let progress = client.nodes.progress(self.intent, PROGRESS_INTERVAL).await;
         let progress = progress.ok()?;

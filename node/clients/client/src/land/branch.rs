@@ -127,7 +127,8 @@ pub(super) fn check_new_name(git: &Git, remote: &str, reference: &str) -> Result
     if !is_slip(name, default, git.line(&["remote"])?.lines()) {
         return Ok(());
     }
-    let (name, default) = (escape::value(name), escape::value(default));
+    let name = escape::value(name);
+    let default = escape::value(default);
     let what =
         format!("the repository has no branch {name}, and that name looks like a slip of its default branch {default}");
     Err(Cause::over(Refusal::UnlandableCandidate, what)
@@ -142,11 +143,13 @@ pub(super) fn is_slip<'a>(name: &str, default: &str, remotes: impl Iterator<Item
     let tracking = name.strip_prefix("remotes/").unwrap_or(name);
     let mut remotes = remotes.chain(["origin", "upstream"]);
     let local = remotes.find_map(|it| tracking.strip_prefix(it)?.strip_prefix('/'));
-    let (name, default) = (local.unwrap_or(name).to_lowercase(), default.to_lowercase());
+    let name = local.unwrap_or(name).to_lowercase();
+    let default = default.to_lowercase();
     if name == "head" || [&name, &default].iter().all(|it| USUAL_DEFAULTS.contains(&it.as_str())) {
         return true;
     }
-    let (mut typed, mut meant) = (name.as_bytes(), default.as_bytes());
+    let mut typed = name.as_bytes();
+    let mut meant = default.as_bytes();
     while let ([a, typed_rest @ ..], [b, meant_rest @ ..]) = (typed, meant)
         && a == b
     {
@@ -195,7 +198,8 @@ pub(super) fn complete_history(plan: &Plan<'_>, reporter: &Reporter) -> Result<(
 /// # Errors
 /// [`Failure`] if the branch contains the commit already, or if the commit is not based on its head.
 pub(super) fn check_moves_forward(plan: &Plan<'_>) -> Result<(), Failure> {
-    let (git, commit) = (&plan.git, &plan.commit);
+    let git = &plan.git;
+    let commit = &plan.commit;
     let Some(head) = ObjectId::parse(&hex::encode(&plan.land.old.0), plan.format) else {
         return Ok(());
     };

@@ -70,7 +70,9 @@ pub(super) async fn collect(
 ) -> Result<Checked, Failure> {
     let mut collector = Collector::new(client, signer, plan);
     collector.checked.base = checked_base(client, in_force, plan).await?;
-    let (constitution, branch, started) = (&in_force.constitution, &plan.land.resource, Monotonic::now());
+    let constitution = &in_force.constitution;
+    let branch = &plan.land.resource;
+    let started = Monotonic::now();
     collector.add(constitution.checks_of(branch));
     collector.run(started).await?;
     for block in constitution.touched_blocks(branch, &collector.scopes) {
@@ -148,7 +150,8 @@ impl<'a> Collector<'a> {
     /// Reports the checks of a queued landing. Returns the failure for one that no runner takes.
     pub(super) async fn observe(&mut self, in_force: &InForce, land: &LandPayload) -> Option<Failure> {
         in_force.constitution.possible_checks_of(&land.resource).next()?;
-        let (listed, mut unserved) = (self.listed(land.candidate_digest()).await.ok()?, None);
+        let listed = self.listed(land.candidate_digest()).await.ok()?;
+        let mut unserved = None;
         for check in in_force.constitution.possible_checks_of(&land.resource) {
             for job in listed.jobs.iter().filter(|it| it.name == check.name.as_str()) {
                 match (job.state.as_str(), receipt_in(&job.receipt)) {
@@ -190,7 +193,8 @@ impl<'a> Collector<'a> {
         for (_, request) in &self.open {
             self.request(request).await?;
         }
-        let (mut served_at, candidate) = (Monotonic::now(), self.plan.land.candidate_digest());
+        let mut served_at = Monotonic::now();
+        let candidate = self.plan.land.candidate_digest();
         while let Some((check, _)) = self.open.first().cloned() {
             self.client.restart_deadline();
             let listed = self.listed(candidate).await;
@@ -324,7 +328,8 @@ impl<'a> Collector<'a> {
 /// Where a check has run, how long it took, and what its runner has found.
 fn describe(receipt: &GateReceiptV1, runner: &str, listed: &v1::ChecksResponse) -> String {
     let results = listed.results.iter().filter_map(|it| receipt_in(&it.receipt));
-    let (tries, found) = (results.filter(|it| it.gate_id == receipt.gate_id).count(), &receipt.verdict_and_findings);
+    let tries = results.filter(|it| it.gate_id == receipt.gate_id).count();
+    let found = &receipt.verdict_and_findings;
     let seconds = found.ended_at_clock.saturating_sub(found.started_at_clock).div_ceil(1_000);
     let again = if tries > 1 { format!(", try {tries} of this commit") } else { String::new() };
     let sentences = Vec::from_iter(receipt.plain_findings());

@@ -85,7 +85,8 @@ impl<'a> Proposer<'a> {
             Start::Request(_) => return Err(refused(Refusal::WrongState)),
             Start::Freeze(request, store_version) => self.freeze(request, *store_version).await?,
         };
-        let (started, mut pause) = (Monotonic::now(), Duration::ZERO);
+        let started = Monotonic::now();
+        let mut pause = Duration::ZERO;
         let is_found = matches!(self.plan.start, Start::Found(..));
         loop {
             let mut watch = self.follow(intent, started).await?;
@@ -207,7 +208,8 @@ impl<'a> Proposer<'a> {
 
     /// Marks the proposal for persons, unless a grant reaches it or they decide anyway.
     fn ask_persons(&self, proposal: &mut ProposalV1, now: u64) -> Result<(), Failure> {
-        let (rules, subject) = (self.in_force, &self.signer.subject.subject_id);
+        let rules = self.in_force;
+        let subject = &self.signer.subject.subject_id;
         let grant = rules.grant(subject, &proposal.payload, now);
         if grant.is_some_and(|it| rules.allows_more(it, now)) {
             self.client.reporter().notice("a grant reaches this landing, so --ask changes nothing");
@@ -241,7 +243,9 @@ impl<'a> Proposer<'a> {
     }
 
     async fn freeze(&self, request: &Request, store_version: u64) -> Result<IntentDigest, Failure> {
-        let (client, signer, plan) = (self.client, self.signer, self.plan);
+        let client = self.client;
+        let signer = self.signer;
+        let plan = self.plan;
         let payload = ActionPayload::Land(plan.land.clone());
         let executor = plan.executor.cloned();
         let now = client.signed_status().await?.record().state_time;
@@ -290,7 +294,8 @@ impl<'a> Proposer<'a> {
 
 /// Who decides the proposal. `None` if the journal refuses it.
 pub(super) fn variant(in_force: &InForce, proposal: &ProposalV1) -> Option<AuthorityVariant> {
-    let (mode, payload) = (in_force.epoch.active_mode, &proposal.payload);
+    let mode = in_force.epoch.active_mode;
+    let payload = &proposal.payload;
     let clauses = &in_force.constitution.policy_clauses;
     let action = classify(proposal.ingress, payload, mode, FEATURE_LEVEL, clauses).ok()?;
     Some(match proposal.applicable_grant_id {

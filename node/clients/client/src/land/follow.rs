@@ -85,8 +85,10 @@ impl<'a> Follower<'a> {
     /// # Errors
     /// [`Failure`] with the cause. The request can then no longer land, unless the failure is indeterminate.
     pub(super) async fn run(mut self, arguments: &Land, is_own: bool) -> Result<Attempt, Failure> {
-        let (client, started) = (self.client, Monotonic::now());
-        let (mut answered_at, mut known) = (started, None);
+        let client = self.client;
+        let started = Monotonic::now();
+        let mut answered_at = started;
+        let mut known = None;
         loop {
             client.restart_deadline();
             let mut pause = POLL_INTERVAL;
@@ -318,7 +320,8 @@ impl<'a> Follower<'a> {
     async fn check_failure(&self, end: &RequestEndV1) -> Failure {
         let mut failure = self.checks.failure_in(end).await.unwrap_or_else(|| end_failure(end));
         if let Some(built) = self.client.failed_build(self.id, end).await.filter(|it| it.new != self.plan.land.new) {
-            let (commit, onto) = (hex::encode(built.new.0), hex::encode(built.old.0));
+            let commit = hex::encode(built.new.0);
+            let onto = hex::encode(built.old.0);
             failure.text += &format!("\nthe check ran on commit {commit}, which is your change on top of {onto}");
         }
         failure
@@ -330,7 +333,8 @@ impl<'a> Follower<'a> {
     }
 
     async fn landed(&self, watch: &mut Watch<'_>, leaf: &CommitLeaf) -> Result<Attempt, Failure> {
-        let (client, plan) = (self.client, self.plan);
+        let client = self.client;
+        let plan = self.plan;
         if gate_claim::is_undone(client, leaf.transaction).await {
             return Err(Cause::new(Refusal::Frozen, FailureCause::Stopped).and(": it undoes this landing").failure());
         }

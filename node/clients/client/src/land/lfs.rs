@@ -36,7 +36,8 @@ pub(super) fn upload(client: &Client, plan: &Plan<'_>) -> Result<(), Failure> {
     if ids.is_empty() {
         return Ok(());
     }
-    let (git, count) = (plan.git.for_remote(), ids.len());
+    let git = plan.git.for_remote();
+    let count = ids.len();
     if git.run(&["lfs", "version"]).is_err() {
         let text = format!("refused: the landing adds {count} files of Git LFS, and git-lfs is not installed");
         return Err(Failure::new(ExitCode::Refused, text).hint("install git-lfs, then run this command again"));

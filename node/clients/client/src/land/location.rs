@@ -29,7 +29,8 @@ pub(super) fn of(
     commit: &ObjectId,
     is_relayed: bool,
 ) -> Location {
-    let (address, origin) = (addresses.gated.clone(), &addresses.origin);
+    let address = addresses.gated.clone();
+    let origin = &addresses.origin;
     let is_origin = origin.as_ref().is_some_and(|it| *it == address || is_relayed && project(it) == project(&address));
     let word = shell_word(reference);
     let lacks_commit = git.run(&["rev-list", "-1", &commit.to_string(), "^HEAD", "--"]).is_ok_and(|it| !it.is_empty());

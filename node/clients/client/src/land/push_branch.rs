@@ -33,8 +33,10 @@ pub(super) async fn push_branch(
     watch: &Watch<'_>,
     until: Monotonic,
 ) -> Result<(), Failure> {
-    let (reference, intent) = (plan.land.resource.reference.as_str(), watch.intent());
-    let (mut pause, mut last_reason) = (RETRY_PAUSE, String::new());
+    let reference = plan.land.resource.reference.as_str();
+    let intent = watch.intent();
+    let mut pause = RETRY_PAUSE;
+    let mut last_reason = String::new();
     loop {
         let pushed = push::landing(&plan.git, plan.remote, &plan.commit, reference, intent);
         let Err(failure) = pushed else {

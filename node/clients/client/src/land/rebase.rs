@@ -40,7 +40,8 @@ pub(super) fn on_branch(
     }
     let folder = tempfile::tempdir().map_err(GitError::Start)?;
     let own = workplace(git, folder.path(), [&head, commit], format)?;
-    let (onto, from) = (head.to_string(), commit.to_string());
+    let onto = head.to_string();
+    let from = commit.to_string();
     let has_merges = !own.run(&["rev-list", "--merges", &format!("{onto}..{from}")])?.is_empty();
     let result_of = |start: &str, command: &[&str]| {
         own.run(&["checkout", "-q", "--force", "--detach", start])?;
@@ -150,7 +151,8 @@ pub(super) fn workplace(
     if source.is_shallow() {
         std::fs::copy(path("shallow")?, folder.join(".git/shallow")).map_err(GitError::Start)?;
     }
-    let (name, email) = (committer("%cn")?, committer("%ce")?);
+    let name = committer("%cn")?;
+    let email = committer("%ce")?;
     // A commit from a wrong clock must not pass its date on to all later landings.
     let latest = ["log", "-1", "--until=now", "--no-show-signature", "--format=%cI"];
     let date = source.line(&[&latest[..], &[head.to_string().as_str(), commit.to_string().as_str()]].concat())?;

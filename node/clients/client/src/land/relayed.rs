@@ -45,7 +45,8 @@ pub(super) fn candidate(
         let text = format!("--pr: {} has no relay, so it has no pull requests", remote.name);
         return Err(usage(&text).hint("leave out --pr, or connect the forge: redlatch gate connect --help"));
     }
-    let (address, format) = (remote.address.as_str(), git.format()?);
+    let address = remote.address.as_str();
+    let format = git.format()?;
     let fetched = |reference: &str| {
         let head = push::remote_head(git, address, reference, format)?;
         head.iter().try_for_each(|it| rebase::fetch(git, address, reference, it, format))?;
@@ -75,7 +76,8 @@ fn merge(git: &Git, number: u64, branch: &Text, base: &ObjectId, head: &ObjectId
     let format = git.format()?;
 
     let folder = tempfile::tempdir().map_err(GitError::Start)?;
-    let (onto, from) = (base.to_string(), head.to_string());
+    let onto = base.to_string();
+    let from = head.to_string();
     let mut own = rebase::workplace(git, folder.path(), [base, head], format)?;
     for role in ["AUTHOR", "COMMITTER"] {
         for (field, value) in [("NAME", "redlatch"), ("EMAIL", "redlatch@localhost")] {
@@ -100,8 +102,11 @@ pub(super) async fn outcome(
     transaction: TransactionId,
     wait: Duration,
 ) -> Result<(u64, OutcomeKind), Failure> {
-    let (started, intent) = (Monotonic::now(), watch.intent());
-    let (mut asked, mut checked, mut told) = (started, started, BTreeSet::new());
+    let started = Monotonic::now();
+    let intent = watch.intent();
+    let mut asked = started;
+    let mut checked = started;
+    let mut told = BTreeSet::new();
     while started.elapsed() < wait {
         client.restart_deadline();
         if checked.elapsed() > STOP_INTERVAL {

@@ -20,7 +20,8 @@ use crate::git::ObjectId;
 ///
 /// One node lists the intents, without a proof. That is enough, because the gate checks the decision.
 pub(super) async fn open_intent(client: &Client, signer: &Signer, plan: &Plan<'_>) -> Result<Option<Start>, Failure> {
-    let (mut listed, commit) = (own_intents(client, signer).await, plan.commit.to_string());
+    let mut listed = own_intents(client, signer).await;
+    let commit = plan.commit.to_string();
     listed.retain(|(_, it)| it.change.contains(&commit));
     // A committed intent has reserved the branch, so no other one can land before it.
     listed.sort_by_key(|(_, it)| it.stage != "committed");

@@ -35,7 +35,9 @@ impl Git {
         let mut arguments = vec!["rev-list", "--ignore-missing", "--format=%H %T %P", &limit, &name];
         arguments.extend(excluded.iter().map(String::as_str));
         let listed = self.line(&arguments)?;
-        let (mut tree, mut ancestors, mut has_root) = (None, Vec::new(), false);
+        let mut tree = None;
+        let mut ancestors = Vec::new();
+        let mut has_root = false;
         for line in listed.lines().filter(|it| !it.starts_with("commit ")) {
             let ids = Vec::from_iter(line.split_whitespace());
             let [own, own_tree, parents @ ..] = &ids[..] else {

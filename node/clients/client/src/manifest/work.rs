@@ -162,7 +162,8 @@ fn of_repository(
 ) -> (RepositoryGarden, Vec<Fact>) {
     let unknown = |fact: &str, source: &str| Fact::unknown(&format!("{fact}:{name}"), source);
     let mut garden = RepositoryGarden { repository: name.to_owned(), ..RepositoryGarden::default() };
-    let (mut graph, mut generation) = (unknown("graph", "brain"), 0);
+    let mut graph = unknown("graph", "brain");
+    let mut generation = 0;
     let mut source = landed.map(|(branch, commit)| (format!("journal, {branch}"), commit));
     match current(answer) {
         Ok((answer, snapshot)) => {

@@ -198,7 +198,8 @@ pub(super) fn read(path: &Path) -> Result<BriefFile, Failure> {
 impl BriefFile {
     /// Fills in `land` for each step with work and no method. `default_branch` is called once for each place.
     pub(super) fn with_branches(&self, default_branch: impl Fn(Option<&str>) -> String) -> BriefFile {
-        let (mut file, mut branches) = (self.clone(), BTreeMap::new());
+        let mut file = self.clone();
+        let mut branches = BTreeMap::new();
         for step in &mut file.steps {
             let methods = [&step.command, &step.land, &step.read, &step.judge];
             if step.work.is_some() && methods.iter().all(|it| it.is_none()) {
@@ -225,7 +226,8 @@ impl BriefFile {
 
     /// The default cost of an attempt: an equal share of the budget that the named costs leave.
     fn cost(&self) -> u64 {
-        let (mut left, mut shares) = (self.budget, 0u64);
+        let mut left = self.budget;
+        let mut shares = 0u64;
         for step in self.steps.iter().filter(|it| it.work.is_some()) {
             let attempts = step.attempts.unwrap_or(terms::ATTEMPTS);
             match step.cost {
@@ -241,7 +243,8 @@ impl BriefFile {
     /// # Errors
     /// [`Failure`] that names the first missing or invalid field.
     pub(super) fn brief(&self, caller: &Caller<'_>, defaults: Defaults<'_>) -> Result<BriefV1, Failure> {
-        let (mut steps, cost) = (Vec::new(), self.cost());
+        let mut steps = Vec::new();
+        let cost = self.cost();
         for (index, step) in self.steps.iter().enumerate() {
             let name = format!("step {}", index + 1);
             let phase = step.phase.as_deref().map(str::parse::<StepPhase>).transpose();

@@ -18,7 +18,8 @@ pub(super) fn cleanup_words(cleanup: &CleanupV1) -> String {
 
 /// What a closing mission waits for, and how a founder ends it at once. `None` for any other mission.
 pub(super) fn position(number: MissionNumber, state: &Mission) -> Option<String> {
-    let (id, outcome) = (number.id(), state.closing.as_ref()?.disposition);
+    let id = number.id();
+    let outcome = state.closing.as_ref()?.disposition;
     let open = state.open_cleanup().map_or_else(String::new, |it| format!(" ({})", cleanup_words(&it)));
     Some(format!(
         "{id} does no more work, and ends as {outcome} after its cleanup{open}: see redlatch mission next {id}. \

@@ -295,7 +295,8 @@ pub(super) fn seen(reading: &MissionReadingV1) -> Option<String> {
         return failure_in(reading);
     };
     let readback = ReadbackV1::from_canonical(&signed.body.0).ok()?;
-    let (result, source) = (readback.result, readback.resolved_target);
+    let result = readback.result;
+    let source = readback.resolved_target;
     (source != reading.contract.target).then(|| format!("{result}, read from {source}"))
 }
 

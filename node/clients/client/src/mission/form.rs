@@ -36,7 +36,8 @@ pub(super) fn check_spelling(land: Option<&str>, paths: &[String]) -> Result<(),
 /// Refuses a readback that cannot give the expected value, or that would give `absent` for a name that means something
 /// else to people.
 pub(super) fn check_readback(contract: &ContractV1) -> Result<(), Failure> {
-    let (target, expected) = (contract.target.as_str(), contract.expected.as_str());
+    let target = contract.target.as_str();
+    let expected = contract.expected.as_str();
     let fault = match url_host(target) {
         Some(host) => url_fault(contract, &host),
         None if target.starts_with("refs/") => ref_fault(target, expected),

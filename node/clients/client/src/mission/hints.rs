@@ -182,7 +182,8 @@ fn of_work(
     number: MissionNumber,
     state: &Mission,
 ) -> Option<String> {
-    let (id, is_agent) = (number.id(), state.agent == *caller);
+    let id = number.id();
+    let is_agent = state.agent == *caller;
     Some(match (refusal, act) {
         (Refusal::Unauthorized, _) if state.work.principal.as_ref() == Some(caller) => format!(
             "{} works on {id} for you: see redlatch mission watch {id}. You can still use note, delegate, \
@@ -234,7 +235,8 @@ fn of_act(
         (Refusal::Unauthorized, MissionActV1::Claim(claim)) if is_agent => {
             let places = &state.scope.places;
             let foreign = claim.used.iter().filter(|it| !places.contains(it));
-            let (foreign, places) = (join(foreign), join(places));
+            let foreign = join(foreign);
+            let places = join(places);
             format!("the scope of {id} has the places {places}, and not {foreign}")
         }
         (Refusal::Unauthorized, MissionActV1::Branch(_)) if is_agent => {
@@ -293,7 +295,8 @@ fn of_wrong_state(act: &MissionActV1, summary: &v1::LiveMission, state: &Mission
 /// Which limit of a mission an act has met.
 fn of_limit(act: &MissionActV1, summary: &v1::LiveMission, state: &Mission) -> String {
     let id = MissionNumber(summary.mission).id();
-    let (events, open) = (state.head, state.branches.len());
+    let events = state.head;
+    let open = state.branches.len();
     if events >= MISSION_EVENTS_MAX {
         return format!(
             "{id} has {events} events, and the limit is {MISSION_EVENTS_MAX}: propose a mission that supersedes it"

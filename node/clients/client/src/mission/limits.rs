@@ -13,7 +13,8 @@ pub(super) use crate::limits::{bounded, check};
 
 /// Refuses a list with too many entries.
 pub(super) fn check_list<T>(field: &str, list: &[T]) -> Result<(), Failure> {
-    let (amount, limit) = (list.len() as u64, MISSION_LISTED_MAX as u64);
+    let amount = list.len() as u64;
+    let limit = MISSION_LISTED_MAX as u64;
     check(field, amount, "entries", limit)
 }
 

@@ -9,7 +9,8 @@ use crate::answer::{Decimal, MissionEvent, MissionUsage};
 
 /// `None` if no service has reported. The events also have the reservations of programs that have crashed.
 pub(super) fn of_mission(usage: &UsageV1, events: &[MissionEventV1]) -> Option<MissionUsage> {
-    let (mut cost, mut open) = (None::<u64>, BTreeMap::new());
+    let mut cost = None::<u64>;
+    let mut open = BTreeMap::new();
     for event in events {
         if let MissionChange::Run(_, RunChange::Reserved(service, meter)) = &event.change {
             open.insert((service, meter.program), meter.cost);
@@ -43,7 +44,8 @@ fn answer(usage: &UsageV1, cost: u64, reserved: u64) -> MissionUsage {
 impl MissionUsage {
     /// Names and values for people. Calls without a price are not free, so no row says that they cost 0.
     pub fn rows(&self) -> Vec<(&'static str, String)> {
-        let (input, output) = (self.input_tokens.0, self.output_tokens.0);
+        let input = self.input_tokens.0;
+        let output = self.output_tokens.0;
         let rows = [
             (input.max(output) > 0, "tokens", format!("{input} in, {output} out")),
             (self.cost.0 > 0, "cost of calls", self.cost.to_string()),

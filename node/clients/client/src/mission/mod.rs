@@ -109,7 +109,8 @@ impl<'a> Attempt<'a> {
         head: u64,
         build: impl Fn(u64) -> MissionActV1,
     ) -> Result<Submitted, Failure> {
-        let (client, signer) = (self.client, &self.signer);
+        let client = self.client;
+        let signer = &self.signer;
         let act = build(u64::MAX);
         limits::check_command(&MissionCommandV1 { mission, head, act })?;
         let command = |stamp: &Stamp| {
@@ -263,9 +264,11 @@ fn unforeseen(
     };
     let contract = asked.contract.contract(StepPhase::Work, &caller)?;
     form::check_spelling(asked.contract.land.as_deref(), &[])?;
-    let (place, places) = (&contract.place, &state.scope.places);
+    let place = &contract.place;
+    let places = &state.scope.places;
     if !places.contains(place) {
-        let (id, places) = (mission.id(), hints::join(places));
+        let id = mission.id();
+        let places = hints::join(places);
         let text = format!("the scope of {id} has the places {places}, and not {place}");
         return Err(usage(&text).hint("use one of them, or propose a mission that supersedes this one"));
     }
@@ -282,7 +285,8 @@ fn unforeseen(
 /// Pushes a claimed commit of the current folder to the gate, from which a runner service fetches it. A runner that a
 /// person starts can have another source, so the claim does not depend on the push.
 async fn offer(client: &Client, signer: &Signer, repository: &Name, commit: &str) -> Result<(), Failure> {
-    let (git, in_force) = (Git::in_folder(Path::new(".")), client.in_force().await?);
+    let git = Git::in_folder(Path::new("."));
+    let in_force = client.in_force().await?;
     let local = git.format().and_then(|format| Ok((git.resolve(commit, format)?, format)));
     // Without either, nothing says that the clone's remote has a gate.
     let has_checks = in_force.constitution.checks.iter().any(|it| it.repository == *repository);

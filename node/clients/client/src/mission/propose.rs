@@ -149,7 +149,8 @@ async fn completed(
     renew: Option<MissionNumber>,
     rules: &InForce,
 ) -> Result<BriefV1, Failure> {
-    let (client, subject) = (attempt.client, &attempt.signer.subject);
+    let client = attempt.client;
+    let subject = &attempt.signer.subject;
     let caller = Caller { subject, subjects: &rules.subjects, places: rules.repositories_among(&subject.scopes) };
     if !file.has_terms() {
         return file.brief(&caller, Defaults::Announced(rules, &[]));
@@ -236,7 +237,8 @@ async fn renew(
     check_readiness(readiness, state.budget)?;
     let ready = |now| ready(readiness, now);
     let submitted = attempt.send(&attempt.request, mission, state.head, ready);
-    let (submitted, act) = (submitted.await?, ready(0));
+    let submitted = submitted.await?;
+    let act = ready(0);
     attempt.unless_refused(submitted, mission, &act).await
 }
 

@@ -39,7 +39,8 @@ pub struct Reading {
 impl Reading {
     /// Begins with the mission, its last event and its goal.
     pub fn new(mission: &MissionFacts) -> Reading {
-        let (first, present) = (&mission.brief.agent, &mission.state.agent);
+        let first = &mission.brief.agent;
+        let present = &mission.state.agent;
         Reading {
             authors: match first == present {
                 true => first.to_string(),
@@ -157,7 +158,8 @@ impl Reading {
 
     /// The text that must be the same when the person signs. It lacks what a note or a program's report can change.
     pub fn binding_text(&self, mission: &MissionFacts) -> String {
-        let (mut facts, mut texts) = (self.facts.clone(), self.texts.clone());
+        let mut facts = self.facts.clone();
+        let mut texts = self.texts.clone();
         facts.retain(|(name, _)| ![LAST_EVENT, SPENT, UNCLEANED_HOSTS, OPEN_CLEANUP].contains(name));
         facts.push(("asked at", mission.state.question_head().to_string()));
         // While programs run, their findings grow, and a person can only end the mission or unblock a branch.
@@ -168,7 +170,8 @@ impl Reading {
     }
 
     fn push_stall(&mut self, mission: &MissionFacts, stall: Stall) {
-        let ((cause, after_yes), state) = (runs::stall_words(stall), &mission.state);
+        let (cause, after_yes) = runs::stall_words(stall);
+        let state = &mission.state;
         self.facts.push(("you are called because", cause.to_owned()));
         self.facts.push((SPENT, format!("{} of {}", state.spent, state.budget)));
         if let Some(amount) = runs::asked_amount(state) {
@@ -275,7 +278,8 @@ pub fn unsigned_answer(
     if needs_reason(&decision) && reason.as_str().trim().is_empty() {
         return Err(usage("the reason is missing: say why you decide so"));
     }
-    let (summary, state) = (&mission.summary, &mission.state);
+    let summary = &mission.summary;
+    let state = &mission.state;
     let has_expired = summary.next == "ready" && summary.queue == 0 && state.readiness.is_some();
     let refusal = match decision {
         MissionDecision::Confirm if state.lacks_readiness() => Refusal::NotProven,
@@ -341,7 +345,8 @@ pub async fn result(
 /// # Errors
 /// [`Failure`] if the journal refuses the answer, or if there is no reply in time.
 pub async fn submit(client: &Client, answer: MissionAnswerV1) -> Result<u64, Failure> {
-    let (mission, head) = (answer.mission, answer.head);
+    let mission = answer.mission;
+    let head = answer.head;
     let command = RawCommand::AnswerMission(Box::new(answer));
     submit_once(client, &command, mission, head).await
 }

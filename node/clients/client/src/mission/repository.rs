@@ -53,7 +53,8 @@ fn default_branch_at(address: &str) -> Option<String> {
 pub(super) fn read(contract: &ContractV1, sources: &Sources<'_>) -> Result<Seen, Failure> {
     let reference = contract.target.as_str();
     let address = address(contract, sources)?;
-    let (peeled, below) = (format!("{reference}^{{}}"), format!("{reference}/"));
+    let peeled = format!("{reference}^{{}}");
+    let below = format!("{reference}/");
     let patterns = [reference.to_owned(), peeled.clone(), format!("{below}*")];
     let listed = source::refs(&address, &patterns)?;
     if let Some((inner, _)) = listed.iter().find(|(name, _)| name.starts_with(&below)) {

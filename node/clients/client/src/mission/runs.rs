@@ -169,7 +169,8 @@ pub(super) fn current(state: &Mission) -> Option<MissionRun> {
 
 /// The last run of a mission that has ended. The end archives a run that has not landed.
 pub(super) fn last(events: &[MissionEventV1]) -> Option<MissionRun> {
-    let (mut phase, mut commit) = (RunPhase::Archived, None);
+    let mut phase = RunPhase::Archived;
+    let mut commit = None;
     for event in events.iter().rev() {
         match &event.change {
             MissionChange::Landed(_) => phase = RunPhase::Landed,
@@ -192,7 +193,8 @@ pub(super) fn last(events: &[MissionEventV1]) -> Option<MissionRun> {
 
 /// The agents for which the open panel waits.
 pub(super) fn awaited_members(state: &Mission) -> Option<Vec<SubjectId>> {
-    let (terms, panel) = (state.awaited_panel()?, state.current_progress()?.panel.as_ref()?);
+    let terms = state.awaited_panel()?;
+    let panel = state.current_progress()?.panel.as_ref()?;
     let is_awaited = |it: &&SubjectId| match panel.stage {
         PanelStage::Sealing => **it != terms.chair && !panel.seals.contains_key(*it),
         PanelStage::Revealing => panel.seals.contains_key(*it) && !panel.answers.contains_key(*it),

@@ -409,7 +409,8 @@ pub(super) async fn fetch_report(
     number: MissionNumber,
 ) -> Result<(MissionReport, BriefV1, Vec<MissionEventV1>), Failure> {
     let listed = fetch_live(client, Some(number)).await?;
-    let (recorded, last) = (listed.recorded, MissionNumber(listed.last));
+    let recorded = listed.recorded;
+    let last = MissionNumber(listed.last);
     let live = first_state(listed)?;
     let events = fetch_events(client, number).await?;
     if events.is_empty() {

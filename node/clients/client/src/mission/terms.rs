@@ -128,7 +128,8 @@ impl StepFile {
 
     /// Refuses a key that would have no effect.
     fn check_keys(&self, method: ProofMethod) -> Result<(), Failure> {
-        let (work, panel) = (self.work.is_some(), self.panel.is_some());
+        let work = self.work.is_some();
+        let panel = self.panel.is_some();
         let keys = [
             ("work", work, "land, or no method", method == ProofMethod::Landing),
             ("workers", !self.workers.is_empty(), "work", work),
@@ -255,7 +256,8 @@ impl Crew<'_> {
         };
         // A seat that no service fits gets its own refusal.
         candidates(&[])?;
-        let (named, needs) = (Vec::from_iter(members.iter().flatten().cloned()), step.needs_of(SeatRole::Chair)?);
+        let named = Vec::from_iter(members.iter().flatten().cloned());
+        let needs = step.needs_of(SeatRole::Chair)?;
         let mut chairs = self.choose("chair", chair, |id| self.own_work(id, &named).or_else(|| misfit(id, &needs)))?;
         chairs.sort_by_key(|it| self.misfit(it, &[REVIEWER], &[]).is_some());
         let seated = chairs.into_iter().find_map(|chair| {
@@ -281,7 +283,8 @@ impl Crew<'_> {
         } else if !named.is_empty() {
             return Ok(named.to_vec());
         }
-        let (mut chosen, mut text) = (Vec::new(), format!("no {post} is available for {}", self.repository));
+        let mut chosen = Vec::new();
+        let mut text = format!("no {post} is available for {}", self.repository);
         for id in self.members.iter().filter_map(|it| it.name.parse::<SubjectId>().ok()) {
             let unready = self.announcement(&id).filter(|it| !it.unready.is_empty());
             match misfit(&id).or(unready.map(|it| format!("is not ready: {}", Text::lossy(&it.unready)))) {

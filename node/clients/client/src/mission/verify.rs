@@ -128,7 +128,8 @@ enum Found {
 impl Verification<'_> {
     /// Records what was found. A failure is recorded too, if the journal's feature level allows that.
     async fn record(&self, found: Found) -> Result<MissionChanged, Failure> {
-        let (client, mission) = (self.client, self.arguments.mission);
+        let client = self.client;
+        let mission = self.arguments.mission;
         // A command may have run for long.
         client.restart_deadline();
         let (evidence, failure) = match found {
@@ -160,7 +161,8 @@ impl Verification<'_> {
 
     /// The run that the contract asks for. An agent chose the command, so no policy may require a check of its name.
     fn attest(&self, repo: &str, commit: &str) -> Result<Attest, Failure> {
-        let (arguments, contract) = (self.arguments, &self.contract);
+        let arguments = self.arguments;
+        let contract = &self.contract;
         let reference = self.facts.state.receipt_reference(self.facts.number);
         Ok(Attest {
             pass_env: arguments.pass_env.clone(),
@@ -199,7 +201,10 @@ impl Verification<'_> {
 
     /// Runs the contract's command on the claimed commit, with the rights of the caller.
     async fn check_command(&self) -> Result<Found, Failure> {
-        let (client, arguments, facts, contract) = (self.client, self.arguments, &self.facts, &self.contract);
+        let client = self.client;
+        let arguments = self.arguments;
+        let facts = &self.facts;
+        let contract = &self.contract;
         let configured = client.config().address_of(contract.place.as_str());
         let repo = arguments.repo.as_deref().or(configured).unwrap_or(".");
         let commit = commit(arguments, facts, contract, self.claimed, repo, client.reporter())?;
@@ -213,7 +218,8 @@ impl Verification<'_> {
             let command = escape::value(contract.target.as_str());
             client.reporter().notice(format!("no person has confirmed the command of {}: {command}", contract.place));
         }
-        let (attest, reporter) = (self.attest(repo, &commit)?, client.reporter());
+        let attest = self.attest(repo, &commit)?;
+        let reporter = client.reporter();
         let destination = reporter.destination(&log)?;
         let command = contract.target.clone();
         let checked = attest::check(&attest, command, self.landed(), &self.signer, &destination, reporter).await?;
@@ -225,7 +231,9 @@ impl Verification<'_> {
 
     /// Runs the contract's command in a sandbox, on the claimed commit of the configured repository.
     async fn check_isolated(&self, sandbox: &dyn Sandbox, allowed: &[String]) -> Result<Found, Failure> {
-        let (client, contract, place) = (self.client, &self.contract, &self.contract.place);
+        let client = self.client;
+        let contract = &self.contract;
+        let place = &self.contract.place;
         if !allowed.iter().any(|it| it == contract.target.as_str()) && !self.facts.is_confirmed(client).await? {
             let command = escape::value(contract.target.as_str());
             return Err(usage(&format!("no person has confirmed the command {command}"))
@@ -341,7 +349,8 @@ fn sources<'a>(arguments: &'a Verify, client: &Client) -> Sources<'a> {
 
 /// The runner's statement. Refuses with the journal's code if the statement would prove nothing.
 fn readback(facts: &MissionFacts, contract: &ContractV1, claimed: Digest, seen: &Seen) -> Result<ReadbackV1, Failure> {
-    let (content, expected) = (seen.content.as_deref(), &contract.expected);
+    let content = seen.content.as_deref();
+    let expected = &contract.expected;
     let result = target::result(content, expected);
     let is_expected = result == *expected;
     // A claim about the expected line says nothing about the other lines.

@@ -45,7 +45,9 @@ struct Situation<'a> {
 
 /// Says who must do what. If a node does not answer, the sentence has fewer details.
 pub async fn fetch(client: &Client, summary: &v1::LiveMission, state: &Mission, rules: &InForce) -> MissionWait {
-    let (number, next, mut details) = (MissionNumber(summary.mission), summary.next.as_str(), Details::default());
+    let number = MissionNumber(summary.mission);
+    let next = summary.next.as_str();
+    let mut details = Details::default();
     if let ("land" | "run", Some(intent)) = (next, state.path.last().and_then(|it| it.landing)) {
         let live = client.intents().await.map(|it| it.answer.intents).unwrap_or_default();
         details.intent = live.into_iter().find(|it| it.intent == intent.to_string());
@@ -101,7 +103,8 @@ impl Situation<'_> {
             _ if is_red => ("persons to reset the RED that stops it".to_owned(), Some("redlatch red show".to_owned())),
             ("unready", _) => (self.work(), Some(super::seats::waiver(MissionNumber(self.summary.mission)))),
             (_, Some(intent)) => {
-                let (who, given) = (either(&deciders, "a person"), intent.approvers.len());
+                let who = either(&deciders, "a person");
+                let given = intent.approvers.len();
                 let text = format!("{who} to decide the {} ({given} of {} approvals)", self.effect(), intent.required);
                 (text, Some(format!("redlatch approve {}", intent.intent)))
             }
@@ -117,7 +120,8 @@ impl Situation<'_> {
     }
 
     fn question(&self) -> String {
-        let (state, next) = (self.state, self.summary.next.as_str());
+        let state = self.state;
+        let next = self.summary.next.as_str();
         let contacts = state.scope.contacts.iter().filter(|it| !state.confirmed_by.contains(*it));
         let contacts = Vec::from_iter(contacts.map(ToString::to_string));
         let who = either(&persons(next, state, self.rules), "a person");
@@ -146,9 +150,12 @@ impl Situation<'_> {
 
     /// Who must do what, if no person is asked.
     fn work(&self) -> String {
-        let (state, position, effect) = (self.state, self.position(), self.effect());
+        let state = self.state;
+        let position = self.position();
+        let effect = self.effect();
         let crew = Vec::from_iter(self.awaited_crew().iter().map(|it| self.with_condition(it)));
-        let (one, all) = (either(&crew, state.agent.as_str()), crew.join(" and "));
+        let one = either(&crew, state.agent.as_str());
+        let all = crew.join(" and ");
         let is_voting = |it: &LiveIntent| it.stage == "frozen" && it.decided_by == "AGENT_QUORUM";
         match (self.summary.next.as_str(), state.open_run().map(|it| it.phase)) {
             _ if self.details.intent.as_ref().is_some_and(is_voting) => format!("the verifiers to decide the {effect}"),

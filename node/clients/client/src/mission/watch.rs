@@ -137,7 +137,8 @@ impl Watch {
         if let Some(run) = &state.work.run {
             for (by, log) in live_logs(client).await.into_iter().filter(|(_, it)| it.id == run.id.0) {
                 let cursor = self.logs.entry((by.clone(), log.id.clone())).or_default();
-                let (text, execution_id) = (cursor.advance(&log), run.id.to_string());
+                let text = cursor.advance(&log);
+                let execution_id = run.id.to_string();
                 if !text.is_empty() {
                     self.push(|it| it.log = Some(RunLog { by, execution_id, steps: logs::steps(&text), text }));
                 }

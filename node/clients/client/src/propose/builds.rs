@@ -88,7 +88,8 @@ impl Builds {
 
     /// The change of the roster.
     pub(super) async fn change(&self, client: &Client, rules: &InForce) -> Result<ActionPayload, Failure> {
-        let (mut builds, listed) = (self.clone(), &rules.roster.builds);
+        let mut builds = self.clone();
+        let listed = &rules.roster.builds;
         if self.is_release {
             let mut notices = Vec::new();
             if !self.only && (listed.nodes.is_empty() || listed.verifiers.is_empty()) {

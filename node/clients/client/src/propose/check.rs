@@ -278,7 +278,8 @@ fn runners(in_force: &InForce, repository: &str) -> Vec<String> {
 pub(super) fn check_usable(next: &ConstitutionV1, in_force: &InForce) -> Result<(), String> {
     let is_new = |check: &&CheckV1| in_force.constitution.all_checks().all(|it| it != *check);
     for check in next.all_checks().filter(is_new) {
-        let (name, repository) = (&check.name, &check.repository);
+        let name = &check.name;
+        let repository = &check.repository;
         let siblings = || next.all_checks().filter(|it| it.repository == *repository);
         if in_force.feature_level < SCOPE_LEVEL && !check.terms.is_empty() {
             return Err(format!(

@@ -139,8 +139,8 @@ pub(super) fn edited(
     }
     for scope in next.reserved_resources.iter().filter(|it| !current.reserved_resources.contains(it)) {
         in_force.check_admission_level("a reserved resource")?;
-        let (prefix, is_of_effector) =
-            (scope.ref_prefix.as_str(), in_force.effector_address(&scope.repository).is_some());
+        let prefix = scope.ref_prefix.as_str();
+        let is_of_effector = in_force.effector_address(&scope.repository).is_some();
         if prefix.starts_with("refs/") || prefix.contains('*') || is_of_effector && !prefix.starts_with(CALLS) {
             return Err(usage(format!(
                 "reserved_resources: {} would reserve nothing: write a prefix such as ops:calls/npm/",
@@ -165,7 +165,8 @@ pub(super) fn edited(
 
 /// Says which prefixes and patterns of a constitution match nothing.
 fn flaws(constitution: &ConstitutionV1) -> Vec<String> {
-    let (reserved, clauses) = (&constitution.mission_refs, &constitution.policy_clauses);
+    let reserved = &constitution.mission_refs;
+    let clauses = &constitution.policy_clauses;
     let known = || clauses.iter().flat_map(|it| &it.resource_environment_scope).chain(reserved);
     let of_missions = parse::flaws(reserved, &[ActionClass::Land], known());
     let of_missions = of_missions.iter().map(|it| format!("mission_refs: {it}"));

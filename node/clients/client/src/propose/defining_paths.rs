@@ -98,9 +98,11 @@ fn matcher<'a>(patterns: impl IntoIterator<Item = &'a String>) -> Box<dyn Fn(&st
 
 /// Patterns of the scripts and the files of settings that a command names. Operands such as `./tests` define nothing.
 fn named_files(command: &str) -> Vec<String> {
-    let (is_test, mut files) = (matcher(&usual_test_paths()), Vec::new());
+    let is_test = matcher(&usual_test_paths());
+    let mut files = Vec::new();
     for simple in command.split([';', '&', '|', '(', ')']) {
-        let (mut previous, mut tool) = ("", None);
+        let mut previous = "";
+        let mut tool = None;
         for word in words(simple) {
             if word.starts_with('-') && lists(SHELLS, program(previous)) {
                 continue;

@@ -204,7 +204,8 @@ fn warnings(in_force: &InForce, rule: &EvidenceRuleV1) -> Vec<String> {
         ));
     }
     for &role in CaseRole::ALL {
-        let (old, spec) = (in_force.evidence_rule().map(|it| it.spec(role)), rule.spec(role));
+        let old = in_force.evidence_rule().map(|it| it.spec(role));
+        let spec = rule.spec(role);
         if old == Some(spec) {
             continue;
         }
@@ -216,7 +217,8 @@ fn warnings(in_force: &InForce, rule: &EvidenceRuleV1) -> Vec<String> {
             ..CaseCountsV1::default()
         };
         if let [Shortfall::Cases(more) | Shortfall::Approvals(more)] = shortfall(spec, role, &fewest)[..] {
-            let (trials, limit) = (fewest.trials(role), percent(spec.error_ppm_max));
+            let trials = fewest.trials(role);
+            let limit = percent(spec.error_ppm_max);
             let bound = percent(upper_bound_ppm(0, trials));
             texts.push(format!("a bound below {limit} needs {} approvals without an error; {trials} reach only {bound}: see --error-bound", trials + more));
         }

@@ -100,7 +100,8 @@ pub struct Adoption {
 impl Adoption {
     /// Reads the present head of the ref, and reports the commits that an adoption adds and drops.
     pub(super) async fn payload(&self, client: &Client) -> Result<LandPayload, Failure> {
-        let ((signer, in_force), git) = (client.signer().await?, Git::in_folder(&self.source));
+        let (signer, in_force) = client.signer().await?;
+        let git = Git::in_folder(&self.source);
         let format =
             git.format().map_err(|it| Failure::from(it).hint("run this command in a clone of the repository"))?;
         let remote = Remote::find(client, (&signer, &in_force), &git, self.repository.as_ref(), &self.repo)?;

@@ -58,7 +58,8 @@ fn freed(current: &ConstitutionV1, next: &ConstitutionV1) -> Vec<String> {
 
 /// The patterns and prefixes that `next` adds.
 fn added(current: &ConstitutionV1, next: &ConstitutionV1) -> Vec<Definition> {
-    let (known, mut all) = (definitions(current), definitions(next));
+    let known = definitions(current);
+    let mut all = definitions(next);
     all.retain(|it| !known.contains(it));
     for new in &mut all {
         for old in known.iter().filter(|it| (&it.repository, &it.name) == (&new.repository, &new.name)) {

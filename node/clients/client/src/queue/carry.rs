@@ -162,7 +162,8 @@ impl Carrier {
         // A task of its own, because git blocks this one.
         let mut tasks = tokio::task::JoinSet::new();
         tasks.spawn(show_life(client.clone(), self.repository.clone()));
-        let (started, mut known) = (Monotonic::now(), None);
+        let started = Monotonic::now();
+        let mut known = None;
         while started.elapsed() < time {
             let client = client.for_call().await?;
             let listing = client.listing_after(known, self.queue_request()).await?;
@@ -295,7 +296,8 @@ impl Carried<'_> {
 
     /// Lists what the request brings above its base, and above this commit of its parent. Refuses a huge change.
     fn list(&self, above: Option<&Bytes>) -> Result<QueueActV1, Failure> {
-        let (git, land) = (&self.gated.git, &self.entry.request.land);
+        let git = &self.gated.git;
+        let land = &self.entry.request.land;
         let head = self.gated.commit(&land.new)?.ok_or(GitError::Unreadable("an id"))?;
         let mut bases = Vec::new();
         for base in [&land.old].into_iter().chain(above) {
@@ -311,7 +313,8 @@ impl Carried<'_> {
     }
 
     async fn build(&self, onto: Option<Bytes>, parent: Option<&ParentV1>) -> Result<QueueActV1, Failure> {
-        let (git, request) = (&self.gated.git, &self.entry.request);
+        let git = &self.gated.git;
+        let request = &self.entry.request;
         let onto = onto.map_or_else(|| self.gated.head(&request.land.resource.reference), Ok)?;
         let head = self.gated.commit(&request.land.new)?.ok_or(GitError::Unreadable("an id"))?;
         // A new branch without a base is compared with the default branch, as the hooks do.

@@ -46,7 +46,8 @@ impl Client {
             },
             None => self.failed_build(id, end).await,
         };
-        let (branch, mut summary) = (&request.land.resource, describe_end(end));
+        let branch = &request.land.resource;
+        let mut summary = describe_end(end);
         let next = match (end.cause, end.refusal_optional) {
             (RequestEnd::Landed, _) => None,
             (RequestEnd::CheckFailed, _) => Some("repair it, commit, and run redlatch land again".to_owned()),
@@ -63,7 +64,8 @@ impl Client {
             }
             _ => end_failure(end).hint,
         };
-        let (commit, intent) = (built.map(|it| hex::encode(it.new.0)), end.intent_optional.map(|it| it.to_string()));
+        let commit = built.map(|it| hex::encode(it.new.0));
+        let intent = end.intent_optional.map(|it| it.to_string());
         Ok(QueueEntry { commit, intent, next, ..described(id, &agent, &request, (end.cause.word(), summary)) })
     }
 
@@ -82,7 +84,8 @@ impl Client {
 
     /// The next step for the reader of an intent, if its request has gone on without it.
     pub(crate) async fn replacement_hint(&self, intent: &SovereignActionIntentV1) -> Option<String> {
-        let (id, digest) = (intent.request_optional.as_ref()?.request_id, intent.digest());
+        let id = intent.request_optional.as_ref()?.request_id;
+        let digest = intent.digest();
         let listing = world::timeout(NODE_TIMEOUT, self.listing("", false)).await.ok()?.ok()?;
         let is_replaced = match listing.find(id) {
             Some((_, Step::Persons(new, _))) if *new != digest => {

@@ -15,7 +15,8 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The warning, if the most up-to-date node does not know the name in the scope.
 pub(super) async fn note(client: &Client, scope: &RedScope) -> Option<String> {
     let note = unknown_scope_note(scope)?;
-    let (nodes, within) = (&client.nodes, client.left().min(NODE_TIMEOUT));
+    let nodes = &client.nodes;
+    let within = client.left().min(NODE_TIMEOUT);
     let request = v1::ClusterRequest { scope: scope.to_string(), ..v1::ClusterRequest::default() };
     let questions = nodes.members().map(|it| nodes.shown(&it.name, request.clone(), within));
     let answers = join_all(questions).await.into_iter().flatten();

@@ -87,7 +87,8 @@ impl Client {
     /// # Errors
     /// [`Failure`] that names the invalid key, or the missing party.
     pub async fn release_terms(&self, brief: &Path) -> Result<ReleaseTermsV1, Failure> {
-        let (brief, client) = (Brief::read(brief)?, &self.for_call().await?);
+        let brief = Brief::read(brief)?;
+        let client = &self.for_call().await?;
         brief.terms(client, &client.in_force().await?).await
     }
 }

@@ -56,13 +56,15 @@ pub(super) async fn candidate(
     version: Text,
     commit: (ObjectId, ObjectFormat),
 ) -> Result<ManifestV1, Failure> {
-    let ((signer, rules), reporter) = (client.signer().await?, client.reporter());
+    let (signer, rules) = client.signer().await?;
+    let reporter = client.reporter();
     let agent = &signer.subject.subject_id;
     let terms = brief.terms_for(client, &rules, agent).await?;
     let store = Store::of(client, &terms.realm).await?;
     // Finds a missing action before the build.
     let definition_digest = store.promoter(&terms.name).await?;
-    let (source, id) = (request.source.as_path(), Bytes(commit.0.bytes().to_vec()));
+    let source = request.source.as_path();
+    let id = Bytes(commit.0.bytes().to_vec());
     let mut order =
         BuildOrderV1 { terms: terms.clone(), version, commit: id, definition_digest, created_at: world::now_unix_ms() };
 
@@ -139,7 +141,8 @@ fn fetch_landed(
     (commit, format): &(ObjectId, ObjectFormat),
     reporter: &Reporter,
 ) -> Result<Git, Failure> {
-    let (tree, landed) = (work.join("tree"), "refs/landed");
+    let tree = work.join("tree");
+    let landed = "refs/landed";
     file::create_private_folder(&tree)?;
     let git = Git::init(&tree, *format)?;
     checkout::fetch(&tree, url, &format!("{}:{landed}", branch.reference), reporter)?;
@@ -154,8 +157,8 @@ fn fetch_landed(
 async fn run(line: &str, tree: &Path, work: &Path, version: &Text, reporter: &Reporter) -> Result<(), Failure> {
     let failed = |error: std::io::Error| Failure::new(ExitCode::Error, format!("cannot run the build: {error}"));
     let log = tempfile::NamedTempFile::new_in(work).map_err(failed)?;
-    let (mut output, writer) =
-        (BufReader::new(log.reopen().map_err(failed)?), || log.as_file().try_clone().map_err(failed));
+    let mut output = BufReader::new(log.reopen().map_err(failed)?);
+    let writer = || log.as_file().try_clone().map_err(failed);
     let mut child = tokio::process::Command::new("/bin/sh")
         .arg("-c")
         .arg(self_checking(line, &work.join("pipes"))?)
@@ -168,7 +171,8 @@ async fn run(line: &str, tree: &Path, work: &Path, version: &Text, reporter: &Re
         .spawn()
         .map_err(failed)?;
     let status = loop {
-        let (ended, mut line) = (world::timeout(OUTPUT_INTERVAL, child.wait()).await, Vec::new());
+        let ended = world::timeout(OUTPUT_INTERVAL, child.wait()).await;
+        let mut line = Vec::new();
         while (&mut output).take(LINE_BYTES_MAX).read_until(b'\n', &mut line).map_err(failed)? > 0 {
             let plain = crate::logs::without_colours(&String::from_utf8_lossy(&line));
             reporter.notice(format!("  | {}", escape::line(plain.trim_end())));
@@ -191,7 +195,8 @@ pub(super) fn collect(brief: &Brief, root: &Path) -> Result<(Vec<Found>, [Found;
         Ok([path]) => described(path),
         Err(_) => Err(usage(&format!("{key}: several files match {pattern}"))),
     };
-    let (sbom, plan) = (one("sbom", &brief.sbom)?, one("rollback_plan", &brief.rollback_plan)?);
+    let sbom = one("sbom", &brief.sbom)?;
+    let plan = one("rollback_plan", &brief.rollback_plan)?;
     let content = String::from_utf8_lossy(&file::read_at_most(&sbom.1, SBOM_BYTES_MAX)?).to_ascii_lowercase();
     if !["cyclonedx", "spdx"].iter().any(|it| content.contains(it)) {
         return Err(usage(&format!("sbom: {} is no CycloneDX or SPDX document in UTF-8", brief.sbom)));
@@ -252,7 +257,8 @@ pub(super) fn word(what: &str, text: &str) -> Result<Text, Failure> {
 pub(super) fn provenance(artifacts: &[Found], order: &BuildOrderV1, command: Option<&str>, builder: &Builder) -> Value {
     let subjects =
         artifacts.iter().map(|(it, _)| json!({"name": it.name.as_str(), "digest": {"sha256": it.digest.to_string()}}));
-    let (branch, version) = (&order.terms.branch, &order.version);
+    let branch = &order.terms.branch;
+    let version = &order.version;
     let kind = match (&order.terms.build_optional, command) {
         (Some(_), _) if builder.is_isolated => "runner-sandbox",
         (Some(_), _) => "runner-unisolated",

@@ -41,7 +41,8 @@ pub(super) async fn drive(client: &Client, mission: MissionNumber, request: &New
     let manifest = client.release_manifest(mission).await?;
     let mut driver = Driver { mission, manifest, request, watched: None };
     let until = Monotonic::now().plus(request.wait.min(TIME_LIMIT_MAX));
-    let (mut shown, mut pause) = (String::new(), POLL_INTERVALS[0]);
+    let mut shown = String::new();
+    let mut pause = POLL_INTERVALS[0];
     loop {
         let client = &client.for_call().await?;
         let turn = match Stage::fetch(client, mission, &driver.manifest).await {
@@ -94,7 +95,8 @@ pub(super) async fn give_up(client: &Client, mission: MissionNumber, reason: &st
 
 impl Driver<'_> {
     async fn turn(&mut self, client: &Client, stage: Stage) -> Result<Turn, Failure> {
-        let (mission, to) = (self.mission, self.request.to);
+        let mission = self.mission;
+        let to = self.request.to;
         if to == ReleaseChannel::Canary
             && candidates(client).await?.iter().any(|it| it.mission == mission && it.promoted.contains_key(&to))
         {

@@ -124,7 +124,8 @@ fn invalid(reason: impl std::fmt::Display) -> Rejection {
 }
 
 fn judge(folder: &Path, policy: &Policy, channel: ReleaseChannel) -> Result<VerifiedRelease, Rejection> {
-    let (mut leaves, mut origin) = (BTreeMap::new(), String::new());
+    let mut leaves = BTreeMap::new();
+    let mut origin = String::new();
     for path in receipts(folder) {
         let name = path.display().to_string();
         let (verified, event) =

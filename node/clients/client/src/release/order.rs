@@ -26,8 +26,8 @@ const BUILD_AGAIN: &str = "remove the cause; a repeat of this command builds a n
 
 /// The builds whose missions have not opened, as one node shows them.
 pub(super) async fn builds(client: &Client) -> Result<Vec<ReleaseBuild>, Failure> {
-    let (client, request) =
-        (&client.for_call().await?, v1::EvidenceRequest { with_candidates: true, ..Default::default() });
+    let client = &client.for_call().await?;
+    let request = v1::EvidenceRequest { with_candidates: true, ..Default::default() };
     let answer = client.ask(async |left| client.nodes.evidence(request, left).await).await?;
     decode_all(&answer.builds).map_err(unreadable)
 }
@@ -76,7 +76,8 @@ pub(super) async fn built(
     wait: Duration,
 ) -> Result<ManifestV1, Failure> {
     let order = place(client, agent, order).await?;
-    let (until, mut shown) = (Monotonic::now().plus(wait.min(TIME_LIMIT_MAX)), String::new());
+    let until = Monotonic::now().plus(wait.min(TIME_LIMIT_MAX));
+    let mut shown = String::new();
     loop {
         let text = match progress(client, &order, url).await {
             Ok(build) => {

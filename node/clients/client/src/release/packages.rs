@@ -40,7 +40,8 @@ pub fn released_builds(folder: &Path, policy: &Path, packages: Option<&Path>) ->
         return Err(Failure::new(ExitCode::Refused, "no evidence rule has fixed the gates of this release")
             .hint("let persons ratify its brief with redlatch propose evidence --release FILE, and release again"));
     }
-    let (built_by, manifest) = (verified.release.builders(), verified.release.manifest);
+    let built_by = verified.release.builders();
+    let manifest = verified.release.manifest;
     let not_run = verified.release.gates.into_iter().filter(|it| it.state == "not_run");
     let released = BTreeMap::from_iter(packages_of(&manifest).map(|it| (it.name.clone(), it.sha256.clone())));
     Ok(ReleasedBuilds {
@@ -86,7 +87,9 @@ fn builds(files: &Path, manifest: &ReleaseManifest) -> Result<BTreeMap<String, V
 /// Reads a private copy of the package, because the folder can change after its verification.
 fn build_in(files: &Path, package: &ReleaseFile, program: &str) -> Result<Digest, Failure> {
     let temporary = || tempfile::NamedTempFile::new().map_err(FileError::io("create a file in", &std::env::temp_dir()));
-    let (source, mut copy, extracted) = (files.join(&package.name), temporary()?, temporary()?);
+    let source = files.join(&package.name);
+    let mut copy = temporary()?;
+    let extracted = temporary()?;
     fs::File::open(&source).and_then(|mut it| io::copy(&mut it, &mut copy)).map_err(FileError::io("copy", &source))?;
     if file::digest_file(copy.path())?.to_string() != package.sha256 {
         return Err(Failure::new(ExitCode::Error, format!("{} differs from the manifest", source.display())));

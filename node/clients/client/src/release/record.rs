@@ -94,7 +94,8 @@ impl Record {
     }
 
     pub(super) fn report(&self, state: &str, next: Option<String>) -> ReleaseReport {
-        let (candidate, terms) = (&self.candidate, &self.candidate.manifest.terms);
+        let candidate = &self.candidate;
+        let terms = &self.candidate.manifest.terms;
         let is_built_by_runners = terms.build_optional.is_some();
         let builders = if is_built_by_runners { &candidate.builders[..] } else { self.proposer.as_slice() };
         let mut built_by = Vec::from_iter(builders.iter().map(SubjectId::to_string));
@@ -194,7 +195,8 @@ pub(super) async fn fetch(
 ) -> Result<(Record, &'static str), Failure> {
     let events = fetch_events(client, mission).await?;
     let kept = candidates(client).await?.into_iter().find(|it| it.mission == mission);
-    let (mut keys, mut state) = (result_keys(mission, &manifest, kept.as_ref()), "draft");
+    let mut keys = result_keys(mission, &manifest, kept.as_ref());
+    let mut state = "draft";
     keys.push(IndexKey::Mission(mission, 1));
     for event in events {
         match event.change {

@@ -82,9 +82,12 @@ impl ProvenBuild {
     /// # Errors
     /// [`Failure`] if there is no result in the journal.
     pub async fn run(&self, sandbox: &dyn Sandbox) -> Result<bool, Failure> {
-        let (client, terms) = (&self.client, &self.order.terms);
+        let client = &self.client;
+        let terms = &self.order.terms;
         let (signer, rules) = client.signer().await?;
-        let (own, branch, commit) = (&signer.subject.subject_id, &terms.branch, hex::encode(&self.order.commit.0));
+        let own = &signer.subject.subject_id;
+        let branch = &terms.branch;
+        let commit = hex::encode(&self.order.commit.0);
         let build = terms.build_optional.as_deref().filter(|_| terms.runners.contains(own));
         let build = build.ok_or_else(|| unproven("a build that names this runner"))?;
         let address = client.address_for_service(&rules, &branch.repository)?;
@@ -123,7 +126,9 @@ impl ProvenBuild {
             Ok(manifest) => EvidenceActV1::Build(Box::new(manifest)),
             Err(failure) => {
                 let reason = blocking(|| reason_to_report(failure, workspace.folder.path()))?;
-                let (workspace, log, signer) = (&workspace, &log, &signer);
+                let workspace = &workspace;
+                let log = &log;
+                let signer = &signer;
                 through_outage(move || async move {
                     let scope = *client.for_call().await?.signed_status().await?.scope();
                     workspace.push(log, None, (signer, scope))
@@ -232,7 +237,8 @@ fn unpack(mut packed: impl BufRead, root: &Path) -> io::Result<()> {
         if name.is_empty() || !Path::new(&name).components().all(|it| matches!(it, Component::Normal(_))) {
             return Err(io::Error::other("a path leaves the checkout"));
         }
-        let (path, bytes) = (root.join(name), field(&mut packed)?.trim().parse::<u64>().map_err(io::Error::other)?);
+        let path = root.join(name);
+        let bytes = field(&mut packed)?.trim().parse::<u64>().map_err(io::Error::other)?;
         fs::create_dir_all(path.parent().unwrap_or(root))?;
         if io::copy(&mut packed.by_ref().take(bytes), &mut File::create(path)?)? != bytes {
             return Err(io::ErrorKind::UnexpectedEof.into());

@@ -57,7 +57,8 @@ impl Stage {
         let Some((summary, state)) = fetch_state(client, mission).await? else {
             return Ok(Stage::Ended);
         };
-        let (rules, id) = (client.in_force().await?, mission.id());
+        let rules = client.in_force().await?;
+        let id = mission.id();
         if matches!(summary.stopped_by.parse(), Ok(Refusal::RedLatched | Refusal::Frozen))
             || Reach::of_release(&manifest.terms).meets(rules.grounds.iter().flat_map(|it| &it.scopes))
         {

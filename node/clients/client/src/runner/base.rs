@@ -49,7 +49,8 @@ impl RecentResults {
         cache: Cache,
         receipt: &mut GateReceiptV1,
     ) -> Result<(), Failure> {
-        let (check, base) = (job.check.digest(), job.request.base_commit());
+        let check = job.check.digest();
+        let base = job.request.base_commit();
         if receipt.verdict_and_findings.verdict == GateVerdict::Passed {
             self.passes().insert((check, job.request.land.new.clone()), Monotonic::now());
             return Ok(());

@@ -76,7 +76,8 @@ impl Measurer {
     /// # Errors
     /// [`Failure`] if the journal refuses a measurement, or if the sentinel or the nodes do not answer.
     pub async fn answer_requests(&self) -> Result<(), Failure> {
-        let (state, cases) = (&self.ledger.state.authority, &self.ledger.cases);
+        let state = &self.ledger.state.authority;
+        let cases = &self.ledger.cases;
         let runner = state.governance.as_ref().and_then(|it| it.enrolled(&self.runner));
         let mut probe = Ok(());
         for job in runner.map(|it| state.evidence_jobs(it)).unwrap_or_default() {

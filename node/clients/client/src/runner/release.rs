@@ -81,7 +81,8 @@ impl ProvenRelease {
     /// Fetches all files into a new folder below `parent`. The inner failure names a file that differs from the manifest:
     /// that is a result, while an outage is none.
     async fn fetch_files(&self, parent: &Path) -> Result<Result<Artifacts, Failure>, Failure> {
-        let (folder, version) = (parent.join("artifacts"), self.manifest.version.to_string());
+        let folder = parent.join("artifacts");
+        let version = self.manifest.version.to_string();
         let begun = Monotonic::now();
         loop {
             fs::create_dir(&folder).map_err(FileError::io("create", &folder))?;
@@ -102,8 +103,10 @@ impl ProvenRelease {
     /// # Errors
     /// [`Failure`] if there is no result in the journal.
     pub async fn run_gate(&self, gate: &Name, sandbox: &dyn Sandbox) -> Result<GateVerdict, Failure> {
-        let (manifest, terms) = (&self.manifest, &self.manifest.terms);
-        let (commit, branch) = (hex::encode(&manifest.commit.0), &terms.branch);
+        let manifest = &self.manifest;
+        let terms = &self.manifest.terms;
+        let commit = hex::encode(&manifest.commit.0);
+        let branch = &terms.branch;
         let (_, command) = terms.required().find(|(it, _)| *it == gate).ok_or_else(|| unproven("the gate"))?;
         let attest =
             Attest::of(gate.clone(), &branch.repository, &self.address, &commit, command, terms.time_limit_seconds);
@@ -127,7 +130,8 @@ impl ProvenRelease {
         if let Some(metric) = terms.metric_of(gate) {
             measure(metric, &log, &mut receipt.verdict_and_findings);
         }
-        let (workspace, log) = (&workspace, &log);
+        let workspace = &workspace;
+        let log = &log;
         through_outage(move || async move {
             let scope = *self.client.for_call().await?.signed_status().await?.scope();
             workspace.push(log, None, (&self.signer, scope))
@@ -179,7 +183,8 @@ impl ProvenRelease {
 
     /// The end of the log of a gate that has passed.
     async fn passed_gate(&self, gate: &Name) -> Result<Remark, Failure> {
-        let (client, key) = (self.client.for_call().await?, IndexKey::ReleaseGate(self.mission, gate.clone()));
+        let client = self.client.for_call().await?;
+        let key = IndexKey::ReleaseGate(self.mission, gate.clone());
         if let Event::Evidence(act, origin) = client.proven(At::IndexKey(key.to_bytes())).await?.0
             && let EvidenceActV1::Gate(_, receipt) = *act
             && receipt.gate_id == *gate
@@ -202,7 +207,8 @@ impl ProvenRelease {
 /// Reads the last line `NAME=VALUE` of a log. The gate fails without a value that meets the thresholds.
 fn measure(metric: &GateMetricV1, log: &[u8], found: &mut GateFindingsV1) {
     let skipped = log.len().saturating_sub(METRIC_BYTES_MAX);
-    let (log, start) = (String::from_utf8_lossy(&log[skipped..]), format!("{}=", metric.name));
+    let log = String::from_utf8_lossy(&log[skipped..]);
+    let start = format!("{}=", metric.name);
     let whole_lines = log.lines().skip(usize::from(skipped > 0));
     found.metric_optional =
         whole_lines.filter_map(|it| it.strip_prefix(&start)).last().map(|it| Text::lossy(it.trim()));
@@ -216,7 +222,8 @@ fn measure(metric: &GateMetricV1, log: &[u8], found: &mut GateFindingsV1) {
 }
 
 fn beginning(artifacts: &Artifacts, file: &ReleaseFileV1) -> Result<Vec<u8>, FileError> {
-    let (path, mut bytes) = (artifacts.folder.join(file.name.as_str()), Vec::new());
+    let path = artifacts.folder.join(file.name.as_str());
+    let mut bytes = Vec::new();
     File::open(&path)
         .and_then(|it| it.take(DOCUMENT_BYTES_MAX).read_to_end(&mut bytes))
         .map_err(FileError::io("read", &path))?;

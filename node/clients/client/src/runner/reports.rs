@@ -93,7 +93,8 @@ impl Reports {
 impl Client {
     /// The report of a job's base, as one of the check's runners has signed it.
     pub(super) async fn signed_report(&self, proven: &ProvenJob, git: &Git) -> Option<Report> {
-        let (check, client) = (&proven.job.check, self.for_call().await.ok()?);
+        let check = &proven.job.check;
+        let client = self.for_call().await.ok()?;
         let base = candidate_digest(&check.repository, proven.job.request.base_commit());
         let listed = client.ask(async |left| client.nodes.checks(base, left).await).await.ok()?;
         let receipt = listed.results.iter().rev().find_map(|result| {

@@ -53,7 +53,8 @@ impl Material {
         commit: &Bytes,
         task: String,
     ) -> Result<Material, Failure> {
-        let ((id, format), reporter) = (object_id(commit)?, Reporter::default());
+        let (id, format) = object_id(commit)?;
+        let reporter = Reporter::default();
         let folder = tempfile::tempdir_in(parent).map_err(FileError::io("write", parent))?;
         let history = History::of(parent, address, format);
         let git = checkout::fetched(folder.path(), address, &id, format, Some(&history), &reporter)?;
@@ -135,7 +136,8 @@ impl ProvenLanding {
     /// # Errors
     /// [`Failure`] unless the intent's own constitution lets this reviewer see it, or if the repository does not answer.
     pub async fn material(&self, parent: &Path) -> Result<Material, Failure> {
-        let (intent, constitution) = (&self.intent, &self.rules.constitution);
+        let intent = &self.intent;
+        let constitution = &self.rules.constitution;
         let rule = constitution.evidence_optional.as_ref();
         let is_case = constitution.digest() == intent.constitution_digest
             && rule.is_some_and(|it| it.hides_verdicts && it.reviewers.contains(&self.reviewer))

@@ -93,7 +93,8 @@ impl Scripts<'_> {
     ) -> Result<Option<&'p String>, Failure> {
         let is_test = path_matcher(&self.check.terms.test_paths);
         let changed = Vec::from_iter(changed.iter().filter(|it| !is_test(it)));
-        let (old, new) = (self.modes(base).await?, self.modes(self.workspace.commit()).await?);
+        let old = self.modes(base).await?;
+        let new = self.modes(self.workspace.commit()).await?;
         let is_gone = |path: &str| is_program(&old, path) && old.get(path) != new.get(path) && !has_read(reads, path);
         if changed.iter().any(|it| is_gone(it)) {
             let of_base = self.workspace.run_other(base, self.cache).await?.seen.reads;

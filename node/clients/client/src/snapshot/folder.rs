@@ -86,7 +86,8 @@ impl SignedHead {
     /// # Errors
     /// [`Failure`] if it covers other leaves, or belongs to another journal or history.
     pub fn check(&self, state: &State) -> Result<(), Failure> {
-        let (head, kept) = (&self.checkpoint, state.kept());
+        let head = &self.checkpoint;
+        let kept = state.kept();
         if (kept.size, kept.root) != (head.size, head.root) {
             return Err(damaged("the signed head covers other leaves"));
         }
@@ -105,7 +106,8 @@ impl SignedHead {
 
     /// Who has signed it, and when.
     pub fn signatures(&self) -> String {
-        let (nodes, witnesses) = (self.nodes.len(), self.witnesses.len());
+        let nodes = self.nodes.len();
+        let witnesses = self.witnesses.len();
         format!("signed by {nodes} nodes and {witnesses} witnesses, {}", self.signed_at())
     }
 }

@@ -85,7 +85,8 @@ impl Client {
     /// [`Failure`] if too few nodes answer, or if the folder has another journal. The earlier backup stays complete.
     pub async fn save(&self, request: Save<'_>) -> Result<(SavedJournal, SignedHead), Failure> {
         let Save { path, source } = request;
-        let (folder, reporter) = (TileFolder::new(path), self.reporter());
+        let folder = TileFolder::new(path);
+        let reporter = self.reporter();
         let mut client = self.for_call().await?;
         let nodes = match source {
             Source::Node(name) => client.node(name)?,
@@ -347,7 +348,8 @@ async fn head_over(client: &Client, nodes: &Nodes, position: u64) -> Result<Note
 }
 
 fn other_journal(folder: &TileFolder, head: &Checkpoint) -> Failure {
-    let (path, origin) = (folder.path().display(), head.origin);
+    let path = folder.path().display();
+    let origin = head.origin;
     let text = format!("{path} has other leaves than the journal {origin} of the nodes");
     Failure::new(ExitCode::Error, text).hint(NEW_FOLDER)
 }

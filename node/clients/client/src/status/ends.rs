@@ -18,8 +18,10 @@ pub(super) fn hints(rules: &InForce, now: u64) -> Vec<String> {
     let files = rules.evidence_rule().map_or(FILES, |_| "");
     let running_out = rules.grants.iter().filter(|(it, committed)| it.is_running_out(*committed, now));
     let renewals = running_out.map(|(it, committed)| {
-        let (left, end) = (it.budget.saturating_sub(*committed), rfc3339(it.expires_at));
-        let (name, renew) = (&it.subject_id, format!("redlatch propose grant renew {}{files}", it.id()));
+        let left = it.budget.saturating_sub(*committed);
+        let end = rfc3339(it.expires_at);
+        let name = &it.subject_id;
+        let renew = format!("redlatch propose grant renew {}{files}", it.id());
         let hint = format!("a grant of {name} runs out: {left} actions are left, until {end}. Renew it: {renew}");
         (it.expires_at, hint)
     });

@@ -122,7 +122,8 @@ impl Repository {
     /// # Errors
     /// As [`source`].
     pub(crate) fn of(context: &ConsoleContext, name: &Name, format: ObjectFormat) -> Result<Repository, Failure> {
-        let (clones, source) = (&context.clones, source(context, name)?);
+        let clones = &context.clones;
+        let source = source(context, name)?;
         // A name may contain a slash.
         let folder = clones.folder.join(format!("{}-{}.git", Digest::of(name.as_str().as_bytes()), format.digits()));
         let mut locks = clones.locks.lock().unwrap_or_else(PoisonError::into_inner);
@@ -165,7 +166,8 @@ impl Repository {
         if self.has(commit).await {
             return Ok(());
         }
-        let (repository, commit) = (self.clone(), commit.clone());
+        let repository = self.clone();
+        let commit = commit.clone();
         let fetching = world::spawn(async move { repository.fetch_commit(&commit).await });
         match world::timeout(FETCH_WAIT, fetching).await {
             Ok(Ok(fetched)) => fetched,

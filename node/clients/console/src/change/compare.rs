@@ -165,7 +165,8 @@ impl Comparison {
 
     /// The commits after the first `skip`, the latest first. One more than [`COMMITS_MAX`] says that more follow.
     pub(super) async fn commits(&self, skip: usize) -> Result<Vec<Commit>, Failure> {
-        let (skip, count) = (format!("--skip={skip}"), format!("--max-count={}", COMMITS_MAX + 1));
+        let skip = format!("--skip={skip}");
+        let count = format!("--max-count={}", COMMITS_MAX + 1);
         let format = "--format=%H%n%P%n%an <%ae>%n%cn <%ce>%n%B";
         let listed = self
             .repository

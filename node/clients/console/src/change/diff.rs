@@ -150,7 +150,9 @@ fn add_counts(files: &mut [FileChange], counts: &[u8]) -> Option<()> {
     let mut words = counts.split(|byte| *byte == 0);
     for file in files {
         let mut parts = words.next()?.splitn(3, |byte| *byte == b'\t');
-        let (added, removed, name) = (parts.next()?, parts.next()?, parts.next()?);
+        let added = parts.next()?;
+        let removed = parts.next()?;
+        let name = parts.next()?;
         let name = match name.is_empty() {
             true => {
                 words.next()?;
@@ -174,7 +176,11 @@ pub(super) fn patch(text: &[u8], is_cut: bool, skip: usize) -> Option<Patch> {
     let lines = text.split_inclusive(|it| *it == b'\n').filter_map(|it| it.strip_suffix(b"\n"));
     let mut lines = lines.skip_while(|it| !it.starts_with(b"@@ ")).peekable();
     let mut patch = Patch { hunks: Vec::new(), rest: if is_cut { Rest::Cut } else { Rest::Nothing } };
-    let (mut old, mut new, mut rows, mut bytes, mut begins_hunk) = (0..0, 0..0, 0_usize, 0, true);
+    let mut old = 0..0;
+    let mut new = 0..0;
+    let mut rows = 0_usize;
+    let mut bytes = 0;
+    let mut begins_hunk = true;
     while let Some(line) = lines.next() {
         let (sign, numbers) = match line.first()? {
             b' ' => (Sign::Same, (Some(old.next()?), Some(new.next()?))),

@@ -152,7 +152,8 @@ pub(super) fn commits(range: &Range, commits: &[Commit], skip: usize) -> Markup 
 /// The files that follow the first `skip`, with their list.
 pub(super) async fn files(comparison: &Comparison, all: &[FileChange], skip: usize) -> Result<Markup, Failure> {
     let shown = Vec::from_iter(all.iter().enumerate().skip(skip).take(FILES_MAX));
-    let (next, listed) = (skip + shown.len(), numbered_files(comparison, &shown).await?);
+    let next = skip + shown.len();
+    let listed = numbered_files(comparison, &shown).await?;
     Ok(html! {
         (listed)
         @if next < all.len() {
@@ -187,7 +188,9 @@ pub(crate) async fn since(context: &ConsoleContext, earlier: &Range, now: &Compa
 
 /// Files with their list. Each has its number among all files of the comparison.
 async fn numbered_files(comparison: &Comparison, shown: &[(usize, &FileChange)]) -> Result<Markup, Failure> {
-    let (mut folds, mut rows, mut syntax) = (Vec::new(), 0, Syntax::default());
+    let mut folds = Vec::new();
+    let mut rows = 0;
+    let mut syntax = Syntax::default();
     for &(number, file) in shown {
         let is_small = file.counts.is_some_and(|(added, removed)| added + removed <= SMALL_LINES_MAX);
         let mut patch = None;

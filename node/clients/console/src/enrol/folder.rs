@@ -66,7 +66,8 @@ impl Folder {
 
 /// A file name from person and device, of characters that every system allows. A number tells equal names apart.
 fn file_name(key: &HumanKeyV1, number: u32) -> String {
-    let (person, device) = (key.subject_id.as_str(), key.platform.as_str());
+    let person = key.subject_id.as_str();
+    let device = key.platform.as_str();
     let mut name = safe(person);
     let device: String = safe(device).chars().take(DEVICE_LEN_MAX).collect();
     if !device.is_empty() {

@@ -175,7 +175,8 @@ pub(crate) struct RunVerdict {
 
 impl Action {
     pub(crate) fn new(digest: IntentDigest, frozen_at: u64, intent: &SovereignActionIntentV1, position: u64) -> Action {
-        let (land, what) = (intent.payload.land(), summary::what(&intent.payload));
+        let land = intent.payload.land();
+        let what = summary::what(&intent.payload);
         let (_, cause) = split_cause(&what);
         Action {
             intent: digest,

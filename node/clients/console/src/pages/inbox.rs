@@ -111,7 +111,8 @@ fn intent(
     is_mine: bool,
 ) -> Markup {
     let digest = hex::encode(&intent.intent_digest);
-    let (action, (change, cause)) = (view.waiting.get(&intent.intent_digest), split_cause(&intent.change));
+    let action = view.waiting.get(&intent.intent_digest);
+    let (change, cause) = split_cause(&intent.change);
     html! {
         li data-waiting=[is_mine.then_some(&digest)] {
             div {

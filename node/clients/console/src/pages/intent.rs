@@ -69,7 +69,8 @@ pub(super) async fn live(State(context): Context, Path(digest): Path<String>, ur
 async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Response, Failure> {
     let client = context.common.current_client("approver").await?;
     let standing = Standing::fetch(context, &client, digest).await?;
-    let (intent, in_force) = (&standing.intent, client.in_force().await?);
+    let intent = &standing.intent;
+    let in_force = client.in_force().await?;
     let mut content = match (Range::of_intent(intent), intent.promoted_manifest(), &intent.payload) {
         (_, Some(manifest), _) => promotion::content(&client, intent, manifest).await,
         (Some(range), ..) => {
@@ -91,7 +92,8 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
     if let Some(measured) = &intent.measured_optional {
         evidence::add_to(&mut content, measured);
     }
-    let (text, has_concerns) = (summary(intent, &digest), !content.concerns.is_empty());
+    let text = summary(intent, &digest);
+    let has_concerns = !content.concerns.is_empty();
     let next = standing.live_address(has_concerns);
     let controls = if standing.is_open() { controls(intent) } else { Markup::default() };
     let body = html! {

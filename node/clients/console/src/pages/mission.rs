@@ -34,7 +34,9 @@ pub(super) async fn show(State(context): Context, Path(id): Path<String>) -> Res
 /// Shows the new events. Once the question has changed, the page lets the person sign nothing more.
 pub(super) async fn live(State(context): Context, Path(id): Path<String>, uri: Uri) -> Response {
     let parts = async {
-        let (number, head, view) = (number(&id)?, Query::of(&uri).require::<u64>("head")?, context.live());
+        let number = number(&id)?;
+        let head = Query::of(&uri).require::<u64>("head")?;
+        let view = context.live();
         let logs = run::live_logs(&context, number).await;
         // The result of a gate is no event of the mission.
         let candidate = candidate(&context, number, Query::of(&uri).require("release")?).await;
@@ -87,7 +89,8 @@ fn live_address(report: &MissionReport, head: u64) -> String {
 }
 
 async fn page_of(context: &ConsoleContext, id: &str) -> Result<Response, Failure> {
-    let (client, number) = (context.common.current_client("approver").await?, number(id)?);
+    let client = context.common.current_client("approver").await?;
+    let number = number(id)?;
     // The question comes first. So an answer never covers an event that the timeline lacks.
     let facts = MissionFacts::fetch(&client, number).await;
     let timeline = client.mission_timeline(number).await?;
@@ -182,7 +185,8 @@ async fn delivery(
     timeline: &Timeline,
     is_release: bool,
 ) -> (Markup, Vec<Markup>) {
-    let (mut parts, mut concerns) = (Vec::new(), Vec::new());
+    let mut parts = Vec::new();
+    let mut concerns = Vec::new();
     for (range, is_voided) in timeline::ranges(timeline::landings(timeline)) {
         let change = Change::of(context, &range, &[]).await;
         let commit = short_id(hex::encode(&range.new.0));

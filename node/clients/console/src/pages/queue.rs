@@ -30,7 +30,8 @@ async fn parts(context: &ConsoleContext) -> Markup {
     let queue = view.queue.as_ref().filter(|_| view.is_current());
     let entries = queue.map_or(&[][..], |it| &it.entries);
     let heads = Vec::from_iter(entries.iter().map(|it| hex::decode(&it.head).unwrap_or_default()));
-    let (mut branches, mut commits) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::<_, Vec<_>>::new());
+    let mut branches = BTreeMap::<_, Vec<_>>::new();
+    let mut commits = BTreeMap::<_, Vec<_>>::new();
     for (it, head) in entries.iter().zip(&heads) {
         branches.entry((&it.repository, &it.r#ref)).or_default().push(it);
         commits.entry(&*it.repository).or_default().push((&head[..], true));
@@ -50,7 +51,8 @@ async fn parts(context: &ConsoleContext) -> Markup {
 }
 
 fn cells(context: &ConsoleContext, subjects: &Subjects, entry: &QueueEntry) -> [Markup; 4] {
-    let (id, title) = (&entry.request, subjects.commit(&entry.head));
+    let id = &entry.request;
+    let title = subjects.commit(&entry.head);
     [
         html! {
             span.title { @if let Some(it) = &entry.intent { (console_link(context, &format!("/intents/{it}"), title)) } @else { (title) } }

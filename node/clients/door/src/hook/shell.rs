@@ -46,7 +46,8 @@ struct Parser<'a> {
 pub(super) fn git_commands(script: &str, depth: usize) -> Result<Vec<Vec<String>>, TooDeep> {
     let mut parser = Parser { rest: script, depth, ..Parser::default() };
     parser.list(None)?;
-    let (commands, mut found) = (parser.commands, Vec::new());
+    let commands = parser.commands;
+    let mut found = Vec::new();
     let run = commands.iter().flat_map(|it| it.scripts().unwrap_or_default().iter().chain(it.words.first()));
     let run = Vec::from_iter(run.map(|it| file_name(it)));
     for command in &commands {
@@ -125,7 +126,8 @@ impl<'a> Parser<'a> {
         if self.depth > DEPTH_MAX {
             return Err(TooDeep);
         }
-        let (mut current, mut open_cases) = (self.begin(outer), 0);
+        let mut current = self.begin(outer);
+        let mut open_cases = 0;
         loop {
             while self.skip(" ") || self.skip("\t") || self.skip("\r") || self.skip("\\\n") {}
             let operator = self.rest.trim_start_matches(|it: char| it.is_ascii_digit());

@@ -58,7 +58,8 @@ async fn ask(door: &Door, request: Request) -> Reply<Found> {
             return Reply { next, ..failure.into() };
         }
     };
-    let (sent, wait) = (request.clone(), door.wait.clamp(WAIT_MIN, WAIT_MAX));
+    let sent = request.clone();
+    let wait = door.wait.clamp(WAIT_MIN, WAIT_MAX);
     let work = async move { brain.ask(&sent, TIME_LIMIT).await };
     let outcome = door.questions.ask(&request, wait, work).await;
     let mut reply = reply(&request, outcome);

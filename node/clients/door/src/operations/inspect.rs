@@ -162,7 +162,8 @@ pub(crate) struct Page {
 pub(crate) async fn journal(door: Arc<Door>, which: WhichPage) -> Result<Reply<Page>, Failure> {
     let mut cursor = which.cursor.map(|it| it.value());
     let mut leaves = door.client.leaves(cursor, false).await?;
-    let (mut events, limit) = (Vec::new(), which.limit.map_or(PAGE_DEFAULT, NonZeroU8::get));
+    let mut events = Vec::new();
+    let limit = which.limit.map_or(PAGE_DEFAULT, NonZeroU8::get);
     while events.len() < limit.into() {
         let Some(leaf) = leaves.next().await? else {
             break;

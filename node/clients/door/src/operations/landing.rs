@@ -109,7 +109,8 @@ enum Purpose {
 }
 
 pub(crate) async fn land(door: Arc<Door>, mut request: Land) -> Result<Reply<Landing>, Failure> {
-    let (store, git) = (Store::open(&door.client)?, Git::in_folder(Path::new(".")));
+    let store = Store::open(&door.client)?;
+    let git = Git::in_folder(Path::new("."));
     if request.pull_request.is_some() && (request.rebase || request.commit.is_some()) {
         return Err(usage("`pull_request` takes no `commit` and no `rebase`"));
     }
@@ -181,7 +182,8 @@ async fn follow(
 ) -> Result<Reply<Landing>, Failure> {
     let until = Monotonic::now().plus(door.wait);
     loop {
-        let (lock, stored) = (slot.try_lock()?, slot.read::<Record>()?);
+        let lock = slot.try_lock()?;
+        let stored = slot.read::<Record>()?;
         if stored.as_ref().is_some_and(|it| it.request != last.request) {
             return Err(refused(Refusal::IdempotencyConflict).hint("This key names another landing. Choose a new key."));
         }
@@ -230,9 +232,11 @@ fn start(door: &Arc<Door>, slot: &Slot, lock: File, record: Record) -> Result<()
     let permit = Arc::clone(&door.landings).try_acquire_owned().map_err(|_| {
         Failure::new(ExitCode::Unavailable, format!("this server works on {LANDINGS_MAX} landings already"))
     })?;
-    let (request, record) = (record.request()?, Record { end: None, ..record });
+    let request = record.request()?;
+    let record = Record { end: None, ..record };
     slot.write(&record)?;
-    let (slot, record) = (slot.clone(), Mutex::new(record));
+    let slot = slot.clone();
+    let record = Mutex::new(record);
     let change = Arc::new(move |change: &dyn Fn(&mut Record)| {
         let mut record = record.lock().unwrap_or_else(PoisonError::into_inner);
         change(&mut record);
@@ -263,7 +267,8 @@ fn start(door: &Arc<Door>, slot: &Slot, lock: File, record: Record) -> Result<()
 impl Record {
     /// The request that begins this landing, or continues it.
     fn request(&self) -> Result<land::Land, Failure> {
-        let (asked, landing) = (&self.request, &self.landing);
+        let asked = &self.request;
+        let landing = &self.landing;
         let reference = landing.reference.as_ref().or(asked.reference.as_ref().map(|it| &it.0));
         // The forge may have merged a pull request whose intent is frozen. Only its commit counts then.
         let is_frozen = self.event_id.is_some() && (landing.intent.is_some() || landing.request.is_some());
@@ -341,7 +346,8 @@ impl Record {
     }
 
     fn failed(&self, failure: &Failure) -> Reply<Landing> {
-        let (asked, landing) = (&self.request, self.landing.clone());
+        let asked = &self.request;
+        let landing = self.landing.clone();
         let mut reply = Reply::from(failure.clone());
         // The agent may have made other commits since.
         let same = Land {
@@ -411,7 +417,8 @@ pub(crate) struct Withdrawn {
 
 pub(crate) async fn withdraw(door: Arc<Door>, request: Withdraw) -> Result<Reply<Withdrawn>, Failure> {
     let Withdraw { intent, request, reason, key } = request;
-    let (reason, event_id) = (reason.as_deref().unwrap_or(NOT_WANTED), key.as_ref().map(Key::event_id));
+    let reason = reason.as_deref().unwrap_or(NOT_WANTED);
+    let event_id = key.as_ref().map(Key::event_id);
     let intent = match (intent, request) {
         (Some(intent), None) => door.client.find_intent(&parse("intent", &intent.0)?).await?,
         (None, Some(request)) => {

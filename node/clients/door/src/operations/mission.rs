@@ -308,7 +308,8 @@ impl Update {
     fn act(self) -> Result<Act, Failure> {
         let missing = |name| usage(format!("this action needs `{name}`"));
         let branch = self.branch.map(|it| it.value()).ok_or_else(|| missing("branch"));
-        let (amount, note) = (self.amount.map(|it| it.value()), self.note);
+        let amount = self.amount.map(|it| it.value());
+        let note = self.note;
         Ok(match self.action {
             Action::Claim => Act::Claim(Claim {
                 commit: self.commit.map(|it| it.0),
@@ -348,7 +349,8 @@ impl Update {
 }
 
 pub(crate) async fn update(door: Arc<Door>, update: Update) -> Result<Reply<Changed>, Failure> {
-    let (mission, event_id) = (update.mission.number(), update.key.as_ref().map(Key::event_id));
+    let mission = update.mission.number();
+    let event_id = update.key.as_ref().map(Key::event_id);
     Ok(changed(door.client.act_on_mission(mission, &update.act()?, event_id).await?))
 }
 

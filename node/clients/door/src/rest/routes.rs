@@ -77,7 +77,8 @@ impl Routes {
 
     async fn route(&self, request: Request<Body>) -> Result<Response<Body>, Problem> {
         let name = request.uri().path().strip_prefix("/v1/").unwrap_or_default();
-        let (operation, is_events) = (catalog::find(name), name == "events");
+        let operation = catalog::find(name);
+        let is_events = name == "events";
         let method = match operation {
             Some(_) => "POST",
             None if is_events || name == "openapi.json" => "GET",

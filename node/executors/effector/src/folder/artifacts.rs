@@ -95,7 +95,8 @@ impl Artifacts {
     /// A piece of a file. `None` without that file.
     pub(crate) fn get(&self, digest: Digest, offset: u64) -> Option<io::Result<Vec<u8>>> {
         self.find(digest).map(|path| {
-            let (mut source, mut piece) = (File::open(path)?, Vec::new());
+            let mut source = File::open(path)?;
+            let mut piece = Vec::new();
             source.seek(SeekFrom::Start(offset.min(CALLER_BYTES_MAX)))?;
             source.take(PIECE_BYTES_MAX).read_to_end(&mut piece)?;
             Ok(piece)

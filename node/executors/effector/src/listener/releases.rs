@@ -53,8 +53,8 @@ impl Listener {
 #[tonic::async_trait]
 impl Artifacts for Listener {
     async fn put(&self, request: Request<v1::PutArtifactRequest>) -> Answer<v1::PutArtifactResponse> {
-        let (caller, store) =
-            (self.caller_or(&request, |it| self.is_builder(it))?.subject_id, self.host.folder.artifacts());
+        let caller = self.caller_or(&request, |it| self.is_builder(it))?.subject_id;
+        let store = self.host.folder.artifacts();
         let it = request.into_inner();
         let file = (digest(&it.digest)?, it.size);
         match world::blocking(move || store.put(&caller, file, it.offset, &it.piece)).await {
@@ -69,7 +69,8 @@ impl Artifacts for Listener {
     }
 
     async fn get(&self, request: Request<v1::GetArtifactRequest>) -> Answer<v1::GetArtifactResponse> {
-        let (digest, offset) = (digest(&request.get_ref().digest)?, request.get_ref().offset);
+        let digest = digest(&request.get_ref().digest)?;
+        let offset = request.get_ref().offset;
         self.caller_or(&request, |it| self.judges(it, digest))?;
         let store = self.host.folder.artifacts();
         let piece = world::blocking(move || store.get(digest, offset)).await;

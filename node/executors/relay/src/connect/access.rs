@@ -88,7 +88,8 @@ pub(super) async fn add_key(config: &ForgeConfig, admin: &Api, key: &str, log: &
 /// On GitLab the account that adds a deploy key can push wherever the key can. So the relay's account adds it, and is a
 /// maintainer for that moment.
 async fn add_key_as_relay(config: &ForgeConfig, admin: &Api, key: &str, log: &mut UndoLog) -> Result<Value, Failure> {
-    let (member, own) = (format!("members/{}", config.account_id), config.open()?);
+    let member = format!("members/{}", config.account_id);
+    let own = config.open()?;
     // An account that has its role through a group is no member of the project.
     let direct = admin.find(&member).await?.map(|it| json!({ "access_level": it["access_level"] }));
     log.record(Step::Member { path: member.clone(), before: direct.clone().unwrap_or_default() })?;
@@ -113,7 +114,8 @@ pub(super) async fn add_collaborator(config: &ForgeConfig, admin: &Api, log: &mu
     log.record(Step::Member { path: path.clone(), before })?;
     admin.call(Method::PUT, &path, &json!({ "permission": "write" })).await?;
 
-    let (repository, names) = (admin.get("").await?, ["has_pull_requests", "allow_manual_merge"]);
+    let repository = admin.get("").await?;
+    let names = ["has_pull_requests", "allow_manual_merge"];
     log.record(Step::Settings(Value::from_iter(names.map(|it| (it, repository[it].clone())))))?;
     admin.call(Method::PATCH, "", &Value::from_iter(names.map(|it| (it, true)))).await?;
     Ok(())

@@ -102,7 +102,8 @@ pub(super) struct UndoLog {
 impl UndoLog {
     /// The log of a gate. It also removes each rule of `forge.toml` for which no step is stored.
     pub(super) fn beside(gate: &Path) -> Result<UndoLog, Failure> {
-        let (file, mut log) = (gate.with_file_name(FILE), UndoLog::default());
+        let file = gate.with_file_name(FILE);
+        let mut log = UndoLog::default();
         if file.exists() {
             log =
                 serde_json::from_slice(&std::fs::read(&file).map_err(FileError::io("read", &file))?).map_err(|it| {

@@ -213,7 +213,8 @@ impl Api {
 
     /// Reads all pages of a list. It follows no link, because the token must stay with this host.
     pub(crate) async fn list(&self, path: &str) -> Result<Vec<Value>, ApiError> {
-        let (mut all, separator) = (Vec::new(), if path.contains('?') { '&' } else { '?' });
+        let mut all = Vec::new();
+        let separator = if path.contains('?') { '&' } else { '?' };
         for page in 1..=PAGES_MAX {
             let paged = format!("{path}{separator}page={page}&per_page={PAGE_LENGTH}&limit={PAGE_LENGTH}");
             let answer = self.exchange(Method::GET, &paged, &Value::Null).await?;
@@ -246,7 +247,8 @@ impl Api {
     }
 
     async fn retry(&self, method: Method, path: &str, body: &Value, etag: Option<&str>) -> Result<Answer, ApiError> {
-        let (mut tries, call) = (0, format!("{method} {}", path.split('?').next().unwrap_or(path)));
+        let mut tries = 0;
+        let call = format!("{method} {}", path.split('?').next().unwrap_or(path));
         loop {
             tries += 1;
             let answer = self.send(method.clone(), path, body, etag).await?;

@@ -208,7 +208,8 @@ impl Context<'_> {
 
     /// Whether the relay may bypass a ruleset. `None` if neither token can tell.
     async fn may_bypass(&self, path: &str, ruleset: &Value) -> Result<Option<bool>, ApiError> {
-        let (relay, is_full) = (rules::github_actor(self.relay), |mode: &Value| mode == "always" || mode == "exempt");
+        let relay = rules::github_actor(self.relay);
+        let is_full = |mode: &Value| mode == "always" || mode == "exempt";
         let is_relay = |it: &&Value| it["actor_type"] == relay["actor_type"] && it["actor_id"] == relay["actor_id"];
         let listed = ruleset.get("bypass_actors");
         let listed = listed.map(|all| items(all).filter(is_relay).any(|it| is_full(&it["bypass_mode"])));

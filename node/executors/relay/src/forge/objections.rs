@@ -132,7 +132,8 @@ impl Api {
                 return Ok(Some(Objection::Cancelled(order.account.name.clone())));
             }
         }
-        let (mut approvals, demand) = (0, landing.demand);
+        let mut approvals = 0;
+        let demand = landing.demand;
         for (account, verdict) in self.verdicts(&shown).await? {
             match verdict {
                 Verdict::Approves if approvals >= demand.approvals || Some(&account) == shown.author.as_ref() => {}

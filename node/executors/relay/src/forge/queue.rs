@@ -25,7 +25,9 @@ pub(super) struct QueuedPulls {
 impl Api {
     /// The first objection to an entry of the queue.
     pub(crate) async fn objection_to(&self, entry: &Entry, demand: &Demand) -> Result<Option<Objection>, ApiError> {
-        let (land, pull_request, requested) = (&entry.request.land, entry.pull_request(), entry.requested());
+        let land = &entry.request.land;
+        let pull_request = entry.pull_request();
+        let requested = entry.requested();
         self.objection(&Landing { land, pull_request: pull_request.as_ref(), requested: Some(&requested), demand })
             .await
     }
@@ -84,7 +86,8 @@ impl QueuedPulls {
         mission: &MissionId,
         rules: &ConstitutionV1,
     ) -> Result<Option<PullRequest>, Failure> {
-        let (land, base) = (&entry.request.land, entry.request.land.resource.reference.as_str());
+        let land = &entry.request.land;
+        let base = entry.request.land.resource.reference.as_str();
         let name = format!("{MISSION_BRANCHES}{mission}");
         let branch = GitRef { reference: Text::lossy(&format!("refs/heads/{name}")), ..land.resource.clone() };
         if rules.protects(&branch) {

@@ -136,7 +136,8 @@ async fn replace(api: &Api, list: &str, found: &Value, body: &Value) -> Result<V
 pub(crate) async fn restore(api: &Api, title: &str, before: &Value) -> Result<(), ApiError> {
     let (list, name) = title.split_once(' ').unwrap_or_default();
     let found = read(api, list).await?.into_iter().find(|it| it[key_of(list)] == name && it["inherited"] != true);
-    let (found, body) = (found.unwrap_or_default(), request_for(api.config.kind, before));
+    let found = found.unwrap_or_default();
+    let body = request_for(api.config.kind, before);
     if request_for(api.config.kind, &found) != body {
         replace(api, list, &found, &body).await?;
     }
@@ -155,7 +156,8 @@ fn request_for(kind: Kind, shown: &Value) -> Value {
         Kind::Gitlab => {
             let mut body = only(shown, "name allow_force_push code_owner_approval_required");
             for right in ["push", "merge", "create", "unprotect"] {
-                let (role, mut others) = (format!("{right}_access_level"), Vec::new());
+                let role = format!("{right}_access_level");
+                let mut others = Vec::new();
                 for level in shown[format!("{role}s")].as_array().into_iter().flatten() {
                     let id = ["deploy_key_id", "user_id", "group_id"].into_iter().find(|it| !level[it].is_null());
                     match id {
@@ -281,8 +283,10 @@ fn gitlab_pusher(config: &ForgeConfig) -> Value {
 
 /// The rules for a protection.
 fn wanted(config: &ForgeConfig, protection: &ProtectionV1) -> Vec<Rule> {
-    let (branches, tags) = (prefixes(protection, BRANCHES), prefixes(protection, TAGS));
-    let (account, pusher) = ([&config.account], [gitlab_pusher(config)]);
+    let branches = prefixes(protection, BRANCHES);
+    let tags = prefixes(protection, TAGS);
+    let account = [&config.account];
+    let pusher = [gitlab_pusher(config)];
     let each = |prefixes: &[String], list, glob, body: Value| {
         let key = key_of(list);
         let rule = |prefix: &String| {
@@ -328,7 +332,8 @@ fn rulesets(
     [of_relay, of_no_one]: [&[&str]; 2],
 ) -> Vec<Rule> {
     let include = prefixes.iter().flat_map(|it| [format!("{kind}{it}*"), format!("{kind}{it}*/**/*")]);
-    let (include, relay) = (Vec::from_iter(include.filter(|it| !is_ambiguous(it))), json!([github_actor(config)]));
+    let include = Vec::from_iter(include.filter(|it| !is_ambiguous(it)));
+    let relay = json!([github_actor(config)]);
     let ruleset = |(who, rules, bypass): (&str, &[&str], Value)| Rule {
         list: "rulesets",
         body: json!({
@@ -342,7 +347,8 @@ fn rulesets(
 
 /// Compares the rules of a forge with those that a protection needs. `config` names the relay.
 pub(crate) async fn changes(api: &Api, config: &ForgeConfig, protection: &ProtectionV1) -> Result<Changes, ApiError> {
-    let (rules, mut changes) = (wanted(config, protection), Changes::default());
+    let rules = wanted(config, protection);
+    let mut changes = Changes::default();
     let all = wanted(config, &ProtectionV1 { ref_prefixes: Vec::new(), ..protection.clone() });
     for (list, key) in BTreeMap::from_iter(all.iter().map(|it| (it.list, key_of(it.list)))) {
         let own: Vec<&Rule> = rules.iter().filter(|it| it.list == list).collect();
@@ -368,7 +374,8 @@ impl Changes {
     /// Judges one rule of the forge. Its name is a pattern, except on GitHub, where rules only add up.
     fn judge(&mut self, config: &ForgeConfig, own: &[&Rule], (list, key): (&str, &str), found: &Value) {
         let name = found[key].as_str().unwrap_or_default();
-        let (title, is_pattern) = (format!("{list} {name}"), config.kind != Kind::Github);
+        let title = format!("{list} {name}");
+        let is_pattern = config.kind != Kind::Github;
         // Gitea reads a name between slashes as a regular expression.
         let fixed = name.split(['*', '?', '[', '{']).next().filter(|_| !name.starts_with('/')).unwrap_or_default();
         let prefix = |rule: &Rule| rule.name().trim_end_matches('*').to_owned();

@@ -90,8 +90,8 @@ impl Store {
 
     /// Git with the login in its variables, because other users can read arguments.
     fn remote(&self, limit: Duration) -> Result<Git, GateError> {
-        let (config, login) =
-            (&self.api.config, BASE64_STANDARD.encode(format!("x-access-token:{}", self.api.token()?)));
+        let config = &self.api.config;
+        let login = BASE64_STANDARD.encode(format!("x-access-token:{}", self.api.token()?));
         let settings = [
             ("http.extraHeader", format!("Authorization: Basic {login}")),
             // A redirect could take the token to another host.
@@ -156,7 +156,8 @@ impl Store {
     /// no stop.
     async fn candidate(&self, id: &Bytes) -> Result<Option<ObjectId>, GateError> {
         let busy = || GateError::Unavailable("a candidate is still being fetched".to_owned());
-        let (store, id) = (self.clone(), id.0.clone());
+        let store = self.clone();
+        let id = id.0.clone();
         let fetch = world::blocking(move || {
             let _fetching = store.fetching.try_lock().map_err(|_| busy())?;
             match store.commit(&id) {
@@ -246,7 +247,8 @@ impl Store {
         new: &ObjectId,
     ) -> Result<Option<String>, GateError> {
         let unknown = || GateError::Unavailable("the nodes have not said how many approvals are needed".to_owned());
-        let (pull_request, requested) = (intent.pull_request_optional.as_ref(), intent.request_optional.as_deref());
+        let pull_request = intent.pull_request_optional.as_ref();
+        let requested = intent.request_optional.as_deref();
         let author = intent.mission_id_optional.as_ref().map(|_| &intent.caller_subject_id);
         let demand = &Demand::of(self.rules.as_ref().ok_or_else(unknown)?, author);
         if let Some(objection) = self.api.objection(&Landing { land, pull_request, requested, demand }).await? {
@@ -304,7 +306,8 @@ impl Forge for Store {
         let Some(head) = self.refs(false)?.remove(&fence_of(reference)) else {
             return Ok(Fence::default());
         };
-        let (content, begin) = (self.commit(&head)?.1, format!("Fence of {}: ", self.organism));
+        let content = self.commit(&head)?.1;
+        let begin = format!("Fence of {}: ", self.organism);
         let text = String::from_utf8_lossy(&content);
         let words = text.lines().find_map(|it| it.strip_prefix(&begin)?.split_once(' '));
         let (marker, state) = words.unwrap_or_default();
@@ -363,7 +366,9 @@ impl Forge for Store {
 
     async fn push(&self, wanted: &Move, from: &Fence, marker: u64) -> Result<(), PushFailure> {
         let next = self.fence_commit(from, marker, false).map_err(|it| PushFailure::Lost(it.to_string()))?;
-        let (store, wanted, from) = (self.clone(), wanted.clone(), from.head.clone());
+        let store = self.clone();
+        let wanted = wanted.clone();
+        let from = from.head.clone();
         world::blocking(move || {
             let Move { reference, old, new } = &wanted;
             store.push_all(&[(reference.as_str(), &old.0, &new.0), (&fence_of(reference), &from.0, &next)], None)

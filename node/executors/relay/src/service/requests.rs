@@ -70,7 +70,8 @@ impl Backoff {
         if self.0.is_some_and(|(failed_at, pause)| failed_at.elapsed() < pause) {
             return Ok(());
         }
-        let (result, pause) = (work.await, self.0.map_or(RETRY_PAUSE, |(_, it)| PAUSE_MAX.min(it * 2)));
+        let result = work.await;
+        let pause = self.0.map_or(RETRY_PAUSE, |(_, it)| PAUSE_MAX.min(it * 2));
         self.0 = result.is_err().then(|| (Monotonic::now(), pause));
         result
     }
@@ -120,14 +121,16 @@ impl Requests {
             false => client.queue_entries(repository.as_str()).await?,
         };
         entries.iter().for_each(|(it, _)| self.attempts.adopt(it));
-        let (rules, epoch_since) = (in_force.constitution, in_force.epoch.effective_at);
+        let rules = in_force.constitution;
+        let epoch_since = in_force.epoch.effective_at;
         let round = &Round { client, api, gated, repository, rules, epoch_since, entries };
         let mut open = api.open_pull_requests().await?;
         open.retain(|it| round.rules.protects(&round.branch(it)));
         let numbers = BTreeSet::from_iter(open.iter().map(|it| it.number));
         self.tracked.retain(|number, _| numbers.contains(number) || self.attempts.followed(*number).is_some());
 
-        let (mut result, mut first_looks) = (Ok(()), 0);
+        let mut result = Ok(());
+        let mut first_looks = 0;
         let closed = self.attempts.unfinished().into_iter().filter(|it| !numbers.contains(it)).map(|it| (it, None));
         for (number, pull) in open.iter().map(|it| (it.number, Some(it))).chain(closed) {
             first_looks += usize::from(!self.tracked.contains_key(&number));

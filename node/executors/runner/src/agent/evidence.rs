@@ -76,7 +76,8 @@ impl Agent {
     }
 
     async fn judge_release(&self, release: &ProvenRelease, assignment: &Arc<Assignment>) -> Result<ReviewV1, Failure> {
-        let (manifest, digest) = (&release.manifest, assignment.id);
+        let manifest = &release.manifest;
+        let digest = assignment.id;
         let permit = self.provider.permit(assignment, &AccessV1::default())?;
         self.provider.check_hosts(&manifest.terms.hosts)?;
         self.provider.check_tries(digest)?;
@@ -118,7 +119,8 @@ impl Agent {
             self.provider.check_tries(intent.0)?;
             remove_expired(&self.inbox, landing.intent.expires_at.saturating_sub(INTENT_TTL_MS_MAX));
             let material = landing.material(self.provider.folder()).await?;
-            let (prompt, permit) = (prompt(Role::Landing, &material), Permit::of_operator());
+            let prompt = prompt(Role::Landing, &material);
+            let permit = Permit::of_operator();
             let review = self.verdict(intent.0, &material, &prompt, LANDING_SECONDS, &permit).await?;
             file::create_file(&entry, &(review, random()).to_canonical(), Access::Private)?;
         }

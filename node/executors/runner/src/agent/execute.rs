@@ -63,8 +63,12 @@ impl Agent {
         let packet = self.acknowledge(assignment, &contract, &checkout).await?;
         let has_previous = packet.previous.as_ref().is_some_and(|(it, _)| checkout.continue_from(it).is_ok());
         let prompt = Prompt { has_previous, ..Prompt::new(Role::Worker, &packet, &checkout.base()) };
-        let (id, tree, provider) = (assignment.id, checkout.tree(), &self.provider);
-        let (brain, permitted, begun) = (self.brain(&contract, &checkout), &permit, Monotonic::now());
+        let id = assignment.id;
+        let tree = checkout.tree();
+        let provider = &self.provider;
+        let brain = self.brain(&contract, &checkout);
+        let permitted = &permit;
+        let begun = Monotonic::now();
         let notes = notes::ask(&self.client, contract.place.as_str(), &packet, &checkout);
         let ran = advice::before(brain, notes, &packet.task, provider.brain_wait(), |brain| async move {
             let prompt = Prompt { brain, ..prompt };
@@ -170,7 +174,8 @@ impl Execution<'_> {
 
     /// The commit, once the gate has it. `None` if the program has delegated a part, which ends this run.
     async fn result(&self, output: Result<Output, Fault>, debrief: &mut DebriefV1) -> Result<Option<Bytes>, Fault> {
-        let (output, checkout) = (output?, &self.checkout);
+        let output = output?;
+        let checkout = &self.checkout;
         if let Some(delegation) = WorkReply::read(&output.reply).fill(debrief) {
             let log = debrief.log_optional.map(|it| format!("redlatch check log {it}"));
             let notes: Vec<String> = debrief.notes.iter().map(ToString::to_string).chain(log).collect();

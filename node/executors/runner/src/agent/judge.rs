@@ -102,7 +102,8 @@ impl Agent {
     }
 
     async fn answer(&self, assignment: &Arc<Assignment>, role: Role) -> Result<ReviewV1, Failure> {
-        let (contract, subject) = (assignment.contract().await?, assignment.subject());
+        let contract = assignment.contract().await?;
+        let subject = assignment.subject();
         let terms =
             contract.terms.panel_optional.as_deref().filter(|it| it.chair == *subject || it.members.contains(subject));
         let terms = terms.ok_or_else(|| failure("the contract has no panel with this agent"))?;

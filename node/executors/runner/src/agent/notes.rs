@@ -25,7 +25,8 @@ pub(super) fn ask<'a>(
     checkout: &Checkout<'_>,
 ) -> impl Future<Output = Option<Advice>> + use<'a> {
     let request = Request::FreshNotes(FreshNotes { paths: packet.paths.clone(), task: packet.task.clone() });
-    let (git, base) = (Git::in_folder(checkout.tree()), hex::encode(checkout.base().0));
+    let git = Git::in_folder(checkout.tree());
+    let base = hex::encode(checkout.base().0);
     async move {
         match client.ask_brain(repository, &request, TIME_LIMIT).await {
             Ok(answer) => advice(answer.records, &git, &base).await,
@@ -39,7 +40,8 @@ pub(super) fn ask<'a>(
 
 /// The service follows the default branch, and a run can have another base. A note must hold there too.
 async fn advice(notes: Vec<Record>, git: &Git, base: &str) -> Option<Advice> {
-    let (mut kept, mut left) = (Vec::new(), NOTES_BYTES_MAX);
+    let mut kept = Vec::new();
+    let mut left = NOTES_BYTES_MAX;
     for note in notes {
         let text = serde_json::to_string(&note).ok()?;
         let mut is_kept = note.state == State::Fresh && text.len() <= left;

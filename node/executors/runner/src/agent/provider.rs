@@ -165,7 +165,8 @@ impl Provider {
     }
 
     pub(super) fn announcement(&self) -> v1::Announcement {
-        let (config, state) = (&self.setup.config, self.state());
+        let config = &self.setup.config;
+        let state = self.state();
         v1::Announcement {
             role: <&str>::from(self.setup.role).to_owned(),
             provider: Text::lossy(&config.provider).to_string(),
@@ -228,7 +229,8 @@ impl Provider {
 
     /// Forgets tries and pauses if the assignment belongs to another round.
     pub(super) fn enter_round(&self, assignment: &Assignment) {
-        let (mut state, round) = (self.state(), (assignment.facts.number, assignment.facts.state.last_branch));
+        let mut state = self.state();
+        let round = (assignment.facts.number, assignment.facts.state.last_branch);
         if state.round.replace(round) != Some(round) {
             (state.quick_failures, state.paused_until) = (None, None);
             state.asked.retain(|it| *it != assignment.id);
@@ -347,7 +349,8 @@ impl Provider {
         seconds: u64,
         permit: &Permit,
     ) -> Result<(Vec<u8>, Result<Output, Fault>), Failure> {
-        let (own, output) = (tree.join(".git/redlatch"), tree.with_file_name("output"));
+        let own = tree.join(".git/redlatch");
+        let output = tree.with_file_name("output");
         let packet = serde_json::to_vec(prompt).map_err(|error| failure(error.to_string()))?;
         fs::create_dir(&own).map_err(FileError::io("create", &own))?;
         file::create_file(&own.join("prompt.md"), prompt.text().as_bytes(), Access::Private)?;
@@ -451,7 +454,8 @@ impl Provider {
 
     /// The provider, and the model that has answered under this permit. What the proxy has seen comes first.
     pub(super) fn names(&self, permit: &Permit) -> [Text; 2] {
-        let (config, called) = (&self.setup.config, permit.meter.models().join(", "));
+        let config = &self.setup.config;
+        let called = permit.meter.models().join(", ");
         let configured = config.model.as_ref().map_or(&config.model_name, |it| &it.model);
         [&config.provider, if called.is_empty() { configured } else { &called }].map(|it| Text::lossy(it))
     }

@@ -92,7 +92,9 @@ fn members(object: &Value) -> Result<BTreeMap<String, &Value>, Denial> {
 
 /// At least the number of values inside a JSON text.
 fn count_values(json: &[u8]) -> usize {
-    let (mut bytes, mut is_text, mut count) = (json.iter(), false, 0);
+    let mut bytes = json.iter();
+    let mut is_text = false;
+    let mut count = 0;
     while let Some(byte) = bytes.next() {
         match byte {
             b'\\' => _ = bytes.next(),

@@ -193,7 +193,9 @@ impl Route {
 
 /// The first bytes of a connection. If they begin TLS, also the name of the server that the client asks for.
 async fn read_hello(program: &mut (impl AsyncRead + Unpin)) -> io::Result<(Vec<u8>, Option<String>)> {
-    let (mut first, mut acceptor, mut part) = (Vec::new(), Acceptor::default(), [0; 1_024]);
+    let mut first = Vec::new();
+    let mut acceptor = Acceptor::default();
+    let mut part = [0; 1_024];
     loop {
         let count = program.read(&mut part).await?;
         first.extend(&part[..count]);

@@ -66,7 +66,8 @@ impl Upstream {
     /// Checks the settings and the key. Sends nothing.
     pub(crate) fn new(config: &ApiConfig, prices: &BTreeMap<String, Price>) -> Result<Upstream, BadSetting> {
         let bad_url = |what: String| BadSetting { key: "url", what };
-        let (url, authority) = (config.url.clone(), config.authority.clone());
+        let url = config.url.clone();
+        let authority = config.authority.clone();
         let settings = ModelConfig { url, authority, ..ModelConfig::default() };
         let service = settings.service()?.through_system_proxy();
         let url = config.url.parse::<Uri>().ok().filter(|it| it.query().is_none());
@@ -106,7 +107,8 @@ impl Upstream {
 
     /// The headers for the provider, and a masker for the key, which a provider's error can quote.
     fn headers(&self, of_program: &HeaderMap) -> Result<(HeaderMap, Masker), String> {
-        let (mut headers, key) = (only(&REQUEST_HEADERS, of_program), self.key()?);
+        let mut headers = only(&REQUEST_HEADERS, of_program);
+        let key = self.key()?;
         if let Some(key) = &key {
             let (name, value) = match (self.config.kind, self.config.bearer) {
                 (ApiKind::OpenAi, _) | (_, true) => ("authorization", format!("Bearer {key}")),
@@ -129,7 +131,8 @@ impl Upstream {
         let (head, body) = request.into_parts();
         let too_large = || Denial::Invalid(format!("it is cut, or has more than {REQUEST_BYTES_MAX} bytes"));
         let body = Limited::new(body, REQUEST_BYTES_MAX).collect().await.map_err(|_| too_large())?.to_bytes();
-        let (api, target) = (self.config.clone(), head.uri.path_and_query().map_or("", |it| it.as_str()).to_owned());
+        let api = self.config.clone();
+        let target = head.uri.path_and_query().map_or("", |it| it.as_str()).to_owned();
         let call = world::blocking(move || Call::read(&api, &target, &body, has_fetch_tools)).await?;
         let price = call.maximum.map(|_| price_of(&self.prices, &call.model)).transpose()?;
         let (headers, masker) = self.headers(&head.headers).map_err(unreached)?;

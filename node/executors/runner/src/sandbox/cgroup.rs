@@ -30,7 +30,8 @@ impl Cgroups {
     }
 
     fn take(folder: PathBuf) -> Option<Cgroups> {
-        let (read, id) = (|name| fs::read_to_string(folder.join(name)).ok(), std::process::id().to_string());
+        let read = |name| fs::read_to_string(folder.join(name)).ok();
+        let id = std::process::id().to_string();
         let controllers = read("cgroup.controllers")?;
         let has = |name| controllers.split_whitespace().any(|it| it == name);
         (has("memory") && has("pids") && read("cgroup.procs")?.trim() == id).then_some(())?;

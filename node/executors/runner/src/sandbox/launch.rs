@@ -108,7 +108,8 @@ impl Launch {
         filled: Option<&Path>,
         next: Option<&Path>,
     ) -> io::Result<Launch> {
-        let (tree, output) = (program.tree.as_path(), program.output.as_deref());
+        let tree = program.tree.as_path();
+        let output = program.output.as_deref();
         let files = program.artifacts.as_ref().map(|it| it.folder.as_path());
         let parent = tree.parent().ok_or(io::ErrorKind::NotFound)?;
         let own = tempfile::tempdir_in(parent)?;

@@ -223,7 +223,8 @@ impl Bubblewrap {
     /// # Errors
     /// [`Failure`] if the folder cannot be used.
     pub fn new(config: SandboxConfig, isolation: Isolation, data: &Path) -> Result<Bubblewrap, Failure> {
-        let (work, is_isolated) = (data.join("work"), isolation == Isolation::Namespaces);
+        let work = data.join("work");
+        let is_isolated = isolation == Isolation::Namespaces;
         // A part that stays does no harm.
         let _ = fs::remove_dir_all(&work);
         let folder = match is_isolated {
@@ -269,8 +270,11 @@ impl Bubblewrap {
     }
 
     async fn supervise(&self, program: Program) -> io::Result<TaskEnd> {
-        let (shared, is_cancelled) = (Arc::clone(&self.0), Arc::new(AtomicBool::new(false)));
-        let (proxy, live, masker) = (program.proxy.clone(), Arc::clone(&program.live), program.masker.clone());
+        let shared = Arc::clone(&self.0);
+        let is_cancelled = Arc::new(AtomicBool::new(false));
+        let proxy = program.proxy.clone();
+        let live = Arc::clone(&program.live);
+        let masker = program.masker.clone();
         let (channel, inside) = proxy.as_ref().map(|_| UnixStream::pair()).transpose()?.unzip();
         let (sender, ended) = oneshot::channel();
         let cancel = Arc::clone(&is_cancelled);
@@ -330,7 +334,8 @@ impl Shared {
                 (caches().get(&key).cloned(), Some((key, tempfile::tempdir_in(self.folder.path())?)))
             }
         };
-        let (read, write) = (filled.as_deref().map(TempDir::path), next.as_ref().map(|(_, it)| it.path()));
+        let read = filled.as_deref().map(TempDir::path);
+        let write = next.as_ref().map(|(_, it)| it.path());
         let mut launch = Launch::new(&self.config, self.is_isolated, program, read, write)?;
         launch.channel = channel;
         let cgroup = self.cgroups.as_ref().map(|it| it.create(&self.config)).transpose()?;

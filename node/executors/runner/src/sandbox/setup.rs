@@ -78,7 +78,8 @@ impl Store {
 
     /// The newest result under a key, and the commit that it is from.
     fn find(&self, key: &Digest) -> Option<(PathBuf, Bytes)> {
-        let (prefix, entries) = (self.prefix(key), self.entries().into_iter());
+        let prefix = self.prefix(key);
+        let entries = self.entries().into_iter();
         entries.filter(|(age, _, path)| *age < AGE_MAX && path.extension() == Some(ENDING.as_ref())).find_map(
             |(.., path)| {
                 let commit = hex::decode(path.file_stem()?.to_str()?.strip_prefix(&prefix)?).ok()?;

@@ -24,7 +24,8 @@ pub(crate) const COMMAND: &str = "listen";
 /// Runs in the sandbox.
 pub(crate) fn listen() -> io::Result<()> {
     let listener = std::net::TcpListener::bind(ADDRESS)?;
-    let (sockets, mut space) = ([listener.as_fd()], [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))]);
+    let sockets = [listener.as_fd()];
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = SendAncillaryBuffer::new(&mut space);
     control.push(SendAncillaryMessage::ScmRights(&sockets));
     sendmsg(io::stdin(), &[IoSlice::new(&[0])], &mut control, SendFlags::empty())?;

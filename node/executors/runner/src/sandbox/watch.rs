@@ -41,8 +41,10 @@ pub(super) fn run(
     let (mut output, mut process) = start(&mut launch, cgroup)?;
     let mut log = Log::new(program.masker.clone(), program.live.clone());
     log.whole.clone_from(&program.whole_log);
-    let (started, time_limit) = (Monotonic::now(), program.time_limit);
-    let (mut measured_at, mut written_at) = (started, started);
+    let started = Monotonic::now();
+    let time_limit = program.time_limit;
+    let mut measured_at = started;
+    let mut written_at = started;
     let too_much_memory =
         || format!("stopped: the processes need more than {} bytes of memory", config.memory_bytes_max);
     let status = loop {
@@ -124,7 +126,8 @@ fn memory_bytes(first: Pid) -> u64 {
     for process in platform::processes() {
         children.entry(process.parent.as_raw_nonzero()).or_default().push(process.id);
     }
-    let (mut next, mut kibibytes) = (vec![first], 0);
+    let mut next = vec![first];
+    let mut kibibytes = 0;
     while let Some(id) = next.pop().map(Pid::as_raw_nonzero) {
         next.extend(children.remove(&id).unwrap_or_default());
         let status = std::fs::read_to_string(format!("/proc/{id}/status")).unwrap_or_default();

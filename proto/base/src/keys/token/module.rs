@@ -82,7 +82,8 @@ impl Module {
         let both = [A::Token(true), A::Id(id.0.to_vec()), A::Label(label.into())];
         let public = [A::Private(false), A::Verify(true), A::EcParams(ED25519.into())];
         let private = [A::Private(true), A::Sign(true), A::Derive(false), A::Sensitive(true), A::Extractable(false)];
-        let (public, private) = ([&both[..], &public].concat(), [&both[..], &private].concat());
+        let public = [&both[..], &public].concat();
+        let private = [&both[..], &private].concat();
         let (public, private) = session.generate_key_pair(&Mechanism::EccEdwardsKeyPairGen, &public, &private)?;
         let promised = [A::Local(true), A::AlwaysSensitive(true), A::NeverExtractable(true)];
         if session.get_attributes(private, &promised.each_ref().map(A::attribute_type))? != promised {

@@ -80,7 +80,8 @@ fn close_inherited() -> io::Result<()> {
 /// Waits until the program exits, or one of its outputs has no reader.
 fn wait_for_end(program: Pid) -> io::Result<()> {
     let program = pidfd_open(program, PidfdFlags::empty())?;
-    let (output, errors) = (io::stdout(), io::stderr());
+    let output = io::stdout();
+    let errors = io::stderr();
     let mut events = [
         PollFd::new(&program, PollFlags::IN),
         // Poll reports a pipe without a reader even if no event is requested.

@@ -103,7 +103,8 @@ fn filter(network: bool) -> Result<BpfProgram, seccompiler::BackendError> {
 /// Matches sockets of this type, with any flags in the second argument.
 fn of_type(socket: i32) -> Result<SeccompRule, seccompiler::BackendError> {
     const TYPE: u64 = 0xf;
-    let (kind, masked) = (u64::from(socket.unsigned_abs()), SeccompCmpOp::MaskedEq(TYPE));
+    let kind = u64::from(socket.unsigned_abs());
+    let masked = SeccompCmpOp::MaskedEq(TYPE);
     SeccompRule::new(vec![SeccompCondition::new(1, SeccompCmpArgLen::Dword, masked, kind)?])
 }
 

@@ -7,11 +7,14 @@ use super::*;
 
 #[tokio::test]
 async fn rejects_what_a_runner_hides_about_the_old_tests() {
-    let (world, path) = (World::new(), "test_a.py");
+    let world = World::new();
+    let path = "test_a.py";
     let old = world.commit(&[(path, b"def test_a(): f()\n")], &[]);
-    let (grown, changed) = (b"def test_a(): f()\ndef test_b(): g()\n", b"def test_a(): pass\n");
+    let grown = b"def test_a(): f()\ndef test_b(): g()\n";
+    let changed = b"def test_a(): pass\n";
     let judge = async |text: &[u8], may_change: bool, lie: fn(&mut Option<Box<OldTestsV1>>)| {
-        let (new, mut check) = (world.commit(&[(path, text)], &[&old]), unit_check());
+        let new = world.commit(&[(path, text)], &[&old]);
+        let mut check = unit_check();
         world.offer(&new);
         (check.terms.test_paths, check.terms.old_tests_may_change) = (vec![Text::lossy("test_*")], may_change);
         let [from, to] = [&old, &new].map(|it| hex::decode(it).expect("hex"));

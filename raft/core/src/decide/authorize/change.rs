@@ -20,7 +20,8 @@ pub(super) fn check(
     if intent.approved_review().is_none() {
         return ensure(submitted.confirmations.is_empty(), Refusal::NotCanonical);
     }
-    let (mut verifiers, mut domains) = (BTreeSet::new(), BTreeSet::new());
+    let mut verifiers = BTreeSet::new();
+    let mut domains = BTreeSet::new();
     for confirmation in &submitted.confirmations {
         check_scope(governance, confirmation.scope())?;
         let verifier = governance.roster.verifier_by_vote_key(confirmation.key()).ok_or(Refusal::Unauthorized)?;

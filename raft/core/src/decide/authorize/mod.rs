@@ -50,7 +50,8 @@ struct VariantDecision {
 /// Decides an intent by its quorum and issues its capability.
 pub(super) fn by_quorum(state: &Authority, submitted: &Authorization) -> Decision {
     let governance = governance(state)?;
-    let (digest, green) = (submitted.intent_digest, &submitted.green);
+    let digest = submitted.intent_digest;
+    let green = &submitted.green;
     let live = live(state, &digest)?;
     if let Some(repeat) = first_outcome(live, |permit| permit == submitted.decision.digest()) {
         return repeat;
@@ -63,7 +64,8 @@ pub(super) fn by_quorum(state: &Authority, submitted: &Authorization) -> Decisio
 /// Decides an intent by persons and issues its capability.
 pub(super) fn by_humans(state: &Authority, submitted: &HumanAuthorization) -> Decision {
     let governance = governance(state)?;
-    let (digest, green) = (submitted.intent_digest, &submitted.green);
+    let digest = submitted.intent_digest;
+    let green = &submitted.green;
     let live = live(state, &digest)?;
     // The first decision used up the challenges. So a repeat is recognised by its GREEN.
     if let Some(repeat) = first_outcome_by_verdict(live, green) {
@@ -78,7 +80,8 @@ pub(super) fn by_humans(state: &Authority, submitted: &HumanAuthorization) -> De
 /// Decides an intent by the constitution's clauses and issues its capability.
 pub(super) fn by_policy(state: &Authority, submitted: &PolicyAuthorization) -> Decision {
     let governance = governance(state)?;
-    let (digest, green) = (submitted.intent_digest, &submitted.green);
+    let digest = submitted.intent_digest;
+    let green = &submitted.green;
     let live = live(state, &digest)?;
     if let Some(repeat) = first_outcome_by_verdict(live, green) {
         return repeat;

@@ -38,7 +38,8 @@ pub(in crate::decide) fn record_approval(state: &Authority, approval: &SignedApp
 /// Records that a person declines an intent. Ends the intent if too few persons remain who could
 /// approve it.
 pub(in crate::decide) fn record_decline(state: &Authority, decline: &SignedDecline) -> Decision {
-    let (assertion, reason) = (&decline.assertion, &decline.reason);
+    let assertion = &decline.assertion;
+    let reason = &decline.reason;
     let (intent, person) = check_new(state, assertion, Some(reason))?;
     let accepted = Accepted::DeclineRecorded(intent);
     let Some(person) = person else {

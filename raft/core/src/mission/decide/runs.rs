@@ -176,7 +176,8 @@ pub(super) fn check_terms(governance: &Governance, terms: &StepTermsV1) -> Resul
 /// No person confirms a branch. So only a delegation has terms, a part of the confirmed ones, and no other branch lands
 /// where the mission needs a review.
 pub(super) fn check_branch(live: &LiveMission<'_>, branch: &BranchV1) -> Result<(), Refusal> {
-    let (mission, contract) = (live.mission, &branch.contract);
+    let mission = live.mission;
+    let contract = &branch.contract;
     ensure(branch.is_blocking || !branch.kind.is_of_runs(), Refusal::Incomplete)?;
     if branch.kind == BranchKind::Delegation {
         check_no_red(live)?;

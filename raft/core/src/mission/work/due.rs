@@ -50,7 +50,8 @@ pub(in crate::mission) fn next_start(state: &Authority, number: MissionNumber) -
 
 /// Asks a founder whether the agent may give up.
 pub(in crate::mission) fn give_up_question(state: &Authority, number: MissionNumber) -> Option<MissionChange> {
-    let (governance, mission) = (state.governance.as_ref()?, state.mission(number)?);
+    let governance = state.governance.as_ref()?;
+    let mission = state.mission(number)?;
     Context { state, governance, number, mission }.call_founder(Stall::GiveUp)
 }
 
@@ -231,7 +232,8 @@ impl<'a> Context<'a> {
     /// What a founder's approval adds to the budget: another round of attempts. A program that the budget has ended
     /// begins again, so it gets twice what it needed, and at least the first budget.
     fn amount(&self, stall: Stall) -> u64 {
-        let (mission, work) = (self.mission, self.mission.current_work());
+        let mission = self.mission;
+        let work = self.mission.current_work();
         let overdraft = mission.spent.saturating_sub(mission.budget);
         let round = work.map_or(0, |it| it.cost.saturating_mul(it.attempts));
         if stall == Stall::Budget {

@@ -37,7 +37,8 @@ impl Authority {
     }
 
     fn panel_duty(&self, number: MissionNumber, mission: &Mission, subject: &SubjectId) -> Option<(DutyKind, Digest)> {
-        let (terms, panel) = (mission.awaited_panel()?, mission.current_progress()?.panel.as_ref()?);
+        let terms = mission.awaited_panel()?;
+        let panel = mission.current_progress()?.panel.as_ref()?;
         let has_sealed = panel.seals.contains_key(subject);
         let (kind, is_own) = match panel.stage {
             PanelStage::Sealing => (DutyKind::Seal, terms.members.contains(subject) && !has_sealed),

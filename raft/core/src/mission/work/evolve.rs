@@ -115,7 +115,8 @@ impl Update<'_> {
             RunChange::Started(packet) => {
                 let run = self.enter(RunPhase::Executing)?;
                 run.packet = Some(packet.clone());
-                let (worker, terms) = (run.worker.clone(), run.terms.clone());
+                let worker = run.worker.clone();
+                let terms = run.terms.clone();
                 self.mission.work.uncleaned.insert(*id, worker);
                 self.mission.used.extend(terms.hosts.into_iter().chain([terms.branch.repository]));
             }
@@ -259,7 +260,8 @@ impl Update<'_> {
     }
 
     fn assigned(&mut self, agent: &SubjectId) -> Option<()> {
-        let (workers, previous) = (self.mission.workers(), &self.mission.agent);
+        let workers = self.mission.workers();
+        let previous = &self.mission.agent;
         if !workers.contains(agent) {
             self.mission.work.principal = None;
         } else if !workers.contains(previous) {
@@ -287,7 +289,8 @@ impl Update<'_> {
     /// Takes a founder's answer about the current branch.
     fn answered(&mut self, is_approved: bool) -> Option<()> {
         let branch = self.mission.branches.get(&self.mission.path.last()?.branch?)?;
-        let (work, head) = (&mut self.mission.work, self.event.head);
+        let work = &mut self.mission.work;
+        let head = self.event.head;
         if branch.kind == BranchKind::CarryForward {
             work.carry_forward.as_mut()?.1 = is_approved;
         } else if branch.kind == BranchKind::Stalled {

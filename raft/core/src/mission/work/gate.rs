@@ -32,8 +32,10 @@ pub(super) fn time_limit_seconds(governance: &Governance, run: &Run) -> u64 {
 
 /// The end of the phase. `None` while a result is missing, and none has failed.
 pub(super) fn outcome(state: &Authority, run: &Run) -> Option<RunChange> {
-    let (governance, land) = (state.governance.as_ref()?, run.landing()?);
-    let (constitution, branch) = (&governance.constitution, &land.resource);
+    let governance = state.governance.as_ref()?;
+    let land = run.landing()?;
+    let constitution = &governance.constitution;
+    let branch = &land.resource;
     let job = |check: &CheckV1| state.check_job(&land, None, check);
     // The commit can contain changes of every worker.
     let is_independent = |job: &&CheckJob| run.terms.workers.iter().all(|it| state.passed_check(job, it).is_some());

@@ -12,7 +12,8 @@ pub(super) fn describe(folder: &Path, load_before: f64) -> Machine {
     let memory = read("/proc/meminfo");
     let kibibytes = value(&memory, "MemTotal").and_then(|it| it.split(' ').next()?.parse().ok());
     let gibibytes = kibibytes.unwrap_or(0.0) / f64::from(1 << 20);
-    let (kernel, release) = (read("/proc/sys/kernel/ostype"), read("/proc/sys/kernel/osrelease"));
+    let kernel = read("/proc/sys/kernel/ostype");
+    let release = read("/proc/sys/kernel/osrelease");
     Machine {
         processor: format!("{cores} cores, {model}"),
         memory: format!("{gibibytes:.1} GiB"),

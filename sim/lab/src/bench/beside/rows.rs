@@ -180,7 +180,8 @@ pub(super) fn of_other_commands() -> [ComparedRow; 8] {
         met: None,
         command: command.to_owned(),
     };
-    let (growth, repository) = ("redlatch bench growth", "redlatch bench repository");
+    let growth = "redlatch bench growth";
+    let repository = "redlatch bench repository";
     let count = "redlatch bench growth --count";
     [
         row("landing with 50,000 files, over few", "≤ 1.3", repository),

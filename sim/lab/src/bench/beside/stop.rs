@@ -65,7 +65,8 @@ pub(super) async fn rows(organism: &Organism, own: &Common) -> Result<Vec<Compar
     organism.lower_priority(&YIELDING, YIELDING_NICENESS)?;
     let load = Load { rate: Some(REDS_PER_SECOND.into()), ..closed_loop(8) };
     let raise = async || {
-        let (clients, path) = (red::clients(own, load.clients).await?, organism.folder().join("bare-syncs"));
+        let clients = red::clients(own, load.clients).await?;
+        let path = organism.folder().join("bare-syncs");
         let (read, synced) = tokio::join!(load::run(&load, clients, "red"), bare_syncs(&path, &load));
         red::until_complete(own).await?;
         Ok::<_, Failure>((read?, synced.map_err(FileError::io("sync", &path))?))
@@ -79,7 +80,8 @@ pub(super) async fn rows(organism: &Organism, own: &Common) -> Result<Vec<Compar
         let _ = start.await;
         raise().await
     });
-    let (appended, saturated) = (appended?, Stops::last(organism, raised?));
+    let appended = appended?;
+    let saturated = Stops::last(organism, raised?);
 
     let load = row("appends per second beside the REDs", "/s", appended.per_second(), (0.0, ""), Target::Open);
     let mut rows = vec![ComparedRow { reference: None, ..load }];
@@ -117,7 +119,9 @@ fn compare(saturated: &Stops, idle: &Stops) -> Vec<ComparedRow> {
 
 /// Times one `fdatasync` for each RED of the load. Each begins midway between two REDs, so that it does not wait for theirs.
 async fn bare_syncs(path: &Path, load: &Load) -> io::Result<Vec<Duration>> {
-    let (file, begun, mut times) = (File::create(path)?, Monotonic::now(), Vec::new());
+    let file = File::create(path)?;
+    let begun = Monotonic::now();
+    let mut times = Vec::new();
     let interval = Duration::from_secs(1) / REDS_PER_SECOND;
     for number in 0..(load.warmup + load.seconds) * REDS_PER_SECOND {
         world::sleep_until(begun.plus(interval * number + interval / 2)).await;

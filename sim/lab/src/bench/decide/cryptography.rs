@@ -97,7 +97,8 @@ impl TrialBallot {
         // Restarted verifiers have forgotten the previous ballot, so each of them votes again.
         let mut verifiers = self.start_verifiers()?;
         let begun = Monotonic::now();
-        let (terms, frozen) = (self.terms.clone(), self.frozen.clone());
+        let terms = self.terms.clone();
+        let frozen = self.frozen.clone();
         let (mut coordinator, steps) = Coordinator::begin(terms, frozen, &self.public, 1, DEADLINES).map_err(broken)?;
         let mut steps = VecDeque::from(steps);
         while let Some(step) = steps.pop_front() {
@@ -113,7 +114,8 @@ impl TrialBallot {
         let start = |seat: &Seat| -> Result<(VerifierId, Verifier), Failure> {
             let share = seat.share.activate(&self.key).map_err(broken)?;
             let stored = Stored { boot: Some(seat.boot.clone()), share_epoch: seat.share.epoch(), ..Stored::default() };
-            let (terms, own) = (self.terms.clone(), seat.own.clone());
+            let terms = self.terms.clone();
+            let own = seat.own.clone();
             let (verifier, _) = Verifier::start(terms, own, Some(share), &stored).map_err(broken)?;
             Ok((seat.own.verifier_id.clone(), verifier))
         };
@@ -160,7 +162,8 @@ impl TrialBallot {
     /// Lets a verifier approve the intent.
     fn vote(&mut self, verifier: &mut Verifier, term: u64) -> Result<Option<Answer>, Failure> {
         let asked = CommitmentRequest { term, fresh: random() };
-        let (frozen, rng) = (&self.frozen, &mut self.rng);
+        let frozen = &self.frozen;
+        let rng = &mut self.rng;
         let next = verifier.handle_packet(frozen, asked, None, rng);
         let effects = match next.map_err(broken)? {
             Next::Effects(effects) => effects,
@@ -200,7 +203,8 @@ fn frozen_intent(leaf: &[u8]) -> Result<FrozenIntent, Failure> {
 
 /// The sentinel's permission for the intent.
 fn green(terms: &Terms, key: &SigningKey, frozen: &FrozenIntent) -> Envelope {
-    let (intent, digest) = (frozen.intent(), frozen.digest());
+    let intent = frozen.intent();
+    let digest = frozen.digest();
     let verdict = SentinelVerdictV1 {
         verdict_id: random(),
         sentinel_identity_key_binary_policy_digest: terms.roster().sentinel.pin_digest(),
@@ -236,7 +240,8 @@ impl Participant {
             match row {
                 Row::Boot(boot) => self.boot = Some(boot),
                 Row::Share(row) => {
-                    let (organism, seat) = (terms.scope().organism_id, self.own.identifier);
+                    let organism = terms.scope().organism_id;
+                    let seat = self.own.identifier;
                     let share = InactiveShare::from_bytes(&row.bytes, organism, seat);
                     self.share = Some(share.map_err(broken)?);
                 }
@@ -258,11 +263,13 @@ fn create_quorum_key(
         roster_epoch: terms.roster().roster_epoch,
         quorum_key_epoch: terms.next_key_epoch(),
     };
-    let (mut participants, mut round1) = (Vec::new(), Vec::new());
+    let mut participants = Vec::new();
+    let mut round1 = Vec::new();
     for own in seats {
         let (verifier, _) = Verifier::start(terms.clone(), own.clone(), None, &Stored::default()).map_err(broken)?;
         let boot = verifier.boot_record(KeyEpoch(0));
-        let (terms, seat) = (terms.clone(), own.clone());
+        let terms = terms.clone();
+        let seat = own.clone();
         let (ceremony, effects) = Ceremony::begin(terms, seat, id, None, boot, 1_000, rng).map_err(broken)?;
         round1.extend(effects.into_iter().filter_map(|effect| match effect {
             CeremonyEffect::Broadcast(message) => Some(message),

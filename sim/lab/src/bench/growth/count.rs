@@ -43,9 +43,11 @@ struct Times {
 pub(super) async fn rows(leaves: u64, common: &Common) -> Result<Vec<ComparedRow>, Failure> {
     let mut measuring = Measuring::start(&Shape::for_benchmarks()?.with_checks(Vec::new()), common).await?;
     measuring.set_evidence_rule().await?;
-    let (short, long) = (measuring.count_times(FIRST_LEAVES).await?, measuring.count_times(leaves).await?);
+    let short = measuring.count_times(FIRST_LEAVES).await?;
+    let long = measuring.count_times(leaves).await?;
     let compared = |measure: &str, time: fn(&Times) -> f64| {
-        let (measure, reference) = (format!("{measure} at {} leaves", long.leaves), format!("{} leaves", short.leaves));
+        let measure = format!("{measure} at {} leaves", long.leaves);
+        let reference = format!("{} leaves", short.leaves);
         row(measure, " ms", time(&long), (time(&short), &reference), COUNT_TARGET)
     };
     Ok(vec![compared("a repeated autonomy", |it| it.autonomy_ms), compared("a runner's restart", |it| it.restart_ms)])
@@ -54,8 +56,8 @@ pub(super) async fn rows(leaves: u64, common: &Common) -> Result<Vec<ComparedRow
 impl Measuring {
     /// Without the rule, neither the tool nor the runner reads a leaf.
     async fn set_evidence_rule(&self) -> Result<(), Failure> {
-        let (change, terms) =
-            (Change::Evidence(Default::default()), Terms { ttl: STEP_TIMEOUT.as_secs(), event_id: None });
+        let change = Change::Evidence(Default::default());
+        let terms = Terms { ttl: STEP_TIMEOUT.as_secs(), event_id: None };
         let client = |name| self.common.client(name).map(|it| it.with_reporter(Default::default()));
         let intent = client("operator")?.propose(&change, terms).await?.answer.intent;
         let request = Approve { intent, wait: STEP_TIMEOUT, event_id: None };
@@ -66,10 +68,12 @@ impl Measuring {
         // Each action has two leaves.
         self.write_actions(wanted.saturating_sub(self.leaves().await?).div_ceil(2)).await?;
         load::run(&SETTLE, append::clients(&self.common, SETTLE.clients).await?, "settle").await?;
-        let (leaves, first) = (self.leaves().await?, self.time_autonomy().await?);
+        let leaves = self.leaves().await?;
+        let first = self.time_autonomy().await?;
         note(&format!("the first autonomy at {leaves} leaves took {:.0} ms", ms(first)));
         until_witnessed(&self.common).await?;
-        let (mut calls, mut restarts) = (Vec::new(), Vec::new());
+        let mut calls = Vec::new();
+        let mut restarts = Vec::new();
         for _ in 0..ROUNDS {
             restarts.push(self.time_runner().await?);
             calls.push(self.time_autonomy().await?);
@@ -90,7 +94,8 @@ impl Measuring {
     /// The time from the start of a killed runner to its proven count. It is ready for checks before that.
     async fn time_runner(&mut self) -> Result<Duration, Failure> {
         self.organism.kill(RUNNER).await?;
-        let (begun, started_at) = (Monotonic::now(), Duration::from_millis(world::now_unix_ms()));
+        let begun = Monotonic::now();
+        let started_at = Duration::from_millis(world::now_unix_ms());
         self.organism.restart(RUNNER).await?;
         while begun.elapsed() < STEP_TIMEOUT {
             let log = self.organism.log(RUNNER);

@@ -232,7 +232,8 @@ pub(in crate::bench) fn clone_gated(folder: &Path, arguments: &[&str]) -> Result
 /// The input of `git fast-import` for one commit with this many files of some 8 kB.
 fn generated(files: u32) -> String {
     let file = |number: u32| {
-        let (folder, text) = (number / FILES_PER_FOLDER, format!("a line of file {number:016}\n").repeat(256));
+        let folder = number / FILES_PER_FOLDER;
+        let text = format!("a line of file {number:016}\n").repeat(256);
         format!("M 644 inline source/{folder}/{number}\ndata {}\n{text}", text.len())
     };
     let head = "commit refs/heads/main\ncommitter bench <bench@localhost> 0 +0000\ndata 0\n".to_owned();

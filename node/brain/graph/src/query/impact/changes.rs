@@ -36,7 +36,8 @@ impl Version {
 
     /// The lines outside all symbols, without empty lines and line comments.
     fn rest(&self, comment: &str) -> Vec<&str> {
-        let (mut symbols, mut covered) = (self.extraction.symbols.iter().peekable(), 0);
+        let mut symbols = self.extraction.symbols.iter().peekable();
+        let mut covered = 0;
         let is_outside = |(number, _): &(u32, &str)| {
             while let Some(symbol) = symbols.next_if(|it| it.lines.first <= *number) {
                 covered = covered.max(symbol.lines.last);
@@ -51,7 +52,8 @@ impl Version {
 
 /// The change of `old..new`. Adds a hit for each changed file to `answer`.
 pub(super) fn between<'a>(view: &View<'a>, old: &str, new: &str, answer: &mut Answer) -> Result<Change<'a>, Error> {
-    let (commit, is_from_fork) = (view.snapshot.commit(), new.starts_with('.'));
+    let commit = view.snapshot.commit();
+    let is_from_fork = new.starts_with('.');
     let new = new.trim_start_matches('.');
     if !new.is_empty() && view.repository.resolve(new)? != commit {
         return Err(Error::Invalid(format!(
@@ -86,7 +88,8 @@ fn compare<'a>(
     differences: Vec<Difference>,
     answer: &mut Answer,
 ) -> Result<Change<'a>, Error> {
-    let (mut change, mut removed) = (Change::of(*view, &[])?, BTreeSet::new());
+    let mut change = Change::of(*view, &[])?;
+    let mut removed = BTreeSet::new();
     if differences.len() > FILES_MAX as usize {
         answer.reason =
             format!("the change has {} files, and the brain follows at most {FILES_MAX}", differences.len());

@@ -25,7 +25,8 @@ fn is_data(path: &str) -> bool {
 
 /// The language of a file, by its extension or by the program in its first line.
 fn language(path: &str, text: &str) -> String {
-    let (extension, name) = (kinds::extension(path), kinds::file_name(path));
+    let extension = kinds::extension(path);
+    let name = kinds::file_name(path);
     let command = text.lines().next().and_then(|it| it.strip_prefix("#!")).unwrap_or_default();
     let program = command.split_whitespace().map(kinds::file_name).find(|it| *it != "env" && !it.starts_with('-'));
     let known = Language::of(path).map(|language| match language {
@@ -67,7 +68,8 @@ fn listed(files: &BTreeSet<String>) -> String {
 impl Gaps {
     /// Notes a changed file. A document is no gap, because no code calls it.
     pub(super) fn note(&mut self, path: &str, text: &str, read: &Extraction) {
-        let (language, is_script) = (language(path, text), text.starts_with("#!"));
+        let language = language(path, text);
+        let is_script = text.starts_with("#!");
         if Language::of(path).is_some() {
             let has_structure = !(read.symbols.is_empty() && read.references.is_empty() && read.imports.is_empty());
             let files = if has_structure { &mut self.partial } else { &mut self.code };
@@ -124,7 +126,8 @@ pub(super) fn unparsed_callers(snapshot: &Snapshot) -> Option<Limit> {
     let mut files = Vec::from_iter(snapshot.files().iter().filter(is_unparsed));
     files.sort_by_key(|it| it.role != Role::Code);
     let languages = Vec::from_iter(BTreeSet::from_iter(files.iter().map(|it| language(&it.path, "")))).join(", ");
-    let (count, paths) = (counted(files.len(), "file"), some_of(files.iter().map(|it| it.path.as_str())));
+    let count = counted(files.len(), "file");
+    let paths = some_of(files.iter().map(|it| it.path.as_str()));
     let text = format!("callers may be in {count} that the brain cannot parse ({languages}): {paths}");
     (!files.is_empty()).then_some(Limit { kind: LimitKind::UnreadFiles, text })
 }

@@ -99,7 +99,8 @@ impl<'a> Walk<'a> {
 
     /// Adds the file's own users of the symbols: a private function reaches others through its callers.
     fn follow(&mut self, file: FileId, mut pending: Vec<usize>, extent: Extent) -> Result<(), Error> {
-        let (source, mut symbols) = (self.source(file)?, BTreeSet::new());
+        let source = self.source(file)?;
+        let mut symbols = BTreeSet::new();
         while let Some(at) = pending.pop().map(|it| source.called_as(it)) {
             if !source.is_namespace(at) && self.followed.insert((file, at)) {
                 symbols.insert(at);
@@ -130,13 +131,15 @@ impl<'a> Walk<'a> {
 
     /// The source files within [`HOPS`] of the start, and the hubs at which the walk has stopped.
     pub(super) fn finish(mut self) -> Result<(BTreeMap<FileId, Reached>, BTreeSet<FileId>), Error> {
-        let (mut all, mut hubs) = (BTreeMap::<FileId, Reached>::new(), BTreeSet::new());
+        let mut all = BTreeMap::<FileId, Reached>::new();
+        let mut hubs = BTreeSet::new();
         let files = self.view.snapshot.files();
         for hops in 1..=HOPS {
             let mut users = BTreeMap::<FileId, Vec<usize>>::new();
             let passes_on = |file: FileId| hops < HOPS && files[file].role != Role::Test;
             'steps: for step in std::mem::take(&mut self.next) {
-                let (mut found, mut new) = (Vec::new(), 0);
+                let mut found = Vec::new();
+                let mut new = 0;
                 for link in self.candidates(&step)? {
                     let is_new = all.get(&link.file).is_none_or(|it| it.hops == hops);
                     if is_new || passes_on(link.file) {
@@ -166,7 +169,9 @@ impl<'a> Walk<'a> {
 impl Step {
     /// How a file uses these symbols, and in which of its own symbols.
     fn visit(&self, user: &Source, link: Link, hops: u32) -> Option<(Reached, Vec<usize>)> {
-        let (source, file, mut uses) = (&*self.source, link.file, Vec::new());
+        let source = &*self.source;
+        let file = link.file;
+        let mut uses = Vec::new();
         for at in &self.symbols {
             let lines = user.uses(source, *at, link.is_certain).into_iter();
             uses.extend(lines.map(|line| (&source.symbols()[*at].name, user.around(line), line)));

@@ -136,7 +136,8 @@ pub(super) fn dependants(
 
 /// How a file uses the targets, and which of its own symbols that changes.
 fn visit(file: FileId, extraction: &Extraction, used: &[(&Target, u32)], hops: u32) -> Option<(Reached, Target)> {
-    let (mut best, mut names) = (None::<Reached>, BTreeSet::new());
+    let mut best = None::<Reached>;
+    let mut names = BTreeSet::new();
     for (target, weight) in used {
         let uses = uses(extraction, &target.names);
         if uses.is_empty() && !target.is_whole {

@@ -128,10 +128,12 @@ fn subject(path: &str) -> String {
 }
 
 fn add_history(snapshot: &Snapshot, targets: &BTreeSet<FileId>, all: &mut [Signals]) -> Result<(), Error> {
-    let (mut totals, mut shared) = (vec![ONE / 2; all.len()], BTreeMap::<(FileId, FileId), Commits>::new());
+    let mut totals = vec![ONE / 2; all.len()];
+    let mut shared = BTreeMap::<(FileId, FileId), Commits>::new();
     for (age, change) in snapshot.changes()?.iter().enumerate() {
         // A small commit says more about its files.
-        let (size, recency) = (change.files.len() as u64, rank::recency(age));
+        let size = change.files.len() as u64;
+        let recency = rank::recency(age);
         let weight = recency * 10 / (size + 8);
         for file in &change.files {
             totals[*file] += weight;
@@ -149,7 +151,8 @@ fn add_history(snapshot: &Snapshot, targets: &BTreeSet<FileId>, all: &mut [Signa
         }
     }
     for (&(target, file), commits) in &shared {
-        let (signals, own) = (&mut all[file], &shared[&(target, target)]);
+        let signals = &mut all[file];
+        let own = &shared[&(target, target)];
         let share = root(commits.weight, totals[target]).max(1);
         if share > signals.co_change {
             (signals.co_change, signals.partner) = (share, Some((target, commits.count)));
@@ -165,14 +168,16 @@ fn add_history(snapshot: &Snapshot, targets: &BTreeSet<FileId>, all: &mut [Signa
 }
 
 fn add_links(snapshot: &Snapshot, target: FileId, all: &mut [Signals]) -> Result<(), Error> {
-    let (users, used) = (snapshot.dependants(target)?, snapshot.dependencies(target)?);
+    let users = snapshot.dependants(target)?;
+    let used = snapshot.dependencies(target)?;
     let [incoming, outgoing] = [&users, &used].map(|links| links.iter().fold(24, |sum, it| sum + u64::from(it.weight)));
     let is_test = |file: FileId| snapshot.files()[file].role == Role::Test;
     for link in users.iter().chain(&used).filter(|it| is_test(it.file) != is_test(target)) {
         raise(&mut all[link.file].test_link, ONE * u64::from(link.weight) / (u64::from(link.weight) + 48));
     }
     users.iter().for_each(|it| raise(&mut all[it.file].usage, root(it.weight.into(), incoming)));
-    let (mut shared, mut total) = (BTreeMap::<FileId, u64>::new(), ONE / 10);
+    let mut shared = BTreeMap::<FileId, u64>::new();
+    let mut total = ONE / 10;
     for link in used {
         raise(&mut all[link.file].dependency, root(link.weight.into(), outgoing));
         let others = snapshot.dependants(link.file)?;
@@ -186,7 +191,8 @@ fn add_links(snapshot: &Snapshot, target: FileId, all: &mut [Signals]) -> Result
 
 fn add_path(snapshot: &Snapshot, target: FileId, all: &mut [Signals]) -> Result<(), Error> {
     let path = &snapshot.files()[target].path;
-    let (mut shared, mut total) = (BTreeMap::<FileId, u64>::new(), 1);
+    let mut shared = BTreeMap::<FileId, u64>::new();
+    let mut total = 1;
     let terms = [kinds::folder(path), kinds::tested_stem(path)].into_iter().flat_map(words::terms);
     for term in BTreeSet::from_iter(terms) {
         let files = snapshot.postings(Field::Path, &term)?;

@@ -67,7 +67,8 @@ fn implemented(line: &str) -> Option<String> {
 impl Source {
     /// `package` is the name by which other crates import the file's crate.
     pub(super) fn new(file: Option<FileId>, path: &str, text: &str, extraction: Extraction, package: &str) -> Source {
-        let (symbols, mut parents) = (&extraction.symbols, Vec::<Option<usize>>::new());
+        let symbols = &extraction.symbols;
+        let mut parents = Vec::<Option<usize>>::new();
         for (at, symbol) in symbols.iter().enumerate() {
             // Functions and constants on one line are neighbours.
             let is_group = |it: &Symbol| matches!(it.kind, SymbolKind::Type | SymbolKind::Module);
@@ -185,7 +186,8 @@ impl Source {
         let imports_package = |target: &str| {
             let named = target.strip_suffix(name).and_then(|it| it.strip_suffix('/'));
             let module = named.unwrap_or(target).trim_end_matches(".js").trim_end_matches("/index");
-            let (first, last) = (module.split('/').next().unwrap_or_default(), module.rsplit(['/', ':']).next());
+            let first = module.split('/').next().unwrap_or_default();
+            let last = module.rsplit(['/', ':']).next();
             let is_around = |folder: String| folder.is_empty() || other.path.starts_with(&format!("{folder}/"));
             let is_local = matches!(first, "." | ".." | "crate" | "super" | "self");
             last.is_some_and(|it| other.modules.contains(&fold(it)))
@@ -207,8 +209,10 @@ impl Source {
 
     /// The lines of this file that use the symbol `at` of `other`, which may be this file.
     pub(super) fn uses(&self, other: &Source, at: usize, is_linked: bool) -> Vec<u32> {
-        let (symbol, owner) = (&other.symbols()[at], other.owners[at].as_deref());
-        let (name, is_same) = (symbol.name.as_str(), std::ptr::eq(self, other));
+        let symbol = &other.symbols()[at];
+        let owner = other.owners[at].as_deref();
+        let name = symbol.name.as_str();
+        let is_same = std::ptr::eq(self, other);
         let lines = self.lines_with(name);
         let is_static = other.language == Some(Language::C) && symbol.signature.starts_with("static ");
         let is_private = is_static && !is_linked && kinds::extension(&other.path).starts_with('c');

@@ -91,7 +91,8 @@ impl Drop for KeptFiles {
 /// # Errors
 /// [`Failure`] if the files may differ from the commit. The caller then removes them all.
 pub(crate) fn update(git: &Git, id: &ObjectId, format: ObjectFormat) -> Result<(), Failure> {
-    let (tree, name) = (git.folder(), id.to_string());
+    let tree = git.folder();
+    let name = id.to_string();
     let listed = git.run(&["ls-tree", "-r", "-z", "-l", "--full-tree", &name])?;
     let entries: Entries = listed.split(|it| *it == 0).filter_map(long_entry).collect();
     let kept = blocking(|| prune(tree, &entries, format)).map_err(|error| failed("clean the checkout", &error))?;
@@ -118,13 +119,15 @@ fn long_entry(line: &[u8]) -> Option<(Vec<u8>, Entry)> {
 fn prune(tree: &Path, entries: &Entries, format: ObjectFormat) -> io::Result<Files> {
     let above = entries.keys().flat_map(|path| (0..path.len()).filter(|at| path[*at] == b'/').map(|at| &path[..at]));
     let needed: BTreeSet<&[u8]> = above.collect();
-    let (mut kept, mut folders) = (Files::new(), vec![tree.to_owned()]);
+    let mut kept = Files::new();
+    let mut folders = vec![tree.to_owned()];
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(folder)? {
             let entry = entry?;
-            let (path, metadata) = (entry.path(), entry.metadata()?);
-            let (name, mode) =
-                (path.strip_prefix(tree).unwrap_or(&path).as_os_str().as_bytes(), metadata.mode() & MODE_MASK);
+            let path = entry.path();
+            let metadata = entry.metadata()?;
+            let name = path.strip_prefix(tree).unwrap_or(&path).as_os_str().as_bytes();
+            let mode = metadata.mode() & MODE_MASK;
             let is_plain = metadata.is_file() && metadata.nlink() == 1;
             // The size comes first, because content of Git LFS may not fit into memory.
             match entries.get(name).filter(|it| is_plain && it.mode == mode && it.bytes == Some(metadata.len())) {
@@ -143,11 +146,13 @@ fn prune(tree: &Path, entries: &Entries, format: ObjectFormat) -> io::Result<Fil
 
 /// Whether a regular file with these bytes has the expected content.
 fn is_blob(bytes: &[u8], expected: &Content, format: ObjectFormat) -> bool {
-    let (digest, known) = (Digest::of(bytes), || BLOB_IDS.lock().unwrap_or_else(PoisonError::into_inner));
+    let digest = Digest::of(bytes);
+    let known = || BLOB_IDS.lock().unwrap_or_else(PoisonError::into_inner);
     if known().get(&digest) == Some(expected) {
         return true;
     }
-    let (content, mut known) = (Content { is_link: false, id: format.id_of("blob", bytes) }, known());
+    let content = Content { is_link: false, id: format.id_of("blob", bytes) };
+    let mut known = known();
     if known.len() >= BLOB_IDS_MAX {
         known.clear();
     }

@@ -171,7 +171,9 @@ impl<'a> LfsFiles<'a> {
         if self.files.is_empty() {
             return Ok(());
         }
-        let (store, pointers, mut ids) = (scratch(self.clone)?, self.pointers(), Vec::new());
+        let store = scratch(self.clone)?;
+        let pointers = self.pointers();
+        let mut ids = Vec::new();
         let transfer = Transfer::new(store.path(), source)?;
         for content in contents {
             let pointer = Pointer { id: Digest::of(content), bytes: content.len() as u64 };
@@ -202,7 +204,8 @@ impl<'a> LfsFiles<'a> {
         Git::of_directory(&transfer.store).run_with_input(&["fast-import", "--quiet"], commit.concat().as_bytes())?;
         let reason = transfer.run(&["fetch", "origin", "refs/wanted"])?;
         for (path, pointer) in &self.files {
-            let (path, place) = (escape::value(&path.to_string_lossy()), pointer.place_in(&transfer.store));
+            let path = escape::value(&path.to_string_lossy());
+            let place = pointer.place_in(&transfer.store);
             let Ok(found) = place.metadata() else {
                 let reason = reason.unwrap_or_else(|| "git-lfs gave no reason".to_owned());
                 return Err(LfsError::Missing { path, reason });
@@ -304,7 +307,9 @@ fn new_place(pointer: &Pointer, directory: &Path) -> Result<PathBuf, FileError> 
 fn small_file(entry: &[u8]) -> Option<(&str, &[u8])> {
     let (head, path) = entry.split_at(entry.iter().position(|it| *it == b'\t')?);
     let mut fields = str::from_utf8(head).ok()?.split_whitespace();
-    let (mode, id, bytes) = (fields.next()?, fields.nth(1)?, fields.next()?.parse::<u64>().ok()?);
+    let mode = fields.next()?;
+    let id = fields.nth(1)?;
+    let bytes = fields.next()?.parse::<u64>().ok()?;
     (mode.starts_with("100") && bytes < POINTER_BYTES_LIMIT).then_some((id, path.get(1..)?))
 }
 

@@ -30,7 +30,9 @@ pub(crate) fn add(
     }
     let history = clone.line(&["rev-list", &commit.to_string(), "--"])?;
     let history: BTreeSet<&str> = history.lines().collect();
-    let (mut created, mut annotated, mut free) = (Vec::new(), Vec::new(), 0_usize);
+    let mut created = Vec::new();
+    let mut annotated = Vec::new();
+    let mut free = 0_usize;
     for (name, id) in listed.iter().filter(|(name, _)| name.starts_with(TAGS) && !name.ends_with("^{}")) {
         let target = listed.get(format!("{name}^{{}}").as_str()).unwrap_or(id);
         if !history.contains(target) {

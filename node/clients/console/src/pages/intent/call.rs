@@ -10,7 +10,8 @@ use super::Content;
 use crate::html::{listing, plain, problem, row, short_id};
 
 pub(super) async fn content(client: &Client, payload: &CallPayload, proposer: &SubjectId) -> Content {
-    let (call, resource) = (&payload.call, &payload.swap.resource);
+    let call = &payload.call;
+    let resource = &payload.swap.resource;
     let preview = client.call_preview(payload, proposer).await;
     let concern = match &preview {
         Err(_) => Some("This page cannot show what the call does."),

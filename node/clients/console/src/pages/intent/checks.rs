@@ -56,7 +56,8 @@ impl Run {
     }
 
     fn line(&self, land: &LandPayload) -> Markup {
-        let (receipt, found) = (&self.receipt, &self.receipt.verdict_and_findings);
+        let receipt = &self.receipt;
+        let found = &self.receipt.verdict_and_findings;
         let summary = html! {
             @if self.runner.is_some() { (state(found.verdict.word())) } @else { (badge(Tone::Doubt, "signed by no current runner")) }
             " " strong { (plain(&receipt.gate_id)) } " " code { (plain(&receipt.command)) } " "

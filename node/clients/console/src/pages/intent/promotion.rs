@@ -12,7 +12,8 @@ use crate::pages::release;
 
 /// The journal freezes a manifest only after its required gates and its review have passed.
 pub(super) async fn content(client: &Client, intent: &SovereignActionIntentV1, manifest: &ManifestV1) -> Content {
-    let (terms, digest) = (&manifest.terms, manifest.digest().to_string());
+    let terms = &manifest.terms;
+    let digest = manifest.digest().to_string();
     let mission = intent.mission_id_optional.as_ref().and_then(|it| it.number());
     let report = client.release(mission).await.and_then(|it| match it.manifest.digest == digest {
         true => Ok(it),

@@ -50,7 +50,8 @@ pub(super) fn content(context: &ConsoleContext, intent: &SovereignActionIntentV1
 
 fn reset(context: &ConsoleContext, intent: &SovereignActionIntentV1, reset: &ResetPayload, rules: &InForce) -> Markup {
     let lowered = rules.subjects_to_restore(reset);
-    let (view, history) = (context.live(), context.history.read());
+    let view = context.live();
+    let history = context.history.read();
     html! {
         (free_text(intent.proposer_subject_id.as_str(), &[("cause", reset.cause.as_str())]))
         @if !lowered.is_empty() {

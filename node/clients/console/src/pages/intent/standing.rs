@@ -60,7 +60,8 @@ impl<'a> Standing<'a> {
         client: &Client,
         digest: IntentDigest,
     ) -> Result<Standing<'a>, Failure> {
-        let (intent, mut report) = (fetch_intent(client, digest).await?, client.intent(digest).await?);
+        let intent = fetch_intent(client, digest).await?;
+        let mut report = client.intent(digest).await?;
         let (listed, _) = client.nodes.all_intents(client.deadline()).await.unwrap_or_default();
         let seats = client.rosters().roster().verifiers.iter();
         let spent_by = context.history.read().index.action(&digest).and_then(|it| it.spent_by);
@@ -143,7 +144,8 @@ impl<'a> Standing<'a> {
 
     /// The heading of all that speaks against the intent, and what other parties say against it.
     pub(super) fn objections(&self, has_concerns: bool) -> Markup {
-        let (opinions, sentinel) = (self.opinions(), &self.report.decision.sentinel);
+        let opinions = self.opinions();
+        let sentinel = &self.report.decision.sentinel;
         let rejecting = Vec::from_iter(opinions.iter().filter(|it| it.verdict.is_ok_and(|it| it != APPROVE)));
         let silent = Vec::from_iter(opinions.iter().filter(|it| it.verdict.is_err() && self.expects_advice()));
         let history = self.context.history.read();
@@ -175,7 +177,8 @@ impl<'a> Standing<'a> {
 
     /// All verifiers in one row, and what they have found in a fold.
     pub(super) fn verifiers(&self) -> Markup {
-        let (opinions, decision) = (self.opinions(), &self.report.decision);
+        let opinions = self.opinions();
+        let decision = &self.report.decision;
         let proof = match (decision.votes.is_empty(), decision.proven) {
             (true, _) => "unsigned advice".to_owned(),
             (false, true) => format!("votes; the decision is signed by {}", list(&decision.signers)),
@@ -205,7 +208,9 @@ impl<'a> Standing<'a> {
 
     /// The reviewers' verdicts, and the form for a mark.
     pub(super) fn case(&self) -> Markup {
-        let (view, history, intent) = (self.context.live(), self.context.history.read(), &self.intent);
+        let view = self.context.live();
+        let history = self.context.history.read();
+        let intent = &self.intent;
         let rule = view.rules.as_ref().and_then(|it| it.constitution.evidence_optional.as_ref());
         let is_unanswered = self.live.as_ref().is_some_and(|it| it.approvers.is_empty() && it.decliners.is_empty());
         let can_seal = self.expects_advice() && is_unanswered && intent.mission_id_optional.is_none();
@@ -229,7 +234,8 @@ impl<'a> Standing<'a> {
 
     /// What a yes does, or else what has happened.
     pub(super) fn prospect(&self) -> Markup {
-        let (intent, report) = (&self.intent, &self.report);
+        let intent = &self.intent;
+        let report = &self.report;
         let consequence = screen::consequence(&intent.payload, report.executor.as_deref().unwrap_or("the executor"));
         let is_reset = intent.action == ActionClass::ResetFrozen;
         // These summaries repeat what a proposer, a person or a verifier has written.

@@ -26,7 +26,8 @@ fn refusal(pushed: Result<(), PushFailure>) -> Result<Option<PushFailure>, GateE
 impl Store {
     /// Moves a fence that guards no ref. Returns its new head.
     pub(crate) fn try_fence(&self) -> Result<Vec<u8>, GateError> {
-        let (trial, from) = (Text::lossy(TRIAL), self.fence(&Text::lossy(TRIAL))?);
+        let trial = Text::lossy(TRIAL);
+        let from = self.fence(&Text::lossy(TRIAL))?;
         let next = self.fence_commit(&from, 0, false)?;
         self.push_one((&fence_of(&trial), &from.head.0, &next))?;
         Ok(next)
@@ -52,8 +53,10 @@ impl Store {
 
     /// The first assumption about protected branches that does not hold.
     pub(crate) fn broken_protection(&self) -> Result<Option<String>, GateError> {
-        let (fence, head) = (fence_of(&Text::lossy(TRIAL)), self.try_fence()?);
-        let (unrelated, free) = (self.fence_commit(&Fence::default(), 0, false)?, format!("{TRIAL_REFS}{}", random()));
+        let fence = fence_of(&Text::lossy(TRIAL));
+        let head = self.try_fence()?;
+        let unrelated = self.fence_commit(&Fence::default(), 0, false)?;
+        let free = format!("{TRIAL_REFS}{}", random());
         let forced = self.push_all(&[(&free, &[], &head), (&fence, &head, &unrelated)], None);
         let is_free_moved = self.refs(true)?.contains_key(&free);
         if is_free_moved {

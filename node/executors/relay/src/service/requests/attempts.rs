@@ -137,7 +137,8 @@ impl Attempts {
                 job.requested_optional.map(Queued::from),
             ),
             Event::Frozen(digest, _, it, _) => {
-                let (land, queued) = (it.payload.land()?.clone(), it.request_optional.map(|it| Queued::from(*it)));
+                let land = it.payload.land()?.clone();
+                let queued = it.request_optional.map(|it| Queued::from(*it));
                 Attempt { intent: Some(digest), ..Attempt::new(land, it.pull_request_optional?, queued) }
             }
             Event::Queue(event, _) => self.take_from_queue(*event)?,

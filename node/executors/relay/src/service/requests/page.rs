@@ -70,9 +70,11 @@ impl Page {
 
     /// Shows the present attempt. Returns whether it is over.
     async fn tell(&mut self, round: &Round<'_>, followed: &mut Followed) -> Result<bool, Failure> {
-        let (api, age) = (round.api, followed.changed_at.elapsed());
+        let api = round.api;
+        let age = followed.changed_at.elapsed();
         let (attempt, report) = followed.current(round.client).await?;
-        let (number, commit) = (attempt.request.number, hex::encode(&attempt.land.new.0));
+        let number = attempt.request.number;
+        let commit = hex::encode(&attempt.land.new.0);
         // An agent can name any number.
         if self.comment.is_empty() && api.pull_request(number).await.is_err_and(|it| it.is_hidden()) {
             return Ok(true);

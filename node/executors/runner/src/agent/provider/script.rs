@@ -50,7 +50,8 @@ pub(super) struct Parts<'a> {
 /// `None` if a content is cut.
 pub(super) fn split(output: &[u8]) -> Option<Parts<'_>> {
     let mut parts = output.splitn(2, |it| *it == 0);
-    let (reply, mut rest) = (parts.next()?, parts.next().unwrap_or_default());
+    let reply = parts.next()?;
+    let mut rest = parts.next().unwrap_or_default();
     let mut lfs_contents = Vec::new();
     while rest.first().is_some_and(u8::is_ascii_digit) {
         let (size, after) = rest.split_at(rest.iter().position(|it| *it == b'\n')?);
