@@ -88,7 +88,9 @@ pub(crate) fn open_jobs(authority: &Authority, runner: &ClientIdentityV1) -> Vec
         let is_due = authority.mission_next_act(*number) == Some(NextAct::Verify)
             && authority.mission_stopped_by(*number).is_none()
             && authority.stop_of(Act::Proof(*number, &runner.subject_id)).is_none();
-        is_due.then_some(())?;
+        if !is_due {
+            return None;
+        }
         let claim = mission.path.last()?.claim.as_ref()?;
         Some(OpenJob {
             id: Digest::of_parts(&[&mission.receipt_reference(*number)?.0, &claim.value.0]),

@@ -139,9 +139,10 @@ pub fn check_inputs(config: &NodeConfig, backup: &Path, act: &Signed<RootActV1>)
     for leaf in leaves_of(&folder, act.record())?.take(count) {
         tree.append(leaf_hash(&leaf?));
     }
-    match tree.frontier().root() == kept.root {
-        true => Ok(()),
-        false => Err(RestoreFailure::OtherLeaves { path: backup.to_owned() }),
+    if tree.frontier().root() == kept.root {
+        Ok(())
+    } else {
+        Err(RestoreFailure::OtherLeaves { path: backup.to_owned() })
     }
 }
 
@@ -196,9 +197,10 @@ fn empty_staging(data: &Path) -> Result<PathBuf, FileError> {
     let entries = fs::read_dir(&staging).map_err(FileError::io("read", &staging))?;
     for entry in entries {
         let path = entry.map_err(FileError::io("read", &staging))?.path();
-        match path.is_dir() {
-            true => remove_folder(&path)?,
-            false => fs::remove_file(&path).map_err(FileError::io("remove", &path))?,
+        if path.is_dir() {
+            remove_folder(&path)?
+        } else {
+            fs::remove_file(&path).map_err(FileError::io("remove", &path))?
         }
     }
     Ok(staging)

@@ -165,9 +165,10 @@ async fn start_replica(
 fn open(data: &Path, organism: OrganismId, may_rejoin: bool) -> Result<RocksEngine, StartFailure> {
     data_folder::claim(data, organism)?;
     let options = RocksOptions::default();
-    let opened = match may_rejoin {
-        true => RocksEngine::open_cutting(data, options, &cut_log_mark()),
-        false => RocksEngine::open(data, options),
+    let opened = if may_rejoin {
+        RocksEngine::open_cutting(data, options, &cut_log_mark())
+    } else {
+        RocksEngine::open(data, options)
     };
     opened.map_err(|fault| StartFailure::Raft(StartError::Storage(fault)))
 }

@@ -87,10 +87,7 @@ impl Wait {
 /// no pause unless a receipt of a later leaf was requested while the witnesses worked for another
 /// receipt. So a single receipt never waits.
 fn group_pause(was_demanded: bool, later_demanded: bool, took: Duration) -> Duration {
-    match was_demanded && later_demanded {
-        true => took.min(GROUP_PAUSE_MAX),
-        false => Duration::ZERO,
-    }
+    if was_demanded && later_demanded { took.min(GROUP_PAUSE_MAX) } else { Duration::ZERO }
 }
 
 /// Has heads witnessed until it is aborted.
@@ -125,10 +122,11 @@ pub(crate) async fn request_cosignatures<E: Engine>(context: Arc<NodeContext<E>>
             let is_witnessed = collect_cosignatures(&context, &parties, &mut sizes, &head).await;
             context.witnesses_missing.store(!is_witnessed, Ordering::Relaxed);
             let later_demanded = *demand.borrow() > head.size;
-            let pause = match is_witnessed {
-                true => group_pause(demanded_size > witnessed, later_demanded, asked_at.elapsed()),
+            let pause = if is_witnessed {
+                group_pause(demanded_size > witnessed, later_demanded, asked_at.elapsed())
+            } else {
                 // The witnesses are unavailable, or have not followed the roster yet.
-                false => FOLLOWER_DELAY,
+                FOLLOWER_DELAY
             };
             if !pause.is_zero() {
                 world::sleep(pause).await;

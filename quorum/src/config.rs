@@ -160,10 +160,7 @@ fn check_addresses(config: &VerifierConfig, roster: &RosterV1) -> Result<(), Sta
     transport::check_addresses(nodes, &config.nodes, needs_address)?;
     let verifiers = roster.verifiers.iter().map(|it| it.verifier_id.as_str());
     transport::check_addresses(verifiers, &config.peers, false)?;
-    match config.sentinel.is_empty() {
-        true => Ok(()),
-        false => Ok(transport::check_address(&config.sentinel)?),
-    }
+    if config.sentinel.is_empty() { Ok(()) } else { Ok(transport::check_address(&config.sentinel)?) }
 }
 
 /// Files and folders that no evaluator's program may read, even inside a folder that it may read.
@@ -186,9 +183,10 @@ fn unreadable_paths(config: &VerifierConfig) -> Vec<PathBuf> {
 fn tolerance(genesis: &GenesisV1) -> Result<Tolerance, StartFailure> {
     let terms = Terms::of_genesis(genesis)?;
     let tolerance = Tolerance::of(&terms.roster().verifiers, terms.floors());
-    match tolerance.missing.is_none() {
-        true => Ok(tolerance),
-        false => Err(StartFailure::setting("genesis", tolerance.to_string())),
+    if tolerance.missing.is_none() {
+        Ok(tolerance)
+    } else {
+        Err(StartFailure::setting("genesis", tolerance.to_string()))
     }
 }
 

@@ -124,10 +124,7 @@ impl<S: Store> OutboxMemory<S> {
         if self.signer.set_sentinel_trusted(is_remembered) != is_remembered && !is_remembered {
             tracing::error!("{FORGOTTEN}");
         }
-        match is_remembered {
-            true => condition.met(),
-            false => condition.unmet(FORGOTTEN),
-        }
+        if is_remembered { condition.met() } else { condition.unmet(FORGOTTEN) }
     }
 }
 

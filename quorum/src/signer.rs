@@ -231,9 +231,10 @@ impl<S: Store> Signer<S> {
 
     /// A refused build neither votes nor advises. It still witnesses, because the proof of a new list needs witnesses.
     fn check_build(&self) -> Result<(), VoteError> {
-        match self.is_build_refused.load(Ordering::Acquire) {
-            true => Err(VoteError::Unavailable("the boot policy refuses the build of this verifier")),
-            false => Ok(()),
+        if self.is_build_refused.load(Ordering::Acquire) {
+            Err(VoteError::Unavailable("the boot policy refuses the build of this verifier"))
+        } else {
+            Ok(())
         }
     }
 
@@ -438,9 +439,10 @@ impl<S: Store> Signer<S> {
         let reads_history = self.panel.reads_history();
         let known = world::blocking(move || {
             let rejection = store::repeated_rejection(&store, &frozen)?;
-            let case = match reads_history {
-                true => ballot_history::case(&store, &active_evaluations, frozen, nonce)?,
-                false => ballot_history::case_without_history(&store, frozen, nonce)?,
+            let case = if reads_history {
+                ballot_history::case(&store, &active_evaluations, frozen, nonce)?
+            } else {
+                ballot_history::case_without_history(&store, frozen, nonce)?
             };
             ballot_history::with_rules(&store, case, constitution.as_deref()).map(|case| (case, rejection))
         });

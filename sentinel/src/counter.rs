@@ -76,10 +76,7 @@ impl Counter {
             return Ok(Head::ZERO);
         }
         let counted = CountedV1::from_canonical(&bytes).map_err(|_| CounterError::Unreadable)?;
-        match counted.sentinel == sentinel {
-            true => Ok(counted.head),
-            false => Err(CounterError::OtherSentinel),
-        }
+        if counted.sentinel == sentinel { Ok(counted.head) } else { Err(CounterError::OtherSentinel) }
     }
 
     /// Why the counter cannot be read now. `None` if it can.

@@ -48,10 +48,11 @@ pub(crate) async fn known_at_start<S: Store>(
             lost_changes.push(officer.clone());
         }
     }
-    let next = match lost_changes.is_empty() {
-        true => known.next.min(position),
+    let next = if lost_changes.is_empty() {
+        known.next.min(position)
+    } else {
         // The journal may have an earlier change of these officers.
-        false => 0,
+        0
     };
     let store = store.clone();
     world::blocking(move || store::keep_officers(&store, &lost_changes)).await?;

@@ -68,10 +68,11 @@ impl RulesConfig {
     pub fn flaws(&self) -> Vec<String> {
         let allowed = || self.allowed.iter().map(String::as_str);
         let realms = allowed().filter_map(|it| Some(it.split_once(':')?.0));
-        let realms = match allowed().any(|it| it.starts_with(EVERY_ADDED)) {
+        let realms = if allowed().any(|it| it.starts_with(EVERY_ADDED)) {
             // Persons can add a repository of any name.
-            true => Realms::of_rules(allowed()),
-            false => Realms::of_rules(allowed()).only(realms),
+            Realms::of_rules(allowed())
+        } else {
+            Realms::of_rules(allowed()).only(realms)
         };
         let tripwires = self.tripwires.iter();
         let prefixes = (self.allowed.iter().map(|it| ("allowed", it)))

@@ -344,10 +344,8 @@ impl DevArguments {
         }
         let (client, rules, check) = grow::own_check(operator).await?;
         let check = check.as_ref().map(Check::of);
-        let mut files = match is_new {
-            true => Vec::new(),
-            false => grow::change_sandboxes(folder, &self.project, check.as_ref())?,
-        };
+        let mut files =
+            if is_new { Vec::new() } else { grow::change_sandboxes(folder, &self.project, check.as_ref())? };
         files.extend(crew::admit_new(folder, crew, operator).await?);
         restart_runners(folder, &files, processes, ready).await?;
         let Some(check) = check.filter(|it| it.ci.is_none()) else { return Ok(()) };

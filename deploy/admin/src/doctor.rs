@@ -140,9 +140,10 @@ fn unreadable(file: &str, failure: &Failure) -> Trouble {
 }
 
 fn not_installed(folder: &Path) -> Trouble {
-    let next = match folder.join("keys").is_dir() {
-        true => "run `redlatch install` with the bundle that the root has signed",
-        false => "run `redlatch enrol` on this host, or name another folder with --folder",
+    let next = if folder.join("keys").is_dir() {
+        "run `redlatch install` with the bundle that the root has signed"
+    } else {
+        "run `redlatch enrol` on this host, or name another folder with --folder"
     };
     Trouble {
         severity: Severity::Broken,

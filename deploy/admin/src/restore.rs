@@ -57,11 +57,10 @@ pub fn node(
     ));
     check_confirmed(confirm()?, "changed")?;
     let restored = restore_store(node, backup, &act, reporter)?;
-    let next = match restored.is_named {
-        true => {
-            "compare the digest on all hosts. When all are restored, start the nodes: systemctl start redlatch-node"
-        }
-        false => "the act does not name this node: start it, and then run redlatch node join",
+    let next = if restored.is_named {
+        "compare the digest on all hosts. When all are restored, start the nodes: systemctl start redlatch-node"
+    } else {
+        "the act does not name this node: start it, and then run redlatch node join"
     };
     Ok(Advised::new(answer(&[restored])?).and(next))
 }

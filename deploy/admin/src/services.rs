@@ -71,9 +71,10 @@ pub(crate) fn ids_of(passwd: &str, name: &str) -> Option<(u32, u32)> {
 
 /// What a program has printed. If the program has failed, the error has its messages.
 pub(crate) fn stdout_of(output: &Output) -> io::Result<String> {
-    match output.status.success() {
-        true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
-        false => Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim())),
+    if output.status.success() {
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    } else {
+        Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim()))
     }
 }
 

@@ -101,10 +101,7 @@ fn command<E: Engine>(
     match variant {
         AuthorityVariant::Human => {
             // The journal decides with the approvals that it has recorded.
-            let approvals = match records_approvals {
-                true => Vec::new(),
-                false => support.approvals(&intent_digest),
-            };
+            let approvals = if records_approvals { Vec::new() } else { support.approvals(&intent_digest) };
             Some(RawCommand::AuthorizeHuman(Box::new(HumanAuthorization {
                 intent_digest,
                 green,

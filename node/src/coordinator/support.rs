@@ -95,10 +95,7 @@ impl Support {
     /// Number of persons whose approvals count for the next decision: those that the journal has
     /// recorded, or those that this node keeps if the journal records none.
     pub(crate) fn approvers(&self, authority: &Authority, intent: &IntentDigest) -> usize {
-        match authority.records_approvals() {
-            true => authority.approvals_of(*intent).count(),
-            false => self.persons(intent),
-        }
+        if authority.records_approvals() { authority.approvals_of(*intent).count() } else { self.persons(intent) }
     }
 
     /// Number of persons whose approvals this node keeps.

@@ -42,10 +42,7 @@ pub(super) fn check(authority: &Authority, caller: &PeerIdentity, access: Access
             Access::Finishing => has_work(authority, &subject.subject_id),
             Access::AnyGate => true,
         };
-    match is_allowed {
-        true => Ok(()),
-        false => Err(NoAnswer::Denied.status(format!("{} is revoked", subject.subject_id))),
-    }
+    if is_allowed { Ok(()) } else { Err(NoAnswer::Denied.status(format!("{} is revoked", subject.subject_id))) }
 }
 
 /// Whether this gate has a rollback that is not done, or an effect without an outcome.
@@ -75,9 +72,10 @@ pub(super) fn to_leaf(leaf: Option<&LeafAt>) -> Access {
             IndexKey::Committed(TransactionId(it)),
         ]
     };
-    match digest.into_iter().flat_map(of_action).any(|it| it.to_bytes() == *key) {
-        true => Access::Finishing,
-        false => Access::Enrolled,
+    if digest.into_iter().flat_map(of_action).any(|it| it.to_bytes() == *key) {
+        Access::Finishing
+    } else {
+        Access::Enrolled
     }
 }
 

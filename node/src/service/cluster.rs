@@ -53,10 +53,7 @@ pub(super) async fn cluster<E: Engine>(
     context: &Arc<NodeContext<E>>,
     request: v1::ClusterRequest,
 ) -> v1::ClusterResponse {
-    let state_digest = match request.state_digest {
-        true => Some(state_digest(context).await),
-        false => None,
-    };
+    let state_digest = if request.state_digest { Some(state_digest(context).await) } else { None };
     let scope: Option<RedScope> = request.scope.parse().ok();
     let has_target = |scope| context.raft.read(|state| view::has_target(&state.authority, &scope));
     let parties = match context.parties.get().filter(|_| context.raft.leads()) {
@@ -147,10 +144,7 @@ fn disk_note<E: Engine>(context: &NodeContext<E>, metrics: &RaftMetrics) -> Stri
     let names = waits_for.into_iter().filter_map(|id| context.name_of(id));
     let names = names.collect::<Vec<String>>().join(" and ");
     let waits = format!("restored, and waits for {names}: restore and start every node");
-    match note.is_empty() {
-        true => waits,
-        false => format!("{waits}; {note}"),
-    }
+    if note.is_empty() { waits } else { format!("{waits}; {note}") }
 }
 
 /// Adds what the applied state says.

@@ -91,10 +91,7 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
             byte: rest.first().copied().unwrap_or_default(),
         }
     })?;
-    let mut text = match text.contains("\r\n") {
-        true => Cow::Owned(text.replace("\r\n", "\n")),
-        false => Cow::Borrowed(text),
-    };
+    let mut text = if text.contains("\r\n") { Cow::Owned(text.replace("\r\n", "\n")) } else { Cow::Borrowed(text) };
     if !text.is_empty() && !text.ends_with('\n') {
         text.to_mut().push('\n');
     }

@@ -51,10 +51,7 @@ impl Validity {
             let why = &self.refused_reload;
             warnings.push(format!("the last reload was refused: {why}"));
         }
-        match warnings.is_empty() {
-            true => Health::Good,
-            false => Health::Warning(warnings.join("; ")),
-        }
+        if warnings.is_empty() { Health::Good } else { Health::Warning(warnings.join("; ")) }
     }
 }
 

@@ -95,7 +95,10 @@ impl<'a> Rebuild<'a> {
     /// [`BuildError::OtherCommit`], or any error of [`Rebuild::commit`].
     pub async fn check(&self, candidate: &Bytes) -> Result<(), BuildError> {
         let built = self.build().await?;
-        (built == *candidate).then_some(()).ok_or_else(|| BuildError::OtherCommit(hex::encode(built.0)))
+        if built != *candidate {
+            return Err(BuildError::OtherCommit(hex::encode(built.0)));
+        }
+        Ok(())
     }
 
     async fn build(&self) -> Result<Bytes, BuildError> {

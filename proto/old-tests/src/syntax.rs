@@ -182,7 +182,9 @@ fn quoted(rest: &str, quote: &str, has_lines: bool, template: Option<usize>) -> 
             ([b'\\', ..], _) => at += 2,
             ([b'\n', ..], _) if !has_lines => return None,
             ([b'$', b'{', ..], Some(depth)) => {
-                (depth < DEPTH_MAX).then_some(())?;
+                if depth >= DEPTH_MAX {
+                    return None;
+                }
                 let mut open = 1;
                 let mut last = "{";
                 at += 2;
@@ -229,7 +231,9 @@ pub(crate) fn parse(text: &str, language: Language) -> Option<Vec<Node<'_>>> {
         } else {
             open.last_mut()?.inner.push(node);
         }
-        (open.len() < DEPTH_MAX).then_some(())?;
+        if open.len() >= DEPTH_MAX {
+            return None;
+        }
     }
     let file = open.pop().filter(|_| open.is_empty())?.inner;
     if language == Python { indented(file) } else { Some(file) }
@@ -252,7 +256,9 @@ fn indented(nodes: Vec<Node<'_>>) -> Option<Vec<Node<'_>>> {
             }
             _ => {}
         }
-        (open.len() < DEPTH_MAX).then_some(())?;
+        if open.len() >= DEPTH_MAX {
+            return None;
+        }
         open.last_mut()?.1.inner.extend(Some(node).filter(|it| !it.text.is_empty()));
     }
     Some(open.pop()?.1.inner)

@@ -58,10 +58,7 @@ impl<C: Clone + Display> Alarm<C> {
 
     /// Refuses if there is a cause.
     pub fn check(&self) -> Result<(), Stopping> {
-        match self.is_raised() {
-            true => Err(Stopping(())),
-            false => Ok(()),
-        }
+        if self.is_raised() { Err(Stopping(())) } else { Ok(()) }
     }
 
     /// The cause, if there is one.

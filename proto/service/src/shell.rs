@@ -256,9 +256,10 @@ fn run_config_command<S: Service>(config: &S::Config, what: ConfigCommand) -> Re
 fn warnings(flaws: Vec<Flaw>) -> Result<Vec<String>, Failure> {
     let are_tolerated = flaws.iter().all(|it| it.is_tolerated);
     let texts = flaws.into_iter().map(|it| it.text);
-    match are_tolerated {
-        true => Ok(texts.map(|it| format!("warning: {it}")).collect()),
-        false => Err(Failure::new(ExitCode::Usage, texts.collect::<Vec<_>>().join("\n"))),
+    if are_tolerated {
+        Ok(texts.map(|it| format!("warning: {it}")).collect())
+    } else {
+        Err(Failure::new(ExitCode::Usage, texts.collect::<Vec<_>>().join("\n")))
     }
 }
 

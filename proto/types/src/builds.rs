@@ -72,9 +72,10 @@ pub enum BootPolicy {
 impl BootPolicy {
     /// The policy of a kernel. Earlier builds accepted any digest, so an unknown one is [`BootPolicy::Alarm`].
     pub fn of(kernel: &SafetyKernelV1) -> BootPolicy {
-        match kernel.verified_boot_policy_digest == BootPolicy::Refuse.digest() {
-            true => BootPolicy::Refuse,
-            false => BootPolicy::Alarm,
+        if kernel.verified_boot_policy_digest == BootPolicy::Refuse.digest() {
+            BootPolicy::Refuse
+        } else {
+            BootPolicy::Alarm
         }
     }
 

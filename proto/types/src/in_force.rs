@@ -461,7 +461,10 @@ impl RootInForce {
             && act.number == self.acts.saturating_add(1)
             && act.previous_kernel_digest == self.kernel_digest
             && act.roster.roster_epoch == self.roster_epoch.next();
-        follows.then_some(()).ok_or(NotApplied::OutOfOrder)
+        if !follows {
+            return Err(NotApplied::OutOfOrder);
+        }
+        Ok(())
     }
 
     /// The state of the root after an act that was checked.

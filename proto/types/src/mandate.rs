@@ -115,10 +115,7 @@ impl Mandate {
     #[must_use]
     pub fn at_level(self, feature_level: u64) -> Mandate {
         let is_later = |scope: &RedScope| matches!(scope, RedScope::Repository(_));
-        match feature_level < ADMISSION_LEVEL && self.scopes.iter().any(is_later) {
-            true => Mandate::everything(),
-            false => self,
-        }
+        if feature_level < ADMISSION_LEVEL && self.scopes.iter().any(is_later) { Mandate::everything() } else { self }
     }
 
     /// Digest of the whole mandate.

@@ -64,7 +64,10 @@ pub fn check_green(
     let is_in_time = verdict.issued_at >= ballot_intent.frozen_at
         && verdict.expires_at > now
         && verdict.expires_at.checked_sub(verdict.issued_at).is_some_and(|lifetime| lifetime <= VERDICT_TTL_MS_MAX);
-    (is_by_sentinel && is_about_intent && is_in_time).then_some(()).ok_or(NoGreen)
+    if !is_by_sentinel || !is_about_intent || !is_in_time {
+        return Err(NoGreen);
+    }
+    Ok(())
 }
 
 /// The decision record for these counted votes. `subset` names the three verifiers that sign it.

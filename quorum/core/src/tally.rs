@@ -113,7 +113,10 @@ pub fn check_sheet(terms: &Terms, intent: IntentDigest, sheet: &SealSheetV1) -> 
         && sheet.seals.len() >= SHEET_LINES_MIN
         && seals.len() == sheet.seals.len()
         && sheet.seals.iter().all(|l| terms.roster().verifier(&l.verifier_id).is_some());
-    is_valid.then_some(()).ok_or(TallyFault::BadSheet)
+    if !is_valid {
+        return Err(TallyFault::BadSheet);
+    }
+    Ok(())
 }
 
 /// Counts the opened votes of the sheet. Each must be signed with its voter's enrolled key, and

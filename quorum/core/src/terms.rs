@@ -183,7 +183,10 @@ fn check_verifiers(roster: &RosterV1) -> Result<(), BadTerms> {
         return Err(BadTerms::RepeatedKey);
     }
     let names: BTreeSet<_> = roster.verifiers.iter().map(|v| &v.verifier_id).collect();
-    (names.len() == roster.verifiers.len()).then_some(()).ok_or(BadTerms::RepeatedName)
+    if names.len() != roster.verifiers.len() {
+        return Err(BadTerms::RepeatedName);
+    }
+    Ok(())
 }
 
 /// A verifier's seat in the roster, with its vote key.

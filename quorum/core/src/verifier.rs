@@ -287,7 +287,10 @@ impl Verifier {
         if intent.expires_at <= self.state_time {
             return Err(Refused::Expired);
         }
-        (intent.autonomy_epoch >= self.autonomy_epoch).then_some(()).ok_or(Refused::EpochFenced)
+        if intent.autonomy_epoch < self.autonomy_epoch {
+            return Err(Refused::EpochFenced);
+        }
+        Ok(())
     }
 
     /// Loads a stored ballot into memory. Returns whether a vote exists.

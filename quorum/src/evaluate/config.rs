@@ -219,10 +219,7 @@ impl<'a> EvaluatorFactory<'a> {
                 Host { binary: Path::new(sandbox::OWN_BINARY), hidden: &hidden, quarantine: &it.quarantine, deadline };
             Ok(Arc::new(command.evaluator(&name, &host)?))
         });
-        match needs_clone {
-            true => self.per_repository(create),
-            false => create(&self.repositories.first),
-        }
+        if needs_clone { self.per_repository(create) } else { create(&self.repositories.first) }
     }
 }
 

@@ -204,10 +204,7 @@ impl Panel {
     ) -> (FindingsV1, Vec<Objection>) {
         // This wait has no deadline of its own. It ends, because each evaluation ahead of it has one. The semaphore is
         // never closed.
-        let slots = match case.intent().action.is_operational() {
-            true => &self.slots,
-            false => &self.governance_slots,
-        };
+        let slots = if case.intent().action.is_operational() { &self.slots } else { &self.governance_slots };
         let _slot = slots.acquire().await;
         let is_built = case.intent().request_optional.as_ref().is_some_and(|it| it.method != LandingMethod::Exact);
         let running = evaluators.iter().chain(self.builder.as_ref().filter(|_| is_built)).map(|it| {

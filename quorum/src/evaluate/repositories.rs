@@ -214,9 +214,10 @@ impl Evaluator for PerRepository {
     fn prefetch<'a>(&'a self, landing: &'a Upcoming) -> Option<BoxFuture<'a, Result<(), String>>> {
         let all = &self.repositories;
         let name = &landing.repository;
-        let repository = match all.is_first(name) {
-            true => all.first.clone(),
-            false => all.open(name, landing.repository_url.as_ref()).ok()?,
+        let repository = if all.is_first(name) {
+            all.first.clone()
+        } else {
+            all.open(name, landing.repository_url.as_ref()).ok()?
         };
         Some(Box::pin(async move { repository.quarantine.prefetch(&landing.candidate, &landing.evidence).await }))
     }

@@ -90,7 +90,10 @@ fn check_envelope_fields(
         && envelope.target_digest_optional.is_none_or(|named| named == payload.target())
         && agrees(envelope.block_id_optional, payload.block())
         && agrees(envelope.delegation_id_optional, payload.delegation());
-    agree.then_some(()).ok_or(Refusal::CandidateMismatch)
+    if !agree {
+        return Err(Refusal::CandidateMismatch);
+    }
+    Ok(())
 }
 
 /// Checks that the caller may send commands, and that this command is current. Recognises

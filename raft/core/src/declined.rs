@@ -37,9 +37,12 @@ fn earlier_decline(
         (!Bug::DeclinedStepLands.planted())
             .then(|| EarlierDeclineV1 { relation: DeclineRelation::Step, decliner_optional: Some(decliner.clone()) })
     };
-    let of_work = || match state.feature_level() >= TEAM_LEVEL {
-        true => state.declined.of_work(land, contents),
-        false => state.declined.of_landing(land, contents),
+    let of_work = || {
+        if state.feature_level() >= TEAM_LEVEL {
+            state.declined.of_work(land, contents)
+        } else {
+            state.declined.of_landing(land, contents)
+        }
     };
     match of_step().or_else(of_work) {
         Some(it) if !matches!(it.relation, DeclineRelation::Unlisted | DeclineRelation::Forgotten) => Some(it),
@@ -106,7 +109,9 @@ pub(crate) fn check_intent(state: &Authority, intent: &SovereignActionIntentV1) 
 
 /// Records that a person has declined an intent, if it is a landing.
 pub(crate) fn remember(state: &mut Authority, digest: IntentDigest, person: &SubjectId) -> Option<()> {
-    (state.feature_level() >= SCOPE_LEVEL).then_some(())?;
+    if state.feature_level() < SCOPE_LEVEL {
+        return None;
+    }
     let live = state.intents.get(&digest)?;
     let intent = &live.intent;
     let land = intent.payload.land()?;

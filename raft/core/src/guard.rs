@@ -16,7 +16,10 @@ pub(crate) fn require(holds: bool, refusal: Refusal, bug: Bug) -> Result<(), Ref
 
 /// Refuses a command unless `holds` is true.
 pub(crate) fn ensure(holds: bool, refusal: Refusal) -> Result<(), Refusal> {
-    holds.then_some(()).ok_or(refusal)
+    if !holds {
+        return Err(refusal);
+    }
+    Ok(())
 }
 
 /// The governance in force.
@@ -27,5 +30,8 @@ pub(crate) fn governance(state: &Authority) -> Result<&Governance, Refusal> {
 /// Refuses a record that was signed for another organism or another organism epoch.
 pub(crate) fn check_scope(governance: &Governance, scope: &Scope) -> Result<(), Refusal> {
     let is_current = scope.organism_id == governance.organism_id && scope.organism_epoch == governance.organism_epoch;
-    is_current.then_some(()).ok_or(Refusal::WrongOrganism)
+    if !is_current {
+        return Err(Refusal::WrongOrganism);
+    }
+    Ok(())
 }

@@ -34,9 +34,10 @@ impl Authority {
     pub(crate) fn fingerprint_of(&self, id: &ResourceId) -> Option<Bytes> {
         let resource = self.resources.get(id)?;
         let governance = self.governance.as_ref()?;
-        match governance.is_free_resource(&resource.resource) && resource.store_version > 0 {
-            true => Some(Bytes(resource.store_version.to_be_bytes().to_vec())),
-            false => resource.head.clone(),
+        if governance.is_free_resource(&resource.resource) && resource.store_version > 0 {
+            Some(Bytes(resource.store_version.to_be_bytes().to_vec()))
+        } else {
+            resource.head.clone()
         }
     }
 

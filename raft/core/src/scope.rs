@@ -83,10 +83,7 @@ impl Authority {
                 let is_exempt = !is_whole
                     || intent.is_some_and(|it| needs_stopped_persons(self, it))
                     || Bug::StoppedPersonDecides.planted();
-                match is_exempt {
-                    true => Reach::default(),
-                    false => only(person),
-                }
+                if is_exempt { Reach::default() } else { only(person) }
             }
         };
         if let Some(governance) = self.governance.as_ref().filter(|_| is_whole) {

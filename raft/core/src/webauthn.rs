@@ -199,7 +199,10 @@ fn check_statements(
 fn check_lengths(assertion: &Assertion<'_>) -> Result<(), AssertionRefused> {
     let fits = assertion.client_data_json.len() <= CLIENT_DATA_LEN_MAX
         && assertion.authenticator_data.len() <= AUTHENTICATOR_DATA_LEN_MAX;
-    fits.then_some(()).ok_or(AssertionRefused::TooLong)
+    if !fits {
+        return Err(AssertionRefused::TooLong);
+    }
+    Ok(())
 }
 
 impl Verified {

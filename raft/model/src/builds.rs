@@ -41,9 +41,10 @@ pub fn refuses_node(authority: &Authority, build: &str) -> bool {
 /// The status that this build of a node may sign. A refused build confirms no claim, so no executor counts its status as
 /// a permission. It must still answer, because a gate needs statuses to end a claim before a rollback.
 pub fn signable(authority: &Authority, build: &str, status: StatusV1) -> StatusV1 {
-    match status.effect == EffectState::Claimed && refuses_node(authority, build) {
-        true => StatusV1 { effect: EffectState::NotAsked, ..status },
-        false => status,
+    if status.effect == EffectState::Claimed && refuses_node(authority, build) {
+        StatusV1 { effect: EffectState::NotAsked, ..status }
+    } else {
+        status
     }
 }
 

@@ -34,14 +34,9 @@ pub fn work(authority: &Authority, repository: &Name, request: &v1::GateWorkRequ
             })
             .collect()
     };
-    let (heads, next_heads) = match request.with_heads {
-        true => heads(authority, repository, &request.heads_after),
-        false => Default::default(),
-    };
-    let needed = match request.stored.is_empty() {
-        true => BTreeSet::new(),
-        false => needed(authority, repository),
-    };
+    let (heads, next_heads) =
+        if request.with_heads { heads(authority, repository, &request.heads_after) } else { Default::default() };
+    let needed = if request.stored.is_empty() { BTreeSet::new() } else { needed(authority, repository) };
     let is_unneeded = |it: &&Vec<u8>| <[u8; 32]>::try_from(&it[..]).is_ok_and(|it| !needed.contains(&Digest(it)));
     let protection = authority
         .governance
@@ -212,8 +207,5 @@ pub fn drifts(authority: &Authority) -> Vec<v1::Drift> {
 }
 
 fn commit(id: &Bytes) -> String {
-    match id.0.is_empty() {
-        true => "nothing".to_owned(),
-        false => id.0.iter().map(|it| format!("{it:02x}")).collect(),
-    }
+    if id.0.is_empty() { "nothing".to_owned() } else { id.0.iter().map(|it| format!("{it:02x}")).collect() }
 }

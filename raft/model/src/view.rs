@@ -317,9 +317,12 @@ pub fn intents_page(
     }
     latest.sort_unstable_by_key(freeze_order);
     let last = latest.get(INTENTS_MAX - 1).map(freeze_order);
-    let approvers = |digest: &IntentDigest| match authority.records_approvals() {
-        true => persons(authority.approvals_of(*digest).map(|(person, _)| person)),
-        false => persons(&kept_approvers(digest)),
+    let approvers = |digest: &IntentDigest| {
+        if authority.records_approvals() {
+            persons(authority.approvals_of(*digest).map(|(person, _)| person))
+        } else {
+            persons(&kept_approvers(digest))
+        }
     };
     let intents =
         latest.into_iter().filter_map(|(digest, live)| live_intent(authority, digest, live, approvers(digest)));
@@ -345,10 +348,7 @@ fn live_intent(
     approvers: Vec<String>,
 ) -> Option<v1::LiveIntent> {
     let intent = &live.intent;
-    let stage = match is_void(authority, live) {
-        true => VOID_STAGE,
-        false => live_stage(authority, digest)?,
-    };
+    let stage = if is_void(authority, live) { VOID_STAGE } else { live_stage(authority, digest)? };
     let required = match intent.required_authority_variant {
         AuthorityVariant::Human => persons_required(authority),
         AuthorityVariant::Policy | AuthorityVariant::AgentQuorum => 0,

@@ -110,10 +110,7 @@ impl UnsignedHead {
     /// The time for a cosignature that is made now. A clock behind state time is wrong, because
     /// state time never runs ahead of every honest clock.
     fn cosignature_time_ms(&self) -> u64 {
-        match self.has_signing_time {
-            true => world::now_unix_ms().max(self.state_time_ms),
-            false => self.state_time_ms,
-        }
+        if self.has_signing_time { world::now_unix_ms().max(self.state_time_ms) } else { self.state_time_ms }
     }
 }
 

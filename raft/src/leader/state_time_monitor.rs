@@ -47,9 +47,12 @@ impl StateTimeMonitor {
         let stalled = self.check(now, wall_ms, authority.clock, on_demand);
         // A clock stays unfit until a new tick agrees with it.
         let is_skewed = self.skewed_since.is_some_and(|it| now.since(it) >= STATE_TIME_STALL_MAX);
-        stalled.filter(|_| match on_demand {
-            true => is_skewed || is_tick_due(authority, wall_ms.saturating_sub(DEADLINE_GRACE_MS)),
-            false => has_deadlines(authority),
+        stalled.filter(|_| {
+            if on_demand {
+                is_skewed || is_tick_due(authority, wall_ms.saturating_sub(DEADLINE_GRACE_MS))
+            } else {
+                has_deadlines(authority)
+            }
         })
     }
 

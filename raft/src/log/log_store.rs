@@ -473,9 +473,10 @@ fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
 fn decode_entry(row: &Row) -> Result<Entry, StorageFault> {
     let corrupt = |detail: String| StorageFault::Corrupt { what: "raft log entry".into(), detail };
     let entry = entry::decode(unframed("raft log entry", &row.1)?).map_err(|error| corrupt(error.to_string()))?;
-    match row.0 == log_key(entry.log_id.index) {
-        true => Ok(entry),
-        false => Err(corrupt(format!("entry {} is under another key", entry.log_id))),
+    if row.0 == log_key(entry.log_id.index) {
+        Ok(entry)
+    } else {
+        Err(corrupt(format!("entry {} is under another key", entry.log_id)))
     }
 }
 

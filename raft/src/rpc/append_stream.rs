@@ -190,9 +190,10 @@ impl<E: Engine, S: Stream<Item = Append> + Unpin> Pipeline<'_, E, S> {
     }
 
     fn answer_timeout(&self, bytes: usize) -> Duration {
-        match Bug::SlowAppendsRepeated.planted() {
-            true => self.heartbeat(),
-            false => self.heartbeat() * ALLOWANCE_HEARTBEATS + time_for(bytes),
+        if Bug::SlowAppendsRepeated.planted() {
+            self.heartbeat()
+        } else {
+            self.heartbeat() * ALLOWANCE_HEARTBEATS + time_for(bytes)
         }
     }
 

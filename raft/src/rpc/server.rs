@@ -503,10 +503,7 @@ impl<E: Engine> Shared<E> {
     /// Checks that this node follows `sender`.
     fn check_own_leader(&self, sender: u64) -> Result<(), Status> {
         let leader = self.raft()?.metrics().borrow_watched().current_leader;
-        match leader == Some(sender) {
-            true => Ok(()),
-            false => Err(Status::failed_precondition("the sender does not lead")),
-        }
+        if leader == Some(sender) { Ok(()) } else { Err(Status::failed_precondition("the sender does not lead")) }
     }
 
     /// Whether this node may vote: it is a member, the roster refers to its current disk, and the disk has not lost a vote.
@@ -605,9 +602,10 @@ fn entries_in(encoded: &[Vec<u8>], previous: Option<LogId>, vote: &Vote) -> Resu
 }
 
 fn check_term(last: Option<LogId>, vote: &Vote) -> Result<(), Status> {
-    match last.is_some_and(|last| last.leader_id.term > vote.leader_id.term) {
-        true => Err(Status::invalid_argument("an entry has a later term than its leader")),
-        false => Ok(()),
+    if last.is_some_and(|last| last.leader_id.term > vote.leader_id.term) {
+        Err(Status::invalid_argument("an entry has a later term than its leader"))
+    } else {
+        Ok(())
     }
 }
 

@@ -216,10 +216,7 @@ impl<E: Engine> Proposer<E> {
 
     /// During a handover nothing is written, because the next leader must have the whole log.
     fn write_mode(&self) -> WriteMode {
-        match self.shared.is_handing_over() {
-            true => WriteMode::Paused,
-            false => WriteMode::Open,
-        }
+        if self.shared.is_handing_over() { WriteMode::Paused } else { WriteMode::Open }
     }
 
     /// Passes batches to openraft until no more may run or the queues are empty.

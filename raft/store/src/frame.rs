@@ -24,10 +24,7 @@ pub fn unframed<'a>(what: &str, value: &'a [u8]) -> Result<&'a [u8], StorageFaul
     let corrupt = |detail: &str| StorageFault::Corrupt { what: what.into(), detail: detail.into() };
     let (checksum, bytes) =
         value.split_first_chunk::<CHECKSUM_LEN>().ok_or_else(|| corrupt("shorter than its checksum"))?;
-    match Digest::of(bytes).0.starts_with(checksum) {
-        true => Ok(bytes),
-        false => Err(corrupt("the checksum does not match")),
-    }
+    if Digest::of(bytes).0.starts_with(checksum) { Ok(bytes) } else { Err(corrupt("the checksum does not match")) }
 }
 
 #[cfg(test)]

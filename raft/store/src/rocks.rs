@@ -532,10 +532,7 @@ fn open_db(dir: &Path, recovery: DBRecoveryMode) -> Result<DB, StorageFault> {
     let path = dir.join(DB_FOLDER);
     let open = || {
         let options = db_options(recovery);
-        let found = match path.join("CURRENT").exists() {
-            true => DB::list_cf(&options, &path)?,
-            false => Vec::new(),
-        };
+        let found = if path.join("CURRENT").exists() { DB::list_cf(&options, &path)? } else { Vec::new() };
         DB::open_cf_descriptors(&options, &path, families(found))
     };
     let first = match open() {

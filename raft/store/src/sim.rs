@@ -341,10 +341,7 @@ impl SimDisk {
             disk.pending.push_back(batch);
             disk.written += 1;
         }
-        match failing {
-            false => Ok(()),
-            true => Err(io("writing", "simulated EIO")),
-        }
+        if failing { Err(io("writing", "simulated EIO")) } else { Ok(()) }
     }
 
     /// Runs one fsync of the write-ahead log. It takes the disk's delay.
@@ -372,10 +369,7 @@ impl SimDisk {
 
 impl Disk {
     fn check_boot(&self, boot: u64, during: &'static str) -> Result<(), StorageFault> {
-        match self.boot == boot {
-            true => Ok(()),
-            false => Err(io(during, "the process that opened the disk is gone")),
-        }
+        if self.boot == boot { Ok(()) } else { Err(io(during, "the process that opened the disk is gone")) }
     }
 
     fn check_budget(&self, batch: &WriteBatch) -> Result<(), StorageFault> {

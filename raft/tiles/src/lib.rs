@@ -240,9 +240,10 @@ impl TileFolder {
             return Ok(());
         };
         let path = self.path.join(ACT);
-        match file::read_file(&path)? == act.to_canonical() {
-            true => Ok(()),
-            false => Err(damaged(&path, &"it is not the act that began this history")),
+        if file::read_file(&path)? == act.to_canonical() {
+            Ok(())
+        } else {
+            Err(damaged(&path, &"it is not the act that began this history"))
         }
     }
 

@@ -86,9 +86,10 @@ impl RedVerifier {
     /// # Errors
     /// [`NotAuthentic`]. The actuator then makes no attempt for it.
     pub fn latched(&self, envelope: &Envelope) -> Result<AuthenticRed, NotAuthentic> {
-        match self.former.contains(&envelope.key) {
-            true => self.check_organism(envelope)?,
-            false => self.check_sender(envelope)?,
+        if self.former.contains(&envelope.key) {
+            self.check_organism(envelope)?
+        } else {
+            self.check_sender(envelope)?
         }
         let is_in_epoch = true;
         open_red(envelope, is_in_epoch)
@@ -119,17 +120,11 @@ impl RedVerifier {
     /// Checks that the pinned sentinel of this organism is named as the signer.
     fn check_sender(&self, envelope: &Envelope) -> Result<(), NotAuthentic> {
         self.check_organism(envelope)?;
-        match envelope.key == self.sentinel {
-            true => Ok(()),
-            false => Err(NotAuthentic::WrongKey),
-        }
+        if envelope.key == self.sentinel { Ok(()) } else { Err(NotAuthentic::WrongKey) }
     }
 
     fn check_organism(&self, envelope: &Envelope) -> Result<(), NotAuthentic> {
-        match envelope.scope.organism_id == self.scope.organism_id {
-            true => Ok(()),
-            false => Err(NotAuthentic::WrongOrganism),
-        }
+        if envelope.scope.organism_id == self.scope.organism_id { Ok(()) } else { Err(NotAuthentic::WrongOrganism) }
     }
 }
 

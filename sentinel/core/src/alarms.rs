@@ -166,10 +166,7 @@ impl Heads {
     /// The name of the cause. A proven fork has a cause of its own. So a proven fork still stops
     /// everything after people have reset an accusation without proof.
     fn cause(&self) -> Name {
-        let word = match self.smaller.size == self.larger.size {
-            true => "two-histories-proven",
-            false => "two-histories",
-        };
+        let word = if self.smaller.size == self.larger.size { "two-histories-proven" } else { "two-histories" };
         Name::new(word).expect("the name must be valid")
     }
 
@@ -217,8 +214,5 @@ fn signers(head: &Note, watched: Watched<'_>) -> Vec<Name> {
 /// The nodes that signed both heads, for people. An honest node signs one history only.
 fn list_signers(signed_both: &[Name]) -> String {
     let names: Vec<&str> = signed_both.iter().map(Name::as_str).collect();
-    match names.is_empty() {
-        true => String::new(),
-        false => format!("; {} signed both", names.join(" and ")),
-    }
+    if names.is_empty() { String::new() } else { format!("; {} signed both", names.join(" and ")) }
 }

@@ -85,9 +85,10 @@ impl AllowedOrAdded {
         if !self.ref_prefixes.iter().any(allows) || is_named {
             return named;
         }
-        match is_added {
-            true => finding("allowed-resources", Outcome::Satisfied, "persons have added it"),
-            false => finding("allowed-resources", Outcome::CannotJudge, "the repository is not known to be added"),
+        if is_added {
+            finding("allowed-resources", Outcome::Satisfied, "persons have added it")
+        } else {
+            finding("allowed-resources", Outcome::CannotJudge, "the repository is not known to be added")
         }
     }
 }

@@ -90,10 +90,7 @@ async fn play(cluster: &mut DemoCluster, arguments: &DemoArguments) -> Result<()
         return worker::play(cluster).await;
     }
     print_scene("start nine processes, each with its own keys, and protect a git repository with a git gate")?;
-    let strict = match arguments.mission {
-        true => 0,
-        false => arguments.strict,
-    };
+    let strict = if arguments.mission { 0 } else { arguments.strict };
     cluster.open(strict).await?;
     let repository = Repository::create(cluster).await?;
     if arguments.mission {

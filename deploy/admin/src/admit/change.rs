@@ -407,9 +407,10 @@ impl Change<'_> {
         let mut scopes: BTreeSet<Name> = named.iter().map(|(name, _)| name.clone()).collect();
         if scopes.is_empty() || governs(kind) && self.options.repositories.is_empty() {
             // An agent gets the realm of an effector only by name.
-            let usual = match governs(kind) {
-                true => Vec::from_iter(known.iter().cloned()),
-                false => self.rules.repositories_among(&known),
+            let usual = if governs(kind) {
+                Vec::from_iter(known.iter().cloned())
+            } else {
+                self.rules.repositories_among(&known)
             };
             if kind == ActorKind::Gate || usual.len() > 1 && !governs(kind) {
                 return Err(usage("--repository is missing".to_owned()).hint(format!("name one of {}; a git gate with --repository NAME=URL adds a new one, and an effector with --realm NAME=HOST:PORT", listed())));

@@ -132,10 +132,7 @@ impl LocalParty {
             provider: None,
             git_hosts: Vec::new(),
             diagnostics: Some(self.diagnostics),
-            authenticator: match has_authenticator {
-                true => Path::new(".").join(authenticator::FILE),
-                false => PathBuf::new(),
-            },
+            authenticator: if has_authenticator { Path::new(".").join(authenticator::FILE) } else { PathBuf::new() },
         })
     }
 

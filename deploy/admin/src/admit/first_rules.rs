@@ -65,10 +65,14 @@ impl FirstRules {
         let are_in_force = self.protection(name)?.is_none_or(|it| current.protections.contains(&it))
             && self.named_check(name, users, rules)?.is_none_or(|it| current.checks.contains(&it))
             && (!self.approve_changes || current.change_approvals.contains(name));
-        are_in_force.then_some(()).ok_or_else(|| {
-            usage(format!("the gate is admitted already, and {name} has other rules"))
-                .hint("leave the rules out here, and change them with redlatch propose protect, check or constitution")
-        })
+        if !are_in_force {
+            return Err({
+                usage(format!("the gate is admitted already, and {name} has other rules")).hint(
+                    "leave the rules out here, and change them with redlatch propose protect, check or constitution",
+                )
+            });
+        }
+        Ok(())
     }
 
     fn protection(&self, name: &Name) -> Result<Option<ProtectionV1>, Failure> {

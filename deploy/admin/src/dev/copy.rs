@@ -138,19 +138,17 @@ fn clone(source: &str, history: Option<&str>, gated: &Path) -> Result<Git, Failu
     if history.is_some() {
         fetch(&copy, source, &["+refs/heads/*:refs/heads/*", "+refs/tags/*:refs/tags/*"])?;
     }
-    match copy.is_shallow() {
-        true => Err(shallow(source)),
-        false => Ok(copy),
-    }
+    if copy.is_shallow() { Err(shallow(source)) } else { Ok(copy) }
 }
 
 /// Fetches refs into the copy. Git only warns about a ref whose history is missing.
 fn fetch(copy: &Git, source: &str, refspecs: &[&str]) -> Result<(), Failure> {
     let options = ["fetch", "-q", "--no-tags", "--end-of-options", source];
     let output = copy.success(&[&options, refspecs].concat())?;
-    match String::from_utf8_lossy(&output.stderr).contains("shallow roots are not allowed") {
-        true => Err(shallow(source)),
-        false => Ok(()),
+    if String::from_utf8_lossy(&output.stderr).contains("shallow roots are not allowed") {
+        Err(shallow(source))
+    } else {
+        Ok(())
     }
 }
 
@@ -181,9 +179,10 @@ fn link_files(from: &Path, to: &Path) -> io::Result<()> {
         let entry = entry?;
         let from = entry.path();
         let to = to.join(entry.file_name());
-        match entry.file_type()?.is_dir() {
-            true => link_files(&from, &to)?,
-            false => fs::hard_link(&from, &to).or_else(|_| fs::copy(&from, &to).map(drop))?,
+        if entry.file_type()?.is_dir() {
+            link_files(&from, &to)?
+        } else {
+            fs::hard_link(&from, &to).or_else(|_| fs::copy(&from, &to).map(drop))?
         }
     }
     Ok(())
@@ -196,5 +195,8 @@ fn install_gate(gated: &str, organism: &Path) -> Result<(), Failure> {
     install.env_remove("REDLATCH_CONFIG").arg("--dir").arg(organism).args(["gate", "install", "--repo", gated]);
     let failed = |what: String| Failure::new(ExitCode::Error, format!("cannot install the git gate: {what}"));
     let output = install.output().map_err(|error| failed(error.to_string()))?;
-    output.status.success().then_some(()).ok_or_else(|| failed(String::from_utf8_lossy(&output.stderr).into_owned()))
+    if !output.status.success() {
+        return Err(failed(String::from_utf8_lossy(&output.stderr).into_owned()));
+    }
+    Ok(())
 }

@@ -188,9 +188,10 @@ impl Folder<'_> {
     }
 
     fn text(&self, name: &str) -> String {
-        match self.has(name) {
-            true => (self.files.read)(&format!("{}{name}", self.prefix)).trim_start_matches('\u{feff}').to_owned(),
-            false => String::new(),
+        if self.has(name) {
+            (self.files.read)(&format!("{}{name}", self.prefix)).trim_start_matches('\u{feff}').to_owned()
+        } else {
+            String::new()
         }
     }
 
@@ -222,9 +223,12 @@ impl Folder<'_> {
         let mut listed = Vec::from_iter(self.has("requirements.txt").then_some("requirements.txt"));
         listed.extend(TEST_REQUIREMENTS.into_iter().find(|it| self.has(it)));
         let names_test_needs = extra.or(group).is_some() || TEST_REQUIREMENTS.iter().any(|it| self.has(it));
-        let tool = |name: &str| match (self.files.has_program)(name) {
-            true => name.to_owned(),
-            false => format!("python3 -m venv ~/tool && ~/tool/bin/pip install -q {name} && ~/tool/bin/{name}"),
+        let tool = |name: &str| {
+            if (self.files.has_program)(name) {
+                name.to_owned()
+            } else {
+                format!("python3 -m venv ~/tool && ~/tool/bin/pip install -q {name} && ~/tool/bin/{name}")
+            }
         };
         let option = |name: &str, value: Option<&str>| value.map(|it| format!(" --{name} {it}")).unwrap_or_default();
         let setup = if self.has("uv.lock") {

@@ -207,10 +207,11 @@ impl Project {
             || self.network().is_some()
             || self.runners.is_some()
             || !self.protect.is_empty();
-        match is_needed {
-            true => Err(usage("these options need an organism that is made with --repo")
-                .hint("add --repo . and choose an empty folder")),
-            false => Ok(()),
+        if is_needed {
+            Err(usage("these options need an organism that is made with --repo")
+                .hint("add --repo . and choose an empty folder"))
+        } else {
+            Ok(())
         }
     }
 

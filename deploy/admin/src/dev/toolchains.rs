@@ -151,10 +151,9 @@ impl Host<'_> {
             }
             let is_for_programs =
                 folder.ends_with(".cargo/bin") || folder.ends_with("go/bin") && !folder.join("go").exists();
-            let packages = packages.iter().map(|it| match is_for_programs {
-                true => folder.join(it),
-                false => folder.join("lib/node_modules").join(it),
-            });
+            let packages = packages
+                .iter()
+                .map(|it| if is_for_programs { folder.join(it) } else { folder.join("lib/node_modules").join(it) });
             copies.extend(packages);
         }
         copies.into_iter().filter(|it| it.exists() && self.in_project(it).is_none()).collect()

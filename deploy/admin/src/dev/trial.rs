@@ -82,9 +82,10 @@ pub(super) fn describe(folder: &Path, check: &Check) -> Result<(), Failure> {
         ));
     }
     output::note(&format!("check, {}: {}", reach(has("network"), &check.hosts), escape::line(&check.command)));
-    let what = match check.test_paths.is_empty() {
-        true => "changes how the check runs",
-        false => "weakens the tests, or changes how they run",
+    let what = if check.test_paths.is_empty() {
+        "changes how the check runs"
+    } else {
+        "weakens the tests, or changes how they run"
     };
     output::note(&format!("persons decide a landing that {what}: redlatch constitution lists the paths"));
     output::note(&format!("protection: {}", check.options().protection.meaning()));

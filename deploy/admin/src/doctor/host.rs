@@ -235,12 +235,13 @@ async fn start_check(configuration: &Configuration, account: &Account) -> Option
 /// Reads what a successful `config check` has printed.
 fn passed(text: &str) -> StartCheck {
     let warnings: Vec<&str> = text.lines().filter_map(|it| it.strip_prefix("warning: ")).collect();
-    match warnings.is_empty() {
-        true => StartCheck::Passed,
-        false => StartCheck::Warned(
+    if warnings.is_empty() {
+        StartCheck::Passed
+    } else {
+        StartCheck::Warned(
             Failure::new(ExitCode::Error, warnings.join("; "))
                 .hint("correct the setting; the root must pin changed rules of the sentinel"),
-        ),
+        )
     }
 }
 

@@ -84,9 +84,10 @@ pub(crate) fn ssh_ports_in_use() -> Vec<u16> {
 pub(super) fn check_owner(path: &Path) -> Result<(), Failure> {
     let trusted = [0, rustix::process::geteuid().as_raw()];
     let others = |gid| if gid == 0 { 0o002 } else { 0o022 };
-    match path.metadata().is_ok_and(|it| !trusted.contains(&it.uid()) || it.mode() & others(it.gid()) != 0) {
-        true => Err(unusable(path, "an account other than root can write it")),
-        false => Ok(()),
+    if path.metadata().is_ok_and(|it| !trusted.contains(&it.uid()) || it.mode() & others(it.gid()) != 0) {
+        Err(unusable(path, "an account other than root can write it"))
+    } else {
+        Ok(())
     }
 }
 

@@ -193,9 +193,10 @@ impl Enrolment {
         let is_tls_key = BASE64_STANDARD
             .decode(&self.tls_key)
             .is_ok_and(|it| it.len() == P256_KEY_BYTES && hex::encode(&it).starts_with(P256_KEY_START));
-        match is_tls_key {
-            true => Ok(()),
-            false => Err(Mistake::of("tls_key")("this is no public P-256 key in base64".to_owned())),
+        if is_tls_key {
+            Ok(())
+        } else {
+            Err(Mistake::of("tls_key")("this is no public P-256 key in base64".to_owned()))
         }
     }
 }
@@ -227,9 +228,10 @@ pub(crate) fn check_name(name: &str) -> Result<(), String> {
     if name.contains('/') {
         return Err(format!("the name {name} has a /: use a-z 0-9 . _ - only"));
     }
-    match RESERVED_NAMES.contains(&name) {
-        true => Err(format!("the journal itself uses the name {name}: choose another")),
-        false => Ok(()),
+    if RESERVED_NAMES.contains(&name) {
+        Err(format!("the journal itself uses the name {name}: choose another"))
+    } else {
+        Ok(())
     }
 }
 

@@ -64,12 +64,13 @@ pub fn gather(request: &Gather) -> Result<Advised<FoundingPlan>, Failure> {
     let plan = read_all(request)?;
     write(&request.out, &plan, request.force)?;
     let answer = answer(&request.out, &plan);
-    let next = match answer.problems.is_empty() {
-        true => format!(
+    let next = if answer.problems.is_empty() {
+        format!(
             "next: compare each fingerprint with its owner by voice, read {0}, and sign it: redlatch found sign {0}",
             answer.file
-        ),
-        false => "next: solve the problems, and run the command again with all files, or edit the plan".to_owned(),
+        )
+    } else {
+        "next: solve the problems, and run the command again with all files, or edit the plan".to_owned()
     };
     let summary = layout::summary(&plan).into_iter().filter(|_| answer.problems.is_empty());
     let advice = summary.map(|(label, text)| format!("{label}: {text}")).collect();
@@ -88,9 +89,10 @@ fn read_all(arguments: &Gather) -> Result<Plan, Failure> {
     }
     let repositories = arguments.repositories.iter().map(Name::to_string);
     let plan = draft(arguments.name.as_str(), repositories.collect(), parties, &keys);
-    let runners = match arguments.runners.is_empty() {
-        true => first_runners(&plan),
-        false => arguments.runners.iter().map(Name::to_string).collect(),
+    let runners = if arguments.runners.is_empty() {
+        first_runners(&plan)
+    } else {
+        arguments.runners.iter().map(Name::to_string).collect()
     };
     Ok(Plan { evidence_rule: arguments.evidence_rule.then_some(EvidenceRule { runners }), ..plan })
 }

@@ -159,9 +159,10 @@ pub fn make(folder: &Path, shape: &Shape) -> Result<GenesisV1, Failure> {
         .map_err(|error| Failure::new(ExitCode::Error, format!("cannot find {}: {error}", folder.display())))?;
     let keys = Keys::create(&folder, shape.nodes, &more_services, passkeys)?;
     let parties = parties(&keys, shape);
-    let mut made = match shape.for_benchmarks {
-        true => genesis_for_benchmarks(parties),
-        false => genesis_with(parties, shape.checks.clone(), shape.protections.clone()),
+    let mut made = if shape.for_benchmarks {
+        genesis_for_benchmarks(parties)
+    } else {
+        genesis_with(parties, shape.checks.clone(), shape.protections.clone())
     };
     remove_grants_of_reviewers(&mut made, shape);
     let sealed = Envelope::seal(made.scope(), &keys.root, &made);

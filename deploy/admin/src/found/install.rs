@@ -226,11 +226,10 @@ impl<'a> Installation<'a> {
         let lacks_source = files.written.iter().any(|it| it == "verifier.toml") && self.arguments.repository.is_empty();
         let are_all_added = matches!(self.public, PublicFile::Bundle(it) if it.plan.repositories.is_empty());
         let judges_all = are_all_added && !self.arguments.fetch_from.is_empty();
-        let warning = match self.arguments.fetch_from.is_empty() {
-            true => {
-                "this verifier rejects every landing until you repeat the command with --repository or --fetch-from"
-            }
-            false => "this verifier judges added repositories only; a repository of the founding needs --repository",
+        let warning = if self.arguments.fetch_from.is_empty() {
+            "this verifier rejects every landing until you repeat the command with --repository or --fetch-from"
+        } else {
+            "this verifier judges added repositories only; a repository of the founding needs --repository"
         };
         let answer = InstalledParty {
             party: self.party.party(),
@@ -340,10 +339,7 @@ impl<'a> Installation<'a> {
                 file::replace_file(&staged, &bytes, Access::Public)?;
                 moves.push((staged, self.folder.join(&target)));
             }
-            match target == name {
-                true => files.written.push(target),
-                false => files.kept.push(name.to_owned()),
-            }
+            if target == name { files.written.push(target) } else { files.kept.push(name.to_owned()) }
         }
         for (staged, target) in moves {
             std::fs::rename(&staged, &target).map_err(|error| {
@@ -430,9 +426,10 @@ impl<'a> Installation<'a> {
             Ok(output) => output,
             Err(error) => return repo.map(|_| Err(format!("cannot run {}: {error}", program.display()))),
         };
-        Some(match output.status.success() {
-            true => Ok(()),
-            false => Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()),
+        Some(if output.status.success() {
+            Ok(())
+        } else {
+            Err(String::from_utf8_lossy(&output.stderr).trim().to_owned())
         })
     }
 
@@ -587,10 +584,7 @@ fn check_keys(folder: &Path, party: &Enrolment, is_installed: bool) -> Result<()
     let pem = file::read_private(&path)?;
     let key = KeyPair::from_pem(&String::from_utf8_lossy(&pem)).ok();
     let key = key.map(|it| BASE64_STANDARD.encode(it.subject_public_key_info()));
-    match key.as_ref() == Some(&party.tls_key) {
-        true => Ok(()),
-        false => Err(other_key(&path, party)),
-    }
+    if key.as_ref() == Some(&party.tls_key) { Ok(()) } else { Err(other_key(&path, party)) }
 }
 
 fn other_key(path: &Path, party: &Enrolment) -> Failure {

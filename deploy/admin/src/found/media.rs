@@ -53,10 +53,7 @@ impl Media {
         media.read(ROOT_KEY)?;
         let has_key = media.read(AUTHORITY_KEY)?.is_some();
         if has_key != media.read(AUTHORITY)?.is_some() {
-            let (kept, lost) = match has_key {
-                true => (AUTHORITY_KEY, AUTHORITY),
-                false => (AUTHORITY, AUTHORITY_KEY),
-            };
+            let (kept, lost) = if has_key { (AUTHORITY_KEY, AUTHORITY) } else { (AUTHORITY, AUTHORITY_KEY) };
             let text = format!("the media have {kept}, but not {lost}");
             return Err(Failure::new(ExitCode::Usage, text)
                 .hint(format!("copy {lost} back; if no organism uses this authority, delete {kept}")));
@@ -146,10 +143,7 @@ fn access(name: &str) -> Access {
 /// Reads one copy. A private key that other users can read is refused.
 fn read(path: &Path) -> Result<Option<Zeroizing<Vec<u8>>>, FileError> {
     let is_public = path.file_name().is_some_and(|name| name == AUTHORITY);
-    let read = match is_public {
-        true => file::read_file(path).map(Zeroizing::new),
-        false => file::read_private(path),
-    };
+    let read = if is_public { file::read_file(path).map(Zeroizing::new) } else { file::read_private(path) };
     match read {
         Ok(bytes) => Ok(Some(bytes)),
         Err(FileError::Missing { .. }) => Ok(None),

@@ -32,10 +32,7 @@ pub(crate) fn party(number: u8, role: PartyRole, name: &str) -> Enrolment {
         let key = signing_key(number, at).public_key();
         ((*purpose).to_owned(), key.to_string())
     });
-    let of_seat = |text: String| match role.has_seat() {
-        true => text,
-        false => String::new(),
-    };
+    let of_seat = |text: String| if role.has_seat() { text } else { String::new() };
     let tls = KeyPair::generate().expect("a key");
     Enrolment {
         version: enrolment::VERSION,

@@ -70,9 +70,10 @@ impl Place {
     }
 
     fn reload(&self) -> Result<(), Failure> {
-        match self.units == Path::new(UNITS) && Path::new("/run/systemd/system").exists() {
-            true => run(Command::new("systemctl").arg("daemon-reload"), b""),
-            false => Ok(()),
+        if self.units == Path::new(UNITS) && Path::new("/run/systemd/system").exists() {
+            run(Command::new("systemctl").arg("daemon-reload"), b"")
+        } else {
+            Ok(())
         }
     }
 }

@@ -112,10 +112,7 @@ pub async fn agree(client: &Client, request: &Agree) -> Result<FoundingAnswer, F
             .hint("run the same command again when the nodes run: a repeat is safe"));
     }
     let begun = said.iter().flatten().any(|begun| *begun);
-    let missing = match begun {
-        true => Vec::new(),
-        false => missing(&bundle, &ask(&nodes).await).into_keys().collect(),
-    };
+    let missing = if begun { Vec::new() } else { missing(&bundle, &ask(&nodes).await).into_keys().collect() };
     Ok(answer(&bundle, person.name, begun, missing))
 }
 
@@ -245,10 +242,7 @@ fn lacking(bundle: &Bundle, answers: &Answers) -> Vec<String> {
 fn advice(bundle: &Bundle, party: &str, reason: &str) -> String {
     let seat = bundle.plan.parties.iter().find(|it| it.party() == party);
     let address = seat.map_or("", |it| it.address.as_str());
-    let host = match address.is_empty() {
-        true => "its host",
-        false => address,
-    };
+    let host = if address.is_empty() { "its host" } else { address };
     let is = |objection: Objection| reason == objection.to_string();
     if is(Objection::AheadOfClock) {
         return format!("compare the clocks of {host} and of the nodes");

@@ -42,10 +42,7 @@ pub(super) fn of(plan: &Plan, created_at: u64) -> Result<String, Failure> {
 
 fn list<'a>(texts: impl IntoIterator<Item = &'a String>) -> String {
     let texts: Vec<&str> = texts.into_iter().map(String::as_str).collect();
-    match texts.is_empty() {
-        true => "nothing".to_owned(),
-        false => texts.join(", "),
-    }
+    if texts.is_empty() { "nothing".to_owned() } else { texts.join(", ") }
 }
 
 fn decisions(plan: &Plan) -> String {

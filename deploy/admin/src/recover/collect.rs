@@ -199,10 +199,8 @@ impl Backup {
         let data = node.data();
         let backup = self.head();
         let size = node.size()?;
-        let replay = match size < backup.size {
-            true => replay(&self.folder, Some(size), &self.reporter)?,
-            false => self.replay.clone(),
-        };
+        let replay =
+            if size < backup.size { replay(&self.folder, Some(size), &self.reporter)? } else { self.replay.clone() };
         let mut tail = Tail::applied(node.leaves(backup.size)?);
         if !node.has_log()? {
             // The node was restored, and has never begun the new history.
@@ -382,9 +380,10 @@ impl Backup {
             return Err(again("the backup has changed since the survivors were asked"));
         }
         let (_, state) = self.decide(Tail::applied(leaves), &BTreeMap::new())?;
-        match state.kept() == findings.kept {
-            true => Ok((state, findings)),
-            false => Err(again("the findings belong to other leaves")),
+        if state.kept() == findings.kept {
+            Ok((state, findings))
+        } else {
+            Err(again("the findings belong to other leaves"))
         }
     }
 }

@@ -134,10 +134,7 @@ pub(super) fn draft(
     }
     let sentinel_after = act.roster.sentinel.key;
     // A lost act may have replaced the sentinel already.
-    let old_sentinel = match sentinel_after == sentinel {
-        true => kept.roster.sentinel.key,
-        false => sentinel,
-    };
+    let old_sentinel = if sentinel_after == sentinel { kept.roster.sentinel.key } else { sentinel };
     act.old_outbox_root_optional =
         (sentinel_after != kept.roster.sentinel.key).then(|| outbox(state, kept, findings, &old_sentinel).1);
     let mut recovery = recovery(kept, findings, &acts, last);

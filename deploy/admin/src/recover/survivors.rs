@@ -183,9 +183,10 @@ async fn ask_sentinel(client: &Client, until: Monotonic) -> Result<v1::OutboxRes
     };
     let answer = answer_of(ask, until).await?;
     let is_complete = answer.head_root.len() == 32 && answer.sentinel_key.len() == 32;
-    match answer.head > 0 && !is_complete {
-        true => Err("it does not say where its outbox ends: install this version there first".to_owned()),
-        false => Ok(answer),
+    if answer.head > 0 && !is_complete {
+        Err("it does not say where its outbox ends: install this version there first".to_owned())
+    } else {
+        Ok(answer)
     }
 }
 

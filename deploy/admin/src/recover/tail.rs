@@ -80,10 +80,7 @@ impl Tail {
             let has_all = shared >= committed || tail.committed == committed;
             (has_all, tail.log_end, tail.leaves.len())
         };
-        let chosen = match rank(&other) > rank(&self) {
-            true => other,
-            false => self,
-        };
+        let chosen = if rank(&other) > rank(&self) { other } else { self };
         Ok(Tail { committed, ..chosen })
     }
 

@@ -42,10 +42,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<Cow<'_, str>> {
         }
     }
     let has_lone_return = text.split('\r').skip(1).any(|it| !it.starts_with('\n'));
-    Some(match has_lone_return {
-        true => Cow::Owned(text.replace("\r\n", "\n").replace('\r', "\n")),
-        false => text,
-    })
+    Some(if has_lone_return { Cow::Owned(text.replace("\r\n", "\n").replace('\r', "\n")) } else { text })
 }
 
 fn head(bytes: &[u8]) -> &[u8] {

@@ -39,7 +39,10 @@ impl Page<'_> {
     }
 
     pub(crate) fn verify(&self) -> Result<(), Error> {
-        (Sha256::digest(&self.bytes)[..] == self.digest).then_some(()).ok_or(Error::Corrupt)
+        if Sha256::digest(&self.bytes)[..] != self.digest {
+            return Err(Error::Corrupt);
+        }
+        Ok(())
     }
 }
 

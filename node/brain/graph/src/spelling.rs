@@ -83,9 +83,10 @@ impl<'a> Folder<'a> {
     /// Spells an anchor of an answer so that it names the same place when it is typed in this folder.
     pub fn typed(&self, anchor: &str) -> String {
         let path = anchor.split(':').next().unwrap_or_default();
-        match self.locate(path, Expected::File, false).is_some_and(|it| it != path) {
-            true => format!("{}{anchor}", "../".repeat(self.prefix.split('/').count())),
-            false => anchor.to_owned(),
+        if self.locate(path, Expected::File, false).is_some_and(|it| it != path) {
+            format!("{}{anchor}", "../".repeat(self.prefix.split('/').count()))
+        } else {
+            anchor.to_owned()
         }
     }
 

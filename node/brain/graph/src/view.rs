@@ -157,9 +157,10 @@ impl View<'_> {
             limits.push(Limit { kind: LimitKind::UnreadFiles, text });
         }
         if self.snapshot.is_shallow() {
-            let text = match self.repository.is_treeless() {
-                true => "the clone lacks old trees, so history counts for less: clone with `--filter=blob:none`",
-                false => "the clone is shallow, so history counts for less: run `git fetch --unshallow`",
+            let text = if self.repository.is_treeless() {
+                "the clone lacks old trees, so history counts for less: clone with `--filter=blob:none`"
+            } else {
+                "the clone is shallow, so history counts for less: run `git fetch --unshallow`"
             };
             limits.push(Limit { kind: LimitKind::ShallowHistory, text: text.to_owned() });
         }

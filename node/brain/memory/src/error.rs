@@ -78,8 +78,9 @@ impl ProcessError for Error {
 
 /// Refuses an input over its limit.
 pub(crate) fn at_most(what: &str, count: usize, most: usize) -> Result<(), Error> {
-    match count <= most {
-        true => Ok(()),
-        false => Err(Error::Invalid(format!("too many {what}: {count}, and at most {most} are allowed"))),
+    if count <= most {
+        Ok(())
+    } else {
+        Err(Error::Invalid(format!("too many {what}: {count}, and at most {most} are allowed")))
     }
 }

@@ -51,10 +51,7 @@ fn records(output: &[u8]) -> impl Iterator<Item = &[u8]> {
 
 fn permitted(paths: &Paths, path: &[u8]) -> Result<String, Error> {
     let path = path_text(path);
-    match paths.permits(&path) {
-        true => Ok(path),
-        false => Err(Error::Refused(format!("{path} is outside the served paths"))),
-    }
+    if paths.permits(&path) { Ok(path) } else { Err(Error::Refused(format!("{path} is outside the served paths"))) }
 }
 
 impl<'a> Patched<'a> {
@@ -113,20 +110,20 @@ impl<'a> Patched<'a> {
         let stdin =
             tempfile::tempfile_in(self.folder.path()).and_then(stage).map_err(io_error("write a temporary file"))?;
         let output = git.args(arguments).stdin(stdin).output().map_err(io_error("start git"))?;
-        match output.status.success() {
-            true => Ok(output.stdout),
-            false => {
-                Err(graph::Error::Git { command: arguments[0].to_owned(), cause: first_line(&output.stderr) }.into())
-            }
+        if output.status.success() {
+            Ok(output.stdout)
+        } else {
+            Err(graph::Error::Git { command: arguments[0].to_owned(), cause: first_line(&output.stderr) }.into())
         }
     }
 
     fn apply(&self, options: &[&str], patch: &str) -> Result<Vec<u8>, Error> {
         self.run(&[&["apply"], options].concat(), patch).map_err(|error| match error {
             Error::Graph(graph::Error::Git { cause, .. }) => {
-                let advice = match patch.contains("\r\n") {
-                    true => "it has CRLF line ends, which must match those of the file",
-                    false => "make it with `git diff` against that commit",
+                let advice = if patch.contains("\r\n") {
+                    "it has CRLF line ends, which must match those of the file"
+                } else {
+                    "make it with `git diff` against that commit"
                 };
                 Error::Invalid(format!(
                     "the patch does not fit commit {:.12} ({}): {advice}",
@@ -159,9 +156,10 @@ impl<'a> Patched<'a> {
             let old = head.split(' ').nth(2).filter(|_| !head.ends_with('A')).map(str::to_owned);
             differences.push(Difference { path: permitted(paths, path)?, old, is_deleted: head.ends_with('D') });
         }
-        match differences.is_empty() {
-            true => Err(Error::Invalid("the patch changes nothing".to_owned())),
-            false => Ok(differences),
+        if differences.is_empty() {
+            Err(Error::Invalid("the patch changes nothing".to_owned()))
+        } else {
+            Ok(differences)
         }
     }
 

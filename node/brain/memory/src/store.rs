@@ -175,11 +175,14 @@ impl Store {
         entry: &Arc<Entry>,
         check: impl FnOnce(&[Arc<Entry>]) -> Result<(), Error>,
     ) -> Result<u64, Error> {
-        let choose = |entries: &[Arc<Entry>]| match is_stored(entry, entries.iter().find(|it| it.id == entry.id))? {
-            true => Ok(Vec::new()),
-            false => check(entries)
-                .and_then(|()| quota::check(entry, entries, self.quota_bytes))
-                .map(|()| vec![entry.clone()]),
+        let choose = |entries: &[Arc<Entry>]| {
+            if is_stored(entry, entries.iter().find(|it| it.id == entry.id))? {
+                Ok(Vec::new())
+            } else {
+                check(entries)
+                    .and_then(|()| quota::check(entry, entries, self.quota_bytes))
+                    .map(|()| vec![entry.clone()])
+            }
         };
         Ok(self.with(|open| open.extend(choose))?.1)
     }

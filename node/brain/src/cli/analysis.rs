@@ -245,9 +245,10 @@ fn speed(clone: &Pinned, tasks: u16) -> Result<bench::Speed, Failure> {
             .arg("--at")
             .arg(&commit);
         let output = program.args(["-o", "json"]).args(words).output()?;
-        match output.status.success() {
-            true => Ok(output.stdout),
-            false => Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim().to_owned())),
+        if output.status.success() {
+            Ok(output.stdout)
+        } else {
+            Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim().to_owned()))
         }
     };
     let programs = Programs {

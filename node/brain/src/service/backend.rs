@@ -251,9 +251,8 @@ impl Backend for Disk {
             paths: &source.paths,
             previous: previous.map(|it| &it.snapshot),
             extractor: &self.parsers,
-            progress: &|_| match is_cancelled.load(Ordering::Relaxed) {
-                true => ControlFlow::Break(()),
-                false => ControlFlow::Continue(()),
+            progress: &|_| {
+                if is_cancelled.load(Ordering::Relaxed) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
             },
         };
         let built = match graph::ingest(&repository, &plan) {

@@ -105,10 +105,7 @@ impl Health {
                 _ => format!("{name}: {word}"),
             }));
         }
-        match remarks.is_empty() {
-            true => self.condition.met(),
-            false => self.condition.noted(remarks.join(", ")),
-        }
+        if remarks.is_empty() { self.condition.met() } else { self.condition.noted(remarks.join(", ")) }
     }
 }
 

@@ -109,10 +109,8 @@ pub(crate) async fn run(command: EffectCommand, common: &Common) -> Done {
         EffectCommand::Claim { intent, once } => {
             let client = gate()?;
             let intent = client.find_intent(&intent).await?;
-            let claimed = match once {
-                true => client.claim_effect_once(intent).await?,
-                false => client.claim_effect(intent).await?,
-            };
+            let claimed =
+                if once { client.claim_effect_once(intent).await? } else { client.claim_effect(intent).await? };
             common.print(&claimed, claimed_text)
         }
         EffectCommand::Report { intent, outcome, head, detail, rollback, effect_key } => {
@@ -153,10 +151,7 @@ fn actions_text(answer: &Actions) -> String {
         blocks.push(output::lines(&lines));
     }
     blocks.extend(answer.unanswered.values().map(|it| output::lines(&[("no answer", it.clone())])));
-    match blocks.is_empty() {
-        true => "no effector offers you an action\n".to_owned(),
-        false => blocks.join("\n"),
-    }
+    if blocks.is_empty() { "no effector offers you an action\n".to_owned() } else { blocks.join("\n") }
 }
 
 /// A program's output in a frame. No character in it can control the terminal.

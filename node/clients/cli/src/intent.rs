@@ -110,10 +110,7 @@ fn list_text(answer: &LiveIntents) -> String {
     }
     let rows: Vec<Vec<String>> = answer.intents.iter().map(row).collect();
     let headings = ["INTENT", "STAGE", "DECIDED BY", "APPROVALS", "UNTIL", "PROPOSER", "RESOURCE", "WHAT"];
-    let more = match answer.is_cut {
-        true => "older intents may be missing: upgrade the nodes\n",
-        false => "",
-    };
+    let more = if answer.is_cut { "older intents may be missing: upgrade the nodes\n" } else { "" };
     output::table(&headings, &rows) + more
 }
 

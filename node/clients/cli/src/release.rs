@@ -138,9 +138,10 @@ fn text(report: &ReleaseReport) -> String {
         .iter()
         .map(|it| vec![it.name.clone(), it.kind.replace('_', " "), it.bytes.to_string(), it.sha256.clone()]);
     let mut results = Vec::from_iter(report.gates.iter().chain([&report.review]).map(result_row));
-    let (claim, note) = match report.is_final_gate_claimed {
-        true => ("claimed", ""),
-        false => ("not claimed", "needs every row above, and stable"),
+    let (claim, note) = if report.is_final_gate_claimed {
+        ("claimed", "")
+    } else {
+        ("not claimed", "needs every row above, and stable")
     };
     results.push([&report.final_gate, claim, "", note].map(str::to_owned).into());
     [
@@ -162,10 +163,8 @@ fn follow_up(report: &ReleaseReport) -> String {
 }
 
 fn verified_text(answer: &VerifiedRelease) -> String {
-    let gates = match answer.has_rule {
-        true => "fixed by the evidence rule",
-        false => "chosen by the brief, without an evidence rule",
-    };
+    let gates =
+        if answer.has_rule { "fixed by the evidence rule" } else { "chosen by the brief, without an evidence rule" };
     let verdict = [("valid", "yes".to_owned()), ("origin", answer.origin.clone()), ("gates", gates.to_owned())];
     format!("{}\n{}{}", text(&answer.release), output::lines(&verdict), receipt::HISTORY_ONLY)
 }

@@ -69,10 +69,11 @@ fn text(report: &Status) -> String {
     for it in &report.unlisted_builds {
         let [role, name, build] = [&it.role, &it.name, &it.build_id].map(|it| escape::value(it));
         let remedy = format!("if you have installed it, run redlatch propose builds --{role} {build}");
-        text.push_str(&match it.is_certain {
-            true => format!("UNLISTED BUILD on {role} {name}; {remedy}\n"),
-            false => format!("cannot compare the build of {role} {name}, because the roster has only the digest of its list; {remedy}\n"),
-        });
+        text.push_str(&if it.is_certain {
+format!("UNLISTED BUILD on {role} {name}; {remedy}\n")
+} else {
+format!("cannot compare the build of {role} {name}, because the roster has only the digest of its list; {remedy}\n")
+});
     }
     for drift in &report.drifts {
         let name = &drift.repository;
@@ -132,9 +133,10 @@ fn summary(report: &Status) -> String {
 /// What only a node that has applied the genesis can tell.
 fn journal_lines(report: &Status) -> Vec<(&'static str, String)> {
     if report.mode.is_empty() {
-        let why = match report.nodes.iter().all(|it| it.unreachable.is_some()) {
-            true => "no node answers",
-            false => "no node that answers has applied the genesis",
+        let why = if report.nodes.iter().all(|it| it.unreachable.is_some()) {
+            "no node answers"
+        } else {
+            "no node that answers has applied the genesis"
         };
         return vec![("mode", format!("unknown: {why}"))];
     }
@@ -185,10 +187,11 @@ fn nodes_table(nodes: &[Node]) -> String {
 
 fn row(node: &Node) -> Vec<String> {
     if let Some(why) = &node.unreachable {
-        let (role, note) = match node.is_quarantined() {
+        let (role, note) = if node.is_quarantined() {
             // The reason is among the problems.
-            true => (node.role.as_str(), format!("check its disk, then run redlatch node rejoin {}", node.name)),
-            false => ("unreachable", why.clone()),
+            (node.role.as_str(), format!("check its disk, then run redlatch node rejoin {}", node.name))
+        } else {
+            ("unreachable", why.clone())
         };
         let mut row = vec![node.name.clone(), node.address.clone(), role.to_owned()];
         row.extend(std::iter::repeat_n("-".to_owned(), 8));

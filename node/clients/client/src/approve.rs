@@ -213,9 +213,10 @@ impl<'a> Decider<'a> {
             Ok(Recorded { persons, required, .. }) => {
                 self.client.report(Progress::Approved { persons, required });
                 if question.intent.is_review() {
-                    self.client.reporter().notice(match persons < required {
-                        true => "the change needs more approvals: see redlatch queue",
-                        false => "the change is approved, and the queue goes on with it: see redlatch queue",
+                    self.client.reporter().notice(if persons < required {
+                        "the change needs more approvals: see redlatch queue"
+                    } else {
+                        "the change is approved, and the queue goes on with it: see redlatch queue"
                     });
                 }
                 return Ok(());
@@ -242,9 +243,10 @@ impl<'a> Decider<'a> {
     async fn wait(&self, intent: IntentDigest, approval: &Support, until: Monotonic) -> Result<Completion, Failure> {
         let mut watch = Watch::new(self.client, intent).await?;
         let completed = async {
-            match watch.record().is_review() {
-                true => watch.await_approval(self.name(), until).await,
-                false => watch.await_effect(until).await,
+            if watch.record().is_review() {
+                watch.await_approval(self.name(), until).await
+            } else {
+                watch.await_effect(until).await
             }
         };
         tokio::select! {

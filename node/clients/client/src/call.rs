@@ -161,9 +161,10 @@ impl Client {
             if shown != called.state {
                 shown.clone_from(&called.state);
                 let approve = FollowUp::Approve { intent, others: 0, kind: self.genesis.kind };
-                self.reporter().notice(match called.waits_for_persons() {
-                    true => format!("waiting for persons: {approve}"),
-                    false => format!("{}: {}", called.state, called.detail),
+                self.reporter().notice(if called.waits_for_persons() {
+                    format!("waiting for persons: {approve}")
+                } else {
+                    format!("{}: {}", called.state, called.detail)
                 });
             }
             world::sleep(pause).await;

@@ -164,9 +164,10 @@ pub(crate) async fn read_log(git: &Git, address: &str, digest: &Digest) -> Resul
     let name = format!("{id}{path}");
     own.run(&["cat-file", "-e", &name]).map_err(|_| missing())?;
     let (bytes, _) = own.run_limited(&["cat-file", "blob", &name], LOG_BYTES_MAX + 1, READ_TIMEOUT).await?;
-    match Digest::of(&bytes) == *digest {
-        true => Ok(bytes),
-        false => Err(unusable("is cut or changed: its content does not match its digest")),
+    if Digest::of(&bytes) == *digest {
+        Ok(bytes)
+    } else {
+        Err(unusable("is cut or changed: its content does not match its digest"))
     }
 }
 

@@ -350,10 +350,11 @@ pub fn line(event_view: &EventView) -> String {
     let fields = fields(event_view);
     let words = fields.iter().map(|(name, text)| {
         let value = escape::field(name, text);
-        match value.contains(' ') {
+        if value.contains(' ') {
             // A quotation mark in the text must not end the value.
-            true => format!("{name}=\"{}\"", value.replace('"', "\\\"")),
-            false => format!("{name}={}", short(&value)),
+            format!("{name}=\"{}\"", value.replace('"', "\\\""))
+        } else {
+            format!("{name}={}", short(&value))
         }
     });
     words.collect::<Vec<_>>().join(" ")
@@ -362,10 +363,7 @@ pub fn line(event_view: &EventView) -> String {
 /// Shortens a digest. Returns any other text unchanged.
 pub fn short(text: &str) -> String {
     let digest = text.len() >= 40 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    match digest {
-        true => format!("{}…", &text[..12]),
-        false => text.to_owned(),
-    }
+    if digest { format!("{}…", &text[..12]) } else { text.to_owned() }
 }
 
 fn ground_words(ground: &Ground) -> String {

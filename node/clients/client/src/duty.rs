@@ -163,7 +163,10 @@ impl Assignment {
     pub async fn report_proven(&self, act: RunActV1) -> Result<(), Failure> {
         let head = self.submit(act.clone(), &Request::unrepeatable()).await?;
         let event = self.proven(self.facts.number, head).await?;
-        (run_act(&event) == Some(act)).then_some(()).ok_or_else(|| unproven("the report"))
+        if run_act(&event) != Some(act) {
+            return Err(unproven("the report"));
+        }
+        Ok(())
     }
 
     /// Returns the number of the event. Each try has the same event id, so it gets the first outcome.
@@ -290,9 +293,10 @@ impl Assignment {
             }
         }
         let notes = cut_list(notes, CARRIED_NOTES_MAX);
-        match notes.is_empty() || self.facts.state.work.carry_forward.is_some() {
-            true => self.act(&Act::Complete(Vec::new())).await,
-            false => self.act(&Act::CarryForward(notes)).await,
+        if notes.is_empty() || self.facts.state.work.carry_forward.is_some() {
+            self.act(&Act::Complete(Vec::new())).await
+        } else {
+            self.act(&Act::CarryForward(notes)).await
         }
     }
 }

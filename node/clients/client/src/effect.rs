@@ -106,12 +106,11 @@ impl Client {
     pub async fn report_effect(&self, request: &Report) -> Result<Reported, Failure> {
         let client = &self.for_call().await?;
         let (signer, _) = client.signer().await?;
-        let target = match request.rollback {
-            true => ReportTarget::of_rollback(client, &signer, request.intent).await?,
-            false => {
-                let committed = Committed::fetch(client, request.intent).await?;
-                ReportTarget::of_effect(&committed, &committed.claim(request.effect_key))
-            }
+        let target = if request.rollback {
+            ReportTarget::of_rollback(client, &signer, request.intent).await?
+        } else {
+            let committed = Committed::fetch(client, request.intent).await?;
+            ReportTarget::of_effect(&committed, &committed.claim(request.effect_key))
         };
         let record = target.record(request.outcome, request.head.as_deref(), &request.detail)?;
         let reported = report(client, &signer, &record).await;

@@ -76,9 +76,10 @@ pub fn value(text: &str) -> String {
 
 /// Quotes a word for a POSIX shell.
 pub fn shell_word(word: &str) -> String {
-    match word.chars().all(|it| it.is_ascii_alphanumeric() || "/._-+".contains(it)) {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
+    if word.chars().all(|it| it.is_ascii_alphanumeric() || "/._-+".contains(it)) {
+        word.to_owned()
+    } else {
+        format!("'{}'", word.replace('\'', r"'\''"))
     }
 }
 
@@ -89,10 +90,7 @@ pub(crate) fn prose(text: &str) -> String {
 
 /// Escapes the value of a field or column: as [`prose`] if its name says so, or else as a [`value`].
 pub fn field(name: &str, text: &str) -> String {
-    match holds_prose(name) {
-        true => prose(text),
-        false => value(text),
-    }
+    if holds_prose(name) { prose(text) } else { value(text) }
 }
 
 /// Whether the field or column with this name holds prose.
@@ -128,9 +126,10 @@ fn words(token: &str) -> impl Iterator<Item = &str> {
 fn prose_line(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for token in text.split_inclusive(' ') {
-        match is_plain(token) || is_like_a_name(token) {
-            true => shown.push_str(&line(token)),
-            false => push_prose(&mut shown, token),
+        if is_plain(token) || is_like_a_name(token) {
+            shown.push_str(&line(token))
+        } else {
+            push_prose(&mut shown, token)
         }
     }
     shown
@@ -138,10 +137,7 @@ fn prose_line(text: &str) -> String {
 
 /// Whether a token has the form of a ref, a path, a file name, an address or an option.
 fn is_like_a_name(token: &str) -> bool {
-    let plain = |it: char| match looks_like_separator(it) {
-        true => shape(it),
-        false => it.to_string(),
-    };
+    let plain = |it: char| if looks_like_separator(it) { shape(it) } else { it.to_string() };
     let token: String = token.chars().map(plain).collect();
     let mut after_dots = token.split('.').skip(1);
     has_ascii_letter(&token)
@@ -160,9 +156,10 @@ fn push_prose(shown: &mut String, token: &str) {
         for it in word.chars() {
             accents = if is_accent(it) { accents + 1 } else { 0 };
             let before = shown.chars().next_back().unwrap_or(' ');
-            let is_escaped = match is_hidden(it) {
-                true => accents > ACCENTS_MAX || !is_spelling(before, it),
-                false => is_disguised && !it.is_ascii() && it.is_alphabetic() && looks_like_ascii(it),
+            let is_escaped = if is_hidden(it) {
+                accents > ACCENTS_MAX || !is_spelling(before, it)
+            } else {
+                is_disguised && !it.is_ascii() && it.is_alphabetic() && looks_like_ascii(it)
             };
             push(shown, it, is_escaped);
         }
@@ -197,9 +194,10 @@ fn push_word(shown: &mut String, word: &str, is_near_ascii: bool) {
             shown.push(it);
             continue;
         }
-        let is_escaped = match it.is_alphanumeric() {
-            true => !it.is_ascii() && (is_mixed || is_imitation && looks_like_ascii(it)),
-            false => is_near_ascii && looks_like_separator(it),
+        let is_escaped = if it.is_alphanumeric() {
+            !it.is_ascii() && (is_mixed || is_imitation && looks_like_ascii(it))
+        } else {
+            is_near_ascii && looks_like_separator(it)
         };
         push(shown, it, is_escaped || is_hidden(it));
     }
@@ -210,10 +208,7 @@ fn is_symbol(it: char) -> bool {
 }
 
 fn push(shown: &mut String, it: char, is_escaped: bool) {
-    match is_escaped {
-        true => shown.extend(it.escape_unicode()),
-        false => shown.push(it),
-    }
+    if is_escaped { shown.extend(it.escape_unicode()) } else { shown.push(it) }
 }
 
 fn has_ascii_letter(text: &str) -> bool {

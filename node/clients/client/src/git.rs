@@ -372,19 +372,13 @@ impl Git {
     /// Runs git, which must succeed. Returns its standard output and standard error.
     pub fn success<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Result<Output, GitError> {
         let output = self.output(arguments)?;
-        match output.status.success() {
-            true => Ok(output),
-            false => Err(self.failure(arguments, &output)),
-        }
+        if output.status.success() { Ok(output) } else { Err(self.failure(arguments, &output)) }
     }
 
     /// Like [`Git::run`], with these bytes as standard input.
     pub fn run_with_input(&self, arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, GitError> {
         let output = self.output_with_input(arguments, input)?;
-        match output.status.success() {
-            true => Ok(output.stdout),
-            false => Err(self.failure(arguments, &output)),
-        }
+        if output.status.success() { Ok(output.stdout) } else { Err(self.failure(arguments, &output)) }
     }
 
     fn output_with_input(&self, arguments: &[&str], input: &[u8]) -> Result<Output, GitError> {
@@ -450,9 +444,10 @@ impl Git {
         if !output.status.success() {
             // Report other errors, such as a damaged file, in git's own words.
             let stderr = String::from_utf8_lossy(&output.stderr);
-            return Err(match stderr.trim_end().ends_with(": bad file") {
-                true => GitError::NoCommit(id.to_string()),
-                false => self.failure(&arguments, &output),
+            return Err(if stderr.trim_end().ends_with(": bad file") {
+                GitError::NoCommit(id.to_string())
+            } else {
+                self.failure(&arguments, &output)
             });
         }
         let hashed = format.id_of("commit", &output.stdout);
@@ -475,9 +470,10 @@ impl Git {
         let id = parts.next().and_then(|it| ObjectId::of_bytes(&hex::decode(it).ok()?));
         let (id, format) = id.ok_or_else(missing)?;
         let content = parts.next().and_then(|it| it.strip_suffix(b"\n"));
-        match content.and_then(|it| format.id_of("commit", it)).as_deref() == Some(id.bytes()) {
-            true => Ok((id, format)),
-            false => Err(GitError::NotItself(id.to_string())),
+        if content.and_then(|it| format.id_of("commit", it)).as_deref() == Some(id.bytes()) {
+            Ok((id, format))
+        } else {
+            Err(GitError::NotItself(id.to_string()))
         }
     }
 

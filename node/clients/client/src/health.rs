@@ -70,9 +70,10 @@ impl Status {
             _ => {}
         }
         problems.extend(self.nodes.iter().filter(|it| it.is_quarantined()).map(|it| {
-            let next = match is_served {
-                true => format!("Check its disk, then run redlatch node rejoin {}", it.name),
-                false => "Keep its store, and see docs/runbook/lost-majority.md".to_owned(),
+            let next = if is_served {
+                format!("Check its disk, then run redlatch node rejoin {}", it.name)
+            } else {
+                "Keep its store, and see docs/runbook/lost-majority.md".to_owned()
             };
             Problem::new(Effect::Degraded, it.degraded.clone(), next).of(format!("node/{}", it.name))
         }));

@@ -38,10 +38,7 @@ impl Client {
                 size.saturating_sub(DEFAULT_LEAVES)
             }
         };
-        let tail = match follow {
-            true => Tail::new(&client.nodes, from),
-            false => Tail::until_end(&client.nodes, from),
-        };
+        let tail = if follow { Tail::new(&client.nodes, from) } else { Tail::until_end(&client.nodes, from) };
         Ok(Leaves { client, tail, follow })
     }
 }
@@ -53,10 +50,7 @@ impl Leaves {
     /// [`Failure`] if this build cannot read the leaf. Unless new leaves are followed, also if no node answers.
     pub async fn next(&mut self) -> Result<Option<Leaf>, Failure> {
         // Each leaf gets the full deadline, however many leaves there are.
-        let timeout = match self.follow {
-            true => SILENCE_TIMEOUT,
-            false => self.client.deadline(),
-        };
+        let timeout = if self.follow { SILENCE_TIMEOUT } else { self.client.deadline() };
         let mut is_silent = false;
         loop {
             match self.tail.poll(Monotonic::now().plus(timeout)).await? {

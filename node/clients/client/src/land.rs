@@ -322,9 +322,10 @@ async fn land(mut client: Client, mut arguments: Land) -> Result<(Landed, Option
             if may_continue && let Some(found) = resume::open_intent(&client, &signer, &plan).await? {
                 (plan.start, was_found) = (found, true);
             }
-            match plan.is_queued() {
-                true => Box::pin(through_queue(&client, (&signer, &in_force), &arguments, plan)).await,
-                false => attempt(&client, &signer, &in_force, plan).await,
+            if plan.is_queued() {
+                Box::pin(through_queue(&client, (&signer, &in_force), &arguments, plan)).await
+            } else {
+                attempt(&client, &signer, &in_force, plan).await
             }
         };
         let attempted = attempted.await;
@@ -450,10 +451,7 @@ async fn attempt(client: &Client, signer: &Signer, in_force: &InForce, mut plan:
     announce(client, &plan);
     let is_new = matches!(plan.start, Start::Freeze(..));
     send_candidate(client, signer, &plan, is_new)?;
-    let mut checked = match is_new {
-        true => checks::collect(client, signer, in_force, &plan).await?,
-        false => Checked::default(),
-    };
+    let mut checked = if is_new { checks::collect(client, signer, in_force, &plan).await? } else { Checked::default() };
     if !checked.evidence.is_empty() {
         // The gate may have removed a ref that nothing named during the checks.
         plan.evidence.append(&mut checked.evidence);

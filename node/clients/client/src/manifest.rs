@@ -119,9 +119,10 @@ pub fn assemble(status: &Status, rules: Option<&InForce>, observed: &Observed, n
     facts.extend(of_rules(rules));
     let present = merged(&observed.present);
     let presence = Fact::unknown("connections", "memory of the nodes");
-    facts.push(match observed.present.is_empty() {
-        true => presence,
-        false => Fact { revision: None, ..presence.with(present.len().to_string(), 0, None) },
+    facts.push(if observed.present.is_empty() {
+        presence
+    } else {
+        Fact { revision: None, ..presence.with(present.len().to_string(), 0, None) }
     });
     let manifest = Manifest {
         schema: "OrganismManifestV1".to_owned(),
@@ -144,18 +145,20 @@ fn of_nodes(status: &Status, is_fresh: bool, now_ms: u64) -> [Fact; 4] {
             return Fact::unknown(name, "nodes");
         };
         let fact = Fact::unknown(name, &format!("node {}", node.name)).with(value, node.tree_size.0, None);
-        match is_fresh {
-            true => fact,
-            false => Fact {
+        if is_fresh {
+            fact
+        } else {
+            Fact {
                 freshness: "stale".to_owned(),
                 age_ms: Some(Decimal(now_ms.saturating_sub(node.state_time_ms.0))),
                 ..fact
-            },
+            }
         }
     };
-    let stops = match status.stops.is_empty() {
-        true => "none".to_owned(),
-        false => Vec::from_iter(status.stops.iter().map(String::as_str)).join("; "),
+    let stops = if status.stops.is_empty() {
+        "none".to_owned()
+    } else {
+        Vec::from_iter(status.stops.iter().map(String::as_str)).join("; ")
     };
     let builds: BTreeSet<&str> = answering().map(|it| it.build_id.as_str()).collect();
     let drift = match builds.len() {

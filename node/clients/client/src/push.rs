@@ -78,7 +78,13 @@ pub(crate) fn store(git: &Git, remote: &Remote, refs: &[Stored], (signer, scope)
     };
     match refs {
         // Another client may have created the ref in the meantime.
-        [only] => only.exists(git, remote)?.then_some(()).ok_or(failure),
+        [only] => {
+            if only.exists(git, remote)? {
+                Ok(())
+            } else {
+                Err(failure)
+            }
+        }
         _ if failure.code == ExitCode::Unavailable => Err(failure),
         // A gate of an earlier build takes one ref at a time. This also tells which ref is refused.
         _ => refs.chunks(1).try_for_each(|it| store(git, remote, it, (signer, scope))),

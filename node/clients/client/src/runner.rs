@@ -154,11 +154,10 @@ impl ProvenJob {
             return Ok(Some(usage(&text)));
         }
         let head = self.head_of(&self.base_branch())?.and_then(|it| hex::decode(it).ok()).unwrap_or_default();
-        match redefines(&workspace.paths_against(&Bytes(head)).await?) {
-            true => {
-                Err(Failure::new(ExitCode::Unavailable, "the base changes the CI's definition, and has not landed"))
-            }
-            false => Ok(None),
+        if redefines(&workspace.paths_against(&Bytes(head)).await?) {
+            Err(Failure::new(ExitCode::Unavailable, "the base changes the CI's definition, and has not landed"))
+        } else {
+            Ok(None)
         }
     }
 
@@ -199,13 +198,15 @@ impl ProvenJob {
             None if is_by_ci => self.ci_obstacle(workspace, &paths).await?,
             other => other,
         };
-        let cache = match workspace.may_reuse(self.cached_commit.as_ref(), request.base_commit()) {
-            true => Cache::Copy(self.cache_key()),
-            false => Cache::None,
+        let cache = if workspace.may_reuse(self.cached_commit.as_ref(), request.base_commit()) {
+            Cache::Copy(self.cache_key())
+        } else {
+            Cache::None
         };
-        let ran = match is_by_ci {
-            true => workspace.run_on(workspace.commit(), None, obstacle, cache).await?,
-            false => self.run_command(workspace, obstacle, cache).await?,
+        let ran = if is_by_ci {
+            workspace.run_on(workspace.commit(), None, obstacle, cache).await?
+        } else {
+            self.run_command(workspace, obstacle, cache).await?
         };
         let judged = Box::pin(self.judge(workspace, &ran, &paths, cache)).await?;
         let list = self.keep_report(&ran);
@@ -272,9 +273,10 @@ impl ProvenJob {
         let attest = self.attest(landed);
         let head = Bytes(hex::decode(landed).unwrap_or_default());
         let workspace = self.workspace(sandbox, &attest, Some(head.clone()))?;
-        let cache = match workspace.may_reuse(self.cached_commit.as_ref(), &head) {
-            true => Cache::Fill(self.cache_key()),
-            false => Cache::Replace(self.cache_key()),
+        let cache = if workspace.may_reuse(self.cached_commit.as_ref(), &head) {
+            Cache::Fill(self.cache_key())
+        } else {
+            Cache::Replace(self.cache_key())
         };
         let (receipt, _) = workspace.run(None, None, cache).await?;
         Ok(receipt.verdict_and_findings.verdict)

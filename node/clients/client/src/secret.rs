@@ -20,9 +20,12 @@ pub fn forms<'a>(secrets: impl Iterator<Item = &'a str>) -> Vec<Zeroizing<Vec<u8
 /// A credential as it is, each of its lines, and its usual encodings.
 fn forms_of(secret: &str) -> Vec<String> {
     let json = serde_json::Value::from(secret).to_string();
-    let in_url = |it: u8| match it.is_ascii_alphanumeric() || b"-._~".contains(&it) {
-        true => char::from(it).to_string(),
-        false => format!("%{it:02X}"),
+    let in_url = |it: u8| {
+        if it.is_ascii_alphanumeric() || b"-._~".contains(&it) {
+            char::from(it).to_string()
+        } else {
+            format!("%{it:02X}")
+        }
     };
     let mut forms = vec![
         secret.to_owned(),

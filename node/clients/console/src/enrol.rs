@@ -218,9 +218,10 @@ async fn finish(State(enrolment): State<Arc<Enrolment>>) -> Response {
 
 /// What the page shows after a step.
 fn progress(session: &Session, is_done: bool, outcome: &str) -> Value {
-    let rest = match is_done {
-        true => "You can close this page. The terminal says what comes next.",
-        false => "Now create one on a second device.",
+    let rest = if is_done {
+        "You can close this page. The terminal says what comes next."
+    } else {
+        "Now create one on a second device."
     };
     serde_json::json!({
         "passkeys": names(session),

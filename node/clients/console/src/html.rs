@@ -135,9 +135,12 @@ pub(crate) fn quoted_title(text: &str) -> Markup {
 
 /// Texts by people or agents, in a frame with their author. So readers do not mistake them for facts.
 pub(crate) fn free_text(author: &str, texts: &[(&str, &str)]) -> Markup {
-    let escaped = |name: &str, text: &str| match escape::holds_prose(name) {
-        true => escape::lines(text),
-        false => Vec::from_iter(text.split('\n').map(escape::line)).join("\n"),
+    let escaped = |name: &str, text: &str| {
+        if escape::holds_prose(name) {
+            escape::lines(text)
+        } else {
+            Vec::from_iter(text.split('\n').map(escape::line)).join("\n")
+        }
     };
     framed(author, html! { dl { @for (name, text) in texts { (row(name, html! { (escaped(name, text)) })) } } })
 }

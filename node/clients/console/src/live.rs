@@ -271,9 +271,10 @@ impl Reader {
         let is_due = asked_at.is_none_or(|it| it.elapsed() >= PARTY_INTERVAL);
         let known = view.missions.as_deref().unwrap_or_default();
         let facts = async {
-            match is_due {
-                true => observe::facts(client).await,
-                false => Ok((status::of_nodes(client).await?, view.observed.clone())),
+            if is_due {
+                observe::facts(client).await
+            } else {
+                Ok((status::of_nodes(client).await?, view.observed.clone()))
             }
         };
         let (facts, intents, missions) =

@@ -199,10 +199,7 @@ impl Webhook {
         let status = status
             .map_err(|_| "the webhook did not answer in time".to_owned())?
             .map_err(|fault| format!("the webhook {fault}"))?;
-        match status.is_success() {
-            true => Ok(()),
-            false => Err(format!("the webhook answered with {}", status.as_u16())),
-        }
+        if status.is_success() { Ok(()) } else { Err(format!("the webhook answered with {}", status.as_u16())) }
     }
 }
 

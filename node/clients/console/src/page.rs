@@ -324,10 +324,7 @@ fn stop_button() -> Markup {
 pub(super) fn console_link(context: &ConsoleContext, path: &str, text: Markup) -> Markup {
     let view = context.live();
     let mut listed = view.origins.iter().flatten().map(String::as_str);
-    let console = match context.shows_only {
-        true => listed.find(|it| it.starts_with("http://localhost:")),
-        false => Some(""),
-    };
+    let console = if context.shows_only { listed.find(|it| it.starts_with("http://localhost:")) } else { Some("") };
     html! {
         @match console {
             Some(origin) => a href={ (origin) (path) } { (text) },

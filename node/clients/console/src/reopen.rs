@@ -81,9 +81,10 @@ fn reset(form: &Form, rules: &InForce) -> Result<ActionPayload, Failure> {
         return Err(usage("the cause is empty").hint("say what went wrong, and how it was repaired"));
     }
     let reset = ResetPayload { grounds, cause };
-    match names_every_ground(rules.grounds.iter(), &reset) {
-        true => Ok(ActionPayload::ResetFrozen(reset)),
-        false => Err(usage("another stop covers the same scope").hint("read it, and tick it too")),
+    if names_every_ground(rules.grounds.iter(), &reset) {
+        Ok(ActionPayload::ResetFrozen(reset))
+    } else {
+        Err(usage("another stop covers the same scope").hint("read it, and tick it too"))
     }
 }
 

@@ -46,10 +46,7 @@ impl Attach {
     /// # Errors
     /// [`Failure`] that names the file, or if the configuration is not an agent's.
     pub async fn run(&self, common: &Common) -> Done {
-        let command = match self.undo {
-            true => None,
-            false => Some(command(common).await?),
-        };
+        let command = if self.undo { None } else { Some(command(common).await?) };
         let root = Git::in_folder(Path::new(".")).line(&["rev-parse", "--show-toplevel"]);
         let root = root.map_err(|error| Failure::from(error).hint("run this command in the agent's clone"))?;
         let root = Path::new(&root).canonicalize().map_err(FileError::io("find", Path::new(&root)))?;

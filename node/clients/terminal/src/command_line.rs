@@ -91,10 +91,7 @@ impl CommandLine {
 }
 
 fn part(value: &OsStr, is_path: bool) -> Part {
-    match is_path {
-        true => Part::File(value.into()),
-        false => Part::Text(value.as_bytes().to_vec()),
-    }
+    if is_path { Part::File(value.into()) } else { Part::Text(value.as_bytes().to_vec()) }
 }
 
 #[cfg(test)]

@@ -194,10 +194,7 @@ impl Common {
             return text.to_owned();
         };
         let is_plain = |it: char| it.is_ascii_alphanumeric() || "/._-+".contains(it);
-        let dir = match dir.chars().all(is_plain) {
-            true => dir.to_owned(),
-            false => format!("'{}'", dir.replace('\'', r"'\''")),
-        };
+        let dir = if dir.chars().all(is_plain) { dir.to_owned() } else { format!("'{}'", dir.replace('\'', r"'\''")) };
         let repeat = |text: String, command: &str| {
             let found = format!("redlatch {command} ");
             text.replace(&found, &format!("redlatch --dir {dir} {command} "))

@@ -94,9 +94,10 @@ pub fn asks_for_json(words: impl Iterator<Item = OsString>) -> bool {
 }
 
 fn write_answer(text: &str) -> Result<Reader, Failure> {
-    match IS_FILE.load(Ordering::Relaxed) {
-        true => write_result(io::stderr().lock().write_all(text.as_bytes())),
-        false => write_text(text),
+    if IS_FILE.load(Ordering::Relaxed) {
+        write_result(io::stderr().lock().write_all(text.as_bytes()))
+    } else {
+        write_text(text)
     }
 }
 

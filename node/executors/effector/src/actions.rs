@@ -149,11 +149,10 @@ impl EffectorConfig {
         let read = |name: &String| {
             let bytes = file::read_private(&self.credentials.join(name)).map_err(to_text)?;
             let value = std::str::from_utf8(text::without_byte_order_mark(&bytes)).unwrap_or_default().trim();
-            match value.len() >= CREDENTIAL_BYTES_MIN && !value.contains('\0') {
-                true => Ok((name.clone(), Zeroizing::new(value.to_owned()))),
-                false => {
-                    Err(format!("the credential {name} must be UTF-8 text of at least {CREDENTIAL_BYTES_MIN} bytes"))
-                }
+            if value.len() >= CREDENTIAL_BYTES_MIN && !value.contains('\0') {
+                Ok((name.clone(), Zeroizing::new(value.to_owned())))
+            } else {
+                Err(format!("the credential {name} must be UTF-8 text of at least {CREDENTIAL_BYTES_MIN} bytes"))
             }
         };
         definition.credentials.iter().map(read).collect()

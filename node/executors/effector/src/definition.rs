@@ -314,7 +314,10 @@ impl Definition {
         let mut inputs = self.inputs.iter().zip(&call.inputs);
         let fits = self.inputs.len() == call.inputs.len()
             && inputs.all(|((name, defined), it)| name == it.name.as_str() && it.bytes <= defined.bytes_max);
-        fits.then_some(()).ok_or("the inputs of the call are not those of the action".to_owned())
+        if !fits {
+            return Err("the inputs of the call are not those of the action".to_owned());
+        }
+        Ok(())
     }
 
     /// The arguments of a checked call, as its tool gets them.

@@ -179,15 +179,16 @@ impl Workplace {
 
     /// The outcome of a call that has not succeeded. `has_ended` says whether its program is known to run no more.
     async fn judge(&self, text: &str, has_ended: bool) -> Ending {
-        let (outcome, why) = match self.definition.changes_nothing {
-            true => (OutcomeKind::Failed, ""),
-            false => match self.check().await {
+        let (outcome, why) = if self.definition.changes_nothing {
+            (OutcomeKind::Failed, "")
+        } else {
+            match self.check().await {
                 Some(0) => (OutcomeKind::Done, "; its check has found the effect"),
                 Some(EXIT_UNCHANGED) if has_ended => {
                     (OutcomeKind::Failed, "; its check has found that nothing has changed")
                 }
                 _ => (OutcomeKind::OutcomeUnknown, "; it may have changed something"),
-            },
+            }
         };
         Ending::new(outcome, &format!("{text}{why}"))
     }
@@ -298,9 +299,10 @@ impl Programs for Host {
             note(&format!("redlatch: the results of intent {} are not kept: {reason}", job.intent));
             text += "; its results are not kept, and the effector's log says why";
         }
-        let ending = match observed.has_succeeded {
-            true => Ending::new(OutcomeKind::Done, &text),
-            false => workplace.judge(&text, true).await,
+        let ending = if observed.has_succeeded {
+            Ending::new(OutcomeKind::Done, &text)
+        } else {
+            workplace.judge(&text, true).await
         };
         if ending.outcome == OutcomeKind::OutcomeUnknown {
             // Persons may need what the program has left, such as a state that it could not upload.

@@ -42,11 +42,10 @@ impl Server {
         let mut schema = Value::Object((*found.input_schema).clone());
         schema.sort_all_objects();
         let digest = Digest::of(schema.to_string().as_bytes()).to_string();
-        match digest == tool.schema {
-            true => Ok(Server { client, name }),
-            false => Err(format!(
-                "the schema of {name} is not the pinned one; if you accept it, set tool.schema = \"{digest}\""
-            )),
+        if digest == tool.schema {
+            Ok(Server { client, name })
+        } else {
+            Err(format!("the schema of {name} is not the pinned one; if you accept it, set tool.schema = \"{digest}\""))
         }
     }
 

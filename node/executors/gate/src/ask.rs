@@ -276,9 +276,10 @@ impl Gate {
         let questions = all.iter().map(|(name, id)| async move {
             let (_, status) = self.request_status(name, *id, nonce, open.intent).await;
             let status = status?.record().clone();
-            match status.history == history {
-                true => Ok(status),
-                false => Err(CallError::Unavailable("it is in another history".into())),
+            if status.history == history {
+                Ok(status)
+            } else {
+                Err(CallError::Unavailable("it is in another history".into()))
             }
         });
         let majority = self.roster().majority();

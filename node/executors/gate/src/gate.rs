@@ -182,10 +182,7 @@ impl Gate {
 
     /// Refuses to begin an effect with a build that the boot policy refuses. Outcomes and rollbacks must not call this.
     pub(crate) fn check_build(&self) -> Result<(), Refused> {
-        match self.parts.rosters.refuses_service(build_id) {
-            true => Err(Refused::UnlistedBuild),
-            false => Ok(()),
-        }
+        if self.parts.rosters.refuses_service(build_id) { Err(Refused::UnlistedBuild) } else { Ok(()) }
     }
 
     pub(crate) fn notify(&self, what: &str) {

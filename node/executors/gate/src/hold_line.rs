@@ -199,9 +199,10 @@ impl Gate {
     /// Refuses a new branch that was compared with a free one. Below feature level 10 the journal accepts such a base.
     async fn check_base(&self, base: &BaseV1) -> Result<(), GateError> {
         let protections = self.protections().await?;
-        match protections.iter().all(|it| it.covers(base.reference.as_str())) {
-            true => Ok(()),
-            false => Err(Refusal::StaleHead.into()),
+        if protections.iter().all(|it| it.covers(base.reference.as_str())) {
+            Ok(())
+        } else {
+            Err(Refusal::StaleHead.into())
         }
     }
 }

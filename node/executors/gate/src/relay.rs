@@ -112,9 +112,10 @@ impl<F: Forge> Fenced<'_, F> {
     /// Makes every earlier push of this ref fail.
     fn advance(&self, reference: &Text, marker: u64, is_closed: bool) -> Result<(), GateError> {
         let fence = self.0.fence(reference)?;
-        match fence.excludes(marker) || Bug::FenceStays.planted() {
-            true => Ok(()),
-            false => self.0.move_fence(reference, &fence, marker, is_closed),
+        if fence.excludes(marker) || Bug::FenceStays.planted() {
+            Ok(())
+        } else {
+            self.0.move_fence(reference, &fence, marker, is_closed)
         }
     }
 }

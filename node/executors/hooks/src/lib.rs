@@ -188,10 +188,11 @@ fn print_identity(loaded: &LoadedGate, common: &Common) -> Result<(), Failure> {
 /// Like [`config`], for a gate with hooks. Such a gate and a relay would misread each other's claims.
 fn hook_config(common: &Common) -> Result<PathBuf, Failure> {
     let file = config(common)?;
-    match relay::is_connected(&file) {
-        true => Err(Failure::new(ExitCode::Usage, "this git gate is connected to a forge, so it has no hooks")
-            .hint("redlatch gate relay does its work; to go back to hooks, run redlatch gate disconnect")),
-        false => Ok(file),
+    if relay::is_connected(&file) {
+        Err(Failure::new(ExitCode::Usage, "this git gate is connected to a forge, so it has no hooks")
+            .hint("redlatch gate relay does its work; to go back to hooks, run redlatch gate disconnect"))
+    } else {
+        Ok(file)
     }
 }
 

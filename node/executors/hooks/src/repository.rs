@@ -220,9 +220,10 @@ impl Repository {
         let own: &[&str] = if self.is_shared()? { &[] } else { &["-c", &mode] };
         let arguments = [own, arguments].concat();
         // A rollback must not need a temporary file.
-        let output = match input.is_empty() {
-            true => self.git.run(&arguments),
-            false => self.git.run_with_input(&arguments, input.as_bytes()),
+        let output = if input.is_empty() {
+            self.git.run(&arguments)
+        } else {
+            self.git.run_with_input(&arguments, input.as_bytes())
         }?;
         Ok(String::from_utf8_lossy(output.trim_ascii_end()).into_owned())
     }
@@ -281,9 +282,10 @@ impl Repository {
     pub(crate) fn check_contents(&self, new: &ObjectId, listed: &ListedContents) -> Result<(), GateError> {
         let base = ObjectId::of_bytes(&listed.base.0).map(|(id, _)| id);
         let base = base.or_else(|| self.default_head());
-        match self.git.brings_only(new, base.as_ref(), &listed.contents)? {
-            true => Ok(()),
-            false => Err(Refused::OtherContents.into()),
+        if self.git.brings_only(new, base.as_ref(), &listed.contents)? {
+            Ok(())
+        } else {
+            Err(Refused::OtherContents.into())
         }
     }
 

@@ -219,13 +219,14 @@ impl RepositoryContext {
 
     /// Runs one of the two loops until the service ends.
     async fn run(mut self, is_landing: bool, loaded: LoadedGate, rounds: Rounds) {
-        match is_landing {
-            true => self.land(loaded, rounds).await,
-            false => tokio::select! {
+        if is_landing {
+            self.land(loaded, rounds).await
+        } else {
+            tokio::select! {
                 biased;
                 () = rounds.ended() => {}
                 () = self.observe(loaded, rounds) => {}
-            },
+            }
         }
     }
 

@@ -163,9 +163,10 @@ impl Proxy {
         }
         let route = route?;
         self.meter.contact(route.endpoint.clone().into_name()).await?;
-        let (response, work) = match is_tunnel {
-            true => (Response::default(), route.tunnel(request, Arc::clone(&self.meter)).await?),
-            false => route.forward(request).await?,
+        let (response, work) = if is_tunnel {
+            (Response::default(), route.tunnel(request, Arc::clone(&self.meter)).await?)
+        } else {
+            route.forward(request).await?
         };
         let _ = background.unbounded_send(work);
         Ok(response)

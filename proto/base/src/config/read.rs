@@ -199,9 +199,10 @@ impl<'de> de::Deserializer<'de> for Cursor {
     /// serde marks a `PathBuf` only by the text that it expects.
     fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Fault> {
         let expected: &dyn Expected = &visitor;
-        match expected.to_string() == relative_path::SERDE_PATH {
-            true => self.with_absolute_path()?.deserialize_any(visitor),
-            false => self.deserialize_any(visitor),
+        if expected.to_string() == relative_path::SERDE_PATH {
+            self.with_absolute_path()?.deserialize_any(visitor)
+        } else {
+            self.deserialize_any(visitor)
         }
     }
 
@@ -212,9 +213,10 @@ impl<'de> de::Deserializer<'de> for Cursor {
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Fault> {
         let is_path = name == relative_path::PATH_OR_URL
             && matches!(&self.node.body, Body::String(text) if relative_path::is_file_relative(text));
-        match is_path {
-            true => visitor.visit_newtype_struct(self.with_absolute_path()?),
-            false => visitor.visit_newtype_struct(self),
+        if is_path {
+            visitor.visit_newtype_struct(self.with_absolute_path()?)
+        } else {
+            visitor.visit_newtype_struct(self)
         }
     }
 

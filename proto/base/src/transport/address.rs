@@ -25,10 +25,7 @@ pub(super) fn target(address: &str) -> Result<tonic::transport::Uri, TransportEr
     let refuse = || TransportError::NotAnAddress(address.to_owned());
     let uri: tonic::transport::Uri = format!("http://{address}").parse().map_err(|_| refuse())?;
     let plain = uri.port_u16().is_some() && uri.path() == "/" && uri.query().is_none();
-    match plain && !address.contains(['@', '/']) {
-        true => Ok(uri),
-        false => Err(refuse()),
-    }
+    if plain && !address.contains(['@', '/']) { Ok(uri) } else { Err(refuse()) }
 }
 
 /// Rejects an address that is not `host:port`.

@@ -228,10 +228,7 @@ pub fn read_certificate(path: &Path) -> Result<Leaf, TransportError> {
 
 fn not_pem(what: &'static str, path: &Path, bytes: &[u8]) -> TransportError {
     let path = path.to_owned();
-    match text::is_utf16(bytes) {
-        true => TransportError::Utf16 { what, path },
-        false => TransportError::NotPem { what, path },
-    }
+    if text::is_utf16(bytes) { TransportError::Utf16 { what, path } } else { TransportError::NotPem { what, path } }
 }
 
 /// Reads the authorities in a file.
@@ -321,8 +318,5 @@ pub(super) fn check_dates(leaf: &Leaf, now: UnixTime) -> Result<(), rustls::Erro
     if now_ms < validity.starts_at_ms {
         return Err(CertificateError::NotValidYet.into());
     }
-    match now_ms < validity.expires_at_ms {
-        true => Ok(()),
-        false => Err(CertificateError::Expired.into()),
-    }
+    if now_ms < validity.expires_at_ms { Ok(()) } else { Err(CertificateError::Expired.into()) }
 }

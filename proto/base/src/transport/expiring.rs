@@ -22,10 +22,7 @@ const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// The peer's certificate was valid when the handshake began, so its expiry always counts. If the own certificate had
 /// expired before, the peer has accepted its pinned key, and the expiry no longer counts.
 pub(super) fn end_ms(now_ms: u64, own_ms: u64, peer_ms: u64) -> u64 {
-    match own_ms > now_ms {
-        true => own_ms.min(peer_ms),
-        false => peer_ms,
-    }
+    if own_ms > now_ms { own_ms.min(peer_ms) } else { peer_ms }
 }
 
 /// Returns at `end_ms` by the clock of this process, in milliseconds since 1970.

@@ -109,9 +109,12 @@ impl Verifier {
         };
         // This rejects a holder of a fixed role whose key is not pinned.
         let identity = leaf
-            .and_then(|leaf| match is_admitted {
-                true => leaf.check_caller(end, &self.admission).map(|()| leaf.identity),
-                false => leaf.authorise(end, &self.admission, &material.pins),
+            .and_then(|leaf| {
+                if is_admitted {
+                    leaf.check_caller(end, &self.admission).map(|()| leaf.identity)
+                } else {
+                    leaf.authorise(end, &self.admission, &material.pins)
+                }
             })
             .map_err(refusal)?;
         match out_of_validity {

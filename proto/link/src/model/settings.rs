@@ -91,9 +91,10 @@ impl ModelConfig {
             return HttpService::local(&self.url).map_err(bad_url);
         }
         let url = HttpService::parse_url(&self.url).map_err(bad_url)?;
-        let connector = match self.authority.as_os_str().is_empty() {
-            true => ExternalConnector::with_system_roots(None),
-            false => ExternalConnector::new(&self.authority, None, "http/1.1"),
+        let connector = if self.authority.as_os_str().is_empty() {
+            ExternalConnector::with_system_roots(None)
+        } else {
+            ExternalConnector::new(&self.authority, None, "http/1.1")
         };
         let connector = connector.map_err(|fault| BadSetting::new("authority", fault.to_string()))?;
         let service = HttpService::new(url, connector);

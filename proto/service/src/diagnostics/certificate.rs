@@ -48,10 +48,7 @@ impl CertificateStatus {
 
     /// Counts a reload.
     pub fn reloaded(&self, accepted: bool) {
-        match accepted {
-            true => self.accepted.increment(),
-            false => self.refused.increment(),
-        }
+        if accepted { self.accepted.increment() } else { self.refused.increment() }
     }
 }
 

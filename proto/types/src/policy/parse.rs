@@ -210,7 +210,10 @@ impl Draft {
             NODES => self.nodes.is_some() && self.witnesses.is_none(),
             _ => false,
         };
-        self.has_quorum.then_some(()).ok_or(LineError::BadQuorum)
+        if !self.has_quorum {
+            return Err(LineError::BadQuorum);
+        }
+        Ok(())
     }
 
     fn finish(self) -> Result<Policy, ParseError> {

@@ -393,9 +393,10 @@ impl SovereignActionIntentV1 {
 
     /// The agent for which the action counts. The holder of a grant answers for its delegates.
     pub fn measured_subject(&self) -> &SubjectId {
-        match self.required_authority_variant == AuthorityVariant::Human {
-            true => &self.caller_subject_id,
-            false => &self.decision_subject_id,
+        if self.required_authority_variant == AuthorityVariant::Human {
+            &self.caller_subject_id
+        } else {
+            &self.decision_subject_id
         }
     }
 }

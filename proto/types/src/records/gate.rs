@@ -138,7 +138,10 @@ impl GateReceiptV1 {
         let is_consistent = findings.exit_code_optional == Some(0)
             && findings.started_at_clock <= findings.ended_at_clock
             && findings.ended_at_clock <= self.generated_at_clock;
-        is_consistent.then_some(()).ok_or(NoEvidence::Contradiction)
+        if !is_consistent {
+            return Err(NoEvidence::Contradiction);
+        }
+        Ok(())
     }
 }
 

@@ -71,6 +71,9 @@ impl ConstitutionV1 {
             }
         }
         let ascends = all.is_sorted_by(|a, b| a.repository < b.repository);
-        ascends.then_some(()).ok_or(BadServedPaths::Order)
+        if !ascends {
+            return Err(BadServedPaths::Order);
+        }
+        Ok(())
     }
 }

@@ -211,7 +211,10 @@ pub(super) fn is_set<T: Ord>(list: &[T], max: usize) -> bool {
 }
 
 pub(super) fn ensure<E>(holds: bool, fault: E) -> Result<(), E> {
-    holds.then_some(()).ok_or(fault)
+    if !holds {
+        return Err(fault);
+    }
+    Ok(())
 }
 
 impl StepTermsV1 {

@@ -77,9 +77,12 @@ impl CommandEvaluator {
             input: Value::Object(document).to_string().into_bytes(),
             answer_bytes_max: ANSWER_BYTES_MAX,
         };
-        let judge = |status: ExitStatus, output: &[u8]| match status.success() {
-            true => answer::read(output).map_err(|error| error.to_string()),
-            false => Err(format!("it failed: {status}")),
+        let judge = |status: ExitStatus, output: &[u8]| {
+            if status.success() {
+                answer::read(output).map_err(|error| error.to_string())
+            } else {
+                Err(format!("it failed: {status}"))
+            }
         };
         self.run(started, job, judge).await
     }

@@ -100,10 +100,7 @@ async fn read_answer(output: impl AsyncRead + Unpin, max: usize) -> Result<Vec<u
     let mut answer = Vec::new();
     let mut output = output.take(max as u64 + 1);
     output.read_to_end(&mut answer).await?;
-    match answer.len() > max {
-        true => Err(Fault::TooMuch { stream: "output", max }),
-        false => Ok(answer),
-    }
+    if answer.len() > max { Err(Fault::TooMuch { stream: "output", max }) } else { Ok(answer) }
 }
 
 /// The end of a program's standard error.

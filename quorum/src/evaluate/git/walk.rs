@@ -105,9 +105,10 @@ pub(super) async fn differing_paths(
     let new = commit(objects, new).await?.0;
     let mut change = Change::default();
     compare(objects, old, new, &limits, &mut change).await?;
-    match change.truncated {
-        true => Err(GitFault::TooMany { what: "changed paths", max: PATHS_MAX }),
-        false => Ok(change.paths.into_keys().collect()),
+    if change.truncated {
+        Err(GitFault::TooMany { what: "changed paths", max: PATHS_MAX })
+    } else {
+        Ok(change.paths.into_keys().collect())
     }
 }
 

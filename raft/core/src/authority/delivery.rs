@@ -48,9 +48,10 @@ impl Delivery {
 
     /// The part of a receipt's reference that changes with each landing and each voided proof. Empty before the first.
     pub(crate) fn reference(&self) -> Vec<u8> {
-        match self.landed.is_empty() && self.voided_at == 0 {
-            true => Vec::new(),
-            false => (self.landed.clone(), self.voided_at).to_canonical(),
+        if self.landed.is_empty() && self.voided_at == 0 {
+            Vec::new()
+        } else {
+            (self.landed.clone(), self.voided_at).to_canonical()
         }
     }
 }

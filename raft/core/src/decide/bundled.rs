@@ -31,10 +31,7 @@ pub(super) fn check_admissions(
         holds(admission, "node", it.name.as_str(), &[it.log_key, it.cosigner_key, it.record_key])
     };
     let is_sound = if let Some(it) = subject_of(governance, payload) {
-        let role = match it.actor_kind == ActorKind::Human {
-            true => "person",
-            false => it.actor_kind.word(),
-        };
+        let role = if it.actor_kind == ActorKind::Human { "person" } else { it.actor_kind.word() };
         holds(it.admission_optional.as_deref(), role, it.subject_id.as_str(), &[it.public_key])
     } else if let ActionPayload::RosterChange(change) = payload {
         match &**change {
@@ -54,7 +51,10 @@ pub(super) fn check_admissions(
     } else {
         true
     };
-    is_sound.then_some(()).ok_or(Refusal::KernelFloor)
+    if !is_sound {
+        return Err(Refusal::KernelFloor);
+    }
+    Ok(())
 }
 
 /// The record of a subject whose admission the action may set.
@@ -149,7 +149,10 @@ pub(super) fn check_renewal(
         && renewal.daily_budget_optional != Some(0)
         && renewal.expires_at > state.clock.state_time
         && ![renewal.dataset_digest, renewal.rollback_digest].contains(&Digest::ZERO);
-    is_valid.then_some(()).ok_or(Refusal::KernelFloor)
+    if !is_valid {
+        return Err(Refusal::KernelFloor);
+    }
+    Ok(())
 }
 
 /// Checks a restoration. No grant rises above the tier from which a reset has lowered it.
@@ -167,7 +170,10 @@ pub(super) fn check_restoration(
     let is_valid = !grants.is_empty()
         && grants.windows(2).all(|it| it[0].grant_id < it[1].grant_id)
         && ![restoration.dataset_digest, restoration.rollback_digest].contains(&Digest::ZERO);
-    is_valid.then_some(()).ok_or(Refusal::KernelFloor)
+    if !is_valid {
+        return Err(Refusal::KernelFloor);
+    }
+    Ok(())
 }
 
 /// The grant, if it belongs to the named subject, and that is not the proposer's person.

@@ -36,7 +36,7 @@ fn check_one(
         // sure that the constitution allows the mode in which the action is decided.
         Effect::SovereignMutation => {
             let mode_is_allowed = governance.constitution.allowed_autonomy_modes.contains(&intent.active_mode);
-            mode_is_allowed.then_some(()).ok_or(Refusal::WrongVariant)
+            if mode_is_allowed { Ok(()) } else { Err(Refusal::WrongVariant) }
         }
         Effect::ProcessSpawn | Effect::NetworkExpose => check_executor(governance, intent),
         // No action changes graphs or missions. Missions have commands of their own.
@@ -82,5 +82,8 @@ fn check_executor(governance: &Governance, intent: &SovereignActionIntentV1) -> 
     let resource = intent.payload.resource();
     let is_gate_of_realm = executor.actor_kind == ActorKind::Gate
         && executor.scopes.iter().any(|scope| scope.as_str() == resource.realm());
-    is_gate_of_realm.then_some(()).ok_or(Refusal::Unauthorized)
+    if !is_gate_of_realm {
+        return Err(Refusal::Unauthorized);
+    }
+    Ok(())
 }

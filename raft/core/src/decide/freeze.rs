@@ -55,22 +55,24 @@ pub(super) fn compose(
         &governance.constitution.policy_clauses,
     )?;
     check_money(governance, &proposal.payload)?;
-    let classified = match entry.is_some_and(|it| it.request.is_of_unmapped_account()) {
-        true => Classification { variant: AuthorityVariant::Human, ..classified },
-        false => with_authority(state, governance, subject, proposal, classified)?,
+    let classified = if entry.is_some_and(|it| it.request.is_of_unmapped_account()) {
+        Classification { variant: AuthorityVariant::Human, ..classified }
+    } else {
+        with_authority(state, governance, subject, proposal, classified)?
     };
     crate::gates::check_landing(state, governance, proposal)?;
     let mut checked = check_landing(state, governance, subject, proposal, may_be_review)?;
     checked.weakened.extend(entry.and_then(|it| state.size_note(it)));
     let earlier_decline = declined::check_proposal(state, proposal)?;
-    let classified = match checked.redefined.is_empty()
+    let classified = if checked.redefined.is_empty()
         && !checked.weakened.iter().any(|(_, it)| it.are_weakened())
         && proposal.waived_checks.is_empty()
         && earlier_decline.is_none()
         && entry.is_none_or(|it| it.review.is_none())
     {
-        true => classified,
-        false => Classification { variant: AuthorityVariant::Human, ..classified },
+        classified
+    } else {
+        Classification { variant: AuthorityVariant::Human, ..classified }
     };
     let grant = applicable_grant(governance, subject, proposal, &classified)?;
     check_roles(governance, subject, proposal)?;
@@ -215,7 +217,10 @@ fn check_roles(governance: &Governance, caller: &ClientIdentityV1, proposal: &Pr
     let realm = proposal.payload.resource();
     let is_gate_of_realm =
         executor.actor_kind == ActorKind::Gate && executor.scopes.iter().any(|scope| scope.as_str() == realm.realm());
-    is_gate_of_realm.then_some(()).ok_or(Refusal::Unauthorized)
+    if !is_gate_of_realm {
+        return Err(Refusal::Unauthorized);
+    }
+    Ok(())
 }
 
 fn check_times(state: &Authority, proposal: &ProposalV1) -> Result<(), Refusal> {
@@ -227,7 +232,10 @@ fn check_times(state: &Authority, proposal: &ProposalV1) -> Result<(), Refusal> 
         && proposal.effect_deadline_ms >= 1
         && proposal.effect_deadline_ms <= EFFECT_DEADLINE_MS_MAX
         && proposal.payload.activates_at().saturating_sub(now) <= INTENT_TTL_MS_MAX;
-    within_limits.then_some(()).ok_or(Refusal::TimeStale)
+    if !within_limits {
+        return Err(Refusal::TimeStale);
+    }
+    Ok(())
 }
 
 /// Limits the open intents, so that one subject cannot fill the state.
@@ -241,7 +249,10 @@ fn check_quota(state: &Authority, subject: &SubjectId) -> Result<(), Refusal> {
 
 fn check_evidence(proposal: &ProposalV1) -> Result<(), Refusal> {
     let is_sorted = proposal.evidence.windows(2).all(|w| w[0] < w[1]);
-    (is_sorted && proposal.evidence.len() <= 64).then_some(()).ok_or(Refusal::NotCanonical)
+    if !is_sorted || proposal.evidence.len() > 64 {
+        return Err(Refusal::NotCanonical);
+    }
+    Ok(())
 }
 
 /// What an intent is built from: the client's proposal, and values from the state that the client cannot choose.

@@ -123,7 +123,10 @@ fn check_signer<T>(
     key: &redlatch_types::PublicKey,
 ) -> Result<(), Refusal> {
     check_scope(governance, signed.scope())?;
-    (signed.key() == key).then_some(()).ok_or(Refusal::Unauthorized)
+    if signed.key() != key {
+        return Err(Refusal::Unauthorized);
+    }
+    Ok(())
 }
 
 /// Writes an audit line for a refused command of an enrolled subject. The number per subject and

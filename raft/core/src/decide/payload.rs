@@ -70,7 +70,10 @@ pub(super) fn check_payload(
         ActionPayload::ResolveEffect(resolve) => return check_resolution(state, resolve),
         ActionPayload::AdoptHead(moved) => return crate::gates::check_adoption(state, moved),
     };
-    holds.then_some(()).ok_or(Refusal::KernelFloor)
+    if !holds {
+        return Err(Refusal::KernelFloor);
+    }
+    Ok(())
 }
 
 /// Checks the amendment of an added repository, or the keys and the grant of an admission. Each part is checked in the
@@ -117,7 +120,10 @@ fn check_landing(land: &LandPayload) -> Result<(), Refusal> {
         && land.new.0.iter().any(|b| *b != 0)
         && land.resource.repository.as_str() != ORGANISM_REALM
         && land.resource.reference.as_str().starts_with("refs/");
-    is_well_formed.then_some(()).ok_or(Refusal::UnlandableCandidate)
+    if !is_well_formed {
+        return Err(Refusal::UnlandableCandidate);
+    }
+    Ok(())
 }
 
 fn check_swap(swap: &SwapPayload) -> Result<(), Refusal> {
@@ -128,7 +134,10 @@ fn check_swap(swap: &SwapPayload) -> Result<(), Refusal> {
         && swap.old != swap.new
         && swap.resource.realm.as_str() != ORGANISM_REALM
         && !swap.resource.path.as_str().is_empty();
-    is_well_formed.then_some(()).ok_or(Refusal::UnlandableCandidate)
+    if !is_well_formed {
+        return Err(Refusal::UnlandableCandidate);
+    }
+    Ok(())
 }
 
 /// A mode needs an activation of its own and gate receipts, and the constitution must allow
@@ -138,7 +147,10 @@ fn check_mode_change(governance: &Governance, mode: &ModePayload) -> Result<(), 
         && mode.mode != governance.epoch.active_mode
         && (mode.gate_receipts_digest != Digest::ZERO || Bug::ModeWithoutGates.planted())
         && mode.rollback_plan_digest != Digest::ZERO;
-    allowed.then_some(()).ok_or(Refusal::KernelFloor)
+    if !allowed {
+        return Err(Refusal::KernelFloor);
+    }
+    Ok(())
 }
 
 fn check_grant_change(
@@ -153,13 +165,13 @@ fn check_grant_change(
             let stored = governance.grants.get(id).ok_or(Refusal::WrongState)?;
             // A lowered grant can still be demoted, so that it is never restored higher.
             let highest = stored.grant.restorable_tier_optional;
-            (*tier < highest.unwrap_or(stored.grant.max_tier)).then_some(()).ok_or(Refusal::KernelFloor)
+            if *tier < highest.unwrap_or(stored.grant.max_tier) { Ok(()) } else { Err(Refusal::KernelFloor) }
         }
         GrantPayload::Renew(it) => bundled::check_renewal(state, governance, proposer, it),
         GrantPayload::Restore(it) => bundled::check_restoration(governance, proposer, it),
         GrantPayload::Revoke(id) => {
             let is_known = governance.grants.contains_key(id);
-            is_known.then_some(()).ok_or(Refusal::WrongState)
+            if is_known { Ok(()) } else { Err(Refusal::WrongState) }
         }
     }
 }
@@ -204,7 +216,10 @@ fn check_promotion(
         && bounded(grant.action_classes.len())
         && bounded(grant.risk_domains.len())
         && bounded(grant.resource_environment_scope.len());
-    is_valid.then_some(()).ok_or(Refusal::KernelFloor)
+    if !is_valid {
+        return Err(Refusal::KernelFloor);
+    }
+    Ok(())
 }
 
 /// Whether both grants are for the same subject, mode, actions, risks, resources and delegates.
@@ -229,16 +244,16 @@ fn check_subject_change(
     match change {
         SubjectPayload::Enrol(subject) => {
             let new = subject_can_be_enrolled(governance, subject);
-            new.then_some(()).ok_or(Refusal::KernelFloor)
+            if new { Ok(()) } else { Err(Refusal::KernelFloor) }
         }
         SubjectPayload::Admit(admit) => {
             let new = subject_can_be_enrolled(governance, &admit.subject) && bundled::is_for_one_subject(admit);
-            new.then_some(()).ok_or(Refusal::KernelFloor)
+            if new { Ok(()) } else { Err(Refusal::KernelFloor) }
         }
         SubjectPayload::AddRepository(added) => {
             let new =
                 subject_can_be_enrolled(governance, &added.gate) && bundled::repository_can_be_added(governance, added);
-            new.then_some(()).ok_or(Refusal::KernelFloor)
+            if new { Ok(()) } else { Err(Refusal::KernelFloor) }
         }
         // What persons read as a new key must not also be a new admission.
         SubjectPayload::Rotate(it) if it.admission_optional.is_some() => Err(Refusal::KernelFloor),
@@ -250,19 +265,21 @@ fn check_subject_change(
                 OrganismAfter { removed_subject: Some(&subject.subject_id), ..OrganismAfter::unchanged(governance) };
             let is_allowed = subject_can_be_rotated(governance, known, subject)
                 && (governs(subject) || !governs(known) || leaves_enough_persons(&without_subject));
-            is_allowed.then_some(()).ok_or(Refusal::KernelFloor)
+            if is_allowed { Ok(()) } else { Err(Refusal::KernelFloor) }
         }
         SubjectPayload::Revoke(subject) => {
             governance.enrolled(subject).ok_or(Refusal::WrongState)?;
             if *subject == proposer.subject_id {
                 return Err(Refusal::SelfAuthorization);
             }
-            leaves_enough_persons(&OrganismAfter {
+            if leaves_enough_persons(&OrganismAfter {
                 removed_subject: Some(subject),
                 ..OrganismAfter::unchanged(governance)
-            })
-            .then_some(())
-            .ok_or(Refusal::KernelFloor)
+            }) {
+                Ok(())
+            } else {
+                Err(Refusal::KernelFloor)
+            }
         }
     }
 }
@@ -317,19 +334,22 @@ fn check_key_change(governance: &Governance, proposer: &ClientIdentityV1, change
                 return Err(Refusal::SelfAuthorization);
             }
             let new = key_can_be_enrolled(governance, key);
-            new.then_some(()).ok_or(Refusal::KernelFloor)
+            if new { Ok(()) } else { Err(Refusal::KernelFloor) }
         }
         KeyPayload::Rotate(old, key) => {
             let live = live_key(governance, old)?;
             let is_allowed =
                 live.subject_id == key.subject_id && live.scopes == key.scopes && key_can_be_enrolled(governance, key);
-            is_allowed.then_some(()).ok_or(Refusal::KernelFloor)
+            if is_allowed { Ok(()) } else { Err(Refusal::KernelFloor) }
         }
         KeyPayload::Revoke(old) => {
             let key = live_key(governance, old)?;
-            leaves_enough_persons(&OrganismAfter { removed_key: Some(key), ..OrganismAfter::unchanged(governance) })
-                .then_some(())
-                .ok_or(Refusal::KernelFloor)
+            if leaves_enough_persons(&OrganismAfter { removed_key: Some(key), ..OrganismAfter::unchanged(governance) })
+            {
+                Ok(())
+            } else {
+                Err(Refusal::KernelFloor)
+            }
         }
     }
 }
@@ -390,5 +410,8 @@ fn check_resolution(state: &Authority, resolve: &ResolvePayload) -> Result<(), R
     let transaction = state.transactions.get(&resolve.transaction_id).ok_or(Refusal::UnknownTransaction)?;
     let open =
         matches!(transaction.stage, TransactionStage::Committed(_, EffectStage::Claimed(..) | EffectStage::Unknown));
-    (open && resolve.outcome != OutcomeKind::OutcomeUnknown).then_some(()).ok_or(Refusal::WrongState)
+    if !open || resolve.outcome == OutcomeKind::OutcomeUnknown {
+        return Err(Refusal::WrongState);
+    }
+    Ok(())
 }

@@ -70,9 +70,10 @@ fn check_grant(state: &Authority, intent: &SovereignActionIntentV1) -> Result<()
         return Err(Refusal::Expired);
     }
     // A change of the organism comes here again after its COMMIT has spent the canary. PREPARE counts for it.
-    let left = match intent.action.is_external() {
-        true => grant.left(state.clock.state_time),
-        false => grant.budget_left(state.clock.state_time),
+    let left = if intent.action.is_external() {
+        grant.left(state.clock.state_time)
+    } else {
+        grant.budget_left(state.clock.state_time)
     };
     if left == 0 {
         return Err(Refusal::BudgetExceeded);

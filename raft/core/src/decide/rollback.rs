@@ -90,7 +90,8 @@ pub(super) fn check_resolution(
         && rollback.order.admits(resolve.outcome, &resolve.observed_head);
     // If the effect's claim is still open, a person must resolve the claim first. The effect may
     // still be made.
-    (!rollback.has_outcome() && is_consistent && !is_being_made(state, &rollback.order))
-        .then_some(())
-        .ok_or(Refusal::WrongState)
+    if rollback.has_outcome() || !is_consistent || is_being_made(state, &rollback.order) {
+        return Err(Refusal::WrongState);
+    }
+    Ok(())
 }

@@ -34,7 +34,9 @@ pub(super) fn after(governance: &Governance, change: &RosterPayload) -> Option<R
         RosterPayload::Remove(id) => {
             let node = roster.node(*id)?;
             let can_leave = node.seat == Seat::Learner || roster.voters().count() > VOTERS_MIN;
-            can_leave.then_some(())?;
+            if !can_leave {
+                return None;
+            }
             next.nodes.retain(|n| n.node_id != *id);
             next.nodes.iter_mut().for_each(|node| forget_replaced(node, *id));
         }
@@ -44,7 +46,9 @@ pub(super) fn after(governance: &Governance, change: &RosterPayload) -> Option<R
         RosterPayload::Readmit(id, admission) => {
             let node = next.nodes.iter_mut().find(|n| n.node_id == *id)?;
             // Readers take a new roster with the same nodes for a change of the verifiers.
-            (node.admission_optional.as_ref() != Some(admission)).then_some(())?;
+            if node.admission_optional.as_ref() == Some(admission) {
+                return None;
+            }
             node.admission_optional = Some(admission.clone());
         }
     }

@@ -78,7 +78,10 @@ fn check_permit(governance: &Governance, live: &Intent, digest: &IntentDigest, p
         && capability.idempotency_key == intent.idempotency_key
         && capability.capability_kind == intent.required_authority_variant
         && capability.budget == grant.map(|budgeted| budgeted.grant.budget);
-    fits.then_some(()).ok_or(Refusal::Unauthorized)
+    if !fits {
+        return Err(Refusal::Unauthorized);
+    }
+    Ok(())
 }
 
 /// Checks what may have changed since the freeze: the resource and parties behind each effect, and
@@ -222,7 +225,10 @@ fn revalidate(
         && stored.expected_active_mode == governance.epoch.active_mode
         && stored.expected_activation_receipt_id == governance.epoch.activation_receipt_id
         && stored.identity_role_binding_digest == PositiveAuthorityTransactionV1::role_binding(&stored.binding);
-    unchanged.then_some(()).ok_or(Refusal::EpochFenced)
+    if !unchanged {
+        return Err(Refusal::EpochFenced);
+    }
+    Ok(())
 }
 
 /// The authority in force, for audits long after this entry.

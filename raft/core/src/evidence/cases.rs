@@ -292,9 +292,10 @@ impl Cases {
             class: intent.action,
             risk: intent.risk,
             resource: intent.payload.resource(),
-            candidate: match Bug::CommitCountsTwice.planted() {
-                true => digest.0,
-                false => head.unwrap_or_else(|| intent.payload.candidate_digest()),
+            candidate: if Bug::CommitCountsTwice.planted() {
+                digest.0
+            } else {
+                head.unwrap_or_else(|| intent.payload.candidate_digest())
             },
             is_by_persons: intent.required_authority_variant == AuthorityVariant::Human,
             is_high_risk: blocks.any(|it| it.risk_optional == Some(RiskClass::High)),

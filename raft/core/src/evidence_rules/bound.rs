@@ -45,9 +45,10 @@ fn first_with(last: u64, holds: impl Fn(u64) -> bool) -> u64 {
     let mut high = last;
     while low < high {
         let middle = low.midpoint(high);
-        match holds(middle) {
-            true => high = middle,
-            false => low = middle + 1,
+        if holds(middle) {
+            high = middle;
+        } else {
+            low = middle + 1;
         }
     }
     low

@@ -89,10 +89,7 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<EvidenceActV1>)
         }
         EvidenceActV1::Gate(..) | EvidenceActV1::Review(..) => {
             let candidate = state.open_candidate().ok_or(Refusal::UnknownMission)?;
-            let kind = match matches!(act, EvidenceActV1::Gate(..)) {
-                true => ActorKind::Runner,
-                false => ActorKind::Agent,
-            };
+            let kind = if matches!(act, EvidenceActV1::Gate(..)) { ActorKind::Runner } else { ActorKind::Agent };
             candidate.check(name, act)?;
             check_attester(state, caller, kind, candidate)?;
         }

@@ -140,9 +140,6 @@ impl Authority {
         let mut open = self.rollbacks.values().filter(|it| !it.is_done() && self.voids_releases());
         let is_undone = open.any(|it| it.order.resource.git_ref() == Some(branch) && it.order.old != manifest.commit)
             || self.undone.iter().any(|(it, commit)| it == branch && *commit == manifest.commit);
-        match is_undone {
-            true => Err(Missing::Undone),
-            false => Ok(()),
-        }
+        if is_undone { Err(Missing::Undone) } else { Ok(()) }
     }
 }

@@ -12,7 +12,9 @@ use crate::authority::Authority;
 
 /// Updates the delivery of a mission, before the event changes anything else.
 pub(super) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
-    (state.governance.as_ref()?.feature_level >= CHECK_LEVEL).then_some(())?;
+    if state.governance.as_ref()?.feature_level < CHECK_LEVEL {
+        return None;
+    }
     let mission = state.missions.as_mut()?.live.get_mut(&event.mission)?;
     let landing = |intent: &IntentDigest| state.intents.get(intent)?.intent.payload.land();
     if let MissionChange::Landed(intent) = &event.change {

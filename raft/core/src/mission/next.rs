@@ -56,10 +56,11 @@ impl Authority {
     pub fn mission_next_act(&self, number: MissionNumber) -> Option<NextAct> {
         let missions = self.missions.as_ref()?;
         let mission = missions.live.get(&number)?;
-        Some(match missions.slot == Some(number) {
-            true => at_work(mission),
-            false => preparation::next_act(self, number)
-                .unwrap_or_else(|| outside_slot(missions, number, mission, self.clock.state_time)),
+        Some(if missions.slot == Some(number) {
+            at_work(mission)
+        } else {
+            preparation::next_act(self, number)
+                .unwrap_or_else(|| outside_slot(missions, number, mission, self.clock.state_time))
         })
     }
 }

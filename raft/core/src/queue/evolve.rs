@@ -68,9 +68,10 @@ pub(crate) fn changed(state: &mut Authority, event: &QueueEventV1, origin: Optio
 pub(crate) fn intent_frozen(state: &mut Authority, digest: IntentDigest, it: &SovereignActionIntentV1) -> Option<()> {
     let entry = entry_mut(state, it.request_optional.as_ref()?.request_id)?;
     entry.intents_frozen += 1;
-    match it.is_review() {
-        true => entry.review = Some(ReviewedV1 { intent_digest: digest, land: it.payload.land()?.clone() }),
-        false => entry.intent = Some(digest),
+    if it.is_review() {
+        entry.review = Some(ReviewedV1 { intent_digest: digest, land: it.payload.land()?.clone() });
+    } else {
+        entry.intent = Some(digest);
     }
     Some(())
 }

@@ -190,10 +190,7 @@ fn roster_change(change: &RosterPayload) -> String {
 
 /// A resource's head as text.
 pub fn head(bytes: &Bytes) -> String {
-    match bytes.0.is_empty() {
-        true => "nothing".to_owned(),
-        false => terms::hex(bytes),
-    }
+    if bytes.0.is_empty() { "nothing".to_owned() } else { terms::hex(bytes) }
 }
 
 /// When a change takes effect. 0 means at once.

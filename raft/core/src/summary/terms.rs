@@ -151,10 +151,7 @@ fn served(it: &ServedPathsV1) -> impl Iterator<Item = Term> {
 
 fn protection(it: &ProtectionV1) -> Vec<Term> {
     let ProtectionV1 { repository, ref_prefixes, allows_submodules } = it;
-    let refs = match ref_prefixes.is_empty() {
-        true => "all".to_owned(),
-        false => format!("ONLY {}", list(ref_prefixes)),
-    };
+    let refs = if ref_prefixes.is_empty() { "all".to_owned() } else { format!("ONLY {}", list(ref_prefixes)) };
     vec![
         term("protected refs", format!("{refs} in {repository}")),
         term("  submodules", if *allows_submodules { "allowed" } else { "refused" }),
@@ -623,10 +620,7 @@ fn scopes(items: &[ResourceScope]) -> String {
 
 fn joined(items: impl Iterator<Item = String>) -> String {
     let items: Vec<String> = items.collect();
-    match items.is_empty() {
-        true => "nothing".to_owned(),
-        false => items.join(", "),
-    }
+    if items.is_empty() { "nothing".to_owned() } else { items.join(", ") }
 }
 
 pub(super) fn yes_or_no(holds: bool) -> &'static str {

@@ -147,10 +147,7 @@ impl Mutant {
             Flaw::GoesOnAfterFailedWrite => {
                 self.inner.get(Family::Meta, b"fuse")?;
                 self.append_batch(batch)?;
-                match synced {
-                    true => self.inner.write(WriteBatch::new(), durability).await,
-                    false => Ok(()),
-                }
+                if synced { self.inner.write(WriteBatch::new(), durability).await } else { Ok(()) }
             }
             Flaw::SwallowsFull => match self.inner.write(batch, durability).await {
                 Err(StorageFault::Full { .. }) => Ok(()),

@@ -98,13 +98,7 @@ impl Outbox {
         }
         let is_rolled_back = known.number > self.state.head.number;
         if !Bug::LostRedsIgnored.planted() {
-            self.damage(
-                match is_rolled_back {
-                    true => Damage::RolledBack(known),
-                    false => Damage::Forked(known),
-                },
-                out,
-            );
+            self.damage(if is_rolled_back { Damage::RolledBack(known) } else { Damage::Forked(known) }, out);
         }
         if is_rolled_back { known } else { self.state.head }
     }

@@ -193,9 +193,10 @@ pub(super) fn read(
         {
             reader.head = head;
         }
-        match may_be_unsigned && entry.progress == Progress::Chained && entry.envelope.lacks_signature() {
-            true => reader.next_unsigned(&entry.envelope)?,
-            false => reader.next(&entry.envelope)?,
+        if may_be_unsigned && entry.progress == Progress::Chained && entry.envelope.lacks_signature() {
+            reader.next_unsigned(&entry.envelope)?
+        } else {
+            reader.next(&entry.envelope)?
         }
         entries.insert(reader.head.number, entry);
     }

@@ -42,10 +42,7 @@ const fn is_personal(scope: &RedScope) -> bool {
 
 /// Merges two calls: the verbs of both, on the scope that freezes the subject.
 fn merge(into: &mut RedCall, mut call: RedCall) {
-    let scope = match freezes_subject(&into.scope) {
-        true => into.scope.clone(),
-        false => call.scope.clone(),
-    };
+    let scope = if freezes_subject(&into.scope) { into.scope.clone() } else { call.scope.clone() };
     change_scope(into, &scope);
     change_scope(&mut call, &scope);
     into.verbs.extend(call.verbs);

@@ -238,10 +238,7 @@ async fn measure<O: Operation>(
         seconds: load.seconds,
         operations: measured.latencies.len().into(),
         operations_per_second: measured.per_second(),
-        operations_per_cpu_second: match cpu > 0.0 {
-            true => measured.per_second() * measured.seconds / cpu,
-            false => 0.0,
-        },
+        operations_per_cpu_second: if cpu > 0.0 { measured.per_second() * measured.seconds / cpu } else { 0.0 },
         p50_ms: measured.ms(0.5),
         p99_ms: measured.ms(0.99),
         errors: measured.errors,

@@ -34,9 +34,10 @@ pub(super) async fn run(arguments: &Land, common: &Common) -> Done {
     note("landing a first commit, which all clients land again");
     let candidate = Arc::new(Candidate::create(common, &client, &signer).await?);
     let fits_queue = rules.feature_level >= QUEUE_LEVEL && usize::from(load.clients) <= REQUESTS_OPEN_PER_SUBJECT_MAX;
-    let service = match fits_queue && client.queue().await?.carriers.is_empty() {
-        true => Some(project::watch(&development_folder(common, &client)?, &candidate.gated_repository()).await?),
-        false => None,
+    let service = if fits_queue && client.queue().await?.carriers.is_empty() {
+        Some(project::watch(&development_folder(common, &client)?, &candidate.gated_repository()).await?)
+    } else {
+        None
     };
     let clients = (0..load.clients).map(|_| LandClient { candidate: Arc::clone(&candidate) }).collect();
     let measured = load::run(load, clients, "land").await?;

@@ -181,19 +181,17 @@ fn text(report: &Bench) -> String {
 
 /// A percentile for people. With fewer than `needed` operations, it is the longest latency, and the text says so.
 pub(super) fn percentile(ms: f64, operations: Decimal, needed: u64) -> String {
-    match operations.0 < needed {
-        true => format!("{ms:.2} ms (the maximum: fewer than {needed} operations)"),
-        false => format!("{ms:.2} ms"),
+    if operations.0 < needed {
+        format!("{ms:.2} ms (the maximum: fewer than {needed} operations)")
+    } else {
+        format!("{ms:.2} ms")
     }
 }
 
 /// The numbers of errors for people.
 pub(super) fn error_text(errors: &BTreeMap<String, Decimal>) -> String {
     let kinds = errors.iter().map(|(kind, it)| format!("{kind}: {it}"));
-    match errors.is_empty() {
-        true => "none".to_owned(),
-        false => kinds.collect::<Vec<_>>().join(", "),
-    }
+    if errors.is_empty() { "none".to_owned() } else { kinds.collect::<Vec<_>>().join(", ") }
 }
 
 /// One client.

@@ -101,10 +101,7 @@ fn new_commit(git: &Git, source: &str, branch: &str, file: Option<&str>) -> Resu
     let head = head(git, source, branch)?;
     let message = format!("Chaos {}", random());
     let mut arguments = [&AUTHOR[..], &["commit-tree", "-m", &message]].concat();
-    let mut tree = match head.is_empty() {
-        true => git.line(&["mktree"])?,
-        false => format!("{head}^{{tree}}"),
-    };
+    let mut tree = if head.is_empty() { git.line(&["mktree"])? } else { format!("{head}^{{tree}}") };
     if !head.is_empty() {
         if git.run(&["cat-file", "-e", &head]).is_err() {
             let fetch = ["fetch", "-q", "--no-tags", "--end-of-options", source, branch];

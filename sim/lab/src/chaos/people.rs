@@ -143,9 +143,10 @@ impl People {
             let mut missing: Vec<&str> = nodes.map(|it| it.name.as_str()).collect();
             missing.extend(verifiers.map(|it| it.name.as_str()));
             missing.extend(parties.map(|it| it.name.as_str()));
-            match missing.is_empty() {
-                true => Ok(()),
-                false => Err(failed(format!("{} did not come back", missing.join(" and ")))),
+            if missing.is_empty() {
+                Ok(())
+            } else {
+                Err(failed(format!("{} did not come back", missing.join(" and "))))
             }
         })
         .await

@@ -265,10 +265,7 @@ impl Run {
         }
         self.await_every_branch().await;
         self.await_requests().await;
-        match kinds.contains(&Fault::LAST.kind) {
-            true => self.round_with(Fault::LAST, 0).await,
-            false => Ok(()),
-        }
+        if kinds.contains(&Fault::LAST.kind) { self.round_with(Fault::LAST, 0).await } else { Ok(()) }
     }
 
     /// One agent's landings end the wait after a fault. They must not hide a branch that a fault has blocked for good.

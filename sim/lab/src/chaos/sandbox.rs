@@ -82,9 +82,10 @@ async fn unshare() -> Result<Command, Failure> {
 /// Refuses to go on in the network of the machine.
 pub(super) fn check_inside(outside: &Path) -> Result<(), Failure> {
     let is_namespace = outside.to_string_lossy().starts_with("net:[");
-    match is_namespace && network_namespace()? != outside {
-        true => Ok(()),
-        false => Err(Failure::new(ExitCode::Usage, "leave out --started-from")),
+    if is_namespace && network_namespace()? != outside {
+        Ok(())
+    } else {
+        Err(Failure::new(ExitCode::Usage, "leave out --started-from"))
     }
 }
 

@@ -109,9 +109,10 @@ fn gap(gap: Gap, record: &Record, journal: &Journal) -> ChaosGap {
         };
         hits += u64::from(met == Some(gap));
         if red.aim.is_some_and(|(_, aimed)| aimed == gap) {
-            match !has_moved && met.is_some_and(|met| met <= gap) {
-                true => red_won += 1,
-                false => landing_won += 1,
+            if !has_moved && met.is_some_and(|met| met <= gap) {
+                red_won += 1;
+            } else {
+                landing_won += 1;
             }
         }
     }

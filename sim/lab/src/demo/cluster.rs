@@ -148,10 +148,8 @@ impl DemoCluster {
         let failed =
             |error: std::io::Error| Failure::new(ExitCode::Error, format!("cannot start redlatch dev: {error}"));
         // `redlatch dev` creates an organism only in an empty folder.
-        let log_path = match self.organism.exists() {
-            true => self.organism.join("logs/dev.log"),
-            false => self.folder.join("dev.log"),
-        };
+        let log_path =
+            if self.organism.exists() { self.organism.join("logs/dev.log") } else { self.folder.join("dev.log") };
         let log = std::fs::File::create(&log_path).map_err(failed)?;
         let mut dev = self
             .tool

@@ -207,9 +207,10 @@ impl Writer<'_> {
             let known = sandbox.map(|_| (repository, RepositoryAddress(gated.display().to_string())));
             let client = ClientConfig {
                 repositories: known.into_iter().collect(),
-                authenticator: match has_authenticator {
-                    true => process_folder.own_file(authenticator::FILE),
-                    false => PathBuf::new(),
+                authenticator: if has_authenticator {
+                    process_folder.own_file(authenticator::FILE)
+                } else {
+                    PathBuf::new()
                 },
                 ..configured
             };

@@ -221,9 +221,10 @@ fn is_ssh(url: &str) -> bool {
 /// Parses `NAME=PATH-OR-URL`. Makes a path absolute, because the process runs in another folder.
 pub(super) fn repository(text: &str) -> Result<Repository, String> {
     let (name, source) = text.split_once('=').unwrap_or((text, ""));
-    let source = match source.is_empty() || source.contains(':') {
-        true => PathBuf::from(source),
-        false => std::path::absolute(source).map_err(|error| error.to_string())?,
+    let source = if source.is_empty() || source.contains(':') {
+        PathBuf::from(source)
+    } else {
+        std::path::absolute(source).map_err(|error| error.to_string())?
     };
     Ok(Repository { name: name.to_owned(), source })
 }

@@ -109,9 +109,10 @@ impl<'a> Checker<'a> {
             || matches!(kinds::extension(&path).as_str(), "" | "html");
         let is_below_file = path.match_indices('/').any(|it| snapshot.find(&path[..it.0]).is_some());
         let is_dead = self.past.is_whole() && !is_of_site;
-        Ok(match !is_below_file && (is_dead || self.past.had(document, &path)?) {
-            true => self.missing(&path),
-            false => Judgement::Unchecked,
+        Ok(if !is_below_file && (is_dead || self.past.had(document, &path)?) {
+            self.missing(&path)
+        } else {
+            Judgement::Unchecked
         })
     }
 
@@ -255,19 +256,19 @@ impl<'a> Checker<'a> {
             let lines = named.flat_map(|it: &Symbol| lines_of(&version.text, it.lines));
             lines.filter(|it| !it.trim().is_empty()).map(str::to_owned).collect()
         };
-        Ok(match content(&old) == content(&new) {
-            true => Judgement::Fresh,
-            false => Judgement::Found(Changed, format!("{name} in {path} has changed")),
+        Ok(if content(&old) == content(&new) {
+            Judgement::Fresh
+        } else {
+            Judgement::Found(Changed, format!("{name} in {path} has changed"))
         })
     }
 
     fn version(&mut self, file: FileId, blob: ObjectId) -> Result<Option<Rc<Version>>, Error> {
         if !self.versions.contains_key(&(file, blob)) {
-            let version = match self.view.snapshot.files()[file].blob == blob {
-                true => {
-                    Some(Version { text: self.view.text(file)?, symbols: self.view.snapshot.extraction(file)?.symbols })
-                }
-                false => self.past.version(self.path_of(file), blob)?,
+            let version = if self.view.snapshot.files()[file].blob == blob {
+                Some(Version { text: self.view.text(file)?, symbols: self.view.snapshot.extraction(file)?.symbols })
+            } else {
+                self.past.version(self.path_of(file), blob)?
             };
             self.versions.insert((file, blob), version.map(Rc::new));
         }

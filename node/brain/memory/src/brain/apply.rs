@@ -36,9 +36,10 @@ impl Call<'_> {
         at_most("bytes in the target", request.target.len(), TARGET_BYTES_MAX)?;
         let view = self.brain.view;
         let target = request.target.trim();
-        let (path, target) = match target.contains(':') && view.snapshot.find(target).is_none() {
-            true => (view.anchor(target)?.path, target.to_owned()),
-            false => plain_path(target).map(|it| (it.clone(), it))?,
+        let (path, target) = if target.contains(':') && view.snapshot.find(target).is_none() {
+            (view.anchor(target)?.path, target.to_owned())
+        } else {
+            plain_path(target).map(|it| (it.clone(), it))?
         };
         let file = view.snapshot.find(&path).map(|it| &view.snapshot.files()[it]);
         let answer = match file {
@@ -65,9 +66,10 @@ impl Call<'_> {
             }
             None => format!("{path} is a new file, so nothing depends on it"),
         };
-        match self.brain.paths.permits(path) {
-            true => Ok(view.answer(Verdict::Verify, reason)),
-            false => Err(Error::Refused(format!("{path} is outside the served paths"))),
+        if self.brain.paths.permits(path) {
+            Ok(view.answer(Verdict::Verify, reason))
+        } else {
+            Err(Error::Refused(format!("{path} is outside the served paths")))
         }
     }
 

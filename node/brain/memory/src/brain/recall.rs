@@ -241,9 +241,10 @@ impl Memory<'_> {
         let mut anchors = Vec::new();
         let mut changed = Vec::new();
         for pin in &body.pins {
-            let found = match self.is_foreign(entry) || body.kind == Kind::Perspective {
-                true => Found::Fresh(pin.anchor.clone()),
-                false => pin.find(&self.call.brain.view)?,
+            let found = if self.is_foreign(entry) || body.kind == Kind::Perspective {
+                Found::Fresh(pin.anchor.clone())
+            } else {
+                pin.find(&self.call.brain.view)?
             };
             let cause = match found {
                 Found::Fresh(anchor) => {

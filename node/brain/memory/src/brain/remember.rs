@@ -68,10 +68,7 @@ impl Call<'_> {
     /// Resolves the anchors of a record. Without any, a note or a lock keeps those of its previous revision.
     fn add_places(&self, body: &mut Body, on: &[String], previous: Option<&Arc<Entry>>) -> Result<(), Error> {
         let view = &self.brain.view;
-        let path_of = |spec: &String| match spec.contains(':') {
-            true => Ok(view.anchor(spec)?.path),
-            false => plain_path(spec),
-        };
+        let path_of = |spec: &String| if spec.contains(':') { Ok(view.anchor(spec)?.path) } else { plain_path(spec) };
         match (body.kind, previous.filter(|_| on.is_empty())) {
             (Kind::Lock, Some(lock)) => body.paths = lock.body.paths.clone(),
             (Kind::Lock, None) => body.paths = on.iter().map(path_of).collect::<Result<_, _>>()?,

@@ -74,9 +74,10 @@ pub(crate) async fn doctor(request: &Doctor, common: &Common) -> Done {
 }
 
 fn installed_text(answer: &InstalledParty) -> String {
-    let written = match answer.written.is_empty() {
-        true => "nothing: this file is already installed".to_owned(),
-        false => answer.written.join(", "),
+    let written = if answer.written.is_empty() {
+        "nothing: this file is already installed".to_owned()
+    } else {
+        answer.written.join(", ")
     };
     let checked = match answer.checked {
         Some(true) => "the process accepts its configuration",
@@ -112,16 +113,15 @@ fn certificate_text(installed: &InstalledCertificate) -> String {
 }
 
 fn diagnosis_text(diagnosis: &Diagnosis) -> String {
-    let mut text = match diagnosis.healthy {
-        true => format!("nothing is wrong in {}\n", diagnosis.folder),
-        false => {
-            let rows = diagnosis.troubles.iter().flat_map(|it| {
-                let severity = it.severity.word().to_owned();
-                let next = format!("next: {}", it.next);
-                [vec![severity, it.place.clone(), it.what.clone()], vec![String::new(), String::new(), next]]
-            });
-            output::table(&["STATE", "WHERE", "WHAT"], &rows.collect::<Vec<_>>())
-        }
+    let mut text = if diagnosis.healthy {
+        format!("nothing is wrong in {}\n", diagnosis.folder)
+    } else {
+        let rows = diagnosis.troubles.iter().flat_map(|it| {
+            let severity = it.severity.word().to_owned();
+            let next = format!("next: {}", it.next);
+            [vec![severity, it.place.clone(), it.what.clone()], vec![String::new(), String::new(), next]]
+        });
+        output::table(&["STATE", "WHERE", "WHAT"], &rows.collect::<Vec<_>>())
     };
     text.extend(diagnosis.warnings.iter().map(|it| format!("warning: {it}\n")));
     if diagnosis.peers.is_empty() {

@@ -69,10 +69,7 @@ pub(crate) async fn restore(arguments: &Restore, common: &Common) -> Done {
 }
 
 fn collected_text(answer: &Collected) -> String {
-    let names = |names: &[String]| match names.is_empty() {
-        true => "none".to_owned(),
-        false => names.join(", "),
-    };
+    let names = |names: &[String]| if names.is_empty() { "none".to_owned() } else { names.join(", ") };
     let last_red =
         answer.last_red.map_or_else(|| "unknown".to_owned(), |red| format!("{red}; {} not closed", answer.open_reds));
     output::lines(&[
@@ -86,9 +83,10 @@ fn collected_text(answer: &Collected) -> String {
 }
 
 fn restored_text(answer: &RestoredStores) -> String {
-    let old = match answer.old_stores.is_empty() {
-        true => "none".to_owned(),
-        false => format!("moved to {}", answer.old_stores.join(", ")),
+    let old = if answer.old_stores.is_empty() {
+        "none".to_owned()
+    } else {
+        format!("moved to {}", answer.old_stores.join(", "))
     };
     output::lines(&[
         ("history", answer.history.to_string()),

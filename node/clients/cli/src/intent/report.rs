@@ -53,9 +53,10 @@ fn head(report: &IntentReport) -> Vec<(&'static str, String)> {
     let decision = &report.decision;
     let summary = short(&report.summary);
     // "declined by bob" begins with the state.
-    let state = match summary.starts_with(&format!("{} by ", report.state)) {
-        true => summary,
-        false => format!("{}: {summary}", report.state),
+    let state = if summary.starts_with(&format!("{} by ", report.state)) {
+        summary
+    } else {
+        format!("{}: {summary}", report.state)
     };
     let mut pairs = vec![
         ("state", state),
@@ -87,9 +88,10 @@ fn decided_by(decision: &Decision) -> String {
             domains.len()
         ));
     }
-    match names.is_empty() {
-        true => decision.decided_by.clone(),
-        false => format!("{}: {}", decision.decided_by, names.join(", ")),
+    if names.is_empty() {
+        decision.decided_by.clone()
+    } else {
+        format!("{}: {}", decision.decided_by, names.join(", "))
     }
 }
 

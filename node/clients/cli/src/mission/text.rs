@@ -18,10 +18,7 @@ const TEXT_CHARS_MAX: usize = 80;
 pub(super) fn list_text(answer: &LiveMissions) -> String {
     let rows: Vec<Vec<String>> = answer.missions.iter().map(row).collect();
     let headings = ["MISSION", "PLACE", "PROVEN", "NEXT", "AGENT", "GOAL"];
-    let live = match rows.is_empty() {
-        true => "no live missions\n".to_owned(),
-        false => output::table(&headings, &rows),
-    };
+    let live = if rows.is_empty() { "no live missions\n".to_owned() } else { output::table(&headings, &rows) };
     match answer.pending_records.0 {
         0 => live,
         1 => format!("{live}{RECORD_PENDING}: 1 mission\n"),
@@ -84,10 +81,7 @@ pub(super) fn next_text(answer: &NextStep) -> String {
     pairs.extend(answer.waiting_since.iter().map(|it| ("waiting since", it.clone())));
     pairs.push(("next", with_stop(&answer.next, answer.stopped_by.as_deref())));
     pairs.extend(answer.waiting.iter().flat_map(wait_pairs));
-    let who = match answer.who.is_empty() {
-        true => "the journal".to_owned(),
-        false => answer.who.join(" or "),
-    };
+    let who = if answer.who.is_empty() { "the journal".to_owned() } else { answer.who.join(" or ") };
     pairs.push(("who", who));
     if let Some(command) = &answer.command {
         pairs.push(("command", command.clone()));
@@ -132,10 +126,7 @@ pub(super) fn changed_text(answer: &MissionChanged) -> String {
 }
 
 pub(super) fn exported_text(answer: &ExportedMissions) -> String {
-    let written = match answer.missions.is_empty() {
-        true => "nothing new".to_owned(),
-        false => answer.missions.join(", "),
-    };
+    let written = if answer.missions.is_empty() { "nothing new".to_owned() } else { answer.missions.join(", ") };
     output::lines(&[
         ("folder", answer.folder.clone()),
         ("written", written),

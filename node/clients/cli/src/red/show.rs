@@ -35,10 +35,8 @@ fn outbox_text(outbox: &Outbox) -> String {
             vec![or_dash(entry.outbox_epoch), entry.progress.clone(), entry.scope.clone(), entry.reason.clone()]
         })
         .collect();
-    let open = match rows.is_empty() {
-        true => String::new(),
-        false => output::table(&["RED", "PROGRESS", "SCOPE", "REASON"], &rows),
-    };
+    let open =
+        if rows.is_empty() { String::new() } else { output::table(&["RED", "PROGRESS", "SCOPE", "REASON"], &rows) };
     head + &open + &causes_text(&outbox.raised_for)
 }
 

@@ -22,9 +22,10 @@ pub(crate) fn failure(response: &v1::SupportResponse, key: &HumanKeyId) -> Failu
         return failure;
     };
     let reason = Text::lossy(&response.reason);
-    failure.text = match code == response.refusal {
-        true => format!("refused: {reason}"),
-        false => format!("refused: {}: {reason}", Text::lossy(&response.refusal)),
+    failure.text = if code == response.refusal {
+        format!("refused: {reason}")
+    } else {
+        format!("refused: {}: {reason}", Text::lossy(&response.refusal))
     };
     if code == AssertionRefused::CounterNotGreater.code() {
         return failure.hint(format!(

@@ -265,10 +265,7 @@ fn found(tree: &Path, format: ObjectFormat, mut hashed: Files) -> io::Result<Fil
 
 /// Hashes a file, or the target of a link.
 fn content_of(path: &Path, is_link: bool, format: ObjectFormat) -> io::Result<Content> {
-    let bytes = match is_link {
-        true => fs::read_link(path)?.as_os_str().as_bytes().to_vec(),
-        false => fs::read(path)?,
-    };
+    let bytes = if is_link { fs::read_link(path)?.as_os_str().as_bytes().to_vec() } else { fs::read(path)? };
     Ok(Content { is_link, id: format.id_of("blob", &bytes) })
 }
 

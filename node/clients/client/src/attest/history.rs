@@ -91,10 +91,7 @@ fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
         let entry = entry?;
         let from = entry.path();
         let to = to.join(entry.file_name());
-        match entry.file_type()?.is_dir() {
-            true => copy_folder(&from, &to)?,
-            false => fs::copy(from, to).map(drop)?,
-        }
+        if entry.file_type()?.is_dir() { copy_folder(&from, &to)? } else { fs::copy(from, to).map(drop)? }
     }
     Ok(())
 }

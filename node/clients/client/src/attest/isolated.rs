@@ -502,10 +502,7 @@ fn empty(tree: &Path) -> std::io::Result<()> {
         if path.starts_with(&git) && path != git.join("index") {
             continue;
         }
-        match entry.file_type()?.is_dir() {
-            true => fs::remove_dir_all(path)?,
-            false => fs::remove_file(path)?,
-        }
+        if entry.file_type()?.is_dir() { fs::remove_dir_all(path)? } else { fs::remove_file(path)? }
     }
     Ok(())
 }

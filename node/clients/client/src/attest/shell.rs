@@ -102,10 +102,7 @@ impl<'a> Parser<'a> {
     /// Reads pipelines until the token is one of `ends`.
     fn list(&mut self, ends: &[&str]) -> Option<()> {
         while !ends.contains(&self.token()) {
-            match SEPARATORS.contains(&self.token()) {
-                true => self.advance()?,
-                false => self.pipeline()?,
-            }
+            if SEPARATORS.contains(&self.token()) { self.advance()? } else { self.pipeline()? }
         }
         Some(())
     }
@@ -150,14 +147,18 @@ impl<'a> Parser<'a> {
     /// Reads from the word after `case` until the token is `esac`.
     fn case_items(&mut self) -> Option<()> {
         self.advance()?;
-        (self.token() == "in").then_some(())?;
+        if self.token() != "in" {
+            return None;
+        }
         self.advance()?;
         while self.token() != "esac" {
             // A `|` between patterns is no pipe.
             while self.is_word() || ["(", "|"].contains(&self.token()) {
                 self.advance()?;
             }
-            (self.token() == ")").then_some(())?;
+            if self.token() != ")" {
+                return None;
+            }
             self.advance()?;
             self.list(&[";;", "esac"])?;
             if self.token() == ";;" {
@@ -173,7 +174,9 @@ impl<'a> Parser<'a> {
                 self.advance()?;
             }
             self.advance()?;
-            self.is_word().then_some(())?;
+            if !self.is_word() {
+                return None;
+            }
             self.advance()?;
         }
         Some(())
@@ -181,7 +184,9 @@ impl<'a> Parser<'a> {
 
     /// Reads a simple command, or the definition of a function.
     fn simple_command(&mut self) -> Option<()> {
-        (self.is_word() || self.is_redirection()).then_some(())?;
+        if !self.is_word() && !self.is_redirection() {
+            return None;
+        }
         let mut words = Vec::new();
         self.redirections()?;
         while self.is_word() {
@@ -194,7 +199,9 @@ impl<'a> Parser<'a> {
             return Some(());
         }
         self.advance()?;
-        (self.token() == ")").then_some(())?;
+        if self.token() != ")" {
+            return None;
+        }
         self.advance()?;
         self.command()
     }

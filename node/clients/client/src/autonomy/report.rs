@@ -18,9 +18,10 @@ const PROMOTE: &str = "redlatch propose grant promote";
 
 /// The answer without an evidence rule.
 pub(super) fn unmeasured(rules: &InForce) -> Autonomy {
-    let next = match rules.feature_level < EVIDENCE_LEVEL {
-        true => "A rule needs a higher feature level: redlatch upgrade check",
-        false => "Cases count from the day of the rule: redlatch propose evidence",
+    let next = if rules.feature_level < EVIDENCE_LEVEL {
+        "A rule needs a higher feature level: redlatch upgrade check"
+    } else {
+        "Cases count from the day of the rule: redlatch propose evidence"
     };
     Autonomy {
         mode: rules.epoch.active_mode.to_string(),

@@ -104,15 +104,16 @@ impl Effector {
         let answer =
             self.ask(|mut it| async move { it.output(v1::OutputRequest { intent_digest: intent.0.0.to_vec() }).await });
         let output = answer.await?.output;
-        match Digest::of(output.as_bytes()).to_string() == digest {
-            true => Ok(output),
-            false => Err(Failure::new(
+        if Digest::of(output.as_bytes()).to_string() == digest {
+            Ok(output)
+        } else {
+            Err(Failure::new(
                 ExitCode::Error,
                 format!(
                     "the output at the effector of {} differs from its digest in the journal; tell its operator",
                     self.realm
                 ),
-            )),
+            ))
         }
     }
 }

@@ -107,9 +107,10 @@ async fn rollback_plan(client: &Client, effector: &Effector, input: &CallInputV1
 }
 
 fn check_size(input: &CallInputV1) -> Result<(), Failure> {
-    (input.bytes <= INPUT_BYTES_MAX)
-        .then_some(())
-        .ok_or_else(|| Failure::new(ExitCode::Refused, "it has more than 1 MiB"))
+    if input.bytes > INPUT_BYTES_MAX {
+        return Err(Failure::new(ExitCode::Refused, "it has more than 1 MiB"));
+    }
+    Ok(())
 }
 
 fn readable(content: Vec<u8>) -> InputPreview {

@@ -119,10 +119,7 @@ impl Client {
                 continue;
             };
             definition.repository = name;
-            let (folder, address) = match Path::new(address).is_dir() {
-                true => (address, "."),
-                false => (".", address),
-            };
+            let (folder, address) = if Path::new(address).is_dir() { (address, ".") } else { (".", address) };
             let git = Git::in_folder(Path::new(folder)).within(LOOKUP_TIMEOUT);
             for text in definition.warnings(&git, address) {
                 self.reporter().notice(format!("warning: {text}"));

@@ -25,9 +25,10 @@ impl Git {
 
     /// The command that fetches the missing history, if this repository is a shallow or partial clone.
     pub(crate) fn completing_command(&self) -> Option<&'static str> {
-        match self.is_shallow() {
-            true => Some("git fetch --unshallow"),
-            false => self.promisor().map(|_| "git fetch --refetch --no-filter"),
+        if self.is_shallow() {
+            Some("git fetch --unshallow")
+        } else {
+            self.promisor().map(|_| "git fetch --refetch --no-filter")
         }
     }
 

@@ -18,10 +18,7 @@ pub fn reason(messages: &str) -> String {
     let mut side_notes: Vec<String> = Vec::new();
     for line in lines(messages).filter(|line| !is_advice(line)) {
         let escaped = escape::line(&line.chars().take(CHARACTERS_MAX).collect::<String>());
-        let list = match is_side_note(line) {
-            true => &mut side_notes,
-            false => &mut causes,
-        };
+        let list = if is_side_note(line) { &mut side_notes } else { &mut causes };
         if !list.contains(&escaped) {
             list.push(escaped);
         }

@@ -51,9 +51,12 @@ pub(super) const SETTINGS: [&str; 8] = [
 
 /// Selects the variables of the caller that a remote call gets.
 pub(super) fn variables(all: impl Iterator<Item = (OsString, OsString)>) -> impl Iterator<Item = (OsString, OsString)> {
-    all.filter(|(name, _)| passes(&name.to_string_lossy())).map(|(name, value)| match name == "GIT_ALLOW_PROTOCOL" {
-        true => (name, safe_protocols(&value.to_string_lossy()).into()),
-        false => (name, value),
+    all.filter(|(name, _)| passes(&name.to_string_lossy())).map(|(name, value)| {
+        if name == "GIT_ALLOW_PROTOCOL" {
+            (name, safe_protocols(&value.to_string_lossy()).into())
+        } else {
+            (name, value)
+        }
     })
 }
 

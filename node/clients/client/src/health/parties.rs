@@ -152,10 +152,7 @@ fn subject(subject: &ClientIdentityV1, rules: &InForce, observed: &Observed) -> 
 
 fn service(observed: &Observed, role: &'static str, name: &str, must_call: bool, note: String) -> Party {
     let id = format!("{role}/{name}");
-    let (if_silent, word) = match must_call {
-        true => (Condition::Down, "silent"),
-        false => (Condition::Idle, "idle"),
-    };
+    let (if_silent, word) = if must_call { (Condition::Down, "silent") } else { (Condition::Idle, "idle") };
     let unreached_ms = observed.reports.get(&id).map_or(0, |it| it.unreached_ms);
     let (condition, state) = match observed.last_calls.get(&id) {
         _ if observed.down.contains(&id) => (Condition::Down, "down".to_owned()),

@@ -180,10 +180,7 @@ impl Observation<'_> {
 
     /// [`Prospect::Waiting`] while the leader still tries, or else `ended`.
     fn or(&self, ended: Prospect) -> Prospect {
-        match self.progress.over {
-            true => ended,
-            false => Prospect::Waiting,
-        }
+        if self.progress.over { ended } else { Prospect::Waiting }
     }
 
     fn missing_green(&self) -> Cause {
@@ -195,9 +192,10 @@ impl Observation<'_> {
             return Cause { kind: reported::cause_in(reason).or(cause.kind), ..cause };
         }
         // The journal refuses a step in spite of a GREEN only while the stop path is not proven.
-        let kind = match reported::notes_name(&progress.notes, refusal) {
-            true => FailureCause::StopPathUntested,
-            false => FailureCause::SentinelSilent,
+        let kind = if reported::notes_name(&progress.notes, refusal) {
+            FailureCause::StopPathUntested
+        } else {
+            FailureCause::SentinelSilent
         };
         Cause { prospect: self.or(Prospect::Interrupted), ..Cause::new(refusal, kind) }
     }

@@ -111,9 +111,10 @@ impl IntentOutcome {
     }
 
     fn of_marker(marker: &CommitMarkerV1, now: u64) -> IntentOutcome {
-        match marker.effect_deadline <= now {
-            true => IntentOutcome::Lapsed,
-            false => IntentOutcome::Committed(marker.effect_deadline),
+        if marker.effect_deadline <= now {
+            IntentOutcome::Lapsed
+        } else {
+            IntentOutcome::Committed(marker.effect_deadline)
         }
     }
 

@@ -215,9 +215,10 @@ fn report(facts: &IntentFacts) -> IntentReport {
     let decision = decision(facts, cause.and_then(Cause::refusal));
     // A WITHHELD ends the ballot before the verifiers can answer.
     let is_withheld = progress.verdict == Verdict::Withheld.word();
-    let missing = match intent_outcome.is_undecided() && !decision.proven && !is_withheld {
-        true => votes::missing(facts.floors, &decision.votes),
-        false => Vec::new(),
+    let missing = if intent_outcome.is_undecided() && !decision.proven && !is_withheld {
+        votes::missing(facts.floors, &decision.votes)
+    } else {
+        Vec::new()
     };
     let offline = votes::needed_back(facts.floors, &decision.votes);
     let is_outage = cause.is_some_and(Cause::is_outage_of_verifiers);
@@ -236,11 +237,10 @@ fn report(facts: &IntentFacts) -> IntentReport {
         resource: intent.payload.resource().to_string(),
         proposer: intent.proposer_subject_id.to_string(),
         executor: executor.map(ToString::to_string),
-        next: match is_outage {
-            false => intent_outcome.next(facts, transaction.as_ref(), cause),
-            true => {
-                Some(format!("Bring {} back, then propose the action again as a new intent.", offline.join(" and ")))
-            }
+        next: if is_outage {
+            Some(format!("Bring {} back, then propose the action again as a new intent.", offline.join(" and ")))
+        } else {
+            intent_outcome.next(facts, transaction.as_ref(), cause)
         },
         decision,
         advice: votes::advice_of_node(&progress.advice),

@@ -27,10 +27,7 @@ pub(super) fn name(git: &Git, typed: &str) -> Result<Text, Failure> {
     let short = [BRANCHES, TAGS].iter().find_map(|it| name.as_str().strip_prefix(it));
     let is_branch = short.is_some_and(|it| it != "HEAD" && !it.split('/').any(is_like_an_id))
         && (is_plain(name.as_str()) || git.run(&["check-ref-format", name.as_str()]).is_ok());
-    match is_branch {
-        true => Ok(name),
-        false => Err(usage(format!("{typed:?} is not the name of a branch"))),
-    }
+    if is_branch { Ok(name) } else { Err(usage(format!("{typed:?} is not the name of a branch"))) }
 }
 
 /// Whether a name has no character about which git has rules.
@@ -177,9 +174,10 @@ pub(super) fn complete_history(plan: &Plan<'_>, reporter: &Reporter) -> Result<(
     if !plan.git.is_shallow() {
         return Ok(());
     }
-    let base = match plan.land.old.0.is_empty() {
-        true => clone::default_branch(&plan.git, plan.remote)?,
-        false => Some((plan.land.resource.reference.to_string(), plan.land.old.0.clone())),
+    let base = if plan.land.old.0.is_empty() {
+        clone::default_branch(&plan.git, plan.remote)?
+    } else {
+        Some((plan.land.resource.reference.to_string(), plan.land.old.0.clone()))
     };
     if let Some((reference, head)) = base
         && let Some((head, format)) = ObjectId::of_bytes(&head)

@@ -93,9 +93,10 @@ pub(super) async fn checked_base(
         return Err(usage(&format!("--waive: {} needs no check named {name}", plan.land.resource.reference))
             .hint("redlatch constitution lists the checks"));
     }
-    match plan.land.old.0.is_empty() && in_force.feature_level >= CHECK_LEVEL {
-        true => base(client, plan, in_force, &required).await,
-        false => Ok(None),
+    if plan.land.old.0.is_empty() && in_force.feature_level >= CHECK_LEVEL {
+        base(client, plan, in_force, &required).await
+    } else {
+        Ok(None)
     }
 }
 

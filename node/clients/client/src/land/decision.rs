@@ -130,10 +130,11 @@ impl<'a> Proposer<'a> {
 
     /// How long to wait for COMMIT. Without `--wait`, persons have as long as the intent lives.
     fn wait(&self, watch: &Watch<'_>) -> Duration {
-        let default = match watch.is_for_persons() {
+        let default = if watch.is_for_persons() {
             // The journal shows the expiry first, unless the nodes are down.
-            true => watch.lifetime() + WAIT,
-            false => WAIT + watch.ballot_time(),
+            watch.lifetime() + WAIT
+        } else {
+            WAIT + watch.ballot_time()
         };
         self.plan.wait.unwrap_or(default)
     }
@@ -179,16 +180,17 @@ impl<'a> Proposer<'a> {
         if watch.has_expired() && matches!(self.plan.start, Start::Resume(_)) {
             return refused(Refusal::Expired).hint("run redlatch land again");
         }
-        let (text, hint) = match watch.is_for_persons() {
-            true => (
+        let (text, hint) = if watch.is_for_persons() {
+            (
                 "no COMMIT in time: too few persons have approved".to_owned(),
                 "run this command again when persons can decide; they have as long as --wait, or else one hour",
-            ),
-            false => (
+            )
+        } else {
+            (
                 format!("no COMMIT within {} s", self.wait(watch).as_secs()),
                 "check with redlatch status that a majority of the nodes and the verifiers run, then run this \
                  command again",
-            ),
+            )
         };
         Failure::new(ExitCode::Unavailable, format!("unavailable: {text}")).hint(hint)
     }
@@ -267,10 +269,8 @@ impl<'a> Proposer<'a> {
         if plan.ask || pause.is_some() {
             self.ask_persons(&mut proposal, now)?;
         }
-        let variant = match self.checked.is_for_persons {
-            true => Some(AuthorityVariant::Human),
-            false => variant(self.in_force, &proposal),
-        };
+        let variant =
+            if self.checked.is_for_persons { Some(AuthorityVariant::Human) } else { variant(self.in_force, &proposal) };
         let lacks_receipts = plan.evidence.iter().all(|it| it.receipt.is_none());
         let has_grant = proposal.applicable_grant_id.is_some();
         if variant == Some(AuthorityVariant::Policy) && has_grant && lacks_receipts {
@@ -344,10 +344,7 @@ async fn send_receipts(client: &Client, receipts: Support) -> Result<(), Failure
     };
     // A decided intent is also an unknown one here. So a decision before the receipts does not withdraw it.
     let expected = [Refusal::WrongVariant.code(), Refusal::UnknownIntent.code(), ""];
-    match expected.contains(&answer.refusal.as_str()) {
-        true => Ok(()),
-        false => Err(watch::failure_of_code(&answer.refusal)),
-    }
+    if expected.contains(&answer.refusal.as_str()) { Ok(()) } else { Err(watch::failure_of_code(&answer.refusal)) }
 }
 
 /// Sends the receipts again until COMMIT. A leader keeps them only in memory, so a new leader does not have them.

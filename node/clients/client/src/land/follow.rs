@@ -338,9 +338,10 @@ impl<'a> Follower<'a> {
         if gate_claim::is_undone(client, leaf.transaction).await {
             return Err(Cause::new(Refusal::Frozen, FailureCause::Stopped).and(": it undoes this landing").failure());
         }
-        let outcome = match self.is_relayed() {
-            true => Some(relayed::outcome(client, watch, plan, leaf.transaction, WAIT).await?),
-            false => Some(watch.outcome(WAIT).await?.ok_or_else(|| self.unread())?),
+        let outcome = if self.is_relayed() {
+            Some(relayed::outcome(client, watch, plan, leaf.transaction, WAIT).await?)
+        } else {
+            Some(watch.outcome(WAIT).await?.ok_or_else(|| self.unread())?)
         };
         let land = watch.record().payload.land().ok_or_else(|| refused(Refusal::UnknownIntent))?;
         let (commit, format) = ObjectId::of_bytes(&land.new.0).ok_or_else(|| refused(Refusal::UnknownIntent))?;

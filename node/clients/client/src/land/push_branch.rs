@@ -18,10 +18,7 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// How long an outage may delay the push. A decision of persons is worth the whole time that the gate has for it.
 pub(super) fn push_wait(client: &Client, plan: &Plan<'_>, watch: &Watch<'_>, leaf: &CommitLeaf) -> Duration {
-    let default = match watch.is_for_persons() {
-        true => leaf.effect_time,
-        false => WAIT,
-    };
+    let default = if watch.is_for_persons() { leaf.effect_time } else { WAIT };
     let wait = plan.wait.unwrap_or(default).max(client.deadline());
     wait.min(leaf.effect_time)
 }

@@ -95,10 +95,11 @@ pub(super) fn deepen(git: &Git, head: &ObjectId, commit: &ObjectId, reporter: &R
             .notice(format!("the shallow clone ends too early: fetching its history from {}", escape::value(&remote)));
         git.unshallow(&remote).map_err(|error| Failure::from(error).hint(hint))?;
     }
-    match git.is_cut_between(head, commit)? {
-        true => Err(Failure::new(ExitCode::Error, format!("the shallow clone cannot compare the commit with {head}"))
-            .hint(hint)),
-        false => Ok(()),
+    if git.is_cut_between(head, commit)? {
+        Err(Failure::new(ExitCode::Error, format!("the shallow clone cannot compare the commit with {head}"))
+            .hint(hint))
+    } else {
+        Ok(())
     }
 }
 

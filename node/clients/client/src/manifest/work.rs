@@ -149,9 +149,10 @@ fn current(answer: Result<Answer, Failure>) -> Result<(Answer, Digest), String> 
     }
     let mut snapshot = [0; 32];
     let is_commit = hex::decode(&answer.commit).is_ok_and(|it| matches!(it.len(), 20 | 32));
-    match is_commit && hex::decode_to_slice(&answer.snapshot, &mut snapshot).is_ok() {
-        true => Ok((answer, Digest(snapshot))),
-        false => Err("the brain's answer names no valid snapshot".to_owned()),
+    if is_commit && hex::decode_to_slice(&answer.snapshot, &mut snapshot).is_ok() {
+        Ok((answer, Digest(snapshot)))
+    } else {
+        Err("the brain's answer names no valid snapshot".to_owned())
     }
 }
 

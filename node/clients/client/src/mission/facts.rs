@@ -174,9 +174,10 @@ impl MissionFacts {
         let opened = self.events.iter().find(|it| opens(it, branch));
         let head = opened.ok_or_else(|| other_text("branch"))?.head;
         let event = fetch_proven(client, self.number, head).await?;
-        match branch_contract(slice::from_ref(&event), branch) == contract {
-            true => Ok(contract),
-            false => Err(other_text("contract")),
+        if branch_contract(slice::from_ref(&event), branch) == contract {
+            Ok(contract)
+        } else {
+            Err(other_text("contract"))
         }
     }
 

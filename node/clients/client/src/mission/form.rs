@@ -64,10 +64,8 @@ fn url_fault(contract: &ContractV1, host: &str) -> Option<String> {
     if host != contract.place.as_str() {
         return Some(format!("the place of a URL is its host: use {host}"));
     }
-    let unusable = match url.starts_with("http://") {
-        true => HttpService::local(url).err(),
-        false => HttpService::parse_url(url).err(),
-    };
+    let unusable =
+        if url.starts_with("http://") { HttpService::local(url).err() } else { HttpService::parse_url(url).err() };
     if let Some(reason) = unusable {
         return Some(format!("{reason}: name an https URL without a login"));
     }

@@ -133,11 +133,12 @@ fn of_stop(refusal: Refusal) -> Option<&'static str> {
 fn of_proposal(refusal: Refusal, live: usize) -> Option<String> {
     let hint = match refusal {
         Refusal::LimitExceeded => {
-            let limit = match live >= MISSIONS_LIVE_MAX {
-                true => format!("{live} missions are live, and the limit is {MISSIONS_LIVE_MAX}"),
-                false => format!(
+            let limit = if live >= MISSIONS_LIVE_MAX {
+                format!("{live} missions are live, and the limit is {MISSIONS_LIVE_MAX}")
+            } else {
+                format!(
                     "{MISSION_DRAFTS_PER_SUBJECT_MAX} missions of this proposer wait for persons, which is the limit"
-                ),
+                )
             };
             return Some(format!(
                 "{limit}: redlatch mission list shows them, and redlatch mission close M --draft cancels one"
@@ -278,13 +279,16 @@ fn of_wrong_state(act: &MissionActV1, summary: &v1::LiveMission, state: &Mission
             "{id} is confirmed, so only a person can end it: redlatch mission close {id} --outcome cancelled \
              --reason TEXT"
         ),
-        MissionActV1::Enter(branch) | MissionActV1::Park(branch) => match state.branches.contains_key(branch) {
-            true => format!(
-                "branch {branch} interrupts the work already: prove it as redlatch mission next {id} says, or a \
+        MissionActV1::Enter(branch) | MissionActV1::Park(branch) => {
+            if state.branches.contains_key(branch) {
+                format!(
+                    "branch {branch} interrupts the work already: prove it as redlatch mission next {id} says, or a \
                      person runs redlatch mission answer {id} --unblock {branch} --reason TEXT"
-            ),
-            false => format!("{id} has no open branch {branch}: redlatch mission show {id} lists the branches"),
-        },
+                )
+            } else {
+                format!("{id} has no open branch {branch}: redlatch mission show {id} lists the branches")
+            }
+        }
         MissionActV1::Complete(_) | MissionActV1::GiveUp(_) if summary.has_slot => {
             open_effect(MissionNumber(summary.mission))
         }

@@ -196,9 +196,10 @@ fn warn_about_costs(brief: &BriefV1, reporter: &Reporter) {
 
 /// What comes after a readiness record.
 fn after_readiness(client: &Client, brief: &BriefV1, mission: MissionNumber) -> FollowUp {
-    match brief.steps.iter().any(|it| it.phase == StepPhase::Readiness) {
-        true => FollowUp::ProveReadiness(mission),
-        false => FollowUp::Confirm(mission, client.genesis.kind),
+    if brief.steps.iter().any(|it| it.phase == StepPhase::Readiness) {
+        FollowUp::ProveReadiness(mission)
+    } else {
+        FollowUp::Confirm(mission, client.genesis.kind)
     }
 }
 

@@ -42,10 +42,7 @@ impl Reading {
         let first = &mission.brief.agent;
         let present = &mission.state.agent;
         Reading {
-            authors: match first == present {
-                true => first.to_string(),
-                false => format!("{first} or {present}"),
-            },
+            authors: if first == present { first.to_string() } else { format!("{first} or {present}") },
             facts: vec![("mission", mission.number.id().to_string()), (LAST_EVENT, mission.state.head.to_string())],
             texts: vec![("goal".to_owned(), mission.brief.goal.to_string())],
         }

@@ -199,10 +199,7 @@ pub fn persons(next: &str, mission: &Mission, rules: &InForce) -> Vec<String> {
     let founders = keys.filter(|it| rules.is_usable(it) && it.scopes.contains(&ActionClass::Land));
     let contract = mission.current_contract();
     let is_acceptance = contract.is_some_and(|it| it.phase == StepPhase::Acceptance);
-    let contacts: &[SubjectId] = match next == "confirm" || is_acceptance {
-        true => &mission.scope.contacts,
-        false => &[],
-    };
+    let contacts: &[SubjectId] = if next == "confirm" || is_acceptance { &mission.scope.contacts } else { &[] };
     // The persons behind the agent and the workers do not judge their work. A stall asks every founder.
     let mut agents = mission.workers();
     agents.extend(mission.work.principal.iter().chain([&mission.agent]));

@@ -319,9 +319,10 @@ impl Crew<'_> {
     fn own_work(&self, judge: &SubjectId, authors: &[SubjectId]) -> Option<String> {
         let person = person_of(self.rules, judge);
         let author = authors.iter().find(|it| person_of(self.rules, it) == person)?;
-        Some(match author == judge {
-            true => "would judge its own work".to_owned(),
-            false => format!("would judge its own work, because {author} also acts for {person}"),
+        Some(if author == judge {
+            "would judge its own work".to_owned()
+        } else {
+            format!("would judge its own work, because {author} also acts for {person}")
         })
     }
 

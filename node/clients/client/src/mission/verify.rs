@@ -281,9 +281,10 @@ fn to_verify(
     };
     let method = contract.method;
     let Some(claim) = position.claim.as_ref().filter(|_| method.needs_runner()) else {
-        let cause = match method.needs_runner() {
-            true => "the agent has to claim first".to_owned(),
-            false => format!("no runner verifies a {method}"),
+        let cause = if method.needs_runner() {
+            "the agent has to claim first".to_owned()
+        } else {
+            format!("no runner verifies a {method}")
         };
         return Err(match position.claim {
             Some(_) => usage(&cause).hint(hint),
@@ -354,14 +355,12 @@ fn readback(facts: &MissionFacts, contract: &ContractV1, claimed: Digest, seen: 
     let result = target::result(content, expected);
     let is_expected = result == *expected;
     // A claim about the expected line says nothing about the other lines.
-    let content_digest = match is_expected && claimed == target::expected_value(contract) {
-        true => claimed,
-        false => Digest::of(content.unwrap_or_default()),
+    let content_digest = if is_expected && claimed == target::expected_value(contract) {
+        claimed
+    } else {
+        Digest::of(content.unwrap_or_default())
     };
-    let refusal = match content_digest == claimed {
-        true => Refusal::NotProven,
-        false => Refusal::CandidateMismatch,
-    };
+    let refusal = if content_digest == claimed { Refusal::NotProven } else { Refusal::CandidateMismatch };
     let source = escape::value(&seen.source);
     if !is_expected {
         let result = escape::value(result.as_str());

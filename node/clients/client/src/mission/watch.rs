@@ -175,9 +175,10 @@ impl LogCursor {
         }
         let start = self.shown.max(log.offset);
         let fresh = usize::try_from(start - log.offset).ok().and_then(|it| log.end.get(it..)).unwrap_or_default();
-        let length = match total == self.received && !logs::is_unfinished(fresh) {
-            true => fresh.len(),
-            false => fresh.iter().rposition(|it| *it == b'\n').map_or(0, |it| it + 1),
+        let length = if total == self.received && !logs::is_unfinished(fresh) {
+            fresh.len()
+        } else {
+            fresh.iter().rposition(|it| *it == b'\n').map_or(0, |it| it + 1)
         };
         let gap = logs::gap(start - self.shown);
         (self.shown, self.received) = (start.saturating_add(length as u64), total);

@@ -188,9 +188,10 @@ fn check(rule: &EvidenceRuleV1, in_force: &InForce) -> Result<(), Failure> {
     if rule.hides_verdicts && rule.reviewers.is_empty() {
         return Err(usage("no reviewer is measured, so there are no verdicts to hide").hint("add --reviewer NAME"));
     }
-    match in_force.evidence_rule() == Some(rule) {
-        true => Err(usage("this evidence rule is in force already").hint("redlatch autonomy shows it")),
-        false => Ok(()),
+    if in_force.evidence_rule() == Some(rule) {
+        Err(usage("this evidence rule is in force already").hint("redlatch autonomy shows it"))
+    } else {
+        Ok(())
     }
 }
 

@@ -30,9 +30,10 @@ pub(super) fn activation(
     Ok(ActionPayload::ModeActivate(ModePayload {
         mode,
         activates_at: 0,
-        gate_receipts_digest: match digests.is_empty() {
-            true => justifying("--evidence", None, (!needs_files).then_some(MEASURED))?,
-            false => Digest::of(&digests.to_canonical()),
+        gate_receipts_digest: if digests.is_empty() {
+            justifying("--evidence", None, (!needs_files).then_some(MEASURED))?
+        } else {
+            Digest::of(&digests.to_canonical())
         },
         rollback_plan_digest: justifying("--rollback-plan", rollback_plan, (!needs_files).then_some(WAY_BACK))?,
     }))

@@ -51,9 +51,10 @@ impl ServedPaths {
         let current = &in_force.constitution;
         let mut all = Vec::from_iter(current.served_paths.iter().map(ServedPaths::of));
         // Served paths can outlive the gate of their repository.
-        let repository = match all.iter().any(|it| it.repository == self.repository) {
-            true => self.repository.clone(),
-            false => in_force.named_repository(&self.repository)?,
+        let repository = if all.iter().any(|it| it.repository == self.repository) {
+            self.repository.clone()
+        } else {
+            in_force.named_repository(&self.repository)?
         };
         let unchanged = format!("the brain serves exactly these paths of {repository} already");
         all.retain(|it| it.repository != repository);
@@ -61,9 +62,10 @@ impl ServedPaths {
         let mut next =
             ConstitutionV1 { old_runtime_approval_digest: Digest::ZERO, effective_at: now, ..current.successor() };
         ServedPaths::replace(&all, &mut next).map_err(|it| usage(&it))?;
-        match next.served_paths == current.served_paths {
-            true => Err(usage(&unchanged).hint("redlatch constitution lists them")),
-            false => Ok(next),
+        if next.served_paths == current.served_paths {
+            Err(usage(&unchanged).hint("redlatch constitution lists them"))
+        } else {
+            Ok(next)
         }
     }
 }

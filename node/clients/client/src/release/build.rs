@@ -147,10 +147,7 @@ fn fetch_landed(
     let git = Git::init(&tree, *format)?;
     checkout::fetch(&tree, url, &format!("{}:{landed}", branch.reference), reporter)?;
     let [id, head] = [commit, &git.resolve(landed, *format)?].map(|it| Bytes(it.bytes().to_vec()));
-    match git.has_landed(&id, &head)? {
-        true => Ok(git),
-        false => Err(not_landed(&commit.to_string(), branch)),
-    }
+    if git.has_landed(&id, &head)? { Ok(git) } else { Err(not_landed(&commit.to_string(), branch)) }
 }
 
 /// Runs the build in `tree`. Its output goes through a file, because a daemon that it starts would keep a pipe open.
@@ -182,10 +179,11 @@ async fn run(line: &str, tree: &Path, work: &Path, version: &Text, reporter: &Re
             break status.map_err(failed)?;
         }
     };
-    match status.success() {
-        true => Ok(()),
-        false => Err(Failure::new(ExitCode::Error, format!("the build has failed with {status}"))
-            .hint("it runs in a fresh checkout, which has only the files of the commit")),
+    if status.success() {
+        Ok(())
+    } else {
+        Err(Failure::new(ExitCode::Error, format!("the build has failed with {status}"))
+            .hint("it runs in a fresh checkout, which has only the files of the commit"))
     }
 }
 

@@ -61,10 +61,7 @@ async fn progress(client: &Client, order: &BuildOrderV1, url: &str) -> Result<Re
     }
     let grounds = client.for_call().await?.in_force().await?.grounds;
     let reach = Reach { parties: vec![build.agent.clone()], ..Reach::of_release(&order.terms) };
-    match reach.meets(grounds.iter().flat_map(|it| &it.scopes)) {
-        true => Err(stopped()),
-        false => Ok(build),
-    }
+    if reach.meets(grounds.iter().flat_map(|it| &it.scopes)) { Err(stopped()) } else { Ok(build) }
 }
 
 /// Returns the candidate once enough runners have built it.

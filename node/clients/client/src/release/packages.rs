@@ -106,9 +106,10 @@ fn extract(package: &Path, program: &str, out: &fs::File) -> io::Result<()> {
     let run = |command: &mut Command, out: &fs::File| -> io::Result<()> {
         let status = command.stdin(Stdio::null()).stdout(out.try_clone()?).stderr(Stdio::null()).status()?;
         // For a link, tar succeeds and writes nothing.
-        match status.success() && out.metadata()?.len() > 0 {
-            true => Ok(()),
-            false => Err(io::Error::other(format!("{} has not found it ({status})", command.get_program().display()))),
+        if status.success() && out.metadata()?.len() > 0 {
+            Ok(())
+        } else {
+            Err(io::Error::other(format!("{} has not found it ({status})", command.get_program().display())))
         }
     };
     let archive = tempfile::NamedTempFile::new()?;

@@ -87,9 +87,10 @@ impl Stage {
             ("judge", ..) => person("the journal has called a founder", "answer"),
             ("complete", ..) => Stage::Complete,
             ("land", Some(candidate), Some(step)) => {
-                let channel = match candidate.promoted.contains_key(&ReleaseChannel::Canary) {
-                    true => ReleaseChannel::Stable,
-                    false => ReleaseChannel::Canary,
+                let channel = if candidate.promoted.contains_key(&ReleaseChannel::Canary) {
+                    ReleaseChannel::Stable
+                } else {
+                    ReleaseChannel::Canary
                 };
                 match (of_results(&candidate), step.landing) {
                     (Some(stage), _) => stage,
@@ -154,9 +155,10 @@ async fn of_promotion(
 ) -> Result<Stage, Failure> {
     let report = current_report(client, intent).await?;
     let call = called(&report);
-    let reason = match call.is_open() || call.detail.starts_with(&call.state) {
-        true => format!("promotion to {channel}: {}", call.detail),
-        false => format!("promotion to {channel}: {}: {}", call.state, call.detail),
+    let reason = if call.is_open() || call.detail.starts_with(&call.state) {
+        format!("promotion to {channel}: {}", call.detail)
+    } else {
+        format!("promotion to {channel}: {}: {}", call.state, call.detail)
     };
     let is_outdated = match call.state.as_str() {
         "voided" | "expired" => true,

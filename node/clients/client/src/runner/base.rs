@@ -65,9 +65,10 @@ impl RecentResults {
         let found = &mut receipt.verdict_and_findings;
         // The journal gives a run's check without terms only one time limit, so the base gets the rest of it.
         let used = Duration::from_millis(found.ended_at_clock.saturating_sub(found.started_at_clock));
-        let left = match job.check.terms.is_empty() {
-            true => Duration::from_secs(job.check.time_limit_seconds).saturating_sub(used),
-            false => Duration::from_millis(CHECK_TTL_MS),
+        let left = if job.check.terms.is_empty() {
+            Duration::from_secs(job.check.time_limit_seconds).saturating_sub(used)
+        } else {
+            Duration::from_millis(CHECK_TTL_MS)
         };
         // A registry can fail at any time.
         let is_known = !has_failed_setup && self.passes().contains_key(&key);

@@ -166,7 +166,7 @@ impl ProvenLanding {
         let prove = move |key: IndexKey| {
             Box::pin(async move {
                 let (event, _) = self.client.for_call().await?.proven(At::IndexKey(key.to_bytes())).await?;
-                IndexKey::of(&event).contains(&key).then_some(()).ok_or_else(|| unproven("the decision"))
+                if IndexKey::of(&event).contains(&key) { Ok(()) } else { Err(unproven("the decision")) }
             })
         };
         let proofs = [IndexKey::Authorized(digest), IndexKey::Ended(digest)].map(prove);

@@ -219,10 +219,7 @@ pub(super) fn replay_counting(
         folder.leaves(bundle)?;
     }
     let replay = replay_first(folder, size, size, cases, reporter).map_err(|failure| {
-        match root_after(folder, size, size) == Ok(root) {
-            true => failure.hint(UNREPLAYABLE_HINT),
-            false => failure,
-        }
+        if root_after(folder, size, size) == Ok(root) { failure.hint(UNREPLAYABLE_HINT) } else { failure }
     })?;
     head.check(replay.state())?;
     Ok(replay)

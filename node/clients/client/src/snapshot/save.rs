@@ -179,10 +179,7 @@ pub(super) fn is_covered(folder: &TileFolder, saved: Option<Checkpoint>, new: &C
         return Ok(false);
     }
     let root = folder::root_after(folder, saved.size, new.size)?;
-    match saved.origin == new.origin && root == new.root {
-        true => Ok(true),
-        false => Err(other_journal(folder, new)),
-    }
+    if saved.origin == new.origin && root == new.root { Ok(true) } else { Err(other_journal(folder, new)) }
 }
 
 /// Checks the leaves under the new head. Only then replaces the head over the first `before` leaves.

@@ -142,8 +142,5 @@ pub(super) fn check_hashes(folder: &TileFolder, head: &Checkpoint) -> Result<(),
         }
     }
     writer.partial().try_for_each(|(tile, hashes)| check(tile, hashes))?;
-    match writer.frontier().root() == head.root {
-        true => Ok(()),
-        false => Err(damaged("the signed head covers other leaves")),
-    }
+    if writer.frontier().root() == head.root { Ok(()) } else { Err(damaged("the signed head covers other leaves")) }
 }

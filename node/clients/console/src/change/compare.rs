@@ -148,10 +148,7 @@ impl Range {
 
 impl Comparison {
     fn span(&self, dots: &str) -> String {
-        match self.range.old.0.is_empty() {
-            true => hex::encode(&self.range.new.0),
-            false => self.range.trees().join(dots),
-        }
+        if self.range.old.0.is_empty() { hex::encode(&self.range.new.0) } else { self.range.trees().join(dots) }
     }
 
     /// How many commits the ref loses, and how many it gains.

@@ -117,10 +117,7 @@ fn names(raw: &[u8]) -> Option<Vec<FileChange>> {
             return None;
         };
         let old_path = words.next()?;
-        let path = match status.starts_with(['R', 'C']) {
-            true => words.next()?,
-            false => old_path,
-        };
+        let path = if status.starts_with(['R', 'C']) { words.next()? } else { old_path };
         files.push(FileChange {
             old_path: old_path.to_vec(),
             path: path.to_vec(),
@@ -153,12 +150,11 @@ fn add_counts(files: &mut [FileChange], counts: &[u8]) -> Option<()> {
         let added = parts.next()?;
         let removed = parts.next()?;
         let name = parts.next()?;
-        let name = match name.is_empty() {
-            true => {
-                words.next()?;
-                words.next()?
-            }
-            false => name,
+        let name = if name.is_empty() {
+            words.next()?;
+            words.next()?
+        } else {
+            name
         };
         if name != file.path {
             return None;

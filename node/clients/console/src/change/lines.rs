@@ -78,10 +78,7 @@ fn compare(old: &[u8], new: &[u8]) -> [Vec<bool>; 2] {
         }
     }
     let kept = old.iter().zip(&changed[0]).filter(|(byte, is_changed)| !**is_changed && !byte.is_ascii_whitespace());
-    match kept.count() * 3 >= old.trim_ascii().len().min(new.trim_ascii().len()) {
-        true => changed,
-        false => Default::default(),
-    }
+    if kept.count() * 3 >= old.trim_ascii().len().min(new.trim_ascii().len()) { changed } else { Default::default() }
 }
 
 /// Two values, each with its changed words marked.
@@ -149,10 +146,7 @@ fn pieces(bytes: &[u8], keeps_tabs: bool, looks: &[Look]) -> Vec<(String, Look)>
             }
             let escape = it.escape_unicode().to_string();
             rest = rest.strip_prefix(escape.as_str()).unwrap_or_default();
-            match it == '\t' && keeps_tabs {
-                true => push("\t", look),
-                false => push(&escape, Look::Escape),
-            }
+            if it == '\t' && keeps_tabs { push("\t", look) } else { push(&escape, Look::Escape) }
         }
         for byte in chunk.invalid() {
             push(&format!("\\x{byte:02x}"), Look::Escape);

@@ -158,9 +158,10 @@ impl Session {
             credential_id: Bytes(registration.credential_id.clone()),
             public_key: Bytes(registration.key.to_cose()),
             platform: device,
-            attestation_class: match verified.backup_eligible {
-                true => AttestationClass::Platform,
-                false => AttestationClass::Hardware,
+            attestation_class: if verified.backup_eligible {
+                AttestationClass::Platform
+            } else {
+                AttestationClass::Hardware
             },
             app_host_identity: Text::lossy(&self.origin),
             enrollment_evidence: evidence(trial),

@@ -40,10 +40,7 @@ fn gates(report: &ReleaseReport) -> Markup {
     let rows = results.map(|it| result(it, &report.manifest));
     let last = [
         html! { strong { (plain(&report.final_gate)) } span.about { "needs every release gate, and both channels" } },
-        match report.is_final_gate_claimed {
-            true => badge(Tone::Good, "claimed"),
-            false => badge(Tone::Plain, "not claimed"),
-        },
+        if report.is_final_gate_claimed { badge(Tone::Good, "claimed") } else { badge(Tone::Plain, "not claimed") },
         html! { "in " @if report.channels.is_empty() { "no channel" } @else { (list(&report.channels)) } },
     ];
     html! { div #gates { (table(["Gate", "Result", "Details"], rows.chain([last]))) } }

@@ -18,10 +18,7 @@ pub(super) fn as_saved(saved: &str, edit: impl FnOnce(&str) -> Result<String, St
     let text = saved.trim_start_matches('\u{feff}');
     let mark = &saved[..saved.len() - text.len()];
     let is_windows = text.contains("\r\n") && text.matches('\n').count() == text.matches("\r\n").count();
-    let edited = match is_windows {
-        true => edit(&text.replace("\r\n", "\n"))?.replace('\n', "\r\n"),
-        false => edit(text)?,
-    };
+    let edited = if is_windows { edit(&text.replace("\r\n", "\n"))?.replace('\n', "\r\n") } else { edit(text)? };
     Ok(format!("{mark}{edited}"))
 }
 
@@ -115,10 +112,7 @@ pub(super) fn hook(host: Host, text: &str, command: Option<&[String]>) -> Result
                 let members = group.as_object().and_then(|it| it.array_value("hooks")).map(|it| it.elements());
                 let (own, others): (Vec<_>, Vec<_>) =
                     members.into_iter().flatten().partition(|it| has_hook(host, &it.to_string()));
-                match others.is_empty() {
-                    true => group.remove(),
-                    false => own.into_iter().for_each(|it| it.remove()),
-                }
+                if others.is_empty() { group.remove() } else { own.into_iter().for_each(|it| it.remove()) }
             }
             entry.iter().for_each(|it| drop(list.append(input(it))));
             remove_if_empty(&hooks, event);

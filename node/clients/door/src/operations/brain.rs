@@ -169,9 +169,10 @@ fn read_hits(answer: &Answer) -> Next {
         _ => Vec::from_iter(answer.hits.first().map(|it| it.anchor.to_string())),
     };
     anchors.retain(is_plain);
-    match anchors.is_empty() {
-        true => Next::say("Read the best hits with `context`."),
-        false => Next::call("Read the best hits before you rely on them.", "context", json!({ "anchors": anchors })),
+    if anchors.is_empty() {
+        Next::say("Read the best hits with `context`.")
+    } else {
+        Next::call("Read the best hits before you rely on them.", "context", json!({ "anchors": anchors }))
     }
 }
 

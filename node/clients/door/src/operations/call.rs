@@ -87,9 +87,10 @@ pub(super) async fn wait(door: &Door, intent: IntentDigest, begun: Monotonic) ->
     let reply = match ended {
         Ok(called) => Reply::new(State::Done, called, Next::say("The call is done.")),
         Err(Unsuccessful { answer: Some(called), .. }) if called.is_open() => {
-            let next = again(match called.waits_for_persons() {
-                true => "Persons decide, and have a day. Tell your user. The call goes on while you do other work.",
-                false => "The call goes on. Wait for it.",
+            let next = again(if called.waits_for_persons() {
+                "Persons decide, and have a day. Tell your user. The call goes on while you do other work."
+            } else {
+                "The call goes on. Wait for it."
             });
             Reply::new(State::Waiting, *called, next)
         }

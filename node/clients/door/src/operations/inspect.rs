@@ -172,11 +172,10 @@ pub(crate) async fn journal(door: Arc<Door>, which: WhichPage) -> Result<Reply<P
         events.extend(json!(leaf).as_object().cloned());
     }
     let cursor = cursor.map(|it| it.to_string());
-    let next = match events.len() < limit.into() {
-        true => Next::say("The journal ends here."),
-        false => {
-            Next::call("This call has the next page.", "journal", json!({ "cursor": cursor, "limit": which.limit }))
-        }
+    let next = if events.len() < limit.into() {
+        Next::say("The journal ends here.")
+    } else {
+        Next::call("This call has the next page.", "journal", json!({ "cursor": cursor, "limit": which.limit }))
     };
     Ok(Reply::new(State::Done, Page { events, cursor }, next))
 }

@@ -174,9 +174,10 @@ fn of_reply(reply: &Reply<Value>) -> Response<Body> {
         (Some(_), State::Unknown) => StatusCode::GATEWAY_TIMEOUT,
         (Some(_), _) => StatusCode::CONFLICT,
     };
-    match status.is_success() {
-        true => response(status, "application/json", json!(reply).to_string()),
-        false => with_cause(problem(status, &reply.next.text, json!(reply)), reply.code.clone()),
+    if status.is_success() {
+        response(status, "application/json", json!(reply).to_string())
+    } else {
+        with_cause(problem(status, &reply.next.text, json!(reply)), reply.code.clone())
     }
 }
 

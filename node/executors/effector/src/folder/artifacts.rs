@@ -128,9 +128,10 @@ impl Artifacts {
 /// Renews the age of a file that has this digest, and removes any other.
 fn keep_if_intact(path: &Path, digest: Digest) -> Result<bool, NotStored> {
     let is_intact = file::digest_file(path)? == digest;
-    match is_intact {
-        true => File::open(path)?.set_modified(now())?,
-        false => fs::remove_file(path)?,
+    if is_intact {
+        File::open(path)?.set_modified(now())?
+    } else {
+        fs::remove_file(path)?
     }
     Ok(is_intact)
 }

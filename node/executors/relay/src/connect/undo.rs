@@ -143,9 +143,10 @@ impl UndoLog {
 
     /// Writes the log. A log without steps has no file.
     pub(super) fn save(&self) -> Result<(), Failure> {
-        match self.steps.is_empty() {
-            true => super::remove_file(&self.file),
-            false => Ok(file::replace_file(&self.file, format!("{:#}\n", json!(self)).as_bytes(), Access::Public)?),
+        if self.steps.is_empty() {
+            super::remove_file(&self.file)
+        } else {
+            Ok(file::replace_file(&self.file, format!("{:#}\n", json!(self)).as_bytes(), Access::Public)?)
         }
     }
 }

@@ -187,9 +187,10 @@ impl Api {
         };
         let text = String::from_utf8_lossy(text::without_byte_order_mark(&bytes));
         let token = text.lines().find_map(|it| it.strip_prefix("password=")).unwrap_or(&text).trim();
-        match !token.is_empty() && token.bytes().all(|it| it.is_ascii_graphic()) {
-            true => Ok(token.to_owned()),
-            false => Err(ApiError::Settings("the token is empty, or more than one word".to_owned())),
+        if !token.is_empty() && token.bytes().all(|it| it.is_ascii_graphic()) {
+            Ok(token.to_owned())
+        } else {
+            Err(ApiError::Settings("the token is empty, or more than one word".to_owned()))
         }
     }
 
@@ -369,9 +370,12 @@ fn until_reset(answer: &Answer, now: u64, percent: u64) -> Option<Duration> {
 
 /// A text as one part of a URL's path.
 pub(super) fn encoded(text: &str) -> String {
-    let byte = |it: u8| match it.is_ascii_alphanumeric() || b"-._".contains(&it) {
-        true => char::from(it).to_string(),
-        false => format!("%{it:02X}"),
+    let byte = |it: u8| {
+        if it.is_ascii_alphanumeric() || b"-._".contains(&it) {
+            char::from(it).to_string()
+        } else {
+            format!("%{it:02X}")
+        }
     };
     text.bytes().map(byte).collect()
 }

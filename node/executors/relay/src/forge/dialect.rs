@@ -83,9 +83,10 @@ impl Api {
     }
 
     fn read_pull_request(&self, found: &Value) -> Result<PullRequest, ApiError> {
-        let [number, head, base, branch, source, target] = match self.is_gitlab() {
-            true => ["iid", "/sha", "/target_branch", "/source_branch", "/source_project_id", "/target_project_id"],
-            false => ["number", "/head/sha", "/base/ref", "/head/ref", "/head/repo/id", "/base/repo/id"],
+        let [number, head, base, branch, source, target] = if self.is_gitlab() {
+            ["iid", "/sha", "/target_branch", "/source_branch", "/source_project_id", "/target_project_id"]
+        } else {
+            ["number", "/head/sha", "/base/ref", "/head/ref", "/head/repo/id", "/base/repo/id"]
         };
         let lacks = |member: &str| ApiError::Unavailable(format!("shows a pull request without {member}"));
         let text = |pointer| found.pointer(pointer).and_then(Value::as_str).ok_or_else(|| lacks(pointer));
@@ -184,10 +185,7 @@ impl Api {
     }
 
     pub(super) fn comments(&self, number: u64) -> String {
-        match self.is_gitlab() {
-            true => format!("merge_requests/{number}/notes"),
-            false => format!("issues/{number}/comments"),
-        }
+        if self.is_gitlab() { format!("merge_requests/{number}/notes") } else { format!("issues/{number}/comments") }
     }
 
     /// The relay's comment. Others can write the same mark, so the author counts.
@@ -226,9 +224,10 @@ impl Api {
 
     /// The text of a commit's status. Empty if it has none.
     pub(crate) async fn status_text(&self, commit: &str) -> Result<String, ApiError> {
-        let statuses = match self.is_gitlab() {
-            true => self.get(&format!("repository/commits/{commit}/statuses?name={CONTEXT}")).await,
-            false => self.get(&format!("commits/{commit}/status")).await.map(|it| it["statuses"].clone()),
+        let statuses = if self.is_gitlab() {
+            self.get(&format!("repository/commits/{commit}/statuses?name={CONTEXT}")).await
+        } else {
+            self.get(&format!("commits/{commit}/status")).await.map(|it| it["statuses"].clone())
         };
         let statuses = statuses.or_else(|it| if it.is_hidden() { Ok(Value::Null) } else { Err(it) })?;
         let own =

@@ -115,9 +115,10 @@ impl ForgeConfig {
                 .hint("give the URL that git clones, such as https://git.example/team/app.git"));
         }
         // The port of ssh is not the port of the API.
-        let host = match url.starts_with("https:") {
-            true => host,
-            false => host.rsplit('@').next().and_then(|it| it.split(':').next()).unwrap_or(host),
+        let host = if url.starts_with("https:") {
+            host
+        } else {
+            host.rsplit('@').next().and_then(|it| it.split(':').next()).unwrap_or(host)
         };
         let named =
             [("github", Kind::Github), ("gitlab", Kind::Gitlab), ("gitea", Kind::Gitea), ("forgejo", Kind::Gitea)];

@@ -95,12 +95,13 @@ impl Rule {
     pub(crate) async fn set(&self, api: &Api, relay: &ForgeConfig, found: &Value) -> Result<(), ApiError> {
         let made = replace(api, self.list, found, &self.body).await?;
         // GitLab silently drops what its tier or version lacks.
-        match api.config.kind != Kind::Gitlab || self.is_met_by(&made, relay) {
-            true => Ok(()),
-            false => Err(ApiError::Settings(format!(
+        if api.config.kind != Kind::Gitlab || self.is_met_by(&made, relay) {
+            Ok(())
+        } else {
+            Err(ApiError::Settings(format!(
                 "GitLab has ignored who may push in {}: an account needs Premium, a deploy key needs Premium or version 18.10",
                 self.title()
-            ))),
+            )))
         }
     }
 }
@@ -401,11 +402,10 @@ impl Changes {
     /// Why others than the relay can move a protected ref. Empty if they cannot.
     pub(crate) fn weakness(&self) -> String {
         let titles: Vec<String> = self.set.iter().map(|(it, _)| it.title()).chain(self.obstacles.clone()).collect();
-        match titles.is_empty() {
-            true => String::new(),
-            false => {
-                format!("the forge lacks these rules, or they let others move a protected ref: {}", titles.join(", "))
-            }
+        if titles.is_empty() {
+            String::new()
+        } else {
+            format!("the forge lacks these rules, or they let others move a protected ref: {}", titles.join(", "))
         }
     }
 }

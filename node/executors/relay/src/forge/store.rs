@@ -259,9 +259,10 @@ impl Store {
         let Some(other) = pull_request.filter(|it| it.head != *head) else {
             return Ok(None);
         };
-        Ok(match self.git.is_ancestor(&self.commit(&other.head.0)?.0, new)? {
-            false => Some(format!("pull request {} is not a part of the commit", other.number)),
-            true => (demand.approvals > 0).then(|| "the approvals do not cover this merge: use --merge".to_owned()),
+        Ok(if self.git.is_ancestor(&self.commit(&other.head.0)?.0, new)? {
+            (demand.approvals > 0).then(|| "the approvals do not cover this merge: use --merge".to_owned())
+        } else {
+            Some(format!("pull request {} is not a part of the commit", other.number))
         })
     }
 }
@@ -337,10 +338,7 @@ impl Forge for Store {
         let Some(new) = self.candidate(&land.new).await? else {
             return Ok(Some("the forge does not have the candidate".to_owned()));
         };
-        let old = match land.old.0.is_empty() {
-            true => None,
-            false => Some(self.commit(&land.old.0)?.0),
-        };
+        let old = if land.old.0.is_empty() { None } else { Some(self.commit(&land.old.0)?.0) };
         if let Some(old) = &old
             && !self.git.is_ancestor(old, &new)?
         {

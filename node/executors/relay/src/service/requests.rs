@@ -116,9 +116,10 @@ impl Requests {
     ) -> Result<(), Failure> {
         let client = &self.read_leaves(config, repository).await?;
         let in_force = client.in_force().await?;
-        let entries = match in_force.feature_level < QUEUE_LEVEL {
-            true => Vec::new(),
-            false => client.queue_entries(repository.as_str()).await?,
+        let entries = if in_force.feature_level < QUEUE_LEVEL {
+            Vec::new()
+        } else {
+            client.queue_entries(repository.as_str()).await?
         };
         entries.iter().for_each(|(it, _)| self.attempts.adopt(it));
         let rules = in_force.constitution;

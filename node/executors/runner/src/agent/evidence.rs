@@ -99,9 +99,10 @@ impl Agent {
             let stated = review.release_optional.get_or_insert_default();
             [stated.provider, stated.model] = names;
         }
-        match manifest.terms.is_answered_by(&review) {
-            true => Ok(review),
-            false => Err(failure("an approval needs one answer for each threat in `threats`, and a known model")),
+        if manifest.terms.is_answered_by(&review) {
+            Ok(review)
+        } else {
+            Err(failure("an approval needs one answer for each threat in `threats`, and a known model"))
         }
     }
 

@@ -127,7 +127,10 @@ impl Agent {
     fn check_acknowledged(&self, assignment: &Assignment) -> Result<(), Failure> {
         let unknown =
             || failure(format!("run {} has started on another host, or with another `data` folder", assignment.id));
-        self.entry(assignment).exists().then_some(()).ok_or_else(unknown)
+        if !self.entry(assignment).exists() {
+            return Err(unknown());
+        }
+        Ok(())
     }
 
     /// Reports that this host has no checkout and no process of a run.

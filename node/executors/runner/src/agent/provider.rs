@@ -378,9 +378,8 @@ impl Provider {
         // A program may show only a status, so the proxy's last line joins the reason.
         let note = String::from_utf8_lossy(&masker.masked(permit.meter.notes().pop().unwrap_or_default().as_bytes()))
             .into_owned();
-        let explained = |Fault(end, text)| match text.contains(note.trim_end()) {
-            true => Fault(end, text),
-            false => Fault(end, format!("{note}{text}")),
+        let explained = |Fault(end, text)| {
+            if text.contains(note.trim_end()) { Fault(end, text) } else { Fault(end, format!("{note}{text}")) }
         };
         let left = self.check_end(&end).map_err(explained).and_then(|()| Ok(read_output(&output, masker)?));
         Ok(([prompt.log_head().into_bytes(), end.log].concat(), left))
@@ -446,9 +445,10 @@ impl Provider {
     /// Refuses, before any paid call, a review that could not name its provider and model.
     pub(super) fn check_names(&self, permit: &Permit) -> Result<(), Failure> {
         let [provider, model] = self.names(permit).map(|it| !it.as_str().trim().is_empty());
-        match provider && (model || self.setup.upstream.is_some()) {
-            true => Ok(()),
-            false => Err(failure("this review must name its model: set `reviewer.provider` and `reviewer.model_name`")),
+        if provider && (model || self.setup.upstream.is_some()) {
+            Ok(())
+        } else {
+            Err(failure("this review must name its model: set `reviewer.provider` and `reviewer.model_name`"))
         }
     }
 

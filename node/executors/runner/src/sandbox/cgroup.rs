@@ -34,7 +34,9 @@ impl Cgroups {
         let id = std::process::id().to_string();
         let controllers = read("cgroup.controllers")?;
         let has = |name| controllers.split_whitespace().any(|it| it == name);
-        (has("memory") && has("pids") && read("cgroup.procs")?.trim() == id).then_some(())?;
+        if !has("memory") || !has("pids") || read("cgroup.procs")?.trim() != id {
+            return None;
+        }
         // A cgroup whose children have limits can have no process itself.
         fs::create_dir_all(folder.join("runner")).ok()?;
         fs::write(folder.join("runner/cgroup.procs"), id).ok()?;

@@ -133,9 +133,10 @@ impl Launch {
         }
         let [source, work, filled, next, output, files, installed] = inside.map(Option::unwrap_or_default);
         let installed = if program.is_setup { PathBuf::new() } else { installed };
-        let script = match program.is_check {
-            true => self_checking(&program.command, &work.join("pipes")).map_err(io::Error::other)?,
-            false => program.command.clone(),
+        let script = if program.is_check {
+            self_checking(&program.command, &work.join("pipes")).map_err(io::Error::other)?
+        } else {
+            program.command.clone()
         };
         let script = program.after.as_ref().map(|it| format!("(\n{script}\n) || exit\n{it}")).unwrap_or(script);
         let script =
@@ -293,7 +294,10 @@ fn unused_account() -> u32 {
 
 fn give_to<'a>(user: u32, paths: impl Iterator<Item = &'a Path>) -> io::Result<()> {
     let status = Command::new("chown").args(["-R", "-h", &format!("{user}:{user}")]).args(paths).status()?;
-    status.success().then_some(()).ok_or_else(|| io::Error::other("cannot give the checkout to another account"))
+    if !status.success() {
+        return Err(io::Error::other("cannot give the checkout to another account"));
+    }
+    Ok(())
 }
 
 /// A program of the system. The variables of a command do not choose it.

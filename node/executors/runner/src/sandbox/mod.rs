@@ -227,10 +227,11 @@ impl Bubblewrap {
         let is_isolated = isolation == Isolation::Namespaces;
         // A part that stays does no harm.
         let _ = fs::remove_dir_all(&work);
-        let folder = match is_isolated {
-            true => fs::create_dir_all(&work).and_then(|()| tempfile::tempdir_in(&work)),
+        let folder = if is_isolated {
+            fs::create_dir_all(&work).and_then(|()| tempfile::tempdir_in(&work))
+        } else {
             // The account of a command must reach the folder without a mount.
-            false => tempfile::tempdir(),
+            tempfile::tempdir()
         };
         let folder =
             folder.map_err(|error| Failure::new(ExitCode::Error, format!("cannot use {}: {error}", work.display())))?;

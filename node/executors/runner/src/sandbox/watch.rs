@@ -76,10 +76,8 @@ pub(super) fn run(
     drop(process);
     let ended = Monotonic::now();
     while ended.elapsed() < DRAIN_TIME && read(&mut output, &mut log)? {}
-    let status: Result<ExitStatus, String> = match cgroup.is_some_and(Cgroup::has_run_out_of_memory) {
-        true => Err(too_much_memory()),
-        false => status,
-    };
+    let status: Result<ExitStatus, String> =
+        if cgroup.is_some_and(Cgroup::has_run_out_of_memory) { Err(too_much_memory()) } else { status };
     Ok(TaskEnd { log: log.finish(status.as_ref().err()), status, environment: launch.environment() })
 }
 

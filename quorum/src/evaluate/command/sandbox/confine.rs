@@ -85,9 +85,8 @@ fn lower_limit(resource: Resource, current: u64, maximum: u64) -> Result<(), Fau
 
 /// Restricts files and signals with Landlock.
 fn restrict(plan: &Plan) -> Result<(), Fault> {
-    let level = |protection| match plan.may_lack.contains(&protection) {
-        true => CompatLevel::BestEffort,
-        false => CompatLevel::HardRequirement,
+    let level = |protection| {
+        if plan.may_lack.contains(&protection) { CompatLevel::BestEffort } else { CompatLevel::HardRequirement }
     };
     let lacks = |protection| move |_: RulesetError| Fault::Lacks(protection);
     let failed =

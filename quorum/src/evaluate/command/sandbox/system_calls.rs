@@ -83,10 +83,11 @@ fn filter(network: bool) -> Result<BpfProgram, seccompiler::BackendError> {
     for call in REFUSED_FOR_OTHER_PROCESSES {
         rules.insert(*call, vec![unless(&[0])?]);
     }
-    let socket = match network {
-        false => vec![],
+    let socket = if network {
         // Local sockets stay refused, because they lead to services of this machine.
-        true => vec![unless(&[libc::AF_INET, libc::AF_INET6])?],
+        vec![unless(&[libc::AF_INET, libc::AF_INET6])?]
+    } else {
+        vec![]
     };
     rules.insert(libc::SYS_socket, socket);
     // A socket of a datagram pair can send to any local service that has a name.

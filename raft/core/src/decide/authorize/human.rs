@@ -144,17 +144,15 @@ pub(super) fn decide(
     live: &Intent,
     submitted: &HumanAuthorization,
 ) -> Result<VariantDecision, Refusal> {
-    let mut approvals = match state.records_approvals() {
-        true => recorded::approvals(state, governance, live, submitted)?,
-        false => check_submitted(state, governance, live, submitted)?,
+    let mut approvals = if state.records_approvals() {
+        recorded::approvals(state, governance, live, submitted)?
+    } else {
+        check_submitted(state, governance, live, submitted)?
     };
     let challenge_ids = approvals.iter().map(|(_, a)| a.challenge_id).collect();
     approvals.sort_by(|a, b| a.0.cmp(&b.0));
     let persons: BTreeSet<&SubjectId> = approvals.iter().map(|(person, _)| person).collect();
-    let counted = match Bug::PersonCountsTwice.planted() {
-        true => approvals.len(),
-        false => persons.len(),
-    };
+    let counted = if Bug::PersonCountsTwice.planted() { approvals.len() } else { persons.len() };
     if (counted as u64) < approvals_required(governance, &live.intent) {
         return Err(Refusal::InsufficientQuorum);
     }

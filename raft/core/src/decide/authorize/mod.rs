@@ -195,10 +195,7 @@ fn issue_capability(
         promotion_subject_optional: intent.promotion_target_subject_id_optional.clone(),
         sentinel_verdict_digest_optional: Some(green.digest()),
         metric_evidence_rollout_rollback_digest: intent.metric_evidence_rollout_rollback_digest,
-        label: match Bug::QuorumCalledHuman.planted() {
-            true => RatificationLabel::HumanRatified,
-            false => variant.label(),
-        },
+        label: if Bug::QuorumCalledHuman.planted() { RatificationLabel::HumanRatified } else { variant.label() },
         expires_at,
     };
     let capability = capability_of(&decision, intent, budget, now);

@@ -92,5 +92,8 @@ fn check_clause(clause: &PolicyClauseV1, receipts: &[Signed<GateReceiptV1>]) -> 
         return Err(Refusal::InsufficientQuorum);
     }
     let passed = |gate: &Name| receipts.iter().any(|r| r.record().gate_id == *gate && clause.runners.contains(r.key()));
-    clause.required_gates.iter().all(passed).then_some(()).ok_or(Refusal::InsufficientQuorum)
+    if !clause.required_gates.iter().all(passed) {
+        return Err(Refusal::InsufficientQuorum);
+    }
+    Ok(())
 }

@@ -190,5 +190,8 @@ fn check_signature(
     let same = submitted.digest() == Digest::of(&expected.to_canonical());
     require(same, Refusal::CandidateMismatch, Bug::DecisionBelieved)?;
     let key = governance.quorum_key.as_ref().ok_or(Refusal::StaleRoster)?;
-    (submitted.key() == &key.group_key).then_some(()).ok_or(Refusal::InsufficientQuorum)
+    if submitted.key() != &key.group_key {
+        return Err(Refusal::InsufficientQuorum);
+    }
+    Ok(())
 }

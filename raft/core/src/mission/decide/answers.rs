@@ -116,9 +116,10 @@ fn confirm(live: &LiveMission<'_>, person: &SubjectId) -> Result<MissionChange, 
 
 /// Records that a person says no, either to scope and readiness or to the current claim.
 fn decline(live: &LiveMission<'_>, person: &SubjectId) -> Result<MissionChange, Refusal> {
-    match live.mission.path.is_empty() {
-        true => check_confirmer(live, person)?,
-        false => check_judge(live, person)?,
+    if live.mission.path.is_empty() {
+        check_confirmer(live, person)?
+    } else {
+        check_judge(live, person)?
     }
     Ok(MissionChange::Declined(person.clone()))
 }

@@ -19,9 +19,10 @@ pub(super) fn open(live: &LiveMission<'_>, branch: &BranchV1) -> Result<MissionC
     if let Some(same) = open.find(|it| it.cause == branch.cause)
         && !Bug::CauseBranchesTwice.planted()
     {
-        return match branch.is_blocking && !mission.is_on_path(same.number) {
-            true => enter(live, same.number),
-            false => Ok(MissionChange::BranchJoined(same.number)),
+        return if branch.is_blocking && !mission.is_on_path(same.number) {
+            enter(live, same.number)
+        } else {
+            Ok(MissionChange::BranchJoined(same.number))
         };
     }
     let has_room = mission.branches.len() < MISSION_BRANCHES_MAX;
@@ -34,10 +35,7 @@ pub(super) fn open(live: &LiveMission<'_>, branch: &BranchV1) -> Result<MissionC
         contract: branch.contract.frozen(),
         amount: branch.amount,
     };
-    let heads = match branch.is_blocking {
-        true => interrupt(live)?,
-        false => heads(live.state, mission),
-    };
+    let heads = if branch.is_blocking { interrupt(live)? } else { heads(live.state, mission) };
     Ok(MissionChange::BranchOpened(Box::new(opened), heads))
 }
 

@@ -147,9 +147,10 @@ fn take_over(
     let is_awaited = live.state.duties(silent).iter().any(|it| it.kind.is_transferable());
     ensure(is_awaited, Refusal::WrongState)?;
     ensure(live.mission.head < MISSION_EVENTS_MAX, Refusal::LimitExceeded)?;
-    Ok(match run.phase.is_open() && run.commit.is_none() {
-        true => MissionChange::Run(run.id, RunChange::Ended(RunEnd::Silent, None)),
-        false => MissionChange::Assigned(fallback.clone()),
+    Ok(if run.phase.is_open() && run.commit.is_none() {
+        MissionChange::Run(run.id, RunChange::Ended(RunEnd::Silent, None))
+    } else {
+        MissionChange::Assigned(fallback.clone())
     })
 }
 

@@ -306,9 +306,10 @@ impl<'a> Context<'a> {
         } else if progress.runs >= terms.attempts {
             let position = mission.path.last()?;
             // A founder's approval would only repeat the same delegate, so the work returns to the whole.
-            return match mission.kind_at(position) == Some(BranchKind::Delegation) {
-                true => position.branch.map(MissionChange::BranchUnblocked),
-                false => self.call_founder(Stall::Attempts),
+            return if mission.kind_at(position) == Some(BranchKind::Delegation) {
+                position.branch.map(MissionChange::BranchUnblocked)
+            } else {
+                self.call_founder(Stall::Attempts)
             };
         } else if !is_covered && !Bug::RunOverBudget.planted() {
             return self.call_founder(Stall::Budget);

@@ -61,9 +61,10 @@ impl Authority {
             (_, NextAct::Complete) => DutyKind::Complete,
             _ => return None,
         };
-        let is_own = match kind == DutyKind::Review {
-            true => run.terms.reviewers.contains(subject),
-            false => mission.agent == *subject && mission.is_unattended(),
+        let is_own = if kind == DutyKind::Review {
+            run.terms.reviewers.contains(subject)
+        } else {
+            mission.agent == *subject && mission.is_unattended()
         };
         (is_own && !is_stopped(self, number, &run.terms.branch.repository, subject)).then_some((kind, run.id))
     }

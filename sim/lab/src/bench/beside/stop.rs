@@ -95,9 +95,8 @@ fn compare(saturated: &Stops, idle: &Stops) -> Vec<ComparedRow> {
     if !errors.is_empty() {
         output::note(&format!("some REDs were not latched: {}", errors.join(", ")));
     }
-    let checked = |row: ComparedRow| match errors.is_empty() {
-        true => row,
-        false => ComparedRow { ratio: None, met: row.met.map(|_| false), ..row },
+    let checked = |row: ComparedRow| {
+        if errors.is_empty() { row } else { ComparedRow { ratio: None, met: row.met.map(|_| false), ..row } }
     };
     let compared = |measure: &str, time: fn(&Stops) -> f64, target| {
         checked(row(measure, " ms", time(saturated), (time(idle), "idle"), target))

@@ -204,10 +204,7 @@ pub(in crate::bench) async fn run(name: &str, mut command: Command) -> Result<()
         let text = format!("cannot run {name}: {error}");
         Failure::new(ExitCode::Error, text)
     })?;
-    match output.status.success() {
-        true => Ok(()),
-        false => Err(failure(name, &output)),
-    }
+    if output.status.success() { Ok(()) } else { Err(failure(name, &output)) }
 }
 
 /// The failure of a command, with its own exit code and message.

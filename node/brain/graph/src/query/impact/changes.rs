@@ -167,9 +167,10 @@ fn old_version(view: &View<'_>, difference: &Difference) -> Result<Version, Erro
     let Some(Blob::Bytes(bytes)) = difference.old.map(|it| view.repository.read(it)).transpose()? else {
         return Ok(Version { text: String::new(), extraction: Extraction::empty(Outcome::Unsupported, "no content") });
     };
-    let mut extraction = match is_source {
-        true => view.extractor.extract(&difference.path, &bytes).map_err(Error::io("run the parser"))?,
-        false => Extraction::empty(Outcome::Degraded, ""),
+    let mut extraction = if is_source {
+        view.extractor.extract(&difference.path, &bytes).map_err(Error::io("run the parser"))?
+    } else {
+        Extraction::empty(Outcome::Degraded, "")
     };
     Ok(Version { text: extraction.text.take().unwrap_or_else(|| text_of(&bytes)), extraction })
 }

@@ -147,10 +147,7 @@ impl<'a> LfsFiles<'a> {
     /// Refuses content that exceeds `limit`, together with the `used` bytes of the other files.
     pub(crate) fn within(self, used: u64, limit: u64) -> Result<LfsFiles<'a>, LfsError> {
         let bytes = self.files.iter().map(|it| it.1.bytes).fold(used, u64::saturating_add);
-        match bytes > limit {
-            true => Err(LfsError::TooLarge { bytes, limit }),
-            false => Ok(self),
-        }
+        if bytes > limit { Err(LfsError::TooLarge { bytes, limit }) } else { Ok(self) }
     }
 
     fn pointers(&self) -> BTreeSet<Pointer> {
@@ -283,9 +280,10 @@ impl Transfer {
             return Ok(None);
         };
         let reason = error.to_string();
-        match error.code() == ExitCode::Unavailable || OUTAGE_SIGNS.iter().any(|it| reason.contains(it)) {
-            true => Err(LfsError::Outage(reason)),
-            false => Ok(Some(reason)),
+        if error.code() == ExitCode::Unavailable || OUTAGE_SIGNS.iter().any(|it| reason.contains(it)) {
+            Err(LfsError::Outage(reason))
+        } else {
+            Ok(Some(reason))
         }
     }
 }

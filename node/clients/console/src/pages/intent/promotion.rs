@@ -15,10 +15,13 @@ pub(super) async fn content(client: &Client, intent: &SovereignActionIntentV1, m
     let terms = &manifest.terms;
     let digest = manifest.digest().to_string();
     let mission = intent.mission_id_optional.as_ref().and_then(|it| it.number());
-    let report = client.release(mission).await.and_then(|it| match it.manifest.digest == digest {
-        true => Ok(it),
-        false => Err(Failure::new(ExitCode::Error, "a node has sent the results of another candidate")
-            .hint("tell the operators")),
+    let report = client.release(mission).await.and_then(|it| {
+        if it.manifest.digest == digest {
+            Ok(it)
+        } else {
+            Err(Failure::new(ExitCode::Error, "a node has sent the results of another candidate")
+                .hint("tell the operators"))
+        }
     });
     let channel = match intent.payload.resource() {
         ResourceRef::External(it) => terms.channel_of(&it),

@@ -108,9 +108,10 @@ impl<'a> Standing<'a> {
         let is_incomplete = !history.is_caught_up || action.is_none_or(|it| it.verdicts.values().any(Option::is_none));
         let may_be_spent = self.spent_by.is_none()
             && action.is_some_and(|it| it.is_review && matches!(it.outcome, Outcome::Open | Outcome::Spent));
-        match is_incomplete || may_be_spent || MOVING.contains(&&*self.report.state) {
-            true => format!("/live/intents/{}?concerns={has_concerns}", self.report.intent),
-            false => STRIP.to_owned(),
+        if is_incomplete || may_be_spent || MOVING.contains(&&*self.report.state) {
+            format!("/live/intents/{}?concerns={has_concerns}", self.report.intent)
+        } else {
+            STRIP.to_owned()
         }
     }
 

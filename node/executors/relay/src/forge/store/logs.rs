@@ -50,9 +50,10 @@ impl Store {
             .filter(|(name, new)| refs.contains_key(name) || !new.is_empty())
             .map(|(name, new)| (name.as_str(), refs.get(name).map_or(&[][..], Vec::as_slice), &new[..]))
             .collect();
-        match updates.is_empty() {
-            true => Ok(()),
-            false => self.push_all(&updates, None).map_err(|it| GateError::Unavailable(it.to_string())),
+        if updates.is_empty() {
+            Ok(())
+        } else {
+            self.push_all(&updates, None).map_err(|it| GateError::Unavailable(it.to_string()))
         }
     }
 
