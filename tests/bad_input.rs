@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use redlatch_link::Role;
-use redlatch_link::transport::Tls;
+use redlatch_base::Role;
+use redlatch_base::transport::Tls;
 use redlatch_tests::cluster::Cluster;
 use redlatch_tests::identity::{Authority, issued};
 use redlatch_tests::process::{Answer, Process, command, page};

@@ -5,9 +5,9 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use redlatch_base::transport::Dialer;
+use redlatch_base::{PeerIdentity, Role};
 use redlatch_client::{Client, ClientConfig};
-use redlatch_link::transport::Dialer;
-use redlatch_link::{PeerIdentity, Role};
 use redlatch_proto::v1::InputRequest;
 use redlatch_proto::v1::effector_client::EffectorClient;
 use redlatch_tests::cluster::{STEP_TIMEOUT, free_port};

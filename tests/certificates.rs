@@ -1,7 +1,7 @@
 //! Tests expiring certificates: redlatch warns a month ahead, and an expired one never blocks a
 //! RED.
 
-use redlatch_link::{Role, world};
+use redlatch_base::{Role, world};
 use redlatch_tests::cluster::{Cluster, STEP_TIMEOUT};
 use redlatch_tests::eventually;
 use redlatch_tests::identity::Authority;

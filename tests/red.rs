@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use redlatch_link::world;
+use redlatch_base::world;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_tests::caller::{Caller, Outbox, Signer, random};

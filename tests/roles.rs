@@ -1,9 +1,9 @@
 //! Tests access control: every call with the certificate of every role, and with invalid
 //! certificates.
 
-use redlatch_link::Role;
-use redlatch_link::exit::chain;
-use redlatch_link::transport::{self, Failed, Tls};
+use redlatch_base::Role;
+use redlatch_base::exit::chain;
+use redlatch_base::transport::{self, Failed, Tls};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_tests::caller::Caller;

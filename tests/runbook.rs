@@ -19,7 +19,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use redlatch_link::Role;
+use redlatch_base::Role;
 use redlatch_tests::cluster::STEP_TIMEOUT;
 use redlatch_tests::identity::Authority;
 use redlatch_tests::organism::Organism;

@@ -4,9 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::world;
 use redlatch_journal::Authority;
 use redlatch_journal::decide::roster_after_step;
-use redlatch_link::world;
 use redlatch_raft::engine::Engine;
 use redlatch_raft::proposal_queues::Class;
 use redlatch_types::command::RawCommand;

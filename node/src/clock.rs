@@ -7,7 +7,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use redlatch_link::world::Monotonic;
+use redlatch_base::world::Monotonic;
 use redlatch_raft::shared::WallClock;
 use redlatch_types::TickNumber;
 use redlatch_types::limits::{CLOCK_SKEW_MS_MAX, CLOCK_UNFIT_AFTER_MS};

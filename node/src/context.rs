@@ -3,8 +3,8 @@
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use redlatch_link::build_id::build_id;
-use redlatch_link::transport::Credentials;
+use redlatch_base::build_id::build_id;
+use redlatch_base::transport::Credentials;
 use redlatch_model::builds;
 use redlatch_proto::v1;
 use redlatch_raft::engine::Engine;

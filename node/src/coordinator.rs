@@ -32,10 +32,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use redlatch_base::build_id::build_id;
+use redlatch_base::world::{self, JoinHandle, Monotonic};
 use redlatch_journal::authority::{EffectStage, IntentStage, TransactionStage};
 use redlatch_journal::{Authority, Command, decide};
-use redlatch_link::build_id::build_id;
-use redlatch_link::world::{self, JoinHandle, Monotonic};
 use redlatch_model::builds;
 use redlatch_raft::engine::Engine;
 use redlatch_raft::proposal_queues::{Class, Committed, ProposeError};

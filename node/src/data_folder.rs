@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use redlatch_link::file::{self, Access, FileError};
-use redlatch_link::setup::SetupFailure;
+use redlatch_base::file::{self, Access, FileError};
+use redlatch_base::setup::SetupFailure;
 use redlatch_types::OrganismId;
 
 use crate::start::StartFailure;
@@ -49,7 +49,7 @@ fn unusable(source: FileError) -> StartFailure {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_link::exit::{ExitCode, ProcessError};
+    use redlatch_base::exit::{ExitCode, ProcessError};
     use redlatch_types::Digest;
 
     use super::*;

@@ -11,7 +11,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use redlatch_link::world;
+use redlatch_base::world;
 pub use redlatch_model::settings::DiskLimits;
 use redlatch_raft::engine::{Engine, Usage};
 use redlatch_raft::proposal_queues::Class;

@@ -9,11 +9,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use redlatch_base::world::Monotonic;
 use redlatch_journal::checks::CheckJob;
 use redlatch_journal::mission::{Duty, NextAct, Run};
 use redlatch_journal::scope::Act;
 use redlatch_journal::{Authority, IndexKey};
-use redlatch_link::world::Monotonic;
 use redlatch_proto::v1;
 use redlatch_proto::v1::job::Kind;
 use redlatch_types::records::{ClientIdentityV1, DutyKind};

@@ -19,8 +19,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::{Authority, Command, State, admit, decide};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_model::deadlines::{is_tick_due, ticks_on_demand};
 use redlatch_raft::cosign::CosignHold;
 use redlatch_raft::depose::STATE_TIME_STALL_MAX;

@@ -1,8 +1,8 @@
 //! Reads the files that a node's configuration names, and checks that they belong together.
 
-use redlatch_link::setup::{self, SetupFailure};
-use redlatch_link::transport::{Credentials, check_address};
-use redlatch_link::{PeerIdentity, Role};
+use redlatch_base::setup::{self, SetupFailure};
+use redlatch_base::transport::{Credentials, check_address};
+use redlatch_base::{PeerIdentity, Role};
 use redlatch_raft::config::openraft_config;
 use redlatch_raft::cosign::NodeSigningKeys;
 use redlatch_raft::links::check_peers;
@@ -103,7 +103,7 @@ pub(crate) fn node_identity(
 
 #[cfg(test)]
 mod tests {
-    use redlatch_link::exit::{ExitCode, ProcessError};
+    use redlatch_base::exit::{ExitCode, ProcessError};
     use redlatch_types::Digest;
 
     use super::*;

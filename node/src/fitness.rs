@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 
 use futures::FutureExt;
 use futures::future::join_all;
-use redlatch_link::build_id::build_id;
+use redlatch_base::build_id::build_id;
 use redlatch_model::builds;
 use redlatch_raft::engine::Engine;
 use redlatch_types::limits::GROUP_SIGNERS;

@@ -12,9 +12,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
+use redlatch_base::transport::{self, Dialer};
+use redlatch_base::{Role, server_type};
 use redlatch_link::founding::{self, Speaker};
-use redlatch_link::transport::{self, Dialer};
-use redlatch_link::{Role, server_type};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::founding_server::{Founding, FoundingServer};

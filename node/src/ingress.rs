@@ -4,7 +4,7 @@
 //! and the journal judges it. Commands of drivers and of the proposer are never accepted from
 //! outside.
 
-use redlatch_link::Role;
+use redlatch_base::Role;
 use redlatch_raft::proposal_queues::Class;
 use redlatch_types::command::CommandKind;
 

@@ -9,7 +9,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[cfg(not(madsim))]
 fn main() -> std::process::ExitCode {
-    redlatch_link::version::set_commit(option_env!("SOURCE_COMMIT"));
+    redlatch_base::version::set_commit(option_env!("SOURCE_COMMIT"));
     redlatch_node::shell::main()
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use redlatch_link::world;
+use redlatch_base::world;
 use tokio::sync::watch;
 
 /// Longest pause of a client's command. A RED that takes longer waits for a disk or a peer, and not for the processor.

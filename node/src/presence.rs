@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use redlatch_link::world::Monotonic;
-use redlatch_link::{PeerIdentity, Role};
+use redlatch_base::world::Monotonic;
+use redlatch_base::{PeerIdentity, Role};
 use redlatch_proto::v1;
 
 /// How long a silent connection counts as present.

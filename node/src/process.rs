@@ -14,8 +14,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use redlatch_link::transport::{Credentials, Dialer, Limits, Listener, Routes, TransportError};
-use redlatch_link::{Role, setup, world};
+use redlatch_base::transport::{Credentials, Dialer, Limits, Listener, Routes, TransportError};
+use redlatch_base::{Role, setup, world};
 use redlatch_raft::config::Timing;
 use redlatch_raft::cosign::NodeSigningKeys;
 use redlatch_raft::engine::Engine;

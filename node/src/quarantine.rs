@@ -19,8 +19,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use futures::stream::BoxStream;
-use redlatch_link::Role;
-use redlatch_link::transport::{self, Credentials, Limits, Listener, Routes};
+use redlatch_base::Role;
+use redlatch_base::transport::{self, Credentials, Limits, Listener, Routes};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::authority_server::{Authority, AuthorityServer};

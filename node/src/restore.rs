@@ -18,11 +18,11 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 
+use redlatch_base::exit::{ExitCode, ProcessError};
+use redlatch_base::file::{self, FileError};
+use redlatch_base::setup::{self, SetupFailure};
+use redlatch_base::transport::Credentials;
 use redlatch_journal::tiles::{self, TileWriter};
-use redlatch_link::exit::{ExitCode, ProcessError};
-use redlatch_link::file::{self, FileError};
-use redlatch_link::setup::{self, SetupFailure};
-use redlatch_link::transport::Credentials;
 use redlatch_raft::cosign::NodeSigningKeys;
 use redlatch_raft::engine::{DB_FOLDER, RocksEngine, RocksOptions, StorageFault, StoreLock};
 use redlatch_raft::node::StartError;

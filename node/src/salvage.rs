@@ -3,8 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
+use redlatch_base::exit::{ExitCode, ProcessError};
 use redlatch_journal::State;
-use redlatch_link::exit::{ExitCode, ProcessError};
 use redlatch_raft::engine::{DB_FOLDER, RocksEngine, StorageFault};
 use redlatch_raft::salvage::{LogEnd, StoppedStore};
 

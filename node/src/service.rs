@@ -23,9 +23,9 @@ mod support;
 
 use std::sync::{Arc, PoisonError};
 
-use redlatch_link::transport;
-use redlatch_link::world::Monotonic;
-use redlatch_link::{PeerIdentity, Role, server_type};
+use redlatch_base::transport;
+use redlatch_base::world::Monotonic;
+use redlatch_base::{PeerIdentity, Role, server_type};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::authority_server::{Authority, AuthorityServer};

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use crate::quarantine::host::{QuarantinedProcess, enter_or_exit};
 use crate::{NodeConfig, NodeFiles, NodeParts, NodeProcess, StartFailure, data_folder, restore};
+use redlatch_base::exit::Failure;
+use redlatch_base::flaw::{Addresses, Flaw};
+use redlatch_base::transport::{Credentials, Dialer};
+use redlatch_base::{build_id, world};
 use redlatch_journal::registry::SERVED_LEVEL;
-use redlatch_link::exit::Failure;
-use redlatch_link::flaw::{Addresses, Flaw};
 use redlatch_link::founding;
-use redlatch_link::transport::{Credentials, Dialer};
-use redlatch_link::{build_id, world};
 use redlatch_raft::engine::{RocksEngine, RocksOptions};
 use redlatch_raft::node::{StartError, cut_log_mark};
 use redlatch_raft::proposal_queues::ProposerLimits;

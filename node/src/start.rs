@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use redlatch_link::exit::{ExitCode, ProcessError};
-use redlatch_link::setup::SetupFailure;
-use redlatch_link::transport::TransportError;
+use redlatch_base::exit::{ExitCode, ProcessError};
+use redlatch_base::setup::SetupFailure;
+use redlatch_base::transport::TransportError;
 use redlatch_raft::alarm::FatalCause;
 use redlatch_raft::engine::StorageFault;
 use redlatch_raft::node::StartError;

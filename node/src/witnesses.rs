@@ -24,9 +24,9 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use redlatch_base::keys::seal_when_able;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_link::accuse::accuse;
-use redlatch_link::keys::seal_when_able;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_raft::cosign::CosignedHead;
 use redlatch_raft::engine::{Engine, StorageFault};

@@ -16,9 +16,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::world;
 use redlatch_link::follow::{FollowedEvent, Wanted};
 use redlatch_link::nodes::{Nodes, Retry};
-use redlatch_link::world;
 use redlatch_service::diagnostics::Condition;
 use redlatch_service::store::{Store, StoreError};
 use redlatch_types::command::RawCommand;

@@ -8,8 +8,8 @@ use std::path::PathBuf;
 
 use redlatch_ballot::Terms;
 use redlatch_ballot::missing::Tolerance;
-use redlatch_link::setup;
-use redlatch_link::transport::{self, Credentials, Tls};
+use redlatch_base::setup;
+use redlatch_base::transport::{self, Credentials, Tls};
 use redlatch_service::logs::Logs;
 use redlatch_service::passphrase::Passphrase;
 use redlatch_service::store::is_new;
@@ -213,8 +213,8 @@ fn passphrase(keys: &KeyFiles) -> Result<Passphrase, StartFailure> {
 mod tests {
     use std::collections::BTreeSet;
 
-    use redlatch_link::config::{Sources, load, print};
-    use redlatch_link::file;
+    use redlatch_base::config::{Sources, load, print};
+    use redlatch_base::file;
 
     use super::*;
     use crate::evaluate::testing;

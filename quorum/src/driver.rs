@@ -12,7 +12,7 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 
 use redlatch_ballot::verifier::Answer;
 use redlatch_ballot::{Row, VerifierEffect};
-use redlatch_link::world;
+use redlatch_base::world;
 use redlatch_service::store::{Store, StoreError};
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{Mutex, oneshot};

@@ -16,8 +16,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use redlatch_link::transport::Link;
-use redlatch_link::{client_type, world};
+use redlatch_base::transport::Link;
+use redlatch_base::{client_type, world};
 use redlatch_proto::v1::RememberRequest;
 use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_service::diagnostics::Condition;

@@ -15,9 +15,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use redlatch_ballot::Terms;
-use redlatch_link::transport::{Dialer, Service, TransportError};
-use redlatch_link::world;
-use redlatch_link::{PeerIdentity, Role, client_type};
+use redlatch_base::transport::{Dialer, Service, TransportError};
+use redlatch_base::world;
+use redlatch_base::{PeerIdentity, Role, client_type};
 use redlatch_proto::v1;
 use redlatch_proto::v1::verifier_client::VerifierClient;
 use redlatch_service::diagnostics::Condition;

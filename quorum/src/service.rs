@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use redlatch_ballot::verifier::Answer;
 use redlatch_ballot::witness::{NotWitnessed, Presented};
-use redlatch_link::build_id::build_id;
-use redlatch_link::transport::{CallPermit, Limits, call_permit};
-use redlatch_link::world::Monotonic;
-use redlatch_link::{PeerIdentity, Role, server_type, transport, world};
+use redlatch_base::build_id::build_id;
+use redlatch_base::transport::{CallPermit, Limits, call_permit};
+use redlatch_base::world::Monotonic;
+use redlatch_base::{PeerIdentity, Role, server_type, transport, world};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::verifier_server::{Verifier, VerifierServer};

@@ -28,9 +28,9 @@ use redlatch_ballot::messages::{BallotPacketV1, PublicKeyPackageV1, SigningPacka
 use redlatch_ballot::records::BallotRecordV1;
 use redlatch_ballot::verifier::{Answer, CommitmentRequest, Evaluation};
 use redlatch_ballot::{FrozenIntent, KeyShare, Next, Refused, Terms, Verifier, VerifierEffect};
-use redlatch_link::build_id::build_id;
+use redlatch_base::build_id::build_id;
+use redlatch_base::world;
 use redlatch_link::follow::Trust;
-use redlatch_link::world;
 use redlatch_service::alarm::Stopping;
 use redlatch_service::failpoint;
 use redlatch_service::logs::INTENT_ID;

@@ -2,9 +2,9 @@
 
 use redlatch_ballot::terms::BadTerms;
 use redlatch_ballot::verifier::StartFault;
-use redlatch_link::exit::{ExitCode, ProcessError};
-use redlatch_link::setup::SetupFailure;
-use redlatch_link::transport::TransportError;
+use redlatch_base::exit::{ExitCode, ProcessError};
+use redlatch_base::setup::SetupFailure;
+use redlatch_base::transport::TransportError;
 use redlatch_service::passphrase::PassphraseError;
 use redlatch_service::running::Ended;
 use redlatch_service::store::StoreError;

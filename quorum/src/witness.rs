@@ -14,10 +14,10 @@
 use std::sync::Arc;
 
 use redlatch_ballot::witness::{NotEntered, NotWitnessed, Presented, Witness, WitnessRecordV1, Witnessing};
+use redlatch_base::keys::seal_when_able;
+use redlatch_base::transport::Link;
+use redlatch_base::world;
 use redlatch_link::accuse::accuse;
-use redlatch_link::keys::seal_when_able;
-use redlatch_link::transport::Link;
-use redlatch_link::world;
 use redlatch_service::alarm::Stopping;
 use redlatch_service::diagnostics::Condition;
 use redlatch_service::store::Store;

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver;
-use redlatch_link::identity::{PeerIdentity, Role};
-use redlatch_link::transport;
+use redlatch_base::identity::{PeerIdentity, Role};
+use redlatch_base::transport;
 use redlatch_proto::v1;
 use redlatch_types::chain::TrustedRoster;
 use redlatch_types::policy::RequiredSigners;
@@ -48,7 +48,7 @@ impl WallClock {
     /// The system's clock, or the simulated one.
     #[must_use]
     pub fn system() -> Self {
-        Self(Arc::new(redlatch_link::world::now_unix_ms))
+        Self(Arc::new(redlatch_base::world::now_unix_ms))
     }
 
     /// A clock that the caller controls.

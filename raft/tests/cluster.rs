@@ -16,7 +16,7 @@ mod cluster {
 use std::time::Duration;
 
 use cluster::world::{Cluster, run};
-use redlatch_link::world::timeout;
+use redlatch_base::world::timeout;
 use redlatch_raft::alarm::FatalCause;
 use redlatch_raft::config::Timing;
 use redlatch_raft::node::{BeginError, StartError};

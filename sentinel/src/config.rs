@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
+use redlatch_base::config::{ConfigError, ExplicitSettings};
+use redlatch_base::setup;
+use redlatch_base::transport::{self, Credentials, Tls};
 use redlatch_cedar::Policies;
-use redlatch_link::config::{ConfigError, ExplicitSettings};
-use redlatch_link::setup;
-use redlatch_link::transport::{self, Credentials, Tls};
 use redlatch_service::logs::Logs;
 use redlatch_service::pins;
 use redlatch_service::pins::{PinsError, SentinelPolicy};
@@ -168,7 +168,7 @@ pub fn policy_text(config: &SentinelConfig) -> Result<String, StartFailure> {
     signals(&config.signals)?;
     let cedar = policies::read(&config.rules.policies)?;
     let settings = pinned_settings(config, cedar.as_deref());
-    let text = settings.and_then(|it| redlatch_link::config::print(&it));
+    let text = settings.and_then(|it| redlatch_base::config::print(&it));
     Ok(text.map_err(PinsError::Policy)?)
 }
 
@@ -196,7 +196,7 @@ fn counter(config: &SentinelConfig) -> Option<Counter> {
 mod tests {
     use std::path::Path;
 
-    use redlatch_link::config::{Sources, load, print};
+    use redlatch_base::config::{Sources, load, print};
     use redlatch_types::Bytes;
     use redlatch_types::records::AddedPinV1;
 

@@ -16,8 +16,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use minicbor::{Decode, Encode};
-use redlatch_link::file::{self, Access, FileError};
-use redlatch_link::world;
+use redlatch_base::file::{self, Access, FileError};
+use redlatch_base::world;
 use redlatch_service::alarm::Stopping;
 use redlatch_service::diagnostics::Condition;
 use redlatch_service::store::Store;

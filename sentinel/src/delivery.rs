@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use redlatch_link::transport::{self, Dialer, Failed, Link, NotTrusted, Service, TransportError};
-use redlatch_link::{PeerIdentity, Role, client_type, world};
+use redlatch_base::transport::{self, Dialer, Failed, Link, NotTrusted, Service, TransportError};
+use redlatch_base::{PeerIdentity, Role, client_type, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::authority_client::AuthorityClient;
 use redlatch_proto::v1::red_line_client::RedLineClient;

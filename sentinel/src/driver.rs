@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use redlatch_link::world;
+use redlatch_base::world;
 use redlatch_service::alarm::Stopping;
 use redlatch_service::failpoint;
 use redlatch_service::store::Store;

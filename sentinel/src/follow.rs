@@ -11,9 +11,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::world::{self, Monotonic};
 use redlatch_link::follow::{Batch, FollowedEvent, Follower, ProvenLatches, SyncState, Wanted};
 use redlatch_link::nodes::Nodes;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::PartyReport;
 use redlatch_service::alarm::Stopping;
 use redlatch_service::diagnostics::Condition;

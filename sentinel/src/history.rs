@@ -9,8 +9,8 @@
 //! the REDs in force again before anything else happens. Position and outbox each store the history
 //! that they have entered. So a crash between two writes leaves neither behind.
 
+use redlatch_base::world;
 use redlatch_link::follow::Trust;
-use redlatch_link::world;
 use redlatch_service::alarm::Stopping;
 use redlatch_service::store::Store;
 use redlatch_types::LatchNumber;

@@ -2,7 +2,7 @@
 
 #[cfg(not(madsim))]
 fn main() -> std::process::ExitCode {
-    redlatch_link::version::set_commit(option_env!("SOURCE_COMMIT"));
+    redlatch_base::version::set_commit(option_env!("SOURCE_COMMIT"));
     redlatch_sentinel::shell::main()
 }
 

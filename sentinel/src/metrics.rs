@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use redlatch_link::world::Monotonic;
+use redlatch_base::world::Monotonic;
 use redlatch_proto::v1::PartyReport;
 use redlatch_service::diagnostics::{Counter, CounterName, Gauge, GaugeName, Registry};
 use redlatch_types::OutboxEpoch;

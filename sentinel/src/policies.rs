@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
+use redlatch_base::setup::SetupFailure;
+use redlatch_base::{setup, text};
 use redlatch_cedar::{Policies, Question};
-use redlatch_link::setup::SetupFailure;
-use redlatch_link::{setup, text};
 use redlatch_types::records::{SovereignActionIntentV1, Text};
 use redlatch_types::{IntentDigest, Name};
 use redlatch_watch::rules::{Finding, Outcome};

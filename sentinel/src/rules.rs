@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use redlatch_base::setup::SetupFailure;
 use redlatch_link::prefix::Realms;
-use redlatch_link::setup::SetupFailure;
 use redlatch_types::limits::VERDICT_TTL_MS_MAX;
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{ActionClass, ResourceScope, RiskClass, Text, Tier};

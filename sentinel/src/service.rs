@@ -6,8 +6,8 @@
 use std::future::Future;
 use std::sync::Arc;
 
-use redlatch_link::transport::Limits;
-use redlatch_link::{Role, server_type, transport, world};
+use redlatch_base::transport::Limits;
+use redlatch_base::{Role, server_type, transport, world};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::sentinel_server::{Sentinel, SentinelServer};

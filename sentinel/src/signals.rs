@@ -8,7 +8,7 @@
 //!   always      ─▶ journal/lost-leaves
 //! ```
 
-use redlatch_link::setup::SetupFailure;
+use redlatch_base::setup::SetupFailure;
 use redlatch_types::Name;
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{DEMOTION_SIGNAL, RedScope};

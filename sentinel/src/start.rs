@@ -1,9 +1,9 @@
 //! Why a sentinel does not start or has to stop. Each reason has its own text, exit code and
 //! advice.
 
-use redlatch_link::exit::{ExitCode, ProcessError};
-use redlatch_link::setup::SetupFailure;
-use redlatch_link::transport::TransportError;
+use redlatch_base::exit::{ExitCode, ProcessError};
+use redlatch_base::setup::SetupFailure;
+use redlatch_base::transport::TransportError;
 use redlatch_service::pins::PinsError;
 use redlatch_service::running::Ended;
 use redlatch_service::store::StoreError;

@@ -13,8 +13,8 @@ use std::future::Future;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use redlatch_base::world;
 use redlatch_journal::State;
-use redlatch_link::world;
 use redlatch_proto::v1;
 use redlatch_raft::engine::{
     Durability, Engine, Family, Op, Row, SimDisk, SimEngine, StorageFault, WriteBatch, unframed,

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use redlatch_base::world;
 use redlatch_gate::effector::{Ending, Job, Programs};
-use redlatch_link::world;
 use redlatch_types::IntentDigest;
 use redlatch_types::records::OutcomeKind;
 

@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use redlatch_base::world;
 use redlatch_gate::relay::{Fence, Forge, PushFailure};
 use redlatch_gate::rules::binding::Move;
 use redlatch_gate::{GateError, Refused, Repository};
-use redlatch_link::world;
 use redlatch_types::records::{RollbackOrderV1, SovereignActionIntentV1, Text};
 use redlatch_types::{Bytes, Digest, IntentDigest};
 

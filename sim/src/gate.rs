@@ -13,6 +13,10 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use redlatch_base::Role;
+use redlatch_base::exit::Failure;
+use redlatch_base::transport::Dialer;
+use redlatch_base::world;
 use redlatch_gate::effector::{carry_out, open_calls};
 use redlatch_gate::relay::relay;
 use redlatch_gate::rules::binding::{GateIdentity, Move};
@@ -20,10 +24,6 @@ use redlatch_gate::state::{GateState, PusherId};
 use redlatch_gate::{
     Bounds, Gate, GateError, GateParts, Host, Refused, check_head, is_due, let_through, reconcile, settle,
 };
-use redlatch_link::Role;
-use redlatch_link::exit::Failure;
-use redlatch_link::transport::Dialer;
-use redlatch_link::world;
 use redlatch_service::store::{SimDisk, SimStore, StoreError};
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{IntentDigest, Refusal};

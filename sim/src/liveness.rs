@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use redlatch_link::Role;
+use redlatch_base::Role;
 use redlatch_raft::engine::StorageFault;
 use redlatch_types::Digest;
 
@@ -55,7 +55,7 @@ async fn wait_until_serving(world: &mut World, load: &Workload) -> Result<(), Fa
         let nodes = client.nodes(Role::Client, &agent_name(1), None);
         let mut rng = client.rng("liveness");
         while client.freeze(&nodes, 1, &mut rng).await.is_none() {
-            redlatch_link::world::sleep(Duration::from_millis(100)).await;
+            redlatch_base::world::sleep(Duration::from_millis(100)).await;
         }
         result.store(true, Ordering::Relaxed);
     });

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use redlatch_link::transport;
+use redlatch_base::transport;
 use redlatch_proto::v1;
 
 use crate::organism::node_name;

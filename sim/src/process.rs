@@ -14,11 +14,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
+use redlatch_base::transport::{Credentials, Dialer};
+use redlatch_base::world;
+use redlatch_base::{PeerIdentity, Role, exit};
 use redlatch_journal::Authority;
 use redlatch_journal::registry::SERVED_LEVEL;
-use redlatch_link::transport::{Credentials, Dialer};
-use redlatch_link::world;
-use redlatch_link::{PeerIdentity, Role, exit};
 use redlatch_node::quarantine::{Finding, Quarantine};
 use redlatch_node::{DiskLimits, NodeParts, NodeProcess, PartyAddresses, StartFailure};
 use redlatch_raft::config::Timing;

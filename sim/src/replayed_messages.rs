@@ -10,9 +10,9 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use redlatch_link::Role;
-use redlatch_link::transport::Dialer;
-use redlatch_link::{PeerIdentity, client_type};
+use redlatch_base::Role;
+use redlatch_base::transport::Dialer;
+use redlatch_base::{PeerIdentity, client_type};
 use redlatch_proto::v1;
 use redlatch_proto::v1::peer_client::PeerClient;
 

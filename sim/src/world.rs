@@ -17,8 +17,8 @@ use std::time::{Duration, Instant};
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle};
 use madsim::task::NodeId;
-use redlatch_link::transport::{self, Arrival, Fate};
-use redlatch_link::world::{Monotonic, now_unix_ms, set_clock, sleep};
+use redlatch_base::transport::{self, Arrival, Fate};
+use redlatch_base::world::{Monotonic, now_unix_ms, set_clock, sleep};
 use redlatch_raft::engine::SimDisk;
 
 use crate::disk::DiskBug;

@@ -12,8 +12,8 @@
 
 use std::time::{Duration, Instant};
 
+use redlatch_base::keys::load_key;
 use redlatch_journal::IndexKey;
-use redlatch_link::keys::load_key;
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_tests::binary;

@@ -24,7 +24,7 @@ use std::time::Duration;
 use redlatch_service::{failpoint, shell};
 
 fn main() -> ExitCode {
-    redlatch_link::version::set_commit(option_env!("SOURCE_COMMIT"));
+    redlatch_base::version::set_commit(option_env!("SOURCE_COMMIT"));
     let mut arguments = std::env::args_os().skip(1);
     let (Some(folder), Some(kind)) = (arguments.next(), arguments.next()) else {
         eprintln!("usage: redlatch-failpoints FOLDER node|verifier|voter|sentinel|actuator|effector …");

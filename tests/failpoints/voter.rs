@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use redlatch_link::exit::Failure;
-use redlatch_link::transport::Credentials;
+use redlatch_base::exit::Failure;
+use redlatch_base::transport::Credentials;
 use redlatch_service::diagnostics::{Condition, Diagnostics};
 use redlatch_service::shell::{Service, Settings};
 use redlatch_types::Name;

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use redlatch_ballot::Subset;
 use redlatch_ballot::messages::{BallotPacketV1, SealedAnswerV1, SigningPackageV1};
+use redlatch_base::keys::load_key;
 use redlatch_journal::IndexKey;
-use redlatch_link::keys::load_key;
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_proto::v1::voter_answer::Result as Wire;

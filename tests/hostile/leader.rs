@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use redlatch_link::keys::load_key;
+use redlatch_base::keys::load_key;
 use redlatch_proto::v1;
 use redlatch_proto::v1::witness_response::Result as Wire;
 use redlatch_tests::caller::Caller;

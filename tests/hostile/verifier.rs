@@ -8,9 +8,9 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use redlatch_ballot::messages::{BallotPacketV1, SealedAnswerV1, SignatureShareV1};
-use redlatch_link::keys::load_key;
-use redlatch_link::transport::{self, Limits, Listener, Routes};
-use redlatch_link::{Role, world};
+use redlatch_base::keys::load_key;
+use redlatch_base::transport::{self, Limits, Listener, Routes};
+use redlatch_base::{Role, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::verifier_server::{Verifier, VerifierServer};
 use redlatch_proto::v1::voter_answer::Result as Wire;

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use redlatch_link::keys::load_key;
+use redlatch_base::keys::load_key;
+use redlatch_base::transport::{Credentials, Dialer, Link, Tls};
+use redlatch_base::{PeerIdentity, Role, client_type, world};
 use redlatch_link::nodes::{self, Nodes};
-use redlatch_link::transport::{Credentials, Dialer, Link, Tls};
-use redlatch_link::{PeerIdentity, Role, client_type, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::authority_client::AuthorityClient;
 use redlatch_proto::v1::founding_client::FoundingClient;

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use rcgen::{CertificateParams, KeyPair};
+use redlatch_base::file::{self, Access};
+use redlatch_base::transport::Tls;
+use redlatch_base::{PeerIdentity, Role};
 use redlatch_fakes::certificates;
-use redlatch_link::file::{self, Access};
-use redlatch_link::transport::Tls;
-use redlatch_link::{PeerIdentity, Role};
 use redlatch_types::OrganismId;
 
 /// A certificate authority.

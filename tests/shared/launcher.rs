@@ -13,7 +13,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use redlatch_link::exit::ExitCode;
+use redlatch_base::exit::ExitCode;
 use redlatch_types::records::GenesisV1;
 use rustix::process::Signal;
 use tokio::net::TcpSocket;

@@ -20,7 +20,7 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
         call: "SystemTime::now",
         with: "",
         allowed_files: &["proto/base/src/world.rs"],
-        instead: "redlatch_link::world, which works in the simulated world too",
+        instead: "redlatch_base::world, which works in the simulated world too",
     },
     RestrictedCall {
         call: "Instant::now",
@@ -39,7 +39,7 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
             "node/brain/src/local.rs",
             "node/brain/graph/src/bench/speed.rs",
         ],
-        instead: "redlatch_link::world::Monotonic",
+        instead: "redlatch_base::world::Monotonic",
     },
     RestrictedCall {
         call: "fs::write(",
@@ -51,7 +51,7 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
             "raft/store/src/rocks.rs",
             "node/executors/runner/src/sandbox/cgroup.rs",
         ],
-        instead: "redlatch_link::file::replace_file: whole or not at all, synced",
+        instead: "redlatch_base::file::replace_file: whole or not at all, synced",
     },
     RestrictedCall {
         call: "process::exit(",
@@ -72,7 +72,7 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
             "node/executors/runner/src/sandbox/mod.rs",
             "sim/lab/src/bench/beside/stop.rs",
         ],
-        instead: "redlatch_link::world::spawn: system threads do not exist in the simulated world",
+        instead: "redlatch_base::world::spawn: system threads do not exist in the simulated world",
     },
     RestrictedCall {
         call: "thread::Builder",
@@ -88,7 +88,7 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
             // The brain's parsers die with the thread that starts them.
             "node/brain/extract/src/pool.rs",
         ],
-        instead: "redlatch_link::world::spawn: system threads do not exist in the simulated world",
+        instead: "redlatch_base::world::spawn: system threads do not exist in the simulated world",
     },
     RestrictedCall {
         call: "env::var(",

@@ -20,15 +20,15 @@ use std::time::Duration;
 
 use clap::Args;
 use futures::future::select;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::Admitted;
 use redlatch_client::client::time_limit;
 use redlatch_client::in_force::InForce;
 use redlatch_client::intent::cause::Circumstances;
 use redlatch_client::propose::{await_change, propose_once};
 use redlatch_client::{Client, Failure, FollowUp, Reporter};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_types::SubjectId;
 use redlatch_types::records::{AdmissionV1, OrganismKind};
 use redlatch_types::time::rfc3339;

@@ -21,10 +21,10 @@ use std::time::Duration;
 
 use clap::Args;
 use futures::future::join_all;
+use redlatch_base::transport::Credentials;
+use redlatch_base::{Role, world};
 use redlatch_client::answer::{AskedPeer, Decimal, Diagnosis, Effect, Problem, Severity, Trouble};
 use redlatch_client::{Client, ClientConfig, Failure};
-use redlatch_link::transport::Credentials;
-use redlatch_link::{Role, world};
 
 use configuration::{Called, Configuration};
 use judge::{Contact, HostFacts, PeerFacts};
@@ -119,7 +119,7 @@ async fn examine(configurations: &[Configuration]) -> (Vec<HostFacts>, Vec<PeerF
 
 /// Whether a configuration lies beside the keys of an agent. The sentinel's firewall keeps agents out.
 fn is_of_agent(configuration: &Path) -> bool {
-    let party = redlatch_link::file::read_file(&configuration.with_file_name("keys").join("party"));
+    let party = redlatch_base::file::read_file(&configuration.with_file_name("keys").join("party"));
     party.is_ok_and(|it| it.starts_with(b"agent/"))
 }
 

@@ -19,12 +19,13 @@ use std::time::Duration;
 
 use clap::Args;
 use futures::future::join_all;
+use redlatch_base::config::{self, Sources};
+use redlatch_base::file::{self, Access};
+use redlatch_base::transport::{Credentials, Dialer, Directory, Service, Tls};
+use redlatch_base::{setup, world};
 use redlatch_client::answer::{Severity, Trouble};
 use redlatch_client::{ExitCode, Failure, rosters};
-use redlatch_link::config::{self, Sources};
-use redlatch_link::file::{self, Access};
-use redlatch_link::transport::{Credentials, Dialer, Directory, Service, Tls};
-use redlatch_link::{nodes, setup, world};
+use redlatch_link::nodes;
 use redlatch_types::Digest;
 use redlatch_types::records::GenesisV1;
 use redlatch_types::roster_chain::RosterChain;

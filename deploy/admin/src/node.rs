@@ -14,14 +14,14 @@ pub mod record;
 use std::path::Path;
 use std::time::Duration;
 
+use redlatch_base::config::{self, Sources};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::{Proposed, RejoinedNode};
 use redlatch_client::in_force::InForce;
 use redlatch_client::propose::{Terms, propose_action};
 use redlatch_client::request::Content;
 use redlatch_client::{Answered, Client, Failure};
-use redlatch_link::config::{self, Sources};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_model::config::NodeConfig;
 use redlatch_node::NodeFiles;
 use redlatch_proto::v1::{ClusterRequest, ClusterResponse};

@@ -9,12 +9,12 @@
 
 use std::path::Path;
 
+use redlatch_base::config::{self, Sources};
+use redlatch_base::exit::ExitCode;
 use redlatch_client::answer::RestoredStores;
 use redlatch_client::snapshot::Meter;
 use redlatch_client::snapshot::folder::{Lock, lock_saved, signed_head};
 use redlatch_client::{Failure, Reporter};
-use redlatch_link::config::{self, Sources};
-use redlatch_link::exit::ExitCode;
 use redlatch_model::config::NodeConfig;
 use redlatch_node::restore::{Restored, check_inputs, restore};
 use redlatch_node::salvage::StoppedNode;

@@ -17,13 +17,13 @@ pub(crate) mod draft;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
+use redlatch_base::keys;
 use redlatch_client::answer::{AppliedAct, DraftedAct, SignedAct};
 use redlatch_client::{Client, Failure, Reporter, refused, unexpected_answer};
 use redlatch_journal::IndexKey;
 use redlatch_journal::summary::root_act;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access};
-use redlatch_link::keys;
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_terminal::screen;

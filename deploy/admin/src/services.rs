@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use std::process::Output;
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world;
 use redlatch_client::Failure;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 

@@ -11,14 +11,14 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
+use redlatch_base::exit::ExitCode::{Error, Usage};
+use redlatch_base::{config, exit, text, version, world};
 use redlatch_brain_graph::{Folder, Repository, WORK_TREE, commits_of};
 use redlatch_brain_memory::Organism;
 use redlatch_brain_model::garden::Survey;
 use redlatch_brain_model::job::Jobs;
 use redlatch_brain_model::{Answer, Context, Impact, Limit, LimitKind, North, Request, Seek};
 use redlatch_client::{Client, Failure, environment, escape};
-use redlatch_link::exit::ExitCode::{Error, Usage};
-use redlatch_link::{config, exit, text, version, world};
 use redlatch_terminal::{Common, Done, output};
 use serde::Serialize;
 

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use redlatch_base::world;
 use redlatch_brain_graph::{
     self as graph, Cache, Cached, Folder, ObjectId, Paths, Plan, Progress, Repository, View, WORK_TREE, WorkTree,
 };
@@ -14,7 +15,6 @@ use redlatch_brain_memory::{Error, Local, Organism};
 use redlatch_brain_model::record::Kind;
 use redlatch_brain_model::{Answer, Extractor, HitKind, Impact, Limit, LimitKind, Outcome, Request, Verdict};
 use redlatch_client::{ExitCode, Failure};
-use redlatch_link::world;
 use redlatch_terminal::output;
 use serde::Serialize;
 

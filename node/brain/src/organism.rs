@@ -12,13 +12,13 @@ use std::collections::BTreeMap;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use redlatch_base::{PeerIdentity, Role};
 use redlatch_brain_graph::Paths;
 use redlatch_brain_memory::{Mission, Organism};
 use redlatch_brain_model::Block;
 use redlatch_client::in_force::InForce;
 use redlatch_client::mission::outline::Outline;
 use redlatch_client::{Client, ClientConfig, ExitCode, Failure};
-use redlatch_link::{PeerIdentity, Role};
 use redlatch_types::Name;
 use redlatch_types::records::{ActorKind, ClientIdentityV1, ConstitutionV1, GitRef, ServedPathsV1, Text};
 

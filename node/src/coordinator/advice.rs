@@ -14,9 +14,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use redlatch_base::world::{self, JoinHandle};
 use redlatch_journal::Authority;
 use redlatch_journal::authority::IntentStage;
-use redlatch_link::world::{self, JoinHandle};
 use redlatch_proto::v1;
 use redlatch_raft::engine::Engine;
 use redlatch_service::logs::INTENT_ID;

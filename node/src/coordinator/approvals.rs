@@ -12,8 +12,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::{admit, decide};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_raft::engine::Engine;
 use redlatch_types::command::{HumanAuthorization, PolicyAuthorization, RawCommand};
 use redlatch_types::records::{AuthorityVariant, SentinelVerdictV1, Verdict};

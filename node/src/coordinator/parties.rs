@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use redlatch_ballot::messages::PublicKeyPackageV1;
-use redlatch_link::transport::{Dialer, Link, Service, TransportError};
-use redlatch_link::world::Monotonic;
-use redlatch_link::{PeerIdentity, Role, client_type, world};
+use redlatch_base::transport::{Dialer, Link, Service, TransportError};
+use redlatch_base::world::Monotonic;
+use redlatch_base::{PeerIdentity, Role, client_type, world};
 pub use redlatch_model::settings::PartyAddresses;
 use redlatch_proto::v1;
 use redlatch_proto::v1::sentinel_client::SentinelClient;

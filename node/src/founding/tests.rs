@@ -1,6 +1,6 @@
 //! What a node waits for before the first entry of a production journal.
 
-use redlatch_link::world::now_unix_ms;
+use redlatch_base::world::now_unix_ms;
 use redlatch_raft::engine::SimEngine;
 use redlatch_types::founding::parties;
 

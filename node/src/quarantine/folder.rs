@@ -14,9 +14,9 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use redlatch_link::exit::Failure;
-use redlatch_link::file::{self, Access, FileError};
-use redlatch_link::world;
+use redlatch_base::exit::Failure;
+use redlatch_base::file::{self, Access, FileError};
+use redlatch_base::world;
 use redlatch_raft::engine::{DB_FOLDER, Durability, Engine, RocksEngine, RocksOptions, StorageFault, StoreLock};
 use redlatch_raft::node::cut_log_mark;
 use redlatch_types::Digest;

@@ -5,9 +5,9 @@ use std::future::Future;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-use redlatch_link::exit::{self, ExitCode, Failure};
-use redlatch_link::transport::Credentials;
-use redlatch_link::world;
+use redlatch_base::exit::{self, ExitCode, Failure};
+use redlatch_base::transport::Credentials;
+use redlatch_base::world;
 use redlatch_service::diagnostics::Diagnostics;
 
 use super::folder::{self, MarkedStore};

@@ -3,9 +3,9 @@
 //! A revoked gate may still have to undo effects and to report outcomes. It keeps the calls that this
 //! work needs, and never the stream of the journal.
 
+use redlatch_base::{PeerIdentity, Role};
 use redlatch_journal::authority::{EffectStage, TransactionStage};
 use redlatch_journal::{Authority, IndexKey};
-use redlatch_link::{PeerIdentity, Role};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1::LeafAt;
 use redlatch_proto::v1::leaf_at::At;

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use prost::Message;
+use redlatch_base::world::{self, Monotonic};
+use redlatch_base::{PeerIdentity, Role};
 use redlatch_journal::checks::CheckJob;
 use redlatch_journal::{Authority, IndexKey};
-use redlatch_link::world::{self, Monotonic};
-use redlatch_link::{PeerIdentity, Role};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_raft::engine::{Engine, StorageFault};

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use redlatch_base::build_id;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::Authority;
-use redlatch_link::build_id;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_model::gates;
 use redlatch_proto::v1;
 use redlatch_raft::engine::Engine;

@@ -1,6 +1,6 @@
 //! Answers which rules and parties are in force, and which feature level this build supports.
 
-use redlatch_link::{PeerIdentity, Role};
+use redlatch_base::{PeerIdentity, Role};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_raft::engine::Engine;

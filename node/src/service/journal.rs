@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use futures::Stream;
-use redlatch_link::PeerIdentity;
+use redlatch_base::PeerIdentity;
 use redlatch_proto::v1::{JournalLeaf, JournalRequest};
 use redlatch_raft::engine::Engine;
 use redlatch_raft::machine::AppliedPosition;

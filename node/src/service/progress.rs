@@ -10,9 +10,9 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use redlatch_base::world;
 use redlatch_journal::IndexKey;
 use redlatch_journal::authority::IntentStage;
-use redlatch_link::world;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_raft::engine::Engine;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use redlatch_base::world::{self, Monotonic};
+use redlatch_base::{PeerIdentity, Role};
 use redlatch_journal::queue::Entry;
-use redlatch_link::world::{self, Monotonic};
-use redlatch_link::{PeerIdentity, Role};
 use redlatch_model::gates;
 use redlatch_proto::v1;
 use redlatch_raft::engine::Engine;

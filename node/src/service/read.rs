@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use redlatch_link::build_id::build_id;
-use redlatch_link::world;
+use redlatch_base::build_id::build_id;
+use redlatch_base::world;
 use redlatch_model::{builds, gates};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;

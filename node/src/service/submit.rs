@@ -4,9 +4,9 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use redlatch_base::Role;
 use redlatch_journal::EntryId;
 use redlatch_journal::{Command, IndexKey, admit};
-use redlatch_link::Role;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1::{SubmitRequest, SubmitResponse};
 use redlatch_raft::engine::Engine;

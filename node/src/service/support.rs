@@ -10,8 +10,8 @@
 
 use std::time::Duration;
 
+use redlatch_base::Role;
 use redlatch_journal::{admit, decide, explain_answer};
-use redlatch_link::Role;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::support_request::Support as SentSupport;

@@ -11,7 +11,7 @@
 //! from the seed. So code above this crate needs no `cfg`.
 //!
 //! This crate must not decide what a caller may do, or know a method of the cluster. Laptops build it, so it must not
-//! depend on a database, a command line parser or a log subscriber. Other crates use it through `redlatch-link`.
+//! depend on a database, a command line parser or a log subscriber.
 
 #![forbid(unsafe_code)]
 

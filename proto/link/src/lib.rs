@@ -14,8 +14,8 @@
 //! - `model` asks a language model, for verifiers and reviewers. It needs the feature `outside-http`.
 //! - [`prefix`] checks the resource prefixes that people type, and [`spelling`] their patterns and refs.
 //!
-//! It re-exports the modules of `redlatch-base`. The default feature `service` also re-exports the modules of
-//! `redlatch-service`, because they were released under these paths.
+//! It re-exports the modules of `redlatch-base`, and with the default feature `service` those of `redlatch-service`,
+//! because they were released under these paths. Our own crates import them from where they are defined.
 //!
 //! This crate must not decide what a caller may do. Laptops build it, so its own code must not use `redlatch-service`.
 

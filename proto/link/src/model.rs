@@ -11,9 +11,10 @@ use redlatch_types::Digest;
 use redlatch_types::records::BoundedText;
 use serde_json::{Value, json};
 
-use crate::transport::{HttpError, HttpService};
-use crate::world::{self, Monotonic};
-use crate::{file, json, text};
+use crate::json;
+use redlatch_base::transport::{HttpError, HttpService};
+use redlatch_base::world::{self, Monotonic};
+use redlatch_base::{file, text};
 pub use settings::{Api, BadSetting, ModelConfig};
 
 /// Name of the schema.

@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use redlatch_types::records::{CheckV1, LandingMethod, RequestedV1, path_matcher};
 use redlatch_types::{Bytes, Digest};
 
-use crate::text::cut_list;
+use redlatch_base::text::cut_list;
 
 /// Most commits of one change.
 const COMMITS_MAX: usize = 1_000;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use redlatch_link::setup::SetupFailure;
+use redlatch_base::setup::SetupFailure;
 use redlatch_types::OrganismId;
 use redlatch_types::records::ActionClass;
 use serde::{Deserialize, Serialize};
@@ -225,7 +225,7 @@ impl<'a> EvaluatorFactory<'a> {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_link::config::{Sources, load};
+    use redlatch_base::config::{Sources, load};
     use redlatch_types::SigningKey;
     use redlatch_types::records::Text;
 

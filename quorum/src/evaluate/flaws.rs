@@ -1,6 +1,6 @@
 //! Finds patterns in the evaluators' settings that do not match what they seem to name.
 
-use redlatch_link::flaw::Flaw;
+use redlatch_base::flaw::Flaw;
 use redlatch_link::spelling::pattern_flaw;
 
 use super::config::EvaluateConfig;

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_link::setup::SetupFailure;
-use redlatch_link::text::pasted_id;
+use redlatch_base::setup::SetupFailure;
+use redlatch_base::text::pasted_id;
 use redlatch_types::PublicKey;
 use redlatch_types::sign::check_key;
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use redlatch_link::world::{self, Monotonic};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_service::logs::INTENT_ID;
 use redlatch_types::records::{ActionClass, FindingV1, FindingsV1, LandingMethod, Text, VoteVerdict};
 use redlatch_types::{Name, VerifierId};

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use redlatch_link::setup::SetupFailure;
+use redlatch_base::setup::SetupFailure;
 use redlatch_types::records::{ActionClass, Text};
 use redlatch_types::{Digest, Name};
 use serde::{Deserialize, Serialize};
@@ -25,7 +25,7 @@ use super::{Case, Evaluator, Report, Upcoming};
 #[serde(default)]
 pub struct Exceptions {
     /// Path or URL. Default: the one that persons have added, if `evaluate.git.hosts` allows it.
-    #[serde(deserialize_with = "redlatch_link::config::path_or_url")]
+    #[serde(deserialize_with = "redlatch_base::config::path_or_url")]
     pub source: String,
     /// Patterns of paths that may change.
     pub allowed_paths: Option<Vec<String>>,

@@ -13,7 +13,7 @@ use std::sync::{Arc, PoisonError};
 
 use rand_core::RngCore;
 use redlatch_ballot::FrozenIntent;
-use redlatch_link::world;
+use redlatch_base::world;
 use redlatch_service::logs::INTENT_ID;
 use redlatch_service::store::Store;
 use redlatch_types::records::{FindingsV1, VoteVerdict};

@@ -12,7 +12,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use redlatch_link::setup::SetupFailure;
+use redlatch_base::setup::SetupFailure;
 use redlatch_verifier::evaluate::command::{CommandConfig, CommandEvaluator, Host};
 use redlatch_verifier::evaluate::git::{Quarantine, QuarantineConfig};
 use redlatch_verifier::evaluate::{Evaluator, Report};

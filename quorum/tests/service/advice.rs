@@ -1,6 +1,6 @@
 //! Tests the advice that verifiers give on intents that persons decide.
 
-use redlatch_link::{Role, world};
+use redlatch_base::{Role, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::advise_response::Result as Wire;
 use redlatch_types::records::{FindingsV1, SovereignActionIntentV1, VoteVerdict};

@@ -2,7 +2,7 @@
 
 use redlatch_ballot::coordinator::Abstention;
 use redlatch_ballot::messages::SealedAnswerV1;
-use redlatch_link::Role;
+use redlatch_base::Role;
 use redlatch_proto::v1;
 use redlatch_proto::v1::voter_answer::Result as Wire;
 use redlatch_service::store::SyncFailure;

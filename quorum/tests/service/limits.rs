@@ -1,6 +1,6 @@
 //! Tests how many calls a hostile node can keep open, and how open calls end when the verifier stops.
 
-use redlatch_link::{Role, world};
+use redlatch_base::{Role, world};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::voter_answer::Result as Wire;

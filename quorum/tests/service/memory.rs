@@ -3,8 +3,8 @@
 use redlatch_ballot::Row;
 use redlatch_ballot::records::BootRecordV1;
 use redlatch_ballot::verifier::StartFault;
+use redlatch_base::Role;
 use redlatch_journal::registry::BOOT_LEVEL;
-use redlatch_link::Role;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_service::store::{SimDisk, Store, StoreError, Table, Writer};

@@ -1,6 +1,6 @@
 //! Tests that verifiers remember the sentinel's outbox.
 
-use redlatch_link::{Role, world};
+use redlatch_base::{Role, world};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_types::records::SentinelBeatV1;

@@ -1,6 +1,6 @@
 //! Tests how verifiers follow the root into a new history of the journal, after the nodes have lost it.
 
-use redlatch_link::Role;
+use redlatch_base::Role;
 use redlatch_proto::v1;
 use redlatch_proto::v1::witness_response::Result as Wire;
 use redlatch_types::records::BootClaimV1;

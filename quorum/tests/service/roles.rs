@@ -1,6 +1,6 @@
 //! Tests that each call refuses each wrong role. The table has one row for each call and one column for each role.
 
-use redlatch_link::Role;
+use redlatch_base::Role;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use tonic::Status;

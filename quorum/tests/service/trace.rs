@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rand_chacha::ChaCha20Rng;
 use rand_core::{RngCore, SeedableRng};
-use redlatch_link::world;
+use redlatch_base::world;
 use redlatch_service::store::SyncFailure;
 use redlatch_types::command::Authorization;
 use redlatch_types::records::AgentQuorumDecisionV1;

@@ -4,8 +4,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
 
 use redlatch_ballot::witness::Presented;
-use redlatch_link::transport::{Limits, Listener, Routes};
-use redlatch_link::{Role, transport, world};
+use redlatch_base::transport::{Limits, Listener, Routes};
+use redlatch_base::{Role, transport, world};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::sentinel_server::{Sentinel, SentinelServer};

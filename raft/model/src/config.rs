@@ -5,9 +5,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use redlatch_link::log_config::Logs;
-use redlatch_link::setup::{self, SetupFailure};
-use redlatch_link::transport::Tls;
+use redlatch_base::log_config::Logs;
+use redlatch_base::setup::{self, SetupFailure};
+use redlatch_base::transport::Tls;
 use serde::{Deserialize, Serialize};
 
 use crate::settings::{ArchiveSettings, DiskLimits, NodeSigningKeys, PartyAddresses, Timing};
@@ -201,8 +201,8 @@ impl NodeConfig {
 mod tests {
     use std::path::Path;
 
-    use redlatch_link::config::{Sources, load, print};
-    use redlatch_link::file;
+    use redlatch_base::config::{Sources, load, print};
+    use redlatch_base::file;
 
     use super::*;
 

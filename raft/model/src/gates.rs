@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
+use redlatch_base::text::cut_list;
 use redlatch_journal::Authority;
 use redlatch_journal::authority::{EffectStage, IntentStage, TransactionStage};
-use redlatch_link::text::cut_list;
 use redlatch_proto::v1;
 use redlatch_types::limits::{FORGE_LEVEL, MOVED_REFS_MAX};
 use redlatch_types::records::{BuildResult, CommitMarkerV1, GateReportV1, SovereignActionIntentV1};

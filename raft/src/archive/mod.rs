@@ -17,9 +17,9 @@
 
 pub(crate) mod folder;
 
+use redlatch_base::exit;
 use redlatch_journal::tiles::{Content, TILE_WIDTH, Tile};
 use redlatch_journal::tree::{self, Frontier, NodeIndex};
-use redlatch_link::exit;
 use redlatch_types::{Digest, merkle};
 
 use crate::engine::{Engine, FORMAT_KEY, Family, FormatRecord, StorageFault, WriteBatch, framed, unframed};

@@ -12,7 +12,7 @@
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use redlatch_link::world;
+use redlatch_base::world;
 use redlatch_types::checkpoint::{Checkpoint, Origin};
 use redlatch_types::event::Event;
 use redlatch_types::note::{KeyName, SignatureLine};

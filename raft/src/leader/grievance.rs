@@ -17,7 +17,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use redlatch_link::world::Monotonic;
+use redlatch_base::world::Monotonic;
 use redlatch_types::records::GrievanceCause;
 
 use crate::log::config::Timing;

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use redlatch_link::world::Monotonic;
+use redlatch_base::world::Monotonic;
 use redlatch_types::records::GrievanceCause;
 
 use crate::leader::grievance::{Complaint, Effect, LeaderObservation, LeaderTerm, LeaderWatchdog};

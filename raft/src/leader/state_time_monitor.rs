@@ -9,8 +9,8 @@
 
 use std::time::Duration;
 
+use redlatch_base::world::Monotonic;
 use redlatch_journal::authority::{Authority, Clock};
-use redlatch_link::world::Monotonic;
 use redlatch_model::deadlines::{has_deadlines, is_tick_due, ticks_on_demand};
 use redlatch_types::TickNumber;
 use redlatch_types::limits::CLOCK_SKEW_MS_MAX;

@@ -16,8 +16,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use openraft::EntryPayload;
+use redlatch_base::world;
 use redlatch_journal::{Command, EntryId, admit};
-use redlatch_link::world;
 use redlatch_types::Refusal;
 use tokio::sync::oneshot;
 

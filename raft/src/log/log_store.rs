@@ -25,7 +25,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{EntryPayload, LogIdOptionExt, OptionalSend, RaftLogReader};
-use redlatch_link::world::{self, Monotonic};
+use redlatch_base::world::{self, Monotonic};
 
 use crate::engine::{Durability, Engine, Family, Row, StorageFault, WriteBatch, framed, unframed};
 use crate::log::admission::Admissions;

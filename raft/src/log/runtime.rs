@@ -18,7 +18,7 @@ mod simulated {
     use openraft::{AsyncRuntime, OptionalSend, TokioRuntime};
     use rand::SeedableRng;
     use rand::rngs::StdRng;
-    use redlatch_link::world;
+    use redlatch_base::world;
 
     /// openraft's runtime on madsim. Tasks, timers and randomness depend only on the seed. Time
     /// comes from the process's own clock, which may run too fast or too slow.

@@ -10,7 +10,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use redlatch_link::world;
+use redlatch_base::world;
 use redlatch_types::NodeId;
 use redlatch_types::records::OrganismKind;
 

@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
-use redlatch_link::identity::{PeerIdentity, Role};
-use redlatch_link::transport::{self, Dialer, Directory, Link, Service, TransportError};
-use redlatch_link::world;
+use redlatch_base::identity::{PeerIdentity, Role};
+use redlatch_base::transport::{self, Dialer, Directory, Link, Service, TransportError};
+use redlatch_base::world;
 use redlatch_proto::v1;
 use redlatch_types::records::{RosterNode, RosterV1};
 use redlatch_types::{Name, NodeId, OrganismId, RosterEpoch};
@@ -19,7 +19,7 @@ use tonic::{Request, Response, Status};
 use crate::peer::history::HistoryGuard;
 
 /// A client for one peer.
-pub type Client = redlatch_link::client_type!(v1::peer_client::PeerClient);
+pub type Client = redlatch_base::client_type!(v1::peer_client::PeerClient);
 
 /// Most bytes of one message between nodes. It has room for an append of
 /// [`crate::rpc::network::APPEND_BYTES_MAX`] and one more entry of 1 MiB.
@@ -323,7 +323,7 @@ where
 
 #[cfg(all(test, madsim))]
 mod tests {
-    use redlatch_link::transport::Credentials;
+    use redlatch_base::transport::Credentials;
     use redlatch_types::Digest;
     use redlatch_types::records::Seat;
 

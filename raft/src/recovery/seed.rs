@@ -14,9 +14,9 @@
 //! that.
 
 use futures::executor::block_on;
+use redlatch_base::exit::{ExitCode, ProcessError};
 use redlatch_journal::replay::{CheckedLeaf, LeafFault, Replay};
 use redlatch_journal::{Applied, IndexKey, State};
-use redlatch_link::exit::{ExitCode, ProcessError};
 use redlatch_types::chain::TrustedRoster;
 use redlatch_types::event::Event;
 use redlatch_types::note::KeyError;

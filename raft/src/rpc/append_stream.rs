@@ -17,7 +17,7 @@ use futures::channel::mpsc;
 use futures::stream::{self, BoxStream, Fuse};
 use futures::{Stream, StreamExt, TryStreamExt};
 use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
-use redlatch_link::world::{self, Monotonic};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_proto::v1;
 use tonic::{Code, Request, Status};
 

@@ -19,7 +19,7 @@ use openraft::raft::{
     VoteResponse,
 };
 use openraft::{EmptyNode, OptionalSend};
-use redlatch_link::world;
+use redlatch_base::world;
 use redlatch_proto::v1;
 use tonic::{Code, Status};
 

@@ -19,8 +19,8 @@ use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use openraft::{EntryPayload, LogIdOptionExt, ServerState};
-use redlatch_link::identity::{PeerIdentity, Role};
-use redlatch_link::{keys, server_type, transport, world};
+use redlatch_base::identity::{PeerIdentity, Role};
+use redlatch_base::{keys, server_type, transport, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::peer_server::{Peer, PeerServer};
 use redlatch_types::command::RawCommand;

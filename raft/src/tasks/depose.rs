@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::State;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::records::{GrievanceCause, GrievanceV1};
 use redlatch_types::{Canonical, Digest, Envelope, NodeId, Scope};

@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
 use redlatch_journal::tree::{Frontier, NodeIndex};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::event::Event;
 use redlatch_types::note::Note;

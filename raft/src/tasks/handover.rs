@@ -14,7 +14,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
-use redlatch_link::world;
+use redlatch_base::world;
 use redlatch_proto::v1;
 use tonic::Status;
 

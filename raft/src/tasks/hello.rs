@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use redlatch_link::world;
+use redlatch_base::world;
 use redlatch_proto::v1;
 use tonic::Status;
 

@@ -20,9 +20,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::{exit, world};
 use redlatch_journal::tiles::{self, Content, TILE_WIDTH, Tile};
 use redlatch_journal::tree::NodeIndex;
-use redlatch_link::{exit, world};
 use redlatch_types::checkpoint::Checkpoint;
 use redlatch_types::receipt::Receipt;
 use redlatch_types::{Digest, Envelope};

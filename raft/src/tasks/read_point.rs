@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use redlatch_link::world;
+use redlatch_base::world;
 use redlatch_proto::v1;
 use tonic::Status;
 

@@ -15,7 +15,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use redlatch_link::world;
+use redlatch_base::world;
 use redlatch_proto::v1;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::RejoinV1;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use redlatch_link::world::timeout;
+use redlatch_base::world::timeout;
 use redlatch_raft::engine::SimDisk;
 use redlatch_raft::proposal_queues::{Class, ProposeError};
 

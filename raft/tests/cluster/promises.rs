@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use redlatch_link::world::timeout;
+use redlatch_base::world::timeout;
 use redlatch_raft::engine::{Engine, Family, unframed};
 use redlatch_raft::proposal_queues::Committed;
 use redlatch_types::Canonical;

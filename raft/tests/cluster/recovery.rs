@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use redlatch_link::world::timeout;
+use redlatch_base::world::timeout;
 use redlatch_raft::alarm::FatalCause;
 use redlatch_raft::engine::SimDisk;
 use redlatch_raft::node::StartError;

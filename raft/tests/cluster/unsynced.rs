@@ -4,7 +4,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use redlatch_link::world::timeout;
+use redlatch_base::world::timeout;
 use redlatch_raft::planted::Bug;
 use redlatch_raft::proposal_queues::Class;
 use redlatch_types::NodeId;

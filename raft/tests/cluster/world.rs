@@ -10,12 +10,12 @@ use std::time::Duration;
 use futures::StreamExt;
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle, Runtime};
+use redlatch_base::identity::{PeerIdentity, Role};
+use redlatch_base::transport::{Credentials, Dialer, Limits, Listener, Routes, serve};
+use redlatch_base::world::now_unix_ms;
 use redlatch_journal::State;
 use redlatch_journal::development::genesis_at;
 use redlatch_journal::registry::PROOF_LEVEL;
-use redlatch_link::identity::{PeerIdentity, Role};
-use redlatch_link::transport::{Credentials, Dialer, Limits, Listener, Routes, serve};
-use redlatch_link::world::now_unix_ms;
 use redlatch_proto::v1;
 use redlatch_raft::config::{Entry, LogId, Timing};
 use redlatch_raft::cosign::NodeSigningKeys;
@@ -625,7 +625,7 @@ impl Cluster {
 }
 
 /// A client of `target`'s peer service with the identity of node `caller`.
-fn client_of(caller: u64, target: u64) -> redlatch_link::client_type!(v1::peer_client::PeerClient) {
+fn client_of(caller: u64, target: u64) -> redlatch_base::client_type!(v1::peer_client::PeerClient) {
     let identity = |id| PeerIdentity::new(organism().organism_id(), Role::Node, format!("n{id}")).expect("a name");
     let dialer = Dialer::new(Credentials::simulated(identity(caller)));
     let link = dialer.channel(&address(target).to_string(), &identity(target));

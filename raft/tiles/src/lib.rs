@@ -26,9 +26,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use minicbor::{Decode, Encode};
+use redlatch_base::exit::{ExitCode, ProcessError};
+use redlatch_base::file::{self, Access, FileError};
 use redlatch_journal::tiles::{self, BadTile, Content, Tile};
-use redlatch_link::exit::{ExitCode, ProcessError};
-use redlatch_link::file::{self, Access, FileError};
 use redlatch_types::event::Event;
 use redlatch_types::note::Note;
 use redlatch_types::receipt::Receipt;

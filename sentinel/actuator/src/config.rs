@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
-use redlatch_link::setup;
-use redlatch_link::transport::{self, Credentials, Tls};
+use redlatch_base::setup;
+use redlatch_base::transport::{self, Credentials, Tls};
 use redlatch_service::logs::Logs;
 use redlatch_service::pins;
 use redlatch_service::store::is_new;
@@ -122,7 +122,7 @@ impl ActuatorFiles {
 
 #[cfg(all(test, not(madsim)))]
 mod tests {
-    use redlatch_link::config::{Sources, load};
+    use redlatch_base::config::{Sources, load};
 
     use super::*;
 

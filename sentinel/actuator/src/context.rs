@@ -17,9 +17,9 @@ use std::time::Duration;
 
 use rand_chacha::ChaCha20Rng;
 use rand_core::RngCore;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_link::follow::Trust;
 use redlatch_link::nodes::Nodes;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_service::alarm::Stopping;
 use redlatch_service::failpoint;
 use redlatch_service::store::Store;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::world;
 use redlatch_link::nodes::Retry;
-use redlatch_link::world;
 use redlatch_service::alarm::Stopping;
 use redlatch_service::failpoint;
 use redlatch_service::store::Store;

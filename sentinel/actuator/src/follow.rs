@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use rand_chacha::ChaCha20Rng;
 use rand_core::RngCore;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_link::follow::{Batch, FollowedEvent, Follower, ProvenLatches, SyncState, Wanted, freeze_leaf_key};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_service::alarm::Stopping;
 use redlatch_service::diagnostics::Condition;
 use redlatch_service::pins::ExpectedParty;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use redlatch_link::world::Monotonic;
+use redlatch_base::world::Monotonic;
 use redlatch_service::diagnostics::{Counter, CounterName, Gauge, GaugeName, Histogram, HistogramName, Registry};
 use redlatch_types::{Digest, LatchNumber, OutboxEpoch};
 

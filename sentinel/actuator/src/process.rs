@@ -15,10 +15,10 @@ use std::net::SocketAddr;
 use std::sync::{Arc, RwLock};
 
 use rand_chacha::ChaCha20Rng;
+use redlatch_base::transport::{Credentials, Dialer, Listener, Routes};
+use redlatch_base::world::Monotonic;
+use redlatch_base::{PeerIdentity, Role, setup, world};
 use redlatch_link::follow::{Follower, Trust, catch_up_and_check};
-use redlatch_link::transport::{Credentials, Dialer, Listener, Routes};
-use redlatch_link::world::Monotonic;
-use redlatch_link::{PeerIdentity, Role, setup, world};
 use redlatch_service::diagnostics::{Condition, Readiness, Registry};
 use redlatch_service::pins::{ExpectedParty, PartyService};
 use redlatch_service::running::Running;

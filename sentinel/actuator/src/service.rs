@@ -8,8 +8,8 @@
 use std::future::Future;
 use std::sync::Arc;
 
-use redlatch_link::transport::Limits;
-use redlatch_link::{PeerIdentity, Role, server_type, transport, world};
+use redlatch_base::transport::Limits;
+use redlatch_base::{PeerIdentity, Role, server_type, transport, world};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::hold_line_server::{HoldLine, HoldLineServer};

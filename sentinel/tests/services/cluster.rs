@@ -1,10 +1,10 @@
 //! The fake nodes of these tests. They count the commands that they receive, and check who sent them.
 
+use redlatch_base::Role;
 use redlatch_fakes::cluster::{Cluster, Shared};
 use redlatch_journal::development::{Subject, genesis_at};
 use redlatch_journal::registry::{FEATURE_LEVEL, PROOF_LEVEL};
 use redlatch_kit::{id, key, parties};
-use redlatch_link::Role;
 use redlatch_types::Canonical;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::ActorKind;

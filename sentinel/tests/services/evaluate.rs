@@ -1,7 +1,7 @@
 //! Tests the answers to a freeze receipt: GREEN, WITHHELD or no verdict. Each verdict is stored
 //! first.
 
-use redlatch_link::Role;
+use redlatch_base::Role;
 use redlatch_proto::v1;
 use redlatch_sentinel::rules::RulesConfig;
 use redlatch_types::command::RawCommand;

@@ -4,10 +4,10 @@
 use redlatch_fakes::cluster::NodeBehaviour;
 use std::time::Duration;
 
+use redlatch_base::Role;
+use redlatch_base::transport::Dialer;
 use redlatch_journal::authority::Governance;
-use redlatch_link::Role;
 use redlatch_link::follow::{FollowedEvent, Follower, ReadPoint, SyncState, Trust, Wanted};
-use redlatch_link::transport::Dialer;
 use redlatch_types::event::Event;
 use redlatch_types::in_force::{ActiveKeyV1, InForceV1};
 use redlatch_types::policy::Policy;

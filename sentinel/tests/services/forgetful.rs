@@ -2,8 +2,8 @@
 
 use std::sync::Mutex;
 
-use redlatch_link::Role;
-use redlatch_link::transport::{Limits, Listener, Routes, serve};
+use redlatch_base::Role;
+use redlatch_base::transport::{Limits, Listener, Routes, serve};
 use redlatch_proto::v1;
 use redlatch_proto::v1::red_line_server::{RedLine, RedLineServer};
 use redlatch_types::records::{RedScope, SentinelRedOutboxV1};

@@ -1,6 +1,6 @@
 //! Tests that wrong roles, wrong signers and altered orders are refused on every call.
 
-use redlatch_link::Role;
+use redlatch_base::Role;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_types::records::*;

@@ -1,7 +1,7 @@
 //! Tests the parties that remember the outbox besides journal and actuator: verifiers, and a
 //! counter on other storage.
 
-use redlatch_link::Role;
+use redlatch_base::Role;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_service::diagnostics::Readiness;
 use redlatch_service::store::SimDisk;

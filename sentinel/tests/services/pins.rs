@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use redlatch_link::transport::{Dialer, Limits, Listener, Routes, serve};
-use redlatch_link::{Role, exit::chain};
+use redlatch_base::transport::{Dialer, Limits, Listener, Routes, serve};
+use redlatch_base::{Role, exit::chain};
 use redlatch_service::diagnostics::Readiness;
 use redlatch_service::pins::{PartyService, meet};
 use redlatch_types::records::AddedPinV1;

@@ -1,7 +1,7 @@
 //! Tests signals: reported readings, nodes without a heartbeat, and a journal that has become
 //! shorter.
 
-use redlatch_link::world::now_unix_ms;
+use redlatch_base::world::now_unix_ms;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_sentinel::signals::SignalConfig;
 use redlatch_types::event::Event;

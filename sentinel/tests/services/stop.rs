@@ -1,8 +1,8 @@
 //! Tests a RED from the officer's order to the closed outbox, while other parties are down.
 
+use redlatch_base::Role;
 use redlatch_fakes::cluster::NodeBehaviour;
 use redlatch_kit::token::Token;
-use redlatch_link::Role;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_service::store::SyncFailure;
 use redlatch_types::records::*;

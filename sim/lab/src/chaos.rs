@@ -33,11 +33,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access, FileError};
+use redlatch_base::world;
 use redlatch_client::Failure;
 use redlatch_client::answer::{self, ChaosReport};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access, FileError};
-use redlatch_link::world;
 use redlatch_terminal::{Common, Done, output};
 use redlatch_types::time::rfc3339;
 

@@ -23,9 +23,9 @@ mod worker;
 
 use clap::Args;
 use redlatch_admin::dev;
+use redlatch_base::exit::ExitCode;
 use redlatch_client::Failure;
 use redlatch_client::git::Git;
-use redlatch_link::exit::ExitCode;
 use redlatch_terminal::output::{self, Format};
 use redlatch_terminal::{Common, Done};
 

@@ -8,10 +8,10 @@
 
 use std::collections::BTreeSet;
 
+use redlatch_base::transport::Dialer;
+use redlatch_base::{PeerIdentity, Role, client_type};
 use redlatch_journal::TreeHead;
 use redlatch_journal::tree::consistency_proof;
-use redlatch_link::transport::Dialer;
-use redlatch_link::{PeerIdentity, Role, client_type};
 use redlatch_proto::v1;
 use redlatch_proto::v1::verifier_client::VerifierClient;
 use redlatch_proto::v1::witness_response::Result as Answer;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use madsim::runtime::Handle;
-use redlatch_link::world::set_disk;
+use redlatch_base::world::set_disk;
 
 use super::{expect, first_leader};
 use crate::liveness::{SETTLE_TIMEOUT, settle};

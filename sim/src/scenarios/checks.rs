@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use redlatch_link::world::JoinHandle;
+use redlatch_base::world::JoinHandle;
 use redlatch_types::records::{AuthorityVariant, RedScope};
 use redlatch_types::{Digest, IntentDigest, Refusal};
 

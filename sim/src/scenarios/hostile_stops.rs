@@ -9,9 +9,9 @@
 
 use std::time::Duration;
 
-use redlatch_link::Role;
+use redlatch_base::Role;
+use redlatch_base::world::spawn;
 use redlatch_link::nodes::Retry;
-use redlatch_link::world::spawn;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
 use redlatch_types::records::{ActionClass, RedScope, SafetyActionIntentV1, SafetyCapabilityV1, ScopeState};

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use redlatch_link::world::now_unix_ms;
+use redlatch_base::world::now_unix_ms;
 use redlatch_raft::planted::{HOSTILE, Hostile};
 use redlatch_types::Canonical;
 use redlatch_types::event::Event;

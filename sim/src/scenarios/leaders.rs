@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use redlatch_link::Role;
-use redlatch_link::world::{now_unix_ms, sleep};
+use redlatch_base::Role;
+use redlatch_base::world::{now_unix_ms, sleep};
 use redlatch_node::view::{self, StatusQuery};
 use redlatch_types::records::{RedScope, ScopeState};
 use redlatch_types::{Digest, NodeId};

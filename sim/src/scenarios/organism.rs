@@ -4,8 +4,8 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use redlatch_link::Role;
-use redlatch_link::world::{sleep, timeout};
+use redlatch_base::Role;
+use redlatch_base::world::{sleep, timeout};
 use redlatch_proto::v1;
 use redlatch_types::records::{Mode, RedScope};
 use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, SubjectId};

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use redlatch_link::Role;
+use redlatch_base::Role;
 use redlatch_link::nodes::Retry;
 use redlatch_types::records::RedScope;
 use redlatch_types::{Canonical, IntentDigest, VerifierId};

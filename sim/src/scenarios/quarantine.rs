@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use redlatch_link::Role;
+use redlatch_base::Role;
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1;
 use redlatch_raft::engine::{Durability, Engine, Family, SimDisk, WriteBatch};

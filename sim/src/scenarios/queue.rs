@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use redlatch_link::world::JoinHandle;
+use redlatch_base::world::JoinHandle;
 use redlatch_types::records::RedScope;
 use redlatch_types::records::RequestEnd::{self, CheckFailed, Conflict, Landed, NotMoved, Refused, Removed, Stopped};
 use redlatch_types::{Bytes, Digest};

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use redlatch_link::Role;
-use redlatch_link::world::sleep;
+use redlatch_base::Role;
+use redlatch_base::world::sleep;
 
 use super::organism::run_outside;
 use super::play::{play, reach_final_goals};

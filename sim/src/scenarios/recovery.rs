@@ -11,9 +11,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use redlatch_base::world::sleep;
+use redlatch_base::{Role, exit};
 use redlatch_journal::State;
-use redlatch_link::world::sleep;
-use redlatch_link::{Role, exit};
 use redlatch_raft::engine::SimDisk;
 use redlatch_raft::seed::{Seeded, seed};
 use redlatch_types::receipt::Receipt;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use redlatch_base::world::JoinHandle;
 use redlatch_journal::mission::{Mission, PositionId, Run};
-use redlatch_link::world::JoinHandle;
 use redlatch_types::records::{MissionChange, RedScope, RunChange, RunEnd, RunPhase};
 
 use super::missions::count_complete;

@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
+use redlatch_base::Role;
+use redlatch_base::world::sleep;
 use redlatch_journal::Authority;
 use redlatch_journal::registry::SERVED_LEVEL;
-use redlatch_link::Role;
 use redlatch_link::nodes::Retry;
-use redlatch_link::world::sleep;
 use redlatch_types::Canonical;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;

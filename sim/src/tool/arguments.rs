@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Parser};
-use redlatch_link::file::{Access, replace_file};
+use redlatch_base::file::{Access, replace_file};
 
 use crate::planted::{self, Planted};
 use crate::scenarios::{self, Options, Scenario};

@@ -10,9 +10,9 @@
 
 use std::time::Duration;
 
+use redlatch_base::world::sleep;
 use redlatch_journal::Authority;
 use redlatch_journal::authority::{Attempt, Latch, LatchState};
-use redlatch_link::world::sleep;
 use redlatch_types::command::RawCommand;
 use redlatch_types::limits::SAFETY_ATTEMPT_TTL_MS;
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use redlatch_link::Role;
+use redlatch_base::Role;
+use redlatch_base::world::{sleep, spawn};
 use redlatch_link::nodes::{CallError, Nodes, Retry, Submitted};
-use redlatch_link::world::{sleep, spawn};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::{Accepted, Reply};
 use redlatch_types::policy::RequiredSigners;

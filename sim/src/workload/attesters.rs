@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join};
+use redlatch_base::Role;
+use redlatch_base::world::{JoinHandle, sleep, spawn, timeout};
 use redlatch_journal::evidence::{EvidenceJob, Ledger};
-use redlatch_link::Role;
 use redlatch_link::nodes::Nodes;
-use redlatch_link::world::{JoinHandle, sleep, spawn, timeout};
 use redlatch_proto::v1;
 use redlatch_proto::v1::job::Kind;
 use redlatch_runner::pull::{Pull, Worker};

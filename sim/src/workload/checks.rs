@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use redlatch_base::Role;
+use redlatch_base::world::{JoinHandle, sleep, spawn};
 use redlatch_journal::Authority;
-use redlatch_link::Role;
 use redlatch_link::nodes::{Nodes, Retry};
-use redlatch_link::world::{JoinHandle, sleep, spawn};
 use redlatch_proto::v1::job::Kind;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_runner::pull::{Pull, Worker};

@@ -6,10 +6,10 @@
 
 use std::time::Duration;
 
+use redlatch_base::Role;
+use redlatch_base::world::sleep;
 use redlatch_journal::Authority;
-use redlatch_link::Role;
 use redlatch_link::nodes::{Nodes, Retry};
-use redlatch_link::world::sleep;
 use redlatch_raft::proposal_queues::Class;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;

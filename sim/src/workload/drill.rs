@@ -8,8 +8,8 @@
 
 use std::time::Duration;
 
+use redlatch_base::world::sleep;
 use redlatch_journal::Authority;
-use redlatch_link::world::sleep;
 use redlatch_types::Digest;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::RedScope;

@@ -1,8 +1,8 @@
 //! What people and an agent do under an evidence rule. They also try each step too early.
 
+use redlatch_base::Role;
+use redlatch_base::world::sleep;
 use redlatch_journal::Authority;
-use redlatch_link::Role;
-use redlatch_link::world::sleep;
 use redlatch_types::records::*;
 use redlatch_types::{Bytes, Digest, IntentDigest, Refusal};
 

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use redlatch_base::world::sleep;
 use redlatch_journal::Authority;
-use redlatch_link::world::sleep;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
 use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;

@@ -33,10 +33,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use redlatch_link::Role;
+use redlatch_base::Role;
+use redlatch_base::transport::Dialer;
+use redlatch_base::world::sleep;
 use redlatch_link::nodes::{CallError, Nodes, Retry, members};
-use redlatch_link::transport::Dialer;
-use redlatch_link::world::sleep;
 use redlatch_types::records::RedScope;
 use redlatch_types::{Canonical, IntentDigest};
 

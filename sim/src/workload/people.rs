@@ -13,10 +13,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::Role;
+use redlatch_base::world::{Monotonic, sleep};
 use redlatch_journal::Authority;
 use redlatch_journal::authority::{IntentStage, TransactionStage};
-use redlatch_link::Role;
-use redlatch_link::world::{Monotonic, sleep};
 use redlatch_node::ingress::queue_class;
 use redlatch_proto::v1::GateReceipts;
 use redlatch_proto::v1::support_request::Support;

@@ -12,8 +12,8 @@
 use std::time::Duration;
 
 use futures::future::join;
+use redlatch_base::world::sleep;
 use redlatch_journal::Authority;
-use redlatch_link::world::sleep;
 use redlatch_raft::proposal_queues::Class;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;

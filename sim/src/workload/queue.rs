@@ -6,11 +6,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use redlatch_base::Role;
+use redlatch_base::world::{Monotonic, sleep};
 use redlatch_journal::Authority;
 use redlatch_journal::queue::{Entry, Step};
-use redlatch_link::Role;
 use redlatch_link::nodes::Nodes;
-use redlatch_link::world::{Monotonic, sleep};
 use redlatch_proto::v1::QueueRequest;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;

@@ -1,7 +1,7 @@
 //! The roster, as clients know it and as people change it.
 
+use redlatch_base::Role;
 use redlatch_journal::Authority;
-use redlatch_link::Role;
 use redlatch_link::nodes::Nodes;
 use redlatch_types::chain::TrustedRoster;
 use redlatch_types::command::RawCommand;

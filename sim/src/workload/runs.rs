@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use redlatch_base::Role;
+use redlatch_base::world::{JoinHandle, sleep, spawn};
 use redlatch_journal::Authority;
 use redlatch_journal::authority::{EffectStage, IntentStage, TransactionStage};
 use redlatch_journal::mission::{NextAct, Run};
-use redlatch_link::Role;
 use redlatch_link::nodes::Nodes;
-use redlatch_link::world::{JoinHandle, sleep, spawn};
 use redlatch_proto::v1;
 use redlatch_proto::v1::job::Kind;
 use redlatch_runner::pull::{Pull, Worker};

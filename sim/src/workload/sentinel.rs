@@ -3,9 +3,9 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use redlatch_link::Role;
+use redlatch_base::Role;
+use redlatch_base::world::{now_unix_ms, sleep, spawn};
 use redlatch_link::nodes::{Nodes, Retry};
-use redlatch_link::world::{now_unix_ms, sleep, spawn};
 use redlatch_types::Canonical;
 use redlatch_types::event::Accepted;
 use redlatch_types::records::RedScope;

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use madsim::runtime::{Handle, NodeBuilder, Runtime};
+use redlatch_base::transport::{Credentials, Dialer};
+use redlatch_base::world::{now_unix_ms, sleep};
+use redlatch_base::{PeerIdentity, Role};
 use redlatch_journal::development::{Parties, genesis_at};
 use redlatch_journal::registry::{PROOF_LEVEL, SERVED_LEVEL};
 use redlatch_kit::{ROOT, key, node_key, production};
 use redlatch_link::founding::{FoundingNode, Speaker};
-use redlatch_link::transport::{Credentials, Dialer};
-use redlatch_link::world::{now_unix_ms, sleep};
-use redlatch_link::{PeerIdentity, Role};
 use redlatch_node::{DiskLimits, NodeParts, NodeProcess};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_raft::config::Timing;

@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 use std::task::{Context, Poll};
 
-use redlatch_link::transport::{Credentials, Dialer, Limits, Link, Listener, Routes, caller, serve};
-use redlatch_link::{PeerIdentity, Role};
+use redlatch_base::transport::{Credentials, Dialer, Limits, Link, Listener, Routes, caller, serve};
+use redlatch_base::{PeerIdentity, Role};
 use redlatch_types::{Digest, OrganismId};
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::codegen::{BoxFuture, BoxMessage, BoxMessageStream, Service};
@@ -73,7 +73,7 @@ fn applies_the_admission_rule_of_the_real_transport() {
             let name = loop {
                 match ask(&served).await {
                     Ok(name) => break name,
-                    Err(_) => redlatch_link::world::sleep(std::time::Duration::from_millis(10)).await,
+                    Err(_) => redlatch_base::world::sleep(std::time::Duration::from_millis(10)).await,
                 }
             };
             assert_eq!(name, "client/a");
@@ -96,7 +96,7 @@ fn randomness_comes_from_the_seed() {
         let runtime = madsim::runtime::Runtime::with_seed_and_config(seed, madsim::Config::default());
         runtime.block_on(async {
             use rand_core::RngCore;
-            redlatch_link::world::rng().next_u64()
+            redlatch_base::world::rng().next_u64()
         })
     };
     assert_eq!(draw(7), draw(7));

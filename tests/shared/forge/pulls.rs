@@ -1,7 +1,7 @@
 //! The only pull request of a test server: its state, its reviews, and what accounts ask in it.
 
+use redlatch_base::world;
 use redlatch_fakes::git::run as git;
-use redlatch_link::world;
 use redlatch_types::time::rfc3339;
 use serde_json::{Value, json};
 

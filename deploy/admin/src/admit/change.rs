@@ -6,12 +6,12 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::Args;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file;
+use redlatch_base::transport::check_address;
 use redlatch_client::Failure;
 use redlatch_client::in_force::InForce;
 use redlatch_client::propose::grants::{BUDGET, LIFE_S};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file;
-use redlatch_link::transport::check_address;
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{
     ActionClass, ActionPayload, ActorKind, AdmissionV1, AdmitPayload, AutonomyGrantV1, ClientIdentityV1,

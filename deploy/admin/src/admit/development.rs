@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
+use redlatch_base::config::{self, Sources};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
 use redlatch_client::propose::key_record;
 use redlatch_client::{Client, Failure, authenticator};
-use redlatch_link::config::{self, Sources};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access};
 use redlatch_model::config::NodeConfig;
 use redlatch_types::SubjectId;
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::{file, setup};
 use redlatch_client::in_force::InForce;
 use redlatch_client::{Client, Failure};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::{file, setup};
 use redlatch_types::Bytes;
 use redlatch_types::records::{ActorKind, AdmissionV1};
 

@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use redlatch_base::config::{self, Sources};
+use redlatch_base::file::{self, Access};
 use redlatch_client::Failure;
 use redlatch_client::propose::{Change, ServedPaths};
-use redlatch_link::config::{self, Sources};
-use redlatch_link::file::{self, Access};
 
 use redlatch_terminal::{Common, output};
 use redlatch_types::records::ActorKind;

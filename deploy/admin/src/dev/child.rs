@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
+use redlatch_base::config::ENV_PREFIX;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
+use redlatch_base::world;
 use redlatch_client::Failure;
-use redlatch_link::config::ENV_PREFIX;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access};
-use redlatch_link::world;
 use redlatch_terminal::output;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{fs, io};
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::FileError;
 use redlatch_client::git::{Git, USUAL_DEFAULTS, settings_around_caller};
 use redlatch_client::{Failure, escape};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::FileError;
 use redlatch_terminal::output;
 
 use crate::services::binary;

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use redlatch_base::config::{self, Sources};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
 use redlatch_client::answer::Proposed;
 use redlatch_client::{ClientConfig, Failure};
-use redlatch_link::config::{self, Sources};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access};
 use redlatch_terminal::{Common, output};
 use redlatch_types::limits::RUN_PARTIES_MAX;
 use redlatch_types::records::Tier;

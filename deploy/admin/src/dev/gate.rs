@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use redlatch_base::config::{self, Sources};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
-use redlatch_link::config::{self, Sources};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_terminal::Common;
 
 use super::{FORGE_FILE, POLL_INTERVAL, Process, ProcessKind, configurations};

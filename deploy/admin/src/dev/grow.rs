@@ -4,13 +4,13 @@
 
 use std::path::{Path, PathBuf};
 
+use redlatch_base::config::{self, Sources};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access, FileError};
+use redlatch_base::world::Monotonic;
 use redlatch_client::in_force::InForce;
 use redlatch_client::propose::{Change, Check, Terms, await_change};
 use redlatch_client::{Client, Failure, Reporter};
-use redlatch_link::config::{self, Sources};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access, FileError};
-use redlatch_link::world::Monotonic;
 use redlatch_terminal::{Common, output};
 use redlatch_types::IntentDigest;
 use redlatch_types::records::CheckV1;

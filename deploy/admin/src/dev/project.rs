@@ -5,11 +5,11 @@ use std::process::Stdio;
 
 use clap::Args;
 use clap::builder::RangedU64ValueParser;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access, FileError};
 use redlatch_client::Failure;
 use redlatch_client::git::Git;
 use redlatch_client::propose::{CHECK_SECONDS, Check, Protection};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access, FileError};
 use redlatch_terminal::output;
 use redlatch_types::limits::{RUN_PARTIES_MAX, SCOPE_LEVEL};
 use redlatch_types::records::{CheckOptions, TestProtection};

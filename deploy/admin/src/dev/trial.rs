@@ -4,13 +4,13 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access, FileError};
+use redlatch_base::world;
 use redlatch_client::git::Git;
 use redlatch_client::propose::Check;
 use redlatch_client::trial::{self, Request, Trial, TrialVerdict};
 use redlatch_client::{Client, Failure, escape};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access, FileError};
-use redlatch_link::world;
 use redlatch_terminal::{Common, output};
 use redlatch_types::Canonical;
 use redlatch_types::records::CheckV1;

@@ -9,10 +9,10 @@ use std::process::{Output, Stdio};
 use std::time::Duration;
 use std::{fs, io};
 
+use redlatch_base::config::ENV_PREFIX;
+use redlatch_base::file::sealed;
+use redlatch_base::{setup, world};
 use redlatch_client::environment;
-use redlatch_link::config::ENV_PREFIX;
-use redlatch_link::file::sealed;
-use redlatch_link::{setup, world};
 use redlatch_types::records::OrganismKind;
 use rustix::process::{Pid, Signal, geteuid, kill_process_group};
 use tempfile::TempDir;

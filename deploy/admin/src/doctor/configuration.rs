@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures::future::join_all;
+use redlatch_base::config::{self, ENV_PREFIX, Sources};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::transport::{Credentials, Dialer, Service, Tls};
+use redlatch_base::{PeerIdentity, Role, setup, world};
 use redlatch_client::{Client, ClientConfig, Failure};
-use redlatch_link::config::{self, ENV_PREFIX, Sources};
-use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::rosters;
-use redlatch_link::transport::{Credentials, Dialer, Service, Tls};
-use redlatch_link::{PeerIdentity, Role, setup, world};
 use redlatch_proto::v1::ChainRequest;
 use redlatch_proto::v1::peer_client::PeerClient;
 use redlatch_types::receipt::Receipt;
@@ -337,7 +337,7 @@ fn beside(configuration: &Path, path: &Path) -> PathBuf {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_link::file::{self, Access};
+    use redlatch_base::file::{self, Access};
 
     use super::*;
 

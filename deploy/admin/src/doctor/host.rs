@@ -6,10 +6,10 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use redlatch_base::exit::{ExitCode, ProcessError};
+use redlatch_base::transport::Credentials;
+use redlatch_base::{file, keys, platform, setup};
 use redlatch_client::Failure;
-use redlatch_link::exit::{ExitCode, ProcessError};
-use redlatch_link::transport::Credentials;
-use redlatch_link::{file, keys, platform, setup};
 use redlatch_types::OrganismId;
 
 use super::access;

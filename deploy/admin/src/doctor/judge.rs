@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
+use redlatch_base::validity::{Health, Validity};
 use redlatch_client::Failure;
 use redlatch_client::answer::{Severity, Trouble};
-use redlatch_link::validity::{Health, Validity};
 use redlatch_types::limits::CLOCK_SKEW_MS_MAX;
 
 /// Less free space than this needs attention.

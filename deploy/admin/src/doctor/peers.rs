@@ -7,9 +7,9 @@ use std::error::Error as _;
 use std::io;
 use std::time::Duration;
 
-use redlatch_link::exit::ProcessError;
-use redlatch_link::transport::{Credentials, Dialer, Failed, Link, failed, status_text};
-use redlatch_link::{PeerIdentity, Role, world};
+use redlatch_base::exit::ProcessError;
+use redlatch_base::transport::{Credentials, Dialer, Failed, Link, failed, status_text};
+use redlatch_base::{PeerIdentity, Role, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::authority_client::AuthorityClient;
 use redlatch_service::pins::meet;

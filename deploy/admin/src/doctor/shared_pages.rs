@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use redlatch_link::platform;
+use redlatch_base::platform;
 use redlatch_terminal::serving::missing_protections;
 
 pub(super) fn warnings() -> Vec<String> {

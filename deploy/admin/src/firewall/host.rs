@@ -7,8 +7,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::Command;
 
+use redlatch_base::file;
 use redlatch_client::{ExitCode, Failure, environment};
-use redlatch_link::file;
 
 use super::rules::{Needs, Network, Servers};
 use super::unusable;

@@ -9,8 +9,8 @@
 //! the admission from the journal.
 
 use minicbor::{Decode, Encode};
+use redlatch_base::exit::ExitCode;
 use redlatch_client::Failure;
-use redlatch_link::exit::ExitCode;
 use redlatch_types::receipt::Receipt;
 use redlatch_types::records::{AdmissionV1, GenesisV1, RosterV1, Text};
 use redlatch_types::roster_chain::RosterChain;

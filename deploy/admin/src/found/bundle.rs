@@ -11,9 +11,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file;
 use redlatch_client::Failure;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file;
 use redlatch_types::records::{BundleV1, GenesisV1, PartyCertificate, fingerprint};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, SigningKey};
 

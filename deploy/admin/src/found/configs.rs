@@ -12,12 +12,12 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 use minicbor::{Decode, Encode};
+use redlatch_base::config;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::transport::Tls;
 use redlatch_client::Failure;
 use redlatch_client::config::{ClientConfig, MissionSources, RepositoryAddress, is_unset};
 use redlatch_gate::config::GateConfig;
-use redlatch_link::config;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::transport::Tls;
 use redlatch_model::config::{ArchiveConfig, DiskConfig, KeyFiles, Listen, NodeConfig, TimingConfig};
 use redlatch_service::logs::Logs;
 use redlatch_types::Digest;

@@ -7,9 +7,9 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::{Role, file, text};
 use redlatch_client::Failure;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::{Role, file, text};
 use redlatch_types::records::{self, ActorKind};
 use redlatch_types::sign::check_key;
 use redlatch_types::{Digest, Name, PublicKey};

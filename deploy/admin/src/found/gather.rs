@@ -9,12 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
+use redlatch_base::text;
 use redlatch_client::Failure;
 use redlatch_client::answer::{EnrolledParty, FoundingPlan};
 use redlatch_journal::development::{BROWSER_ORIGIN, WEBAUTHN_RP_ID, approvals_required};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access};
-use redlatch_link::text;
 use redlatch_types::limits::RUN_PARTIES_MAX;
 use redlatch_types::records::{AttestationClass, HumanKeyV1, Text};
 use redlatch_types::{Canonical, Name};

@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::str::FromStr;
 
+use redlatch_base::config::ExplicitSettings;
+use redlatch_base::exit::ExitCode;
 use redlatch_client::Failure;
 use redlatch_journal::founding::{self, Terms};
 use redlatch_journal::registry::SERVED_LEVEL;
-use redlatch_link::config::ExplicitSettings;
-use redlatch_link::exit::ExitCode;
 use redlatch_service::pins::{self, SentinelPolicy};
 use redlatch_types::pins::any_build;
 use redlatch_types::records::{

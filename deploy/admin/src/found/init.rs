@@ -25,12 +25,12 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
+use redlatch_base::{Role, world};
 use redlatch_client::Failure;
 use redlatch_journal::development::{Parties, genesis_for_benchmarks, genesis_with};
 use redlatch_journal::{EntryId, State};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access};
-use redlatch_link::{Role, world};
 use redlatch_types::checkpoint::{Origin, Stage};
 use redlatch_types::command::RawCommand;
 use redlatch_types::policy::Policy;
@@ -359,8 +359,8 @@ mod tests {
         assert_eq!(applied.outcomes[0].reply, Ok(Accepted::Bootstrapped));
         for name in ["n1", "n2", "n3"] {
             let file = folder.0.join("nodes").join(name).join("node.toml");
-            let sources = redlatch_link::config::Sources::none().file(file);
-            let config: redlatch_model::config::NodeConfig = redlatch_link::config::load(&sources).expect("valid");
+            let sources = redlatch_base::config::Sources::none().file(file);
+            let config: redlatch_model::config::NodeConfig = redlatch_base::config::load(&sources).expect("valid");
             let files = redlatch_node::NodeFiles::read(&config).expect("complete");
             assert_eq!(files.credentials.identity().name, name);
         }

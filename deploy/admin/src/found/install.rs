@@ -23,13 +23,13 @@ use std::process::{Command, Stdio};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use rcgen::{KeyPair, PublicKeyData};
+use redlatch_base::config::ENV_PREFIX;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
+use redlatch_base::keys::{COMMAND_TIMEOUT, open_key};
+use redlatch_base::setup;
 use redlatch_client::answer::InstalledParty;
 use redlatch_client::{Failure, Reporter, escape};
-use redlatch_link::config::ENV_PREFIX;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access};
-use redlatch_link::keys::{COMMAND_TIMEOUT, open_key};
-use redlatch_link::setup;
 
 use super::admission::AdmissionFile;
 use super::configs::{self, HostSettings};

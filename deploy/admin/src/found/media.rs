@@ -5,10 +5,10 @@
 
 use std::path::{Path, PathBuf};
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access, FileError};
+use redlatch_base::{keys, world};
 use redlatch_client::Failure;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access, FileError};
-use redlatch_link::{keys, world};
 use redlatch_types::SigningKey;
 use zeroize::Zeroizing;
 

@@ -5,9 +5,9 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::{file, text};
 use redlatch_client::Failure;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::{file, text};
 use redlatch_types::Canonical;
 use redlatch_types::records::HumanKeyV1;
 use serde::{Deserialize, Serialize};

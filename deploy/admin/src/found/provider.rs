@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
+use redlatch_base::config::{self, Sources};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::transport::HttpService;
 use redlatch_client::Failure;
-use redlatch_link::config::{self, Sources};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::transport::HttpService;
 use toml::{Table, Value};
 use tonic::transport::Uri;
 

@@ -11,13 +11,13 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use redlatch_base::certificate::Leaf;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
+use redlatch_base::transport::{Credentials, Tls, read_certificate};
+use redlatch_base::{setup, world};
 use redlatch_client::Failure;
 use redlatch_client::answer::{InstalledCertificate, IssuedCertificate, IssuedCertificates};
-use redlatch_link::certificate::Leaf;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access};
-use redlatch_link::transport::{Credentials, Tls, read_certificate};
-use redlatch_link::{setup, world};
 use redlatch_types::OrganismId;
 
 use super::certificates::{self, Authority};
@@ -181,8 +181,8 @@ fn check(path: &Path, new: &Leaf, old: &Leaf, tls: &Tls, now_ms: u64) -> Result<
 #[cfg(test)]
 mod tests {
     use rcgen::{KeyPair, date_time_ymd};
+    use redlatch_base::{PeerIdentity, Role};
     use redlatch_fakes::certificates::{Authority as FakeAuthority, leaf, uri};
-    use redlatch_link::{PeerIdentity, Role};
     use redlatch_types::{Digest, Envelope, SigningKey};
 
     use super::super::{genesis, samples};

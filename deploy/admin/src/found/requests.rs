@@ -15,9 +15,9 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access, FileError};
 use redlatch_client::Failure;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access, FileError};
 use redlatch_types::records::{GenesisV1, PartyCertificate};
 use redlatch_types::{Canonical, Envelope, OrganismId, Signed};
 

@@ -11,10 +11,10 @@ use std::process::Command;
 use std::{fs, io};
 
 use clap::{Args, ValueEnum};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access, FileError, sealed};
+use redlatch_base::keys::{KeyError, load_key};
 use redlatch_client::Failure;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access, FileError, sealed};
-use redlatch_link::keys::{KeyError, load_key};
 
 use super::enrolment::PartyRole;
 use super::system::run;

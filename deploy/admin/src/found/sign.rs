@@ -11,12 +11,12 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use clap::Args;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access, Destination, FileError};
+use redlatch_base::keys::TokenUri;
+use redlatch_base::world;
 use redlatch_client::answer::SignedFounding;
 use redlatch_client::{Failure, client, escape};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access, Destination, FileError};
-use redlatch_link::keys::TokenUri;
-use redlatch_link::world;
 use redlatch_types::records::{GenesisV1, PartyCertificate};
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Envelope, Signed, SigningKey};

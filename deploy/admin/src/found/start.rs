@@ -14,13 +14,13 @@ use std::time::Duration;
 
 use clap::Args;
 use futures::future::join_all;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::transport::status_text;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::{FoundingAnswer, State};
 use redlatch_client::client::time_limit;
 use redlatch_client::{Client, Failure, Reporter, status};
-use redlatch_link::exit::ExitCode;
 use redlatch_link::founding::{FoundingNode, Speaker};
-use redlatch_link::transport::status_text;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::WordsResponse;
 use redlatch_types::founding::{Objection, parties};
 use redlatch_types::records::FoundingWordV1;

@@ -8,9 +8,9 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
 use redlatch_client::{Failure, environment};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access};
 
 use super::enrolment::PartyRole;
 use crate::services::{accounts, ids_of, stdout_of};

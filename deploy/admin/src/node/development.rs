@@ -12,13 +12,13 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use redlatch_base::config::{self, Sources};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
+use redlatch_base::keys::create_key;
+use redlatch_base::{Role, setup, world};
 use redlatch_client::Failure;
 use redlatch_client::answer::NewNode;
-use redlatch_link::config::{self, Sources};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access};
-use redlatch_link::keys::create_key;
-use redlatch_link::{Role, setup, world};
 use redlatch_model::config::{ArchiveConfig, KeyFiles, Listen, NodeConfig};
 use redlatch_types::records::GenesisV1;
 use redlatch_types::{Name, Refusal};

@@ -5,9 +5,9 @@
 
 use std::path::Path;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::{file, text};
 use redlatch_client::Failure;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::{file, text};
 use redlatch_node::NodeFiles;
 use redlatch_terminal::pasted;
 use redlatch_types::records::{RosterNode, Seat};

@@ -11,12 +11,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+use redlatch_base::exit::ExitCode;
 use redlatch_client::answer::Collected;
 use redlatch_client::snapshot::folder::{Lock, SignedHead, lock_saved, replay, replay_under, signed_head};
 use redlatch_client::{Client, Failure, Reporter};
 use redlatch_journal::State;
 use redlatch_journal::replay::Replay;
-use redlatch_link::exit::ExitCode;
 use redlatch_node::salvage::StoppedNode;
 use redlatch_node::{StartFailure, data_folder};
 use redlatch_tiles::TileFolder;

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::keys;
 use redlatch_client::{Failure, Reporter};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::keys;
 use redlatch_model::config::NodeConfig;
 use redlatch_terminal::Common;
 use redlatch_tiles::TileFolder;

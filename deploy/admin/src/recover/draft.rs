@@ -6,6 +6,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{Access, FileError};
 use redlatch_client::answer::DraftedAct;
 use redlatch_client::client::random;
 use redlatch_client::in_force::InForce;
@@ -13,8 +15,6 @@ use redlatch_client::snapshot::folder::{Lock, lock_saved};
 use redlatch_client::{Failure, Reporter};
 use redlatch_journal::State;
 use redlatch_journal::authority::Governance;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{Access, FileError};
 use redlatch_model::view;
 use redlatch_tiles::TileFolder;
 use redlatch_types::limits::{ADMISSION_LEVEL, EVIDENCE_LEVEL, SERVICE_BUILDS_LEVEL, VOTERS_MIN};
@@ -392,9 +392,9 @@ fn no_genesis() -> Failure {
 mod tests {
     use std::path::Path;
 
+    use redlatch_base::{keys, setup};
     use redlatch_journal::EntryId;
     use redlatch_journal::summary::root_act;
-    use redlatch_link::{keys, setup};
     use redlatch_types::command::RawCommand;
     use redlatch_types::records::HumanKeyV1;
     use redlatch_types::{Canonical, NodeId};

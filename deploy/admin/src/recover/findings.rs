@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use minicbor::{Decode, Encode};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
 use redlatch_client::Failure;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access};
 use redlatch_tiles::TileFolder;
 use redlatch_types::records::{ClientIdentityV1, JournalHeadV1, RootActV1, RosterV1};
 use redlatch_types::{Canonical, Digest, Envelope, HumanKeyId, OutboxEpoch, PublicKey, Signed, SubjectId};

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file;
 use redlatch_client::{Failure, Reporter};
 use redlatch_journal::State;
 use redlatch_journal::authority::Governance;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file;
 use redlatch_tiles::original_text;
 use redlatch_types::event::Event;
 use redlatch_types::policy::{Policy, RequiredSigners};

@@ -10,10 +10,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
+use redlatch_base::transport;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::tail::{self, Next};
 use redlatch_client::{Client, Failure, Reporter};
-use redlatch_link::transport;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_proto::v1::verifier_client::VerifierClient;

@@ -9,9 +9,9 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
+use redlatch_base::exit::ExitCode;
 use redlatch_client::Failure;
 use redlatch_journal::replay::{CheckedLeaf, Replay};
-use redlatch_link::exit::ExitCode;
 use redlatch_types::event::Event;
 use redlatch_types::{Canonical, Digest};
 
@@ -125,8 +125,8 @@ pub(super) fn contradiction(position: u64, why: &str) -> Failure {
 
 #[cfg(test)]
 mod tests {
+    use redlatch_base::setup;
     use redlatch_journal::{EntryId, State};
-    use redlatch_link::setup;
     use redlatch_types::command::RawCommand;
 
     use super::*;

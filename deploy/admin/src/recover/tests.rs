@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use clap::Parser;
+use redlatch_base::file::{self, Access};
 use redlatch_client::snapshot;
 use redlatch_kit::{MAIN, NO_COMMIT, ROOT, VERIFIERS, World, heads, key, recovery_act, root_act, sealed_root_act};
-use redlatch_link::file::{self, Access};
 use redlatch_tiles::TileFolder;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;

@@ -5,10 +5,10 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use redlatch_base::build_id::build_id_of;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
 use redlatch_client::Failure;
-use redlatch_link::build_id::build_id_of;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access};
 use redlatch_terminal::pasted;
 use redlatch_types::pins::{any_build, any_policy};
 use redlatch_types::records::{AddedPinV1, PinnedParty, RosterV1};

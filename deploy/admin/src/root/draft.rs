@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::{file, text};
 use redlatch_client::Failure;
 use redlatch_client::in_force::InForce;
 use redlatch_client::propose::key_record;
 use redlatch_client::propose::subject::Subject;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::{file, text};
 use redlatch_terminal::{pasted, proposal};
 use redlatch_types::builds::BootPolicy;
 use redlatch_types::limits::{APPROVAL_LEVEL, FOUNDED_RULE_LEVEL, SCOPE_LEVEL};
@@ -422,8 +422,8 @@ impl Draft {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_link::file::Access;
-    use redlatch_link::world;
+    use redlatch_base::file::Access;
+    use redlatch_base::world;
     use redlatch_types::SubjectId;
 
     use super::*;

@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use clap::{Args, Subcommand};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::{config, file, text};
 use redlatch_brain_graph::bench::{self, Programs, Report, Run};
 use redlatch_brain_graph::{self as graph, ObjectId, Repository};
 use redlatch_brain_model::report::{self, DriftKind, FindingState, Truth, Xray};
 use redlatch_brain_model::{Answer, Request};
 use redlatch_client::{Failure, escape};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::{config, file, text};
 use redlatch_terminal::{Common, Done, output};
 use serde::Deserialize;
 

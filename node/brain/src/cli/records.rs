@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
+use redlatch_base::file::{self, Access};
 use redlatch_brain_memory::{BACKUP_BYTES_MAX, Local, PATCH_BYTES_MAX};
 use redlatch_brain_model::record::{Apply, Candidate, Kind, Prove, Query, Recall, Record, Remember, State};
 use redlatch_brain_model::{Answer, Request};
 use redlatch_client::{ExitCode, Failure, escape};
-use redlatch_link::file::{self, Access};
 use redlatch_types::time::rfc3339;
 use serde_json::{Value, json};
 

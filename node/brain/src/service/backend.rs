@@ -7,14 +7,14 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use redlatch_base::exit::{ExitCode, Failure, chain};
+use redlatch_base::{file, world};
 use redlatch_brain_extract::Parsers;
 use redlatch_brain_graph::{self as graph, ObjectId, Paths, Plan, Repository, Snapshot, View};
 use redlatch_brain_memory::checkpoint::Checkpoints;
 use redlatch_brain_memory::{Brain, Caller, Marks, Organism};
 use redlatch_brain_model::{Answer, Request};
 use redlatch_client::git::Git;
-use redlatch_link::exit::{ExitCode, Failure, chain};
-use redlatch_link::{file, world};
 
 use super::gardener::{Gardener, Inputs};
 use super::runtime::{Backend, Published};

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::time::Duration;
 
+use redlatch_base::world::{self, Monotonic};
 use redlatch_brain_memory::{Brain, Caller, Error};
 use redlatch_brain_model::garden::{Garden, Survey};
 use redlatch_brain_model::{Answer, Block, Request, Verdict};
-use redlatch_link::world::{self, Monotonic};
 
 use super::backend::{Disk, Question};
 use super::runtime::Runtime;

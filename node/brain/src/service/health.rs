@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use redlatch_link::world::Monotonic;
+use redlatch_base::world::Monotonic;
 use redlatch_service::diagnostics::{
     Condition, CounterName, Diagnostics, Gauge, GaugeName, Histogram, HistogramName, Registry,
 };

@@ -1,8 +1,8 @@
 //! Answers requests about jobs. These requests wait for no snapshot and no writer, and the answers name no file.
 
+use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_brain_model::job::{Job, Jobs};
 use redlatch_brain_model::{Answer, Verdict};
-use redlatch_link::exit::{ExitCode, Failure};
 
 use super::runtime::{Backend, Runtime};
 use super::schedule::{Kind, Status};

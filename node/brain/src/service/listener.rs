@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use redlatch_base::PeerIdentity;
+use redlatch_base::exit::{ExitCode, Failure};
+use redlatch_base::transport::{Routes, caller};
+use redlatch_base::world;
 use redlatch_brain_memory::{Caller, is_write};
 use redlatch_brain_model::{Answer, Limit, LimitKind};
-use redlatch_link::PeerIdentity;
-use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::transport::{Routes, caller};
-use redlatch_link::world;
 use redlatch_proto::v1::brain_server::{Brain, BrainServer};
 use redlatch_proto::v1::{AskRequest, AskResponse, BrainFailure};
 use redlatch_service::diagnostics::{CounterName, Registry};

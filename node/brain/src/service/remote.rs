@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use redlatch_base::transport::{self, Failed, Link};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_brain_graph::Repository;
 use redlatch_brain_memory::{is_write, receive, sign};
 use redlatch_brain_model::{Answer, Request};
 use redlatch_client::{Client, ExitCode, Failure};
-use redlatch_link::transport::{self, Failed, Link};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1::AskRequest;
 use redlatch_proto::v1::brain_client::BrainClient;

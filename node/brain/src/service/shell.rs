@@ -5,13 +5,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::exit::{ExitCode, Failure};
+use redlatch_base::flaw::{Addresses, Flaw};
+use redlatch_base::transport::{self, Credentials};
+use redlatch_base::{Role, setup, world};
 use redlatch_brain_memory::BACKUP_BYTES_MAX;
 use redlatch_client::Client;
 use redlatch_client::config::is_unset;
-use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::flaw::{Addresses, Flaw};
-use redlatch_link::transport::{self, Credentials};
-use redlatch_link::{Role, setup, world};
 use redlatch_service::build_alarm::BuildAlarm;
 use redlatch_service::diagnostics::{Condition, Diagnostics, Gauge, GaugeName};
 use redlatch_service::shell::{self, HostResources, Service, Settings};

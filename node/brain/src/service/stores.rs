@@ -11,10 +11,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use redlatch_base::exit::Failure;
+use redlatch_base::file::{self, Access, FileError};
 use redlatch_brain_memory::migration::StoreFolder;
 use redlatch_brain_memory::{BACKUP_BYTES_MAX, Store};
-use redlatch_link::exit::Failure;
-use redlatch_link::file::{self, Access, FileError};
 use redlatch_types::Digest;
 
 /// The key of the notes that all brains share. No repository has such a name.

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Client;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_service::build_alarm::BuildAlarm;
 use redlatch_service::diagnostics::Condition;
 use tokio::sync::{mpsc, oneshot};

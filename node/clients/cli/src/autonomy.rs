@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use clap::{Args, Subcommand};
+use redlatch_base::text::pasted_id;
 use redlatch_client::answer::{Autonomy, EvidenceRule, Marked, Standing};
 use redlatch_client::autonomy::Ledger;
 use redlatch_client::propose::parse::duration_text;
-use redlatch_link::text::pasted_id;
 use redlatch_terminal::{Common, Done, output};
 use redlatch_types::SubjectId;
 

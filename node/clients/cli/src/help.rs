@@ -6,7 +6,7 @@ use std::path::Path;
 use clap::Command;
 use clap::error::{ContextKind, ContextValue};
 use clap_complete::Shell;
-use redlatch_link::file::FileError;
+use redlatch_base::file::FileError;
 use redlatch_terminal::{Done, output};
 
 /// The width of the lists of commands.

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use redlatch_admin::found::seal;
+use redlatch_base::{keys, world};
 use redlatch_client::answer::NewKey;
 use redlatch_client::propose::{Change, verifiers};
-use redlatch_link::{keys, world};
 use redlatch_terminal::output::{self, Format};
 use redlatch_terminal::proposal::Proposal;
 use redlatch_terminal::{Common, Done, pasted};

@@ -52,8 +52,8 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use redlatch_admin::{admit, dev, doctor, found};
+use redlatch_base::{exit, private_memory, version};
 use redlatch_client::Failure;
-use redlatch_link::{exit, private_memory, version};
 use redlatch_terminal::output::{asks_for_json, refuse};
 use redlatch_terminal::{CommandLine, Common, Done, output, pasted};
 

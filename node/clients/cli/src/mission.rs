@@ -7,10 +7,10 @@ mod watch;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use redlatch_base::exit::ExitCode;
 use redlatch_client::Failure;
 use redlatch_client::attest::DedicatedProcess;
 use redlatch_client::mission::{self, Act, parse_number};
-use redlatch_link::exit::ExitCode;
 use redlatch_terminal::{Common, Done, output};
 use redlatch_types::records::BranchKind;
 use redlatch_types::{EventId, MissionNumber, Name, SubjectId};

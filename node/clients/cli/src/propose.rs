@@ -7,12 +7,12 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use redlatch_admin::dev::trial;
+use redlatch_base::text::pasted_id;
 use redlatch_client::Failure;
 use redlatch_client::lookup::ShortId;
 use redlatch_client::propose::grants::{self, BUDGET, LIFE_S};
 use redlatch_client::propose::parse::scope;
 use redlatch_client::propose::{self, Change, Terms};
-use redlatch_link::text::pasted_id;
 use redlatch_terminal::proposal::{Proposal, Subject};
 use redlatch_terminal::{Common, Done, output, pasted};
 use redlatch_types::records::{ActionClass, Mode, OutcomeKind, ResolvePayload, ResourceScope, RiskClass, Tier};

@@ -4,11 +4,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use redlatch_base::exit::ExitCode;
 use redlatch_client::answer::{Invalid, Valid};
 use redlatch_client::lookup::ShortId;
 use redlatch_client::receipt::{self, LeafOf, Rejection};
 use redlatch_client::{Client, Failure, describe};
-use redlatch_link::exit::ExitCode;
 use redlatch_terminal::output::{self, Format};
 use redlatch_terminal::{Common, Done};
 

@@ -4,9 +4,9 @@ use std::io::{IsTerminal, stdout};
 use std::time::Duration;
 
 use clap::Args;
+use redlatch_base::world;
 use redlatch_client::answer::{AskedVerifier, Certificate, Effect, Node, Pinned, State, Status};
 use redlatch_client::{Client, escape};
-use redlatch_link::world;
 use redlatch_terminal::output::{self, Format, Reader};
 use redlatch_terminal::{Common, Done};
 use redlatch_types::limits::{HOUR_MS, PROOF_LEVEL};

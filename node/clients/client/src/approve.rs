@@ -17,10 +17,10 @@ pub(crate) mod reason;
 use std::convert::Infallible;
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
 use redlatch_journal::development::authenticator::SoftAssertion;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_proto::v1::support_request::Support;
 use redlatch_types::event::Event;

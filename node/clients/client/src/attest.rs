@@ -27,9 +27,9 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access, Destination};
-use redlatch_link::{build_id, world};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access, Destination};
+use redlatch_base::{build_id, world};
 use redlatch_types::records::{ActorKind, GateFindingsV1, GateReceiptV1, GateVerdict, Text, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Digest, Name};
 use rustix::process::Pid;

@@ -16,7 +16,7 @@ mod tests;
 
 use std::path::PathBuf;
 
-use redlatch_link::exit::ExitCode;
+use redlatch_base::exit::ExitCode;
 use redlatch_types::Name;
 use redlatch_types::policy::Policy;
 use redlatch_types::records::{GitRef, Text};

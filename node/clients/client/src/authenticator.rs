@@ -8,10 +8,10 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use rand_core::RngCore;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access, Destination};
+use redlatch_base::world;
 use redlatch_journal::development::authenticator::{SoftAssertion, SoftAuthenticator};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access, Destination};
-use redlatch_link::world;
 use redlatch_types::records::{HumanKeyV1, OrganismKind};
 use redlatch_types::{Canonical, Digest, SubjectId};
 use serde::{Deserialize, Serialize};
@@ -169,7 +169,7 @@ pub fn create_with_record(out: &Path, person: SubjectId) -> Result<CreatedAuthen
 mod tests {
     use std::collections::BTreeSet;
 
-    use redlatch_link::world;
+    use redlatch_base::world;
 
     use redlatch_types::records::AttestationClass;
 

@@ -12,9 +12,9 @@ mod stored;
 #[cfg(test)]
 mod tests;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 pub use redlatch_journal::evidence::Ledger;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::SubjectId;
 use redlatch_types::event::Event;

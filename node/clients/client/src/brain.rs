@@ -15,10 +15,10 @@ use std::process::{Output, Stdio};
 use std::time::Duration;
 
 use futures::future::try_join3;
+use redlatch_base::config::ENV_PREFIX;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world;
 use redlatch_brain_model::{Answer, Request};
-use redlatch_link::config::ENV_PREFIX;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world;
 use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, Command};
 

@@ -14,10 +14,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use futures::future::join_all;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::CALL_INPUT_BYTES_MAX;

@@ -5,8 +5,8 @@ pub(crate) mod cause;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
 use redlatch_gate::push::{LOG_BYTES_MAX, LOGS};
-use redlatch_link::exit::ExitCode;
 use redlatch_types::event::Event;
 use redlatch_types::records::{GateReceiptV1, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, Name};

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use redlatch_link::config::{self, Sources};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::transport::Tls;
-use redlatch_link::{file, text};
+use redlatch_base::config::{self, Sources};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::transport::Tls;
+use redlatch_base::{file, text};
 use redlatch_types::policy::Policy;
 use serde::{Deserialize, Serialize};
 

@@ -13,11 +13,11 @@ mod packet;
 use std::path::Path;
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::text::cut_list;
+use redlatch_base::world;
 use redlatch_journal::IndexKey;
 use redlatch_journal::mission::Run;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::text::cut_list;
-use redlatch_link::world;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::USAGE_LEVEL;

@@ -21,12 +21,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
 use redlatch_gate::rollbacks::{self, NoMajority};
 use redlatch_gate::rules::status::{Judgement, Question, Waiting, judge};
 use redlatch_gate::rules::token::{Token, check_history};
 use redlatch_gate::{Bounds, GateError};
 use redlatch_journal::IndexKey;
-use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::command::RawCommand;

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::evidence::Measuring;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{ActionPayload, CohortV1, EvidenceActV1, EvidenceRuleV1, GrantPayload, Text};

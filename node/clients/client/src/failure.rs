@@ -4,7 +4,7 @@ mod cause;
 
 use std::fmt;
 
-use redlatch_link::exit::{self, ExitCode};
+use redlatch_base::exit::{self, ExitCode};
 use redlatch_types::event::Accepted;
 use redlatch_types::{EventId, Refusal};
 

@@ -24,11 +24,11 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::future::try_join;
+use redlatch_base::exit::{ExitCode, ProcessError};
+use redlatch_base::world;
 use redlatch_gate::GateError;
 use redlatch_gate::survey::Refs;
-use redlatch_link::exit::{ExitCode, ProcessError};
 use redlatch_link::rebuild::Objects;
-use redlatch_link::world;
 use sha1_checked::Sha1;
 use sha2::{Digest as _, Sha256};
 use tokio::io::{AsyncRead, AsyncReadExt};

@@ -13,7 +13,7 @@ mod parties;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_link::metric_name::GaugeName;
+use redlatch_base::metric_name::GaugeName;
 use redlatch_proto::v1;
 use redlatch_types::builds::BootPolicy;
 use redlatch_types::limits::GROUP_SIGNERS;

@@ -4,10 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use redlatch_base::exit::ExitCode;
 use redlatch_journal::decide::reset_lowers;
 use redlatch_journal::evidence::Canary;
 use redlatch_journal::registry::{ADMISSION_LEVEL, Classification, FEATURE_LEVEL, classify};
-use redlatch_link::exit::ExitCode;
 use redlatch_proto::v1;
 use redlatch_types::event::Ground;
 use redlatch_types::records::{

@@ -14,10 +14,10 @@ pub(crate) mod watch;
 
 use std::path::Path;
 
-use redlatch_link::exit::ExitCode;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world;
 use redlatch_link::nodes::Submitted;
 use redlatch_link::spelling::ref_name_flaw;
-use redlatch_link::world;
 use redlatch_types::event::Accepted;
 use redlatch_types::limits::{INTENT_TTL_MS_MAX, PROOF_TEST_EVERY_MS};
 use redlatch_types::records::{

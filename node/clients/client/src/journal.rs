@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::Monotonic;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::Monotonic;
 use redlatch_proto::v1::JournalLeaf;
 use redlatch_types::Canonical;
 use redlatch_types::event::Event;

@@ -35,9 +35,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use checks::Checked;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_gate::push::EVIDENCE;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_types::records::{GitRef, LandPayload, LandingMethod, OutcomeKind, PullRequestV1};
 use redlatch_types::{Bytes, Canonical, Digest, EventId, IntentDigest, MissionNumber, Name, Refusal, SubjectId};
 

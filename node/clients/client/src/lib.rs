@@ -93,5 +93,5 @@ pub use config::ClientConfig;
 pub use failure::{Failure, FailureCause, Unsuccessful, refused, unexpected_answer};
 pub use follow_up::{Answered, FollowUp};
 pub use progress::{Progress, Reporter, Step};
-pub use redlatch_link::exit::ExitCode;
+pub use redlatch_base::exit::ExitCode;
 pub use redlatch_types::Refusal;

@@ -5,9 +5,9 @@
 
 use std::ops::Range;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::Monotonic;
 use redlatch_journal::IndexKey;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::Monotonic;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
 use redlatch_types::records::QueueChange;
@@ -21,7 +21,7 @@ use crate::intent::cause::NODE_TIMEOUT;
 use crate::snapshot::Meter;
 use crate::tail::Tail;
 
-pub use redlatch_link::short_id::{LookupError, ShortId};
+pub use redlatch_base::short_id::{LookupError, ShortId};
 
 /// How many leaves a search for recent events reads at a time.
 pub(crate) const PAGE_LEAVES: u64 = 500;

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use redlatch_link::world;
+use redlatch_base::world;
 use redlatch_proto::v1;
 use redlatch_types::records::{CheckV1, Ingress, Text};
 use redlatch_types::time::rfc3339;

@@ -7,9 +7,9 @@ use std::io;
 use std::time::Duration;
 
 use futures::future::{OptionFuture, join_all};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::transport::{self, Failed, Link, NotTrusted};
-use redlatch_link::{Role, world};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::transport::{self, Failed, Link, NotTrusted};
+use redlatch_base::{Role, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::party_client::PartyClient;
 use redlatch_types::records::ActorKind;

@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use redlatch_link::file::{Destination, FileError};
+use redlatch_base::file::{Destination, FileError};
 use redlatch_types::records::{GitRef, OutcomeKind};
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Digest, EventId, IntentDigest, MarkerNumber, Name, TransactionId};

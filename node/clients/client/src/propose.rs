@@ -32,13 +32,13 @@ pub mod verifiers;
 
 use std::path::Path;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file;
+use redlatch_base::world::Monotonic;
 use redlatch_journal::IndexKey;
 use redlatch_journal::decide::names_every_ground;
 use redlatch_journal::summary::TrialVerdict;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file;
 use redlatch_link::nodes::CallError;
-use redlatch_link::world::Monotonic;
 use redlatch_proto::v1;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::INTENT_TTL_MS_MAX;

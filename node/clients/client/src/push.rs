@@ -1,8 +1,8 @@
 //! Pushes to a gated repository, and reads the gate's answer from git's output.
 
+use redlatch_base::exit::ExitCode;
 use redlatch_gate::push::{CANDIDATES, INTENT_OPTION, candidate_option};
 use redlatch_gate::{GateError, Refused};
-use redlatch_link::exit::ExitCode;
 use redlatch_types::records::CandidatePushV1;
 use redlatch_types::{Bytes, Digest, IntentDigest, Scope};
 
@@ -160,7 +160,7 @@ fn is_cut_off(messages: &str) -> bool {
 /// The failure that a push would have, for a ref that the gate's service moves itself.
 pub(crate) fn gate_failure(error: GateError, reference: &str) -> Failure {
     let code = if let GateError::Refused(refused) = &error { Some(refused.code()) } else { None };
-    of_gate(redlatch_link::exit::Failure::from(error).into(), code, reference)
+    of_gate(redlatch_base::exit::Failure::from(error).into(), code, reference)
 }
 
 fn of_gate(failure: Failure, refusal_code: Option<&str>, reference: &str) -> Failure {

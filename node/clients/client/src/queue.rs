@@ -9,10 +9,10 @@ mod tests;
 
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
-use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::CallError;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::{Accepted, Event};

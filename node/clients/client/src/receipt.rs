@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
+use redlatch_base::text;
 use redlatch_journal::IndexKey;
-use redlatch_link::text;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
 use redlatch_types::policy::{Policy, RequiredSigners};

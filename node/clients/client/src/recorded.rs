@@ -8,7 +8,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use redlatch_link::{config, file};
+use redlatch_base::{config, file};
 
 use crate::failure::{Failure, usage};
 use crate::git::Git;

@@ -19,11 +19,11 @@ pub mod show;
 
 use std::time::Duration;
 
+use redlatch_base::client_type;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::transport::{self, Failed};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
-use redlatch_link::client_type;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::transport::{self, Failed};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;

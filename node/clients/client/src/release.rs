@@ -22,9 +22,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures::future::join_all;
+use redlatch_base::exit::ExitCode;
 use redlatch_journal::evidence::Candidate;
 use redlatch_journal::mission::Mission;
-use redlatch_link::exit::ExitCode;
 use redlatch_types::records::{ManifestV1, ReleaseChannel, Text};
 use redlatch_types::{MissionNumber, Name};
 

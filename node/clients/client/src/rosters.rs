@@ -14,8 +14,8 @@ use std::os::unix::fs::{MetadataExt, chown};
 use std::path::Path;
 
 use minicbor::{Decode, Encode};
-use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::file::{self, Access, FileError};
+use redlatch_base::exit::{ExitCode, Failure};
+use redlatch_base::file::{self, Access, FileError};
 use redlatch_types::receipt::Receipt;
 use redlatch_types::records::GenesisV1;
 use redlatch_types::roster_chain::RosterChain;

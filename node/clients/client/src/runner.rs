@@ -16,11 +16,11 @@ mod scripts;
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::build_id::build_id;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_gate::push::LOG_BYTES_MAX;
-use redlatch_link::build_id::build_id;
-use redlatch_link::exit::ExitCode;
 use redlatch_link::rebuild::{BuildError, Rebuild};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;

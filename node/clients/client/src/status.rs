@@ -14,8 +14,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::join_all;
+use redlatch_base::world;
 use redlatch_link::nodes::CallError;
-use redlatch_link::world;
 use redlatch_proto::v1::{self, ClusterResponse};
 use redlatch_types::Name;
 use redlatch_types::limits::{PROOF_TEST_AGE_MS_MAX, RUN_LEVEL};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use redlatch_base::world::{self, Monotonic};
 use redlatch_link::nodes::{CallError, Nodes};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::JournalLeaf;
 use tonic::Streaming;
 

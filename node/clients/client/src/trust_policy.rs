@@ -11,9 +11,9 @@
 
 use std::path::Path;
 
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access};
-use redlatch_link::text;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
+use redlatch_base::text;
 use redlatch_types::RosterEpoch;
 use redlatch_types::policy::{Group, Policy};
 use redlatch_types::roster_chain::RosterChain;

@@ -18,9 +18,9 @@ use std::time::Duration;
 use axum::Router;
 use axum::routing::get;
 use maud::{Markup, html};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::brain::model::Answer;
 use redlatch_client::{Failure, escape};
-use redlatch_link::world::{self, Monotonic};
 
 use crate::Routes;
 use crate::html::quoted;

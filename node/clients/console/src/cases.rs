@@ -4,10 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::answer::Autonomy;
 use redlatch_journal::evidence::Ledger;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_terminal::Common;
 use tokio::sync::{Notify, watch};
 

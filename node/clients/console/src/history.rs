@@ -17,10 +17,10 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
 use minicbor::{Decode, Encode};
+use redlatch_base::file::{self, Access};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::tail::{Next, Tail};
 use redlatch_client::{Client, Failure};
-use redlatch_link::file::{self, Access};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_terminal::Common;
 use redlatch_terminal::output::note;
 use redlatch_types::event::Event;

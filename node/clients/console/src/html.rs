@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
+use redlatch_base::world;
 pub(crate) use redlatch_client::health::span as duration;
 use redlatch_client::{Failure, escape};
-use redlatch_link::world;
 use redlatch_model::view::shorten;
 use redlatch_types::records::{RedScope, RiskClass};
 use redlatch_types::time::rfc3339;

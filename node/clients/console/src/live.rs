@@ -16,6 +16,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::{Blocks, Effect, Manifest, Problem, Queue, State, Status};
 use redlatch_client::approve::person::Person;
 use redlatch_client::health::Observed;
@@ -23,8 +25,6 @@ use redlatch_client::in_force::InForce;
 use redlatch_client::manifest::Work;
 use redlatch_client::{Client, Failure, block, manifest, observe, status};
 use redlatch_journal::IndexKey;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_terminal::Common;
 use redlatch_types::event::{Event, Ground, GroundCause};

@@ -7,7 +7,7 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use axum::routing::post;
-use redlatch_link::world;
+use redlatch_base::world;
 use serde::Deserialize;
 use serde_json::json;
 

@@ -10,8 +10,8 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use http::{StatusCode, header};
 use maud::{DOCTYPE, Markup, html};
+use redlatch_base::exit::ExitCode;
 use redlatch_client::{Failure, escape};
-use redlatch_link::exit::ExitCode;
 
 use super::ConsoleContext;
 use super::html::{Tone, plain, problem, scopes, sentence};

@@ -23,8 +23,8 @@ use axum::extract::{Request, State};
 use axum::middleware::{self, Next};
 use axum::routing::get;
 use maud::{Markup, html};
+use redlatch_base::world;
 use redlatch_client::{ExitCode, Failure};
-use redlatch_link::world;
 use tokio::sync::Semaphore;
 
 use crate::page::{STRIP, or_failure, page, update};

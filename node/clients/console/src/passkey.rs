@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use redlatch_base::exit::ExitCode;
 use redlatch_client::Failure;
 use redlatch_client::approve::person::Person;
 use redlatch_journal::development::authenticator::SoftAssertion;
-use redlatch_link::exit::ExitCode;
 use redlatch_types::records::{AttestationClass, ConstitutionV1, HumanKeyV1};
 
 /// The passkeys among these keys of the person that work on a page of `origin`, and their relying party.

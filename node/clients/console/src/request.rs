@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use axum::extract::State;
 use http::Uri;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world;
 use redlatch_client::Failure;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world;
 use tokio::runtime::Handle;
 use tokio::task::block_in_place;
 

@@ -12,7 +12,7 @@ use std::io;
 use std::net::SocketAddr;
 
 use axum::serve::Listener;
-use redlatch_link::platform;
+use redlatch_base::platform;
 use redlatch_terminal::output::note;
 use rustix::process::geteuid;
 use tokio::net::{TcpListener, TcpStream};
@@ -75,7 +75,7 @@ fn is_trusted(user: u32, own: u32) -> bool {
 mod tests {
     use std::time::Duration;
 
-    use redlatch_link::world;
+    use redlatch_base::world;
 
     use super::*;
 

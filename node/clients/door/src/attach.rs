@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use redlatch_base::file::{self, Access, FileError};
 use redlatch_client::answer::Attached;
 use redlatch_client::git::Git;
 use redlatch_client::{ExitCode, Failure, environment};
-use redlatch_link::file::{self, Access, FileError};
 use redlatch_terminal::{Common, Done, output};
 
 use crate::context;

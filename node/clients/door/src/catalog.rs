@@ -7,9 +7,9 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use redlatch_base::world;
 use redlatch_client::red::OwnStop;
 use redlatch_client::{ExitCode, Failure};
-use redlatch_link::world;
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, Schema};

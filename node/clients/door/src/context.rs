@@ -7,11 +7,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use clap::Args;
+use redlatch_base::file::FileError;
+use redlatch_base::world;
 use redlatch_client::autonomy::Ledger;
 use redlatch_client::client::random;
 use redlatch_client::{Client, ExitCode, Failure, Reporter};
-use redlatch_link::file::FileError;
-use redlatch_link::world;
 use redlatch_terminal::Common;
 use redlatch_types::Digest;
 use redlatch_types::records::{ActorKind, Ingress};
@@ -131,7 +131,7 @@ pub(crate) async fn check_agent(client: &Client) -> Result<(), Failure> {
 
 /// The same options with paths that hold in any folder. Includes the file that the environment names.
 pub(crate) fn absolute(common: &Common) -> Result<Common, Failure> {
-    let of_variable = redlatch_client::environment::variable(redlatch_link::config::ENV_FILE);
+    let of_variable = redlatch_client::environment::variable(redlatch_base::config::ENV_FILE);
     let of_variable = of_variable.filter(|_| common.dir.is_none()).map(PathBuf::from);
     let absolute = |path: Option<PathBuf>| {
         let found = path.map(|it| std::path::absolute(&it).map_err(FileError::io("find", &it)));

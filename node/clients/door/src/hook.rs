@@ -6,10 +6,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::Args;
+use redlatch_base::world;
 use redlatch_client::git::{self, Git};
 use redlatch_client::red::OwnStop;
 use redlatch_client::{Failure, Reporter, escape};
-use redlatch_link::{json, world};
+use redlatch_link::json;
 use redlatch_terminal::{Common, Done, output};
 use serde_json::{Value, json};
 

@@ -5,8 +5,9 @@ mod digests;
 use std::sync::Arc;
 
 use clap::Args;
+use redlatch_base::world;
 use redlatch_client::{ExitCode, Failure};
-use redlatch_link::{json, world};
+use redlatch_link::json;
 use redlatch_terminal::output::{self, Reader};
 use redlatch_terminal::{Common, Done};
 use redlatch_types::records::Ingress;

@@ -9,9 +9,9 @@ mod store;
 
 use std::sync::Arc;
 
+use redlatch_base::world::Monotonic;
 use redlatch_client::Failure;
 use redlatch_client::answer::Called;
-use redlatch_link::world::Monotonic;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::brain::model::job::Job;
 use redlatch_client::brain::model::{Answer, Limit, LimitKind, Request};
 use redlatch_client::{ExitCode, Failure};
-use redlatch_link::world::{self, Monotonic};
 use tokio::sync::{Notify, watch};
 
 /// How the ids of these jobs begin. The service's ids are numbers.

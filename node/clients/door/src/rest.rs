@@ -9,9 +9,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
+use redlatch_base::world;
 use redlatch_client::answer::Serving;
 use redlatch_client::{ExitCode, Failure};
-use redlatch_link::world;
 use redlatch_terminal::serving::{self, READ_TIMEOUT, TlsFiles};
 use redlatch_terminal::{Common, Done, output};
 use redlatch_types::records::Ingress;

@@ -5,12 +5,12 @@ use std::process;
 use std::time::Duration;
 
 use clap::Args;
+use redlatch_base::config::{self, Sources};
+use redlatch_base::exit::{self, ExitCode};
 use redlatch_client::answer::{Answer, Failed};
 use redlatch_client::client::DEADLINE;
 use redlatch_client::recorded::{CloneRecord, is_configured_by_variable};
 use redlatch_client::{Answered, Client, ClientConfig, Failure, Unsuccessful, environment, escape};
-use redlatch_link::config::{self, Sources};
-use redlatch_link::exit::{self, ExitCode};
 
 use crate::command_line::CommandLine;
 use crate::output::{self, Format};

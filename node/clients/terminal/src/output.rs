@@ -17,10 +17,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use clap::ValueEnum;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{Destination, FileError};
 use redlatch_client::answer::{Answer, Failed, json};
 use redlatch_client::{Failure, Reporter, escape};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{Destination, FileError};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
 use serde_json::{Map, Value, to_value};

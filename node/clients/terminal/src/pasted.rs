@@ -9,7 +9,7 @@ use std::str::FromStr;
 
 use clap::Command;
 use clap::builder::ValueParser;
-use redlatch_link::text::pasted_id;
+use redlatch_base::text::pasted_id;
 use redlatch_types::{Digest, EventId, GrantId, HumanKeyId, IntentDigest, PublicKey, TransactionId};
 
 /// Parses an id after normalizing it.

@@ -15,8 +15,8 @@
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::os::fd::AsFd;
 
+use redlatch_base::exit::ExitCode;
 use redlatch_client::{Failure, escape};
-use redlatch_link::exit::ExitCode;
 use redlatch_types::records::{ActionPayload, HumanKeyV1, KeyPayload, RootActV1, SovereignActionIntentV1};
 use rustix::termios::tcgetwinsize;
 

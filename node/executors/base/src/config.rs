@@ -3,17 +3,17 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use redlatch_base::config::{self, Sources};
+use redlatch_base::exit::Failure;
+use redlatch_base::transport::{Credentials, Dialer};
+use redlatch_base::{file, keys, setup};
 use redlatch_client::{Client, ClientConfig};
 use redlatch_gate::config::GateConfig;
 use redlatch_gate::rules::binding::GateIdentity;
 use redlatch_gate::rules::subjects::Subjects;
 use redlatch_gate::state::GateState;
 use redlatch_gate::{Bounds, Gate, GateError, GateParts, Host, gate_config_error};
-use redlatch_link::config::{self, Sources};
-use redlatch_link::exit::Failure;
 use redlatch_link::nodes::{self, Nodes};
-use redlatch_link::transport::{Credentials, Dialer};
-use redlatch_link::{file, keys, setup};
 use redlatch_service::store::{DataFolder, RedbStore, StoreError};
 use redlatch_terminal::output::note;
 use redlatch_types::checkpoint::{Origin, Stage};

@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use redlatch_base::world;
 use redlatch_client::queue::{Carrier, GatedRepository};
 use redlatch_client::{Failure, Progress, Reporter};
 use redlatch_gate::GateError;
-use redlatch_link::world;
 use redlatch_terminal::output::note;
 use redlatch_types::Name;
 use tokio::runtime::Handle;
@@ -59,7 +59,7 @@ async fn rounds(config: &Path, repository: &Name, mut open: impl FnMut() -> Resu
     });
     loop {
         let carried = async {
-            let gated = open().map_err(redlatch_link::exit::Failure::from)?;
+            let gated = open().map_err(redlatch_base::exit::Failure::from)?;
             carrier.run(&config::client(config)?.with_reporter(reporter.clone()), &gated, RELOAD_INTERVAL).await
         };
         let fault = carried.await.err().map(|it: Failure| it.text).unwrap_or_default();

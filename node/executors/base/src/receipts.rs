@@ -3,12 +3,12 @@
 use std::path::Path;
 use std::time::Duration;
 
+use redlatch_base::exit;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::audit::Publisher;
 use redlatch_client::queue::GatedRepository;
 use redlatch_gate::GateError;
-use redlatch_link::exit;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_terminal::output::note;
 use redlatch_types::Name;
 

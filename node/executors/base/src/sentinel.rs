@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use redlatch_base::exit::Failure;
+use redlatch_base::text::cut_list;
+use redlatch_base::transport::{self, Dialer, Link};
+use redlatch_base::{PeerIdentity, Role, client_type, world};
 use redlatch_gate::gate_config_error;
-use redlatch_link::exit::Failure;
-use redlatch_link::text::cut_list;
-use redlatch_link::transport::{self, Dialer, Link};
-use redlatch_link::{PeerIdentity, Role, client_type, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_types::Name;

@@ -7,9 +7,9 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use redlatch_base::exit::{ExitCode, Failure};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_gate::GateError;
-use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_service::build_alarm::BuildAlarm;
 use redlatch_service::diagnostics::{self, Condition, Diagnostics, Endpoint};
 use redlatch_service::supervisor::{self, Notification};

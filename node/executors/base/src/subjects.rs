@@ -11,10 +11,10 @@
 use std::path::Path;
 
 use minicbor::{Decode, Encode};
+use redlatch_base::exit::{ExitCode, Failure};
+use redlatch_base::file;
 use redlatch_client::rosters;
 use redlatch_gate::rules::subjects::Subjects;
-use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::file;
 use redlatch_types::records::{ClientIdentityV1, GenesisV1};
 use redlatch_types::{Canonical, OrganismId};
 

@@ -7,8 +7,8 @@ use std::fmt::Write;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use redlatch_link::file::{self, FileError};
-use redlatch_link::text;
+use redlatch_base::file::{self, FileError};
+use redlatch_base::text;
 use redlatch_types::{Digest, Name};
 use serde::Deserialize;
 use zeroize::Zeroizing;
@@ -66,7 +66,7 @@ pub(crate) struct Action {
 pub(crate) type Secrets = BTreeMap<String, Zeroizing<String>>;
 
 pub(crate) fn to_text(error: impl std::error::Error) -> String {
-    redlatch_link::exit::chain(&error)
+    redlatch_base::exit::chain(&error)
 }
 
 impl Action {
@@ -161,7 +161,7 @@ impl EffectorConfig {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_link::file::Access;
+    use redlatch_base::file::Access;
 
     use super::*;
 

@@ -11,8 +11,8 @@ use std::fs::DirEntry;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use redlatch_link::file::{self, Access, FileError};
-use redlatch_link::world;
+use redlatch_base::file::{self, Access, FileError};
+use redlatch_base::world;
 use redlatch_types::limits::CALL_INPUT_BYTES_MAX;
 use redlatch_types::{Digest, IntentDigest, SubjectId};
 use tempfile::TempDir;

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use redlatch_link::Role;
-use redlatch_link::transport::{Credentials, Routes, caller};
-use redlatch_link::world::{self, Monotonic};
+use redlatch_base::Role;
+use redlatch_base::transport::{Credentials, Routes, caller};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::artifacts_server::ArtifactsServer;

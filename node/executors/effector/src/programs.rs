@@ -7,11 +7,11 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use redlatch_base::file::{self, Access};
+use redlatch_base::text::cut_list;
+use redlatch_base::world;
 use redlatch_client::environment;
 use redlatch_gate::effector::{Ending, Job, Programs};
-use redlatch_link::file::{self, Access};
-use redlatch_link::text::cut_list;
-use redlatch_link::world;
 use redlatch_terminal::output::note;
 use redlatch_types::Digest;
 use redlatch_types::records::{CallResultV1, OutcomeKind};

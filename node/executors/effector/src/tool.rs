@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use redlatch_link::world;
+use redlatch_base::world;
 use redlatch_types::Digest;
 use rmcp::ServiceExt;
 use rmcp::model::CallToolRequestParams;

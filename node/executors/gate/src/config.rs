@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use redlatch_link::transport::Tls;
+use redlatch_base::transport::Tls;
 use serde::{Deserialize, Serialize};
 
 use crate::gate::Bounds;

@@ -11,10 +11,10 @@
 use std::time::Duration;
 
 use minicbor::{Decode, Encode};
+use redlatch_base::failpoint;
+use redlatch_base::key_value::Store;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::evidence::{Candidate, ReleaseBuild};
-use redlatch_link::failpoint;
-use redlatch_link::key_value::Store;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use redlatch_link::build_id::build_id;
-use redlatch_link::exit::{ExitCode, Failure};
+use redlatch_base::build_id::build_id;
+use redlatch_base::exit::{ExitCode, Failure};
+use redlatch_base::transport::Dialer;
 use redlatch_link::nodes::Nodes;
-use redlatch_link::transport::Dialer;
 use redlatch_types::policy::Policy;
 use redlatch_types::records::RosterV1;
 use redlatch_types::roster_chain::RosterChain;

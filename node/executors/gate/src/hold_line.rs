@@ -18,10 +18,10 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use redlatch_base::transport::{self, Dialer, Failed, Link};
+use redlatch_base::world::{self, Monotonic};
+use redlatch_base::{PeerIdentity, Role};
 use redlatch_journal::IndexKey;
-use redlatch_link::transport::{self, Dialer, Failed, Link};
-use redlatch_link::world::{self, Monotonic};
-use redlatch_link::{PeerIdentity, Role};
 use redlatch_proto::v1;
 use redlatch_proto::v1::hold_line_client::HoldLineClient;
 use redlatch_types::event::{Basis, Event};

@@ -15,8 +15,8 @@
 //! A claim whose push the gate has not let through does not fail while a retry may pass. Its ref has
 //! certainly not moved by it, so the retry cannot be a second move.
 
-use redlatch_link::key_value::Store;
-use redlatch_link::world::Monotonic;
+use redlatch_base::key_value::Store;
+use redlatch_base::world::Monotonic;
 use redlatch_types::records::OutcomeKind;
 use redlatch_types::{Bytes, Refusal, Scope};
 

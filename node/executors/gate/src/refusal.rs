@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use redlatch_link::exit::{ExitCode, Failure};
+use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_link::nodes::CallError;
 use redlatch_types::Refusal;
 
@@ -192,8 +192,8 @@ impl From<Failure> for GateError {
     }
 }
 
-impl From<redlatch_link::key_value::StoreError> for GateError {
-    fn from(error: redlatch_link::key_value::StoreError) -> GateError {
+impl From<redlatch_base::key_value::StoreError> for GateError {
+    fn from(error: redlatch_base::key_value::StoreError) -> GateError {
         GateError::Failed(error.into())
     }
 }

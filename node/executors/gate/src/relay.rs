@@ -14,8 +14,8 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures::future::{Either, select};
-use redlatch_link::key_value::Store;
-use redlatch_link::world;
+use redlatch_base::key_value::Store;
+use redlatch_base::world;
 use redlatch_proto::v1;
 use redlatch_types::records::{RollbackOrderV1, RollbackPlan, SovereignActionIntentV1, Text};
 use redlatch_types::{Bytes, Refusal};

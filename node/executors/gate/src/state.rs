@@ -5,8 +5,8 @@
 use std::time::Duration;
 
 use minicbor::{Decode, Encode};
-use redlatch_link::key_value::{Store, StoreError, Table};
-use redlatch_link::world::{self, Monotonic};
+use redlatch_base::key_value::{Store, StoreError, Table};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_types::records::{EffectClaimV1, Text};
 use redlatch_types::{Bytes, Canonical, IntentDigest, MarkerNumber, ResourceId, Scope, TransactionId};
 

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use redlatch_base::world::Monotonic;
 use redlatch_link::nodes::CallError;
-use redlatch_link::world::Monotonic;
 use redlatch_proto::v1;
 use redlatch_types::command::RawCommand;
 use redlatch_types::limits::{MOVED_REFS_MAX, RESOURCES_MAX};

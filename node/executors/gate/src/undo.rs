@@ -10,7 +10,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_link::key_value::Store;
+use redlatch_base::key_value::Store;
 use redlatch_link::nodes::OpenRollback;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_link::nodes::CallError;
-use redlatch_link::world::{self, Monotonic};
 
 use crate::refusal::GateError;
 

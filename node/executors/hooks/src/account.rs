@@ -6,10 +6,10 @@ use std::path::Path;
 use std::process::{Output, Stdio};
 use std::time::Duration;
 
+use redlatch_base::exit::{ExitCode, Failure};
+use redlatch_base::file::FileError;
+use redlatch_base::world;
 use redlatch_client::git::GitError;
-use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::file::FileError;
-use redlatch_link::world;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 

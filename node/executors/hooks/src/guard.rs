@@ -13,12 +13,12 @@ use std::convert::Infallible;
 use std::path::Path;
 use std::time::Duration;
 
+use redlatch_base::exit::Failure;
+use redlatch_base::world;
 use redlatch_executor::config::LoadedGate;
 use redlatch_executor::sentinel::{Sentinel, drift_text};
 use redlatch_gate::GateError;
 use redlatch_gate::survey::UnusedRefs;
-use redlatch_link::exit::Failure;
-use redlatch_link::world;
 use redlatch_service::diagnostics::{Condition, Diagnostics, Gauge, GaugeName};
 use redlatch_terminal::output::note;
 use redlatch_types::records::LandPayload;

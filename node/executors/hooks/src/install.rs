@@ -6,12 +6,12 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use redlatch_base::exit::{ExitCode, Failure};
+use redlatch_base::file::{self, Access, FileError};
 use redlatch_client::checks::LOG_ARCHIVES;
 use redlatch_client::git::Git;
 use redlatch_gate::GateError;
 use redlatch_gate::push::BRANCHES;
-use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::file::{self, Access, FileError};
 use redlatch_terminal::output::note;
 
 use super::account::Account;

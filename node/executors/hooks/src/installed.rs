@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{fs, io};
 
+use redlatch_base::exit::{Failure, ProcessError};
 use redlatch_client::git::GitError;
 use redlatch_gate::GateError;
-use redlatch_link::exit::{Failure, ProcessError};
 use rustix::fs::Access;
 
 /// The setting that tells git where the hooks are.

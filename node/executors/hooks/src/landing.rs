@@ -1,10 +1,10 @@
 //! The checks of a landing. The hook `pre-receive` and the gate's service both make them.
 
+use redlatch_base::world::{self, Monotonic};
 use redlatch_executor::config::LoadedGate;
 use redlatch_gate::hold_line::PossibleHolds;
 use redlatch_gate::state::{GateState, PusherId};
 use redlatch_gate::{GateError, check_head, let_through};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_service::store::RedbStore;
 use redlatch_types::IntentDigest;
 

@@ -40,11 +40,11 @@ mod watch;
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
+use redlatch_base::exit::ExitCode;
 use redlatch_client::answer::{GateIdentity, Installed, OpenClaims, count};
 use redlatch_client::audit::Publisher;
 use redlatch_client::{Failure, Unsuccessful};
 use redlatch_executor::config::LoadedGate;
-use redlatch_link::exit::ExitCode;
 use redlatch_relay::{self as relay, Connect, Disconnect, ForgeConfig};
 use redlatch_terminal::{Common, Done, check_not_copied, output};
 

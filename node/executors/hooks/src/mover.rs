@@ -12,6 +12,7 @@ use std::path::PathBuf;
 use std::sync::{Mutex, Once, PoisonError};
 use std::time::Duration;
 
+use redlatch_base::world;
 use redlatch_client::checks::LOG_ARCHIVES;
 use redlatch_client::environment::together;
 use redlatch_client::git::{self, Git, GitError, ObjectId};
@@ -19,7 +20,6 @@ use redlatch_client::queue::RefMover;
 use redlatch_executor::config::{LoadedGate, file_digests};
 use redlatch_gate::push::INTENT_OPTION;
 use redlatch_gate::{GateError, Refused, Repository as _};
-use redlatch_link::world;
 use redlatch_terminal::output::note;
 use redlatch_types::records::LandPayload;
 use redlatch_types::{Bytes, Digest, IntentDigest};
@@ -173,7 +173,7 @@ async fn swap(mut process: Child, landing: &Landing, expiry: Expiry, within: Dur
 
 #[cfg(test)]
 mod tests {
-    use redlatch_link::world::Monotonic;
+    use redlatch_base::world::Monotonic;
     use redlatch_types::records::Text;
 
     use super::*;

@@ -13,11 +13,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
+use redlatch_base::exit::Failure;
+use redlatch_base::file::{Access, FileError, create_private_folder, replace_file};
+use redlatch_base::world::Monotonic;
 use redlatch_gate::GateError;
 use redlatch_gate::state::PusherId;
-use redlatch_link::exit::Failure;
-use redlatch_link::file::{Access, FileError, create_private_folder, replace_file};
-use redlatch_link::world::Monotonic;
 use redlatch_types::records::Text;
 
 /// Folder of the passes, in the repository.

@@ -8,10 +8,10 @@ use std::io::ErrorKind::{NotFound, PermissionDenied};
 use std::path::Path;
 use std::{fs, io};
 
+use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_gate::GateError;
 use redlatch_gate::rules::settle::Pusher;
 use redlatch_gate::state::PusherId;
-use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_types::records::Text;
 use rustix::io::Errno;
 

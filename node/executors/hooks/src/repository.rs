@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
+use redlatch_base::exit::Failure;
+use redlatch_base::file::FileError;
 use redlatch_client::checks::LOG_ARCHIVES;
 use redlatch_client::environment::{self, together};
 use redlatch_client::git::{Git, GitError, ObjectFormat, ObjectId, listed_refs};
@@ -17,8 +19,6 @@ use redlatch_gate::rules::settle::Pusher;
 use redlatch_gate::state::PusherId;
 use redlatch_gate::survey::Refs;
 use redlatch_gate::{Gate, GateError, Refused};
-use redlatch_link::exit::Failure;
-use redlatch_link::file::FileError;
 use redlatch_types::Digest;
 use redlatch_types::records::{RollbackOrderV1, Text};
 

@@ -2,9 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_client::environment;
 use redlatch_gate::GateError;
-use redlatch_link::exit::{ExitCode, Failure};
 
 use super::installed::{MARK, POST_RECEIVE, TRANSACTION, is_same};
 

@@ -13,13 +13,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::exit::{ExitCode, Failure};
+use redlatch_base::world;
 use redlatch_client::queue::{GatedRepository, RefMover};
 use redlatch_executor::config::LoadedGate;
 use redlatch_executor::queue::carry;
 use redlatch_executor::service::endpoint;
 use redlatch_gate::{GateError, PendingWork, is_due, reconcile, settle_unstored};
-use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::world;
 use redlatch_service::build_alarm::BuildAlarm;
 use redlatch_service::diagnostics::{
     CertificateStatus, Condition, Counter, CounterName, Diagnostics, Gauge, GaugeName, Registry,

@@ -13,12 +13,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
+use redlatch_base::config;
+use redlatch_base::exit::{ExitCode, Failure};
+use redlatch_base::file::{self, Access, FileError};
 use redlatch_executor::config::LoadedGate;
 use redlatch_gate::GateError;
 use redlatch_gate::survey::{Refs, Survey};
-use redlatch_link::config;
-use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::file::{self, Access, FileError};
 use redlatch_terminal::output::note;
 use redlatch_terminal::screen;
 use redlatch_types::records::{FENCES, ProtectionV1, Text};

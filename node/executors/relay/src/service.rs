@@ -19,6 +19,8 @@ use std::time::Duration;
 
 use futures::future::{FutureExt, LocalBoxFuture, select};
 use futures::stream::{FuturesUnordered, StreamExt};
+use redlatch_base::exit::{ExitCode, Failure};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::health::RELAY_UNREACHED;
 use redlatch_executor::config::{self, LoadedGate};
 use redlatch_executor::queue::carry;
@@ -27,8 +29,6 @@ use redlatch_executor::service::{Rounds, Shell, ShellHandle, endpoint};
 use redlatch_gate::relay::relay;
 use redlatch_gate::survey::UnusedRefs;
 use redlatch_gate::{GateError, PendingWork};
-use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_service::diagnostics::{CertificateStatus, Diagnostics, Gauge, GaugeName};
 use redlatch_terminal::output::note;
 use redlatch_types::records::{ForgeRulesV1, LandPayload};

@@ -24,9 +24,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use redlatch_base::file::FileError;
 use redlatch_client::duty::Assignment;
 use redlatch_client::{Client, ExitCode, Failure};
-use redlatch_link::file::FileError;
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1;
 use redlatch_proto::v1::job::Kind;
@@ -54,7 +54,7 @@ impl Agent {
     pub fn new(client: Client, provider: Arc<Provider>, data: &Path) -> Result<Agent, FileError> {
         let inbox = data.join("inbox");
         std::fs::create_dir_all(&inbox).map_err(FileError::io("create", &inbox))?;
-        redlatch_link::file::sync_folder(&inbox)?;
+        redlatch_base::file::sync_folder(&inbox)?;
         Ok(Agent { client, provider, inbox })
     }
 

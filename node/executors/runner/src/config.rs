@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
+use redlatch_base::transport::Tls;
 use redlatch_client::ClientConfig;
 use redlatch_client::config::{MissionSources, RepositoryAddress};
 use redlatch_client::propose::CHECK_SECONDS;
 use redlatch_link::model::ModelConfig;
-use redlatch_link::transport::Tls;
 use redlatch_relay::CiConfig;
 use redlatch_service::logs::Logs;
 use serde::{Deserialize, Serialize};
@@ -300,7 +300,7 @@ impl Default for SandboxConfig {
 mod tests {
     use std::path::Path;
 
-    use redlatch_link::config::{Sources, load};
+    use redlatch_base::config::{Sources, load};
 
     use super::*;
 

@@ -3,9 +3,9 @@
 use std::sync::Once;
 use std::time::Duration;
 
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::runner::Measurer;
 use redlatch_client::{Client, Failure};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_service::diagnostics::{Condition, Diagnostics, Gauge, GaugeName};
 use redlatch_types::{Digest, EventId};
 use tokio::sync::Mutex;

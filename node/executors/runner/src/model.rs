@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::exit::{ExitCode, Failure};
+use redlatch_base::transport::HttpError;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::client::random;
-use redlatch_link::exit::{ExitCode, Failure};
 pub use redlatch_link::model::ModelConfig;
 use redlatch_link::model::{Api, Exchange, Provider, data_mark, object_schema};
-use redlatch_link::transport::HttpError;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_types::Name;
 use redlatch_types::limits::CHECK_SECONDS_MAX;
 use serde_json::json;
@@ -109,8 +109,8 @@ impl Model {
 mod tests {
     use std::path::Path;
 
+    use redlatch_base::config::{Sources, load};
     use redlatch_fakes::model::{completion, serve};
-    use redlatch_link::config::{Sources, load};
 
     use super::*;
     use crate::config::RunnerConfig;

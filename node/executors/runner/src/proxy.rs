@@ -35,7 +35,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response};
 use hyper_util::rt::TokioIo;
-use redlatch_link::world;
+use redlatch_base::world;
 use redlatch_types::endpoint::Endpoint;
 use redlatch_types::records::TrafficV1;
 use tokio::net::TcpListener;

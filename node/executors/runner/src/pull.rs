@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use redlatch_base::world::{self, JoinHandle, Monotonic};
 use redlatch_link::nodes::Nodes;
-use redlatch_link::world::{self, JoinHandle, Monotonic};
 use redlatch_proto::v1;
 use redlatch_proto::v1::job::Kind;
 use redlatch_service::diagnostics::{Condition, Counter, CounterName, Diagnostics, Gauge, GaugeName};

@@ -5,9 +5,9 @@ use std::path::Path;
 
 use crate::config::SandboxConfig;
 use crate::sandbox::{Bubblewrap, Isolation};
+use redlatch_base::exit::{ExitCode, Failure};
+use redlatch_base::file;
 use redlatch_client::trial::{self, Request};
-use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::file;
 use redlatch_types::Canonical;
 use redlatch_types::records::{CheckV1, ProtectionV1};
 

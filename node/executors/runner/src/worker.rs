@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::runner::{EvidenceJob, ProvenJob, RecentResults};
 use redlatch_client::{Client, Failure};
 use redlatch_link::nodes::Nodes;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::job::Kind;
 use redlatch_types::records::GateVerdict;
 use redlatch_types::{Bytes, Canonical, Digest, MissionNumber, Name};

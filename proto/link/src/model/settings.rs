@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use crate::transport::{ExternalConnector, HttpService};
+use redlatch_base::transport::{ExternalConnector, HttpService};
 
 /// A setting that cannot be used.
 #[derive(Debug)]

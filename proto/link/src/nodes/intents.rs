@@ -5,7 +5,7 @@ use std::time::Duration;
 use redlatch_proto::v1;
 
 use super::{CallError, Client, Nodes};
-use crate::world::Monotonic;
+use redlatch_base::world::Monotonic;
 
 impl Nodes {
     /// Returns the first page of the intents that are not over, the latest first, unproven. The node that answers may be behind.

@@ -6,7 +6,7 @@ use futures::future::join_all;
 use redlatch_proto::v1;
 
 use super::{Nodes, call};
-use crate::world::Monotonic;
+use redlatch_base::world::Monotonic;
 
 impl Nodes {
     /// Sends `own` to every node. Returns the whole lists of the nodes that answer, unproven.

@@ -16,8 +16,8 @@ mod tests;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use redlatch_base::world;
 use redlatch_cedar::Policies;
-use redlatch_link::world;
 use redlatch_types::Name;
 
 use super::{Case, Evaluator, Report};

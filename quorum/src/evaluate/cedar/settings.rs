@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
+use redlatch_base::setup::SetupFailure;
+use redlatch_base::{setup, text};
 use redlatch_cedar::Policies;
-use redlatch_link::setup::SetupFailure;
-use redlatch_link::{setup, text};
 use serde::{Deserialize, Serialize};
 
 use super::{CedarEvaluator, SCHEMA};

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use redlatch_link::world::{self, Monotonic};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_types::Name;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use redlatch_link::setup::SetupFailure;
+use redlatch_base::setup::SetupFailure;
 use redlatch_types::Name;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;

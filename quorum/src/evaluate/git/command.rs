@@ -57,7 +57,7 @@ pub(super) enum GitFault {
     Ambiguous(String),
     /// The folder cannot be used.
     #[error("quarantine: {0}")]
-    Folder(#[from] redlatch_link::file::FileError),
+    Folder(#[from] redlatch_base::file::FileError),
 }
 
 /// Settings for running git.

@@ -7,10 +7,10 @@ use std::path::{Component, Path, PathBuf};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use redlatch_base::file::{self, FileError};
+use redlatch_base::setup::SetupFailure;
+use redlatch_base::{config, text};
 use redlatch_link::fetch_checks::KEEP_SSH_CONNECTION;
-use redlatch_link::file::{self, FileError};
-use redlatch_link::setup::SetupFailure;
-use redlatch_link::{config, text};
 use serde::{Deserialize, Deserializer, Serialize};
 
 /// One entry of `[[evaluate.git.hosts]]`.
@@ -107,7 +107,7 @@ impl HostConfig {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_link::file::Access;
+    use redlatch_base::file::Access;
 
     use super::*;
 

@@ -15,9 +15,9 @@ use std::path::PathBuf;
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use redlatch_base::file::{self, Access};
+use redlatch_base::world;
 use redlatch_link::fetch_checks::checked_fetch;
-use redlatch_link::file::{self, Access};
-use redlatch_link::world;
 use redlatch_types::Digest;
 use tokio::sync::Mutex;
 

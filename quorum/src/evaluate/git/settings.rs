@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use redlatch_link::setup::SetupFailure;
+use redlatch_base::setup::SetupFailure;
 use redlatch_types::Name;
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +17,7 @@ pub struct GitConfig {
     pub repository: String,
     /// Path or URL from which candidates and evidence are fetched. A path that begins with `./` or `../` is relative to
     /// the folder of the configuration file.
-    #[serde(deserialize_with = "redlatch_link::config::path_or_url")]
+    #[serde(deserialize_with = "redlatch_base::config::path_or_url")]
     pub source: String,
     /// Folders in which git and its helpers are found, colon-separated.
     pub search_path: String,

@@ -6,8 +6,8 @@ use std::collections::VecDeque;
 use std::fs::File;
 use std::sync::{Arc, PoisonError};
 
-use redlatch_link::file::{self, Access};
-use redlatch_link::world;
+use redlatch_base::file::{self, Access};
+use redlatch_base::world;
 use tokio::sync::Mutex;
 
 use super::command::{Git, GitFault};

@@ -2,7 +2,7 @@
 
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, StatusCode, response};
-use redlatch_link::transport::HttpService;
+use redlatch_base::transport::HttpService;
 
 const JSON: &str = "application/json";
 /// The header with the signature over the body.

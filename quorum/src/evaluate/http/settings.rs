@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use redlatch_link::setup::SetupFailure;
-use redlatch_link::transport::{ExternalConnector, HttpService};
+use redlatch_base::setup::SetupFailure;
+use redlatch_base::transport::{ExternalConnector, HttpService};
 use redlatch_types::OrganismId;
 use serde::{Deserialize, Serialize};
 

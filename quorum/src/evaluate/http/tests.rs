@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use rcgen::{CertificateParams, KeyPair};
+use redlatch_base::file::{Access, replace_file};
 use redlatch_fakes::certificates;
-use redlatch_link::file::{Access, replace_file};
 use redlatch_service::diagnostics::Registry;
 use redlatch_types::sign::preimage;
 use redlatch_types::{Digest, Scope, SigningKey};

@@ -17,9 +17,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use redlatch_base::file;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_brain_model::{Impact, Request};
-use redlatch_link::file;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_types::Name;
 use redlatch_types::records::{ActionClass, LandPayload};
 use serde_json::Value;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use redlatch_link::setup::SetupFailure;
+use redlatch_base::setup::SetupFailure;
 use redlatch_types::Name;
 use redlatch_types::limits::EVALUATION_MS_MAX;
 use redlatch_types::pattern::Pattern;

@@ -16,10 +16,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use redlatch_base::setup::SetupFailure;
+use redlatch_base::world::{self, Monotonic};
 pub use redlatch_link::model::{Api, ModelConfig};
 use redlatch_link::model::{Outage, Provider, data_mark};
-use redlatch_link::setup::SetupFailure;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_types::limits::EVALUATION_MS_MAX;
 use redlatch_types::records::{ActionClass, GateReceiptV1, LandPayload};
 use redlatch_types::{Canonical, Envelope, Name};

@@ -1,7 +1,7 @@
 //! Tests the evaluator against a server that follows the published formats of both providers.
 
+use redlatch_base::file::{self, Access};
 use redlatch_fakes::model::{Response, completion, message, serve};
-use redlatch_link::file::{self, Access};
 use serde_json::{Value, json};
 
 use super::*;

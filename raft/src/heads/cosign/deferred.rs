@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use redlatch_link::world;
+use redlatch_base::world;
 use redlatch_types::sign::CannotSign;
 
 use super::{CosignHold, Cosigner, HeadKind, Inner, LAST_SIGNED_KEY, UnsignedHead, encode_last};

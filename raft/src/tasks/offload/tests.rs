@@ -182,7 +182,7 @@ fn a_file_that_cannot_be_read_is_an_error_and_not_a_missing_leaf() {
     let good = std::fs::read(&file).expect("readable");
     let mut bad = good.clone();
     bad[9] ^= 1;
-    redlatch_link::file::replace_file(&file, &bad, redlatch_link::file::Access::Public).expect("written");
+    redlatch_base::file::replace_file(&file, &bad, redlatch_base::file::Access::Public).expect("written");
     let is_unreadable =
         |read: Result<_, StorageFault>| matches!(read.map(drop), Err(StorageFault::Archive { first: 0, .. }));
     assert!(is_unreadable(archive.leaf(3)));
@@ -192,7 +192,7 @@ fn a_file_that_cannot_be_read_is_an_error_and_not_a_missing_leaf() {
     assert!(is_unreadable(archive.leaf(3)));
     assert_eq!(archive.leaf(599), Ok(Some(leaf(599))), "the store works");
     // A copy from another node repairs it.
-    redlatch_link::file::replace_file(&file, &good, redlatch_link::file::Access::Public).expect("written");
+    redlatch_base::file::replace_file(&file, &good, redlatch_base::file::Access::Public).expect("written");
     assert_eq!(archive.leaf(3), Ok(Some(leaf(3))));
     assert_eq!(rig.copier.check_some(7).ok(), Some(2), "begins again");
 }

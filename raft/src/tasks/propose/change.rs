@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
 use openraft::{EntryPayload, Precondition};
-use redlatch_link::world;
+use redlatch_base::world;
 
 use crate::engine::Engine;
 use crate::members::membership::{CAUGHT_UP_ENTRIES, MembershipView, Step};

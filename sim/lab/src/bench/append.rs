@@ -12,14 +12,14 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use clap::Args;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world;
 use redlatch_client::client::{Signer, Stamp, random};
 use redlatch_client::in_force::InForce;
 use redlatch_client::request::Request;
 use redlatch_client::{Client, Failure, intent, refused, unexpected_answer};
 use redlatch_journal::registry::classify;
-use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::{Nodes, Retry, Submitted};
-use redlatch_link::world;
 use redlatch_terminal::output::note;
 use redlatch_terminal::{Common, Done};
 use redlatch_types::event::Accepted;

@@ -18,13 +18,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use redlatch_base::build_id::build_id;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::Access;
+use redlatch_base::waiting::waiting_for;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::answer::{ComparedRow, ComparedRun, Comparison};
-use redlatch_link::build_id::build_id;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::Access;
-use redlatch_link::waiting::waiting_for;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_terminal::{Common, Done, output};
 
 use super::etcd::{self, Etcd};

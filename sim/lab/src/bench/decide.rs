@@ -19,13 +19,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clap::Args;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::Monotonic;
 use redlatch_client::answer::DecisionTimes;
 use redlatch_client::client::{Signer, Stamp};
 use redlatch_client::request::Request;
 use redlatch_client::{Failure, intent};
-use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::{Nodes, Retry, Submitted};
-use redlatch_link::world::Monotonic;
 use redlatch_terminal::output::{self, note};
 use redlatch_terminal::{Common, Done};
 use redlatch_types::IntentDigest;

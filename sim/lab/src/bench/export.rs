@@ -8,10 +8,10 @@ use std::pin::pin;
 use std::process::Stdio;
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::answer::VerifiedJournal;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::{self, Monotonic};
 
 use super::decide::candidate::{failure, redlatch, run};
 use super::organism::{Organism, resident_bytes};

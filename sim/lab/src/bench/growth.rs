@@ -14,11 +14,11 @@ use std::time::Duration;
 
 use clap::Args;
 use redlatch_admin::found::init::Shape;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::Access;
+use redlatch_base::world::Monotonic;
 use redlatch_client::answer::{ComparedRows, Decimal, GrowthPoint, GrowthReport};
 use redlatch_client::{Client, Failure};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::Access;
-use redlatch_link::world::Monotonic;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_terminal::output::{self, note};
 use redlatch_terminal::{Common, Done};

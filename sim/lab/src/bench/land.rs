@@ -12,7 +12,7 @@
 use std::sync::Arc;
 
 use clap::Args;
-use redlatch_link::exit::ExitCode;
+use redlatch_base::exit::ExitCode;
 use redlatch_terminal::output::note;
 use redlatch_terminal::{Common, Done};
 use redlatch_types::limits::{QUEUE_LEVEL, REQUESTS_OPEN_PER_SUBJECT_MAX};

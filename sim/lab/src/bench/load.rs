@@ -17,10 +17,10 @@ use std::time::Duration;
 
 use clap::Args;
 use hdrhistogram::Histogram;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, JoinHandle, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::answer::{Bench, Decimal};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::{self, JoinHandle, Monotonic};
 use redlatch_terminal::{Common, Done, output};
 
 /// Longest latency that is measured, in microseconds.

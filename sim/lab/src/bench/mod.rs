@@ -32,8 +32,8 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use futures::future::join_all;
+use redlatch_base::exit::ExitCode;
 use redlatch_client::{Client, Failure};
-use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::{CallError, Nodes};
 use redlatch_terminal::{Common, Done};
 

@@ -13,10 +13,10 @@ use std::time::Duration;
 
 use redlatch_admin::dev::{self, Process};
 use redlatch_admin::found::init::{self, Shape};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::waiting::waiting_for;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::waiting::waiting_for;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_terminal::{Common, Done, output};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, getpriority_process, setpriority_process};

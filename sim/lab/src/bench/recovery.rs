@@ -12,11 +12,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::Args;
+use redlatch_base::config::{self, Sources};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::RecoveryTimes;
 use redlatch_client::{Client, Failure};
-use redlatch_link::config::{self, Sources};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_model::config::NodeConfig;
 use redlatch_terminal::output::{self, note};
 use redlatch_terminal::{Common, Done};

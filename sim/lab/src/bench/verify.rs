@@ -10,10 +10,10 @@
 use std::sync::Arc;
 
 use clap::Args;
+use redlatch_base::exit::ExitCode;
 use redlatch_client::config::read_policy;
 use redlatch_client::{Failure, receipt};
 use redlatch_journal::IndexKey;
-use redlatch_link::exit::ExitCode;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_terminal::{Common, Done};
 use redlatch_types::policy::Policy;

@@ -4,11 +4,11 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use redlatch_base::{file, world};
 use redlatch_client::Failure;
 use redlatch_client::answer::{Failed, Landed};
 use redlatch_client::client::random;
 use redlatch_client::git::Git;
-use redlatch_link::{file, world};
 use redlatch_types::IntentDigest;
 use tokio::process::Command;
 use tokio::sync::Notify;

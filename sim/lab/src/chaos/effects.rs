@@ -5,9 +5,9 @@
 
 use std::path::{Path, PathBuf};
 
+use redlatch_base::file::{self, Access};
 use redlatch_client::Failure;
 use redlatch_client::client::random;
-use redlatch_link::file::{self, Access};
 use tokio::process::Command;
 
 use super::agent::{self, Caller};

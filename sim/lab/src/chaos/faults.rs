@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use redlatch_admin::dev::Child;
+use redlatch_base::world;
 use redlatch_client::Failure;
-use redlatch_link::world;
 use rustix::process::Signal;
 use tokio::process::Command;
 

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use redlatch_admin::dev::Child;
 use redlatch_admin::found::init::{self, Shape};
+use redlatch_base::file::{self, Access};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::git::Git;
 use redlatch_client::propose::Check;
-use redlatch_link::file::{self, Access};
-use redlatch_link::world::{self, Monotonic};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::sync::Mutex;
 

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::client::random;
 use redlatch_client::tail::{Next, Tail};
 use redlatch_client::{Client, Failure};
 use redlatch_link::nodes::Nodes;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_types::Canonical;
 use redlatch_types::event::Event;
 use redlatch_types::time::rfc3339;

@@ -4,6 +4,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use redlatch_base::file::{self, Access};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::SavedJournal;
 use redlatch_client::approve::Approve;
 use redlatch_client::in_force::InForce;
@@ -12,8 +14,6 @@ use redlatch_client::propose::grants::{Justification, Restoration};
 use redlatch_client::propose::{Change, Terms, propose_action};
 use redlatch_client::request::Content;
 use redlatch_client::{Client, Failure, Reporter};
-use redlatch_link::file::{self, Access};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_terminal::Common;
 use redlatch_types::event::Event;
 use redlatch_types::records::{ActionPayload, MissionChange, MissionDecision, RosterPayload, Seat};

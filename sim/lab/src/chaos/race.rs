@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::client::random;
 use redlatch_client::red::{Raise, show};
 use redlatch_client::{Client, Failure};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_types::event::Event;
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{ActionClass, RedScope, SovereignActionIntentV1};

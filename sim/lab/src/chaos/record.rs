@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use redlatch_link::world::{self, Monotonic};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_types::event::Event;
 use redlatch_types::records::{ActionClass, RedScope};
 use redlatch_types::{IntentDigest, OutboxEpoch};

@@ -16,8 +16,8 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 use redlatch_admin::dev;
+use redlatch_base::world;
 use redlatch_client::Failure;
-use redlatch_link::world;
 use redlatch_terminal::output::note;
 use redlatch_types::SubjectId;
 use redlatch_types::event::Event;

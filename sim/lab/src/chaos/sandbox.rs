@@ -12,9 +12,9 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use redlatch_admin::dev;
+use redlatch_base::config::ENV_PREFIX;
+use redlatch_base::exit::ExitCode;
 use redlatch_client::{Failure, environment};
-use redlatch_link::config::ENV_PREFIX;
-use redlatch_link::exit::ExitCode;
 use redlatch_terminal::Done;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;

@@ -1,9 +1,9 @@
 //! Turns the record of a run into its report. Pure.
 
+use redlatch_base::build_id;
 use redlatch_client::answer::{
     self, ChaosFault, ChaosGap, ChaosLanding, ChaosLeader, ChaosPromise, ChaosRed, ChaosReport, Decimal,
 };
-use redlatch_link::build_id;
 use redlatch_types::records::{CALLS, RELEASES};
 
 use super::check::{Journal, PROMISES, Promise};

@@ -4,8 +4,8 @@ use std::ffi::OsStr;
 use std::path::PathBuf;
 use std::process::{Output, Stdio};
 
+use redlatch_base::exit::ExitCode;
 use redlatch_client::Failure;
-use redlatch_link::exit::ExitCode;
 use tokio::process::Command;
 
 /// The path of an executable of this build.

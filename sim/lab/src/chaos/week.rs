@@ -20,9 +20,9 @@ use std::path::PathBuf;
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 use redlatch_admin::dev;
+use redlatch_base::world;
 use redlatch_client::Failure;
 use redlatch_client::answer::ChaosWeek;
-use redlatch_link::world;
 use redlatch_terminal::output;
 
 use super::{summary, system};

@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
+use redlatch_base::config::{self, Sources};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::Running;
 use redlatch_client::{Client, Failure};
-use redlatch_link::config::{self, Sources};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access};
 use redlatch_link::nodes::Nodes;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::ClusterResponse;
 use redlatch_terminal::Common;
 use redlatch_types::PublicKey;

@@ -1,8 +1,8 @@
 //! Verifies receipts as an offline auditor does: with two files, and without a connection to the cluster.
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
 use redlatch_client::Failure;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access};
 
 use super::cluster::DemoCluster;
 use super::repository::text;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::tail::Tail;
-use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::Nodes;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::JournalLeaf;
 use redlatch_types::Canonical;
 use redlatch_types::event::Event;

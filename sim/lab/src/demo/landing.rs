@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::git::ObjectId;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::ProgressVote;
 use redlatch_terminal::output;
 use redlatch_types::event::{Authorized, Event};

@@ -10,10 +10,10 @@
 
 use std::time::Duration;
 
+use redlatch_base::file::{self, Access};
+use redlatch_base::world::Monotonic;
 use redlatch_client::Failure;
 use redlatch_client::answer::{Approved, NextStep, Proposed};
-use redlatch_link::file::{self, Access};
-use redlatch_link::world::Monotonic;
 use redlatch_types::event::Event;
 use serde::de::DeserializeOwned;
 

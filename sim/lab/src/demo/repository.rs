@@ -2,11 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
 use redlatch_client::Failure;
 use redlatch_client::git::{self, Git, ObjectFormat, ObjectId};
 use redlatch_gate::push::INTENT_OPTION;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access};
 use redlatch_types::IntentDigest;
 
 use super::cluster::DemoCluster;

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::answer::{Status, Stop as Shown, View};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_types::event::Event;
 use redlatch_types::records::Verdict;
 use serde::de::DeserializeOwned;

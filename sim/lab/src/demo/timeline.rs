@@ -2,8 +2,8 @@
 
 use std::fmt::Display;
 
+use redlatch_base::exit::ExitCode;
 use redlatch_client::{Failure, escape};
-use redlatch_link::exit::ExitCode;
 use redlatch_terminal::output;
 use redlatch_types::records::Text;
 

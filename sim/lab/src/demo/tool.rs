@@ -4,10 +4,10 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 
+use redlatch_base::config::ENV_PREFIX;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, JoinHandle};
 use redlatch_client::Failure;
-use redlatch_link::config::ENV_PREFIX;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::{self, JoinHandle};
 use tokio::process::Command;
 
 use super::timeline::short;

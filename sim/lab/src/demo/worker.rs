@@ -11,9 +11,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use redlatch_base::file::{self, Access, FileError};
+use redlatch_base::world::Monotonic;
 use redlatch_client::Failure;
-use redlatch_link::file::{self, Access, FileError};
-use redlatch_link::world::Monotonic;
 use redlatch_types::event::Event;
 use redlatch_types::records::{MissionBasis, MissionChange, MissionEventV1, RunChange};
 use tokio::process::Command;

@@ -1,6 +1,6 @@
 //! Tests that each fact leads to its finding, and that a healthy host has none.
 
-use redlatch_link::exit::ExitCode;
+use redlatch_base::exit::ExitCode;
 
 use super::*;
 

@@ -9,11 +9,11 @@ use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyPair, KeyUsagePurpose, PublicKeyData, SanType, date_time_ymd,
 };
+use redlatch_base::certificate::Leaf;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
+use redlatch_base::{PeerIdentity, Role};
 use redlatch_client::Failure;
-use redlatch_link::certificate::Leaf;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access};
-use redlatch_link::{PeerIdentity, Role};
 use redlatch_types::{Digest, OrganismId};
 use zeroize::Zeroizing;
 

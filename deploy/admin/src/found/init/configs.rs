@@ -9,13 +9,13 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use rand_core::RngCore;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
+use redlatch_base::transport::Tls;
+use redlatch_base::{Role, config, world};
 use redlatch_client::config::ClientConfig;
 use redlatch_client::config::RepositoryAddress;
 use redlatch_client::{Failure, authenticator};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access};
-use redlatch_link::transport::Tls;
-use redlatch_link::{Role, config, world};
 use redlatch_model::config::Listen;
 use redlatch_types::records::{GenesisV1, RosterV1};
 use tokio::net::TcpSocket;

@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 
 use rand_chacha::ChaCha20Rng;
 use rand_core::RngCore;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
+use redlatch_base::keys::create_key;
+use redlatch_base::{Role, world};
 use redlatch_client::propose::key_record;
 use redlatch_client::{Failure, authenticator};
 use redlatch_journal::development::Subject;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access};
-use redlatch_link::keys::create_key;
-use redlatch_link::{Role, world};
 use redlatch_types::pins::{any_build, any_policy};
 use redlatch_types::records::{ActorKind, HumanKeyV1, PinnedParty, RosterNode, RosterVerifier, Seat};
 use redlatch_types::{FailureDomain, Name, NodeId, SigningKey, SubjectId, VerifierId};

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use redlatch_base::transport::Tls;
 use redlatch_client::ClientConfig;
 use redlatch_client::config::RepositoryAddress;
-use redlatch_link::transport::Tls;
 use serde::{Deserialize, Serialize};
 
 /// A runner's configuration file.

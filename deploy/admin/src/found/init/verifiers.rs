@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use redlatch_base::transport::Tls;
 use redlatch_client::config::is_unset;
-use redlatch_link::transport::Tls;
 use redlatch_types::records::{ActorKind, GenesisV1};
 use serde::Serialize;
 

@@ -5,9 +5,9 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use redlatch_base::exit::ExitCode;
 use redlatch_client::config::is_unset;
 use redlatch_client::{Failure, environment};
-use redlatch_link::exit::ExitCode;
 
 use super::public_file::PublicFile;
 use crate::found::configs::Repository;
@@ -97,7 +97,7 @@ pub struct Install {
 }
 
 fn brain_address(text: &str) -> Result<String, String> {
-    redlatch_link::transport::check_address(text).map(|()| text.to_owned()).map_err(|it| it.to_string())
+    redlatch_base::transport::check_address(text).map(|()| text.to_owned()).map_err(|it| it.to_string())
 }
 
 impl Install {

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::{file, world};
 use redlatch_client::Failure;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::{file, world};
 use redlatch_terminal::output;
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{GenesisV1, fingerprint};

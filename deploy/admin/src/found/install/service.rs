@@ -6,12 +6,12 @@ use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
+use redlatch_base::text;
 use redlatch_client::Failure;
 use redlatch_client::config::is_unset;
-use redlatch_link::exit::ExitCode;
 use redlatch_link::fetch_checks::KEEP_SSH_CONNECTION;
-use redlatch_link::file::{self, Access};
-use redlatch_link::text;
 use tempfile::TempDir;
 use zeroize::Zeroizing;
 

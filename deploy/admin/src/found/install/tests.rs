@@ -4,11 +4,11 @@ use std::fs::Permissions;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 
 use rcgen::PublicKeyData;
+use redlatch_base::config::{self, Sources};
+use redlatch_base::keys::store_key;
+use redlatch_base::world;
 use redlatch_client::config::ClientConfig;
 use redlatch_gate::config::GateConfig;
-use redlatch_link::config::{self, Sources};
-use redlatch_link::keys::store_key;
-use redlatch_link::world;
 use redlatch_model::config::NodeConfig;
 use redlatch_node::NodeFiles;
 use redlatch_types::{Bytes, Digest, Envelope, SigningKey};

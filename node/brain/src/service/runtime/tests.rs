@@ -2,7 +2,7 @@
 
 use std::sync::atomic::AtomicU64;
 
-use redlatch_link::exit::ExitCode;
+use redlatch_base::exit::ExitCode;
 use serde_json::{Value, json};
 
 use super::*;

@@ -6,9 +6,9 @@ use clap::{Args, Subcommand};
 use redlatch_admin::admit::{self, Admit};
 use redlatch_admin::found::init::{self, Shape};
 use redlatch_admin::found::{self, Agree, Enrol, Gather, Sign, Start};
+use redlatch_base::keys::TokenUri;
 use redlatch_client::answer::{CreatedOrganism, EnrolledParty, FoundingAnswer, FoundingPlan, SignedFounding};
 use redlatch_client::{ExitCode, Failure, Refusal, escape};
-use redlatch_link::keys::TokenUri;
 use redlatch_terminal::{Common, Done, output};
 
 use super::{Confirmation, print};

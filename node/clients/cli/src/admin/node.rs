@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 use redlatch_admin::node::{self, record};
+use redlatch_base::config;
 use redlatch_client::client::time_limit;
 use redlatch_client::{ExitCode, Failure};
-use redlatch_link::config;
 use redlatch_terminal::proposal::{self, Proposal};
 use redlatch_terminal::{Common, Done, output};
 

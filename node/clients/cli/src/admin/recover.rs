@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use redlatch_admin::recover::{self, Collect, DraftRecovery};
 use redlatch_admin::restore;
+use redlatch_base::config::{self, Sources};
 use redlatch_client::answer::{Collected, RestoredStores};
 use redlatch_client::{ExitCode, Failure};
-use redlatch_link::config::{self, Sources};
 use redlatch_terminal::{Common, Done, RESERVED, output};
 
 use super::root::draft_text;

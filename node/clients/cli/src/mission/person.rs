@@ -3,9 +3,9 @@
 use std::io;
 
 use clap::Args;
+use redlatch_base::exit::ExitCode;
 use redlatch_client::Failure;
 use redlatch_client::mission::{self, Act, Prompt, parse_number, question};
-use redlatch_link::exit::ExitCode;
 use redlatch_terminal::output::{self, note};
 use redlatch_terminal::{Common, Done, screen};
 use redlatch_types::MissionNumber;

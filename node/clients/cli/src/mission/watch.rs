@@ -1,9 +1,9 @@
 //! `redlatch mission watch`.
 
+use redlatch_base::exit::ExitCode;
 use redlatch_client::answer::MissionUpdate;
 use redlatch_client::escape;
 use redlatch_client::mission::Watch;
-use redlatch_link::exit::ExitCode;
 use redlatch_terminal::output::{self, Reader};
 use redlatch_terminal::{Common, Done};
 use redlatch_types::MissionNumber;

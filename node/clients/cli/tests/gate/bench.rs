@@ -6,12 +6,12 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
+use redlatch_base::file::{Access, replace_file};
+use redlatch_base::keys::store_key;
+use redlatch_base::transport::{Credentials, Tls};
+use redlatch_base::{PeerIdentity, Role};
 use redlatch_fakes::certificates::{self, Authority, leaf, pin, uri};
 pub use redlatch_fakes::git::command as git_command;
-use redlatch_link::file::{Access, replace_file};
-use redlatch_link::keys::store_key;
-use redlatch_link::transport::{Credentials, Tls};
-use redlatch_link::{PeerIdentity, Role};
 use redlatch_types::records::*;
 use redlatch_types::*;
 

@@ -4,8 +4,8 @@
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use redlatch_link::Role;
-use redlatch_link::transport::{Credentials, Limits, Listener, Routes, caller, serve};
+use redlatch_base::Role;
+use redlatch_base::transport::{Credentials, Limits, Listener, Routes, caller, serve};
 use redlatch_proto::v1;
 use redlatch_proto::v1::hold_line_server::{HoldLine, HoldLineServer};
 use redlatch_types::limits::MINUTE_MS;

@@ -1,7 +1,7 @@
 //! Tests that gates follow the journal's subjects: they accept later ones and reject revoked ones,
 //! and one lying node cannot change that.
 
-use redlatch_link::keys::store_key;
+use redlatch_base::keys::store_key;
 use redlatch_types::records::{ActionPayload, ActorKind, ClientIdentityV1, SubjectPayload};
 use redlatch_types::{Bytes, IntentDigest};
 

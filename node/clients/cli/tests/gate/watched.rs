@@ -7,8 +7,8 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use redlatch_link::Role;
-use redlatch_link::transport::{Credentials, Limits, Listener, Routes, caller, serve};
+use redlatch_base::Role;
+use redlatch_base::transport::{Credentials, Limits, Listener, Routes, caller, serve};
 use redlatch_proto::v1;
 use redlatch_proto::v1::sentinel_server::{Sentinel, SentinelServer};
 use rustix::process::{Pid, Signal, kill_process};

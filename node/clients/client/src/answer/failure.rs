@@ -1,6 +1,6 @@
 //! A failure in JSON.
 
-use redlatch_link::exit::ExitCode;
+use redlatch_base::exit::ExitCode;
 use serde::{Deserialize, Serialize};
 
 use crate::failure::Failure;

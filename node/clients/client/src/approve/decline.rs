@@ -1,7 +1,7 @@
 //! A person declines a frozen intent, and signs the reason.
 
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::Monotonic;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::Monotonic;
 use redlatch_types::records::Text;
 use redlatch_types::{EventId, IntentDigest};
 

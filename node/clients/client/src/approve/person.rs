@@ -9,12 +9,12 @@
 
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::Monotonic;
 use redlatch_journal::development::authenticator::SoftAssertion;
 use redlatch_journal::summary::summary;
 use redlatch_journal::{IndexKey, webauthn};
-use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::Submitted;
-use redlatch_link::world::Monotonic;
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_proto::v1::support_request::Support;

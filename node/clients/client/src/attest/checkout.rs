@@ -21,9 +21,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::{fs, io};
 
-use redlatch_link::exit::ExitCode;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
 use redlatch_link::fetch_checks::checked_fetch;
-use redlatch_link::file::{self, Access};
 
 use self::lfs::LfsFiles;
 use super::failed;

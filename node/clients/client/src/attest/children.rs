@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::select_all;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::platform::{self, Process};
-use redlatch_link::world::{self, Monotonic};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::platform::{self, Process};
+use redlatch_base::world::{self, Monotonic};
 use rustix::process::{self, Pid, Signal, WaitOptions};
 use tokio::signal::unix::{self, SignalKind};
 

@@ -8,8 +8,8 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::{self, Monotonic};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_types::records::ForgeCiV1;
 use redlatch_types::{Canonical, Digest};
 

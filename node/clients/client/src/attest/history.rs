@@ -8,7 +8,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use redlatch_link::file::{self, Access};
+use redlatch_base::file::{self, Access};
 use redlatch_types::Digest;
 
 use super::{checkout, failed};

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world;
 use redlatch_gate::push::{EVIDENCE, LOGS};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world;
 use redlatch_types::records::{
     BlockScopeV1, BlockV1, CheckTermsV1, GateReceiptV1, GateVerdict, ProtectionV1, TestProtection, Text,
     candidate_digest,

@@ -11,7 +11,7 @@
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use redlatch_link::file;
+use redlatch_base::file;
 
 use super::LOG_BYTES_MAX;
 use super::shell::outline;

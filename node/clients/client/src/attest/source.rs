@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use redlatch_link::text::pasted_id;
+use redlatch_base::text::pasted_id;
 
 use crate::escape;
 use crate::failure::{Failure, usage};

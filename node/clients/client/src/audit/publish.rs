@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
+use redlatch_base::world::Monotonic;
 use redlatch_journal::IndexKey;
-use redlatch_link::exit::ExitCode;
 use redlatch_link::fetch_checks::checked_fetch;
-use redlatch_link::file::{self, Access};
-use redlatch_link::world::Monotonic;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
 use redlatch_types::policy::Policy;

@@ -10,9 +10,9 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use redlatch_base::build_id::build_id;
+use redlatch_base::file::{self, Access, FileError};
 use redlatch_journal::evidence::Ledger;
-use redlatch_link::build_id::build_id;
-use redlatch_link::file::{self, Access, FileError};
 use redlatch_types::Digest;
 
 /// Name of the file in the state folder.

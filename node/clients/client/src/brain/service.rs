@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::{transport, world};
 use redlatch_brain_model::{Answer, Request};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::{transport, world};
 use redlatch_proto::v1::AskRequest;
 use redlatch_proto::v1::brain_client::BrainClient;
 

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use redlatch_link::exit::ExitCode;
-use redlatch_link::transport::{self, Failed, Link};
-use redlatch_link::world::{self, Monotonic};
-use redlatch_link::{Role, client_type};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::transport::{self, Failed, Link};
+use redlatch_base::world::{self, Monotonic};
+use redlatch_base::{Role, client_type};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::artifacts_client::ArtifactsClient;

@@ -1,6 +1,6 @@
 //! What persons read before they decide a guarded call. Each text comes from the effector, and must match its digest.
 
-use redlatch_link::exit::ExitCode;
+use redlatch_base::exit::ExitCode;
 use redlatch_proto::v1;
 use redlatch_types::records::{CallInputV1, CallPayload, CallV1, RELEASES, ReleaseFileV1};
 use redlatch_types::{Digest, SubjectId};

@@ -5,8 +5,8 @@ use std::io::{Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::FileError;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::FileError;
 use redlatch_proto::v1;
 use redlatch_types::records::{ManifestV1, ReleaseFileV1};
 use redlatch_types::{Digest, Name, Refusal};

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
-use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::CallError;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::checkpoint::Origin;
 use redlatch_types::event::Event;

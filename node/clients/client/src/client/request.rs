@@ -13,9 +13,9 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file;
 use redlatch_journal::IndexKey;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file;
 use redlatch_link::nodes::Submitted;
 use redlatch_types::event::{Event, Origination};
 use redlatch_types::records::{CausalEnvelopeV1, MissionBasis};

@@ -1,6 +1,6 @@
 //! A subject that signs its commands.
 
-use redlatch_link::exit::ExitCode;
+use redlatch_base::exit::ExitCode;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
     CausalEnvelopeV1, ChallengeRequestV1, CheckRequestV1, ClientIdentityV1, EvidenceActV1, Ingress, MissionCommandV1,

@@ -1,9 +1,9 @@
 //! Connections to services that are enrolled subjects, and the subjects that a majority of the nodes lists.
 
+use redlatch_base::Role;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::transport::Link;
 use redlatch_gate::subjects::fetch_subjects;
-use redlatch_link::Role;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::transport::Link;
 use redlatch_types::in_force::AdmittedV1;
 use redlatch_types::records::{ActorKind, ClientIdentityV1};
 

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
+use redlatch_base::file::FileError;
 use redlatch_gate::push::LOGS;
-use redlatch_link::file::FileError;
 use redlatch_types::{Bytes, Digest, Name};
 use tempfile::TempDir;
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use redlatch_link::exit::ExitCode;
+use redlatch_base::exit::ExitCode;
 use redlatch_types::Refusal;
 use redlatch_types::records::{DebriefV1, LongText, RunActV1, RunEnd};
 

@@ -8,7 +8,7 @@ use std::ffi::OsString;
 use std::fmt;
 use std::process::{Command, Stdio};
 
-use redlatch_link::exit::ExitCode;
+use redlatch_base::exit::ExitCode;
 
 use super::reason::{NO_REMOTE_ANSWER, lines};
 use crate::environment;

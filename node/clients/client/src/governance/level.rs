@@ -3,7 +3,7 @@
 //! Each node signs the level that its build supports. The journal raises the level only with the signatures of all
 //! nodes.
 
-use redlatch_link::exit::ExitCode;
+use redlatch_base::exit::ExitCode;
 use redlatch_types::Envelope;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use redlatch_base::party::meet;
+use redlatch_base::transport::{Link, status_text};
+use redlatch_base::world;
 use redlatch_journal::registry::SERVED_LEVEL;
-use redlatch_link::party::meet;
-use redlatch_link::transport::{Link, status_text};
-use redlatch_link::world;
 use redlatch_proto::v1;
 use redlatch_proto::v1::verifier_client::VerifierClient;
 use redlatch_types::limits::TEAM_LEVEL;

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use futures::future::join;
 use redlatch_ballot::tally::Floors;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world;
 use redlatch_journal::IndexKey;
 use redlatch_journal::summary;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world;
 use redlatch_model::view::void_reason;
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;

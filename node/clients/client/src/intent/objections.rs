@@ -81,7 +81,7 @@ impl Objections {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_link::exit::ExitCode;
+    use redlatch_base::exit::ExitCode;
 
     use super::*;
 

@@ -11,8 +11,8 @@
 
 use futures::future::join_all;
 use redlatch_ballot::tally::Floors;
+use redlatch_base::exit::ExitCode;
 use redlatch_journal::{IndexKey, summary};
-use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;

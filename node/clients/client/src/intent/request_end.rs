@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use redlatch_link::exit::ExitCode;
+use redlatch_base::exit::ExitCode;
 use redlatch_types::Canonical;
 use redlatch_types::Refusal;
 use redlatch_types::records::{GateReceiptV1, RequestEnd, RequestEndV1};

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::Monotonic;
 use redlatch_journal::IndexKey;
-use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::CallError;
-use redlatch_link::world::Monotonic;
 use redlatch_proto::v1;
 use redlatch_types::event::{Basis, Event};
 use redlatch_types::limits::VERDICT_TTL_MS_MAX;

@@ -1,7 +1,7 @@
 //! Checks the branch before an intent is frozen. The gate would refuse the same landings, but only after the decision.
 
+use redlatch_base::exit::ExitCode;
 use redlatch_gate::push::{BRANCHES, is_like_an_id};
-use redlatch_link::exit::ExitCode;
 use redlatch_proto::v1;
 use redlatch_types::Refusal;
 use redlatch_types::records::{GitRef, TAGS, Text};

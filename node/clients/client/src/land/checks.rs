@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use redlatch_link::exit::ExitCode;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_link::nodes::CallError;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::limits::{CHECK_LEVEL, CHECKS_OPEN_PER_SUBJECT_MAX};
 use redlatch_types::records::{

@@ -3,10 +3,10 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::registry::{FEATURE_LEVEL, classify};
-use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::Submitted;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_proto::v1::support_request::Support;
 use redlatch_types::event::Accepted;

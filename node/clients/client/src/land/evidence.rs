@@ -9,10 +9,10 @@
 
 use std::path::{Path, PathBuf};
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file;
 use redlatch_gate::push::{EVIDENCE_BYTES_MAX, enrolled};
 use redlatch_link::attestation::{self, Statement};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file;
 use redlatch_types::records::{ActorKind, ClientIdentityV1, GateReceiptV1, LandPayload};
 use redlatch_types::{Canonical, Digest, Envelope, OrganismId};
 

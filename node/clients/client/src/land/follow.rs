@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::queue::{Entry, Step};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_link::exit::ExitCode;
+use redlatch_base::exit::ExitCode;
 
 use super::Plan;
 use crate::attest::checkout::lfs::{Pointer, next_blob};

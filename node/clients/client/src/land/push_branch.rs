@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::{self, Monotonic};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_types::IntentDigest;
 
 use super::{Plan, RETRY_PAUSE, WAIT, resume_hint};

@@ -7,7 +7,7 @@
 
 use std::path::Path;
 
-use redlatch_link::exit::ExitCode;
+use redlatch_base::exit::ExitCode;
 use redlatch_types::Refusal;
 
 use crate::failure::Failure;

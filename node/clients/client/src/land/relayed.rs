@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
 use redlatch_types::records::{EffectOutcomeV1, OutcomeKind, PullRequestV1, Text};

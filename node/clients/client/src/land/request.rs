@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::{self, Monotonic};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_types::event::Accepted;
 use redlatch_types::limits::{QUEUE_LEVEL, REQUEST_TTL_MS_MAX, REQUESTS_OPEN_PER_SUBJECT_MAX};
 use redlatch_types::records::{ActionPayload, AuthorityVariant, GitRef, LandingMethod, LandingRequestV1, QueueActV1};

@@ -1,7 +1,7 @@
 //! Finds the intent of an earlier attempt, and checks that it is the landing that the command line asks for.
 
+use redlatch_base::exit::ExitCode;
 use redlatch_journal::IndexKey;
-use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::{CallError, Submitted};
 use redlatch_model::view::VOID_STAGE;
 use redlatch_proto::v1;

@@ -5,10 +5,10 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_brain_model::garden::{Garden, Survey};
 use redlatch_brain_model::{Answer, LimitKind, Request};
 use redlatch_journal::evidence::Candidate;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_types::records::{GitRef, Text};
 use redlatch_types::{Digest, MissionNumber, Name};
 

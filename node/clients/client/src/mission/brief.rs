@@ -11,8 +11,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use redlatch_link::config::{self, ConfigError, Sources};
-use redlatch_link::text::pasted_id;
+use redlatch_base::config::{self, ConfigError, Sources};
+use redlatch_base::text::pasted_id;
 use redlatch_types::limits::{MISSION_STEPS_MAX, NAME_LEN_MAX};
 use redlatch_types::records::{
     ActorKind, BoundedText, BriefV1, ClientIdentityV1, ContractV1, LongText, MissingField, ProofMethod, ReadinessV1,
@@ -497,7 +497,7 @@ pub(crate) fn names<T: Ord + std::str::FromStr<Err: std::fmt::Display>>(
 
 #[cfg(test)]
 pub(super) mod tests {
-    use redlatch_link::exit::ExitCode;
+    use redlatch_base::exit::ExitCode;
     use redlatch_types::{Digest, PublicKey};
 
     use super::*;

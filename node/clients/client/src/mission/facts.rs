@@ -11,10 +11,10 @@
 use std::slice;
 
 use futures::future::join_all;
+use redlatch_base::exit::ExitCode;
 use redlatch_journal::IndexKey;
 use redlatch_journal::evidence::Candidate;
 use redlatch_journal::mission::Mission;
-use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;

@@ -2,10 +2,10 @@
 
 use std::net::Ipv4Addr;
 
+use redlatch_base::text::pasted_id;
+use redlatch_base::transport::HttpService;
 use redlatch_gate::push::BRANCHES;
 use redlatch_link::spelling::{pattern_flaw, ref_name_flaw};
-use redlatch_link::text::pasted_id;
-use redlatch_link::transport::HttpService;
 use redlatch_types::records::ContractV1;
 
 use super::brief::url_host;

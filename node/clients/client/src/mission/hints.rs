@@ -1,8 +1,8 @@
 //! What to do after the journal refused a command about a mission. The hint of a refusal code fits every command, so
 //! it cannot say this.
 
+use redlatch_base::exit::ExitCode;
 use redlatch_journal::mission::Mission;
-use redlatch_link::exit::ExitCode;
 use redlatch_proto::v1;
 use redlatch_types::command::RawCommand;
 use redlatch_types::limits::{

@@ -36,10 +36,10 @@ mod watch;
 
 use std::path::Path;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file;
 use redlatch_journal::IndexKey;
 use redlatch_journal::mission::Mission;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file;
 use redlatch_link::nodes::Submitted;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event, Reply};

@@ -2,7 +2,7 @@
 //!
 //! The person signs digests of the texts in a [`Prompt`], with the same authenticator as for an approval.
 
-use redlatch_link::exit::ExitCode;
+use redlatch_base::exit::ExitCode;
 use redlatch_types::records::MissionDecision;
 use redlatch_types::{MissionNumber, SubjectId};
 

@@ -403,7 +403,7 @@ fn unknown_places<'a>(brief: &'a BriefV1, rules: &InForce) -> Vec<&'a Name> {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_link::exit::ExitCode;
+    use redlatch_base::exit::ExitCode;
     use redlatch_types::records::{LongText, Text};
 
     use super::*;

@@ -352,8 +352,8 @@ pub async fn submit(client: &Client, answer: MissionAnswerV1) -> Result<u64, Fai
 pub(super) mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
+    use redlatch_base::exit::ExitCode;
     use redlatch_journal::mission::{Mission, Position, Readiness};
-    use redlatch_link::exit::ExitCode;
     use redlatch_proto::v1;
     use redlatch_types::MissionNumber;
     use redlatch_types::records::{BranchKind, BriefV1, MissionChange, MissionEventV1, MissionScopeV1, OpenBranchV1};

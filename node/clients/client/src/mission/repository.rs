@@ -6,9 +6,9 @@
 use std::path::Path;
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::{config, file};
 use redlatch_gate::config::GateConfig;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::{config, file};
 use redlatch_types::records::ContractV1;
 
 use super::target::{ABSENT, Seen, Sources};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use redlatch_base::exit::ExitCode;
 use redlatch_journal::mission::Mission;
-use redlatch_link::exit::ExitCode;
 use redlatch_model::view::shorten;
 use redlatch_proto::v1;
 use redlatch_types::records::{

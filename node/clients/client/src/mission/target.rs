@@ -8,9 +8,9 @@ use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
 use http::StatusCode;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::transport::{ExternalConnector, HttpError, HttpService};
-use redlatch_link::{file, world};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::transport::{ExternalConnector, HttpError, HttpService};
+use redlatch_base::{file, world};
 use redlatch_types::Digest;
 use redlatch_types::records::{ContractV1, Text};
 

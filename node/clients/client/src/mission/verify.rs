@@ -9,7 +9,7 @@ mod ancestry;
 
 use std::path::PathBuf;
 
-use redlatch_link::world;
+use redlatch_base::world;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
     ContractV1, GateReceiptV1, MissionReadingV1, ProofMethod, ReadbackV1, RunnerEvidence, Text,

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::{self, Monotonic};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::MissionNumber;
 use redlatch_types::records::MissionChange;

@@ -5,8 +5,8 @@ use std::convert::Infallible;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use redlatch_link::file;
-use redlatch_link::text::pasted_id;
+use redlatch_base::file;
+use redlatch_base::text::pasted_id;
 use redlatch_types::Digest;
 use redlatch_types::builds::{BUILDS_MAX, BootPolicy};
 use redlatch_types::limits::SERVICE_BUILDS_LEVEL;

@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use redlatch_link::config::{self, Sources};
-use redlatch_link::exit::ExitCode;
+use redlatch_base::config::{self, Sources};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::text::pasted_id;
 use redlatch_link::spelling::pattern_flaw;
-use redlatch_link::text::pasted_id;
 use redlatch_types::records::{
     ActionClass, CALLS, ConstitutionV1, Mode, PolicyClauseV1, RelyingPartyV1, ResourceScope, RiskClass, Text,
 };
@@ -321,7 +321,7 @@ fn public_key(text: &str) -> Result<PublicKey, String> {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_link::file::{self, Access};
+    use redlatch_base::file::{self, Access};
     use redlatch_types::records::{CheckTermsV1, CheckV1, ProtectionV1, ServedPathsV1};
 
     use super::*;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use redlatch_link::file;
-use redlatch_link::short_id::{LookupError, ShortId};
+use redlatch_base::file;
+use redlatch_base::short_id::{LookupError, ShortId};
 use redlatch_types::records::{AutonomyGrantV1, RenewalPayload, RestorationPayload, RestoredGrant, Tier};
 use redlatch_types::{Digest, GrantId};
 

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use redlatch_link::file;
+use redlatch_base::file;
 use redlatch_types::records::{ActionClass, ActionPayload, Mode, ModePayload};
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest};

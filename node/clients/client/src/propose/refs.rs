@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
+use redlatch_base::text::cut_list;
 use redlatch_link::spelling::ref_name_flaw;
-use redlatch_link::text::cut_list;
 use redlatch_types::records::{ConstitutionV1, GitRef, LandPayload, ProtectionV1, Text};
 use redlatch_types::{Bytes, Digest, Name};
 use serde::{Deserialize, Serialize};

@@ -8,7 +8,7 @@
 //! A client only proposes a new key. In every mode, persons decide on it. Then the verifiers create the key among
 //! themselves. Until it is confirmed there is no key, so the verifiers cannot decide anything.
 
-use redlatch_link::exit::ExitCode;
+use redlatch_base::exit::ExitCode;
 use redlatch_types::records::RosterVerifier;
 use redlatch_types::{FailureDomain, PublicKey, VerifierId};
 

@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_gate::GateError;
 use redlatch_gate::push::{CANDIDATES, EVIDENCE};
 use redlatch_journal::queue::{Entry, Step};
-use redlatch_link::exit::ExitCode;
 use redlatch_link::fetch_checks::checked_fetch;
 use redlatch_link::rebuild::{BuildError, Rebuild};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_proto::v1::support_request::Support;
 use redlatch_types::limits::{QUEUE_LEVEL, REQUEST_REMARKS_MAX, TEAM_LEVEL};

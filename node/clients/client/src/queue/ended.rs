@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
+use redlatch_base::world;
 use redlatch_journal::IndexKey;
 use redlatch_journal::queue::Step;
-use redlatch_link::world;
 use redlatch_types::event::Event;
 use redlatch_types::records::{LandPayload, RequestEnd, RequestEndV1, SovereignActionIntentV1};
 use redlatch_types::{Canonical, Digest, Refusal};

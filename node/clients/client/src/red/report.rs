@@ -2,8 +2,8 @@
 
 use std::str::FromStr;
 
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world;
 use redlatch_proto::v1;
 use redlatch_types::Name;
 

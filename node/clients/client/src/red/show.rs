@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_link::exit::ExitCode;
-use redlatch_link::transport::{self, Failed, NotTrusted};
-use redlatch_link::world::{self, Monotonic};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::transport::{self, Failed, NotTrusted};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_proto::v1::hold_line_client::HoldLineClient;
 use redlatch_types::event::Event;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use redlatch_link::config::{self, ConfigError, Sources};
+use redlatch_base::config::{self, ConfigError, Sources};
 use redlatch_link::spelling::{file_pattern_flaw, ref_name_flaw};
 use redlatch_types::endpoint;
 use redlatch_types::limits::RELEASE_BUILD_LEVEL;

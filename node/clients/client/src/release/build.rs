@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access, FileError};
+use redlatch_base::world;
 use redlatch_link::attestation::STATEMENT;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access, FileError};
-use redlatch_link::world;
 use redlatch_types::pattern::Pattern;
 use redlatch_types::records::{BadRelease, BuildOrderV1, GitRef, ManifestV1, ReleaseFileV1, Text};
 use redlatch_types::{Bytes, SubjectId};

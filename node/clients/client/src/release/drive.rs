@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::{self, Monotonic};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_types::event::Accepted;
 use redlatch_types::records::{ActionPayload, ManifestV1, Mode, ReleaseChannel, ResourceRef, SwapPayload, Text};
 use redlatch_types::{Bytes, IntentDigest, MissionNumber, Refusal};

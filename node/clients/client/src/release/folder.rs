@@ -11,8 +11,9 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use redlatch_link::file::{self, Access, FileError};
-use redlatch_link::{json, text};
+use redlatch_base::file::{self, Access, FileError};
+use redlatch_base::text;
+use redlatch_link::json;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
 use redlatch_types::policy::Policy;

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::evidence::ReleaseBuild;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{BuildOrderV1, EvidenceActV1, ManifestV1};

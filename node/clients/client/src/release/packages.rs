@@ -7,8 +7,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::{fs, io};
 
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, FileError};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, FileError};
 use redlatch_types::Digest;
 use redlatch_types::records::ReleaseChannel;
 

@@ -10,10 +10,10 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Component, Path};
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access, FileError};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access, FileError};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
 use redlatch_types::limits::RELEASE_LISTED_MAX;

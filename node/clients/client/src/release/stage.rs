@@ -1,7 +1,7 @@
 //! What a release waits for, as one node shows it. The journal checks each act that follows from this.
 
+use redlatch_base::exit::ExitCode;
 use redlatch_journal::evidence::{Candidate, Missing};
-use redlatch_link::exit::ExitCode;
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{ManifestV1, MissionChange, ReleaseChannel};
 use redlatch_types::{IntentDigest, MissionNumber, Refusal};

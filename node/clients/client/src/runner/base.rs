@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use redlatch_link::world::{self, Monotonic};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_types::limits::CHECK_TTL_MS;
 use redlatch_types::records::{CheckJobV1, GateReceiptV1, GateVerdict, Text};
 use redlatch_types::{Bytes, Digest};

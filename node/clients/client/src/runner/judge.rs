@@ -8,8 +8,8 @@
 
 use std::time::Duration;
 
+use redlatch_base::world;
 use redlatch_gate::push::LOG_BYTES_MAX;
-use redlatch_link::world;
 use redlatch_test_reports::{Loss, Report};
 use redlatch_types::records::{BoundedText, GateReceiptV1, LandingNote, OldTestsV1, TestFinding, TestProtection};
 use redlatch_types::{Bytes, Digest};

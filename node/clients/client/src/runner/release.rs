@@ -5,11 +5,11 @@ use std::io::Read;
 use std::path::Path;
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::FileError;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
 use redlatch_journal::summary::manifest_terms;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::FileError;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
 use redlatch_types::records::{

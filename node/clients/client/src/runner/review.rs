@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::FileError;
+use redlatch_base::world;
 use redlatch_journal::IndexKey;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::FileError;
-use redlatch_link::world;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::records::{AuthorityVariant, ProtectionV1, SovereignActionIntentV1};
 use redlatch_types::{Bytes, Digest, IntentDigest, SubjectId};

@@ -14,12 +14,12 @@ use std::path::Path;
 use std::sync::mpsc::sync_channel;
 use std::thread;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::FileError;
 use redlatch_journal::State;
 use redlatch_journal::evidence::Cases;
 use redlatch_journal::replay::{CheckedLeaf, LeafFault, Replay};
 use redlatch_journal::tiles::{self, Content, Tile, TileWriter};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::FileError;
 use redlatch_tiles::{CHANGED_HINT, TileFolder};
 use redlatch_types::checkpoint::Checkpoint;
 use redlatch_types::event::Event;

@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use redlatch_link::file::FileError;
+use redlatch_base::file::FileError;
 use redlatch_tiles::TileFolder;
 
 use super::folder;

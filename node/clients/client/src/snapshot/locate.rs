@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use redlatch_link::exit::ExitCode;
-use redlatch_link::text::cut_list;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::text::cut_list;
 use redlatch_tiles::TileFolder;
 
 use crate::failure::Failure;

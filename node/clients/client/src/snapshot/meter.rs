@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use redlatch_link::world::Monotonic;
+use redlatch_base::world::Monotonic;
 
 use crate::progress::{Progress, Reporter};
 

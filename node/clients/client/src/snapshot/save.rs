@@ -14,10 +14,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures::future::join_all;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_link::nodes::{CallError, Nodes};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_tiles::TileFolder;
 use redlatch_types::checkpoint::Checkpoint;

@@ -3,10 +3,10 @@
 use std::fs::{self, File};
 use std::path::Path;
 
+use redlatch_base::exit::ExitCode;
 use redlatch_journal::tiles::{self, Tile};
 use redlatch_kit::heads::{head, rosters};
 use redlatch_kit::{MAIN, NO_COMMIT, VERIFIERS, World, recovery_act};
-use redlatch_link::exit::ExitCode;
 use redlatch_tiles::TileFolder;
 use redlatch_types::event::Event;
 use redlatch_types::merkle::leaf_hash;

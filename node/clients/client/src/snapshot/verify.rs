@@ -9,11 +9,11 @@
 
 use std::path::Path;
 
+use redlatch_base::exit::ExitCode;
 use redlatch_journal::State;
 use redlatch_journal::evidence::Cases;
 use redlatch_journal::replay::LeafFault;
 use redlatch_journal::tiles::{self, Content, Tile, TileWriter};
-use redlatch_link::exit::ExitCode;
 use redlatch_tiles::TileFolder;
 use redlatch_types::Digest;
 use redlatch_types::checkpoint::Checkpoint;

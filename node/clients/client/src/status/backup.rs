@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use redlatch_link::exit::ExitCode;
+use redlatch_base::exit::ExitCode;
 use redlatch_tiles::TileFolder;
 use redlatch_types::OrganismId;
 

@@ -1,7 +1,7 @@
 //! Expiry of the TLS certificates of the caller and of the processes that answered.
 
-use redlatch_link::Role;
-use redlatch_link::validity::{Health, Validity};
+use redlatch_base::Role;
+use redlatch_base::validity::{Health, Validity};
 use redlatch_proto::v1::ClusterResponse;
 
 use crate::answer::Certificate;

@@ -4,7 +4,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::time::Duration;
 
-use redlatch_link::exit::ExitCode;
+use redlatch_base::exit::ExitCode;
 
 use crate::config::ClientConfig;
 use crate::failure::Failure;

@@ -1,6 +1,6 @@
 //! Hints about what ends soon or is not finished: grants, admissions and joinings.
 
-use redlatch_link::text::cut_list;
+use redlatch_base::text::cut_list;
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::Seat;
 use redlatch_types::time::rfc3339;

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use redlatch_link::party::meet;
-use redlatch_link::transport::Link;
-use redlatch_link::validity::Validity;
+use redlatch_base::party::meet;
+use redlatch_base::transport::Link;
+use redlatch_base::validity::Validity;
 use redlatch_types::records::PinnedParty;
 
 use crate::answer::{Pinned, Pins};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use redlatch_link::transport::{Link, status_text};
-use redlatch_link::world;
+use redlatch_base::transport::{Link, status_text};
+use redlatch_base::world;
 use redlatch_proto::v1;
 use redlatch_proto::v1::verifier_client::VerifierClient;
 use tonic::Code;

@@ -9,13 +9,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use redlatch_base::file;
+use redlatch_base::world;
 use redlatch_client::checks::log_archive;
 use redlatch_client::git::{Git, GitError, ObjectFormat, ObjectId};
 use redlatch_client::{ExitCode, Failure};
 use redlatch_gate::push::{CANDIDATES, LOG_BYTES_MAX, LOGS};
 use redlatch_link::fetch_checks::checked_fetch;
-use redlatch_link::file;
-use redlatch_link::world;
 use redlatch_types::{Digest, Name};
 
 use crate::ConsoleContext;

@@ -3,9 +3,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access, FileError};
 use redlatch_client::Failure;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access, FileError};
 use redlatch_types::records::HumanKeyV1;
 use redlatch_types::{Canonical, SubjectId};
 

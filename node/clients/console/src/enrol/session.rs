@@ -7,11 +7,11 @@
 //! A new passkey comes without a signature. So the person signs once before the file is written. A passkey that cannot
 //! sign here is never enrolled. A failed step ends the attempt, and the person starts again.
 
+use redlatch_base::exit::ExitCode;
 use redlatch_client::Failure;
 use redlatch_client::client::random;
 use redlatch_journal::development::authenticator::SoftAssertion;
 use redlatch_journal::webauthn::{Assertion, Credential, Registration, Verified, read_registration, verify};
-use redlatch_link::exit::ExitCode;
 use redlatch_types::records::{ActionClass, AttestationClass, HumanKeyV1, Text};
 use redlatch_types::{Bytes, Digest, SubjectId};
 use serde::Deserialize;

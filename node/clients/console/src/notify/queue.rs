@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use redlatch_link::world::Monotonic;
+use redlatch_base::world::Monotonic;
 
 /// Most messages that wait.
 const WAITING_MAX: usize = 256;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use maud::{Markup, html};
-use redlatch_link::world;
+use redlatch_base::world;
 
 use crate::ConsoleContext;
 use crate::change::clones;

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use redlatch_base::file::FileError;
+use redlatch_base::world::Monotonic;
 use redlatch_client::answer::{Actions, Called};
 use redlatch_client::{Failure, Refusal, Unsuccessful, call};
-use redlatch_link::file::FileError;
-use redlatch_link::world::Monotonic;
 use redlatch_types::IntentDigest;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -119,7 +119,7 @@ pub(super) async fn wait(door: &Door, intent: IntentDigest, begun: Monotonic) ->
 
 #[cfg(test)]
 mod tests {
-    use redlatch_link::file::{self, Access};
+    use redlatch_base::file::{self, Access};
 
     use super::*;
 

@@ -12,11 +12,11 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::{Landed, Location, Queue};
 use redlatch_client::git::Git;
 use redlatch_client::intent::NOT_WANTED;
 use redlatch_client::{ExitCode, Failure, FailureCause, Progress, Refusal, Reporter, Step, land, refused};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_types::Digest;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::file::{self, Access, FileError};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::{MissionChanged, MissionRun, NextStep};
 use redlatch_client::mission::{self, Act, Branch, Claim, ContractOptions, Delegation};
 use redlatch_client::{Client, ExitCode, Failure};
-use redlatch_link::file::{self, Access, FileError};
-use redlatch_link::world::{self, Monotonic};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -7,10 +7,11 @@ use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
+use redlatch_base::file::{self, Access, FileError};
+use redlatch_base::world;
 use redlatch_client::git::Git;
 use redlatch_client::{Client, ExitCode, Failure};
-use redlatch_link::file::{self, Access, FileError};
-use redlatch_link::{json, world};
+use redlatch_link::json;
 use redlatch_types::Digest;
 use serde::Serialize;
 use serde::de::DeserializeOwned;

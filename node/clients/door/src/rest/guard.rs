@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use http::uri::Authority;
 use http::{HeaderMap, StatusCode, header};
-use redlatch_link::world::Monotonic;
+use redlatch_base::world::Monotonic;
 use redlatch_types::Digest;
 
 /// The requests of this much time may come at once.

@@ -12,9 +12,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::platform;
 use redlatch_client::{Failure, Progress, Step};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::platform;
 use redlatch_types::EventId;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;

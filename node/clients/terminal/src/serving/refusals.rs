@@ -6,8 +6,8 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use axum::extract::Request;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::escape;
-use redlatch_link::world::{self, Monotonic};
 
 use crate::output::{note, time};
 

@@ -8,8 +8,8 @@ use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
+use redlatch_base::file::{self, FileError};
 use redlatch_client::release::PIECE_BYTES_MAX;
-use redlatch_link::file::{self, FileError};
 use redlatch_types::limits::RELEASE_BYTES_MAX;
 use redlatch_types::records::CallInputV1;
 use redlatch_types::{Digest, SubjectId};

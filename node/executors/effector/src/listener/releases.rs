@@ -2,7 +2,7 @@
 
 use std::sync::PoisonError;
 
-use redlatch_link::world;
+use redlatch_base::world;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::artifacts_server::Artifacts;

@@ -5,8 +5,8 @@
 
 use std::path::Path;
 
-use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::file;
+use redlatch_base::exit::{ExitCode, Failure};
+use redlatch_base::file;
 
 /// A file in a repository, a word in that file, and the forge that writes both. Gitea's second file is still there
 /// after its hook was moved away.

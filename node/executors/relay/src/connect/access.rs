@@ -1,7 +1,7 @@
 //! Who the relay is on a forge, and how `gate connect` gives it access.
 
 use http::Method;
-use redlatch_link::exit::Failure;
+use redlatch_base::exit::Failure;
 use serde_json::{Value, json};
 
 use super::undo::{Step, UndoLog};

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_executor::config::LoadedGate;
 use redlatch_gate::GateError;
-use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_terminal::output::note;
 
 use super::undo::{self, Step, UndoLog};

@@ -5,9 +5,9 @@
 use std::path::{Path, PathBuf};
 
 use http::Method;
+use redlatch_base::exit::{ExitCode, Failure};
+use redlatch_base::file::{self, Access, FileError};
 use redlatch_client::escape;
-use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::file::{self, Access, FileError};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

@@ -7,11 +7,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 
 use http::{Method, Response, StatusCode};
+use redlatch_base::exit::{ExitCode, Failure};
+use redlatch_base::transport::{ExternalConnector, HttpError, HttpService};
+use redlatch_base::world::{self, Monotonic};
+use redlatch_base::{file, text};
 use redlatch_gate::GateError;
-use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::transport::{ExternalConnector, HttpError, HttpService};
-use redlatch_link::world::{self, Monotonic};
-use redlatch_link::{file, text};
 use serde_json::Value;
 
 use super::{ForgeConfig, Kind, Pace};

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_client::attest::{CiReader, CiResult};
-use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_types::records::ForgeCiV1;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

@@ -17,8 +17,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::ValueEnum;
-use redlatch_link::config::{self, Sources};
-use redlatch_link::exit::{ExitCode, Failure};
+use redlatch_base::config::{self, Sources};
+use redlatch_base::exit::{ExitCode, Failure};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use api::{Api, ApiError, Token};

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use http::Method;
+use redlatch_base::world;
 use redlatch_gate::push::BRANCHES;
 use redlatch_gate::survey::Refs;
-use redlatch_link::world;
 use redlatch_types::records::{FENCES, ProtectionV1, TAGS, Text};
 use serde_json::{Value, json};
 

@@ -8,6 +8,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use redlatch_base::exit::Failure;
+use redlatch_base::{file, world};
 use redlatch_client::client::random;
 use redlatch_client::git::{self, Git, GitError, ObjectId};
 use redlatch_client::queue::GatedRepository;
@@ -16,9 +18,7 @@ use redlatch_gate::relay::{Fence, Forge, PushFailure};
 use redlatch_gate::rules::binding::{ListedContents, Move};
 use redlatch_gate::survey::Refs;
 use redlatch_gate::{GateError, Refused};
-use redlatch_link::exit::Failure;
 use redlatch_link::fetch_checks::checked_fetch;
-use redlatch_link::{file, world};
 use redlatch_types::records::{FENCES, ForgeRulesV1, LandPayload, RollbackOrderV1, SovereignActionIntentV1, Text};
 use redlatch_types::{Bytes, Digest, OrganismId};
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use redlatch_base::world::Monotonic;
 use redlatch_gate::relay::PushFailure;
-use redlatch_link::world::Monotonic;
 
 use super::*;
 

@@ -16,11 +16,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
+use redlatch_base::world::Monotonic;
 use redlatch_client::answer::QueueEntry;
 use redlatch_client::queue::{Entry, GatedRepository};
 use redlatch_client::tail::{Next, Tail};
 use redlatch_client::{Client, Failure};
-use redlatch_link::world::Monotonic;
 use redlatch_terminal::output::note;
 use redlatch_types::event::Event;
 use redlatch_types::limits::QUEUE_LEVEL;

@@ -7,10 +7,10 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures::FutureExt;
+use redlatch_base::world;
 use redlatch_client::Failure;
 use redlatch_client::brain::Brain;
 use redlatch_client::brain::model::{Context, North, Request, Verdict};
-use redlatch_link::world;
 use redlatch_types::Digest;
 
 use super::prompt::Advice;
@@ -89,8 +89,8 @@ mod tests {
     use std::future::ready;
     use std::path::Path;
 
+    use redlatch_base::file::{self, Access};
     use redlatch_client::brain::model::Answer;
-    use redlatch_link::file::{self, Access};
 
     use super::*;
 

@@ -8,11 +8,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use redlatch_base::file::{self, Access};
 use redlatch_client::Failure;
 use redlatch_client::client::random;
 use redlatch_client::duty::Assignment;
 use redlatch_client::runner::{EvidenceJob, Material, ProvenLanding, ProvenRelease};
-use redlatch_link::file::{self, Access};
 use redlatch_types::limits::{INTENT_TTL_MS_MAX, SEAL_TTL_MS};
 use redlatch_types::records::{AccessV1, EvidenceActV1, ReviewV1};
 use redlatch_types::{Canonical, Digest, IntentDigest, MissionNumber};

@@ -8,13 +8,13 @@ use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::file::{self, Access, FileError};
+use redlatch_base::platform;
+use redlatch_base::world::Monotonic;
 use redlatch_client::brain::Brain;
 use redlatch_client::duty::{Assignment, Checkout, Packet};
 use redlatch_client::mission::Act;
 use redlatch_client::{Failure, escape};
-use redlatch_link::file::{self, Access, FileError};
-use redlatch_link::platform;
-use redlatch_link::world::Monotonic;
 use redlatch_types::records::{ContractV1, DebriefV1, LongText, RunActV1, RunEnd, RunPhase, WorkTermsV1};
 use redlatch_types::{Bytes, Digest};
 

@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use redlatch_base::file::{self, Access, FileError};
 use redlatch_client::client::random;
 use redlatch_client::duty::Assignment;
 use redlatch_client::{ExitCode, Failure, escape};
-use redlatch_link::file::{self, Access, FileError};
 use redlatch_types::records::{AccessV1, LongText, ReviewV1, ReviewVerdict, RunActV1, RunChange, Text};
 use redlatch_types::{Canonical, Digest};
 

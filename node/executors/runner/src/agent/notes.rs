@@ -61,7 +61,7 @@ async fn advice(notes: Vec<Record>, git: &Git, base: &str) -> Option<Advice> {
 async fn has_lines(git: &Git, base: &str, anchor: &Anchor) -> bool {
     let arguments = ["cat-file".to_owned(), "blob".to_owned(), format!("{base}:{}", anchor.path)];
     let Ok((bytes, _)) = git.run_limited(&arguments, FILE_BYTES_MAX, TIME_LIMIT).await else { return false };
-    let text = String::from_utf8_lossy(redlatch_link::text::without_byte_order_mark(&bytes));
+    let text = String::from_utf8_lossy(redlatch_base::text::without_byte_order_mark(&bytes));
     let lines = text.lines().take(anchor.lines.last as usize).skip(anchor.lines.first.saturating_sub(1) as usize);
     Digest::of(String::from_iter(lines.flat_map(|it| [it, "\n"])).as_bytes()).to_string() == anchor.digest
 }

@@ -10,12 +10,12 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use redlatch_base::file::{self, Access, FileError};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::attest::{Sandbox, TaskEnd};
 use redlatch_client::duty::Assignment;
 use redlatch_client::secret::Masker;
 use redlatch_client::{Failure, logs};
-use redlatch_link::file::{self, Access, FileError};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_service::diagnostics::Condition;
 use redlatch_types::limits::{USAGE_LEVEL, VERDICT_TRIES_MAX};

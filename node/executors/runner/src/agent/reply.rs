@@ -1,8 +1,8 @@
 //! Reads what a program answers, and cuts its texts to the size of one journal command. Pure.
 
+use redlatch_base::text::{cut_list, without_byte_order_mark};
 use redlatch_client::Failure;
 use redlatch_client::mission::Delegation;
-use redlatch_link::text::{cut_list, without_byte_order_mark};
 use redlatch_types::SubjectId;
 use redlatch_types::limits::THREATS_MAX;
 use redlatch_types::records::{BoundedText, DebriefV1, LongText, ReleaseReviewV1, ReviewV1, Text};

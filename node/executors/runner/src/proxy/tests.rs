@@ -5,9 +5,9 @@ use std::sync::Mutex;
 
 use futures::FutureExt;
 use hyper_util::client::proxy::matcher::Matcher;
+use redlatch_base::file::{self, Access};
 use redlatch_client::{ExitCode, Failure};
 use redlatch_fakes::model;
-use redlatch_link::file::{self, Access};
 use redlatch_types::Refusal;
 use redlatch_types::records::RunActV1;
 use serde_json::json;

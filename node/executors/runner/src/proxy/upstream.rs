@@ -9,10 +9,10 @@ use http_body_util::{BodyExt, Limited, StreamBody};
 use hyper::body::{Bytes, Frame, Incoming};
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, Request, Response, Uri};
+use redlatch_base::transport::{HttpError, HttpService};
+use redlatch_base::world;
 use redlatch_client::secret::Masker;
 use redlatch_link::model::{BadSetting, ModelConfig, read_key};
-use redlatch_link::transport::{HttpError, HttpService};
-use redlatch_link::world;
 use redlatch_types::endpoint::Endpoint;
 use tokio::sync::Semaphore;
 

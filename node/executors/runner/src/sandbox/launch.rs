@@ -9,9 +9,9 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use redlatch_base::file::{self, Access};
 use redlatch_client::attest::self_checking;
 use redlatch_client::client::random;
-use redlatch_link::file::{self, Access};
 use redlatch_types::{Canonical, Digest};
 use rustix::process::{Resource, getegid, geteuid, getrlimit};
 use tempfile::TempDir;

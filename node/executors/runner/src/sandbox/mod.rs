@@ -33,10 +33,10 @@ use std::{fs, io};
 
 use futures::channel::oneshot;
 use futures::future::BoxFuture;
+use redlatch_base::exit::{ExitCode, Failure};
+use redlatch_base::file::FileError;
 use redlatch_client::attest::{Artifacts, Cache, Hosts, Observer, Sandbox, Setups, Task, TaskEnd};
 use redlatch_client::secret::Masker;
-use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::file::FileError;
 use redlatch_types::{Digest, Name};
 use tempfile::TempDir;
 

@@ -8,9 +8,9 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use redlatch_base::platform;
+use redlatch_base::world::Monotonic;
 use redlatch_client::attest::TaskEnd;
-use redlatch_link::platform;
-use redlatch_link::world::Monotonic;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::Mode;
 use rustix::process::{Pid, Signal, kill_process_group};

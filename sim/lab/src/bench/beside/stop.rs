@@ -13,11 +13,11 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::FileError;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::answer::ComparedRow;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::FileError;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_terminal::{Common, output};
 
 use super::rows::{Target, row};

@@ -10,11 +10,11 @@
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
 use redlatch_client::client::{Signer, random};
 use redlatch_client::git::{Git, ObjectId};
 use redlatch_client::{Client, Failure};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access};
 use redlatch_terminal::Common;
 use redlatch_types::records::{GitRef, LandPayload, OrganismKind, Text};
 use redlatch_types::{Bytes, Digest, Name};

@@ -22,10 +22,10 @@ use redlatch_ballot::{
     Answer, Ceremony, CeremonyEffect, Coordinator, FreezeProof, FrozenIntent, InactiveShare, Next, OwnSeat, QuorumKey,
     Row, Step, Terms, Verifier, VerifierEffect,
 };
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::client::random;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_types::event::Event;
 use redlatch_types::in_force::InForceV1;
 use redlatch_types::limits::MINUTE_MS;
@@ -329,8 +329,8 @@ fn broken(what: impl Display) -> Failure {
 mod tests {
     use std::path::Path;
 
+    use redlatch_base::keys::load_key;
     use redlatch_journal::{EntryId, State};
-    use redlatch_link::keys::load_key;
     use redlatch_types::command::RawCommand;
     use redlatch_types::records::{
         ActionPayload, ActorKind, CausalEnvelopeV1, GenesisV1, GitRef, LandPayload, ProposalV1, RollbackPlan, Text,

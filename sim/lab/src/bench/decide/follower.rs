@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::tail::Tail;
 use redlatch_link::nodes::Nodes;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_types::Canonical;
 use redlatch_types::event::Event;
 use tokio::sync::watch;

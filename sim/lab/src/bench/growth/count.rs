@@ -5,12 +5,12 @@
 use std::time::Duration;
 
 use redlatch_admin::found::init::Shape;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::answer::ComparedRow;
 use redlatch_client::approve::Approve;
 use redlatch_client::propose::{Change, Terms};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::world::{self, Monotonic};
 use redlatch_terminal::Common;
 use redlatch_terminal::output::note;
 

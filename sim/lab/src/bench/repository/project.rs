@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use redlatch_admin::found::init::Shape;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::git::Git;
 use redlatch_client::{Client, Failure};
 use redlatch_gate::push::{CANDIDATES, EVIDENCE, LOGS};
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_terminal::Common;
 use redlatch_types::records::{CheckV1, GateReceiptV1, Text, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Envelope, Name};

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use redlatch_base::file::{self, Access, FileError};
 use redlatch_client::Failure;
-use redlatch_link::file::{self, Access, FileError};
 use tokio::process::Command;
 
 /// Git's settings in the folder of the run.

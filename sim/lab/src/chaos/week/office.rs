@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
+use redlatch_base::config::ENV_PREFIX;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::environment;
-use redlatch_link::config::ENV_PREFIX;
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_terminal::Common;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;

@@ -1,6 +1,6 @@
 //! What the persons of a week do, and how the judge learns what has become of each request.
 
-use redlatch_link::world::{self, Monotonic};
+use redlatch_base::world::{self, Monotonic};
 use serde_json::Value;
 
 use super::judge::{Failed, Landing};

@@ -4,8 +4,8 @@ use std::os::unix::fs::MetadataExt;
 use std::process::Command;
 
 use futures::future::BoxFuture;
+use redlatch_base::exit::ProcessError;
 use redlatch_kit::id;
-use redlatch_link::exit::ProcessError;
 use redlatch_types::Digest;
 use redlatch_types::records::{ProtectionV1, Text};
 use tempfile::TempDir;

@@ -10,8 +10,8 @@ use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use redlatch_link::exit::{ExitCode, ProcessError};
-use redlatch_link::file::{self, Access, FileError};
+use redlatch_base::exit::{ExitCode, ProcessError};
+use redlatch_base::file::{self, Access, FileError};
 use redlatch_types::Digest;
 use tempfile::TempDir;
 

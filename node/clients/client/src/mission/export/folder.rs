@@ -11,8 +11,8 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
-use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, Access, FileError};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access, FileError};
 use serde::{Deserialize, Serialize};
 
 use crate::answer::Decimal;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use redlatch_base::world::Monotonic;
 use redlatch_client::answer::IntentReport;
 use redlatch_client::queue::Entry;
 use redlatch_client::{Client, Failure};
-use redlatch_link::world::Monotonic;
 use redlatch_terminal::output::note;
 use redlatch_types::event::Event;
 use redlatch_types::records::{

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use redlatch_base::world::Monotonic;
 use redlatch_client::Failure;
 use redlatch_client::checks::CheckedCommit;
-use redlatch_link::world::Monotonic;
 use redlatch_types::records::LandingMethod;
 
 use super::Round;

@@ -4,10 +4,10 @@
 
 use std::collections::BTreeMap;
 
+use redlatch_base::text::cut_list;
 use redlatch_client::answer::{CheckTry, EventView, IntentReport, QueueEntry};
 use redlatch_client::escape;
 use redlatch_client::queue::describe_end;
-use redlatch_link::text::cut_list;
 use redlatch_types::records::{ConstitutionV1, ForgeRulesV1, RequestEnd};
 use redlatch_types::time::rfc3339;
 

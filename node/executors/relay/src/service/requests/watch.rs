@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::queue::ForgeLanding;
 use redlatch_client::{ExitCode, Failure};
-use redlatch_link::world::{self, Monotonic};
 use redlatch_types::records::{AskerV1, PullRequestV1, Text};
 use redlatch_types::{Bytes, Refusal};
 

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use redlatch_base::{file, text};
 use redlatch_client::mission::DELEGATION_CAPABILITY;
 use redlatch_client::{ExitCode, Failure};
-use redlatch_link::{file, text};
 use redlatch_types::Name;
 use redlatch_types::endpoint::Endpoint;
 use redlatch_types::limits::MISSION_LISTED_MAX;
