@@ -34,64 +34,50 @@
 
 #![forbid(unsafe_code)]
 
+mod govern;
+mod inspect;
+mod services;
+mod work;
+
+// What several of those folders share.
 pub mod answer;
-pub mod approve;
-pub mod attest;
-pub mod audit;
 pub mod authenticator;
-pub mod autonomy;
-pub mod block;
-pub mod brain;
-pub mod call;
 pub mod checks;
 pub mod client;
 mod clone;
 pub mod config;
-pub mod deciders;
 pub mod describe;
-pub mod duty;
-pub mod effect;
 pub mod environment;
 pub mod escape;
 mod evidence;
 mod failure;
 mod follow_up;
 pub mod git;
-pub mod governance;
-pub mod health;
 pub mod in_force;
 pub mod intent;
 pub mod journal;
-pub mod land;
 mod landed;
 mod limits;
 pub mod logs;
 pub mod lookup;
-pub mod manifest;
-pub mod mission;
-pub mod observe;
 mod progress;
-pub mod propose;
 mod push;
-pub mod queue;
 pub mod receipt;
 pub mod recorded;
-pub mod red;
-pub mod release;
 mod reported;
 pub mod rosters;
-pub mod runner;
 pub mod secret;
 pub mod snapshot;
-pub mod status;
 pub mod tail;
-pub mod trial;
-pub mod trust_policy;
 
 pub use client::{Client, request};
 pub use config::ClientConfig;
 pub use failure::{Failure, FailureCause, Unsuccessful, refused, unexpected_answer};
 pub use follow_up::{Answered, FollowUp};
+pub use govern::{approve, autonomy, deciders, governance, propose, red};
+pub use inspect::{audit, block, health, manifest, observe, status, trust_policy};
 pub use progress::{Progress, Reporter, Step};
 pub use redlatch_base::exit::ExitCode;
 pub use redlatch_types::Refusal;
+pub use services::{attest, duty, effect, runner, trial};
+pub use work::{brain, call, land, mission, queue, release};

@@ -10,7 +10,8 @@ use redlatch_types::{AutonomyEpoch, IntentDigest, Refusal};
 
 use super::cause::NODE_TIMEOUT;
 use crate::client::{Client, random};
-use crate::{escape, status};
+use crate::escape;
+use crate::inspect::status;
 
 /// How long the nodes may take to name the stops. The tools for agents have little time left for that.
 const STOPS_TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,0 +1,129 @@
+//! A person marks an action as wrong.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use redlatch_journal::{IndexKey, summary};
+use redlatch_link::nodes::CallError;
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_types::event::Event;
+use redlatch_types::records::{EvidenceActV1, OutcomeKind, Text};
+use redlatch_types::{Canonical, IntentDigest, Refusal};
+
+use super::Ledger;
+use crate::answer::Marked;
+use crate::client::Client;
+use crate::failure::{Failure, usage};
+use crate::git::Git;
+use crate::govern::approve::fetch_intent;
+use crate::lookup::{LookupError, ShortId, frozen_intent};
+
+/// The states of an intent that has had its effect.
+const EFFECTIVE: [&str; 5] = ["done", "being_undone", "undone", "not_undone", "in_force"];
+/// Fewest digits that name an intent, or a commit outside a clone. A mark is final, so a typo must match nothing.
+const DIGITS_MIN: usize = 7;
+
+impl Client {
+    /// The intent with these first digits, or every landing of this commit. Git in `folder` resolves a name such as
+    /// HEAD. Also returns the leaves that the search has read.
+    ///
+    /// # Errors
+    /// [`Failure`] if the name means no intent and no landed commit, or several.
+    pub async fn landings_named(&self, name: &str, folder: &Path) -> Result<(Vec<IntentDigest>, Ledger), Failure> {
+        let mut ledger = Ledger::default();
+        let client = self.for_call().await?;
+        if let Ok(intent) = name.parse()
+            && client.indexed(IndexKey::Frozen(intent)).await?.is_some()
+        {
+            return Ok((vec![intent], ledger));
+        }
+        let typed = name.parse::<ShortId>().ok().filter(|it| it.digits().len() >= DIGITS_MIN);
+        let resolved = Git::in_folder(folder).named_commit(name).ok().and_then(|(id, _)| id.to_string().parse().ok());
+        let commit: Option<ShortId> = resolved.or_else(|| typed.clone());
+        // The key is the id of a commit or an intent, with a few words about it.
+        let mut found: BTreeMap<(String, String), BTreeSet<IntentDigest>> = BTreeMap::new();
+        if let Some(commit) = &commit {
+            let observe = |ledger: &Ledger, event: &Event| {
+                if let Some((id, intent)) = landed(ledger, event).filter(|(it, _)| commit.matches(it)) {
+                    found.entry((id, "a landed commit".to_owned())).or_default().insert(intent);
+                }
+                if let Some((intent, about)) = frozen_intent(event)
+                    && typed.as_ref().is_some_and(|it| it.matches(&intent))
+                {
+                    found.entry((intent.to_string(), about)).or_default().insert(intent);
+                }
+            };
+            client.read_leaves(&mut ledger, observe).await?;
+        }
+        match found.len() {
+            0 => Err(usage(&format!("{name} is no intent, and no landing has moved a ref to it"))
+                .hint("name the last commit of the landing, or its intent: redlatch journal tail lists both")),
+            1 => Ok((found.into_values().flatten().collect(), ledger)),
+            _ => Err(LookupError::ambiguous("commit or intent", name, found.into_keys()).into()),
+        }
+    }
+
+    /// Records that an action was an error of its agent. This undoes nothing, and cannot be taken back. A repeat has no
+    /// second effect.
+    ///
+    /// # Errors
+    /// [`Failure`] without an evidence rule, if the action had no effect, or if the client is no person or operator.
+    pub async fn mark_wrong(&self, digest: IntentDigest, reason: &str) -> Result<Marked, Failure> {
+        let reason =
+            Text::new(reason.trim()).map_err(|fault| usage(&format!("the reason cannot be recorded: {fault}")))?;
+        if reason.as_str().is_empty() {
+            return Err(usage("the reason is empty").hint("say what was wrong"));
+        }
+        let client = &self.for_call().await?;
+        let refused = |text: &str| Failure::of_refusal(Refusal::WrongState, format!("refused: wrong_state: {text}"));
+        if client.in_force().await?.evidence_rule().is_none() {
+            return Err(
+                refused("errors count only under an evidence rule").hint("redlatch propose evidence proposes one")
+            );
+        }
+        let state = client.intent(digest).await?.state;
+        if !EFFECTIVE.contains(&state.as_str()) {
+            return Err(refused(&format!("the intent is {state}, so it has no known effect"))
+                .hint("decline an intent that waits: that counts as an error too"));
+        }
+        let intent = fetch_intent(client, digest).await?;
+        let agent = intent.measured_subject();
+        let is_repeat = matches!(
+            client.indexed(IndexKey::MarkedWrong(digest)).await?,
+            Some(Event::Evidence(act, _)) if matches!(&*act, EvidenceActV1::MarkWrong(_, it, _) if it == agent)
+        );
+        if !is_repeat {
+            let act = EvidenceActV1::MarkWrong(digest, agent.clone(), reason);
+            client.record_evidence(&act).await.map_err(|it| match it.refusal {
+                Some(Refusal::Unauthorized) => it.hint("only a person or an operator marks an action as wrong"),
+                _ => it,
+            })?;
+        }
+        Ok(Marked {
+            intent: digest.to_string(),
+            subject: agent.to_string(),
+            change: summary::what(&intent.payload),
+            is_repeat,
+        })
+    }
+
+    /// The event under a key, if the first node that answers has it.
+    async fn indexed(&self, key: IndexKey) -> Result<Option<Event>, Failure> {
+        match self.nodes.leaf(At::IndexKey(key.to_bytes()), self.left()).await {
+            Ok((_, leaf)) => Ok(Event::from_canonical(&leaf).ok()),
+            Err(CallError::Absent(_)) => Ok(None),
+            Err(other) => Err(other.into()),
+        }
+    }
+}
+
+/// Commit and intent of the landing that this event completes.
+fn landed(ledger: &Ledger, event: &Event) -> Option<(String, IntentDigest)> {
+    let (Event::EffectReported(id, OutcomeKind::Done, ..) | Event::EffectResolved(id, OutcomeKind::Done, _)) = event
+    else {
+        return None;
+    };
+    let state = &ledger.state.authority;
+    let digest = state.transactions.get(id)?.transaction.binding.intent_digest;
+    Some((hex::encode(&state.intents.get(&digest)?.intent.payload.land()?.new.0), digest))
+}

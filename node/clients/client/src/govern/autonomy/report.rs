@@ -1,0 +1,266 @@
+//! Turns the cases of a ledger into the answer: who acts alone, what is missing, and the next command.
+
+use redlatch_journal::authority::{Grant, IntentStage};
+use redlatch_journal::evidence::{self, Ledger, percent};
+use redlatch_journal::registry::alone_from;
+use redlatch_model::view;
+use redlatch_types::limits::EVIDENCE_LEVEL;
+use redlatch_types::reach::Reach;
+use redlatch_types::records::{ActionPayload, CaseRole, EvidenceRuleV1, MetricSpecV1, Mode, Tier};
+use redlatch_types::time::rfc3339;
+
+use crate::answer::{Autonomy, EvidenceRule, MetricSpec, Standing};
+use crate::evidence::lack_of_runners;
+use crate::govern::propose::parse;
+use crate::in_force::InForce;
+
+const PROMOTE: &str = "redlatch propose grant promote";
+
+/// The answer without an evidence rule.
+pub(super) fn unmeasured(rules: &InForce) -> Autonomy {
+    let next = if rules.feature_level < EVIDENCE_LEVEL {
+        "A rule needs a higher feature level: redlatch upgrade check"
+    } else {
+        "Cases count from the day of the rule: redlatch propose evidence"
+    };
+    Autonomy {
+        mode: rules.epoch.active_mode.to_string(),
+        leaves: 0.into(),
+        rule: None,
+        standings: Vec::new(),
+        hints: vec![format!(
+            "not measured: the constitution has no evidence rule, so any file justifies a promotion. {next}"
+        )],
+    }
+}
+
+/// The numbers of all agents and reviewers after the leaves of a ledger. `None` without an evidence rule.
+pub fn report(ledger: &Ledger) -> Option<Autonomy> {
+    let state = &ledger.state.authority;
+    let rules = InForce::read(&view::in_force(state)?).ok()?;
+    let mut rows = ledger.cases.standings(state);
+    // Nothing lands in the realm of an effector.
+    rows.retain(|it| it.grant.is_some() || rules.effector_address(&it.resources.repository).is_none());
+    let delayed_mode = state.unfinished_intents().find_map(|(_, live)| {
+        let ActionPayload::ModeActivate(it) = &live.intent.payload else {
+            return None;
+        };
+        let waits = matches!(live.stage, IntentStage::InTransaction(_))
+            && live.intent.autonomy_epoch == rules.epoch.autonomy_epoch
+            && state.clock.state_time < it.activates_at
+            && state.evidence_for(&live.intent.payload, true).is_ok();
+        waits.then(|| {
+            format!(
+                "{} begins at {}, unless another change, a stop or an error comes first",
+                it.mode,
+                rfc3339(it.activates_at)
+            )
+        })
+    });
+    let stop = (!rules.grounds.is_empty()).then(|| {
+        "nothing rises during a stop. redlatch red show has the cause, and this ends it: redlatch propose reset --cause TEXT".to_owned()
+    });
+    let context = Context {
+        rules: &rules,
+        rule: state.evidence_rule()?,
+        rows: &rows,
+        now: state.clock.state_time,
+        may_propose: stop.is_none() && delayed_mode.is_none(),
+    };
+    let mut hints = Vec::from_iter([stop, delayed_mode, lack_of_runners(&rules, context.rule)].into_iter().flatten());
+    hints.extend(ledger.cases.demotions(state).keys().map(|it| {
+        format!("{it} has too many errors. If no stop follows within a minute, check the runners and the sentinel's signal, and run redlatch propose grant demote")
+    }));
+    hints.extend(ledger.cases.false_reports.last().map(|(position, runner)| {
+        format!("the measurement of {runner} in leaf {position} does not follow from the journal")
+    }));
+    Some(Autonomy {
+        mode: rules.epoch.active_mode.to_string(),
+        leaves: ledger.size().into(),
+        rule: Some(rule_answer(context.rule)),
+        standings: rows.iter().map(|it| context.standing(it)).collect(),
+        hints,
+    })
+}
+
+struct Context<'a> {
+    rules: &'a InForce,
+    rule: &'a EvidenceRuleV1,
+    rows: &'a [evidence::Standing],
+    now: u64,
+    /// False during a stop, and while a change would void a delayed mode.
+    may_propose: bool,
+}
+
+impl Context<'_> {
+    fn standing(&self, row: &evidence::Standing) -> Standing {
+        let grant = row.grant.as_ref().map(|it| &it.grant);
+        let counts = &row.counts;
+        let mut missing = Vec::from_iter(row.missing.iter().map(ToString::to_string));
+        missing.extend(
+            grant.filter(|it| !it.delegate_subject_ids.is_empty()).map(|_| "a grant without delegates".to_owned()),
+        );
+        let proven = missing.is_empty();
+        let (acts_alone, summary) = match (row.role, self.allowance(row)) {
+            (CaseRole::Reviewer, _) if proven => (false, "is calibrated".to_owned()),
+            (CaseRole::Reviewer, _) if self.rule.hides_verdicts => (false, "is not calibrated".to_owned()),
+            (CaseRole::Reviewer, _) => (false, "gets no cases, because verdicts are not hidden".to_owned()),
+            (_, Err(why)) => (false, format!("does not act alone: {why}")),
+            (_, Ok(canary)) if proven => (true, format!("acts alone{canary}")),
+            (_, Ok(canary)) => (true, format!("acts alone{canary}, but is not proven")),
+        };
+        Standing {
+            subject: row.subject.to_string(),
+            role: row.role.to_string(),
+            grant: grant.map(|it| it.id().to_string()),
+            tier: grant.map(|it| it.max_tier.to_string()),
+            mode: grant.map(|it| it.mode.to_string()),
+            action: row.action.to_string(),
+            resources: parse::written(&row.resources),
+            cases: counts.cases.into(),
+            approvals: counts.approvals.into(),
+            errors: counts.errors.into(),
+            high_risk: counts.high_risk.into(),
+            pending: counts.pending.into(),
+            recent: counts.recent.into(),
+            recent_errors: counts.recent_errors.into(),
+            upper_bound_ppm: row.upper_bound_ppm.into(),
+            upper_bound: percent(row.upper_bound_ppm),
+            proven,
+            acts_alone,
+            summary,
+            missing,
+            next: self.next(row).filter(|_| self.may_propose),
+        }
+    }
+
+    /// What limits an agent that acts alone, or else why it does not.
+    fn allowance(&self, row: &evidence::Standing) -> Result<String, String> {
+        let stored = row.grant.as_ref().ok_or("it has no grant")?;
+        let (tier, mode) = alone_from(row.action).ok_or("persons always decide this action")?;
+        let grant = &stored.grant;
+        let active = self.rules.epoch.active_mode;
+        let reach = Reach {
+            classes: vec![row.action],
+            realms: vec![row.resources.repository.clone()],
+            parties: vec![row.subject.clone()],
+            ..Reach::default()
+        };
+        let is_stopped = self.rules.grounds.iter().any(|it| reach.meets(&it.scopes));
+        let canary = stored.canary_optional.filter(|it| !it.has_ended(self.now));
+        Err(if is_stopped {
+            "a stop covers it".to_owned()
+        } else if grant.mode < mode {
+            format!("it needs a grant for {mode}")
+        } else if grant.max_tier < tier {
+            format!("it needs tier {tier}")
+        } else if grant.mode != active {
+            format!("its grant is for {}", grant.mode)
+        } else if let Some(pause) = self.rules.canary_pause(grant, self.now) {
+            pause
+        } else if !self.rules.allows_more(grant, self.now) {
+            "its grant has expired or is used up".to_owned()
+        } else {
+            return Ok(canary.map_or_else(String::new, |it| format!(" in its canary ({} left)", it.actions_left)));
+        })
+    }
+
+    fn next(&self, row: &evidence::Standing) -> Option<String> {
+        if row.role == CaseRole::Reviewer {
+            return (!self.rule.hides_verdicts && !row.missing.is_empty())
+                .then(|| "redlatch propose evidence --hide-verdicts".to_owned());
+        }
+        let (tier, mode) = alone_from(row.action)?;
+        let mode = mode.max(self.rules.epoch.active_mode);
+        let is_usable = |it: &Grant| it.grant.mode >= mode;
+        let (risks, resources) = match &row.grant {
+            Some(it) if is_usable(it) => return self.next_of_grant(it, tier),
+            Some(it) => (
+                String::from_iter(it.grant.risk_domains.iter().map(|it| format!(" --risk {it}"))),
+                parse::written(&row.resources),
+            ),
+            None => (" --risk low".to_owned(), format!("{}:refs/heads/", row.resources.repository)),
+        };
+        let has_another = self.rows.iter().any(|it| {
+            (&it.subject, it.action, &it.resources) == (&row.subject, row.action, &row.resources)
+                && it.grant.as_ref().is_some_and(is_usable)
+        });
+        // The reader pastes the command into a shell.
+        let is_plain = resources.chars().all(|it| it.is_ascii_alphanumeric() || ":/._-".contains(it));
+        let resources = if is_plain { &resources } else { "RESOURCES" };
+        (!has_another).then(|| {
+            format!(
+                "{PROMOTE} --subject {} --action {}{risks} --resource {resources} --mode {mode}",
+                row.subject, row.action
+            )
+        })
+    }
+
+    /// The next step towards `tier`, if the numbers of all parts of the grant allow it.
+    fn next_of_grant(&self, stored: &Grant, tier: Tier) -> Option<String> {
+        let grant = &stored.grant;
+        let mut parts = self.rows.iter().filter(|it| it.grant.as_ref() == Some(stored));
+        let is_proven = parts.all(|it| it.missing.is_empty()) && grant.delegate_subject_ids.is_empty();
+        let name = match self.rules.grants.iter().filter(|(it, _)| it.subject_id == grant.subject_id).count() {
+            1 => grant.subject_id.to_string(),
+            _ => grant.id().to_string(),
+        };
+        let restorable = grant.restorable_tier_optional.filter(|it| *it > grant.max_tier);
+        let has_ended = self.now >= grant.expires_at
+            || stored.committed >= grant.budget
+            || stored.canary_optional.is_some_and(|it| it.has_failed());
+        if restorable.is_some_and(|it| is_proven || it < Tier::A3) {
+            Some(format!("redlatch propose grant restore {name}"))
+        } else if restorable.is_some() && grant.max_tier < Tier::A2 {
+            Some(format!("redlatch propose grant restore {name} --tier A2"))
+        } else if !is_proven && grant.max_tier > Tier::A0 {
+            None
+        } else if grant.max_tier < tier {
+            Some(format!("{PROMOTE} --replaces {name}"))
+        } else if has_ended {
+            Some(format!("redlatch propose grant renew {name}"))
+        } else {
+            let has_reviewer = self.rows.iter().any(|it| it.role == CaseRole::Reviewer && it.missing.is_empty());
+            let may_rise =
+                grant.mode > self.rules.epoch.active_mode && (grant.mode < Mode::FullAutonomy || has_reviewer);
+            may_rise.then(|| format!("redlatch propose mode {}", grant.mode))
+        }
+    }
+}
+
+fn rule_answer(rule: &EvidenceRuleV1) -> EvidenceRule {
+    EvidenceRule {
+        runners: rule.runners.iter().map(ToString::to_string).collect(),
+        reviewers: rule.reviewers.iter().map(ToString::to_string).collect(),
+        hides_verdicts: rule.hides_verdicts,
+        agent: spec_answer(&rule.agent_spec),
+        reviewer: spec_answer(&rule.reviewer_spec),
+        canary_actions: rule.canary_actions.into(),
+        canary_seconds: rule.canary_seconds.into(),
+        mode_delay_seconds: rule.mode_delay_seconds.into(),
+        mode_release: rule.mode_release_optional.as_ref().map(ToString::to_string),
+        releases: rule.releases.iter().map(|it| it.name.to_string()).collect(),
+    }
+}
+
+fn spec_answer(spec: &MetricSpecV1) -> MetricSpec {
+    let cases = spec.cases_min;
+    let approvals = spec.approvals_min;
+    let high_risk = spec.high_risk_min;
+    let parts = [
+        Some(format!("{cases} case{}", if cases == 1 { "" } else { "s" })),
+        (approvals < cases).then(|| format!("{approvals} approved")),
+        (high_risk > 0).then(|| format!("{high_risk} of high risk")),
+        (spec.reversal_seconds > 0).then(|| format!("each older than {}", parse::duration_text(spec.reversal_seconds))),
+        Some(format!("upper bound below {}", percent(spec.error_ppm_max))),
+    ];
+    MetricSpec {
+        cases: cases.into(),
+        approvals: approvals.into(),
+        high_risk: high_risk.into(),
+        error_bound_ppm: spec.error_ppm_max.into(),
+        reversal_seconds: spec.reversal_seconds.into(),
+        valid_seconds: spec.valid_seconds.into(),
+        summary: Vec::from_iter(parts.into_iter().flatten()).join(", "),
+    }
+}

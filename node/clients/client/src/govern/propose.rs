@@ -1,0 +1,458 @@
+//! Proposes a change to the organism, or an external effect other than landing a commit.
+//!
+//! ```text
+//!   change, current rules ─▶ payload ─▶ FreezeIntent ─▶ intent ─▶ redlatch approve, or the quorum
+//! ```
+//!
+//! An organism is one installation of redlatch, with its nodes, its keys and its rules. The journal carries out a
+//! change to it; an enrolled effector carries out an external effect.
+//!
+//! The action and the current mode determine who decides: persons, a policy or the verifiers. The answer says which.
+
+mod block;
+mod builds;
+mod change;
+mod check;
+mod ci;
+mod constitution;
+mod defining_paths;
+mod dependency_paths;
+mod evidence;
+mod forge;
+pub mod grants;
+mod mode;
+mod refs;
+mod served_paths;
+mod test_paths;
+mod warnings;
+
+pub mod parse;
+pub mod subject;
+pub mod verifiers;
+
+use std::path::Path;
+
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file;
+use redlatch_base::world::Monotonic;
+use redlatch_journal::IndexKey;
+use redlatch_journal::decide::names_every_ground;
+use redlatch_journal::summary::TrialVerdict;
+use redlatch_link::nodes::CallError;
+use redlatch_proto::v1;
+use redlatch_types::event::{Accepted, Event};
+use redlatch_types::limits::INTENT_TTL_MS_MAX;
+use redlatch_types::records::{
+    ActionPayload, AmendPayload, AuthorityVariant, AutonomyGrantV1, CheckV1, ClientIdentityV1, ExternalResource,
+    GrantPayload, HumanKeyV1, KeyPayload, PromotionPayload, ResetPayload, SubjectPayload, SwapPayload, Text, Tier,
+};
+use redlatch_types::{AutonomyEpoch, Canonical, Digest, EventId, GroundNumber, IntentDigest, Name, SubjectId};
+
+use crate::answer::Proposed;
+use crate::client::Client;
+use crate::client::Signer;
+use crate::client::request::{Content, Request};
+use crate::failure::{Failure, refused, unexpected_answer, usage};
+use crate::follow_up::{Answered, FollowUp};
+use crate::govern::approve::fetch_intent;
+use crate::in_force::InForce;
+use crate::intent::watch::Watch;
+use crate::progress::Reporter;
+
+use crate::govern::deciders;
+use crate::intent;
+
+pub use block::Block;
+pub use builds::{Build, Builds};
+pub use change::{Change, Promotion, Swap};
+pub use check::{CHECK_SECONDS, Check};
+pub use ci::Ci;
+pub use defining_paths::usual_paths;
+pub use evidence::{Evidence, Spec};
+pub use forge::ForgeRules;
+pub use refs::{Adoption, Protection};
+pub use served_paths::ServedPaths;
+pub use test_paths::usual_test_paths;
+
+/// Lifetime and event id of a proposal.
+#[derive(Clone, Copy, Debug)]
+pub struct Terms {
+    /// How long the proposal is valid, in seconds of state time.
+    pub ttl: u64,
+    /// Event id of an earlier attempt: get its outcome instead of proposing again.
+    pub event_id: Option<EventId>,
+}
+
+impl Default for Terms {
+    fn default() -> Terms {
+        Terms { ttl: 86_400, event_id: None }
+    }
+}
+
+/// The proposed action, and its executor if the caller named one.
+pub type Action = (ActionPayload, Option<SubjectId>);
+
+impl Client {
+    /// Proposes a change, and says who decides on it.
+    ///
+    /// # Errors
+    /// [`Failure`] if the change is not valid, if the journal refuses it, or if no node answers.
+    pub async fn propose(&self, change: &Change, terms: Terms) -> Result<Answered<Proposed>, Failure> {
+        self.propose_with(change, Vec::new(), terms).await
+    }
+
+    /// Tries a check, and proposes it with the verdict of that trial. Persons read the verdict as the proposer's statement.
+    ///
+    /// # Errors
+    /// [`Failure`] of the trial, or as from [`Client::propose`].
+    pub async fn propose_tried(
+        &self,
+        check: &Check,
+        trial: impl AsyncFnOnce(&CheckV1) -> Result<TrialVerdict, Failure>,
+        terms: Terms,
+    ) -> Result<Answered<Proposed>, Failure> {
+        let in_force = self.for_call().await?.in_force().await?;
+        let named = Check { repository: in_force.named_repository(&check.repository)?, ..check.clone() };
+        let record = check::completed(named, &in_force)?;
+        let evidence = trial(&record).await?.evidence(&record);
+        if record.terms.is_empty() {
+            self.reporter().notice("warning: persons do not see the trial of a check without a setup and test paths");
+        }
+        self.propose_with(&Change::Check(check.clone()), vec![evidence], terms).await
+    }
+
+    async fn propose_with(
+        &self,
+        change: &Change,
+        evidence: Vec<Digest>,
+        terms: Terms,
+    ) -> Result<Answered<Proposed>, Failure> {
+        let client = &self.for_call().await?;
+        let action = async |in_force: &InForce| {
+            if let Some(feature) = change.later_feature() {
+                in_force.check_admission_level(feature)?;
+            }
+            let now = client.signed_status().await?.record().state_time;
+            let action = payload(client, change, in_force, now).await?;
+            warnings::report(client, change, &action.0, in_force);
+            Ok(action)
+        };
+        let answer = freeze(client, change.content(), action, evidence, terms).await;
+        answer.map_err(|it| client.with_event_id(it))
+    }
+}
+
+/// Freezes an action that [`Change`] does not have. `action` builds it from the current rules. If the same event id was
+/// already used, returns the first outcome instead, whatever the current rules are.
+///
+/// # Errors
+/// [`Failure`], also if the journal refuses the action.
+pub async fn propose_action(
+    client: &Client,
+    content: Content,
+    action: impl AsyncFnOnce(&InForce) -> Result<Action, Failure>,
+    terms: Terms,
+) -> Result<Answered<Proposed>, Failure> {
+    let answer = freeze(client, content, action, Vec::new(), terms).await;
+    answer.map_err(|it| client.with_event_id(it))
+}
+
+async fn freeze(
+    client: &Client,
+    content: Content,
+    action: impl AsyncFnOnce(&InForce) -> Result<Action, Failure>,
+    evidence: Vec<Digest>,
+    terms: Terms,
+) -> Result<Answered<Proposed>, Failure> {
+    let (signer, in_force) = client.signer().await?;
+    let digest = content.digest()?;
+    let (request, first) = client.request(&signer, terms.event_id, digest).await?;
+    let submitted = match first {
+        Some(first) => first,
+        None => {
+            let (mut payload, executor) = action(&in_force).await?;
+            let (now, ttl) = prepare(client, &in_force, &mut payload, terms.ttl).await?;
+            let mut proposed = intent::proposal(&signer, &in_force, payload, executor, now)?;
+            proposed.evidence = evidence;
+            intent::submit(client, &signer, proposed, &request, ttl).await?
+        }
+    };
+    let digest = match submitted.accepted().map_err(refused)? {
+        Accepted::Frozen(digest) => digest,
+        other => return Err(unexpected_answer(&other)),
+    };
+    let variant = variant(client, digest).await?;
+    let answer = Proposed { intent: digest, decided_by: variant.to_string(), event_id: request.event };
+    let next = FollowUp::Approve { intent: digest, others: 0, kind: client.genesis.kind };
+    let next = (variant == AuthorityVariant::Human).then_some(next);
+    Ok(Answered { answer, next })
+}
+
+/// Gets the measurements and the delay that the evidence rule requires, and reports what the proposer should know.
+/// Returns the state time, and a lifetime that includes the delay.
+async fn prepare(
+    client: &Client,
+    in_force: &InForce,
+    payload: &mut ActionPayload,
+    ttl: u64,
+) -> Result<(u64, u64), Failure> {
+    for text in deciders::notes(in_force, payload) {
+        client.reporter().notice(text);
+    }
+    let mut now = client.signed_status().await?.record().state_time;
+    let is_measured = matches!(payload, ActionPayload::GrantChange(_) | ActionPayload::ModeActivate(_));
+    if is_measured && in_force.evidence_rule().is_some() {
+        // The measurements must outlast the delay, and the delay begins after them.
+        mode::delay(payload, in_force, now);
+        client.measure_for(payload, true).await?;
+        now = client.signed_status().await?.record().state_time;
+    }
+    let delay = mode::delay(payload, in_force, now);
+    mode::report_delays(client, payload, in_force).await;
+    Ok((now, ttl.saturating_add(delay).min(INTENT_TTL_MS_MAX / 1_000).max(ttl)))
+}
+
+/// Freezes a change to the organism, unless this subject's intent for the same change still waits. So a command that was
+/// cut off can be repeated.
+///
+/// # Errors
+/// [`Failure`], also if the journal refuses the change.
+pub async fn propose_once(client: &Client, mut payload: ActionPayload) -> Result<IntentDigest, Failure> {
+    let (signer, in_force) = client.signer().await?;
+    if let Some((digest, _)) = waiting_intent(client, (&signer, &in_force), &payload).await? {
+        return Ok(digest);
+    }
+    let (_, ttl) = prepare(client, &in_force, &mut payload, Terms::default().ttl).await?;
+    let proposal = intent::proposal(&signer, &in_force, payload, None, 0)?;
+    let request = Request::unrepeatable();
+    match intent::submit(client, &signer, proposal, &request, ttl).await?.accepted().map_err(refused)? {
+        Accepted::Frozen(digest) => Ok(digest),
+        other => Err(unexpected_answer(&other)),
+    }
+}
+
+/// The subject's intent for the same action, with its event id, if it is not over.
+pub(crate) async fn waiting_intent(
+    client: &Client,
+    (signer, in_force): (&Signer, &InForce),
+    payload: &ActionPayload,
+) -> Result<Option<(IntentDigest, EventId)>, Failure> {
+    let (live, _) = client.ask(async |left| client.nodes.all_intents(left).await).await?;
+    let is_similar =
+        |it: &&v1::LiveIntent| it.proposer == signer.subject.subject_id.as_str() && it.action == payload.class().word();
+    for listed in live.iter().filter(is_similar) {
+        let Ok(digest) = listed.intent_digest[..].try_into().map(|it| IntentDigest(Digest(it))) else {
+            continue;
+        };
+        let intent = fetch_intent(client, digest).await?;
+        // A claimed call outlives a change of the organism.
+        let is_running = payload.call().is_some() && listed.stage == "committed";
+        if intent.payload == *payload && (is_running || intent.autonomy_epoch == in_force.epoch.autonomy_epoch) {
+            return Ok(Some((digest, intent.idempotency_key)));
+        }
+    }
+    Ok(None)
+}
+
+/// Waits until a proposed change is in force.
+///
+/// # Errors
+/// [`Failure`] if the intent ends, or if the time is up. In that case the intent still waits.
+pub async fn await_change(client: &Client, intent: IntentDigest, until: Monotonic) -> Result<(), Failure> {
+    Watch::new(client, intent).await?.await_effect(until).await.map(drop)
+}
+
+/// Who decides the frozen intent, according to the journal.
+async fn variant(client: &Client, digest: IntentDigest) -> Result<AuthorityVariant, Failure> {
+    let absent = || CallError::Absent(format!("the freeze of {digest}"));
+    let (_, bytes) = client.leaf(&IndexKey::Frozen(digest)).await?;
+    match Event::from_canonical(&bytes) {
+        Ok(Event::Frozen(_, _, intent, _)) => Ok(intent.required_authority_variant),
+        _ => Err(absent().into()),
+    }
+}
+
+async fn payload(client: &Client, change: &Change, in_force: &InForce, now: u64) -> Result<Action, Failure> {
+    let reporter = client.reporter();
+    let grant = |it| ActionPayload::GrantChange(Box::new(it));
+    let subject = |it| ActionPayload::SubjectChange(Box::new(it));
+    let key = |it| ActionPayload::KeyChange(Box::new(it));
+    let amend = |constitution| ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution }));
+    let seats = || in_force.roster.verifiers.clone();
+    let payload = match change {
+        Change::Mode { mode, evidence, rollback_plan } => {
+            mode::activation(*mode, evidence, rollback_plan.as_ref(), in_force)?
+        }
+        Change::PromoteGrant(it) => grant(promotion(it, in_force, now, reporter)?),
+        Change::Evidence(it) => it.payload(client, in_force).await?,
+        Change::RemoveEvidence => evidence::removal(in_force)?,
+        Change::DemoteGrant(id, tier) => grant(GrantPayload::Demote(*id, *tier)),
+        Change::DemoteNamedGrant(name, tier) => grant(GrantPayload::Demote(grants::only(in_force, name)?.id(), *tier)),
+        Change::RenewGrant(it) => grant(GrantPayload::Renew(it.payload(in_force, now)?)),
+        Change::RestoreGrants(it) => grant(GrantPayload::Restore(it.payload(in_force)?)),
+        Change::ScopeSubject(name, scopes) => subject(rescoped(name, scopes, in_force, reporter)?),
+        Change::RevokeGrant(id) => grant(GrantPayload::Revoke(*id)),
+        Change::RevokeNamedGrant(name) => grant(GrantPayload::Revoke(grants::only(in_force, name)?.id())),
+        Change::EnrolSubject(it) => subject(SubjectPayload::Enrol(it.record(None, now))),
+        Change::RotateSubject(it) => {
+            subject(SubjectPayload::Rotate(it.record(Some(find_subject(in_force, &it.subject)?), now)))
+        }
+        Change::RevokeSubject(id) => subject(SubjectPayload::Revoke(id.clone())),
+        Change::EnrolKey(file) => key(KeyPayload::Enrol(key_record(file)?)),
+        Change::RotateKey(id, file) => key(KeyPayload::Rotate(*id, key_record(file)?)),
+        Change::RevokeKey(id) => key(KeyPayload::Revoke(*id)),
+        Change::Constitution(file) => amend(constitution::edited(file, in_force, now, reporter)?),
+        Change::Check(it) => amend(check::amended(it, in_force, now)?),
+        Change::RatifyBlock(it) => it.ratification(in_force, reporter)?,
+        Change::ArchiveBlock(of, name) => block::archival(of.as_ref(), name, in_force)?,
+        Change::Forge(it) => amend(it.amended(in_force, now)?),
+        Change::Protect(it) => amend(it.amended(in_force, now, reporter)?),
+        Change::Serve(it) => amend(it.amended(in_force, now)?),
+        Change::Reset { cause, grounds } => ActionPayload::ResetFrozen(reset(cause, grounds, in_force, reporter)?),
+        Change::Adopt(it) => ActionPayload::AdoptHead(it.payload(client).await?),
+        Change::Resolve(it) => ActionPayload::ResolveEffect(it.clone()),
+        Change::Release(it) => return swap(it, ActionPayload::ReleasePromote),
+        Change::BlockRatify(it) => return swap(it, ActionPayload::BlockRatify),
+        Change::BlockArchive(it) => return swap(it, ActionPayload::BlockArchive),
+        Change::Effect(it) => return swap(it, ActionPayload::ExternalEffect),
+        Change::Builds(it) => it.change(client, in_force).await?,
+        Change::NewQuorumKey => ActionPayload::VerifierSetChange(seats()),
+        Change::ReplaceVerifier(it) => ActionPayload::VerifierSetChange(verifiers::replaced(seats(), it)?),
+    };
+    Ok((payload, None))
+}
+
+fn swap(swap: &Swap, action: impl FnOnce(SwapPayload) -> ActionPayload) -> Result<Action, Failure> {
+    let payload = SwapPayload {
+        resource: ExternalResource { realm: swap.realm.clone(), path: text("--path", &swap.path)? },
+        old: swap.old.clone(),
+        new: swap.new.clone(),
+    };
+    Ok((action(payload), swap.executor.clone()))
+}
+
+/// Warns of a scope that no subject has yet, because it may be a typing error.
+fn rescoped(
+    name: &SubjectId,
+    scopes: &[Name],
+    in_force: &InForce,
+    reporter: &Reporter,
+) -> Result<SubjectPayload, Failure> {
+    find_subject(in_force, name)?;
+    let is_new = |scope: &&Name| in_force.subjects.iter().all(|it| !it.scopes.contains(scope));
+    for scope in scopes.iter().filter(is_new) {
+        reporter.notice(format!("no subject has the scope {scope} yet: check its spelling"));
+    }
+    Ok(SubjectPayload::Rescope(name.clone(), scopes.to_vec()))
+}
+
+fn find_subject<'a>(in_force: &'a InForce, name: &SubjectId) -> Result<&'a ClientIdentityV1, Failure> {
+    let found = in_force.subjects.iter().find(|it| it.subject_id == *name);
+    found.ok_or_else(|| usage(&format!("no subject is named {name}")))
+}
+
+fn text(what: &str, value: &str) -> Result<Text, Failure> {
+    Text::new(value).map_err(|error| Failure::new(ExitCode::Usage, format!("{what}: {error}")))
+}
+
+fn promotion(it: &Promotion, in_force: &InForce, now: u64, reporter: &Reporter) -> Result<GrantPayload, Failure> {
+    let (dataset_digest, rollback_digest) = it.justification.digests(in_force)?;
+    let old = it.replaces.as_ref().map(|it| grants::only(in_force, it)).transpose()?;
+    Ok(GrantPayload::Promote(PromotionPayload {
+        grant: promoted(it, old, in_force, now, reporter)?,
+        replaces_optional: old.map(AutonomyGrantV1::id),
+        dataset_digest,
+        rollback_digest,
+    }))
+}
+
+/// Builds a first grant, or a copy of an existing grant with the next tier.
+fn promoted(
+    promotion: &Promotion,
+    old: Option<&AutonomyGrantV1>,
+    in_force: &InForce,
+    now: u64,
+    reporter: &Reporter,
+) -> Result<AutonomyGrantV1, Failure> {
+    let expires_at = now.saturating_add(promotion.life.saturating_mul(1_000));
+    if let Some(old) = old {
+        let next = Tier::ALL.iter().copied().find(|tier| *tier > old.max_tier);
+        return Ok(AutonomyGrantV1 {
+            max_tier: next.ok_or_else(|| usage("the grant already has the highest tier, A5"))?,
+            promotion_receipt_id: Digest::ZERO,
+            issued_at: now,
+            expires_at,
+            restorable_tier_optional: None,
+            ..old.clone()
+        });
+    }
+    let known = in_force.grants.iter().flat_map(|(it, _)| &it.resource_environment_scope);
+    if let Some(flaw) = parse::flaws(&promotion.resources, &promotion.actions, known).first() {
+        return Err(usage(&format!("--resource {flaw}")));
+    }
+    let lists = [
+        ("--action", promotion.actions.len()),
+        ("--risk", promotion.risks.len()),
+        ("--resource", promotion.resources.len()),
+    ];
+    for (option, _) in lists.iter().filter(|(_, count)| *count == 0) {
+        reporter.notice(format!("warning: without {option} this grant allows nothing"));
+    }
+    let subject = promotion.subject.clone();
+    Ok(AutonomyGrantV1 {
+        subject_id: subject.ok_or_else(|| usage("--subject is missing"))?,
+        role_id: promotion.role.clone(),
+        mode: promotion.mode.unwrap_or(in_force.epoch.active_mode),
+        max_tier: promotion.tier,
+        action_classes: promotion.actions.clone(),
+        risk_domains: promotion.risks.clone(),
+        resource_environment_scope: promotion.resources.clone(),
+        budget: promotion.budget,
+        promotion_receipt_id: Digest::ZERO,
+        issued_at: now,
+        expires_at,
+        constitution_epoch: in_force.constitution.constitution_epoch,
+        autonomy_epoch: AutonomyEpoch(in_force.epoch.autonomy_epoch.0 + 1),
+        delegate_subject_ids: Vec::new(),
+        daily_budget_optional: promotion.daily_budget,
+        restorable_tier_optional: None,
+    })
+}
+
+/// Reads the public record of a person's key.
+///
+/// # Errors
+/// [`Failure`] if the file cannot be read, or has no such record.
+pub fn key_record(path: &Path) -> Result<HumanKeyV1, Failure> {
+    let bytes = file::read_file(path)?;
+    HumanKeyV1::from_canonical(&bytes).map_err(|error| {
+        let text = format!("{} is not the record of a key: {error}", path.display());
+        Failure::new(ExitCode::Usage, text)
+    })
+}
+
+fn reset(cause: &str, grounds: &[u64], in_force: &InForce, reporter: &Reporter) -> Result<ResetPayload, Failure> {
+    let mut numbers: Vec<GroundNumber> = match grounds {
+        [] => in_force.grounds.iter().map(|it| it.number).collect(),
+        named => named.iter().map(|it| GroundNumber(*it)).collect(),
+    };
+    numbers.sort();
+    numbers.dedup();
+    if numbers.is_empty() {
+        return Err(Failure::new(ExitCode::Usage, "there is nothing to reset: nothing is frozen"));
+    }
+    let cause = text("--cause", cause)?;
+    if cause.as_str().trim().is_empty() {
+        return Err(Failure::new(ExitCode::Usage, "--cause is empty: say what went wrong and how it was repaired"));
+    }
+    let reset = ResetPayload { grounds: numbers, cause };
+    if !names_every_ground(in_force.grounds.iter(), &reset) {
+        reporter.notice(
+            "warning: the journal will not carry out this reset. Name only grounds in force, and all that share a \
+             scope with them: redlatch governance lists them",
+        );
+    } else if let Some(step) = in_force.step_after(&reset) {
+        reporter.notice(step);
+    }
+    Ok(reset)
+}

@@ -1,0 +1,377 @@
+//! A named check, as people write it: in the file of the constitution, and for `redlatch propose check`.
+
+use redlatch_types::Digest;
+use redlatch_types::endpoint::{self, as_typed};
+use redlatch_types::limits::{CHECKS_PER_REPOSITORY_MAX, SCOPE_LEVEL, TEAM_LEVEL};
+
+use redlatch_types::records::{ActorKind, CheckOptions, CheckTermsV1, CheckV1, ConstitutionV1, TestProtection, Text};
+use serde::{Deserialize, Serialize};
+
+use super::test_paths::usual_test_paths;
+use super::{Ci, defining_paths, parse};
+use crate::client::request::Content;
+use crate::client::unmatched::Definition;
+use crate::failure::{Failure, usage};
+use crate::git::Git;
+use crate::in_force::InForce;
+use crate::services::attest::{check_passable, ci};
+
+/// How long a check may run, unless people say otherwise.
+pub const CHECK_SECONDS: u64 = 1_800;
+
+/// A check that landings must pass.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Check {
+    /// The repository. In a proposal it may be empty if the organism has only one.
+    pub repository: String,
+    /// Name of the check.
+    pub name: String,
+    /// The command.
+    pub command: String,
+    /// Beginnings of the names of the branches. If empty, all branches.
+    #[serde(default)]
+    pub refs: Vec<String>,
+    /// How long the command may run, in seconds.
+    pub time_limit: u64,
+    /// The runners whose receipts count. In a proposal, an empty list means all runners of the repository.
+    pub runners: Vec<String>,
+    /// Patterns of the files and folders that define the check. From feature level 11 on, the list can end with
+    /// `/protection=scripts` or `/protection=report`, and then with `/tries=NUMBER`.
+    #[serde(default)]
+    pub paths: Vec<String>,
+    /// The command that installs the dependencies, with the network. Empty: none.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub setup: String,
+    /// The hosts that the command may reach, such as `example.org` or `example.org:8443`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hosts: Vec<String>,
+    /// The hosts that the setup may reach, in place of the network.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub setup_hosts: Vec<String>,
+    /// Patterns of the files that the setup reads.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dependency_paths: Vec<String>,
+    /// Patterns of the files and folders of the tests.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub test_paths: Vec<String>,
+    /// Whether a proposal without test paths gets none. Otherwise it gets the usual ones, from feature level 10 on.
+    #[serde(skip)]
+    pub no_test_paths: bool,
+    /// Whether a landing may change or remove old tests without persons, if it still passes them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub old_tests_may_change: bool,
+    /// Whether the checkout has the content of Git LFS files.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lfs: bool,
+    /// The result of the forge's CI that counts. The command must then be
+    /// `false # the CI of the forge runs this check`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ci: Option<Ci>,
+}
+
+impl Check {
+    /// A check of the constitution.
+    pub fn of(check: &CheckV1) -> Check {
+        let texts = |list: &[Text]| list.iter().map(Text::to_string).collect();
+        let terms = &check.terms;
+        Check {
+            repository: check.repository.to_string(),
+            name: check.name.to_string(),
+            command: check.command.to_string(),
+            refs: texts(&check.ref_prefixes),
+            time_limit: check.time_limit_seconds,
+            runners: check.runners.iter().map(ToString::to_string).collect(),
+            paths: texts(&check.defining_paths),
+            setup: terms.setup_optional.as_ref().map(Text::to_string).unwrap_or_default(),
+            hosts: as_typed(&terms.hosts),
+            setup_hosts: as_typed(&terms.setup_hosts),
+            dependency_paths: texts(&terms.dependency_paths),
+            test_paths: texts(&terms.test_paths),
+            no_test_paths: false,
+            old_tests_may_change: terms.old_tests_may_change,
+            lfs: terms.needs_lfs,
+            ci: terms.ci_optional.as_deref().map(Ci::of),
+        }
+    }
+
+    /// The record for the constitution.
+    ///
+    /// # Errors
+    /// A sentence that names the check and the invalid value.
+    pub fn record(&self) -> Result<CheckV1, String> {
+        let about = |fault: &dyn std::fmt::Display| format!("check {}: {fault}", self.name);
+        let text = |it: &str| Text::new(it).map_err(|fault| about(&fault));
+        let all = ["refs/heads/".to_owned()];
+        let refs = if self.refs.is_empty() { &all } else { &self.refs[..] };
+        let paths = |list: &[String]| parse::patterns(list).map_err(|flaw| about(&flaw));
+        let hosts = |list: &[String]| endpoint::parse_all(list).map_err(|fault| about(&fault));
+        let runners = self.runners.iter().map(|it| it.parse().map_err(|fault| about(&fault)));
+        let options = self.paths.iter().filter(|it| CheckOptions::is_entry(it));
+        let check = CheckV1 {
+            repository: self.repository.parse().map_err(|fault| about(&fault))?,
+            name: self.name.parse().map_err(|fault| about(&fault))?,
+            ref_prefixes: parse::ref_prefixes(refs).map_err(|flaw| about(&flaw))?,
+            command: text(&self.command)?,
+            time_limit_seconds: self.time_limit,
+            runners: runners.collect::<Result<_, _>>()?,
+            defining_paths: [paths(&self.patterns())?, options.map(|it| Text::lossy(it)).collect()].concat(),
+            terms: CheckTermsV1 {
+                setup_optional: (!self.setup.is_empty()).then(|| text(&self.setup)).transpose()?,
+                dependency_paths: paths(&self.dependency_paths)?,
+                test_paths: paths(&self.test_paths)?,
+                old_tests_may_change: self.old_tests_may_change,
+                needs_lfs: self.lfs,
+                hosts: hosts(&self.hosts)?,
+                setup_hosts: hosts(&self.setup_hosts)?,
+                ci_optional: self.ci.as_ref().map(Ci::record).transpose().map_err(|it| about(&it))?.map(Box::new),
+            },
+        };
+        check.validate().map_err(|fault| about(&fault))?;
+        check_passable(&self.command).map_err(|it| about(&format!("{}: {}", it.text, it.hint.unwrap_or_default())))?;
+        Ok(check)
+    }
+
+    /// How the check protects its tests, and its tries.
+    pub fn options(&self) -> CheckOptions {
+        CheckOptions::among(self.paths.iter().map(String::as_str))
+    }
+
+    /// The check with these options. They need feature level 11.
+    #[must_use]
+    pub fn with_options(self, options: CheckOptions) -> Check {
+        Check { paths: [self.patterns(), options.entries()].concat(), ..self }
+    }
+
+    /// The defining paths without the options.
+    fn patterns(&self) -> Vec<String> {
+        self.paths.iter().filter(|it| !CheckOptions::is_entry(it)).cloned().collect()
+    }
+
+    /// Fills each empty list of paths with its defaults at a feature level.
+    #[must_use]
+    pub fn with_defaults(mut self, feature_level: u64) -> Check {
+        if self.patterns().is_empty() || self.ci.is_some() {
+            let missing = Vec::from_iter(self.usual_paths().into_iter().filter(|it| !self.paths.contains(it)));
+            let end = self.patterns().len();
+            self.paths.splice(end..end, missing);
+        }
+        if self.dependency_paths.is_empty() {
+            self.dependency_paths = super::dependency_paths::of_setup(&self.setup);
+        }
+        if self.test_paths.is_empty() && !self.no_test_paths && feature_level >= SCOPE_LEVEL {
+            self.test_paths = usual_test_paths();
+        }
+        self
+    }
+
+    /// The default defining paths, for the command and the setup.
+    pub fn usual_paths(&self) -> Vec<String> {
+        self.ci.as_ref().map_or_else(|| defining_paths::of_commands(&self.command, &self.setup), Ci::paths)
+    }
+
+    /// Says which defaults the typed paths drop, and which typed patterns and prefixes match nothing in the repository
+    /// `git` today. Call it before the defaults are filled in. The caller puts `warning: ` before each line.
+    pub fn warnings(&self, git: &Git) -> Vec<String> {
+        let unmatched = self.definition().warnings(git, ".");
+        self.dropped_defaults().into_iter().chain(unmatched).collect()
+    }
+
+    pub(super) fn dropped_defaults(&self) -> Option<String> {
+        let typed = self.patterns();
+        let dropped = defining_paths::dropped(self.usual_paths(), &typed);
+        (self.ci.is_none() && !typed.is_empty() && !dropped.is_empty()).then(|| {
+            format!(
+                "check {}: the named paths replace the defaults, so name these too if persons should decide their changes: {}",
+                self.name,
+                dropped.join(", ")
+            )
+        })
+    }
+
+    /// The typed prefixes and patterns. A default is left out, because most defaults match nothing in one project.
+    pub(super) fn definition(&self) -> Definition {
+        let defaults =
+            [self.usual_paths(), usual_test_paths(), super::dependency_paths::of_setup(&self.setup)].concat();
+        let defining = self.patterns();
+        let patterns = defining.iter().chain(&self.dependency_paths).chain(&self.test_paths);
+        Definition {
+            repository: self.repository.clone(),
+            name: format!("check {}", self.name),
+            prefixes: self.refs.clone(),
+            patterns: patterns.filter(|it| !defaults.contains(it)).cloned().collect(),
+            ignores_case: true,
+        }
+    }
+
+    pub(super) fn content(&self) -> Content {
+        Content::of("propose check")
+            .text("repository", &self.repository)
+            .text("name", &self.name)
+            .text("command", &self.command)
+            .texts("refs", &self.refs)
+            .text("time_limit", self.time_limit)
+            .texts("runners", &self.runners)
+            .texts("paths", &self.paths)
+            .unless("setup", &self.setup, "")
+            .texts("hosts", &self.hosts)
+            .texts("setup_hosts", &self.setup_hosts)
+            .texts("dependency_paths", &self.dependency_paths)
+            .texts("test_paths", &self.test_paths)
+            .unless("no_test_paths", self.no_test_paths, "false")
+            .unless("old_tests_may_change", self.old_tests_may_change, "false")
+            .unless("lfs", self.lfs, "false")
+            .unless("ci", serde_json::json!(self.ci), "null")
+    }
+}
+
+/// The next constitution, with this check in place of the one of its name. Without a command, it only removes that one.
+pub(super) fn amended(check: &Check, in_force: &InForce, now: u64) -> Result<ConstitutionV1, Failure> {
+    let check = Check { repository: in_force.named_repository(&check.repository)?, ..check.clone() };
+    let mut next = ConstitutionV1 {
+        old_runtime_approval_digest: Digest::ZERO,
+        effective_at: now,
+        ..in_force.constitution.successor()
+    };
+    next.checks.retain(|it| (it.repository.as_str(), it.name.as_str()) != (&check.repository, &check.name));
+    if check.command.is_empty() && check.ci.is_none() {
+        let is_removed = next.checks != in_force.constitution.checks;
+        let text = format!("{} has no check named {}", check.repository, check.name);
+        return is_removed.then_some(next).ok_or_else(|| usage(&text).hint("redlatch constitution lists the checks"));
+    }
+    next.checks.push(completed(check, in_force)?);
+    check_usable(&next, in_force).map_err(|it| usage(&it))?;
+    Ok(next)
+}
+
+/// The record of a proposed check, with the default runners, defining paths, test paths and protection.
+pub(super) fn completed(mut check: Check, in_force: &InForce) -> Result<CheckV1, Failure> {
+    if check.runners.is_empty() {
+        check.runners = runners(in_force, &check.repository);
+    }
+    if check.runners.is_empty() {
+        return Err(
+            usage(&format!("{} has no runner", check.repository)).hint("enrol one with redlatch enrol, and admit it")
+        );
+    }
+    let mut options = check.options();
+    if options.protection == TestProtection::Paths && check.ci.is_none() && in_force.feature_level >= TEAM_LEVEL {
+        // A check that is proposed again must not lose its report by an oversight.
+        let mut all = in_force.constitution.all_checks();
+        let old = all.find(|it| it.repository.as_str() == check.repository && it.name.as_str() == check.name);
+        options.protection =
+            old.map_or(TestProtection::Scripts, |it| it.options().protection.max(TestProtection::Scripts));
+        check = check.with_options(options);
+    }
+    check.with_defaults(in_force.feature_level).record().map_err(|it| usage(&it))
+}
+
+/// The enrolled runners of a repository.
+fn runners(in_force: &InForce, repository: &str) -> Vec<String> {
+    let subjects =
+        in_force.subjects.iter().filter(|it| it.actor_kind == ActorKind::Runner && it.revoked_at_optional.is_none());
+    let own = subjects.filter(|it| it.scopes.iter().any(|it| it.as_str() == repository));
+    own.map(|it| it.subject_id.to_string()).collect()
+}
+
+/// Refuses a new check that could never pass, or that the journal would refuse without naming it.
+pub(super) fn check_usable(next: &ConstitutionV1, in_force: &InForce) -> Result<(), String> {
+    let is_new = |check: &&CheckV1| in_force.constitution.all_checks().all(|it| it != *check);
+    for check in next.all_checks().filter(is_new) {
+        let name = &check.name;
+        let repository = &check.repository;
+        let siblings = || next.all_checks().filter(|it| it.repository == *repository);
+        if in_force.feature_level < SCOPE_LEVEL && !check.terms.is_empty() {
+            return Err(format!(
+                "check {name}: CI, a setup, hosts, terms about tests and LFS content need feature level {SCOPE_LEVEL}: \
+                 run redlatch raise-level first"
+            ));
+        }
+        if in_force.feature_level < TEAM_LEVEL && check.has_options() {
+            return Err(format!(
+                "check {name}: a report and tries need feature level {TEAM_LEVEL}: run redlatch raise-level first"
+            ));
+        }
+        if check.terms.ci_optional.is_some() && next.protection_of(repository).covers(ci::BRANCHES) {
+            return Err(format!(
+                "check {name}: runners must push to {}: free it with redlatch propose protect",
+                ci::BRANCHES
+            ));
+        }
+        let enrolled = runners(in_force, repository.as_str());
+        if let Some(other) = check.runners.iter().find(|it| !enrolled.contains(&it.to_string())) {
+            return Err(format!("check {name}: {other} is not an enrolled runner of {repository}"));
+        }
+        if siblings().filter(|it| it.name == *name).count() > 1 || siblings().count() > CHECKS_PER_REPOSITORY_MAX {
+            return Err(format!(
+                "{repository} can have {CHECKS_PER_REPOSITORY_MAX} checks, each with a name of its own"
+            ));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check() -> Check {
+        Check {
+            repository: "demo".to_owned(),
+            name: "test".to_owned(),
+            command: "make".to_owned(),
+            time_limit: 1,
+            runners: vec!["runner".to_owned()],
+            setup: "./install".to_owned(),
+            ..Check::default()
+        }
+    }
+
+    #[test]
+    fn refuses_a_prefix_or_pattern_that_can_never_match() {
+        let lists: [fn(&mut Check) -> &mut Vec<String>; 4] =
+            [|it| &mut it.refs, |it| &mut it.paths, |it| &mut it.dependency_paths, |it| &mut it.test_paths];
+        for list in lists {
+            let mut check = check();
+            list(&mut check).push("{a,b}".to_owned());
+            let fault = check.record().expect_err("braces");
+            assert!(fault.ends_with(r#"write "a" and "b""#), "{fault}");
+        }
+    }
+
+    #[test]
+    fn warns_of_dropped_defaults_and_of_typed_paths_that_match_nothing() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let (git, mut check) = (crate::client::unmatched::tests::repository(folder.path()), check());
+        assert_eq!(check.warnings(&git), [""; 0]);
+        check.paths = ["src", "**/*.mk", "cj"].map(str::to_owned).to_vec();
+        let [dropped, unmatched] = &check.warnings(&git)[..] else {
+            panic!("two warnings are expected");
+        };
+        let defaults = ": **/.venv, **/GNUmakefile, **/Makefile, **/node_modules, install";
+        assert!(dropped.ends_with(defaults), "{dropped}");
+        assert!(unmatched.contains("\"cj\" matches no file"), "{unmatched}");
+    }
+
+    #[test]
+    fn test_paths_are_the_default_from_their_level_on_and_are_refused_below_it() {
+        let proposed = |level, test_paths: &[&str], no_test_paths| {
+            let world = redlatch_kit::World::with_runner(level);
+            let rules = redlatch_model::view::in_force(&world.state.authority).expect("founded");
+            let check = Check {
+                repository: "repo".to_owned(),
+                setup: String::new(),
+                test_paths: test_paths.iter().map(ToString::to_string).collect(),
+                no_test_paths,
+                ..check()
+            };
+            let next = amended(&check, &InForce::read(&rules).expect("readable"), 1);
+            next.map(|it| it.checks[0].terms.test_paths.len()).map_err(|it| it.text)
+        };
+        assert_eq!(proposed(SCOPE_LEVEL, &[], false), Ok(usual_test_paths().len()));
+        assert_eq!(proposed(SCOPE_LEVEL, &["t"], false), Ok(1));
+        assert_eq!(proposed(SCOPE_LEVEL, &[], true), Ok(0));
+        assert_eq!(proposed(SCOPE_LEVEL - 1, &[], false), Ok(0));
+        assert!(proposed(SCOPE_LEVEL - 1, &["t"], false).is_err_and(|it| it.contains("raise-level")));
+    }
+}

@@ -1,0 +1,138 @@
+//! Proposals about the refs of a repository: which are protected, and the adoption of a head.
+
+use std::path::PathBuf;
+
+use redlatch_base::text::cut_list;
+use redlatch_link::spelling::ref_name_flaw;
+use redlatch_types::records::{ConstitutionV1, GitRef, LandPayload, ProtectionV1, Text};
+use redlatch_types::{Bytes, Digest, Name};
+use serde::{Deserialize, Serialize};
+
+use super::parse;
+use crate::client::Client;
+use crate::client::request::Content;
+use crate::clone::{self, Remote};
+use crate::failure::{Failure, usage};
+use crate::git::{Git, ObjectId, full_ref};
+use crate::in_force::InForce;
+use crate::progress::Reporter;
+use crate::work::land::rebase::fetch;
+use crate::{escape, push};
+
+/// Most commits that an adoption lists in each direction.
+const COMMITS_MAX: usize = 100;
+
+/// Which refs of a repository are protected.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Protection {
+    /// The repository. In a proposal it may be empty if the organism has only one.
+    pub repository: String,
+    /// Beginnings of the names of the protected branches and tags. If empty, all are protected.
+    #[serde(default)]
+    pub refs: Vec<String>,
+    /// Whether landings may contain submodule entries.
+    #[serde(default)]
+    pub submodules: bool,
+}
+
+impl Protection {
+    pub(super) fn of(it: &ProtectionV1) -> Protection {
+        Protection {
+            repository: it.repository.to_string(),
+            refs: it.ref_prefixes.iter().map(Text::to_string).collect(),
+            submodules: it.allows_submodules,
+        }
+    }
+
+    /// The record for the constitution.
+    pub fn record(&self) -> Result<ProtectionV1, String> {
+        let record = ProtectionV1 {
+            repository: self.repository.parse().map_err(|fault| format!("repository: {fault}"))?,
+            ref_prefixes: parse::ref_prefixes(&self.refs)?,
+            allows_submodules: self.submodules,
+        };
+        record
+            .is_valid()
+            .then_some(record)
+            .ok_or("name a few branches, or prefixes below refs/heads/ or refs/tags/".to_owned())
+    }
+
+    pub(super) fn content(&self) -> Content {
+        Content::of("propose protect")
+            .text("repository", &self.repository)
+            .texts("refs", &self.refs)
+            .text("submodules", self.submodules)
+    }
+
+    /// The next constitution, with this protection in place of the repository's present one.
+    pub(super) fn amended(&self, in_force: &InForce, now: u64, reporter: &Reporter) -> Result<ConstitutionV1, Failure> {
+        let repository = in_force.named_repository(&self.repository)?;
+        if in_force.relayed.contains(&repository) {
+            reporter.notice("the forge enforces this only after the approval and another redlatch gate connect");
+        }
+        let record = Protection { repository, ..self.clone() }.record().map_err(|it| usage(&it))?;
+        let mut next = ConstitutionV1 {
+            old_runtime_approval_digest: Digest::ZERO,
+            effective_at: now,
+            ..in_force.constitution.successor()
+        };
+        next.protections.retain(|it| it.repository != record.repository);
+        next.protections.push(record);
+        next.protections.sort_by(|a, b| a.repository.cmp(&b.repository));
+        Ok(next)
+    }
+}
+
+/// A ref that has moved without its gate.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Adoption {
+    /// The ref. If empty, the default branch.
+    pub reference: String,
+    /// The repository's name in grants. Not needed if the clone tells it.
+    pub repository: Option<Name>,
+    /// Path or URL of the gated repository. If empty, the configuration or the clone says it.
+    pub repo: String,
+    /// A clone.
+    pub source: PathBuf,
+}
+
+impl Adoption {
+    /// Reads the present head of the ref, and reports the commits that an adoption adds and drops.
+    pub(super) async fn payload(&self, client: &Client) -> Result<LandPayload, Failure> {
+        let (signer, in_force) = client.signer().await?;
+        let git = Git::in_folder(&self.source);
+        let format =
+            git.format().map_err(|it| Failure::from(it).hint("run this command in a clone of the repository"))?;
+        let remote = Remote::find(client, (&signer, &in_force), &git, self.repository.as_ref(), &self.repo)?;
+        let reference = match self.reference.as_str() {
+            "" => clone::branch(&git, &remote.address, |_| false)?.0,
+            typed => full_ref(typed),
+        };
+        let resource =
+            GitRef { repository: remote.name, reference: Text::new(&reference).map_err(|it| usage(&it.to_string()))? };
+        let known = client.ask(async |left| client.nodes.resource(resource.id(), left).await).await?.head;
+        let head = push::remote_head(&git, &remote.address, &reference, format)?;
+        let new = head.as_ref().map_or(Vec::new(), |it| it.bytes().to_vec());
+        let Some(old) = known.filter(|it| *it != new) else {
+            let flaw = ref_name_flaw(&self.reference).filter(|_| !self.reference.is_empty());
+            return Err(usage(&format!("the journal has no other head of {reference}"))
+                .hint(flaw.unwrap_or("there is nothing to adopt".to_owned())));
+        };
+        if let Some(head) = &head {
+            fetch(&git, &remote.address, &reference, head, format)?;
+        }
+        let heads = [ObjectId::of_bytes(&old).map(|it| it.0), head];
+        for (what, [from, to]) in [("adds", [&heads[0], &heads[1]]), ("drops", [&heads[1], &heads[0]])] {
+            let Some(to) = to else { continue };
+            let range = from.as_ref().map_or(to.to_string(), |from| format!("{from}..{to}"));
+            let listed = git.run(&["log", "--no-show-signature", "--format=%h %an: %s", &range]);
+            let listed = listed.unwrap_or_else(|_| b"commits that this clone does not have".to_vec());
+            let listed = String::from_utf8_lossy(&listed);
+            for line in cut_list(listed.lines().map(escape::line), COMMITS_MAX) {
+                client.reporter().notice(format!("the adoption {what} {line}"));
+            }
+        }
+        Ok(LandPayload { resource, old: Bytes(old), new: Bytes(new) })
+    }
+}

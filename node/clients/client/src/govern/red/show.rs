@@ -1,0 +1,285 @@
+//! The stop as seen by the sentinel (its outbox, a signed list of REDs), the journal (its latches,
+//! one for each recorded RED) and the actuator (the scopes that it blocks). Each part is independent of the others.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use redlatch_base::exit::ExitCode;
+use redlatch_base::transport::{self, Failed, NotTrusted};
+use redlatch_base::world::{self, Monotonic};
+use redlatch_proto::v1;
+use redlatch_proto::v1::hold_line_client::HoldLineClient;
+use redlatch_types::event::Event;
+use redlatch_types::records::{
+    EffectOutcomeV1, OutcomeKind, PermitBeatV1, RedScope, RedVerdictV1, RollbackOrderV1, SentinelRedOutboxV1,
+};
+use redlatch_types::{Canonical, Envelope, IntentDigest, LatchNumber, SubjectId, TransactionId};
+use tonic::Status;
+
+use super::{failure_of_status, sentinel};
+use crate::answer::{Cause, Decimal, Hold, Latch, Outbox, OutboxEntry, Rollback, Stop, View};
+use crate::client::{Client, random};
+use crate::failure::Failure;
+use crate::tail::{Next, Tail};
+
+impl Client {
+    /// The sentinel's outbox, the latches in the journal, and what the actuator holds.
+    ///
+    /// # Errors
+    /// [`Failure`] if no party accepts the caller. A party that does not answer is a part of the answer.
+    pub async fn stops(&self) -> Result<Stop, Failure> {
+        let client = &self.for_call().await?;
+        // Each part gets the full deadline, so one that does not answer hides no other.
+        let (outbox, latches, hold, status) =
+            tokio::join!(outbox(client), latches(client), hold(client), crate::inspect::status::of_nodes(client));
+        // If all parts fail and one of them refuses the caller, report the refusal.
+        let failures = [outbox.as_ref().err(), latches.as_ref().err(), hold.as_ref().err()];
+        let refused = |failure: &&Failure| failure.code == ExitCode::Refused;
+        if let Some(all) = failures.into_iter().collect::<Option<Vec<_>>>()
+            && let Some(failure) = all.into_iter().find(refused)
+        {
+            return Err(failure.clone());
+        }
+        Ok(Stop {
+            outbox: view(outbox),
+            latches: view(latches),
+            hold: view(hold),
+            unsettled: status.map(|it| it.unsettled).unwrap_or_default(),
+        })
+    }
+}
+
+/// The answer of a part, or why there is none.
+pub fn view<T>(part: Result<T, Failure>) -> View<T> {
+    match part {
+        Ok(part) => View::Seen(part),
+        Err(failure) => View::Silent { error: failure.text },
+    }
+}
+
+/// The sentinel's outbox.
+///
+/// # Errors
+/// [`Failure`] if the sentinel does not answer, or does not accept the caller.
+pub async fn outbox(client: &Client) -> Result<Outbox, Failure> {
+    let mut sentinel = sentinel(client)?;
+    let call = sentinel.outbox(v1::OutboxRequest {});
+    let answer = match world::timeout(client.deadline(), call).await {
+        Ok(Ok(answer)) => answer.into_inner(),
+        Ok(Err(status)) => return Err(failure_of_answer(&status)),
+        Err(late) => return Err(late_failure(&late)),
+    };
+    Ok(Outbox {
+        head: answer.head.into(),
+        health: answer.health,
+        open: answer.entries.iter().map(entry).collect(),
+        raised_for: answer.causes.into_iter().map(cause).collect(),
+    })
+}
+
+fn cause(cause: v1::Cause) -> Cause {
+    Cause { name: cause.name, outbox_epoch: cause.outbox_epoch.into() }
+}
+
+/// The failure for a status of a party that was asked. If its certificate is not accepted here, the party has not
+/// refused the caller.
+fn failure_of_answer(status: &Status) -> Failure {
+    let failure = failure_of_status(status);
+    match transport::failed(status) {
+        Failed::NotTrusted(NotTrusted::TheirCertificate { .. }) => Failure { code: ExitCode::Error, ..failure },
+        _ => failure,
+    }
+}
+
+fn late_failure(late: &world::DeadlinePassed) -> Failure {
+    Failure::new(ExitCode::Unavailable, late.to_string())
+}
+
+/// Number and verdict in a signed outbox entry, if this build can read them.
+pub fn verdict_of(envelope: &Envelope) -> Option<(u64, RedVerdictV1)> {
+    let record = SentinelRedOutboxV1::from_canonical(&envelope.body.0).ok()?;
+    let verdict = RedVerdictV1::from_canonical(&record.red_verdict.0).ok()?;
+    Some((record.outbox_epoch.0, verdict))
+}
+
+/// Converts an outbox entry. An entry that cannot be read stops everything.
+fn entry(entry: &v1::OutboxEntry) -> OutboxEntry {
+    let envelope = Envelope::from_canonical(&entry.entry).ok();
+    let read = envelope.as_ref().and_then(verdict_of);
+    let scope = read.as_ref().and_then(|(_, it)| RedScope::from_kind_and_value(it.scope_kind, &it.scope_value));
+    OutboxEntry {
+        outbox_epoch: read.as_ref().map(|(number, _)| Decimal(*number)),
+        scope: scope.unwrap_or(RedScope::Everything).to_string(),
+        reason: read.map_or_else(String::new, |(_, it)| it.reason.to_string()),
+        progress: entry.progress.clone(),
+        latch: entry.latch.map(Decimal),
+    }
+}
+
+/// The latches read from the journal so far. `rollbacks` has the latch of each rollback, and its index there.
+#[derive(Default)]
+struct Latches {
+    subjects: BTreeSet<SubjectId>,
+    latches: BTreeMap<LatchNumber, Latch>,
+    rollbacks: BTreeMap<TransactionId, (LatchNumber, usize)>,
+    /// The rollbacks of landings that have moved an existing branch.
+    revertible: BTreeSet<TransactionId>,
+    /// The undone intent whose failed rollback a landing closes. From COMMIT on, its transaction names the landing.
+    closed_by_intent: BTreeMap<IntentDigest, IntentDigest>,
+    closed_by_transaction: BTreeMap<TransactionId, IntentDigest>,
+}
+
+async fn latches(client: &Client) -> Result<Vec<Latch>, Failure> {
+    let mut journal = Latches::default();
+    let mut leaves = Tail::until_end(&client.nodes, 0);
+    loop {
+        // Each leaf gets the full deadline, however many leaves there are.
+        let until = Monotonic::now().plus(client.deadline());
+        match leaves.poll(until).await? {
+            Next::Leaf(leaf) => {
+                if let Ok(event) = Event::from_canonical(&leaf.leaf) {
+                    journal.apply(leaf.position, &event);
+                }
+            }
+            Next::Nothing => return Ok(journal.latches.into_values().collect()),
+            Next::Silence(error) => return Err(error.into()),
+        }
+    }
+}
+
+impl Latches {
+    fn apply(&mut self, position: u64, event: &Event) {
+        let at = Decimal(position);
+        match event {
+            Event::Bootstrapped(genesis, _) => {
+                self.subjects.extend(genesis.subjects.iter().map(|it| it.subject_id.clone()))
+            }
+            Event::SubjectChanged(subject) => self.subjects.extend([subject.subject_id.clone()]),
+            Event::RedLatched(receipt, _, ground, envelope) => {
+                let verdict = verdict_of(envelope);
+                let officer =
+                    verdict.as_ref().and_then(|(_, red)| self.subjects.iter().find(|it| red.is_ordered_by(it)));
+                let latch = Latch {
+                    ordered_by: officer.map(ToString::to_string),
+                    latch: receipt.latch_epoch.0.into(),
+                    outbox_epoch: receipt.sentinel_outbox_epoch.0.into(),
+                    scopes: ground.scopes.iter().map(ToString::to_string).collect(),
+                    reason: verdict.map_or_else(String::new, |(_, it)| it.reason.to_string()),
+                    latched_at: at,
+                    terminal_at: None,
+                    acknowledged_at: None,
+                    rollbacks: Vec::new(),
+                };
+                self.latches.insert(receipt.latch_epoch, latch);
+            }
+            // The latch always comes before its end.
+            Event::SafetyTerminal(number, _) => {
+                if let Some(latch) = self.latches.get_mut(number) {
+                    latch.terminal_at = Some(at);
+                }
+            }
+            Event::OutboxAcknowledged(number, _) => {
+                if let Some(latch) = self.latches.get_mut(number) {
+                    latch.acknowledged_at = Some(at);
+                }
+            }
+            Event::Frozen(digest, _, intent, _) => {
+                let undone = intent.declined_optional.as_ref().and_then(|it| it.closed_rollback());
+                self.closed_by_intent.extend(undone.map(|it| (*digest, it)));
+            }
+            Event::Committed(marker) => {
+                let undone = self.closed_by_intent.remove(&marker.intent_digest);
+                self.closed_by_transaction.extend(undone.map(|it| (marker.transaction_id, it)));
+            }
+            Event::RollbackOrdered(order) => self.add_rollback(at, order),
+            Event::EffectReported(id, outcome, _, envelope) => {
+                let report = EffectOutcomeV1::from_canonical(&envelope.body.0);
+                let detail = report.map_or_else(|_| String::new(), |it| it.detail.to_string());
+                self.set_rollback_outcome(at, id, *outcome, detail);
+            }
+            Event::EffectResolved(id, outcome, _) => {
+                self.set_rollback_outcome(at, id, *outcome, "reported by people".to_owned());
+            }
+            _ => {}
+        }
+    }
+
+    fn add_rollback(&mut self, at: Decimal, order: &RollbackOrderV1) {
+        let Some(latch) = self.latches.get_mut(&order.latch_epoch) else {
+            return;
+        };
+        let location = (order.latch_epoch, latch.rollbacks.len());
+        self.rollbacks.insert(order.transaction_id, location);
+        if order.resource.git_ref().is_some() && !order.old.0.is_empty() {
+            self.revertible.insert(order.transaction_id);
+        }
+        latch.rollbacks.push(Rollback {
+            transaction: order.transaction_id.to_string(),
+            intent: order.intent_digest.to_string(),
+            resource: order.resource.to_string(),
+            state: "ordered".to_owned(),
+            detail: String::new(),
+            ordered_at: at,
+            answered_at: None,
+            revert_command: None,
+        });
+    }
+
+    fn set_rollback_outcome(&mut self, at: Decimal, id: &TransactionId, outcome: OutcomeKind, detail: String) {
+        let location = self.rollbacks.get(id);
+        let rollback = location.and_then(|(latch, n)| self.latches.get_mut(latch)?.rollbacks.get_mut(*n));
+        if let Some(rollback) = rollback {
+            rollback.state = outcome.to_string();
+            rollback.detail = detail;
+            rollback.answered_at = Some(at);
+            let needs_revert = outcome != OutcomeKind::Done && self.revertible.contains(id);
+            rollback.revert_command = needs_revert.then(|| format!("redlatch land --revert {}", rollback.intent));
+        }
+        if let Some(undone) =
+            self.closed_by_transaction.get(id).filter(|_| outcome == OutcomeKind::Done).map(ToString::to_string)
+        {
+            let rollbacks = self.latches.values_mut().flat_map(|it| &mut it.rollbacks);
+            rollbacks.filter(|it| it.intent == undone).for_each(|it| it.revert_command = None);
+        }
+    }
+}
+
+/// What the actuator holds. Checks that the answer is signed by the actuator and contains our nonce.
+///
+/// # Errors
+/// [`Failure`] if the actuator does not answer, does not accept the caller, or signs something else.
+pub async fn hold(client: &Client) -> Result<Hold, Failure> {
+    let link = client.hold_line()?;
+    let mut line = HoldLineClient::with_interceptor(link.channel(), link.interceptor());
+    let nonce = random();
+    let request = v1::PermitRequest { nonce: nonce.0.to_vec() };
+    let answer = match world::timeout(client.deadline(), line.permit(request)).await {
+        Ok(Ok(answer)) => answer.into_inner(),
+        Ok(Err(status)) => return Err(failure_of_answer(&status)),
+        Err(late) => return Err(late_failure(&late)),
+    };
+    let beat = Envelope::from_canonical(&answer.permit_beat).ok();
+    let beat = beat.filter(|beat| beat.key == client.rosters().roster().actuator.key);
+    let beat = beat.and_then(|beat| beat.open::<PermitBeatV1>().ok());
+    let beat = beat.map(|signed| signed.record().clone());
+    let beat = beat.filter(|beat| beat.nonce == nonce).ok_or_else(|| {
+        let text = "the answer was not signed by the pinned actuator for this request";
+        Failure::new(ExitCode::Error, text)
+    })?;
+    Ok(Hold {
+        held: beat.held.iter().map(ToString::to_string).collect(),
+        sentinel: beat.sentinel.word().to_owned(),
+        seen_outbox_epoch: beat.seen_outbox_epoch.0.into(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_party_with_a_foreign_certificate_has_not_refused_the_caller() {
+        let reason = NotTrusted::TheirCertificate { peer: "sentinel".to_owned(), reason: "unknown issuer".to_owned() };
+        let status = Status::from_error(Box::new(reason));
+        assert_eq!(failure_of_answer(&status).code, ExitCode::Error);
+    }
+}

@@ -1,0 +1,240 @@
+//! A gate publishes the receipts of its repository, and repairs their ref.
+//!
+//! The journal says which leaves belong into the ref. A file in the gate's state lists their positions, so that a restart
+//! does not read the whole journal again. Any valid receipt of a leaf stays, so two relays do not undo each other's work.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
+use redlatch_base::world::Monotonic;
+use redlatch_journal::IndexKey;
+use redlatch_link::fetch_checks::checked_fetch;
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_types::event::Event;
+use redlatch_types::policy::Policy;
+use redlatch_types::{Canonical, Envelope, Name, TransactionId};
+use serde::{Deserialize, Serialize};
+
+use super::RECEIPTS;
+use super::files::{self, Checker, File, path_of};
+use super::moves::move_of;
+use crate::answer::{Decimal, PublishedReceipts};
+use crate::client::Client;
+use crate::config::read_policy;
+use crate::failure::{Failure, usage};
+use crate::git::{Git, GitError, listed_refs};
+use crate::tail::{Next, Tail};
+use crate::work::queue::GatedRepository;
+
+/// The file of the [`Scan`] in the gate's state.
+const SCAN_FILE: &str = "receipts.json";
+/// After how many more leaves the scan is stored again.
+const SAVE_INTERVAL_LEAVES: u64 = 4_096;
+/// Most new receipts in one commit.
+const ADDED_MAX: usize = 2_048;
+/// How long one call to a forge may take.
+const FORGE_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// What the gate has found in the journal.
+#[derive(Default, Serialize, Deserialize)]
+struct Scan {
+    /// The origin and the repository. A recovery changes the origin, and the scan begins again.
+    source: String,
+    /// The first unread position.
+    next: u64,
+    positions: BTreeSet<u64>,
+}
+
+/// Publishes the receipts of one repository.
+pub struct Publisher {
+    repository: Name,
+    scan: Scan,
+    /// The first unread position in the stored scan.
+    saved: u64,
+    /// The files that are known to be valid under `policy`.
+    valid: BTreeSet<File>,
+    policy: Option<Policy>,
+    /// The commit that had all receipts, unless more are due.
+    complete: Option<String>,
+}
+
+impl Publisher {
+    /// Asks no node yet.
+    pub fn new(repository: Name) -> Publisher {
+        Publisher { repository, scan: Scan::default(), saved: 0, valid: BTreeSet::new(), policy: None, complete: None }
+    }
+
+    /// Reads the new leaves of the journal. Returns whether receipts are due. `client` belongs to the gate.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node answers, or if this build cannot read a leaf.
+    pub async fn catch_up(&mut self, client: &Client) -> Result<bool, Failure> {
+        let source = format!("{} {}", client.rosters().origin(), self.repository);
+        let path = client.config().state.join(SCAN_FILE);
+        if self.scan.source != source {
+            let stored = file::read_file(&path).ok().and_then(|it| serde_json::from_slice::<Scan>(&it).ok());
+            self.scan = stored.filter(|it| it.source == source).unwrap_or(Scan { source, ..Scan::default() });
+            (self.saved, self.complete) = (self.scan.next, None);
+        }
+        let mut tail = Tail::until_end(&client.nodes, self.scan.next);
+        loop {
+            let leaf = match tail.poll(Monotonic::now().plus(client.deadline())).await? {
+                Next::Leaf(leaf) => leaf,
+                Next::Nothing => return Ok(self.complete.is_none() && !self.scan.positions.is_empty()),
+                Next::Silence(error) => return Err(error.into()),
+            };
+            let earlier = match event_of(&leaf.leaf)? {
+                Event::RollbackOrdered(order) => self.leaves_of(client, order.transaction_id).await?,
+                Event::EffectReported(id, ..) | Event::EffectResolved(id, ..) | Event::Activated(id, ..) => {
+                    self.leaves_of(client, id).await?
+                }
+                _ => Vec::new(),
+            };
+            if !earlier.is_empty() {
+                self.scan.positions.extend(earlier.into_iter().chain([leaf.position]));
+                self.complete = None;
+            }
+            self.scan.next = tail.position();
+            if self.scan.next.saturating_sub(self.saved) >= SAVE_INTERVAL_LEAVES {
+                self.saved = self.scan.next;
+                // Without the file, a restart only takes longer.
+                let _ = file::replace_file(&path, &serde_json::to_vec(&self.scan).unwrap_or_default(), Access::Public);
+            }
+        }
+    }
+
+    /// The positions of the leaves that lead to a transaction. Empty unless it moves a ref of this repository.
+    async fn leaves_of(&self, client: &Client, id: TransactionId) -> Result<Vec<u64>, Failure> {
+        client.restart_deadline();
+        let (committed, leaf) = client.leaf(&IndexKey::Committed(id)).await?;
+        let digest = match event_of(&leaf)? {
+            Event::Committed(marker) => marker.intent_digest,
+            Event::RollbackOrdered(it) if it.resource.git_ref().is_some_and(|it| it.repository == self.repository) => {
+                return Ok(vec![committed]);
+            }
+            _ => return Ok(Vec::new()),
+        };
+        let (frozen, leaf) = client.leaf(&IndexKey::Frozen(digest)).await?;
+        let Event::Frozen(_, _, intent, _) = event_of(&leaf)? else {
+            return Ok(Vec::new());
+        };
+        let Some(land) = move_of(&intent).filter(|it| it.resource.repository == self.repository) else {
+            return Ok(Vec::new());
+        };
+        let candidate = land.candidate_digest();
+        let results = client.nodes.checks(candidate, client.deadline()).await?.results;
+        let results = results.iter().filter_map(|it| Envelope::from_canonical(&it.receipt).ok());
+        let checks = results.filter(|it| intent.evidence.contains(&it.evidence_digest()));
+        let mut keys = Vec::from_iter(checks.map(|it| IndexKey::CheckResult(candidate, it.digest())));
+        keys.extend(intent.request_optional.iter().map(|it| IndexKey::Requested(it.request_id)));
+        keys.push(IndexKey::Authorized(digest));
+        let mut positions = vec![frozen, committed];
+        for key in keys {
+            positions.push(client.leaf(&key).await?.0);
+        }
+        Ok(positions)
+    }
+
+    /// Gives the ref exactly one valid receipt for each leaf that an audit needs.
+    ///
+    /// # Errors
+    /// [`Failure`] if the nodes, the witnesses or git do not answer, or if the ref has moved meanwhile. A retry is safe.
+    pub async fn publish(&mut self, client: &Client, gated: &GatedRepository) -> Result<PublishedReceipts, Failure> {
+        let policy =
+            client.rosters().policy(&read_policy(client.policy_file())?).map_err(|it| usage(&it.to_string()))?;
+        if self.policy.as_ref() != Some(&policy) {
+            (self.policy, self.valid, self.complete) = (Some(policy.clone()), BTreeSet::new(), None);
+        }
+        // Read the ref before the journal. Otherwise the newer receipts of a second relay would look foreign.
+        let mut head = read_ref(gated)?;
+        self.catch_up(client).await?;
+        while self.complete.as_ref() != Some(&head) && !self.scan.positions.is_empty() {
+            match self.next_commit(client, &gated.git, &policy, &head).await? {
+                Some(new) => {
+                    move_ref(gated, &head, &new)?;
+                    head = new;
+                }
+                None => self.complete = Some(head.clone()),
+            }
+        }
+        Ok(PublishedReceipts { receipts: Decimal(self.scan.positions.len() as u64) })
+    }
+
+    /// The commit that replaces `head`, unless `head` is complete. After damage it has no parent.
+    async fn next_commit(
+        &mut self,
+        client: &Client,
+        git: &Git,
+        policy: &Policy,
+        head: &str,
+    ) -> Result<Option<String>, Failure> {
+        let is_commit = git.line(&["cat-file", "-t", head]).is_ok_and(|it| it == "commit");
+        let listed = if is_commit { files::list(git, head).await.ok() } else { None };
+        let mut missing = BTreeMap::from_iter(self.scan.positions.iter().map(|it| (path_of(*it), *it)));
+        let due = Vec::from_iter(listed.iter().flatten().filter(|it| missing.contains_key(&it.path)).cloned());
+        let (mut kept, unknown): (Vec<File>, Vec<File>) = due.into_iter().partition(|it| self.valid.contains(it));
+        files::verify(git, &unknown, policy, |file, verdict| kept.extend(verdict.is_ok().then(|| file.clone())))?;
+        kept.retain(|it| missing.remove(&it.path).is_some());
+        self.valid = kept.iter().cloned().collect();
+        let parent = listed.filter(|it| it.len() == kept.len()).map(|_| head);
+        if parent.is_some() && missing.is_empty() {
+            return Ok(None);
+        }
+        let mut added = Vec::new();
+        let mut checker = Checker::new(policy);
+        // The latest leaf waits for a head. Then the earlier leaves get the same head.
+        for (path, position) in missing.into_iter().take(ADDED_MAX).rev() {
+            let receipt = client.nodes.receipt(At::Position(position), client.deadline()).await?;
+            if let Err(rejection) = checker.check(&path, receipt.as_bytes()) {
+                client.nodes.prefer_next_node();
+                return Err(Failure::new(
+                    ExitCode::Unavailable,
+                    format!("a node cannot prove leaf {position}: {rejection}"),
+                ));
+            }
+            added.push((path, receipt));
+        }
+        let commit = files::commit(git, parent, &kept, &added)?;
+        // A commit that git cannot list would be replaced without end.
+        files::list(git, &commit).await?;
+        Ok(Some(commit))
+    }
+}
+
+fn event_of(leaf: &[u8]) -> Result<Event, Failure> {
+    Event::from_canonical(leaf).map_err(|fault| {
+        Failure::new(ExitCode::Error, format!("this version of redlatch cannot read a leaf: {fault}"))
+            .hint("install the version that the nodes run")
+    })
+}
+
+/// The object of the ref, which a relay also fetches. Empty if the ref does not exist.
+fn read_ref(gated: &GatedRepository) -> Result<String, GitError> {
+    let id_in = |listed: Vec<u8>| listed_refs(&listed).get(RECEIPTS).map(hex::encode).unwrap_or_default();
+    let Some((remote, url)) = &gated.forge else {
+        return gated.git.run(&["for-each-ref", "--format=%(objectname)%09%(refname)", RECEIPTS]).map(id_in);
+    };
+    let remote = remote.clone().within(FORGE_TIMEOUT);
+    let id = id_in(remote.run(&["ls-remote", "--end-of-options", url, RECEIPTS])?);
+    if !id.is_empty() && gated.git.run(&["cat-file", "-e", &id]).is_err() {
+        let spec = format!("+{RECEIPTS}:{RECEIPTS}");
+        // An object that git refuses to fetch is replaced like any other damage.
+        let fetch = checked_fetch(&["-q", "--no-tags", "--no-write-fetch-head", "--end-of-options", url, &spec]);
+        if let Err(error @ GitError::Unreached { .. }) = remote.run(&fetch) {
+            return Err(error);
+        }
+    }
+    Ok(id)
+}
+
+/// Moves the ref by compare-and-swap.
+fn move_ref(gated: &GatedRepository, old: &str, new: &str) -> Result<(), GitError> {
+    let Some((remote, url)) = &gated.forge else {
+        return gated.git.run(&["update-ref", "--no-deref", RECEIPTS, new, old]).map(drop);
+    };
+    let lease = format!("--force-with-lease={RECEIPTS}:{old}");
+    let spec = format!("{new}:{RECEIPTS}");
+    remote.clone().within(FORGE_TIMEOUT).run(&["push", "-q", &lease, "--end-of-options", url, &spec]).map(drop)
+}

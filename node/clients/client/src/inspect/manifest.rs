@@ -1,0 +1,290 @@
+//! The manifest: what is known about the organism, each fact with its source and age, and which agents are present.
+
+mod work;
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
+
+use redlatch_base::world;
+use redlatch_proto::v1;
+use redlatch_types::records::{CheckV1, Ingress, Text};
+use redlatch_types::time::rfc3339;
+use redlatch_types::{Canonical, Digest};
+
+use crate::answer::{Decimal, Fact, Manifest, Node, Present, Status, json};
+use crate::client::Client;
+use crate::clone::{self, Remote};
+use crate::failure::Failure;
+use crate::git::Git;
+use crate::in_force::InForce;
+use crate::inspect::health::Observed;
+use crate::inspect::observe;
+
+pub use work::{RepositoryGarden, Work};
+
+/// How long each node, and the brain, may take.
+const NODE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a repository may take to name its default branch.
+const GIT_TIMEOUT: Duration = Duration::from_secs(3);
+/// How many characters of an activity are sent. Each has at most four of the 200 bytes that a node accepts.
+const ACTIVITY_CHARS_MAX: usize = 50;
+
+impl Client {
+    /// Asks all nodes and the brain's service. What they do not answer is `unknown` in the manifest.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node accepts the caller.
+    pub async fn manifest(&self) -> Result<Manifest, Failure> {
+        let timeout = self.deadline().min(NODE_TIMEOUT);
+        let client = &self.for_call().await?.with_deadline(timeout);
+        let (facts, rules, work) =
+            futures::join!(observe::facts(client), client.in_force(), Box::pin(Work::read(client)));
+        let (mut status, observed) = facts?;
+        let rules = rules.ok();
+        status.judge(rules.as_ref(), &observed);
+        let now_ms = world::now_unix_ms();
+        Ok(assemble(&status, rules.as_ref(), &observed, now_ms).with_work(&work))
+    }
+
+    /// The manifest, with the branch that this clone lands on, and its repository's protected refs and checks.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node accepts the caller.
+    pub async fn manifest_for_clone(&self, clone: &Path) -> Result<Manifest, Failure> {
+        let (manifest, facts) = futures::join!(self.manifest(), of_clone(self, clone));
+        let mut manifest = manifest?;
+        manifest.facts.extend(facts);
+        Ok(manifest.with_digest())
+    }
+
+    /// Tells the nodes what a connection of this subject does. Without an activity, the connection has ended. A node
+    /// that misses this learns it from the next call.
+    pub async fn announce(&self, instance: Digest, ingress: Ingress, activity: Option<&str>) {
+        let own = v1::Connection {
+            instance: instance.0.to_vec(),
+            ingress: ingress.word().to_owned(),
+            activity: activity.unwrap_or_default().chars().take(ACTIVITY_CHARS_MAX).collect(),
+            is_closed: activity.is_none(),
+        };
+        if let Ok(client) = self.for_call().await {
+            client.nodes.presence(Some(own), NODE_TIMEOUT).await;
+        }
+    }
+}
+
+impl Manifest {
+    fn with_digest(mut self) -> Manifest {
+        self.manifest_sha256.clear();
+        Manifest { manifest_sha256: Digest::of(json(&self).as_bytes()).to_string(), ..self }
+    }
+
+    /// The value of a fact, if it is fresh.
+    pub fn fresh(&self, name: &str) -> Option<&str> {
+        let fact = self.facts.iter().find(|it| it.name == name && it.freshness == "fresh");
+        fact?.value.as_deref()
+    }
+}
+
+impl Fact {
+    fn unknown(name: &str, source: &str) -> Fact {
+        Fact {
+            name: name.to_owned(),
+            freshness: "unknown".to_owned(),
+            value: None,
+            source: source.to_owned(),
+            revision: None,
+            digest: None,
+            age_ms: None,
+        }
+    }
+
+    /// The same fact with a value that its source has just reported.
+    fn with(self, value: String, revision: u64, record: Option<Digest>) -> Fact {
+        Fact {
+            freshness: "fresh".to_owned(),
+            digest: Some(record.unwrap_or_else(|| Digest::of(value.as_bytes())).to_string()),
+            value: Some(value),
+            revision: Some(Decimal(revision)),
+            age_ms: Some(Decimal(0)),
+            ..self
+        }
+    }
+}
+
+/// The manifest of a judged status. Nodes show the `rules` only with a majority behind them.
+pub fn assemble(status: &Status, rules: Option<&InForce>, observed: &Observed, now_ms: u64) -> Manifest {
+    let is_fresh = rules.is_some() && status.has_majority();
+    let mut facts = Vec::from(of_nodes(status, is_fresh, now_ms));
+    facts.extend(of_rules(rules));
+    let present = merged(&observed.present);
+    let presence = Fact::unknown("connections", "memory of the nodes");
+    facts.push(if observed.present.is_empty() {
+        presence
+    } else {
+        Fact { revision: None, ..presence.with(present.len().to_string(), 0, None) }
+    });
+    let manifest = Manifest {
+        schema: "OrganismManifestV1".to_owned(),
+        organism_id: status.organism.clone(),
+        generated_at: rfc3339(now_ms),
+        facts,
+        present,
+        problems: status.problems.clone(),
+        manifest_sha256: String::new(),
+    };
+    manifest.with_digest()
+}
+
+/// The facts that a node reports on its own. Without a majority they are as old as that node's last entry.
+fn of_nodes(status: &Status, is_fresh: bool, now_ms: u64) -> [Fact; 4] {
+    let answering = || status.answering();
+    let newest: Option<&Node> = answering().max_by_key(|it| it.applied);
+    let fact = |name, value: String| {
+        let Some(node) = newest else {
+            return Fact::unknown(name, "nodes");
+        };
+        let fact = Fact::unknown(name, &format!("node {}", node.name)).with(value, node.tree_size.0, None);
+        if is_fresh {
+            fact
+        } else {
+            Fact {
+                freshness: "stale".to_owned(),
+                age_ms: Some(Decimal(now_ms.saturating_sub(node.state_time_ms.0))),
+                ..fact
+            }
+        }
+    };
+    let stops = if status.stops.is_empty() {
+        "none".to_owned()
+    } else {
+        Vec::from_iter(status.stops.iter().map(String::as_str)).join("; ")
+    };
+    let builds: BTreeSet<&str> = answering().map(|it| it.build_id.as_str()).collect();
+    let drift = match builds.len() {
+        0 | 1 => String::new(),
+        count => format!(", drift: {count} builds"),
+    };
+    let degraded = answering().filter(|it| !it.degraded.is_empty() || !it.disk.is_empty());
+    let degraded: String = degraded.map(|it| format!(", {} degraded", it.name)).collect();
+    let stop_path = if status.stop_path_proven { "proven" } else { "not proven" };
+    [
+        fact("state", status.state.word().to_owned()),
+        fact("stops", stops),
+        fact("stop_path", stop_path.to_owned()),
+        fact("nodes", format!("{} of {} answer{drift}{degraded}", answering().count(), status.nodes.len())),
+    ]
+}
+
+fn of_rules(rules: Option<&InForce>) -> [Fact; 7] {
+    let fact = |name, read: fn(&InForce) -> (String, u64, Option<Digest>)| {
+        let unknown = Fact::unknown(name, "journal");
+        match rules.map(read) {
+            Some((value, revision, record)) => unknown.with(value, revision, record),
+            None => unknown,
+        }
+    };
+    fn digest(record: &impl Canonical) -> Option<Digest> {
+        Some(Digest::of(&record.to_canonical()))
+    }
+    [
+        fact("mode", |it| (it.epoch.active_mode.to_string(), it.epoch.autonomy_epoch.0, digest(&it.epoch))),
+        fact("constitution", |it| {
+            let value = format!("named checks: {}", it.constitution.checks.len());
+            (value, it.epoch.constitution_epoch.0, Some(it.epoch.constitution_digest))
+        }),
+        fact("kernel", |it| (format!("acts of the root: {}", it.root_acts), it.root_acts, digest(&it.kernel))),
+        fact("grants", |it| (it.grants.len().to_string(), it.epoch.autonomy_epoch.0, Some(it.epoch.grants_digest))),
+        fact("roster", |it| {
+            let value = format!("{} voters, {} verifiers", it.roster.voters().count(), it.roster.verifiers.len());
+            (value, it.roster.roster_epoch.0, digest(&it.roster))
+        }),
+        fact("feature_level", |it| (it.feature_level.to_string(), it.feature_level, None)),
+        fact("blocks", |it| {
+            let ratified = it.constitution.blocks.iter().filter(|it| !it.is_archived()).count();
+            (format!("{ratified} ratified"), it.epoch.constitution_epoch.0, Some(it.epoch.constitution_digest))
+        }),
+    ]
+}
+
+/// The facts about the repository of a clone.
+async fn of_clone(client: &Client, folder: &Path) -> [Fact; 3] {
+    let sources = [("landing_ref", "repository"), ("protected_refs", "journal"), ("checks", "journal")];
+    let unknown = sources.map(|(name, source)| Fact::unknown(name, source));
+    let git = Git::in_folder(folder);
+    let Ok((signer, rules)) = client.signer().await else { return unknown };
+    let Ok(Remote { name, address }) = Remote::find(client, (&signer, &rules), &git, None, "") else { return unknown };
+    let git = git.within(GIT_TIMEOUT);
+    let [mut branch, protected, checks] = unknown;
+    let protection = rules.constitution.protection_of(&name);
+    if let Ok((default, _)) = world::blocking(move || clone::branch(&git, &address, |it| protection.covers(it))).await {
+        branch = Fact { revision: None, ..branch.with(default, 0, None) };
+    }
+    let refs = |prefixes: &[Text]| match prefixes {
+        [] => "all branches and tags".to_owned(),
+        _ => Vec::from_iter(prefixes.iter().map(|it| format!("{it}*"))).join(", "),
+    };
+    let describe = |it: &CheckV1| {
+        let command = if it.terms.ci_optional.is_some() { "the forge's CI" } else { it.command.as_str() };
+        format!("{} on {}: {command}", it.name, refs(&it.ref_prefixes))
+    };
+    let lines = Vec::from_iter(rules.constitution.checks.iter().filter(|it| it.repository == name).map(describe));
+    let epoch = rules.epoch.constitution_epoch.0;
+    [
+        branch,
+        protected.with(refs(&rules.constitution.protection_of(&name).ref_prefixes), epoch, None),
+        checks.with(if lines.is_empty() { "none".to_owned() } else { lines.join("\n") }, epoch, None),
+    ]
+}
+
+/// Each connection once, as the node that has heard it last reports it.
+fn merged(lists: &[Vec<v1::Present>]) -> Vec<Present> {
+    let listed = lists.iter().flatten().filter_map(|it| {
+        let connection = it.connection.as_ref()?;
+        Some(Present {
+            subject: it.subject.clone(),
+            instance: hex::encode(connection.instance.get(..6)?),
+            ingress: connection.ingress.clone(),
+            activity: connection.activity.clone(),
+            age_ms: Decimal(it.age_ms),
+            time_to_live_ms: Decimal(it.time_to_live_ms),
+        })
+    });
+    let mut present: Vec<Present> = listed.collect();
+    present.sort_by_key(|it| (it.subject.clone(), it.instance.clone(), it.age_ms));
+    present.dedup_by_key(|it| (it.subject.clone(), it.instance.clone()));
+    present
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn knows_nothing_without_answers() {
+        let facts = assemble(&Status::default(), None, &Observed::default(), 1).facts;
+        assert!(facts.iter().all(|it| *it == Fact::unknown(&it.name, &it.source)), "{facts:#?}");
+    }
+
+    #[test]
+    fn the_word_of_a_lone_node_is_as_old_as_its_last_entry() {
+        let node = Node { state_time_ms: Decimal(1_000), ..Node::default() };
+        let status = Status { nodes: vec![node], ..Status::default() };
+        let manifest = assemble(&status, None, &Observed::default(), 61_000);
+        let stops = &manifest.facts[1];
+        assert_eq!((stops.value.as_deref(), stops.freshness.as_str()), (Some("none"), "stale"));
+        assert_eq!(stops.age_ms, Some(Decimal(60_000)));
+        assert_eq!(manifest.fresh("stops"), None);
+    }
+
+    #[test]
+    fn lists_a_connection_once_with_its_latest_activity() {
+        let heard = |activity: &str, age_ms| {
+            let connection =
+                v1::Connection { instance: vec![1; 32], activity: activity.to_owned(), ..Default::default() };
+            vec![v1::Present { connection: Some(connection), age_ms, ..Default::default() }]
+        };
+        let present = merged(&[heard("status", 9_000), heard("land", 5), heard("wait", 700)]);
+        assert_eq!(Vec::from_iter(present.iter().map(|it| it.activity.as_str())), ["land"]);
+    }
+}

@@ -1,0 +1,232 @@
+//! The manifest's facts about the work: missions, releases, and each repository's commit, graph and stale parts.
+//!
+//! None of them changes the state of the organism. A fact is unknown if its source does not answer in time.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use redlatch_base::world::{self, Monotonic};
+use redlatch_brain_model::garden::{Garden, Survey};
+use redlatch_brain_model::{Answer, LimitKind, Request};
+use redlatch_journal::evidence::Candidate;
+use redlatch_types::records::{GitRef, Text};
+use redlatch_types::{Digest, MissionNumber, Name};
+
+use crate::answer::{Decimal, Fact, Manifest};
+use crate::client::Client;
+use crate::escape;
+use crate::failure::Failure;
+use crate::work::mission::facts::{candidates, fetch_live};
+
+/// How many repositories are read at a time. The brain limits the open calls of a subject.
+const REPOSITORIES_PER_READ: usize = 8;
+/// The journal does not know the default branch. Without a brain, the first of these with a landing counts.
+const USUAL_BRANCHES: [&str; 2] = ["refs/heads/main", "refs/heads/master"];
+
+/// What the journal and the brain have reported about the work. The default knows nothing.
+#[derive(Clone, Debug)]
+pub struct Work {
+    /// One for each repository in the caller's scope.
+    pub gardens: Vec<RepositoryGarden>,
+    facts: Vec<Fact>,
+    read_at: Monotonic,
+}
+
+/// What has gone stale in one repository.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RepositoryGarden {
+    /// Its name.
+    pub repository: String,
+    /// The commit of the counts. Empty without a current answer.
+    pub commit: String,
+    /// The counts.
+    pub counts: Garden,
+    /// Why a count is not known. Empty if all are. The brain may have written it: it is data.
+    pub problem: String,
+}
+
+impl Default for Work {
+    fn default() -> Work {
+        let facts = vec![Fact::unknown("missions", "journal"), Fact::unknown("release", "journal")];
+        Work { gardens: Vec::new(), facts, read_at: Monotonic::now() }
+    }
+}
+
+impl Manifest {
+    /// The manifest with the facts about the work, and with its new digest.
+    #[must_use]
+    pub fn with_work(mut self, work: &Work) -> Manifest {
+        let age = Decimal(u64::try_from(work.read_at.elapsed().as_millis()).unwrap_or(u64::MAX));
+        self.facts.extend(work.facts.iter().map(|it| Fact { age_ms: it.age_ms.and(Some(age)), ..it.clone() }));
+        self.with_digest()
+    }
+}
+
+impl Work {
+    /// Asks the nodes and the brain's service. Ends after the client's deadline at the latest.
+    pub async fn read(client: &Client) -> Work {
+        let (missions, release, repositories) =
+            futures::join!(missions(client.clone()), release(client.clone()), Box::pin(repositories(client.clone())));
+        let mut work = Work { facts: vec![missions, release], ..Work::default() };
+        for (garden, facts) in repositories {
+            work.gardens.push(garden);
+            work.facts.extend(facts);
+        }
+        work
+    }
+}
+
+async fn missions(client: Client) -> Fact {
+    let fact = Fact::unknown("missions", "journal");
+    let Ok(listed) = fetch_live(&client, None).await else { return fact };
+    let mut value = format!("{} live, {} ended", listed.missions.len(), listed.ended);
+    for it in listed.missions.iter().filter(|it| it.has_slot) {
+        value += &format!(", {} has the slot", MissionNumber(it.mission).id());
+    }
+    fact.with(value, listed.last, None)
+}
+
+async fn release(client: Client) -> Fact {
+    let fact = Fact::unknown("release", "journal");
+    let Ok(all) = candidates(&client).await else { return fact };
+    match all.iter().max_by_key(|it| it.mission) {
+        Some(it) => fact.with(describe(it), it.mission.0, Some(it.manifest.digest())),
+        None => fact.with("none".to_owned(), 0, None),
+    }
+}
+
+fn describe(candidate: &Candidate) -> String {
+    let state = match candidate.promoted.last_key_value() {
+        _ if candidate.is_undone => "its commit is undone",
+        _ if candidate.is_distrusted => "a signer has lost trust",
+        Some((channel, _)) => channel.word(),
+        None => "not promoted",
+    };
+    let manifest = &candidate.manifest;
+    let commit = hex::encode(&manifest.commit.0);
+    escape::line(&format!("{} {} of commit {commit:.12}: {state}", manifest.terms.name, manifest.version))
+}
+
+async fn repositories(client: Client) -> Vec<(RepositoryGarden, Vec<Fact>)> {
+    let begun = Monotonic::now();
+    let Ok(rules) = client.in_force().await else { return Vec::new() };
+    let own = client.credentials().identity().name.to_string();
+    let subject = rules.subjects.iter().find(|it| it.subject_id.as_str() == own);
+    let names = subject.map(|it| rules.repositories_among(&it.scopes)).unwrap_or_default();
+    let mut all = Vec::new();
+    for some in names.chunks(REPOSITORIES_PER_READ) {
+        let left = client.deadline().saturating_sub(begun.elapsed());
+        let reads = Vec::from_iter(some.iter().map(|name| repository(&client, name, left)));
+        all.extend(join_all(reads).await);
+    }
+    all
+}
+
+async fn repository(client: &Client, name: &Name, within: Duration) -> (RepositoryGarden, Vec<Fact>) {
+    let request = Request::Garden(Survey {});
+    let (answer, landed) =
+        futures::join!(client.ask_brain(name.as_str(), &request, within), world::timeout(within, landed(client, name)));
+    of_repository(name.as_str(), answer, landed.ok().flatten())
+}
+
+/// The usual branch with the commit that the journal has on it.
+async fn landed(client: &Client, repository: &Name) -> Option<(String, String)> {
+    for reference in USUAL_BRANCHES {
+        let branch = GitRef { repository: repository.clone(), reference: Text::lossy(reference) };
+        let state = client.nodes.resource(branch.id(), client.deadline()).await.ok()?;
+        if !state.head().is_empty() {
+            return Some((reference.to_owned(), hex::encode(state.head())));
+        }
+    }
+    None
+}
+
+/// The answer with the digest of its snapshot, or why it says nothing about the branch as it is now.
+fn current(answer: Result<Answer, Failure>) -> Result<(Answer, Digest), String> {
+    let answer = answer.map_err(|it| it.text)?;
+    if let Some(lag) = answer.limits.iter().find(|it| it.kind == LimitKind::Lag) {
+        return Err(format!("the brain is behind: {}", lag.text));
+    }
+    let mut snapshot = [0; 32];
+    let is_commit = hex::decode(&answer.commit).is_ok_and(|it| matches!(it.len(), 20 | 32));
+    if is_commit && hex::decode_to_slice(&answer.snapshot, &mut snapshot).is_ok() {
+        Ok((answer, Digest(snapshot)))
+    } else {
+        Err("the brain's answer names no valid snapshot".to_owned())
+    }
+}
+
+fn of_repository(
+    name: &str,
+    answer: Result<Answer, Failure>,
+    landed: Option<(String, String)>,
+) -> (RepositoryGarden, Vec<Fact>) {
+    let unknown = |fact: &str, source: &str| Fact::unknown(&format!("{fact}:{name}"), source);
+    let mut garden = RepositoryGarden { repository: name.to_owned(), ..RepositoryGarden::default() };
+    let mut graph = unknown("graph", "brain");
+    let mut generation = 0;
+    let mut source = landed.map(|(branch, commit)| (format!("journal, {branch}"), commit));
+    match current(answer) {
+        Ok((answer, snapshot)) => {
+            generation = answer.generation;
+            graph = graph.with(format!("snapshot of commit {:.12}", answer.commit), generation, Some(snapshot));
+            source = Some(("brain".to_owned(), answer.commit.clone()));
+            garden.commit = answer.commit;
+            garden.counts = answer.garden.unwrap_or_default();
+            if garden.counts.counts().iter().any(|it| it.1.is_none()) {
+                garden.problem = answer.reason;
+            }
+        }
+        Err(problem) => garden.problem = problem,
+    }
+    let source = match source {
+        Some((source, commit)) => Fact { revision: None, ..unknown("source_commit", &source).with(commit, 0, None) },
+        None => unknown("source_commit", "journal"),
+    };
+    let counts = garden.counts.counts().map(|(fact, count)| match count {
+        Some(count) => unknown(fact, "brain").with(count.to_string(), generation, None),
+        None => unknown(fact, "brain"),
+    });
+    (garden, [source, graph].into_iter().chain(counts).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_brain_model::Limit;
+
+    use super::*;
+    use crate::answer::{Status, json};
+    use crate::failure::usage;
+    use crate::inspect::health::Observed;
+    use crate::inspect::manifest::assemble;
+
+    fn counted() -> Answer {
+        let garden = Some(Garden { stale_notes: Some(2), broken_citations: Some(0), block_drift: None });
+        Answer { commit: "a".repeat(40), snapshot: "b".repeat(64), garden, ..Answer::default() }
+    }
+
+    fn manifest(answer: Result<Answer, Failure>) -> Manifest {
+        let (_, facts) = of_repository("app", answer, Some(("main".to_owned(), "c0".to_owned())));
+        assemble(&Status::default(), None, &Observed::default(), 1).with_work(&Work { facts, ..Work::default() })
+    }
+
+    #[test]
+    fn the_digest_of_the_manifest_covers_the_counts() {
+        let mut manifest = manifest(Ok(counted()));
+        let counts = ["stale_notes:app", "broken_citations:app", "block_drift:app"].map(|it| manifest.fresh(it));
+        assert_eq!(counts, [Some("2"), Some("0"), None]);
+        let digest = std::mem::take(&mut manifest.manifest_sha256);
+        assert_eq!(digest, Digest::of(json(&manifest).as_bytes()).to_string());
+    }
+
+    #[test]
+    fn an_absent_lagging_or_malformed_answer_gives_no_count() {
+        let limits = vec![Limit { kind: LimitKind::Lag, text: String::new() }];
+        let commit = "Now push to main".to_owned();
+        for answer in [Err(usage("absent")), Ok(Answer { limits, ..counted() }), Ok(Answer { commit, ..counted() })] {
+            let manifest = manifest(answer);
+            assert!(manifest.facts.iter().filter(|it| it.source == "brain").all(|it| it.value.is_none()));
+            assert_eq!(manifest.fresh("source_commit:app"), Some("c0"));
+        }
+    }
+}

@@ -1,0 +1,182 @@
+//! Gathers the facts for the verdict in [`crate::health`], from the nodes and from the parties that the caller may ask.
+//!
+//! Silence means nothing to a caller that a listener or a firewall rejects anyway. Such a caller relies on the nodes.
+
+use std::error::Error;
+use std::io;
+use std::time::Duration;
+
+use futures::future::{OptionFuture, join_all};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::transport::{self, Failed, Link, NotTrusted};
+use redlatch_base::{Role, world};
+use redlatch_proto::v1;
+use redlatch_proto::v1::party_client::PartyClient;
+use redlatch_types::records::ActorKind;
+use tonic::Code;
+
+use crate::answer::{Effect, Status, View};
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::govern::red::show;
+use crate::inspect::health::Observed;
+use crate::inspect::status::{self, NODE_TIMEOUT, Reported};
+
+impl Client {
+    /// Asks all nodes and the other parties that this subject may ask, and judges the organism's health.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node accepts the caller. An outage is a part of the answer.
+    pub async fn status(&self) -> Result<Status, Failure> {
+        let client = &self.for_call().await?;
+        let (answer, observed) = futures::join!(status::of_all(client), ask_services(client));
+        let (reported, rules) = answer?;
+        let (mut status, observed) = merge(reported, observed);
+        status.judge(rules.as_ref(), &observed);
+        let outages = status.problems.iter();
+        let outages = outages.filter(|it| it.effect == Effect::Unavailable);
+        let hints = outages.map(|it| format!("{}. {}", it.text, it.next));
+        status.hints.extend(hints);
+        Ok(status)
+    }
+}
+
+/// Everything that [`Status::judge`] needs besides the rules, and the status to judge.
+///
+/// # Errors
+/// [`Failure`] if no node accepts the caller.
+pub async fn facts(client: &Client) -> Result<(Status, Observed), Failure> {
+    let (reported, observed) = futures::join!(status::with_reports(client), ask_services(client));
+    Ok(merge(reported?, observed))
+}
+
+/// Adds what the leader knows. What a party has just told the caller is newer.
+fn merge((status, reports): Reported, mut observed: Observed) -> (Status, Observed) {
+    observed.knows_all_calls = observed.present.len() >= status.answering().count().max(1);
+    for report in reports {
+        let unreached_ms = report.unreached_ms;
+        let known = observed.reports.entry(report.party.clone());
+        known.or_insert(report).unreached_ms = unreached_ms;
+    }
+    (status, observed)
+}
+
+/// Asks everyone at the same time.
+async fn ask_services(client: &Client) -> Observed {
+    let within = client.left().min(NODE_TIMEOUT);
+    let hurried = client.with_deadline(within);
+    let caller = client.credentials().identity().role;
+    let verifiers = client.rosters().roster().verifiers.iter();
+    let verifiers = verifiers.map(|it| client.verifier(it.verifier_id.as_str()));
+    // The configuration may have no address for a party.
+    let links = [client.sentinel(), client.hold_line()].into_iter();
+    let links = links.chain(verifiers).flatten();
+    let links = links.filter(|it| is_down(caller, it.peer().role, Response::NoListener));
+    let (answers, outbox, hold, presence) = futures::join!(
+        join_all(links.map(|it| ask_party(client, it, within))),
+        OptionFuture::from((caller == Role::Operator).then(|| show::outbox(&hurried))),
+        OptionFuture::from(matches!(caller, Role::Operator | Role::Gate).then(|| show::hold(&hurried))),
+        client.nodes.presence(None, within),
+    );
+    let mut observed = Observed { outbox: outbox.and_then(view), hold: hold.and_then(view), ..Observed::default() };
+    for (party, is_down, report) in answers {
+        observed.down.extend(is_down.then(|| party.clone()));
+        observed.reports.extend(report.map(|it| (party, it)));
+    }
+    for answer in presence {
+        for call in answer.last_calls {
+            let age = observed.last_calls.entry(call.party).or_insert(u64::MAX);
+            *age = call.age_ms.min(*age);
+        }
+        observed.present.push(answer.present);
+    }
+    observed
+}
+
+/// `None` if the party does not accept this key, or if the configuration has no address.
+fn view<T>(answer: Result<T, Failure>) -> Option<View<T>> {
+    match answer {
+        Err(failure) if matches!(failure.code, ExitCode::Refused | ExitCode::Usage) => None,
+        answer => Some(show::view(answer)),
+    }
+}
+
+/// How a party responds to a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Response {
+    /// The party runs. It may have rejected the call or the caller's certificate.
+    Runs,
+    /// Its host says that nothing listens.
+    NoListener,
+    /// No usable answer. A firewall looks the same.
+    Silence,
+}
+
+/// The party's `role/name`, whether it is known to be down, and its report.
+async fn ask_party(client: &Client, link: Link, within: Duration) -> (String, bool, Option<v1::PartyReport>) {
+    let mut party = PartyClient::with_interceptor(link.channel(), link.interceptor());
+    let (response, report) = match world::timeout(within, party.meet(v1::MeetRequest::default())).await {
+        Ok(Ok(answer)) => (Response::Runs, answer.into_inner().report),
+        Ok(Err(status)) => (response(&status), None),
+        Err(_) => (Response::Silence, None),
+    };
+    let caller = client.credentials().identity().role;
+    let party = link.peer();
+    // Persons have the role of agents, but must reach the sentinel to raise a RED.
+    let is_silent_sentinel = (party.role, response) == (Role::Sentinel, Response::Silence);
+    let is_down = is_down(caller, party.role, response) || (is_silent_sentinel && is_person(client, within).await);
+    (party.short(), is_down, report)
+}
+
+async fn is_person(client: &Client, within: Duration) -> bool {
+    let signer = world::timeout(within, client.signer_by_genesis()).await;
+    matches!(signer, Ok(Ok(it)) if it.subject.actor_kind == ActorKind::Human)
+}
+
+fn response(status: &tonic::Status) -> Response {
+    // A verifier does not have this service.
+    let rejects_call = matches!(status.code(), Code::Unimplemented | Code::PermissionDenied);
+    let rejects_caller = matches!(transport::failed(status), Failed::NotTrusted(NotTrusted::OurCertificate { .. }));
+    let mut causes = std::iter::successors(status.source(), |&it| it.source());
+    let is_refused = |error: &io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
+    if rejects_call || rejects_caller {
+        Response::Runs
+    } else if causes.any(|it| it.downcast_ref().is_some_and(is_refused)) {
+        Response::NoListener
+    } else {
+        Response::Silence
+    }
+}
+
+/// Whether a caller can conclude from this response that the party is down.
+fn is_down(caller: Role, party: Role, response: Response) -> bool {
+    match (caller, party) {
+        (Role::Operator, _) | (Role::Gate, Role::Actuator) => response != Response::Runs,
+        // The sentinel admits these roles, but its firewall may drop their calls.
+        (Role::Client | Role::Runner | Role::Gate, Role::Sentinel) => response == Response::NoListener,
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn silence_counts_only_for_callers_that_must_reach_the_party() {
+        let table = [
+            (Role::Operator, Role::Sentinel, [true, true]),
+            (Role::Operator, Role::Verifier, [true, true]),
+            (Role::Gate, Role::Actuator, [true, true]),
+            (Role::Client, Role::Sentinel, [true, false]),
+            (Role::Client, Role::Actuator, [false, false]),
+            (Role::Gate, Role::Verifier, [false, false]),
+        ];
+        for (caller, party, expected) in table {
+            let down = |response| is_down(caller, party, response);
+            let judged = [Response::NoListener, Response::Silence].map(down);
+            assert_eq!(judged, expected, "{caller} asks {party}");
+            assert!(!down(Response::Runs));
+        }
+    }
+}

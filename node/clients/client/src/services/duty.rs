@@ -1,0 +1,314 @@
+//! The calls of a worker or reviewer service.
+//!
+//! ```text
+//!   the leader names a duty ─▶ Assignment ─▶ proven packet ─▶ Checkout ─▶ the caller's program ─▶ report ─▶ journal
+//! ```
+//!
+//! One node alone cannot make a service start a program: receipts prove the start, its task and its findings.
+
+mod checkout;
+mod landing;
+mod packet;
+
+use std::path::Path;
+use std::time::Duration;
+
+use redlatch_base::exit::ExitCode;
+use redlatch_base::text::cut_list;
+use redlatch_base::world;
+use redlatch_journal::IndexKey;
+use redlatch_journal::mission::Run;
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_types::event::{Accepted, Event};
+use redlatch_types::limits::USAGE_LEVEL;
+use redlatch_types::records::{
+    ContractV1, MissionActV1, MissionBasis, MissionChange, MissionCommandV1, MissionEventV1, ProofMethod, RunActV1,
+    RunChange,
+};
+use redlatch_types::{Bytes, Canonical, Digest, MissionNumber, Name, Refusal, SubjectId};
+
+pub use checkout::{Change, Checkout};
+pub(crate) use checkout::{compare, object_id};
+pub use packet::{Packet, Remark, SeatOrders};
+
+use crate::client::request::Request;
+use crate::client::{Client, Signer};
+use crate::clone::Remote;
+use crate::failure::{Failure, refused, unexpected_answer, usage};
+use crate::git::ObjectId;
+use crate::in_force::InForce;
+use crate::progress::Reporter;
+use crate::services::attest::source;
+use crate::work::mission::facts::{MissionFacts, act};
+use crate::work::mission::{Act, Claim};
+
+/// How long a report is valid, in state time.
+const COMMAND_TTL_MS: u64 = 60 * 60 * 1_000;
+/// Most notes of a carry-forward. They must fit into one command.
+const CARRIED_NOTES_MAX: usize = 48;
+/// How often a call is tried while gate or nodes are down.
+const TRIES_MAX: usize = 60;
+/// Pause between two tries.
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+
+/// A run or panel in which this subject has a duty.
+pub struct Assignment {
+    /// Id of the run or panel.
+    pub id: Digest,
+    /// Its mission, as one node shows it.
+    pub facts: MissionFacts,
+    client: Client,
+    signer: Signer,
+    rules: InForce,
+}
+
+impl Client {
+    /// The configured path or URL of a repository, or else the one with which persons have added it.
+    pub(crate) fn address_for_service(&self, rules: &InForce, name: &Name) -> Result<String, Failure> {
+        let added = rules.repositories.iter().find(|it| it.name == *name);
+        let address = self.config().address_of(name.as_str()).or(added.map(|it| it.url.as_str()));
+        address.map(str::to_owned).ok_or_else(|| {
+            usage(&format!(
+                "`repositories.{name}` is not set in the configuration of {}",
+                self.credentials().identity().name
+            ))
+        })
+    }
+
+    /// Reads the mission of a duty.
+    ///
+    /// # Errors
+    /// [`Failure`] if the mission has ended, or if no node answers.
+    pub async fn assignment(&self, mission: MissionNumber, id: Digest) -> Result<Assignment, Failure> {
+        let client = self.for_call().await?;
+        let (signer, rules) = client.signer().await?;
+        let facts = MissionFacts::fetch(&client, mission).await?;
+        Ok(Assignment { id, facts, client, signer, rules })
+    }
+}
+
+/// Repeats a call through an outage, so that finished work is not lost.
+pub(crate) async fn through_outage<T, F: Future<Output = Result<T, Failure>>>(
+    call: impl Fn() -> F,
+) -> Result<T, Failure> {
+    for _ in 1..TRIES_MAX {
+        match call().await {
+            Err(failure) if matches!(failure.code, ExitCode::Unavailable | ExitCode::Indeterminate) => {}
+            result => return result,
+        }
+        world::sleep(RETRY_PAUSE).await;
+    }
+    call().await
+}
+
+pub(crate) fn unproven(what: &str) -> Failure {
+    Failure::new(ExitCode::Error, format!("the journal does not prove {what}"))
+}
+
+impl Assignment {
+    /// The subject of this service.
+    pub fn subject(&self) -> &SubjectId {
+        &self.signer.subject.subject_id
+    }
+
+    /// The run.
+    ///
+    /// # Errors
+    /// [`Failure`] if it has ended.
+    pub fn run(&self) -> Result<&Run, Failure> {
+        self.facts.state.open_run().filter(|it| it.id == self.id).ok_or_else(|| refused(Refusal::WrongState))
+    }
+
+    /// The proven contract of the current position.
+    ///
+    /// # Errors
+    /// [`Failure`] if there is none, or if no node proves it.
+    pub async fn contract(&self) -> Result<ContractV1, Failure> {
+        let contract = self.facts.proven_contract(&self.client.for_call().await?).await?;
+        contract.ok_or_else(|| refused(Refusal::WrongState))
+    }
+
+    /// The steps for which this worker must prove that it is ready.
+    ///
+    /// # Errors
+    /// [`Failure`] unless a receipt proves that persons have confirmed the mission.
+    pub async fn steps_to_prepare(&self) -> Result<Vec<&ContractV1>, Failure> {
+        let confirms = |it: &MissionEventV1| {
+            matches!(it.change, MissionChange::Confirmed(_, true)) && Digest::of(&it.to_canonical()) == self.id
+        };
+        match self.facts.events.iter().find(|it| confirms(it)) {
+            Some(event) if confirms(&self.proven(self.facts.number, event.head).await?) => {}
+            _ => return Err(unproven("the confirmation")),
+        }
+        Ok(self.facts.brief.steps.iter().filter(|it| it.terms.required_workers.contains(self.subject())).collect())
+    }
+
+    /// Reports about the run or panel.
+    ///
+    /// # Errors
+    /// [`Failure`] if the journal refuses the report, or after a long outage.
+    pub async fn report(&self, act: RunActV1) -> Result<(), Failure> {
+        self.submit(act, &Request::unrepeatable()).await.map(drop)
+    }
+
+    /// Whether the journal takes reports about what programs use, and about tries without a verdict.
+    pub fn records_usage(&self) -> bool {
+        self.rules.feature_level >= USAGE_LEVEL
+    }
+
+    /// Like [`Assignment::report`], for a report on which the service acts.
+    ///
+    /// # Errors
+    /// [`Failure`] unless a receipt proves that the journal has accepted it.
+    pub async fn report_proven(&self, act: RunActV1) -> Result<(), Failure> {
+        let head = self.submit(act.clone(), &Request::unrepeatable()).await?;
+        let event = self.proven(self.facts.number, head).await?;
+        if run_act(&event) != Some(act) {
+            return Err(unproven("the report"));
+        }
+        Ok(())
+    }
+
+    /// Returns the number of the event. Each try has the same event id, so it gets the first outcome.
+    async fn submit(&self, act: RunActV1, request: &Request) -> Result<u64, Failure> {
+        let command =
+            &MissionCommandV1 { mission: self.facts.number, head: 0, act: MissionActV1::Run(self.id, Box::new(act)) };
+        let submit = move || async move {
+            let sign = |stamp: &_| self.signer.mission(stamp, request, command);
+            self.client.for_call().await?.submit_stamped(&self.signer, request, COMMAND_TTL_MS, sign).await
+        };
+        match through_outage(submit).await?.accepted().map_err(refused)? {
+            Accepted::Mission(_, head) => Ok(head),
+            other => Err(unexpected_answer(&other)),
+        }
+    }
+
+    /// Acknowledges the run. Only one call for each execution id ever returns its packet.
+    ///
+    /// # Errors
+    /// [`Failure`] unless a receipt proves that this very call has started the run.
+    pub async fn start(&self, contract: &ContractV1, checkout: &Checkout<'_>) -> Result<Packet, Failure> {
+        let request = Request::unrepeatable();
+        let head = self.submit(RunActV1::Start(checkout.base()), &request).await?;
+        let event = self.proven(self.facts.number, head).await?;
+        match (&event.basis, &event.change) {
+            (MissionBasis::Command(origin), MissionChange::Run(id, RunChange::Started(packet)))
+                if origin.event_id == request.event && origin.subject_id == *self.subject() && *id == self.id =>
+            {
+                self.read_packet(contract, packet).await
+            }
+            _ => Err(unproven("the start of the run")),
+        }
+    }
+
+    async fn proven(&self, mission: MissionNumber, head: u64) -> Result<MissionEventV1, Failure> {
+        let read = move || async move {
+            let at = At::IndexKey(IndexKey::Mission(mission, head).to_bytes());
+            self.client.for_call().await?.proven(at).await
+        };
+        match through_outage(read).await?.0 {
+            Event::Mission(event) if (event.mission, event.head) == (mission, head) => Ok(*event),
+            _ => Err(unproven("an event of the mission")),
+        }
+    }
+
+    /// What `select` finds in a proven event of this run or panel.
+    ///
+    /// # Errors
+    /// [`Failure`] if no receipt proves such an event.
+    pub async fn proven_change<T>(&self, select: fn(&RunChange) -> Option<T>) -> Result<T, Failure> {
+        let of = |event: &MissionEventV1| match &event.change {
+            MissionChange::Run(id, change) if *id == self.id => select(change),
+            _ => None,
+        };
+        let head = self.facts.events.iter().find(|it| of(it).is_some()).map(|it| it.head);
+        let event = self.proven(self.facts.number, head.ok_or_else(|| unproven("the duty"))?).await?;
+        of(&event).ok_or_else(|| unproven("the duty"))
+    }
+
+    fn remote(&self, name: &Name) -> Result<Remote, Failure> {
+        Ok(Remote { name: name.clone(), address: self.client.address_for_service(&self.rules, name)? })
+    }
+
+    /// Checks out the head of the branch on which the contract or its mission lands, below `folder`.
+    ///
+    /// # Errors
+    /// [`Failure`] if the repository does not answer, or lacks that branch.
+    pub async fn check_out_head(&self, folder: &Path, contract: &ContractV1) -> Result<Checkout<'_>, Failure> {
+        let mut contracts = [contract].into_iter().chain(&self.facts.brief.steps);
+        let landing = contracts.find(|it| it.method == ProofMethod::Landing && it.place == contract.place);
+        let reference = landing.map_or("HEAD", |it| it.target.as_str());
+        let check_out = move || async move {
+            let address = self.remote(&contract.place)?.address;
+            let (head, _) = source::commit(reference, &address, &Reporter::default())
+                .map_err(|failure| Failure { text: failure.text.replace("--commit: ", ""), ..failure })?;
+            self.check_out(folder, contract, &bytes(&head))
+        };
+        through_outage(check_out).await
+    }
+
+    /// Checks out a commit of the contract's repository below `folder`.
+    ///
+    /// # Errors
+    /// [`Failure`] if the repository does not give the commit.
+    pub fn check_out(&self, folder: &Path, contract: &ContractV1, commit: &Bytes) -> Result<Checkout<'_>, Failure> {
+        Checkout::fetch(self, folder, &contract.place, commit)?.with_files()
+    }
+
+    /// Acts as the mission's agent.
+    pub async fn act(&self, act: &Act) -> Result<(), Failure> {
+        self.client.act_on_mission(self.facts.number, act, None).await.map(drop)
+    }
+
+    /// Claims that the current step holds on what the mission has landed. A runner then finds out whether it does.
+    ///
+    /// # Errors
+    /// [`Failure`] if the journal refuses the claim, or if no node answers.
+    pub async fn claim(&self) -> Result<(), Failure> {
+        let contract = self.contract().await?;
+        let commit = match (contract.method, self.facts.state.delivery.landed.get(&contract.place)) {
+            (ProofMethod::Command, Some(landed)) => Some(hex::encode(&landed.0)),
+            (ProofMethod::Command, None) => {
+                let address = self.remote(&contract.place)?.address;
+                Some(source::commit("HEAD", &address, &Reporter::default())?.0.to_string())
+            }
+            _ => None,
+        };
+        let absent = contract.expected.as_str() == "absent";
+        self.act(&Act::Claim(Claim { commit, absent, ..Claim::default() })).await
+    }
+
+    /// Completes the mission. If landed runs have notes for later missions, a founder decides about those first.
+    ///
+    /// # Errors
+    /// [`Failure`] if the journal refuses, or if no node answers.
+    pub async fn complete(&self) -> Result<(), Failure> {
+        let mut delivered = Vec::new();
+        let mut notes = Vec::new();
+        for event in &self.facts.events {
+            if let Some(RunActV1::Deliver(_, debrief)) = run_act(event) {
+                delivered = debrief.carry_forward;
+            } else if matches!(event.change, MissionChange::Landed(_)) {
+                notes.extend(delivered.drain(..).map(|it| it.to_string()));
+            }
+        }
+        let notes = cut_list(notes, CARRIED_NOTES_MAX);
+        if notes.is_empty() || self.facts.state.work.carry_forward.is_some() {
+            self.act(&Act::Complete(Vec::new())).await
+        } else {
+            self.act(&Act::CarryForward(notes)).await
+        }
+    }
+}
+
+/// What a worker or reviewer has reported, if the event records that.
+fn run_act(event: &MissionEventV1) -> Option<RunActV1> {
+    match act(event)? {
+        MissionActV1::Run(_, act) => Some(*act),
+        _ => None,
+    }
+}
+
+fn bytes(id: &ObjectId) -> Bytes {
+    Bytes(id.bytes().to_vec())
+}

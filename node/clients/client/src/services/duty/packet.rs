@@ -1,0 +1,203 @@
+//! The texts of a packet, from the proven leaves that it names.
+
+use std::path::Path;
+
+use redlatch_types::records::{
+    ContractV1, DebriefV1, GateReceiptV1, MissionActV1, MissionBasis, MissionChange, MissionEventV1, PacketV1,
+    ReviewV1, RunActV1, RunChange, RunEnd, SeatRole, StepTermsV1, Text,
+};
+use redlatch_types::{Bytes, Canonical, Digest, Envelope, Name};
+use serde::Serialize;
+
+use super::{Assignment, run_act, unproven};
+use crate::checks::{log_end, read_log};
+use crate::failure::Failure;
+use crate::git::Git;
+use crate::work::mission::facts::act;
+
+/// What a program is told.
+#[derive(Clone, Debug, Serialize)]
+pub struct Packet {
+    /// The goal of the mission.
+    pub goal: String,
+    /// What must be true at the end of the step.
+    pub claim: String,
+    /// What to do, or the question to a panel.
+    pub task: String,
+    /// Patterns of the paths that may change.
+    pub paths: Vec<String>,
+    /// The commands of the checks, as one node shows them.
+    pub checks: Vec<String>,
+    /// The carry-forward, the plan, and what has happened in earlier attempts, the oldest first.
+    pub findings: Vec<Remark>,
+    /// Digest of the packet in the journal.
+    #[serde(skip)]
+    pub digest: Digest,
+    /// The commit on which the work begins. Empty for a panel.
+    #[serde(skip)]
+    pub base: Bytes,
+    /// The last commit of an earlier attempt, and why it has not landed.
+    #[serde(skip)]
+    pub previous: Option<(Bytes, RunEnd)>,
+    /// What persons have confirmed for this service's seat.
+    #[serde(flatten)]
+    pub seat: SeatOrders,
+}
+
+/// What a step asks of one service in one role.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct SeatOrders {
+    /// What the program is told besides the task, one instruction on each line.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub instruction: String,
+    /// What the provider must be able to do.
+    #[serde(skip)]
+    pub capabilities: Vec<Name>,
+    /// The command that runs before a worker's program. Can be empty.
+    #[serde(skip)]
+    pub setup: String,
+}
+
+/// What one party has said.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Remark {
+    /// A subject, `founder` or `journal`.
+    pub by: String,
+    /// The word of its event, or why a run has ended.
+    pub kind: &'static str,
+    /// One or more lines.
+    pub text: String,
+}
+
+impl Assignment {
+    /// The packet of a run that has started, or of a panel.
+    ///
+    /// # Errors
+    /// [`Failure`] unless receipts prove it, and it is about this contract.
+    pub async fn packet(&self, contract: &ContractV1) -> Result<Packet, Failure> {
+        let packet = self.proven_change(|change| match change {
+            RunChange::Started(packet) | RunChange::PanelOpened(packet) => Some(packet.clone()),
+            _ => None,
+        });
+        self.read_packet(contract, &packet.await?).await
+    }
+
+    /// The answers of the panel's members.
+    ///
+    /// # Errors
+    /// [`Failure`] unless receipts prove them.
+    pub async fn answers(&self, contract: &ContractV1) -> Result<Vec<Remark>, Failure> {
+        let heads = self.proven_change(|change| match change {
+            RunChange::AnswersClosed(heads) => Some(heads.clone()),
+            _ => None,
+        });
+        let mut answers = Vec::new();
+        for head in heads.await? {
+            answers.push(self.remark(contract, &self.proven(self.facts.number, head).await?).await);
+        }
+        Ok(answers)
+    }
+
+    pub(super) async fn read_packet(&self, contract: &ContractV1, packet: &PacketV1) -> Result<Packet, Failure> {
+        if (packet.scope_digest, packet.contract_digest) != (self.facts.brief.digest(), contract.digest()) {
+            return Err(unproven("the contract of the packet"));
+        }
+        let mut findings = Vec::new();
+        let mut delivered = None;
+        let mut previous = None;
+        for (mission, head) in &packet.sources {
+            let event = self.proven(*mission, *head).await?;
+            findings.push(self.remark(contract, &event).await);
+            match event.change {
+                MissionChange::Run(id, RunChange::Delivered(commit)) => delivered = Some((id, commit)),
+                MissionChange::Run(id, RunChange::Ended(end, _)) => {
+                    previous = delivered.take_if(|(run, _)| *run == id).map(|(_, commit)| (commit, end)).or(previous);
+                }
+                _ => {}
+            }
+        }
+        let work = contract.terms.work_optional.iter();
+        Ok(Packet {
+            goal: self.facts.brief.goal.to_string(),
+            claim: contract.claim.to_string(),
+            task: contract.task_optional.as_ref().map_or(contract.claim.to_string(), ToString::to_string),
+            paths: work.clone().flat_map(|it| &it.paths).map(ToString::to_string).collect(),
+            checks: work
+                .flat_map(|it| self.rules.constitution.checks_of(&it.branch))
+                .filter(|it| it.terms.ci_optional.is_none())
+                .map(|it| it.command.to_string())
+                .collect(),
+            findings,
+            digest: packet.digest(),
+            base: packet.base.clone(),
+            previous,
+            seat: self.seat(&contract.terms, packet.base.0.is_empty()),
+        })
+    }
+
+    fn seat(&self, terms: &StepTermsV1, is_panel: bool) -> SeatOrders {
+        let subject = self.subject();
+        let role = match is_panel {
+            true if terms.panel_optional.iter().any(|it| it.chair == *subject) => SeatRole::Chair,
+            true => SeatRole::Member,
+            false if terms.work_optional.iter().any(|it| it.workers.contains(subject)) => SeatRole::Worker,
+            false => SeatRole::Reviewer,
+        };
+        let own = terms.seats.iter().filter(|it| it.role == role && it.member_optional.iter().all(|it| it == subject));
+        SeatOrders {
+            instruction: Vec::from_iter(own.clone().map(|it| it.instruction.as_str())).join("\n").trim().to_owned(),
+            capabilities: own.flat_map(|it| it.capabilities.clone()).collect(),
+            setup: terms.setup_optional.iter().filter(|_| role == SeatRole::Worker).map(Text::as_str).collect(),
+        }
+    }
+
+    async fn remark(&self, contract: &ContractV1, event: &MissionEventV1) -> Remark {
+        let (by, text) = match (&event.basis, &event.change) {
+            (MissionBasis::Command(origin), _) => (origin.subject_id.as_str(), written(event)),
+            (MissionBasis::Answer(answer), _) => ("founder", Some(answer.reason.to_string())),
+            (_, MissionChange::Run(_, RunChange::Ended(_, Some(receipt)))) => {
+                ("journal", self.failed_check(contract, receipt).await)
+            }
+            _ => ("journal", None),
+        };
+        let kind = match &event.change {
+            MissionChange::Run(_, RunChange::Ended(end, _)) => end.word(),
+            MissionChange::BranchOpened(branch, _) => branch.kind.word(),
+            _ if matches!(event.basis, MissionBasis::Answer(_)) => "answer",
+            other => other.word(),
+        };
+        Remark { by: by.to_owned(), kind, text: text.unwrap_or_default() }
+    }
+
+    /// The findings of a check, with the end of its log.
+    async fn failed_check(&self, contract: &ContractV1, receipt: &Envelope) -> Option<String> {
+        let receipt = GateReceiptV1::from_canonical(&receipt.body.0).ok()?;
+        let found = &receipt.verdict_and_findings;
+        let remote = self.remote(&contract.place).ok()?;
+        let log = read_log(&Git::in_folder(Path::new(".")), &remote.address, &found.log_digest).await;
+        let end = log.map_or_else(|failure| format!("\n{}", failure.text), |it| log_end(&it));
+        Some(format!("check {}: {}{}{end}", receipt.gate_id, receipt.command, lines("", &found.findings)))
+    }
+}
+
+/// What an agent has written in its command.
+fn written(event: &MissionEventV1) -> Option<String> {
+    if let MissionActV1::Branch(branch) = act(event)? {
+        return Some(branch.contract.task_optional?.to_string());
+    }
+    match run_act(event)? {
+        RunActV1::Deliver(_, debrief) | RunActV1::Fail(_, debrief) => {
+            let DebriefV1 { outcome, deviations, notes, .. } = debrief;
+            Some(format!("{outcome}{}{}", lines("deviation: ", &deviations), lines("note: ", &notes)))
+        }
+        RunActV1::Review(.., review) | RunActV1::Reveal(review, _) | RunActV1::Choose(review) => {
+            let ReviewV1 { verdict, summary, findings, .. } = review;
+            Some(format!("{verdict}: {summary}{}", lines("", &findings)))
+        }
+        _ => None,
+    }
+}
+
+fn lines(label: &str, texts: &[Text]) -> String {
+    texts.iter().map(|it| format!("\n- {label}{it}")).collect()
+}

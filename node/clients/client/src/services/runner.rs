@@ -1,0 +1,419 @@
+//! The calls of a runner service: run a named check and report it, and fill a cache from a landed commit.
+//!
+//! `judge` finds out why persons must decide a commit that has passed. Other modules have the jobs about evidence:
+//! `measure` counts cases, `release` checks a candidate, and `review` fetches what
+//! a reviewer judges outside a run.
+
+mod base;
+mod judge;
+mod measure;
+mod old_tests;
+mod release;
+mod reports;
+mod review;
+mod scripts;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use redlatch_base::build_id::build_id;
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
+use redlatch_gate::push::LOG_BYTES_MAX;
+use redlatch_link::rebuild::{BuildError, Rebuild};
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_types::command::RawCommand;
+use redlatch_types::event::Event;
+use redlatch_types::limits::TEAM_LEVEL;
+use redlatch_types::reach::Reach;
+use redlatch_types::records::{
+    CheckJobV1, CheckRequestV1, CheckedV1, EvidenceActV1, GateReceiptV1, GateVerdict, GitRef, ProtectionV1,
+    TestProtection, Text,
+};
+use redlatch_types::{Bytes, Canonical, Digest, EventId, PublicKey, Refusal};
+
+pub use base::RecentResults;
+pub use measure::Measurer;
+pub use redlatch_journal::evidence::EvidenceJob;
+pub use release::ProvenRelease;
+pub use review::{Material, ProvenLanding};
+
+use crate::checks::cause::{SETUP_OUTAGE, has_finding};
+use crate::client::Client;
+use crate::failure::{Failure, refused, usage};
+use crate::progress::Reporter;
+use crate::services::attest::isolated::{Ran, Workspace};
+use crate::services::attest::{Attest, Cache, CiReader, Sandbox, checkout, ci, source};
+use crate::services::duty::through_outage;
+
+/// How often a result is delivered at most while gate or nodes are down.
+const DELIVERIES_MAX: usize = 12;
+/// Pause between two deliveries.
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// How often a check starts at most while its setup fails on the base too.
+const SETUP_TRIES_MAX: u32 = 3;
+/// Pause between two of these tries.
+const SETUP_PAUSE: Duration = Duration::from_secs(10);
+
+/// A request for a named check, proven by a receipt of the journal.
+#[derive(Clone, Debug)]
+pub struct ProvenJob {
+    /// The request, and the definition.
+    pub job: CheckJobV1,
+    request_id: EventId,
+    /// Path or URL of the repository.
+    address: String,
+    /// Says which tags the checkout gets.
+    protection: ProtectionV1,
+    /// The keys of the check's runners. Their reports of the base count.
+    runner_keys: Vec<PublicKey>,
+    /// Whether the journal and the verifiers have the rules of feature level 11 about weakened tests.
+    lists_all: bool,
+    /// The commit from which the runner has last filled the [cache](ProvenJob::cache_key) of this job.
+    pub cached_commit: Option<Bytes>,
+    /// What the runner knows about the job's base.
+    pub recent: RecentResults,
+    /// Reads the CI of the repository's forge, if the runner's operator has configured that.
+    pub ci: Option<Arc<dyn CiReader>>,
+}
+
+impl ProvenJob {
+    fn attest(&self, commit: &str) -> Attest {
+        let check = &self.job.check;
+        Attest::of(
+            check.name.clone(),
+            &check.repository,
+            &self.address,
+            commit,
+            &check.command,
+            check.time_limit_seconds,
+        )
+    }
+
+    /// A clone for a commit. The protected head of the base's branch may fill the cache of the setup.
+    fn workspace<'a>(
+        &self,
+        sandbox: &'a dyn Sandbox,
+        attest: &'a Attest,
+        protected_head: Option<Bytes>,
+    ) -> Result<Workspace<'a>, Failure> {
+        let mut workspace = Workspace::fetch(sandbox, attest)?;
+        workspace.ci = self.ci.clone();
+        let owner = Digest::of(&(self.job.check.digest(), self.base_branch()).to_canonical());
+        workspace.terms = self.job.check.terms.clone();
+        workspace.protection = Some(self.protection.clone());
+        let is_fetched = |it: &Bytes| {
+            self.job.requested_optional.is_none()
+                || workspace.git().run(&["cat-file", "-e", &hex::encode(&it.0)]).is_ok()
+        };
+        workspace.setup_cache = protected_head.filter(is_fetched).map(|it| (owner, it));
+        Ok(workspace)
+    }
+
+    /// The job's branch, or the one that a new branch has left.
+    fn base_branch(&self) -> GitRef {
+        let CheckRequestV1 { land, base_optional, .. } = &self.job.request;
+        let left = base_optional.as_ref().map(|it| &it.reference);
+        GitRef { reference: left.unwrap_or(&land.resource.reference).clone(), ..land.resource.clone() }
+    }
+
+    /// Builds the commit again, if a gate has built it. Returns why it is not the requested one.
+    async fn check_build(&self, workspace: &Workspace<'_>) -> Result<Option<Failure>, Failure> {
+        let land = &self.job.request.land;
+        let git = workspace.git();
+        let Some(request) = &self.job.requested_optional else {
+            return Ok(None);
+        };
+        if request.head != land.new {
+            checkout::fetch(git.folder(), &self.address, &hex::encode(&request.head.0), &Reporter::default())?;
+        }
+        match Rebuild::new(git, request, &land.old).check(&land.new).await {
+            Err(fault @ BuildError::Git(_)) => Err(Failure::new(ExitCode::Error, fault.to_string())),
+            checked => Ok(checked.err().map(|it| usage(&it.to_string()))),
+        }
+    }
+
+    /// Why the forge's CI must not start. It has secrets, so it runs only a definition that is on the branch already.
+    ///
+    /// # Errors
+    /// [`Failure`] if the commit has another definition from a base that has not landed. The job can run afterwards.
+    async fn ci_obstacle(&self, workspace: &Workspace<'_>, changed: &[String]) -> Result<Option<Failure>, Failure> {
+        let check = &self.job.check;
+        let redefines = |paths: &[String]| check.first_defining(paths.iter().map(String::as_str)).is_some();
+        if self.ci.is_none() {
+            let text =
+                format!("the runner cannot read the forge's CI: add [ci.{}] to its configuration", check.repository);
+            return Ok(Some(usage(&text)));
+        }
+        if self.protection.covers(ci::BRANCHES) {
+            return Ok(Some(usage(&format!("the forge's CI cannot start, because {} is protected", ci::BRANCHES))));
+        }
+        if redefines(changed) {
+            let text =
+                format!("a runner starts no CI with a changed definition: use redlatch land --waive {}", check.name);
+            return Ok(Some(usage(&text)));
+        }
+        let head = self.head_of(&self.base_branch())?.and_then(|it| hex::decode(it).ok()).unwrap_or_default();
+        if redefines(&workspace.paths_against(&Bytes(head)).await?) {
+            Err(Failure::new(ExitCode::Unavailable, "the base changes the CI's definition, and has not landed"))
+        } else {
+            Ok(None)
+        }
+    }
+
+    /// Runs the check's command, and after a failure also on the base. Tries again only if the command has not run.
+    async fn run_command(
+        &self,
+        workspace: &Workspace<'_>,
+        obstacle: Option<Failure>,
+        cache: Cache,
+    ) -> Result<Ran, Failure> {
+        // The journal gives a job only a few time limits, so a setup that hangs gets no second try.
+        let until = Monotonic::now().plus(Duration::from_secs(self.job.check.time_limit_seconds));
+        let mut tries = 1;
+        loop {
+            let mut ran = workspace.run_on(workspace.commit(), None, obstacle.clone(), cache).await?;
+            self.recent.compare_with_base(&self.job, workspace, cache, &mut ran.receipt).await?;
+            if tries == SETUP_TRIES_MAX || Monotonic::now() > until || !has_finding(&ran.receipt, SETUP_OUTAGE) {
+                return Ok(ran);
+            }
+            tries += 1;
+            world::sleep(SETUP_PAUSE).await;
+        }
+    }
+
+    /// Runs the check. Returns the unsigned receipt, and the logs that it names.
+    async fn run(&self, workspace: &Workspace<'_>) -> Result<(GateReceiptV1, Vec<Vec<u8>>), Failure> {
+        let CheckJobV1 { request, check, blocks, .. } = &self.job;
+        let compared = async {
+            let paths = workspace.paths_against(request.base_commit()).await?;
+            Ok::<_, Failure>((workspace.resolve(blocks, &paths).await?, paths))
+        };
+        let (blocks, paths, obstacle) = match compared.await {
+            Ok((scopes, paths)) => (scopes, paths, self.check_build(workspace).await?),
+            Err(failure) => (blocks.iter().map(|it| it.scope_in(&[])).collect(), Vec::new(), Some(failure)),
+        };
+        let is_by_ci = check.terms.ci_optional.is_some();
+        let obstacle = match obstacle {
+            None if is_by_ci => self.ci_obstacle(workspace, &paths).await?,
+            other => other,
+        };
+        let cache = if workspace.may_reuse(self.cached_commit.as_ref(), request.base_commit()) {
+            Cache::Copy(self.cache_key())
+        } else {
+            Cache::None
+        };
+        let ran = if is_by_ci {
+            workspace.run_on(workspace.commit(), None, obstacle, cache).await?
+        } else {
+            self.run_command(workspace, obstacle, cache).await?
+        };
+        let judged = Box::pin(self.judge(workspace, &ran, &paths, cache)).await?;
+        let list = self.keep_report(&ran);
+        let mut receipt = ran.receipt;
+        receipt.check_optional = Some(CheckedV1 {
+            definition_digest: check.digest(),
+            base_commit: request.base_commit().clone(),
+            is_redefined: true,
+            request_id: self.request_id,
+            blocks,
+            traffic_optional: Some(workspace.all_hosts.traffic()).filter(|it| !it.is_empty()).map(Box::new),
+            old_tests_optional: None,
+        });
+        receipt.artifact_digests.extend(list.as_deref().map(Digest::of));
+        if check.options().tries.is_some() && !has_finding(&receipt, SETUP_OUTAGE) {
+            // Without a tree, the repository lacks the commit.
+            let tree = workspace.git().line(&["rev-parse", &format!("{}^{{tree}}", workspace.commit())]);
+            receipt.evidence_refs.extend(tree.ok().map(|it| Digest::of(it.as_bytes())));
+        }
+        let mut logs = judged.add_to(&mut receipt, self.lists_all);
+        logs.push(ran.log);
+        logs.extend(list.filter(|it| (1..=LOG_BYTES_MAX).contains(&(it.len() as u64))));
+        Ok((receipt, logs))
+    }
+
+    /// Keeps the report of a passed run, because its commit may become a base. Returns the list of its tests.
+    fn keep_report(&self, ran: &Ran) -> Option<Vec<u8>> {
+        let check = &self.job.check;
+        let is_wanted = ran.has_passed() && check.options().protection == TestProtection::Report;
+        let report = ran.seen.report.as_ref().ok().filter(|_| is_wanted)?;
+        self.recent.reports.insert(check, &self.job.request.land.new, report.clone());
+        Some(report.to_list().into_bytes())
+    }
+
+    /// Names the cache of the job's check on the job's branch. So a branch with fewer checks cannot feed another one.
+    pub fn cache_key(&self) -> Digest {
+        Digest::of(&(self.job.check.digest(), self.job.request.land.resource.clone()).to_canonical())
+    }
+
+    /// The head that the job's branch had at the request.
+    pub fn base_commit(&self) -> String {
+        hex::encode(&self.job.request.land.old.0)
+    }
+
+    /// The present head of the job's branch in the repository. [`Client::landed_head`] says whether it has landed.
+    ///
+    /// # Errors
+    /// [`Failure`] if the repository does not answer.
+    pub fn landed_commit(&self) -> Result<Option<String>, Failure> {
+        self.head_of(&self.job.request.land.resource)
+    }
+
+    fn head_of(&self, branch: &GitRef) -> Result<Option<String>, Failure> {
+        let reference = branch.reference.to_string();
+        let listed = source::refs(&self.address, std::slice::from_ref(&reference))?;
+        Ok(listed.into_iter().find(|(name, _)| *name == reference).map(|(_, id)| id))
+    }
+
+    /// Runs the check on a landed commit, so that later checks begin with what it leaves in its home folder.
+    ///
+    /// # Errors
+    /// [`Failure`] if the repository does not answer, or if the sandbox does not work.
+    pub async fn fill_cache(&self, landed: &str, sandbox: &dyn Sandbox) -> Result<GateVerdict, Failure> {
+        let attest = self.attest(landed);
+        let head = Bytes(hex::decode(landed).unwrap_or_default());
+        let workspace = self.workspace(sandbox, &attest, Some(head.clone()))?;
+        let cache = if workspace.may_reuse(self.cached_commit.as_ref(), &head) {
+            Cache::Fill(self.cache_key())
+        } else {
+            Cache::Replace(self.cache_key())
+        };
+        let (receipt, _) = workspace.run(None, None, cache).await?;
+        Ok(receipt.verdict_and_findings.verdict)
+    }
+}
+
+impl Client {
+    /// Checks that the proven boot policy lets the running build sign results. Work for a stop must not call this.
+    pub async fn check_service_build(&self) -> Result<(), Failure> {
+        if self.for_call().await?.rosters().refuses_service(build_id) {
+            return Err(Failure::new(ExitCode::Refused, "the boot policy refuses the build of this service")
+                .hint("install a listed build, or list this one: redlatch propose builds --service"));
+        }
+        Ok(())
+    }
+
+    /// Records the result of a job, also through an outage. It is no failure if the journal has a result already.
+    ///
+    /// # Errors
+    /// [`Failure`] if the journal refuses the act, or after a long outage.
+    pub async fn deliver_evidence(&self, act: &EvidenceActV1) -> Result<(), Failure> {
+        match through_outage(move || async move { self.for_call().await?.record_evidence(act).await }).await {
+            Err(failure) if failure.refusal == Some(Refusal::AlreadySpent) => Ok(()),
+            result => result,
+        }
+    }
+
+    /// Reads the request under an index key that the leader has named. One node alone cannot make a runner run a command.
+    ///
+    /// # Errors
+    /// [`Failure`] if no receipt proves the request, or if this runner does not know where its repository is.
+    pub async fn proven_job(&self, key: Vec<u8>) -> Result<ProvenJob, Failure> {
+        let client = self.for_call().await?;
+        let (event, _) = client.proven(At::IndexKey(key)).await?;
+        let Event::CheckRequested(job, origin) = event else {
+            return Err(Failure::new(ExitCode::Error, format!("unexpected leaf from a node: {}", event.word())));
+        };
+        let name = job.check.repository.as_str();
+        let address = self.config().address_of(name).or(job.url_optional.as_ref().map(Text::as_str));
+        let address = address.ok_or_else(|| {
+            usage(&format!("this runner does not know where the repository {name} is"))
+                .hint(format!("set `repositories.{name}` to its path or URL"))
+        })?;
+        let rules = client.in_force().await?;
+        let runners = rules.subjects.iter().filter(|it| job.check.runners.contains(&it.subject_id));
+        Ok(ProvenJob {
+            address: address.to_owned(),
+            protection: rules.constitution.protection_of(&job.check.repository),
+            runner_keys: runners.filter(|it| it.revoked_at_optional.is_none()).map(|it| it.public_key).collect(),
+            lists_all: rules.feature_level >= TEAM_LEVEL || job.check.has_options(),
+            job: *job,
+            request_id: origin.event_id,
+            cached_commit: None,
+            recent: RecentResults::default(),
+            ci: None,
+        })
+    }
+
+    /// The head that a job's protected branch has reached since the request, if the journal and the repository agree on it.
+    /// `None` during a stop, in which no check may start.
+    ///
+    /// # Errors
+    /// [`Failure`] if the branch is free, or if the repository or the nodes do not answer.
+    pub async fn landed_head(&self, proven: &ProvenJob) -> Result<Option<Bytes>, Failure> {
+        let request = &proven.job.request;
+        let client = self.for_call().await?;
+        let branch = &request.land.resource;
+        if self.is_check_stopped(proven).await? {
+            return Ok(None);
+        }
+        let head = client.protected_head(branch).await?;
+        let Some(head) = head.filter(|it| *it != request.land.old) else {
+            return Ok(None);
+        };
+        Ok((proven.landed_commit()? == Some(hex::encode(&head.0))).then_some(head))
+    }
+
+    /// Whether a stop covers this runner, or the job's repository.
+    ///
+    /// # Errors
+    /// [`Failure`] if the nodes do not answer.
+    pub async fn is_check_stopped(&self, proven: &ProvenJob) -> Result<bool, Failure> {
+        let client = self.for_call().await?;
+        let repository = &proven.job.check.repository;
+        let (signer, rules) = client.signer().await?;
+        let reach = Reach::of_landing_work(std::slice::from_ref(repository), &signer.subject.subject_id);
+        Ok(rules.grounds.iter().any(|it| reach.meets(&it.scopes)))
+    }
+
+    /// The base of a job with a setup, if a landing has made it the head of a protected branch. A job of the queue gets
+    /// that head also if its own base has not landed.
+    async fn protected_base(&self, proven: &ProvenJob) -> Option<Bytes> {
+        proven.job.check.terms.setup_optional.as_ref()?;
+        let client = self.for_call().await.ok()?;
+        let head = client.protected_head(&proven.base_branch()).await.ok()?;
+        head.filter(|it| it == proven.job.request.base_commit() || proven.job.requested_optional.is_some())
+    }
+
+    /// Runs a named check, pushes its log and its receipt, and reports the result, whether it has passed or not.
+    ///
+    /// # Errors
+    /// [`Failure`] if there is no result in the journal.
+    pub async fn run_check(&self, proven: &ProvenJob, sandbox: &dyn Sandbox) -> Result<GateVerdict, Failure> {
+        let attest = proven.attest(&hex::encode(&proven.job.request.land.new.0));
+        let mut workspace = proven.workspace(sandbox, &attest, self.protected_base(proven).await)?;
+        let check = &proven.job.check;
+        let base = proven.job.request.base_commit();
+        workspace.test_protection = check.options().protection;
+        if workspace.test_protection == TestProtection::Report
+            && proven.recent.reports.get(check, base).is_none()
+            && let Some(report) = self.signed_report(proven, workspace.git()).await
+        {
+            proven.recent.reports.insert(check, base, report);
+        }
+        let (receipt, logs) = proven.run(&workspace).await?;
+        let verdict = receipt.verdict_and_findings.verdict;
+        let deliver = async || {
+            let client = self.for_call().await?;
+            let (signer, _) = client.signer().await?;
+            let scope = *client.signed_status().await?.scope();
+            let envelope = signer.seal(scope, &receipt);
+            let passed = Some(&envelope).filter(|_| verdict == GateVerdict::Passed);
+            workspace.push_all(&Vec::from_iter(logs.iter().map(Vec::as_slice)), passed, (&signer, scope))?;
+            match client.submit(&RawCommand::ReportCheck(envelope)).await?.accepted() {
+                // Another runner was faster.
+                Ok(_) | Err(Refusal::AlreadySpent) => Ok(verdict),
+                Err(refusal) => Err(refused(refusal)),
+            }
+        };
+        for _ in 1..DELIVERIES_MAX {
+            match deliver().await {
+                Err(Failure { code: ExitCode::Unavailable | ExitCode::Indeterminate, .. }) => {
+                    world::sleep(RETRY_PAUSE).await
+                }
+                result => return result,
+            }
+        }
+        deliver().await
+    }
+}

@@ -1,0 +1,189 @@
+//! Finds out why persons must decide a commit that has passed its check, and adds that to the receipt.
+//!
+//! ```text
+//!   texts of both commits ──▶ redefinition, weakened tests ─┐
+//!   run with the base's tests ──▶ failure ──────────────────┼─▶ receipt
+//!   reports, or else the scripts that have run ─────────────┘
+//! ```
+
+use std::time::Duration;
+
+use redlatch_base::world;
+use redlatch_gate::push::LOG_BYTES_MAX;
+use redlatch_test_reports::{Loss, Report};
+use redlatch_types::records::{BoundedText, GateReceiptV1, LandingNote, OldTestsV1, TestFinding, TestProtection};
+use redlatch_types::{Bytes, Digest};
+
+use super::scripts::Scripts;
+use super::{ProvenJob, old_tests};
+use crate::escape;
+use crate::failure::Failure;
+use crate::git::ObjectId;
+use crate::services::attest::Cache;
+use crate::services::attest::isolated::{Ran, Workspace};
+use crate::services::attest::observe::Seen;
+
+/// How many weakened tests a receipt names. A log has the others.
+const NAMED_MAX: usize = 20;
+
+/// One sentence for persons. The journal bounds the whole receipt.
+type Sentence = BoundedText<240>;
+
+/// All that speaks against a landing without persons.
+#[derive(Default)]
+pub(super) struct Judged {
+    redefinition: Option<String>,
+    /// Removals come first.
+    weakenings: Vec<String>,
+    /// Present if the commit changes a path that can have tests.
+    paths_digest: Option<Digest>,
+    /// The run with the base's tests.
+    second_run: Option<Ran>,
+}
+
+impl ProvenJob {
+    /// Judges the workspace's commit, which differs from its base in the `changed` paths.
+    ///
+    /// # Errors
+    /// [`Failure`] if the sandbox does not work.
+    pub(super) async fn judge(
+        &self,
+        workspace: &Workspace<'_>,
+        ran: &Ran,
+        changed: &[String],
+        cache: Cache,
+    ) -> Result<Judged, Failure> {
+        let check = &self.job.check;
+        let base = ObjectId::of_bytes(&self.job.request.base_commit().0).map(|(it, _)| it);
+        let compared = old_tests::compare(workspace, check, base.as_ref(), changed, self.lists_all).await;
+        let mut judged = Judged { redefinition: compared.redefinition, ..Judged::default() };
+        if !ran.has_passed() {
+            return Ok(judged);
+        }
+        judged.weakenings = compared.weakenings;
+        judged.paths_digest = check.changed_tests(changed);
+        if let Some(restored) = &compared.restored {
+            judged.second_run = Some(workspace.run_other(restored, cache).await?);
+        }
+        if let Some(base) = base.filter(|_| check.reads_sources()) {
+            // The journal gives a mission's check this much more time.
+            let limit = Duration::from_secs(2 * check.time_limit_seconds);
+            let observed = self.judge_runs(workspace, &ran.seen, (&base, changed, cache), &mut judged);
+            if world::timeout(limit, Box::pin(observed)).await.ok().transpose()?.is_none() {
+                judged.weakenings.insert(0, "no time was left to compare the run with that of the base".to_owned());
+            }
+        }
+        Ok(judged)
+    }
+
+    /// Adds the tests that no longer pass. Then it looks for a changed script.
+    async fn judge_runs(
+        &self,
+        workspace: &Workspace<'_>,
+        seen: &Seen,
+        (base, changed, cache): (&ObjectId, &[String], Cache),
+        judged: &mut Judged,
+    ) -> Result<(), Failure> {
+        let check = &self.job.check;
+        if check.options().protection == TestProtection::Report {
+            // If old tests may change, the commit must only pass them as the base has them.
+            let second_run = judged.second_run.as_ref().filter(|_| check.terms.old_tests_may_change);
+            let lost = match &second_run.map_or(seen, |it| &it.seen).report {
+                Ok(report) => self.recent.reports.losses(workspace, check, (base, cache), report).await?,
+                Err(why) => Err(format!("the report cannot be read: {why}")),
+            };
+            let sentences = lost.map_or_else(|why| vec![why], |it| unnamed_losses(it, &judged.weakenings));
+            judged.weakenings.splice(..0, sentences);
+        }
+        if judged.redefinition.is_some() {
+            return Ok(());
+        }
+        let scripts = Scripts { workspace, check, cache };
+        // A commit must not get rid of the scripts' protection by bringing the first report.
+        let of_base = self.recent.reports.get(check, &Bytes(base.bytes().to_vec()));
+        let has_names = of_base.is_some_and(|it| it.names_its_tests());
+        judged.redefinition = if has_names && seen.report.as_ref().is_ok_and(Report::names_its_tests) {
+            let script = scripts.first_needed(base, changed, seen.reads.as_ref()).await?;
+            script.map(|it| format!("this check starts {it:.160}, and has not passed with the base's version"))
+        } else {
+            let script = scripts.first_changed(base, changed, seen.reads.as_ref()).await?;
+            script.map(|it| format!("this check starts {it:.200}, which has changed"))
+        };
+        Ok(())
+    }
+}
+
+/// The losses that the comparison of texts has not named as removed.
+fn unnamed_losses(losses: Vec<Loss>, named: &[String]) -> Vec<String> {
+    let is_named = |loss: &Loss| match loss {
+        Loss::Missing(test) => {
+            named.iter().take(NAMED_MAX).any(|it| it.contains(&format!(" removes {} of ", test.name)))
+        }
+        Loss::Skipped(_) | Loss::Fewer(_) => false,
+    };
+    losses.iter().filter(|it| !is_named(it)).map(ToString::to_string).collect()
+}
+
+impl Judged {
+    /// Writes all findings into a receipt of a named check, and returns the logs that they name. Below feature level 11,
+    /// `lists_all` is not set, and the journal shows only one sentence about the texts.
+    pub(super) fn add_to(self, receipt: &mut GateReceiptV1, lists_all: bool) -> Vec<Vec<u8>> {
+        // The commit chooses the names in a sentence, and persons read it in the text that they approve.
+        let mut named = Vec::from_iter(self.weakenings.iter().map(|it| escape::line(it)));
+        let mut logs = Vec::new();
+        if lists_all {
+            let mut list = (named.join("\n") + "\n").into_bytes();
+            let more = named.len().saturating_sub(NAMED_MAX);
+            named = named.iter().take(NAMED_MAX).map(|it| Sentence::lossy(it).to_string()).collect();
+            if more > 0 {
+                list.truncate(usize::try_from(LOG_BYTES_MAX).unwrap_or(usize::MAX));
+                named.push(format!("and {more} more: redlatch check log {}", Digest::of(&list)));
+                logs.push(list);
+            }
+        } else {
+            named.truncate(1);
+        }
+        let mut named = named.into_iter();
+        let failure = self.second_run.as_ref().filter(|it| !it.has_passed()).map(old_tests::failure);
+        let tests = self.paths_digest.map(|paths_digest| OldTestsV1 {
+            paths_digest,
+            log_digest_optional: self.second_run.as_ref().map(|it| it.receipt.verdict_and_findings.log_digest),
+            failure_optional: failure.map(|it| TestFinding::lossy(&escape::line(&it))),
+            change_optional: named.next().map(|it| TestFinding::lossy(&it)),
+        });
+        let redefinition = self.redefinition.map(|it| Sentence::lossy(&escape::line(&it)));
+        if let Some(checked) = &mut receipt.check_optional {
+            checked.is_redefined = redefinition.is_some();
+            checked.old_tests_optional = tests.map(Box::new);
+        }
+        let findings = &mut receipt.verdict_and_findings.findings;
+        findings.extend(redefinition.map(|it| LandingNote::redefining_finding(it.as_str())));
+        findings.extend(named.map(|it| LandingNote::weakening_finding(&it)));
+        logs.extend(self.second_run.map(|it| it.log));
+        logs
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_kit::{RUNNER, World, gate_receipt};
+    use redlatch_types::Canonical;
+    use redlatch_types::limits::{CHECK_NOTES_BYTES_MAX, CHECK_RECEIPT_BYTES_MAX};
+
+    use super::*;
+
+    #[test]
+    fn a_receipt_names_as_many_weakened_tests_as_fit_and_a_log_has_the_rest() {
+        let mut receipt = gate_receipt(&World::with_check(), 1, |_| {}, RUNNER)
+            .open::<GateReceiptV1>()
+            .expect("signed")
+            .record()
+            .clone();
+        let weakenings = Vec::from_iter((0..25).map(|it| format!("{it} {}", "ä\n".repeat(200))));
+        let logs = Judged { weakenings, ..Judged::default() }.add_to(&mut receipt, true);
+        let notes = receipt.weakenings();
+        assert_eq!((notes.len(), String::from_utf8_lossy(&logs[0]).lines().count()), (NAMED_MAX + 1, 25));
+        assert_eq!(notes[NAMED_MAX].to_string(), format!("and 5 more: redlatch check log {}", Digest::of(&logs[0])));
+        assert!(receipt.to_canonical().len() < CHECK_NOTES_BYTES_MAX + CHECK_RECEIPT_BYTES_MAX / 8);
+    }
+}

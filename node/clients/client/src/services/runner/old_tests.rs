@@ -1,0 +1,170 @@
+//! Compares the old tests with the new ones, and runs a check again with exactly the base's tests.
+
+use std::time::Duration;
+
+use redlatch_old_tests::{FILE_BYTES_MAX, TestFiles, lists_dependencies};
+use redlatch_types::records::{CheckV1, path_matcher};
+
+use crate::failure::{Failure, usage};
+use crate::git::{Git, GitError, ObjectId};
+use crate::services::attest::isolated::{Ran, Workspace};
+
+/// Most bytes of a list of files.
+const LIST_BYTES_MAX: u64 = 64 << 20;
+/// How long git may take for such a list, or for a file.
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
+/// How many failed tests a receipt names.
+const NAMED_MAX: usize = 3;
+/// How unittest, pytest, Go, TAP, Node.js, Jest, Vitest and mocha begin the line that names a failed test.
+const FAILURE_STARTS: [&str; 11] =
+    ["FAIL: ", "ERROR: ", "FAILED ", "--- FAIL", "not ok ", "✖ ", "✘ ", "● ", "× ", "FAIL ", "1) "];
+/// How cargo, Gradle and Maven end that line.
+const FAILURE_ENDS: [&str; 3] = [" FAILED", "<<< FAILURE!", "<<< ERROR!"];
+
+/// What the texts of a commit and its base say. Verifiers compute the same.
+#[derive(Default)]
+pub(super) struct Compared {
+    /// Why the commit redefines the check.
+    pub(super) redefinition: Option<String>,
+    /// The weakened tests, removals first.
+    pub(super) weakenings: Vec<String>,
+    /// A child of the commit with the base's tests, if those need a run.
+    pub(super) restored: Option<ObjectId>,
+}
+
+/// Compares the workspace's commit with its base, from which it differs in the `changed` paths.
+pub(super) async fn compare(
+    workspace: &Workspace<'_>,
+    check: &CheckV1,
+    base: Option<&ObjectId>,
+    changed: &[String],
+    is_lenient: bool,
+) -> Compared {
+    let defining = check.first_defining(changed.iter().map(String::as_str));
+    let by_paths = Compared {
+        redefinition: defining.map(|it| format!("{it:.200} defines this check and has changed")),
+        ..Compared::default()
+    };
+    let has_tests = check.changed_tests(changed).is_some();
+    let has_dependencies = check.reads_sources() && changed.iter().any(|it| lists_dependencies(it));
+    let Some(base) = base.filter(|_| has_tests || has_dependencies) else {
+        return by_paths;
+    };
+    match compare_files(workspace.git(), check, [base, workspace.commit()], has_tests, is_lenient).await {
+        Ok(compared) if has_dependencies => compared,
+        Ok(compared) => Compared { redefinition: by_paths.redefinition, ..compared },
+        Err(it) => Compared { weakenings: vec![format!("the tests cannot be compared: {}", it.text)], ..by_paths },
+    }
+}
+
+async fn compare_files(
+    git: &Git,
+    check: &CheckV1,
+    [base, commit]: [&ObjectId; 2],
+    has_tests: bool,
+    is_lenient: bool,
+) -> Result<Compared, Failure> {
+    let mut listings = Vec::new();
+    for id in [base, commit].map(ToString::to_string) {
+        match git.run_limited(&["ls-tree", "-r", "-z", &id], LIST_BYTES_MAX, READ_TIMEOUT).await? {
+            (_, true) => return Err(usage("the commit has too many files")),
+            (listing, false) => listings.push(listing),
+        }
+    }
+    let is_test = path_matcher(&check.terms.test_paths);
+    let mut files = TestFiles::new(&listings[0], &listings[1], &is_test).ok_or(GitError::Unreadable("ls-tree"))?;
+    if is_lenient {
+        files = files.lenient();
+    }
+    if check.reads_sources() {
+        files = files.with_sources();
+    }
+    while let Some(id) = files.next_blob() {
+        let arguments = ["cat-file", "blob", id];
+        if let (content, false) = git.run_limited(&arguments, FILE_BYTES_MAX + 1, READ_TIMEOUT).await? {
+            files.supply(id, &content);
+        }
+    }
+    let mut compared =
+        Compared { redefinition: files.redefinition(&path_matcher(&check.defining_patterns())), ..Compared::default() };
+    if has_tests && !check.terms.old_tests_may_change {
+        compared.weakenings = files.weakenings();
+    }
+    if has_tests && files.needs_second_run() {
+        let mut changes = files.restoring_input();
+        for source in files.restored_sources() {
+            changes.extend(git.index_line(source.mode, source.path, source.text.as_bytes())?);
+        }
+        compared.restored = Some(git.changed_copy(commit, &changes)?);
+    }
+    Ok(compared)
+}
+
+/// What has failed in a run: by its report, or else by its log, or else by its findings.
+pub(super) fn failure(ran: &Ran) -> String {
+    let sentences = || Vec::from_iter(ran.receipt.plain_findings()).join("; ");
+    ran.seen.failed_tests().or_else(|| failed_tests(&ran.log)).unwrap_or_else(sentences)
+}
+
+/// The first lines of a log that name failed tests.
+fn failed_tests(log: &[u8]) -> Option<String> {
+    let log = crate::logs::without_colours(&String::from_utf8_lossy(log));
+    let names_a_test = |line: &&str| {
+        let is_total = ["FAILED (", "✖ failing", "BUILD ", "● Console"].iter().any(|it| line.starts_with(it));
+        !is_total
+            && (FAILURE_STARTS.iter().any(|it| line.starts_with(it))
+                || FAILURE_ENDS.iter().any(|it| line.ends_with(it)))
+    };
+    let mut lines = Vec::from_iter(log.lines().map(str::trim).filter(names_a_test).take(NAMED_MAX));
+    lines.dedup();
+    (!lines.is_empty()).then(|| lines.join("; "))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use redlatch_types::records::Text;
+
+    use super::*;
+    use crate::git::ObjectFormat;
+
+    #[tokio::test]
+    async fn restores_exactly_the_test_files_of_the_base() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let git = Git::init(folder.path(), ObjectFormat::Sha1).expect("git");
+        let commit = |files: &[(&str, &str)]| {
+            git.run(&["rm", "-rq", "--ignore-unmatch", "."]).expect("git");
+            for (path, text) in files {
+                let path = folder.path().join(path);
+                fs::create_dir_all(path.parent().expect("a folder")).expect("made");
+                fs::write(path, text).expect("written");
+            }
+            git.run(&["add", "-A"]).expect("git");
+            git.run(&["-c", "user.name=a", "-c", "user.email=a@b", "commit", "-qm", "a"]).expect("git");
+            git.resolve("HEAD", ObjectFormat::Sha1).expect("a commit")
+        };
+        let base = commit(&[("src", "old"), ("tests/a", "old"), ("tests/b", "old")]);
+        let expected = commit(&[("src", "new"), ("tests/a", "old"), ("tests/b", "old")]);
+        let new = commit(&[("src", "new"), ("tests/a", "new"), ("tests/b/c", "new")]);
+        let tree = |id: &ObjectId| git.line(&["rev-parse", &format!("{id}^{{tree}}")]).expect("a tree");
+        let mut check = redlatch_kit::journal::unit_check();
+        check.terms.test_paths = vec![Text::lossy("tests")];
+        for (may_change, change) in [(false, &["tests/b is removed", "tests/a has changed"][..]), (true, &[])] {
+            check.terms.old_tests_may_change = may_change;
+            let compared = compare_files(&git, &check, [&base, &new], true, true).await.expect("compared");
+            assert_eq!(compared.restored.as_ref().map(tree), Some(tree(&expected)));
+            assert_eq!(compared.weakenings, change);
+        }
+        check.terms.test_paths = vec![Text::lossy("tests/b/c")];
+        let compared = compare_files(&git, &check, [&base, &new], true, true).await.expect("compared");
+        assert_eq!((compared.restored, compared.weakenings.len()), (None, 0));
+    }
+
+    #[test]
+    fn names_the_failed_tests_of_a_log() {
+        let log = "ok a\n  \x1b[31mFAIL: test_b\x1b[0m\ntest c ... FAILED\nFAILED (failures=1)\n";
+        assert_eq!(failed_tests(log.as_bytes()).as_deref(), Some("FAIL: test_b; test c ... FAILED"));
+        assert_eq!(failed_tests(b"Segmentation fault"), None);
+    }
+}

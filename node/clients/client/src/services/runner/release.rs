@@ -1,0 +1,266 @@
+//! The gates and the review of a release candidate. Each job fetches the files again, and compares them with the manifest.
+
+use std::fs::{self, File};
+use std::io::Read;
+use std::path::Path;
+use std::time::Duration;
+
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::FileError;
+use redlatch_base::world::{self, Monotonic};
+use redlatch_journal::IndexKey;
+use redlatch_journal::summary::manifest_terms;
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_types::event::Event;
+use redlatch_types::records::{
+    EvidenceActV1, GateFindingsV1, GateMetricV1, GateVerdict, ManifestV1, MissionChange, ProtectionV1, ReleaseFileV1,
+    Text,
+};
+use redlatch_types::{MissionNumber, Name, Refusal};
+
+use super::review::{DOCUMENT_BYTES_MAX, document};
+use super::{Material, RETRY_PAUSE};
+use crate::checks::{log_end, read_log};
+use crate::client::{Client, Signer};
+use crate::failure::Failure;
+use crate::git::Git;
+use crate::landed::not_landed;
+use crate::services::attest::isolated::Workspace;
+use crate::services::attest::{Artifacts, Attest, Cache, Sandbox};
+use crate::services::duty::{Remark, through_outage, unproven};
+use crate::work::mission::facts::MissionFacts;
+
+/// How long a failed fetch is repeated. The effector may learn of a candidate later than this service.
+const FETCH_RETRY_TIME: Duration = Duration::from_secs(30);
+/// How much of the end of a log is searched for a metric. The sandbox cuts a long log only before that part.
+const METRIC_BYTES_MAX: usize = 512 * 1_024;
+
+/// A candidate that persons have confirmed, and whose terms name this service.
+pub struct ProvenRelease {
+    /// Its manifest.
+    pub manifest: ManifestV1,
+    mission: MissionNumber,
+    /// Path or URL of the repository.
+    address: String,
+    protection: ProtectionV1,
+    client: Client,
+    signer: Signer,
+}
+
+impl Client {
+    /// Reads the candidate of a mission. One node alone cannot make a service run its commands.
+    ///
+    /// # Errors
+    /// [`Failure`] unless receipts prove the manifest and its confirmation.
+    pub async fn proven_release(&self, mission: MissionNumber) -> Result<ProvenRelease, Failure> {
+        let client = self.for_call().await?;
+        let (signer, rules) = client.signer().await?;
+        let facts = MissionFacts::fetch(&client, mission).await?;
+        let own = &signer.subject.subject_id;
+        let manifest =
+            facts.brief.manifest().filter(|it| it.terms.runners.contains(own) || it.terms.reviewers.contains(own));
+        let manifest = manifest.ok_or_else(|| unproven("a release that names this service"))?.clone();
+        let unconfirmed = || unproven("that persons have confirmed the release");
+        let opened = facts.events.iter().find(|it| it.change == MissionChange::Opened);
+        let key = IndexKey::Mission(mission, opened.ok_or_else(unconfirmed)?.head);
+        match client.proven(At::IndexKey(key.to_bytes())).await?.0 {
+            Event::Mission(it) if it.mission == mission && it.change == MissionChange::Opened => Ok(ProvenRelease {
+                address: client.address_for_service(&rules, &manifest.terms.branch.repository)?,
+                protection: rules.constitution.protection_of(&manifest.terms.branch.repository),
+                manifest,
+                mission,
+                client,
+                signer,
+            }),
+            _ => Err(unconfirmed()),
+        }
+    }
+}
+
+impl ProvenRelease {
+    /// Fetches all files into a new folder below `parent`. The inner failure names a file that differs from the manifest:
+    /// that is a result, while an outage is none.
+    async fn fetch_files(&self, parent: &Path) -> Result<Result<Artifacts, Failure>, Failure> {
+        let folder = parent.join("artifacts");
+        let version = self.manifest.version.to_string();
+        let begun = Monotonic::now();
+        loop {
+            fs::create_dir(&folder).map_err(FileError::io("create", &folder))?;
+            match self.client.fetch_release_files(&self.manifest, &folder).await {
+                Ok(()) => return Ok(Ok(Artifacts { folder, version })),
+                Err(failure) if failure.refusal == Some(Refusal::CandidateMismatch) => {
+                    return Ok(Err(failure));
+                }
+                Err(failure) if begun.elapsed() >= FETCH_RETRY_TIME => return Err(failure),
+                Err(_) => fs::remove_dir_all(&folder).map_err(FileError::io("remove", &folder))?,
+            }
+            world::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Runs a gate, pushes its log, and reports the result, whether it has passed or not.
+    ///
+    /// # Errors
+    /// [`Failure`] if there is no result in the journal.
+    pub async fn run_gate(&self, gate: &Name, sandbox: &dyn Sandbox) -> Result<GateVerdict, Failure> {
+        let manifest = &self.manifest;
+        let terms = &self.manifest.terms;
+        let commit = hex::encode(&manifest.commit.0);
+        let branch = &terms.branch;
+        let (_, command) = terms.required().find(|(it, _)| *it == gate).ok_or_else(|| unproven("the gate"))?;
+        let attest =
+            Attest::of(gate.clone(), &branch.repository, &self.address, &commit, command, terms.time_limit_seconds);
+        let mut workspace = Workspace::fetch(sandbox, &attest)?;
+        workspace.protection = Some(self.protection.clone());
+        workspace.terms = self.client.repository_terms(&branch.repository, &self.signer.subject.subject_id).await?;
+        let artifacts = match self.client.for_call().await?.protected_head(branch).await {
+            Ok(head) if workspace.is_on(branch.reference.as_str(), head.as_ref())? => {
+                self.fetch_files(workspace.folder.path()).await?
+            }
+            Ok(_) => Err(not_landed(&commit, branch)),
+            Err(failure) if failure.code == ExitCode::Usage => Err(failure),
+            Err(failure) => return Err(failure),
+        };
+        workspace.artifacts = artifacts.as_ref().ok().cloned();
+        let (mut receipt, log) = workspace.run(None, artifacts.err(), Cache::None).await?;
+        receipt.release_candidate_digest = manifest.digest();
+        if workspace.artifacts.is_some() {
+            receipt.artifact_digests = manifest.file_digests();
+        }
+        if let Some(metric) = terms.metric_of(gate) {
+            measure(metric, &log, &mut receipt.verdict_and_findings);
+        }
+        let workspace = &workspace;
+        let log = &log;
+        through_outage(move || async move {
+            let scope = *self.client.for_call().await?.signed_status().await?.scope();
+            workspace.push(log, None, (&self.signer, scope))
+        })
+        .await?;
+        let verdict = receipt.verdict_and_findings.verdict;
+        self.client.deliver_evidence(&EvidenceActV1::Gate(self.mission, Box::new(receipt))).await?;
+        Ok(verdict)
+    }
+
+    /// Fetches what a reviewer judges, below `parent`. A model has no tools, so the documents and the gates' logs are
+    /// also texts of the packet.
+    ///
+    /// # Errors
+    /// [`Failure`] unless receipts prove that the gates have passed, or if repository or effector do not answer.
+    pub async fn material(&self, parent: &Path) -> Result<Material, Failure> {
+        let manifest = &self.manifest;
+        let terms = manifest_terms(manifest).into_iter().map(|(name, value)| format!("\n{name}: {value}"));
+        let mut remarks = vec![Remark { by: "journal".to_owned(), kind: "manifest", text: terms.collect() }];
+        for gate in &manifest.terms.gates {
+            if gate.command_optional.is_some() {
+                remarks.push(self.passed_gate(&gate.name).await?);
+            }
+        }
+        let task = format!("Release {} {}", manifest.terms.name, manifest.version);
+        let mut material =
+            Material::fetch(parent, (&self.address, &self.protection), &manifest.commit, &manifest.commit, task)?;
+        match self.fetch_files(material.folder.path()).await? {
+            Ok(artifacts) => {
+                for (kind, file) in [
+                    ("rollback_plan", &manifest.rollback_plan),
+                    ("provenance", &manifest.provenance),
+                    ("sbom", &manifest.sbom),
+                ] {
+                    remarks.push(document(
+                        if manifest.terms.build_optional.is_some() { "builder" } else { "proposer" },
+                        kind,
+                        &beginning(&artifacts, file)?,
+                        file.bytes > DOCUMENT_BYTES_MAX,
+                    ));
+                }
+                material.artifacts = Some(artifacts);
+            }
+            Err(failure) => material.defect = Some(failure.text),
+        }
+        material.packet.findings = remarks;
+        Ok(material)
+    }
+
+    /// The end of the log of a gate that has passed.
+    async fn passed_gate(&self, gate: &Name) -> Result<Remark, Failure> {
+        let client = self.client.for_call().await?;
+        let key = IndexKey::ReleaseGate(self.mission, gate.clone());
+        if let Event::Evidence(act, origin) = client.proven(At::IndexKey(key.to_bytes())).await?.0
+            && let EvidenceActV1::Gate(_, receipt) = *act
+            && receipt.gate_id == *gate
+            && receipt.check(&self.manifest.digest()).is_ok()
+        {
+            let log =
+                read_log(&Git::in_folder(Path::new(".")), &self.address, &receipt.verdict_and_findings.log_digest)
+                    .await;
+            let end = log.map_or_else(|failure| format!("\n{}", failure.text), |it| log_end(&it));
+            return Ok(Remark {
+                by: origin.subject_id.to_string(),
+                kind: "gate",
+                text: format!("{gate} has passed{end}"),
+            });
+        }
+        Err(unproven(&format!("that the gate {gate} has passed")))
+    }
+}
+
+/// Reads the last line `NAME=VALUE` of a log. The gate fails without a value that meets the thresholds.
+fn measure(metric: &GateMetricV1, log: &[u8], found: &mut GateFindingsV1) {
+    let skipped = log.len().saturating_sub(METRIC_BYTES_MAX);
+    let log = String::from_utf8_lossy(&log[skipped..]);
+    let start = format!("{}=", metric.name);
+    let whole_lines = log.lines().skip(usize::from(skipped > 0));
+    found.metric_optional =
+        whole_lines.filter_map(|it| it.strip_prefix(&start)).last().map(|it| Text::lossy(it.trim()));
+    if !found.metric_optional.as_ref().is_some_and(|it| metric.is_met_by(it)) {
+        found.verdict = GateVerdict::Failed;
+    }
+    found.findings.push(Text::lossy(&match &found.metric_optional {
+        Some(value) => format!("{metric}, and is {value}"),
+        None => format!("{metric}, but the end of the log has no line {start}NUMBER"),
+    }));
+}
+
+fn beginning(artifacts: &Artifacts, file: &ReleaseFileV1) -> Result<Vec<u8>, FileError> {
+    let path = artifacts.folder.join(file.name.as_str());
+    let mut bytes = Vec::new();
+    File::open(&path)
+        .and_then(|it| it.take(DOCUMENT_BYTES_MAX).read_to_end(&mut bytes))
+        .map_err(FileError::io("read", &path))?;
+    Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::Digest;
+
+    use super::*;
+
+    #[test]
+    fn the_last_printed_value_decides_and_a_missing_one_fails() {
+        let metric =
+            GateMetricV1 { name: redlatch_kit::id("ms"), min_optional: None, max_optional: Some(Text::lossy("2.5")) };
+        let early = format!("ms=1{}", "\n".repeat(METRIC_BYTES_MAX));
+        for (log, passes) in [
+            ("ms=9\nms=2.5\r\nok", true),
+            ("ms=1\nms=2.6", false),
+            ("ms=NaN", false),
+            ("ms=", false),
+            ("items=1", false),
+            (early.as_str(), false),
+        ] {
+            let mut found = GateFindingsV1 {
+                verdict: GateVerdict::Passed,
+                exit_code_optional: Some(0),
+                started_at_clock: 0,
+                ended_at_clock: 0,
+                log_digest: Digest::ZERO,
+                log_bytes: 1,
+                findings: Vec::new(),
+                metric_optional: None,
+            };
+            measure(&metric, log.as_bytes(), &mut found);
+            assert_eq!(found.verdict == GateVerdict::Passed, passes, "{log}");
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! Compares the report of a commit with that of its base. The base's own landing has usually left that report.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use redlatch_test_reports::{Loss, Report};
+use redlatch_types::records::{CheckV1, GateReceiptV1, candidate_digest};
+use redlatch_types::{Bytes, Canonical, Digest, Envelope};
+
+use super::ProvenJob;
+use crate::checks::read_log;
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::git::{Git, ObjectId};
+use crate::services::attest::Cache;
+use crate::services::attest::isolated::Workspace;
+
+/// How many reports a runner keeps in its memory.
+const KEPT_MAX: usize = 32;
+
+/// The digest of a check, a commit on which it has passed, and the report.
+type Kept = (Digest, Bytes, Arc<Report>);
+
+/// The latest reports that a runner has seen, the oldest first.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Reports(Arc<Mutex<VecDeque<Kept>>>);
+
+impl Reports {
+    fn kept(&self) -> MutexGuard<'_, VecDeque<Kept>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn get(&self, check: &CheckV1, commit: &Bytes) -> Option<Arc<Report>> {
+        let key = (check.digest(), commit);
+        self.kept().iter().rfind(|(check, commit, _)| (*check, commit) == key).map(|(.., report)| Arc::clone(report))
+    }
+
+    pub(super) fn insert(&self, check: &CheckV1, commit: &Bytes, report: Report) {
+        let mut kept = self.kept();
+        kept.push_back((check.digest(), commit.clone(), Arc::new(report)));
+        if kept.len() > KEPT_MAX {
+            kept.pop_front();
+        }
+    }
+
+    /// What `report` lacks of the tests that pass on the base. The inner error says why the two cannot be compared.
+    ///
+    /// Before it names a loss, it has two runs of the base, one of them here and now. So no test counts whose name or
+    /// result depends on the time, or on another runner's machine.
+    ///
+    /// # Errors
+    /// [`Failure`] if the sandbox does not work.
+    pub(super) async fn losses(
+        &self,
+        workspace: &Workspace<'_>,
+        check: &CheckV1,
+        (base, cache): (&ObjectId, Cache),
+        report: &Report,
+    ) -> Result<Result<Vec<Loss>, String>, Failure> {
+        let commit = Bytes(base.bytes().to_vec());
+        let first = match self.get(check, &commit) {
+            Some(known) => known,
+            None => {
+                let mut ran = workspace.run_other(base, cache).await?;
+                if !ran.has_passed() {
+                    // An unsteady failure can end the run before most tests.
+                    ran = workspace.run_other(base, cache).await?;
+                }
+                match ran.seen.report.clone() {
+                    Ok(own) if ran.has_passed() => {
+                        self.insert(check, &commit, own.clone());
+                        Arc::new(own)
+                    }
+                    Ok(own) if !own.is_empty() || report.is_empty() => Arc::new(own),
+                    Ok(_) => return Ok(Err("the base fails without a report, so its tests are unknown".to_owned())),
+                    Err(why) => return Ok(Err(format!("the report of the base cannot be read: {why}"))),
+                }
+            }
+        };
+        if report.lost_since(&first, &first).is_empty() {
+            return Ok(Ok(Vec::new()));
+        }
+        if report.is_empty() {
+            return Ok(Err("the report is missing, but the base has one".to_owned()));
+        }
+        // A run that breaks off would excuse all tests that it has not reached.
+        let again = workspace.run_other(base, cache).await?;
+        let second = again.seen.report.as_ref().ok().filter(|it| again.has_passed() && !it.is_empty());
+        Ok(Ok(report.lost_since(&first, second.unwrap_or(&first))))
+    }
+}
+
+impl Client {
+    /// The report of a job's base, as one of the check's runners has signed it.
+    pub(super) async fn signed_report(&self, proven: &ProvenJob, git: &Git) -> Option<Report> {
+        let check = &proven.job.check;
+        let client = self.for_call().await.ok()?;
+        let base = candidate_digest(&check.repository, proven.job.request.base_commit());
+        let listed = client.ask(async |left| client.nodes.checks(base, left).await).await.ok()?;
+        let receipt = listed.results.iter().rev().find_map(|result| {
+            let signed = Envelope::from_canonical(&result.receipt).ok()?.open::<GateReceiptV1>().ok()?;
+            let receipt = signed.record();
+            let counts = proven.runner_keys.contains(signed.key())
+                && receipt.check(&base).is_ok()
+                && receipt.check_optional.as_ref()?.definition_digest == check.digest();
+            counts.then(|| receipt.clone())
+        })?;
+        let digest = receipt.artifact_digests.first()?;
+        if *digest == Digest::of(b"") {
+            return Some(Report::default());
+        }
+        let list = read_log(git, &proven.address, digest).await.ok()?;
+        Report::from_list(str::from_utf8(&list).ok()?)
+    }
+}

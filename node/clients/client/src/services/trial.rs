@@ -1,0 +1,227 @@
+//! Tries a check before it judges a landing: it must pass on the branch's head, and fail if the sources are broken.
+
+use std::path::{Path, PathBuf};
+
+use redlatch_test_reports::{Outcome, Report};
+use redlatch_types::records::{CheckV1, GateReceiptV1, GateVerdict, ProtectionV1, TestProtection, Text, path_matcher};
+use redlatch_types::{Bytes, Digest};
+use serde::{Deserialize, Serialize};
+
+use crate::checks::cause::likely_cause;
+use crate::checks::log_end;
+use crate::escape;
+use crate::failure::{Failure, usage};
+use crate::git::{Git, ObjectId};
+use crate::services::attest::isolated::Workspace;
+use crate::services::attest::observe::{REPORTED_FAILURE, REPORTS_VARIABLE};
+use crate::services::attest::setup::{SETUP_CACHED, SETUP_FAILED};
+use crate::services::attest::{Attest, Cache, Sandbox};
+
+pub use redlatch_journal::summary::TrialVerdict;
+
+/// The argument with which `redlatch-runner` runs a trial. The next one is a file with the [`Request`].
+pub const COMMAND: &str = "try";
+/// The file in a development organism that has the last [`Trial`].
+pub const FILE: &str = "trial.json";
+
+/// How a further line of a trial's text begins if it is a warning.
+pub(crate) const WARNING: &str = "WARNING: ";
+/// The endings of the files that a trial breaks. It also breaks executable files.
+const SOURCE_ENDINGS: [&str; 30] = [
+    "py", "pyx", "js", "mjs", "cjs", "jsx", "ts", "mts", "cts", "tsx", "vue", "svelte", "rs", "go", "java", "kt",
+    "scala", "groovy", "c", "h", "cc", "cpp", "hpp", "cs", "rb", "php", "pl", "pm", "swift", "sh",
+];
+/// Not valid in any of these languages.
+const BROKEN: &[u8] = b") ] } redlatch has broken this file on purpose\n";
+
+/// What `redlatch-runner` needs for a trial.
+#[derive(Serialize, Deserialize)]
+pub struct Request<S> {
+    /// The canonical bytes of the check.
+    pub check: Vec<u8>,
+    /// The canonical bytes of the repository's protection, which says what tags a checkout gets.
+    pub protection: Vec<u8>,
+    /// Path or URL of the repository.
+    pub repo: String,
+    /// The section `[sandbox]` of a runner.
+    pub sandbox: S,
+    /// A folder for the trial alone.
+    pub folder: PathBuf,
+}
+
+/// The result of a trial.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Trial {
+    /// Digest of the check's definition.
+    pub check: String,
+    /// What the trial has shown.
+    #[serde(with = "Verdict")]
+    pub verdict: TrialVerdict,
+    /// The same for people. Further lines are the protection and warnings, or the end of a log.
+    pub text: String,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "TrialVerdict", rename_all = "snake_case")]
+enum Verdict {
+    Sound,
+    NoSources,
+    HeadFails,
+    BrokenPasses,
+    NoTests,
+}
+
+impl Trial {
+    /// The last trial in the folder of a development organism.
+    pub fn stored(organism: &Path) -> Option<Trial> {
+        serde_json::from_slice(&std::fs::read(organism.join(FILE)).ok()?).ok()
+    }
+}
+
+/// Runs a check on the default branch of a repository, and on a copy with broken sources. The sandbox must be the trial's own,
+/// because the branch fills its cache.
+///
+/// # Errors
+/// [`Failure`] if the repository does not answer, or if the sandbox does not work.
+pub async fn run(
+    check: &CheckV1,
+    protection: ProtectionV1,
+    repo: &str,
+    sandbox: &dyn Sandbox,
+) -> Result<Trial, Failure> {
+    let (branch, id) = crate::clone::default_branch(&Git::in_folder(Path::new(".")), repo)?
+        .ok_or_else(|| usage(&format!("{repo} has no default branch")))?;
+    let branch = branch.trim_start_matches("refs/heads/");
+    let id = hex::encode(id);
+    let attest = Attest::of(check.name.clone(), &check.repository, repo, &id, &check.command, check.time_limit_seconds);
+    let mut workspace = Workspace::fetch(sandbox, &attest)?;
+    workspace.terms = check.terms.clone();
+    workspace.protection = Some(protection);
+    workspace.test_protection = check.options().protection;
+    workspace.setup_cache = Some((Digest::ZERO, Bytes(workspace.commit().bytes().to_vec())));
+    let head = format!("{branch} ({id:.12})");
+    let result = |verdict, text: String| Trial {
+        check: check.digest().to_string(),
+        text: format!("check {} {text}", check.name),
+        verdict,
+    };
+    let ran = workspace.run_other(workspace.commit(), Cache::None).await?;
+    if !ran.has_passed() {
+        return Ok(result(TrialVerdict::HeadFails, failure_text(&head, &ran.receipt, &ran.log)));
+    }
+    let listing = workspace.list(&["ls-tree", "-r", "-z", &id]).await?;
+    let broken = match broken_copy(&workspace, &sources(check, &listing))? {
+        Some(broken) => Some(workspace.run_other(&broken, Cache::None).await?),
+        None => None,
+    };
+    let report = ran.seen.report.clone().unwrap_or_default();
+    let has_no_tests = workspace.test_protection == TestProtection::Report && report.count(Outcome::Passed) == 0;
+    let (verdict, text) = match broken {
+        None => {
+            (TrialVerdict::NoSources, format!("passes on {head}, which has no source file that the trial could break"))
+        }
+        Some(broken) if broken.has_passed() => (
+            TrialVerdict::BrokenPasses,
+            format!(
+                "does not test the commit: it passes on {head}, and also if every source file is broken on purpose. It may \
+                 test an installed copy of the project, or find no tests."
+            ),
+        ),
+        Some(_) if has_no_tests => (
+            TrialVerdict::NoTests,
+            format!(
+                "passes on {head}, and fails if the source files are broken, but no test has reported a result. A compiler's \
+                 error alone proves no test."
+            ),
+        ),
+        Some(_) => (TrialVerdict::Sound, format!("passes on {head}, and fails if the source files are broken")),
+    };
+    let lines = [text, protection_text(check, &report)].into_iter().chain(path_warnings(check, &listing));
+    Ok(result(verdict, Vec::from_iter(lines).join("\n")))
+}
+
+/// How many tests have run, and what protects them.
+fn protection_text(check: &CheckV1, report: &Report) -> String {
+    let protection = check.options().protection;
+    match protection {
+        TestProtection::Report if report.names_its_tests() => {
+            format!("{}; persons decide a landing after which one of them no longer runs", report.summary())
+        }
+        TestProtection::Report if report.count(Outcome::Passed) > 0 => format!(
+            "{}; persons decide a landing after which fewer pass, or that changes a script of the check. An option such as -v \
+             would name the tests.",
+            report.summary()
+        ),
+        TestProtection::Report => format!(
+            "no test report was found, so persons decide a landing that changes a script of the check. The command can write \
+             JUnit XML or TAP into ${REPORTS_VARIABLE}."
+        ),
+        _ => protection.meaning().to_owned(),
+    }
+}
+
+/// Warnings about test paths that protect nothing, and about a test that no landing can extend without persons.
+fn path_warnings(check: &CheckV1, listing: &str) -> Vec<String> {
+    let paths = Vec::from_iter(listing.split_terminator('\0').filter_map(|it| Some(it.split_once('\t')?.1)));
+    let is_test = path_matcher(&check.terms.test_paths);
+    let can_have_tests = |path: &&str| is_test(path) || check.reads_sources() && path.ends_with(".rs");
+    let mut warnings = Vec::new();
+    if !check.terms.test_paths.is_empty() && !paths.iter().any(can_have_tests) {
+        warnings.push(format!(
+            "{WARNING}the test paths match no file, so a weakened assertion can land; redlatch propose check --test-path names \
+             others"
+        ));
+    }
+    // The defaults for settings, such as conftest.py, are meant to match in the folders of tests.
+    let mut named = check.defining_patterns();
+    named.retain(|it| !it.as_str().starts_with("**/") || check.command.as_str().contains(&it.as_str()[3..]));
+    let is_named = path_matcher(&named);
+    warnings.extend(paths.iter().find(|it| is_test(it) && is_named(it)).map(|it| {
+        format!(
+            "{WARNING}{} is a test, but also defines the check, so persons decide even a new test in it",
+            escape::line(it)
+        )
+    }));
+    warnings
+}
+
+fn failure_text(head: &str, receipt: &GateReceiptV1, log: &[u8]) -> String {
+    let found = &receipt.verdict_and_findings;
+    let findings = Vec::from_iter(found.findings.iter().map(Text::as_str).filter(|it| *it != SETUP_CACHED));
+    let cause = likely_cause(log).unwrap_or(match found.verdict {
+        GateVerdict::NothingChecked => "the command prints nothing: make it print what it checks",
+        _ if findings.iter().any(|it| it.starts_with(REPORTED_FAILURE)) => {
+            "the command hides a failed test; if its output only looks like a report, use --no-report"
+        }
+        _ if findings.contains(&SETUP_FAILED) => "the setup does not fit this project: choose another one with --setup",
+        _ => "a test fails on that commit, or needs what only your machine has, such as a service, a submodule, or your own \
+              node_modules or .venv",
+    });
+    format!(
+        "fails on {head}, so the environment or that commit is at fault: {}. Likely cause: {cause}.{}",
+        findings.join("; "),
+        log_end(log)
+    )
+}
+
+/// The entries of `git ls-tree -r -z` that are source files: mode and path. Tests and defining paths are none.
+fn sources<'a>(check: &CheckV1, listing: &'a str) -> Vec<(&'a str, &'a str)> {
+    let is_kept = path_matcher(&[&check.defining_patterns()[..], &check.terms.test_paths].concat());
+    let entries = listing.split_terminator('\0').filter_map(|it| Some((it.get(..6)?, it.split_once('\t')?.1)));
+    let has_ending = |path: &str| path.rsplit_once('.').is_some_and(|(_, it)| SOURCE_ENDINGS.contains(&it));
+    let is_source = |mode, path| mode == "100755" || mode == "100644" && has_ending(path);
+    // The script that a command names is the check, whatever its name.
+    let is_named = |path| check.command.as_str().split_whitespace().any(|it| it == path);
+    entries.filter(|(mode, path)| is_source(*mode, path) && !is_kept(path) && !is_named(*path)).collect()
+}
+
+/// A child of the workspace's commit in which these source files are broken. `None` if there is no source file.
+fn broken_copy(workspace: &Workspace<'_>, sources: &[(&str, &str)]) -> Result<Option<ObjectId>, Failure> {
+    if sources.is_empty() {
+        return Ok(None);
+    }
+    let blob = workspace.git().run_with_input(&["hash-object", "-w", "--stdin"], BROKEN)?;
+    let blob = String::from_utf8_lossy(blob.trim_ascii());
+    let entries = String::from_iter(sources.iter().map(|(mode, path)| format!("{mode} {blob}\t{path}\0")));
+    Ok(Some(workspace.git().changed_copy(workspace.commit(), entries.as_bytes())?))
+}

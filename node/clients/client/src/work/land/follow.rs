@@ -1,0 +1,354 @@
+//! Follows a landing request to its end, and reports its steps. A command that gives up withdraws its own request.
+
+use std::time::Duration;
+
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
+use redlatch_journal::queue::{Entry, Step};
+use redlatch_proto::v1;
+use redlatch_types::limits::DAY_MS;
+use redlatch_types::records::{
+    ActionPayload, AutonomyGrantV1, LandingMethod, NoteKind, QueueActV1, RequestEnd, RequestEndV1, Text,
+};
+use redlatch_types::{Digest, IntentDigest, Refusal};
+
+use super::checks::{Collector, OUTAGE_WAIT};
+use super::request::CARRIER_WAIT;
+use super::{Attempt, Land, Plan, WAIT, gate_claim, location, rebase, relayed, report};
+use crate::client::{Client, Signer};
+use crate::failure::{Failure, FailureCause, refused};
+use crate::git::ObjectId;
+use crate::in_force::InForce;
+use crate::intent::cause::Cause;
+use crate::intent::request_end::{conflict_hint, end_failure, freeze_failure};
+use crate::intent::watch::{CommitLeaf, CommitWait, Watch};
+use crate::progress::Progress;
+use crate::push;
+use crate::work::queue::Listing;
+
+/// Pause between two looks at the queue, for each other request. All their commands wake at each change.
+const PAUSE_PER_REQUEST_MS: u64 = 5;
+/// Longest pause between two looks at the queue.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How long the leaves of an intent are read before the next look.
+const READ_TIME: Duration = Duration::from_secs(1);
+
+/// The present intent of the request.
+struct Followed<'a> {
+    watch: Watch<'a>,
+    /// The last result of reading its leaves.
+    read: CommitWait,
+}
+
+/// Follows one request.
+pub(super) struct Follower<'a> {
+    client: &'a Client,
+    signer: &'a Signer,
+    in_force: &'a InForce,
+    plan: &'a Plan<'a>,
+    id: Digest,
+    checks: Collector<'a>,
+    /// For the answer. Git finds them while the service begins its work.
+    addresses: location::Addresses,
+    intent: Option<Followed<'a>>,
+    /// The last step, and since when the request has it.
+    step: Option<(Step, Monotonic)>,
+    summary: String,
+    /// The failure of a check for which no runner asks, and since when.
+    unserved: Option<(Failure, Monotonic)>,
+    /// Since when the leader knows no service of the gate.
+    uncarried_since: Option<Monotonic>,
+    committed_at: Option<Monotonic>,
+}
+
+impl<'a> Follower<'a> {
+    pub(super) fn new(client: &'a Client, who: (&'a Signer, &'a InForce), plan: &'a Plan<'a>, id: Digest) -> Self {
+        Follower {
+            client,
+            signer: who.0,
+            in_force: who.1,
+            plan,
+            id,
+            checks: Collector::new(client, who.0, plan),
+            addresses: location::addresses(&plan.git, plan.remote),
+            intent: None,
+            step: None,
+            summary: String::new(),
+            unserved: None,
+            uncarried_since: None,
+            committed_at: None,
+        }
+    }
+
+    /// Waits for the end. `is_own` says that this command has made the request, and so may withdraw it.
+    ///
+    /// # Errors
+    /// [`Failure`] with the cause. The request can then no longer land, unless the failure is indeterminate.
+    pub(super) async fn run(mut self, arguments: &Land, is_own: bool) -> Result<Attempt, Failure> {
+        let client = self.client;
+        let started = Monotonic::now();
+        let mut answered_at = started;
+        let mut known = None;
+        loop {
+            client.restart_deadline();
+            let mut pause = POLL_INTERVAL;
+            let repository = self.plan.land.resource.repository.to_string();
+            match client.listing_after(known.take(), v1::QueueRequest { repository, ..Default::default() }).await {
+                Ok(listing) if listing.find(self.id).is_some() => {
+                    answered_at = Monotonic::now();
+                    self.observe(&listing).await;
+                    if self.is_abandoned() && self.take_over(&listing, arguments).await? {
+                        return Ok(Attempt::ServiceStopped);
+                    }
+                    pause = pause.min(Duration::from_millis(PAUSE_PER_REQUEST_MS * (listing.entries.len() as u64 - 1)));
+                    known = Some(listing.version);
+                }
+                // The nodes no longer answer a revoked agent, and its requests have ended.
+                Err(denied) if denied.code == ExitCode::Refused => return Err(denied),
+                listing => match client.request_end(self.id).await {
+                    Ok(Some(end)) => return self.finish(&end, arguments.is_durable).await,
+                    _ if answered_at.elapsed() < self.plan.wait.unwrap_or(WAIT) => {}
+                    _ => return Err(self.still_open(&listing.err().map_or("no node has it".to_owned(), |it| it.text))),
+                },
+            }
+            if self.is_out_of_time(started, arguments.is_durable) {
+                let failure = self.not_in_time();
+                if !is_own || self.committed_at.is_some() {
+                    return Err(self.still_open(&format!("it {}", self.summary)));
+                } else if self.withdraw(&failure.text).await? {
+                    return Err(failure);
+                }
+            }
+            if !pause.is_zero() {
+                world::sleep(pause).await;
+            }
+        }
+    }
+
+    /// Reports what is new.
+    async fn observe(&mut self, listing: &Listing) {
+        let Some(listed @ (entry, step)) = listing.find(self.id) else { return };
+        let is_carried = listing.is_carried_by(&entry.request.executor_subject_id);
+        self.uncarried_since = (!is_carried).then(|| self.uncarried_since.unwrap_or_else(Monotonic::now));
+        let summary = listing.describe(listed).summary;
+        let is_delayed = !is_carried
+            || listing.error_of(self.id).is_some()
+            || matches!(step, Step::Behind(_) | Step::Reserved | Step::Forge(1..));
+        if is_delayed && summary != self.summary {
+            self.client.reporter().notice(format!("the request {summary}"));
+        }
+        self.summary = summary;
+        let is_new = self.step.as_ref().is_none_or(|(it, _)| it != step);
+        if is_new {
+            self.step = Some((step.clone(), Monotonic::now()));
+        }
+        if let Some(land) = entry.landing().filter(|_| is_new || matches!(step, Step::Checks(_))) {
+            let since = self.unserved.take().map_or_else(Monotonic::now, |(_, since)| since);
+            self.unserved = self.checks.observe(self.in_force, &land).await.map(|it| (it, since));
+        }
+        self.committed_at = matches!(step, Step::Move(_)).then(|| self.committed_at.unwrap_or_else(Monotonic::now));
+        if let Step::Persons(intent, _) | Step::Decision(intent) | Step::Move(intent) = step {
+            self.read_intent(*intent, READ_TIME).await;
+        }
+    }
+
+    fn is_abandoned(&self) -> bool {
+        self.uncarried_since.is_some_and(|it| it.elapsed() >= CARRIER_WAIT)
+    }
+
+    /// Does what it can for a request without a service. Returns whether it has withdrawn the request, to land by itself.
+    async fn take_over(&self, listing: &Listing, arguments: &Land) -> Result<bool, Failure> {
+        let Some((entry, step)) = listing.find(self.id) else { return Ok(false) };
+        if let Step::Move(intent) = step {
+            self.push(entry, *intent);
+        }
+        // A request for days must outlive this command.
+        let is_brief = entry.request.expires_at.saturating_sub(entry.requested_at) < DAY_MS;
+        let is_same = arguments.method.is_none()
+            && [LandingMethod::Exact, arguments.queued_method()].contains(&entry.request.method);
+        Ok(is_brief
+            && is_same
+            && entry.intents().next().is_none()
+            && self.withdraw("the gate's service has stopped").await?)
+    }
+
+    /// Moves the ref in place of a service that has stopped. The journal shows whether that has worked.
+    fn push(&self, entry: &Entry, intent: IntentDigest) -> Option<()> {
+        let Plan { git, remote, .. } = self.plan;
+        let land = entry.landing().filter(|_| !self.is_relayed())?;
+        let (commit, format) = ObjectId::of_bytes(&land.new.0)?;
+        rebase::fetch(git, remote, &commit.to_string(), &commit, format).ok()?;
+        push::landing(git, remote, &commit, land.resource.reference.as_str(), intent).ok()
+    }
+
+    fn is_relayed(&self) -> bool {
+        self.in_force.relayed.contains(self.plan.land.resource.repository.as_str())
+    }
+
+    /// Reports the next leaves of an intent. `None` during an outage.
+    async fn read_intent(&mut self, intent: IntentDigest, time: Duration) -> Option<()> {
+        if self.intent.as_ref().is_none_or(|it| it.watch.intent() != intent) {
+            let watch = Watch::new(self.client, intent).await.ok()?;
+            let land = watch.record().payload.land()?;
+            self.checks.observe(self.in_force, land).await;
+            if land.new.0 != self.plan.commit.bytes() {
+                self.client.report(Progress::Built(hex::encode(&land.old.0), hex::encode(&land.new.0)));
+            }
+            if watch.is_for_persons() && watch.record().approved_review().is_none() {
+                let pause = self.grant().and_then(|it| self.in_force.canary_pause(it, world::now_unix_ms()));
+                // The checks have reported the other notes.
+                let notes = watch.record().notes().into_iter();
+                let notes = notes.filter(|(_, it)| matches!(it.kind, NoteKind::Retried | NoteKind::TooLarge));
+                let notes = notes.map(|(name, it)| crate::escape::line(&format!("{name}: {it}")));
+                for reason in pause.into_iter().chain(watch.earlier_decline()).chain(notes) {
+                    self.client.reporter().notice(format!("persons decide: {reason}"));
+                }
+                self.client.report(Progress::WaitingForPersons(watch.expires_at()));
+            }
+            self.intent = Some(Followed { watch, read: CommitWait::TimedOut(None) });
+        }
+        let Followed { watch, read } = self.intent.as_mut()?;
+        if matches!(read, CommitWait::TimedOut(_)) {
+            match watch.await_commit(Monotonic::now().plus(time)).await.ok()? {
+                // Only a leaf ends the reading, because a new leader can still get the intent decided.
+                CommitWait::Rejected(cause) => *read = CommitWait::TimedOut(Some(cause)),
+                other => *read = other,
+            }
+        }
+        Some(())
+    }
+
+    fn is_out_of_time(&self, started: Monotonic, is_durable: bool) -> bool {
+        if let Some(wait) = self.plan.wait {
+            // COMMIT starts a second wait, for the gate.
+            return match self.committed_at {
+                Some(since) => since.elapsed() >= wait.max(self.client.deadline()),
+                None => started.elapsed() >= wait,
+            };
+        }
+        let ballot_time = self.intent.as_ref().map_or(Duration::ZERO, |it| it.watch.ballot_time());
+        match (self.committed_at, &self.step) {
+            _ if is_durable => false,
+            (Some(since), _) => since.elapsed() >= WAIT,
+            (None, Some((Step::Decision(_), since))) => since.elapsed() >= WAIT + ballot_time,
+            (None, _) => self.unserved.as_ref().is_some_and(|(_, since)| since.elapsed() >= OUTAGE_WAIT),
+        }
+    }
+
+    /// The failure if the time is over: what was in the way last.
+    fn not_in_time(&self) -> Failure {
+        let unavailable =
+            |text: &str, hint| Failure::new(ExitCode::Unavailable, format!("unavailable: {text}")).hint(hint);
+        let failure = match (&self.unserved, self.intent.as_ref().map(|it| &it.read), &self.step) {
+            (Some((no_runner, _)), ..) => no_runner.clone(),
+            (_, Some(CommitWait::TimedOut(Some(cause))), _) => cause.failure(),
+            (.., Some((Step::Persons(..), _))) => unavailable(
+                "no COMMIT in time: too few persons have approved",
+                "run this command again when persons can decide; with --detach they have seven days",
+            ),
+            _ => unavailable(
+                &format!("no COMMIT in time; the last state of the request: {}", self.summary),
+                "see redlatch status and redlatch queue, then land again with a longer --wait, or with --detach",
+            ),
+        };
+        self.intent.iter().fold(failure, |failure, it| it.watch.objections.explain(failure))
+    }
+
+    fn still_open(&self, cause: &str) -> Failure {
+        let text = format!("indeterminate: request {} may still land: {cause}", self.id);
+        Failure::new(ExitCode::Indeterminate, text)
+            .hint(format!("run this command again to continue it, or see redlatch queue show {}", self.id))
+    }
+
+    fn unread(&self) -> Failure {
+        Failure::new(ExitCode::Indeterminate, "indeterminate: the request has ended, but no node shows its outcome")
+            .hint(format!("see redlatch queue show {}", self.id))
+    }
+
+    /// Returns whether the withdrawal came first.
+    async fn withdraw(&self, reason: &str) -> Result<bool, Failure> {
+        let act = QueueActV1::End(self.id, RequestEnd::Withdrawn, None, vec![Text::lossy(reason)]);
+        match self.client.act_on_queue(self.signer, &act).await.map_err(|it| self.still_open(&it.text))? {
+            Ok(_) => Ok(true),
+            Err(Refusal::UnknownIntent | Refusal::WrongState) => Ok(false),
+            Err(refusal) => Err(self.still_open(&refusal.to_string())),
+        }
+    }
+
+    /// Turns the end of the request into the answer, or into its most exact failure.
+    async fn finish(&mut self, end: &RequestEndV1, is_durable: bool) -> Result<Attempt, Failure> {
+        let not_in_time = self.not_in_time();
+        let is_decided = matches!(end.cause, RequestEnd::Landed | RequestEnd::NotMoved);
+        if let Some(intent) = end.intent_optional {
+            self.read_intent(intent, if is_decided { WAIT } else { READ_TIME }).await;
+        }
+        let mut followed = self.intent.take().filter(|it| Some(it.watch.intent()) == end.intent_optional);
+        let cause = match &mut followed {
+            Some(Followed { watch, read: CommitWait::Committed(leaf) })
+                if is_decided && end.refusal_optional.is_none() =>
+            {
+                return self.landed(watch, leaf).await;
+            }
+            Some(it) => it.watch.fetch_cause().await.filter(|it| it.refusal() == end.refusal_optional),
+            None => None,
+        };
+        let failure = match (end.cause, end.refusal_optional, cause) {
+            (RequestEnd::Landed, ..) => return Err(self.unread()),
+            (RequestEnd::Expired, ..) if self.step.is_some() && !is_durable => return Err(not_in_time),
+            // An outage has used up the request's time or its intents.
+            (_, Some(Refusal::Expired | Refusal::LimitExceeded), _) if not_in_time.is_caused_by_outage() => {
+                return Err(not_in_time);
+            }
+            (RequestEnd::CheckFailed, ..) => self.check_failure(end).await,
+            (RequestEnd::Conflict, ..) => {
+                let Plan { source, remote, land, .. } = self.plan;
+                end_failure(end).hint(conflict_hint(source, remote, land.resource.reference.as_str()))
+            }
+            (RequestEnd::Refused, Some(refusal), _) if end.remarks.is_empty() => {
+                freeze_failure(refusal, self.plan.mission.is_some(), self.plan.ask || self.grant().is_some())
+            }
+            (RequestEnd::Refused, _, Some(cause)) => {
+                return Err(Failure { text: end_failure(end).text, ..cause.failure() });
+            }
+            (RequestEnd::Refused, ..) => return Err(end_failure(end)),
+            _ => end_failure(end),
+        };
+        Err(followed.iter().fold(failure, |failure, it| it.watch.objections.explain_findings(failure)))
+    }
+
+    /// The failure of a check. Names the checked commit if the gate has built it.
+    async fn check_failure(&self, end: &RequestEndV1) -> Failure {
+        let mut failure = self.checks.failure_in(end).await.unwrap_or_else(|| end_failure(end));
+        if let Some(built) = self.client.failed_build(self.id, end).await.filter(|it| it.new != self.plan.land.new) {
+            let commit = hex::encode(built.new.0);
+            let onto = hex::encode(built.old.0);
+            failure.text += &format!("\nthe check ran on commit {commit}, which is your change on top of {onto}");
+        }
+        failure
+    }
+
+    fn grant(&self) -> Option<&AutonomyGrantV1> {
+        let payload = ActionPayload::Land(self.plan.land.clone());
+        self.in_force.grant(&self.signer.subject.subject_id, &payload, world::now_unix_ms())
+    }
+
+    async fn landed(&self, watch: &mut Watch<'_>, leaf: &CommitLeaf) -> Result<Attempt, Failure> {
+        let client = self.client;
+        let plan = self.plan;
+        if gate_claim::is_undone(client, leaf.transaction).await {
+            return Err(Cause::new(Refusal::Frozen, FailureCause::Stopped).and(": it undoes this landing").failure());
+        }
+        let outcome = if self.is_relayed() {
+            Some(relayed::outcome(client, watch, plan, leaf.transaction, WAIT).await?)
+        } else {
+            Some(watch.outcome(WAIT).await?.ok_or_else(|| self.unread())?)
+        };
+        let land = watch.record().payload.land().ok_or_else(|| refused(Refusal::UnknownIntent))?;
+        let (commit, format) = ObjectId::of_bytes(&land.new.0).ok_or_else(|| refused(Refusal::UnknownIntent))?;
+        if commit != plan.commit {
+            // The landing is done, whether the clone gets the commit or not.
+            let _ = rebase::fetch(&plan.git, plan.remote, land.resource.reference.as_str(), &commit, format);
+        }
+        Ok(report(plan, (&land.old, &commit), (watch.intent(), leaf), outcome, (&self.addresses, self.is_relayed())))
+    }
+}

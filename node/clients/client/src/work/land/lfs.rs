@@ -1,0 +1,152 @@
+//! Uploads the Git LFS content of a landing.
+//!
+//! A commit contains only a pointer to such content. Git's own push uploads the content in a hook, and `land` runs no
+//! hooks. Without the content, the branch cannot be cloned. The search for pointers needs only git itself.
+
+use std::collections::BTreeSet;
+
+use redlatch_base::exit::ExitCode;
+
+use super::Plan;
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::git::GitError;
+use crate::progress::Progress;
+use crate::services::attest::checkout::lfs::{Pointer, next_blob};
+
+/// Leaves out the blobs that are too large to be a pointer.
+const SMALL_BLOBS: &str = "--filter=blob:limit=1024";
+/// Most object ids on one command line.
+const IDS_PER_CALL: usize = 512;
+/// Git LFS finds the server of a path only if a remote has that path. The remote exists only for the call.
+const REMOTE: &str = "redlatch-land";
+
+/// Whether [`upload`] may have work. Most landings have no pointer, and the clone alone shows that.
+pub(super) fn may_add_content(plan: &Plan<'_>) -> Result<bool, GitError> {
+    let old = hex::encode(&plan.land.old.0);
+    Ok(old.is_empty() || !pointers(plan, [old.as_str()].into_iter())?.is_empty())
+}
+
+/// Uploads the content of every pointer that the landing adds to the repository's branches.
+///
+/// # Errors
+/// [`Failure`] if git-lfs or some content is missing, or if the upload fails.
+pub(super) fn upload(client: &Client, plan: &Plan<'_>) -> Result<(), Failure> {
+    let ids = new_content(plan)?;
+    if ids.is_empty() {
+        return Ok(());
+    }
+    let git = plan.git.for_remote();
+    let count = ids.len();
+    if git.run(&["lfs", "version"]).is_err() {
+        let text = format!("refused: the landing adds {count} files of Git LFS, and git-lfs is not installed");
+        return Err(Failure::new(ExitCode::Refused, text).hint("install git-lfs, then run this command again"));
+    }
+    // A configured remote keeps its own settings for Git LFS.
+    let configured = configured_remote(plan);
+    let remote = configured.as_deref().unwrap_or(REMOTE);
+    let setting = format!("remote.{REMOTE}.url={}", absolute(plan, plan.remote));
+    for ids in ids.chunks(IDS_PER_CALL) {
+        let mut arguments = vec!["-c", &setting, "-c", "lfs.allowincompletepush=false"];
+        arguments.extend(["lfs", "push", "--object-id", "--", remote]);
+        arguments.extend(ids.iter().map(String::as_str));
+        git.run(&arguments).map_err(|error| failure(plan, error))?;
+    }
+    client.report(Progress::LfsUploaded(count));
+    Ok(())
+}
+
+/// A path as an absolute one. Any other address stays as it is.
+fn absolute(plan: &Plan<'_>, address: &str) -> String {
+    let path = plan.source.join(address).canonicalize();
+    path.map_or_else(|_| address.to_owned(), |it| it.display().to_string())
+}
+
+/// The remote of the source repository that `--repo` means, by its name or by its address.
+fn configured_remote(plan: &Plan<'_>) -> Option<String> {
+    let list = ["config", "--get-regexp", r"^remote\..*\.url$"];
+    let remotes = plan.git.line(&list).ok()?;
+    let address = absolute(plan, plan.remote);
+    remotes.lines().find_map(|line| {
+        let (name, url) = line.strip_prefix("remote.")?.split_once(".url ")?;
+        (name == plan.remote || absolute(plan, url) == address).then(|| name.to_owned())
+    })
+}
+
+fn failure(plan: &Plan<'_>, error: GitError) -> Failure {
+    let messages = error.to_string();
+    let is_missing = ["Unable to stat local media", "(missing)", "(corrupt)"].iter().any(|it| messages.contains(it));
+    let reason = Failure::from(error);
+    if is_missing {
+        let text = format!("refused: the source repository lacks content of Git LFS: {}", reason.text);
+        return Failure::new(ExitCode::Refused, text)
+            .hint(format!("run git lfs fetch --all REMOTE {} in it, with a remote that has the content", plan.commit));
+    }
+    let text = format!("cannot upload the content of Git LFS: {}", reason.text);
+    let hint = "no intent was frozen; check that the repository's host serves Git LFS to this user";
+    Failure::new(reason.code, text).hint(reason.hint.unwrap_or_else(|| hint.to_owned()))
+}
+
+/// The ids of the content that the commit's history has, and no branch of the repository.
+fn new_content(plan: &Plan<'_>) -> Result<Vec<String>, Failure> {
+    let list = ["ls-remote", "--heads", "--end-of-options", plan.remote];
+    let mut branches = plan.git.for_remote().run(&list)?;
+    // The source repository may lack the newest heads. It then knows earlier ones.
+    if let Some(name) = configured_remote(plan) {
+        let tracked = format!("refs/remotes/{name}/");
+        branches.extend(plan.git.run(&["for-each-ref", "--format=%(objectname)", &tracked])?);
+    }
+    let branches = String::from_utf8_lossy(&branches);
+    let heads = branches.lines().filter_map(|it| it.split('\t').next());
+    Ok(pointers(plan, heads)?.into_iter().collect())
+}
+
+/// The ids in all pointers that the commit reaches and the `known` commits do not.
+fn pointers<'a>(plan: &Plan<'_>, known: impl Iterator<Item = &'a str>) -> Result<BTreeSet<String>, GitError> {
+    let mut range = vec![plan.commit.to_string()];
+    range.extend(known.map(|it| format!("^{it}")));
+    let list = [
+        "rev-list",
+        "--objects",
+        "--no-object-names",
+        SMALL_BLOBS,
+        "--missing=allow-any",
+        "--ignore-missing",
+        "--stdin",
+    ];
+    let range = range.join("\n") + "\n";
+    let objects = plan.git.run_with_input(&list, range.as_bytes())?;
+    // Before 2.32, `rev-list` cannot leave out commits and trees.
+    let kinds = ["cat-file", "--batch-check=%(objecttype) %(objectname)"];
+    let kinds = plan.git.run_with_input(&kinds, &objects)?;
+    let lines = kinds.split_inclusive(|byte| *byte == b'\n');
+    let blobs: Vec<&[u8]> = lines.filter_map(|it| it.strip_prefix(b"blob ")).collect();
+    let batch = ["cat-file", "--batch=%(objectsize)"];
+    let contents = plan.git.run_with_input(&batch, &blobs.concat())?;
+    ids_in(&contents).ok_or(GitError::Unreadable("cat-file"))
+}
+
+/// The ids in the pointers among these blobs. Each blob is a line with its size, its content, and a line feed.
+fn ids_in(mut blobs: &[u8]) -> Option<BTreeSet<String>> {
+    let mut ids = BTreeSet::new();
+    while !blobs.is_empty() {
+        ids.extend(Pointer::parse(next_blob(&mut blobs)?).map(|it| it.id.to_string()));
+    }
+    Some(ids)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn finds_only_real_pointers() {
+        let pointer = |id: &str| format!("version https://git-lfs.github.com/spec/v1\noid sha256:{id}\nsize 5\n");
+        let id = "ab".repeat(32);
+        let quoted = format!("A pointer looks like this:\n{}", pointer(&"cd".repeat(32)));
+        let blobs = [quoted, String::new(), pointer("--all"), pointer(&id)];
+        let batch = blobs.map(|it| format!("{}\n{it}\n", it.len())).concat();
+        assert_eq!(ids_in(batch.as_bytes()), Some(BTreeSet::from([id])));
+        assert_eq!(ids_in(b"9\ncut"), None);
+    }
+}

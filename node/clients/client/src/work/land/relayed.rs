@@ -1,0 +1,158 @@
+//! Landings on a forge: the candidate of a pull request, and the wait for the relay.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
+use redlatch_journal::IndexKey;
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_types::event::Event;
+use redlatch_types::records::{EffectOutcomeV1, OutcomeKind, PullRequestV1, Text};
+use redlatch_types::{Bytes, Canonical, Refusal, TransactionId};
+
+use super::{Plan, rebase};
+use crate::client::Client;
+use crate::clone::Remote;
+use crate::failure::{Failure, refused, usage};
+use crate::git::{Git, GitError, ObjectId};
+use crate::in_force::InForce;
+use crate::inspect::status;
+use crate::intent::watch::Watch;
+use crate::progress::{Progress, Reporter, Step};
+use crate::{escape, push};
+
+/// Pause between two questions about the outcome.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Pause between two questions whether a stop has come.
+const STOP_INTERVAL: Duration = Duration::from_secs(1);
+/// Pause between two questions about the relay's trouble.
+const TROUBLE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The pull request with this number, and the commit that lands it: its head, or a merge commit on the branch. The same
+/// heads give the same merge commit.
+///
+/// # Errors
+/// [`Failure`] if the forge has no such request, or if it conflicts with the branch.
+pub(super) fn candidate(
+    git: &Git,
+    remote: &Remote,
+    in_force: &InForce,
+    number: u64,
+    branch: &Text,
+    reporter: &Reporter,
+) -> Result<(PullRequestV1, ObjectId), Failure> {
+    if !in_force.relayed.contains(remote.name.as_str()) {
+        let text = format!("--pr: {} has no relay, so it has no pull requests", remote.name);
+        return Err(usage(&text).hint("leave out --pr, or connect the forge: redlatch gate connect --help"));
+    }
+    let address = remote.address.as_str();
+    let format = git.format()?;
+    let fetched = |reference: &str| {
+        let head = push::remote_head(git, address, reference, format)?;
+        head.iter().try_for_each(|it| rebase::fetch(git, address, reference, it, format))?;
+        Ok::<_, Failure>(head)
+    };
+    let head = match fetched(&format!("refs/pull/{number}/head"))? {
+        Some(head) => Some(head),
+        None => fetched(&format!("refs/merge-requests/{number}/head"))?,
+    };
+    let head = head.ok_or_else(|| usage(&format!("--pr: the forge has no pull request {number}")))?;
+    let request = PullRequestV1 { number, head: Bytes(head.bytes().to_vec()) };
+    let base = fetched(branch.as_str())?.ok_or_else(|| usage(&format!("the forge has no branch {branch}")))?;
+    rebase::deepen(git, &base, &head, reporter)?;
+    if git.is_ancestor(&head, &base)? {
+        let text = format!("refused: {}: pull request {number} is merged already", Refusal::UnlandableCandidate.code());
+        return Err(Failure::of_refusal(Refusal::UnlandableCandidate, text)
+            .hint("to land a change again that a stop has undone, revert the revert in a new request"));
+    }
+    if git.is_ancestor(&base, &head)? {
+        return Ok((request, head));
+    }
+    Ok((request, merge(git, number, branch, &base, &head)?))
+}
+
+/// Merges the head of a pull request into the head of its branch.
+fn merge(git: &Git, number: u64, branch: &Text, base: &ObjectId, head: &ObjectId) -> Result<ObjectId, Failure> {
+    let format = git.format()?;
+
+    let folder = tempfile::tempdir().map_err(GitError::Start)?;
+    let onto = base.to_string();
+    let from = head.to_string();
+    let mut own = rebase::workplace(git, folder.path(), [base, head], format)?;
+    for role in ["AUTHOR", "COMMITTER"] {
+        for (field, value) in [("NAME", "redlatch"), ("EMAIL", "redlatch@localhost")] {
+            own = own.with(format!("GIT_{role}_{field}"), value);
+        }
+    }
+    own.run(&["checkout", "-q", "--detach", &onto])?;
+    let hint = format!("merge {branch} into the pull request, resolve the conflicts, and run this command again");
+    own.run(&["merge", "-q", "--no-ff", "-m", &format!("Merge pull request {number}"), &from])
+        .map_err(|error| rebase::conflict(&own, error, branch.as_str(), hint))?;
+    Ok(own.resolve("HEAD", format)?)
+}
+
+/// Waits until the relay has moved the ref.
+///
+/// # Errors
+/// [`Failure`] with the relay's reason if it has given up, or if a stop came first.
+pub(super) async fn outcome(
+    client: &Client,
+    watch: &Watch<'_>,
+    plan: &Plan<'_>,
+    transaction: TransactionId,
+    wait: Duration,
+) -> Result<(u64, OutcomeKind), Failure> {
+    let started = Monotonic::now();
+    let intent = watch.intent();
+    let mut asked = started;
+    let mut checked = started;
+    let mut told = BTreeSet::new();
+    while started.elapsed() < wait {
+        client.restart_deadline();
+        if checked.elapsed() > STOP_INTERVAL {
+            watch.check_claimable().await?;
+            checked = Monotonic::now();
+        }
+        if asked.elapsed() > TROUBLE_INTERVAL {
+            asked = Monotonic::now();
+            let status = status::of_nodes(client).await;
+            let drifts = status.map(|it| it.drifts).unwrap_or_default();
+            let own = drifts.iter().filter(|it| it.repository == plan.land.resource.repository.as_str());
+            let lines = own.map(|it| format!("the relay reports: {}", escape::line(&it.text)));
+            for line in
+                ["waiting for the relay, which goes on without this command".to_owned()].into_iter().chain(lines)
+            {
+                if told.insert(line.clone()) {
+                    client.reporter().notice(line);
+                }
+            }
+        }
+        let at = At::IndexKey(IndexKey::Effect(transaction).to_bytes());
+        let leaf = client.ask(async |within| client.nodes.leaf(at, within).await).await.ok();
+        match leaf.and_then(|(position, it)| Some((position, Event::from_canonical(&it).ok()?))) {
+            Some((_, Event::EffectWithheld(..))) => return Err(refused(Refusal::RedLatched)),
+            Some((_, Event::EffectReported(_, OutcomeKind::Failed, _, report))) => {
+                let detail = EffectOutcomeV1::from_canonical(&report.body.0).map(|it| it.detail).unwrap_or_default();
+                let text = format!(
+                    "refused: the relay has not moved {}: {}",
+                    plan.land.resource.reference,
+                    escape::line(detail.as_str())
+                );
+                return Err(
+                    Failure::new(ExitCode::Refused, text).hint("remove that cause, and run redlatch land again")
+                );
+            }
+            Some((position, Event::EffectReported(_, outcome, ..) | Event::EffectResolved(_, outcome, _))) => {
+                client.report(Progress::Step(position, Step::EffectReported(outcome)));
+                return Ok((position, outcome));
+            }
+            _ => world::sleep(POLL_INTERVAL).await,
+        }
+    }
+    watch.check_claimable().await?;
+    let text = format!("indeterminate: intent {intent} is committed, and the relay has not reported an outcome yet");
+    Err(Failure::new(ExitCode::Indeterminate, text).hint(format!(
+        "the relay goes on without this command: see redlatch intent show {intent}, and redlatch status"
+    )))
+}

@@ -1,0 +1,693 @@
+//! Reads a brief from a TOML file that a person or an agent wrote, and fills in what the file leaves out.
+//!
+//! A goal and one step with a test command are enough:
+//!
+//! ```toml
+//! goal = "The parser accepts Windows line ends"
+//! [[steps]]
+//! command = "make test"
+//! ```
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use redlatch_base::config::{self, ConfigError, Sources};
+use redlatch_base::text::pasted_id;
+use redlatch_types::limits::{MISSION_STEPS_MAX, NAME_LEN_MAX};
+use redlatch_types::records::{
+    ActorKind, BoundedText, BriefV1, ClientIdentityV1, ContractV1, LongText, MissingField, ProofMethod, ReadinessV1,
+    StepPhase, Text,
+};
+use redlatch_types::{Name, SubjectId};
+use serde::Deserialize;
+
+use super::seats::{self, ByRole, MemberFile};
+use super::terms::{self, Defaults};
+use super::{form, limits, parse_number};
+use crate::failure::{Failure, usage};
+use crate::git::full_ref;
+use crate::services::attest;
+
+/// How long a readiness record holds, if the file does not say it.
+const READY_DAYS: u64 = 7;
+/// Maximum size of the file, with its comments.
+const FILE_BYTES_MAX: u64 = 1 << 20;
+/// Milliseconds of a day.
+const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
+
+/// The file.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct BriefFile {
+    /// What the mission is for. Required.
+    goal: String,
+    /// The agent that does the work. Default: the subject that proposes.
+    agent: Option<String>,
+    /// Persons who also confirm scope and acceptance. They cannot start the mission.
+    contacts: Vec<String>,
+    /// How much the mission may spend.
+    budget: u64,
+    /// Repositories and hosts that the mission may use, besides those of its steps.
+    places: Vec<String>,
+    /// The mission that this one replaces, such as `m7`.
+    supersedes: Option<String>,
+    /// The steps. Each has one of `command`, `land`, `read` and `judge`, which says how it is proven, or has `work`.
+    steps: Vec<StepFile>,
+    /// What the agent found out before the confirmation.
+    readiness: ReadinessFile,
+}
+
+/// A step of the file.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct StepFile {
+    /// `readiness`, `work`, `acceptance` or `reset`. Default: `work`.
+    phase: Option<String>,
+    /// What must be true, for people. A step with `judge` needs it. Default: made from the target.
+    claim: Option<String>,
+    /// The step is proven if a runner runs this command on the claimed commit, and it passes.
+    command: Option<String>,
+    /// The step is proven if a landing moves this branch.
+    land: Option<String>,
+    /// The step is proven if a runner finds the expected text in this file, ref or URL.
+    read: Option<String>,
+    /// The step is proven if a person says so. Names what the person must look at.
+    judge: Option<String>,
+    /// The text that `read` must find, or `absent`.
+    expected: Option<String>,
+    /// Repository or host of the target. Default: the host of a URL, or the agent's only repository.
+    place: Option<String>,
+    /// The runners that may verify the step. Default: all runners of the place.
+    verifiers: Vec<String>,
+    /// The task for a worker. Without `land`, the result lands on the repository's default branch; on `main`, with a
+    /// warning, if the client cannot read that.
+    pub(super) work: Option<String>,
+    /// The first worker, then its fallbacks. Default: up to 8 ready workers of the repository, by priority.
+    pub(super) workers: Vec<String>,
+    /// The reviewers. The first verdict counts. Default: up to 8 ready reviewers that act for no worker's person.
+    pub(super) reviewers: Vec<String>,
+    /// The capabilities that the service in each seat must have. A plain list is short for those of the worker.
+    #[serde(deserialize_with = "seats::read_needs")]
+    pub(super) needs: ByRole<Vec<String>>,
+    /// What the service in each seat is told.
+    pub(super) instructions: ByRole<String>,
+    /// A command that prepares the checkout.
+    pub(super) setup: Option<String>,
+    /// Patterns of the files that may change. Default: `["**"]`.
+    pub(super) paths: Option<Vec<String>>,
+    /// Number of runs before the journal calls a founder. Default: 5.
+    pub(super) attempts: Option<u64>,
+    /// What each attempt reserves, besides measured calls. Default: 0 if a service has prices, or else an equal share
+    /// of the budget that other costs leave.
+    pub(super) cost: Option<u64>,
+    /// Seconds for each program. Default: 1800.
+    pub(super) time_limit: Option<u64>,
+    /// Seconds before the journal calls a founder. For any step after readiness.
+    pub(super) deadline: Option<u64>,
+    /// 2 to 8 workers or reviewers that answer first. A plain name is short for a table with that name.
+    #[serde(deserialize_with = "seats::read_panel")]
+    pub(super) panel: Option<Vec<MemberFile>>,
+    /// Who chooses or combines the panel's answers. Default: another ready reviewer, or else a worker.
+    pub(super) chair: Option<String>,
+    /// The panel's question on a step without work. Default: the claim.
+    pub(super) ask: Option<String>,
+    /// What the programs may reach besides their providers. Needs feature level 10.
+    pub(super) hosts: Vec<String>,
+    /// Whether providers may search the web and fetch pages. Needs feature level 10.
+    pub(super) fetch_tools: bool,
+}
+
+/// What the agent found out before the confirmation.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct ReadinessFile {
+    /// Tools that are there.
+    tools: Vec<String>,
+    /// Access that works.
+    access: Vec<String>,
+    /// Expected spending.
+    cost: u64,
+    /// What the agent does if a tool or an access fails.
+    fallbacks: Vec<String>,
+    /// What only a person can consent to. The confirmation consents to it.
+    consents: Vec<String>,
+    /// For how many days this holds. The mission must open in that time. Default: 7.
+    days: Option<u64>,
+}
+
+/// What must be true, and how it is proven. Exactly one of the first four members says how.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ContractOptions {
+    /// Proven if a runner runs this command on the claimed commit, and it passes.
+    pub command: Option<String>,
+    /// Proven if a landing moves this branch, such as main.
+    pub land: Option<String>,
+    /// Proven if a runner finds the expected text in this file, ref or URL.
+    pub read: Option<String>,
+    /// Proven if a person says so. Names what the person must look at.
+    pub judge: Option<String>,
+    /// What must be true, for people.
+    pub claim: Option<String>,
+    /// The text that `read` must find, or `absent`.
+    pub expected: Option<String>,
+    /// Repository or host of the target. Not needed if the subject may use only one repository.
+    pub place: Option<String>,
+    /// The runners that may verify. Default: all runners of the place.
+    pub verifiers: Vec<String>,
+}
+
+impl From<&StepFile> for ContractOptions {
+    fn from(step: &StepFile) -> ContractOptions {
+        let step = step.clone();
+        ContractOptions {
+            command: step.command,
+            land: step.land,
+            read: step.read,
+            judge: step.judge,
+            claim: step.claim,
+            expected: step.expected,
+            place: step.place,
+            verifiers: step.verifiers,
+        }
+    }
+}
+
+/// The subject that proposes, and all subjects of the organism.
+pub(super) struct Caller<'a> {
+    pub(super) subject: &'a ClientIdentityV1,
+    pub(super) subjects: &'a [ClientIdentityV1],
+    /// The realms of the caller that can be the place of a step.
+    pub(super) places: Vec<Name>,
+}
+
+/// Reads a file.
+///
+/// # Errors
+/// [`Failure`] that names file, line and key.
+pub(super) fn read(path: &Path) -> Result<BriefFile, Failure> {
+    limits::check_file(path, FILE_BYTES_MAX)?;
+    config::load(&Sources::none().file(path)).map_err(|error| match error {
+        ConfigError::Unreadable { path, source } => {
+            let text = format!("cannot read the brief {}: {source}", path.display());
+            usage(&text).hint("name a TOML file with a goal and steps; docs/guides/missions.md shows one")
+        }
+        other => other.into(),
+    })
+}
+
+impl BriefFile {
+    /// Fills in `land` for each step with work and no method. `default_branch` is called once for each place.
+    pub(super) fn with_branches(&self, default_branch: impl Fn(Option<&str>) -> String) -> BriefFile {
+        let mut file = self.clone();
+        let mut branches = BTreeMap::new();
+        for step in &mut file.steps {
+            let methods = [&step.command, &step.land, &step.read, &step.judge];
+            if step.work.is_some() && methods.iter().all(|it| it.is_none()) {
+                let place = step.place.as_deref().map(str::trim);
+                let branch = branches.entry(place).or_insert_with(|| default_branch(place));
+                step.land = Some(branch.clone());
+            }
+        }
+        file
+    }
+
+    /// Refuses a branch or pattern that can never match.
+    pub(super) fn check_spelling(&self) -> Result<(), Failure> {
+        self.steps.iter().zip(1..).try_for_each(|(step, number): (_, u64)| {
+            form::check_spelling(step.land.as_deref(), step.paths.as_deref().unwrap_or_default())
+                .map_err(|it| usage(&format!("step {number}: {}", it.text)))
+        })
+    }
+
+    /// Whether a step has work, a panel or a deadline.
+    pub(super) fn has_terms(&self) -> bool {
+        self.steps.iter().any(|it| it.work.is_some() || it.panel.is_some() || it.deadline.is_some())
+    }
+
+    /// The default cost of an attempt: an equal share of the budget that the named costs leave.
+    fn cost(&self) -> u64 {
+        let mut left = self.budget;
+        let mut shares = 0u64;
+        for step in self.steps.iter().filter(|it| it.work.is_some()) {
+            let attempts = step.attempts.unwrap_or(terms::ATTEMPTS);
+            match step.cost {
+                Some(cost) => left = left.saturating_sub(cost.saturating_mul(attempts)),
+                None => shares = shares.saturating_add(attempts),
+            }
+        }
+        left / shares.max(1)
+    }
+
+    /// The complete brief.
+    ///
+    /// # Errors
+    /// [`Failure`] that names the first missing or invalid field.
+    pub(super) fn brief(&self, caller: &Caller<'_>, defaults: Defaults<'_>) -> Result<BriefV1, Failure> {
+        let mut steps = Vec::new();
+        let cost = self.cost();
+        for (index, step) in self.steps.iter().enumerate() {
+            let name = format!("step {}", index + 1);
+            let phase = step.phase.as_deref().map(str::parse::<StepPhase>).transpose();
+            let phase = phase.map_err(|error| usage(&format!("{name}: phase: {error}")))?;
+            let options = ContractOptions::from(step);
+            let contract = options.contract(phase.unwrap_or(StepPhase::Work), caller);
+            let contract = contract.and_then(|it| check_step(step.with_terms(it, cost, defaults, &steps)?, caller));
+            steps.push(contract.map_err(|failure| Failure { text: format!("{name}: {}", failure.text), ..failure })?);
+        }
+        let goal = text("goal", &self.goal)?;
+        let added = acceptance(&goal, &steps);
+        let unit = match added {
+            Some(_) => "entries with the added acceptance step",
+            None => "entries",
+        };
+        steps.extend(added);
+        limits::check("steps", steps.len() as u64, unit, MISSION_STEPS_MAX as u64)?;
+        steps.sort_by_key(|it| it.phase);
+        let mut places = names::<Name>("places", &self.places)?;
+        places.extend(steps.iter().map(|it| it.place.clone()));
+        places.extend(steps.iter().flat_map(terms::hosts).cloned());
+        let places = ascending(places);
+        limits::check_list("places, with those of the steps,", &places)?;
+        let supersedes = self.supersedes.as_deref().map(parse_number).transpose();
+        let agent = self.agent.as_deref().map(|it| name("agent", it));
+        let brief = BriefV1 {
+            goal,
+            steps,
+            agent: agent.unwrap_or_else(|| Ok(caller.subject.subject_id.clone()))?,
+            contacts: names("contacts", &self.contacts)?,
+            budget: self.budget,
+            places,
+            supersedes_optional: supersedes.map_err(|it| usage(&format!("supersedes: {it}")))?,
+        };
+        brief.check().map_err(|missing| usage(&missing.to_string()))?;
+        Ok(brief)
+    }
+
+    /// The readiness record. Its expiry counts from 0, so the caller adds the state time.
+    pub(super) fn readiness(&self) -> Result<ReadinessV1, Failure> {
+        let file = &self.readiness;
+        let days = file.days.unwrap_or(READY_DAYS);
+        Ok(ReadinessV1 {
+            tools: texts("readiness.tools", &file.tools)?,
+            access: texts("readiness.access", &file.access)?,
+            cost: file.cost,
+            fallbacks: texts("readiness.fallbacks", &file.fallbacks)?,
+            consents: texts("readiness.consents", &file.consents)?,
+            expires_at: days.saturating_mul(DAY_MS),
+        })
+    }
+}
+
+/// Refuses a step that is incomplete, or that can never be proven. Names the key of the file, because the record has other names.
+fn check_step(step: ContractV1, caller: &Caller<'_>) -> Result<ContractV1, Failure> {
+    let places = Vec::from_iter(terms::hosts(&step).chain([&step.place]).cloned());
+    let Err(missing) = step.check(&places) else {
+        match step.method {
+            ProofMethod::Command => attest::check_passable(step.target.as_str())?,
+            ProofMethod::Landing => form::check_landing(step.target.as_str())?,
+            ProofMethod::Readback => form::check_readback(&step)?,
+            ProofMethod::Judgement => {}
+        }
+        return Ok(step);
+    };
+    let key = key(step.method);
+    let has_runner = !runners(&step.place, caller.subjects).is_empty();
+    Err(usage(&match (missing, step.method.fixed_result()) {
+        (MissingField::Claim, _) => "claim is missing: say what must be true".to_owned(),
+        (MissingField::Target, _) => format!("{key} is empty"),
+        (MissingField::Expected, Some(fixed)) => {
+            format!("expected can only be {fixed:?} with {key}")
+        }
+        (MissingField::Expected, None) => "expected is missing: name the text that the runner must find".to_owned(),
+        (MissingField::Verifiers, _) if !step.method.needs_runner() => {
+            format!("verifiers are not possible with {key}")
+        }
+        (MissingField::Verifiers, _) if !has_runner => {
+            format!("verifiers: no runner is enrolled for {}", step.place)
+        }
+        (MissingField::Reset, _) => format!("phase reset needs read, and not {key}"),
+        (MissingField::Readiness, _) => "phase readiness cannot have land".to_owned(),
+        (other, _) => other.to_string(),
+    }))
+}
+
+/// The key of a step that names its method and target.
+fn key(method: ProofMethod) -> &'static str {
+    match method {
+        ProofMethod::Command => "command",
+        ProofMethod::Landing => "land",
+        ProofMethod::Readback => "read",
+        ProofMethod::Judgement => "judge",
+    }
+}
+
+/// The default acceptance: a person judges whether the goal is reached.
+fn acceptance(goal: &LongText, steps: &[ContractV1]) -> Option<ContractV1> {
+    let has_one = steps.iter().any(|it| it.phase == StepPhase::Acceptance);
+    let work = steps.iter().find(|it| it.phase == StepPhase::Work);
+    let place = work.filter(|_| !has_one)?.place.clone();
+    Some(ContractV1 {
+        phase: StepPhase::Acceptance,
+        claim: Text::new(goal.as_str()).unwrap_or_else(|_| Text::lossy("the goal is reached")),
+        method: ProofMethod::Judgement,
+        place,
+        target: Text::lossy("the result of all steps"),
+        expected: Text::lossy("yes"),
+        verifiers: Vec::new(),
+        task_optional: None,
+        terms: Default::default(),
+    })
+}
+
+impl ContractOptions {
+    /// The complete contract. The caller checks it against the places of its mission.
+    ///
+    /// # Errors
+    /// [`Failure`] that names the missing or invalid option.
+    pub(super) fn contract(&self, phase: StepPhase, caller: &Caller<'_>) -> Result<ContractV1, Failure> {
+        let (method, target) = self.method()?;
+        let target = match method {
+            ProofMethod::Landing => one_line(key(method), &full_ref(target.trim()))?,
+            _ => one_line(key(method), target)?,
+        };
+        let expected = match (&self.expected, method.fixed_result()) {
+            // Git prints ids in lower case.
+            (Some(given), None) if target.as_str().starts_with("refs/") => {
+                one_line("expected", pasted_id(given).as_deref().unwrap_or(given))?
+            }
+            (Some(given), _) => one_line("expected", given)?,
+            (None, fixed) => Text::lossy(fixed.unwrap_or_default()),
+        };
+        let claim = match (&self.claim, method) {
+            (Some(given), _) => text("claim", given)?,
+            (None, ProofMethod::Command) => Text::lossy(&format!("`{target}` passes")),
+            (None, ProofMethod::Landing) => Text::lossy(&format!("the change is on {target}")),
+            (None, ProofMethod::Readback) => Text::lossy(&format!("{target}: {expected}")),
+            (None, ProofMethod::Judgement) => Text::default(),
+        };
+        let place = self.place(&target, caller)?;
+        let verifiers = match (&self.verifiers[..], method.needs_runner()) {
+            ([], true) => runners(&place, caller.subjects),
+            (given, _) => names("verifiers", given)?,
+        };
+        limits::check_list("verifiers", &verifiers)?;
+        let contract = ContractV1 {
+            phase,
+            claim,
+            method,
+            place,
+            target,
+            expected,
+            verifiers,
+            task_optional: None,
+            terms: Default::default(),
+        };
+        check_step(contract, caller)
+    }
+
+    fn method(&self) -> Result<(ProofMethod, &str), Failure> {
+        let all = [
+            (ProofMethod::Command, &self.command),
+            (ProofMethod::Landing, &self.land),
+            (ProofMethod::Readback, &self.read),
+            (ProofMethod::Judgement, &self.judge),
+        ];
+        let given = all.into_iter().filter_map(|(method, target)| Some((method, target.as_deref()?)));
+        match given.collect::<Vec<_>>()[..] {
+            [only] => Ok(only),
+            _ => Err(usage("exactly one of command, land, read and judge must say how it is proven")),
+        }
+    }
+
+    /// The given place, the host of a URL, or the only repository of the caller.
+    fn place(&self, target: &Text, caller: &Caller<'_>) -> Result<Name, Failure> {
+        if let Some(given) = &self.place {
+            return name("place", given);
+        }
+        if let Some(host) = url_host(target.as_str()) {
+            return name("place", &host);
+        }
+        match &caller.places[..] {
+            [only] => Ok(only.clone()),
+            _ => Err(usage("place is missing: name the repository or host")),
+        }
+    }
+}
+
+/// The host of an `http` or `https` URL.
+pub(super) fn url_host(target: &str) -> Option<String> {
+    let url: http::Uri = target.parse().ok()?;
+    let is_web = matches!(url.scheme_str(), Some("http" | "https"));
+    let host = url.host().filter(|_| is_web)?;
+    Some(host.to_ascii_lowercase())
+}
+
+/// All enrolled runners that may use the place. A host has no runners of its own, so every runner may read it.
+pub(crate) fn runners(place: &Name, subjects: &[ClientIdentityV1]) -> Vec<SubjectId> {
+    let enrolled = subjects.iter().filter(|it| it.actor_kind == ActorKind::Runner && it.revoked_at_optional.is_none());
+    let is_repository = subjects.iter().any(|it| it.scopes.contains(place));
+    let may_use = |it: &&ClientIdentityV1| !is_repository || it.scopes.contains(place);
+    let runners = enrolled.filter(may_use).map(|it| it.subject_id.clone());
+    ascending(runners.collect())
+}
+
+fn ascending<T: Ord>(mut list: Vec<T>) -> Vec<T> {
+    list.sort();
+    list.dedup();
+    list
+}
+
+/// A text of a file. Line breaks become blanks, because records have none.
+pub(crate) fn text<const MAX: usize>(field: &str, value: &str) -> Result<BoundedText<MAX>, Failure> {
+    let one_line = value.trim().replace("\r\n", " ").replace('\n', " ");
+    limits::bounded(field, &one_line)
+}
+
+/// A text that a runner executes or compares. Joined lines would have another meaning.
+pub(crate) fn one_line(field: &str, value: &str) -> Result<Text, Failure> {
+    if value.trim().contains('\n') {
+        let failure = usage(&format!("{field} must be one line"));
+        return Err(failure.hint("join commands with &&, or make several steps"));
+    }
+    text(field, value)
+}
+
+fn texts(field: &str, values: &[String]) -> Result<Vec<Text>, Failure> {
+    limits::check_list(field, values)?;
+    values.iter().map(|it| text(field, it)).collect()
+}
+
+pub(crate) fn name<T: std::str::FromStr<Err: std::fmt::Display>>(field: &str, value: &str) -> Result<T, Failure> {
+    let value = value.trim();
+    limits::check(field, value.len() as u64, "bytes", NAME_LEN_MAX as u64)?;
+    let parsed = value.parse::<T>();
+    parsed.map_err(|error| usage(&format!("{field}: {error}")))
+}
+
+/// Names in ascending order, without repeats.
+pub(crate) fn names<T: Ord + std::str::FromStr<Err: std::fmt::Display>>(
+    field: &str,
+    values: &[String],
+) -> Result<Vec<T>, Failure> {
+    let parsed: Result<Vec<T>, Failure> = values.iter().map(|it| name(field, it)).collect();
+    let names = ascending(parsed?);
+    limits::check_list(field, &names)?;
+    Ok(names)
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use redlatch_base::exit::ExitCode;
+    use redlatch_types::{Digest, PublicKey};
+
+    use super::*;
+
+    pub(in crate::work::mission) fn subject(name: &str, actor_kind: ActorKind) -> ClientIdentityV1 {
+        ClientIdentityV1 {
+            subject_id: name.parse().expect("a name"),
+            actor_kind,
+            public_key: PublicKey([1; 32]),
+            app_host_identity: Text::default(),
+            enrollment_evidence: Digest::ZERO,
+            scopes: vec!["demo".parse().expect("a name")],
+            issuer: "root".parse().expect("a name"),
+            created_at: 0,
+            revoked_at_optional: None,
+            person_optional: None,
+            admission_optional: None,
+        }
+    }
+
+    #[test]
+    fn a_missing_file_is_a_missing_brief() {
+        let folder = tempfile::tempdir().expect("a folder");
+        for path in [folder.path().join("none.toml"), folder.path().to_owned()] {
+            let failure = read(&path).expect_err("no file");
+            assert!(failure.text.contains("cannot read the brief"), "{failure}");
+            let hint = failure.hint.unwrap_or_default();
+            assert!(!hint.contains("--config"), "{hint}");
+        }
+    }
+
+    fn brief_of(toml: &str) -> Result<BriefV1, Failure> {
+        brief_with(toml, Defaults::Proposed(&[]))
+    }
+
+    pub(in crate::work::mission) fn brief_with(toml: &str, defaults: Defaults<'_>) -> Result<BriefV1, Failure> {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("brief.toml");
+        std::fs::write(&path, toml).expect("written");
+        let subjects = [subject("agent", ActorKind::Agent), subject("runner", ActorKind::Runner)];
+        let caller = Caller { subject: &subjects[0], subjects: &subjects, places: subjects[0].scopes.clone() };
+        read(&path)?.with_branches(|_| "main".to_owned()).brief(&caller, defaults)
+    }
+
+    const SHORT: &str = "goal = 'a parser'\n[[steps]]\ncommand = 'make test'\n";
+
+    #[test]
+    fn a_goal_and_a_test_command_are_enough() {
+        let brief = brief_of(SHORT).expect("complete");
+        assert_eq!(brief.agent.as_str(), "agent");
+        let methods: Vec<ProofMethod> = brief.steps.iter().map(|it| it.method).collect();
+        assert_eq!(methods, [ProofMethod::Command, ProofMethod::Judgement]);
+        assert_eq!(brief.steps[0].verifiers[0].as_str(), "runner");
+        let windows = format!("\u{feff}{}", SHORT.replace('\n', "\r\n"));
+        assert_eq!(brief_of(&windows).expect("complete"), brief);
+    }
+
+    #[test]
+    fn work_lands_on_the_default_branch_unless_it_names_one() {
+        for (land, expected) in [(None, "master"), (Some("topic"), "topic")] {
+            let mut file = BriefFile::default();
+            file.steps.push(StepFile {
+                work: Some("repair it".to_owned()),
+                land: land.map(str::to_owned),
+                ..StepFile::default()
+            });
+            let file = file.with_branches(|_| "master".to_owned());
+            assert_eq!(file.steps[0].land.as_deref(), Some(expected));
+        }
+    }
+
+    #[test]
+    fn never_joins_the_lines_of_a_command() {
+        let with = |command| brief_of(&SHORT.replace("'make test'", command));
+        let failure = with("'''\necho testing\nfalse\n'''").expect_err("two lines");
+        assert_eq!(failure.text, "step 1: command must be one line");
+        assert_eq!(with("'''\nmake test\n'''"), brief_of(SHORT));
+    }
+
+    #[test]
+    fn keeps_a_long_goal_whole() {
+        let goal = "a".repeat(60_000);
+        let brief = brief_of(&SHORT.replace("a parser", &goal)).expect("complete");
+        assert_eq!(brief.goal.as_str(), goal);
+        assert_eq!(brief.steps[1].claim.as_str(), "the goal is reached");
+    }
+
+    #[test]
+    fn readiness_steps_come_first() {
+        let item = "[[steps]]\nphase = 'readiness'\ncommand = 'git --version'\n";
+        let brief = brief_of(&format!("{SHORT}{item}")).expect("complete");
+        let phases: Vec<StepPhase> = brief.steps.iter().map(|it| it.phase).collect();
+        let (work, acceptance) = (StepPhase::Work, StepPhase::Acceptance);
+        assert_eq!(phases, [StepPhase::Readiness, work, acceptance]);
+        assert_eq!(brief.steps[0].target.as_str(), "git --version");
+    }
+
+    #[test]
+    fn names_the_missing_field() {
+        let cases = [
+            ("[[steps]]\ncommand = 'make test'\n", "goal"),
+            ("goal = 'a parser'\n", "steps"),
+            ("goal = 'a parser'\n[[steps]]\nclaim = 'x'\n", "command"),
+            ("goal = 'a parser'\n[[steps]]\njudge = 'README'\n", "step 1: claim"),
+            ("goal = 'a parser'\n[[steps]]\ncommand = 'ls'\n[[steps]]\nread = 'README'\n", "step 2: expected"),
+            ("goal = 'a parser'\n[[steps]]\nphase = 'reset'\ncommand = 'ls'\n", "step 1: phase reset needs read"),
+            (
+                "goal = 'a parser'\n[[steps]]\nphase = 'readiness'\nland = 'refs/heads/main'\n",
+                "step 1: phase readiness",
+            ),
+            ("goals = 'a parser'\n", "goals"),
+        ];
+        for (toml, field) in cases {
+            let failure = brief_of(toml).expect_err(toml);
+            assert_eq!(failure.code, ExitCode::Usage, "{failure}");
+            assert!(failure.text.contains(field), "{failure}");
+        }
+    }
+
+    fn step_of(keys: &str) -> Result<ContractV1, Failure> {
+        let brief = brief_of(&format!("goal = 'a parser'\n[[steps]]\n{keys}\n"));
+        brief.map(|it| it.steps[0].clone())
+    }
+
+    #[test]
+    fn refuses_steps_that_can_never_be_proven() {
+        let id = "1a".repeat(20);
+        let read = |target: &str, expected: &str| format!("read = '{target}'\nexpected = '{expected}'");
+        let branches = ["refs/tags/v1", "release/*", "my branch", "a..b", "HEAD", &id];
+        let landings = branches.map(|it| (format!("land = '{it}'"), "name one branch"));
+        let others = [
+            ("command = 'test -f a'".to_owned(), "echo ok"),
+            (read("refs/heads/main", "1a2b3c"), "full id"),
+            (read("http://example.org/a", "2.0"), "https"),
+            (read("https://me:secret@example.org/a", "2.0"), "login"),
+            (read("https://example.org/a/%2E%2E/b", "absent"), "one page"),
+            (read("https://example.org/a", "2.0") + "\nplace = 'demo'", "its host"),
+            (read("../a", "2.0"), "below"),
+            (read("docs/", "2.0"), "one file"),
+            (read("example.org/a", "absent"), "begin it with ./"),
+        ];
+        for (keys, hint) in landings.into_iter().chain(others) {
+            let failure = step_of(&keys).expect_err(&keys);
+            assert_eq!(failure.code, ExitCode::Usage, "{failure}");
+            assert!(failure.text.starts_with("step 1: "), "{failure}");
+            assert!(failure.to_string().contains(hint), "{failure}");
+        }
+        for target in ["./example.org/a", "conf.d/a.txt", ".ssh/key", "refs/tags/v1"] {
+            step_of(&read(target, "absent")).expect(target);
+        }
+        let landing = step_of("land = 'main'").expect("a short name");
+        assert_eq!(landing.target.as_str(), "refs/heads/main");
+        let tag = step_of(&read("refs/tags/v1", &id.to_uppercase())).expect("an id");
+        assert_eq!(tag.expected.as_str(), id);
+    }
+
+    #[test]
+    fn a_limit_names_the_field_the_amount_and_the_limit() {
+        let list = |key| {
+            let names: Vec<String> = (0..65).map(|n| format!("x{n}")).collect();
+            format!("{key} = {names:?}\n")
+        };
+        let step = "[[steps]]\ncommand = 'ls'\n";
+        let long = "a".repeat(1_025);
+        for (toml, expected) in [
+            (list("places") + SHORT, "places has 65 entries, but the limit is 64"),
+            (list("contacts") + SHORT, "contacts has 65 entries, but the limit is 64"),
+            (SHORT.to_owned() + &list("verifiers"), "verifiers has 65 entries"),
+            (
+                SHORT.to_owned() + &step.repeat(127),
+                "steps has 129 entries with the added acceptance step, but the limit is 128",
+            ),
+            (SHORT.replace("make test", &long), "step 1: command has 1025 bytes, but the limit is 1024"),
+            (SHORT.replace("a parser", "a\tb"), "goal has the control character \\t"),
+            ("#".repeat(2 << 20), "brief.toml has 2097152 bytes, but the limit is 1048576"),
+        ] {
+            let failure = brief_of(&toml).expect_err(expected);
+            assert!(failure.text.contains(expected), "{failure}");
+        }
+        let mut file = BriefFile::default();
+        file.readiness.tools = vec!["git".to_owned(); 100];
+        let failure = file.readiness().expect_err("too many");
+        assert_eq!(failure.text, "readiness.tools has 100 entries, but the limit is 64");
+    }
+
+    #[test]
+    fn the_place_of_a_url_is_its_host() {
+        assert_eq!(url_host("https://Example.org:8443/a"), Some("example.org".into()));
+        for other in ["refs/heads/main", "docs/a.md", "file://host/a"] {
+            assert_eq!(url_host(other), None, "{other}");
+        }
+    }
+}

@@ -1,0 +1,535 @@
+//! Work that advances only on proof.
+//!
+//! ```text
+//!   new ─▶ confirm ─▶ next ─▶ claim, or land ─▶ verify, or answer ─▶ next ─▶ … ─▶ close
+//!   agent  person     agent   agent             runner     person                 agent
+//! ```
+//!
+//! Every command names the mission's last event. If something has happened since, the journal refuses the command.
+
+mod access;
+mod act;
+pub(crate) mod brief;
+mod closing;
+mod export;
+pub mod facts;
+mod form;
+mod handover;
+pub(crate) mod hints;
+pub(crate) mod history;
+mod limits;
+mod measured;
+pub mod outline;
+mod person;
+mod propose;
+pub mod question;
+mod repository;
+pub mod runs;
+mod seats;
+pub mod show;
+mod target;
+pub(crate) mod terms;
+pub mod timeline;
+mod verify;
+pub mod waiting;
+mod watch;
+
+use std::path::Path;
+
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file;
+use redlatch_journal::IndexKey;
+use redlatch_journal::mission::Mission;
+use redlatch_link::nodes::Submitted;
+use redlatch_types::command::RawCommand;
+use redlatch_types::event::{Accepted, Event, Reply};
+use redlatch_types::records::{
+    BranchV1, ClaimV1, ContractV1, MissionActV1, MissionBasis, MissionCommandV1, ProofMethod, StepPhase,
+    candidate_digest,
+};
+use redlatch_types::{Bytes, Canonical, Digest, EventId, MissionNumber, Name, Refusal, ResourceId};
+
+use crate::answer::MissionChanged;
+use crate::client::request::{Content, Request};
+use crate::client::{Client, Signer, Stamp};
+use crate::clone::Remote;
+use crate::failure::{Failure, refused, unexpected_answer, usage};
+use crate::git::Git;
+use crate::in_force::InForce;
+use crate::progress::Reporter;
+use crate::push;
+use crate::services::attest::source;
+use brief::{Caller, names, text};
+use facts::{MissionFacts, fetch_head, fetch_live_state, fetch_state};
+
+pub use act::{Act, Branch, Claim, Delegation};
+pub use brief::ContractOptions;
+pub use handover::DELEGATION_CAPABILITY;
+pub use person::{Answer, Prompt};
+pub use propose::New;
+pub use verify::Verify;
+pub use watch::Watch;
+
+/// Begins the note of a claim about a commit. The id follows, and then a colon if there is more.
+const COMMIT_NOTE: &str = "commit ";
+/// How long a command is valid, in state time.
+const COMMAND_TTL_MS: u64 = 60 * 60 * 1_000;
+/// How often notes are sent again, because the events of a run have overtaken them.
+const NOTE_RETRIES_MAX: u32 = 8;
+
+/// Parses a mission's number, written `m7` or `7`.
+pub fn parse_number(text: &str) -> Result<MissionNumber, String> {
+    let digits = text.trim();
+    let digits = digits.strip_prefix('m').unwrap_or(digits);
+    let number = digits.parse().map(MissionNumber);
+    number.map_err(|_| format!("{text:?} is no mission: write it as m7"))
+}
+
+/// An agent's command: its signer, and its first outcome if it was sent before.
+struct Attempt<'a> {
+    client: &'a Client,
+    signer: Signer,
+    request: Request,
+    first: Option<Submitted>,
+}
+
+impl<'a> Attempt<'a> {
+    async fn new(client: &'a Client, event_id: Option<EventId>, content: Content) -> Result<Attempt<'a>, Failure> {
+        let (signer, _) = client.signer().await?;
+        let digest = content.digest()?;
+        let (request, first) = client.request(&signer, event_id, digest).await?;
+        Ok(Attempt { client, signer, request, first })
+    }
+
+    /// Sends the act that `build` returns for a state time.
+    async fn send(
+        &self,
+        request: &Request,
+        mission: MissionNumber,
+        head: u64,
+        build: impl Fn(u64) -> MissionActV1,
+    ) -> Result<Submitted, Failure> {
+        let client = self.client;
+        let signer = &self.signer;
+        let act = build(u64::MAX);
+        limits::check_command(&MissionCommandV1 { mission, head, act })?;
+        let command = |stamp: &Stamp| {
+            let act = build(stamp.state_time);
+            signer.mission(stamp, request, &MissionCommandV1 { mission, head, act })
+        };
+        let submitted = client.submit_stamped(signer, request, COMMAND_TTL_MS, command);
+        submitted.await
+    }
+
+    /// Turns the journal's refusal of an act into a failure that names its cause.
+    async fn unless_refused(
+        &self,
+        submitted: Submitted,
+        mission: MissionNumber,
+        act: &MissionActV1,
+    ) -> Result<Submitted, Failure> {
+        let Reply::Refused(refusal) = submitted.reply else {
+            return Ok(submitted);
+        };
+        let caller = &self.signer.subject.subject_id;
+        Err(hints::refused_act(self.client, caller, mission, act, refusal).await)
+    }
+}
+
+impl Client {
+    /// Acts as the agent of a mission. With the event id of an earlier attempt, returns its outcome.
+    ///
+    /// # Errors
+    /// [`Failure`] if the journal refuses it, or if no node answers.
+    pub async fn act_on_mission(
+        &self,
+        mission: MissionNumber,
+        act: &Act,
+        event_id: Option<EventId>,
+    ) -> Result<MissionChanged, Failure> {
+        let client = &self.for_call().await?;
+        let answer = carry_out(client, mission, act, event_id).await;
+        answer.map_err(|it| client.with_event_id(it))
+    }
+}
+
+async fn carry_out(
+    client: &Client,
+    mission: MissionNumber,
+    act: &Act,
+    event_id: Option<EventId>,
+) -> Result<MissionChanged, Failure> {
+    if let Act::Claim(Claim { file: Some(file), .. }) = act {
+        limits::check_file(file, target::FILE_BYTES_MAX)?;
+    }
+    let mut attempt = Attempt::new(client, event_id, act.content(mission)).await?;
+    let mut retries = match act {
+        Act::Note(_) | Act::CarryForward(_) => NOTE_RETRIES_MAX,
+        _ => 0,
+    };
+    let submitted = match attempt.first.take() {
+        Some(first) => first,
+        None => loop {
+            let (act, head) = built(client, mission, act, &attempt.signer).await?;
+            let build = |_| act.clone();
+            let submitted = attempt.send(&attempt.request, mission, head, build).await?;
+            if retries == 0 || submitted.reply != Reply::Refused(Refusal::StaleHead) {
+                break attempt.unless_refused(submitted, mission, &act).await?;
+            }
+            retries -= 1;
+        },
+    };
+    let (mission, head) = accepted(submitted)?;
+    let result = match act {
+        Act::GiveUp(_) => closing::result(client, mission, head).await?,
+        _ => act.result(),
+    };
+    Ok(changed(mission, head, result, Some(attempt.request.event)))
+}
+
+/// The act, and the number of the mission's last event.
+async fn built(
+    client: &Client,
+    mission: MissionNumber,
+    act: &Act,
+    signer: &Signer,
+) -> Result<(MissionActV1, u64), Failure> {
+    let act = match act {
+        Act::Claim(it) => {
+            let facts = MissionFacts::fetch(client, mission).await?;
+            let contract = facts.contract()?.filter(|it| it.terms.work_optional.is_none());
+            let contract = contract.ok_or_else(|| {
+                let position = hints::position(&facts.summary, &facts.state);
+                refused(Refusal::WrongState).hint(position)
+            })?;
+            let claim = claim(mission, it, &contract, client.reporter())?;
+            if let Some(commit) = it.commit.as_deref().filter(|_| contract.method == ProofMethod::Command) {
+                offer(client, signer, &contract.place, commit).await?;
+            }
+            return Ok((MissionActV1::Claim(claim), facts.state.head));
+        }
+        Act::Branch(it) => {
+            let rules = client.in_force().await?;
+            return branched(client, mission, |state| unforeseen(mission, state, it, signer, &rules)).await;
+        }
+        Act::Delegate(it) => {
+            let crew = client.ask(async |left| client.nodes.crew(left).await).await?.members;
+            let branch = |state: &Mission| handover::if_accepted(handover::delegation(state, it)?, &crew);
+            return branched(client, mission, branch).await;
+        }
+        Act::CarryForward(it) => {
+            return branched(client, mission, |state| handover::carry_forward(state, it)).await;
+        }
+        Act::Note(note) if note.trim().is_empty() => return Err(usage("the note is empty")),
+        Act::Note(note) => MissionActV1::Note(text("the note", note)?),
+        Act::Park(branch) => MissionActV1::Park(*branch),
+        Act::Enter(branch) => MissionActV1::Enter(*branch),
+        Act::Spend(amount, purpose) => MissionActV1::Spend(*amount, text("--for", purpose)?),
+        Act::Assign(agent) => MissionActV1::Assign(agent.clone()),
+        Act::Complete(notes) => {
+            let notes = notes.iter().map(|it| text("--note", it));
+            MissionActV1::Complete(notes.collect::<Result<_, _>>()?)
+        }
+        Act::CancelDraft => MissionActV1::Cancel,
+        Act::GiveUp(reason) => MissionActV1::GiveUp(text("--reason", reason)?),
+    };
+    Ok((act, fetch_head(client, mission).await?))
+}
+
+/// The act that opens a branch in the present state, and the head of that state.
+async fn branched(
+    client: &Client,
+    mission: MissionNumber,
+    branch: impl FnOnce(&Mission) -> Result<BranchV1, Failure>,
+) -> Result<(MissionActV1, u64), Failure> {
+    let (_, state) = fetch_live_state(client, mission).await?;
+    Ok((MissionActV1::Branch(Box::new(branch(&state)?)), state.head))
+}
+
+fn unforeseen(
+    mission: MissionNumber,
+    state: &Mission,
+    asked: &Branch,
+    signer: &Signer,
+    rules: &InForce,
+) -> Result<BranchV1, Failure> {
+    if asked.kind.is_of_runs() {
+        return Err(usage(&format!("this command opens no branch of the kind {}", asked.kind))
+            .hint("choose another --kind, or use redlatch mission delegate or carry-forward"));
+    }
+    let caller = Caller {
+        subject: &signer.subject,
+        subjects: &rules.subjects,
+        places: rules.repositories_among(&signer.subject.scopes),
+    };
+    let contract = asked.contract.contract(StepPhase::Work, &caller)?;
+    form::check_spelling(asked.contract.land.as_deref(), &[])?;
+    let place = &contract.place;
+    let places = &state.scope.places;
+    if !places.contains(place) {
+        let id = mission.id();
+        let places = hints::join(places);
+        let text = format!("the scope of {id} has the places {places}, and not {place}");
+        return Err(usage(&text).hint("use one of them, or propose a mission that supersedes this one"));
+    }
+    propose::check_provers(&contract, &state.agent, &[], rules)?;
+    Ok(BranchV1 {
+        kind: asked.kind,
+        is_blocking: !asked.parallel,
+        cause: asked.cause.clone(),
+        contract,
+        amount: asked.amount,
+    })
+}
+
+/// Pushes a claimed commit of the current folder to the gate, from which a runner service fetches it. A runner that a
+/// person starts can have another source, so the claim does not depend on the push.
+async fn offer(client: &Client, signer: &Signer, repository: &Name, commit: &str) -> Result<(), Failure> {
+    let git = Git::in_folder(Path::new("."));
+    let in_force = client.in_force().await?;
+    let local = git.format().and_then(|format| Ok((git.resolve(commit, format)?, format)));
+    // Without either, nothing says that the clone's remote has a gate.
+    let has_checks = in_force.constitution.checks.iter().any(|it| it.repository == *repository);
+    let is_gated = has_checks || client.config().address_of(repository.as_str()).is_some();
+    let remote = Remote::find(client, (signer, &in_force), &git, Some(repository), "");
+    if let (Ok((commit, _)), Ok(remote), true) = (local, remote, is_gated) {
+        let scope = *client.signed_status().await?.scope();
+        if let Err(failure) = push::store(&git, &remote, &[push::Stored::candidate(&commit)], (signer, scope)) {
+            client.reporter().notice(format!("a runner service cannot fetch the commit: {}", failure.text));
+        }
+    }
+    Ok(())
+}
+
+/// The claim about a contract. Its value is the digest of what the verifier will find.
+fn claim(
+    mission: MissionNumber,
+    arguments: &Claim,
+    contract: &ContractV1,
+    reporter: &Reporter,
+) -> Result<ClaimV1, Failure> {
+    let commit = arguments.commit.as_deref();
+    let commit = commit.map(|it| source::commit(it, ".", reporter)).transpose()?;
+    let commit = commit.map(|(id, _)| id.to_string());
+    // The journal has only a digest of the commit. The note names it for people and for `mission next`.
+    let note = match (&commit, arguments.note.trim()) {
+        (Some(commit), "") => format!("{COMMIT_NOTE}{commit}"),
+        (Some(commit), note) => format!("{COMMIT_NOTE}{commit}: {note}"),
+        (None, note) => note.to_owned(),
+    };
+    let note = text("--note", &note)?;
+    let value = match (contract.method, commit) {
+        (ProofMethod::Landing, ..) => {
+            return Err(usage("the journal itself sees landings: use redlatch land --mission"));
+        }
+        (ProofMethod::Judgement, ..) => Digest::of(note.as_str().as_bytes()),
+        (ProofMethod::Command, Some(commit)) => candidate(contract, &commit)?,
+        (ProofMethod::Command, None) => {
+            return Err(usage("name the tested commit with --commit, such as --commit HEAD"));
+        }
+        (ProofMethod::Readback, commit) => readback_value(mission, arguments, commit, contract)?,
+    };
+    let mut used = arguments.used.clone();
+    used.push(contract.place.to_string());
+    Ok(ClaimV1 { value, note, used: names("--used", &used)? })
+}
+
+/// What the runner will read. Refuses a claim that contradicts the contract, because no runner can prove it.
+fn readback_value(
+    mission: MissionNumber,
+    arguments: &Claim,
+    commit: Option<String>,
+    contract: &ContractV1,
+) -> Result<Digest, Failure> {
+    let content = match (commit, &arguments.file) {
+        (Some(commit), _) => Some(commit.into_bytes()),
+        (None, Some(file)) => Some(file::read_at_most(file, target::FILE_BYTES_MAX)?),
+        (None, None) if arguments.absent => None,
+        (None, None) => return Ok(target::expected_value(contract)),
+    };
+    let expected = &contract.expected;
+    let result = target::result(content.as_deref(), expected);
+    if result != *expected {
+        let cause = format!("the claim says `{result}`, but the contract expects `{expected}`");
+        return Err(hints::because(Refusal::NotProven, &cause)
+            .hint(format!("once the target is as expected, run redlatch mission claim {}", mission.id())));
+    }
+    Ok(Digest::of(content.as_deref().unwrap_or_default()))
+}
+
+/// What the verifier of the contract will find, if the claim is about a commit.
+fn commit_value(contract: &ContractV1, commit: &str) -> Result<Digest, Failure> {
+    match contract.method {
+        ProofMethod::Command => candidate(contract, commit),
+        _ => Ok(Digest::of(commit.trim().as_bytes())),
+    }
+}
+
+/// The digest that a gate receipt has for this commit.
+fn candidate(contract: &ContractV1, commit: &str) -> Result<Digest, Failure> {
+    let bytes = hex::decode(commit.trim().to_ascii_lowercase()).ok();
+    let bytes = bytes.filter(|it| matches!(it.len(), 20 | 32));
+    let bytes = bytes.ok_or_else(|| usage("--commit is not a full object id").hint("git rev-parse prints one"))?;
+    Ok(candidate_digest(&contract.place, &Bytes(bytes)))
+}
+
+/// Mission and event number in the reply to a command about a mission.
+fn accepted(submitted: Submitted) -> Result<(MissionNumber, u64), Failure> {
+    match submitted.accepted().map_err(refused)? {
+        Accepted::Mission(mission, head) => Ok((mission, head)),
+        other => Err(unexpected_answer(&other)),
+    }
+}
+
+fn changed(mission: MissionNumber, head: u64, result: &str, event: Option<EventId>) -> MissionChanged {
+    MissionChanged { mission, result: result.to_owned(), head: head.into(), event_id: event.map(|it| it.to_string()) }
+}
+
+/// Submits evidence or an answer about the event `head` of a mission. The journal refuses a repeat, because the mission
+/// has another event since, or has ended. So this looks whether the next event is this very record. Notes can come
+/// before an answer. Returns the number of its event.
+async fn submit_once(client: &Client, command: &RawCommand, mission: MissionNumber, head: u64) -> Result<u64, Failure> {
+    let submitted = client.submit(command).await?;
+    let refusal = match submitted.accepted() {
+        Ok(Accepted::Mission(_, head)) => return Ok(head),
+        Ok(other) => return Err(unexpected_answer(&other)),
+        Err(refusal) => refusal,
+    };
+    if matches!(refusal, Refusal::StaleHead | Refusal::UnknownMission) {
+        let last = fetch_state(client, mission).await?.map_or(u64::MAX, |(_, it)| it.head.max(head + 1));
+        for next in head + 1..=last {
+            let (_, leaf) = client.leaf(&IndexKey::Mission(mission, next)).await?;
+            if is_recorded(&leaf, command) {
+                return Ok(next);
+            } else if !closing::change_in(&leaf).is_some_and(|it| it.keeps_question()) {
+                break;
+            }
+        }
+    }
+    Err(hints::refused_record(client, mission, command, refusal).await)
+}
+
+/// Whether the leaf records exactly this command.
+fn is_recorded(leaf: &[u8], command: &RawCommand) -> bool {
+    let Ok(Event::Mission(event)) = Event::from_canonical(leaf) else {
+        return false;
+    };
+    match (&event.basis, command) {
+        (MissionBasis::Reading(recorded), RawCommand::VerifyMission(sent)) => recorded == sent,
+        (MissionBasis::Answer(recorded), RawCommand::AnswerMission(sent)) => recorded == sent,
+        _ => false,
+    }
+}
+
+/// Checks that a mission waits for a landing on this ref, before the landing is proposed. Without a step, the mission
+/// can also be in a branch.
+///
+/// # Errors
+/// [`Failure`] if the mission is at another step, or waits for something else.
+pub(crate) async fn check_landing(
+    client: &Client,
+    mission: MissionNumber,
+    step: Option<u64>,
+    resource: ResourceId,
+) -> Result<(), Failure> {
+    let (summary, state) = fetch_live_state(client, mission).await?;
+    if let Some(step) = step {
+        check_step(mission, &state, step)?;
+    }
+    let position = || hints::position(&summary, &state);
+    let contract = state.current_contract();
+    let contract = contract.ok_or_else(|| refused(Refusal::WrongState).hint(position()))?;
+    if let Some(work) = state.current_work()
+        && !work.workers.contains(&client.signer().await?.0.subject.subject_id)
+    {
+        let cause = "only a confirmed worker lands this step, after its checks and its review";
+        return Err(hints::because(Refusal::Unauthorized, cause).hint(position()));
+    }
+    if contract.landing_optional == Some(resource) {
+        return Ok(());
+    }
+    let hint = match contract.landing_optional {
+        Some(_) => format!(
+            "the current contract of {id} is about another ref: redlatch mission next {id} names it",
+            id = mission.id()
+        ),
+        None => position(),
+    };
+    Err(refused(Refusal::StaleScope).hint(hint))
+}
+
+/// Checks that a step is the current position of a mission.
+fn check_step(mission: MissionNumber, state: &Mission, step: u64) -> Result<(), Failure> {
+    let in_branch = state.path.last().is_some_and(|it| it.branch.is_some());
+    let current = state.current_step().and_then(|it| u64::try_from(it).ok());
+    if !in_branch && current.map(|it| it + 1) == Some(step) {
+        return Ok(());
+    }
+    let text = format!("step {step} is not the current position of mission {}", mission.id());
+    Err(Failure::new(ExitCode::Refused, text).hint(format!("run redlatch mission next {}", mission.id())))
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::records::Text;
+
+    use super::*;
+
+    #[test]
+    fn a_mission_is_written_with_or_without_its_letter() {
+        for text in ["m7", "7", " m7\n"] {
+            assert_eq!(parse_number(text), Ok(MissionNumber(7)), "{text:?}");
+        }
+        for text in ["", "m", "M7", "m-1", "mission"] {
+            assert!(parse_number(text).is_err(), "{text:?}");
+        }
+    }
+
+    fn contract(method: ProofMethod) -> ContractV1 {
+        ContractV1 {
+            phase: StepPhase::Work,
+            claim: Text::lossy("it is true"),
+            method,
+            place: "demo".parse().expect("a name"),
+            target: Text::lossy("make test"),
+            expected: Text::lossy(target::ABSENT),
+            verifiers: Vec::new(),
+            task_optional: None,
+            terms: Default::default(),
+        }
+    }
+
+    fn claim_options(commit: Option<&str>, absent: bool) -> Claim {
+        Claim {
+            commit: commit.map(str::to_owned),
+            file: None,
+            absent,
+            note: "see the log".to_owned(),
+            used: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn a_claim_has_the_digest_that_the_verifier_will_find() {
+        let claim =
+            |options: &Claim, contract: &ContractV1| claim(MissionNumber(1), options, contract, &Reporter::default());
+        let commit = "1a".repeat(20);
+        let command = contract(ProofMethod::Command);
+        let claimed = claim(&claim_options(Some(&commit), false), &command).expect("complete");
+        assert_eq!(claimed.value, candidate(&command, &commit).expect("a commit"));
+        assert_eq!(claimed.used, std::slice::from_ref(&command.place));
+        let named = facts::claimed_commit(&claimed, &command);
+        assert_eq!(named, Some(commit.as_str()));
+        let readback = contract(ProofMethod::Readback);
+        let absent = claim(&claim_options(None, true), &readback).expect("complete");
+        assert_eq!(absent.value, Digest::of(b""));
+        for (options, contract) in [
+            (claim_options(None, false), &command),
+            (claim_options(Some("1a"), false), &command),
+            (claim_options(None, false), &contract(ProofMethod::Landing)),
+        ] {
+            let failure = claim(&options, contract).expect_err("incomplete");
+            assert_eq!(failure.code, ExitCode::Usage, "{failure}");
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Answers of persons about a mission.
+//!
+//! The person signs digests of the texts in a [`Prompt`], with the same authenticator as for an approval.
+
+use redlatch_base::exit::ExitCode;
+use redlatch_types::records::MissionDecision;
+use redlatch_types::{MissionNumber, SubjectId};
+
+use super::brief::text;
+use super::changed;
+use super::facts::MissionFacts;
+use super::question::{self, Reading};
+use crate::answer::MissionChanged;
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::govern::approve::Decider;
+
+/// A person's answer about a mission.
+#[derive(Clone, Debug)]
+pub struct Answer {
+    /// The mission.
+    pub mission: MissionNumber,
+    /// What the person decides.
+    pub decision: MissionDecision,
+    /// Why. Only a confirmation and a yes need no reason.
+    pub reason: String,
+}
+
+/// What a person reads before they sign an answer.
+pub struct Prompt<'a> {
+    /// Facts from the journal, and texts by the agent.
+    pub reading: Reading,
+    /// The mission's present agent.
+    pub agent: &'a SubjectId,
+    /// The person who signs.
+    pub person: &'a SubjectId,
+}
+
+impl Client {
+    /// Answers as a person, if `confirm` agrees after it has shown the prompt.
+    ///
+    /// # Errors
+    /// [`Failure`] if the mission has no such question, or if the journal refuses the answer.
+    pub async fn answer_mission(
+        &self,
+        request: &Answer,
+        confirm: impl FnOnce(&Prompt<'_>) -> Result<bool, Failure>,
+    ) -> Result<MissionChanged, Failure> {
+        let client = &self.for_call().await?;
+        let reason = text("--reason", &request.reason)?;
+        let decider = Decider::new(client).await?;
+        let facts = MissionFacts::fetch(client, request.mission).await?;
+        let mut answer = question::unsigned_answer(&facts, request.decision.clone(), reason)?;
+        let prompt =
+            Prompt { reading: reading(&facts, &answer.decision)?, agent: &facts.state.agent, person: decider.name() };
+        if !confirm(&prompt)? {
+            let text = "not answered: nothing was signed";
+            return Err(Failure::new(ExitCode::Refused, text));
+        }
+        let scope = *client.signed_status().await?.scope();
+        answer.assertion = decider.sign_value(&answer.to_sign(&scope))?;
+        let head = question::submit(client, answer).await?;
+        let result = question::result(client, &facts, &request.decision, head).await?;
+        Ok(changed(request.mission, head, result, None))
+    }
+}
+
+/// What the person reads before they answer.
+fn reading(mission: &MissionFacts, decision: &MissionDecision) -> Result<Reading, Failure> {
+    let mut reading = Reading::new(mission);
+    match decision {
+        MissionDecision::Confirm => reading.push_scope(mission)?,
+        MissionDecision::WaiveReadiness => {
+            reading.push_scope(mission)?;
+            reading.push_findings(mission);
+        }
+        // Before the mission opens, the question is whether to confirm it.
+        MissionDecision::Decline if mission.state.path.is_empty() => reading.push_scope(mission)?,
+        MissionDecision::Approve | MissionDecision::Decline | MissionDecision::Unblock(_) => {
+            reading.push_current(mission)?;
+        }
+        MissionDecision::Close(outcome) | MissionDecision::WaiveCleanup(outcome) => {
+            reading.facts.push(("ends as", outcome.to_string()));
+            reading.push_cleanup(mission);
+        }
+    }
+    Ok(reading)
+}

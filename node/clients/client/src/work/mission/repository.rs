@@ -1,0 +1,147 @@
+//! Reads a ref for a runner, and the default branch for a proposal.
+//!
+//! A clone or another repository lacks refs that the contract's repository has. So a missing ref counts only in a
+//! repository that the runner's configuration names, or whose gate names the contract's place.
+
+use std::path::Path;
+use std::time::Duration;
+
+use redlatch_base::exit::ExitCode;
+use redlatch_base::{config, file};
+use redlatch_gate::config::GateConfig;
+use redlatch_types::records::ContractV1;
+
+use super::target::{ABSENT, Seen, Sources};
+use crate::client::Client;
+use crate::clone::{self, without_login};
+use crate::failure::Failure;
+use crate::git::Git;
+use crate::in_force::InForce;
+use crate::services::attest::source;
+
+/// The default branch of a repository that cannot be read.
+const ASSUMED_BRANCH: &str = "main";
+/// How long a proposal waits for the name of the default branch.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl Client {
+    /// The default branch of this repository, or of the only one. If git cannot tell, warns and returns `main`.
+    pub fn default_branch(&self, rules: &InForce, repository: Option<&str>) -> String {
+        let name = rules.named_repository(repository.unwrap_or_default());
+        let found = name.ok().and_then(|name| {
+            let added = rules.repositories.iter().find(|it| it.name.as_str() == name);
+            let configured = self.config().address_of(&name);
+            default_branch_at(configured.or(added.map(|it| it.url.as_str()))?)
+        });
+        found.unwrap_or_else(|| {
+            self.reporter().notice("warning: cannot read the repository's default branch, so this proposal uses main");
+            ASSUMED_BRANCH.to_owned()
+        })
+    }
+}
+
+fn default_branch_at(address: &str) -> Option<String> {
+    let git = Git::in_folder(Path::new(".")).within(LOOKUP_TIMEOUT);
+    let (name, _) = clone::branch(&git, address, |_| false).ok()?;
+    Some(name)
+}
+
+/// Reads the object id to which the contract's ref points, as text.
+///
+/// # Errors
+/// [`Failure`] if git cannot read the repository, or if it may be another one than the contract names.
+pub(super) fn read(contract: &ContractV1, sources: &Sources<'_>) -> Result<Seen, Failure> {
+    let reference = contract.target.as_str();
+    let address = address(contract, sources)?;
+    let peeled = format!("{reference}^{{}}");
+    let below = format!("{reference}/");
+    let patterns = [reference.to_owned(), peeled.clone(), format!("{below}*")];
+    let listed = source::refs(&address, &patterns)?;
+    if let Some((inner, _)) = listed.iter().find(|(name, _)| name.starts_with(&below)) {
+        let text = format!("{reference} is a folder of refs, and contains {inner}");
+        return Err(Failure::new(ExitCode::Refused, text).hint("a step can read only one ref"));
+    }
+    // An annotated tag has an id of its own, and the id of its commit. The contract may expect either.
+    let id_of = |name: &str| listed.iter().find(|(it, _)| it == name).map(|(_, id)| id);
+    let own = id_of(reference);
+    let expected = own.filter(|id| *id == contract.expected.as_str());
+    let id = expected.or(id_of(&peeled)).or(own);
+    Ok(Seen {
+        content: id.map(|it| it.as_bytes().to_vec()),
+        source: format!("{reference} in {}", without_login(&address)),
+    })
+}
+
+/// Path or URL of the contract's repository.
+fn address(contract: &ContractV1, sources: &Sources<'_>) -> Result<String, Failure> {
+    let place = contract.place.as_str();
+    let key = format!("`missions.repositories.{place}`");
+    let refuse = |address: &str, cause: &str, hint: String| {
+        let text = format!("{} {cause}", without_login(address));
+        Err(Failure::new(ExitCode::Refused, text).hint(hint))
+    };
+    let given = expanded(sources.repo.unwrap_or("."))?;
+    if let Some(configured) = sources.allowed.repositories.get(place) {
+        let configured = expanded(&configured.0)?;
+        if sources.repo.is_some() && given != configured {
+            let cause = format!("is not the repository in {key}");
+            return refuse(&given, &cause, "leave out --repo".to_owned());
+        }
+        return Ok(configured);
+    }
+    let hint = format!(
+        "set {key} in the runner's configuration to the URL of {place}, or name the folder that its git gate protects \
+         with --repo"
+    );
+    match gate_in(Path::new(&given)) {
+        Some(gate) if gate.repository == place && gate.tls.organism == sources.organism => Ok(given),
+        Some(_) => refuse(&given, &format!("has the git gate of another repository than {place}"), hint),
+        None if contract.expected.as_str() == ABSENT => {
+            let cause = format!("is not known to be {place} itself, so a missing ref there proves nothing");
+            refuse(&given, &cause, hint)
+        }
+        None => Ok(given),
+    }
+}
+
+/// The URL or the absolute path that git uses for a path, a URL or the name of a remote.
+fn expanded(repo: &str) -> Result<String, Failure> {
+    let git = Git::in_folder(Path::new(".")).for_remote();
+    let url = git.line(&["ls-remote", "--get-url", "--end-of-options", repo])?;
+    let folder = source::folder(&url).map(|it| it.display().to_string());
+    Ok(folder.unwrap_or(url))
+}
+
+/// The configuration that the gate's hook in this repository names. `None` if the runner can read no such file.
+fn gate_in(repository: &Path) -> Option<GateConfig> {
+    let hook = file::read_file(&repository.join("hooks/pre-receive")).ok()?;
+    let hook = String::from_utf8(hook).ok()?;
+    let (_, rest) = hook.split_once(" gate pre-receive --config '")?;
+    let path = rest.lines().next()?.strip_suffix('\'')?;
+    config::load(&config::Sources::none().file(path.replace(r"'\''", "'"))).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_the_default_branch_from_the_repository() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let address = folder.path().display().to_string();
+        assert_eq!(default_branch_at(&address), None);
+        let git = Git::in_folder(folder.path());
+        for command in
+            ["init -b trunk", "-c user.name=a -c user.email=a@example.org commit --no-gpg-sign --allow-empty -m first"]
+        {
+            git.run(&Vec::from_iter(command.split(' '))).expect(command);
+        }
+        assert_eq!(default_branch_at(&address).as_deref(), Some("refs/heads/trunk"));
+    }
+
+    #[test]
+    fn the_record_has_no_password() {
+        let shown = without_login("https://me:a@b@example.org/@team/demo.git");
+        assert_eq!(shown, "https://example.org/@team/demo.git");
+    }
+}

@@ -1,0 +1,146 @@
+//! The events of a mission, each with its evidence. A node reports the events, and receipts prove the
+//! intents of the landings.
+
+use redlatch_types::records::{
+    BriefV1, ContractV1, GateReceiptV1, MissionActV1, MissionBasis, MissionChange, MissionEventV1, MissionReadingV1,
+    ReadbackV1, RunChange, RunnerEvidence, SovereignActionIntentV1,
+};
+use redlatch_types::{Canonical, Digest, IntentDigest, MissionNumber, Name};
+
+use super::facts::{act, claimed_commit, fetch_state};
+use super::show::fetch_report;
+use super::{commit_value, runs};
+use crate::answer::MissionReport;
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::govern::approve::fetch_intent;
+
+/// Everything that has happened to a mission.
+pub struct Timeline {
+    /// Steps, branches and budget, and the author of each event.
+    pub report: MissionReport,
+    /// One for each event of the report, in the same order.
+    pub entries: Vec<Entry>,
+}
+
+/// One event.
+pub struct Entry {
+    /// What has changed.
+    pub change: MissionChange,
+    /// The number of the step that the evidence is about.
+    pub step: Option<usize>,
+    /// What proves or refutes the claim.
+    pub evidence: Option<Evidence>,
+}
+
+/// The evidence of an event.
+pub enum Evidence {
+    /// This intent has moved a ref.
+    Landing(IntentDigest, Box<SovereignActionIntentV1>),
+    /// A runner has run a command.
+    Command {
+        /// The repository of the commit and of the log.
+        repository: Name,
+        /// The full id. `None` if the agent has claimed only a digest.
+        commit: Option<String>,
+        /// What the runner has signed.
+        receipt: Box<GateReceiptV1>,
+    },
+    /// A runner has read a target.
+    Readback(ReadbackV1),
+    /// A worker's program or a failed check has left a log.
+    Log {
+        /// The repository that stores the log.
+        repository: Name,
+        /// The full id of the commit on which the run has begun.
+        base: String,
+        /// Digest of the log.
+        digest: Digest,
+    },
+}
+
+impl Client {
+    /// The timeline of a mission, which may have ended.
+    ///
+    /// # Errors
+    /// [`Failure`] if there is no such mission, or if no node answers.
+    pub async fn mission_timeline(&self, mission: MissionNumber) -> Result<Timeline, Failure> {
+        let client = &self.for_call().await?;
+        let (report, brief, events) = fetch_report(client, mission).await?;
+        let proofs = match events.last().map(|it| &it.change) {
+            Some(MissionChange::Closed(packet)) => packet.proofs.clone(),
+            _ => fetch_state(client, mission).await?.map_or_else(Vec::new, |(_, it)| it.proofs),
+        };
+        let mut entries: Vec<Entry> = Vec::new();
+        for (index, event) in events.iter().enumerate() {
+            let evidence = match (&event.change, &event.basis) {
+                (MissionChange::Landed(intent), _) => {
+                    client.restart_deadline();
+                    Some(Evidence::Landing(*intent, Box::new(fetch_intent(client, *intent).await?)))
+                }
+                (_, MissionBasis::Reading(reading)) => of_runner(reading, &events[..index], &entries),
+                (MissionChange::Run(..), _) => of_run(event, &events[..index], &brief),
+                _ => None,
+            };
+            entries.push(Entry { change: event.change.clone(), step: step(event, &brief, &proofs), evidence });
+        }
+        Ok(Timeline { report, entries })
+    }
+}
+
+fn of_run(event: &MissionEventV1, earlier: &[MissionEventV1], brief: &BriefV1) -> Option<Evidence> {
+    let digest = runs::log(event)?;
+    let packet = earlier.iter().rev().find_map(|it| match &it.change {
+        MissionChange::Run(_, RunChange::Started(packet)) => Some(packet),
+        _ => None,
+    })?;
+    let branches = earlier.iter().filter_map(|it| match &it.change {
+        MissionChange::BranchOpened(branch, _) => Some(branch.contract.clone()),
+        _ => None,
+    });
+    let mut contracts = brief.steps.iter().map(ContractV1::frozen).chain(branches);
+    let work = contracts.find(|it| it.digest == packet.contract_digest)?.terms.work_optional?;
+    Some(Evidence::Log { repository: work.branch.repository, base: hex::encode(&packet.base.0), digest })
+}
+
+fn of_runner(reading: &MissionReadingV1, earlier: &[MissionEventV1], entries: &[Entry]) -> Option<Evidence> {
+    Some(match &reading.evidence {
+        RunnerEvidence::Readback(it) => Evidence::Readback(ReadbackV1::from_canonical(&it.body.0).ok()?),
+        RunnerEvidence::Receipt(it) | RunnerEvidence::Failure(it) => {
+            let receipt = GateReceiptV1::from_canonical(&it.body.0).ok()?;
+            Evidence::Command {
+                repository: reading.contract.place.clone(),
+                commit: commit_of(receipt.release_candidate_digest, &reading.contract, earlier, entries),
+                receipt: Box::new(receipt),
+            }
+        }
+    })
+}
+
+/// A receipt has only a digest of its commit. Finds that commit among the claimed and the landed ones.
+fn commit_of(
+    candidate: Digest,
+    contract: &ContractV1,
+    earlier: &[MissionEventV1],
+    entries: &[Entry],
+) -> Option<String> {
+    let mut commits =
+        earlier.iter().zip(entries).rev().filter_map(|(event, entry)| match (act(event), &entry.evidence) {
+            (Some(MissionActV1::Claim(claim)), _) => Some(claimed_commit(&claim, contract)?.to_owned()),
+            (_, Some(Evidence::Landing(_, intent))) => Some(hex::encode(&intent.payload.land()?.new.0)),
+            _ => None,
+        });
+    commits.find(|it| commit_value(contract, it).is_ok_and(|it| it == candidate))
+}
+
+fn step(event: &MissionEventV1, brief: &BriefV1, proofs: &[Option<Digest>]) -> Option<usize> {
+    if let MissionChange::Landed(intent) = &event.change {
+        return Some(proofs.iter().position(|it| *it == Some(intent.0))? + 1);
+    }
+    let MissionBasis::Reading(reading) = &event.basis else {
+        return None;
+    };
+    let mut equal = (1..).zip(&brief.steps).filter(|(_, it)| **it == reading.contract);
+    // A reading does not tell two equal steps apart.
+    equal.next().filter(|_| equal.next().is_none()).map(|(number, _)| number)
+}

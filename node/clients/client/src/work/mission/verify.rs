@@ -1,0 +1,400 @@
+//! A runner checks the agent's claim, and signs what it found.
+//!
+//! ```text
+//!   command        ─▶ run on the claimed commit, as by redlatch gate attest ─▶ gate receipt ─┐
+//!   URL, ref, file ─▶ read ─▶ readback ──────────────────────────────────────────────────────┴─▶ journal compares
+//! ```
+
+mod ancestry;
+
+use std::path::PathBuf;
+
+use redlatch_base::world;
+use redlatch_types::command::RawCommand;
+use redlatch_types::records::{
+    ContractV1, GateReceiptV1, MissionReadingV1, ProofMethod, ReadbackV1, RunnerEvidence, Text,
+};
+use redlatch_types::{Bytes, Digest, Envelope, MissionNumber, Name, Record, Refusal};
+
+use super::facts::{MissionFacts, fetch_head};
+use super::question::current_branch;
+use super::target::{self, Seen, Sources};
+use super::{candidate, changed, hints, submit_once};
+use crate::answer::MissionChanged;
+use crate::client::{Client, Signer};
+use crate::escape;
+use crate::failure::{Failure, FailureCause, refused, usage};
+use crate::progress::{Progress, Reporter};
+use crate::services::attest::isolated::Workspace;
+use crate::services::attest::{self, Attest, Cache, DedicatedProcess, Sandbox, source};
+
+/// Which claim to verify, and what the runner may use for it.
+#[derive(Clone, Debug, Default)]
+pub struct Verify {
+    /// The mission.
+    pub mission: MissionNumber,
+    /// Path or URL of the repository with the claimed commit or the ref. Default: the one in `missions.repositories` of
+    /// the configuration, or else the current folder.
+    pub repo: Option<String>,
+    /// The commit on which a command must pass: its full id, or a name such as HEAD. Default: the claimed one.
+    pub commit: Option<String>,
+    /// File for the full output of the command. Default: mission-M.log in the current folder.
+    pub log: Option<PathBuf>,
+    /// Environment variables to pass to the command. All others are removed.
+    pub pass_env: Vec<String>,
+    /// How long the command may run, in seconds.
+    pub time_limit: u64,
+    /// Hosts from which missions may read URLs, on any port. Adds to `missions.hosts` of the
+    /// configuration.
+    pub hosts: Vec<String>,
+    /// Folder below which missions may read files. Default: `missions.folder` of the configuration.
+    pub folder: Option<PathBuf>,
+    /// URLs below which the server shows everything without a login, so that a 404 means absent. Adds
+    /// to `missions.public` of the configuration.
+    pub public: Vec<String>,
+    /// PEM file with the only authorities that may have certified the host of a URL. Default: those of the system.
+    pub authority: Option<PathBuf>,
+}
+
+impl Client {
+    /// Verifies the current claim of a mission as a runner. A contract with a command runs a check.
+    ///
+    /// # Errors
+    /// [`Failure`] if the claim does not hold, or if the runner cannot check it.
+    pub async fn verify_mission(&self, request: &Verify, _: DedicatedProcess) -> Result<MissionChanged, Failure> {
+        let client = &self.for_call().await?;
+        verify(client, request).await
+    }
+
+    /// Verifies the current claim of a mission as a runner service. A command runs in the sandbox for at most `time_limit`
+    /// seconds, and only if persons have confirmed it or `allowed` lists it. Returns whether the claim holds.
+    ///
+    /// # Errors
+    /// [`Failure`] if the journal has no result, for example because this runner may not verify the claim.
+    pub async fn serve_mission(
+        &self,
+        mission: MissionNumber,
+        sandbox: &dyn Sandbox,
+        allowed: &[String],
+        time_limit: u64,
+    ) -> Result<bool, Failure> {
+        let client = &self.for_call().await?;
+        let (signer, _) = client.signer().await?;
+        let facts = MissionFacts::fetch(client, mission).await?;
+        let (contract, claimed) = to_verify(&facts, facts.proven_contract(client).await?, &signer)?;
+        let arguments = &Verify { mission, time_limit, ..Verify::default() };
+        let claim = Verification { client, arguments, signer, facts, contract, claimed };
+        let found = match claim.contract.method {
+            ProofMethod::Command => claim.check_isolated(sandbox, allowed).await?,
+            _ => claim.read().await?,
+        };
+        match claim.record(found).await {
+            Err(failure) if failure.cause == Some(FailureCause::ClaimDisproven) => Ok(false),
+            recorded => recorded.map(|_| true),
+        }
+    }
+}
+
+async fn verify(client: &Client, arguments: &Verify) -> Result<MissionChanged, Failure> {
+    let signer = client.signer_by_genesis().await?;
+    let facts = MissionFacts::fetch(client, arguments.mission).await?;
+    let contract = facts.proven_contract(client).await?;
+    let (contract, claimed) = to_verify(&facts, contract, &signer)?;
+    let claim = Verification { client, arguments, signer, facts, contract, claimed };
+    let found = match claim.contract.method {
+        ProofMethod::Command => claim.check_command().await?,
+        _ => claim.read().await?,
+    };
+    claim.record(found).await
+}
+
+/// One claim that a runner verifies.
+struct Verification<'a> {
+    client: &'a Client,
+    arguments: &'a Verify,
+    signer: Signer,
+    facts: MissionFacts,
+    contract: ContractV1,
+    claimed: Digest,
+}
+
+/// What a runner has found.
+enum Found {
+    Proof(RunnerEvidence),
+    /// The receipt that says why the claim does not hold, and the same for the caller.
+    Failure(Box<GateReceiptV1>, Failure),
+}
+
+impl Verification<'_> {
+    /// Records what was found. A failure is recorded too, if the journal's feature level allows that.
+    async fn record(&self, found: Found) -> Result<MissionChanged, Failure> {
+        let client = self.client;
+        let mission = self.arguments.mission;
+        // A command may have run for long.
+        client.restart_deadline();
+        let (evidence, failure) = match found {
+            Found::Proof(evidence) => (evidence, None),
+            Found::Failure(receipt, failure) => (RunnerEvidence::Failure(self.seal(&*receipt)), Some(failure)),
+        };
+        let submitted = async {
+            let head = match &evidence {
+                RunnerEvidence::Readback(_) => self.facts.state.head,
+                // A receipt is about a commit. So it still counts if the agent has recorded something else meanwhile.
+                _ => fetch_head(client, mission).await?,
+            };
+            let reading = MissionReadingV1 { mission, head, contract: self.contract.clone(), evidence };
+            submit_once(client, &RawCommand::VerifyMission(Box::new(reading)), mission, head).await
+        };
+        match (submitted.await, failure) {
+            (head, None) => Ok(changed(mission, head?, "proven", None)),
+            (Ok(_), Some(failure)) => {
+                let text = failure.text + ". The journal has recorded the failure";
+                Err(Failure { text, cause: Some(FailureCause::ClaimDisproven), ..failure })
+            }
+            (Err(_), Some(failure)) => Err(Failure { text: failure.text + ". Nothing was sent", ..failure }),
+        }
+    }
+
+    fn seal(&self, record: &impl Record) -> Envelope {
+        self.signer.seal(self.client.rosters().scope(), record)
+    }
+
+    /// The run that the contract asks for. An agent chose the command, so no policy may require a check of its name.
+    fn attest(&self, repo: &str, commit: &str) -> Result<Attest, Failure> {
+        let arguments = self.arguments;
+        let contract = &self.contract;
+        let reference = self.facts.state.receipt_reference(self.facts.number);
+        Ok(Attest {
+            pass_env: arguments.pass_env.clone(),
+            evidence_refs: vec![reference.ok_or_else(|| refused(Refusal::WrongState))?],
+            ..Attest::of(
+                gate_id(arguments.mission)?,
+                &contract.place,
+                repo,
+                commit,
+                &contract.target,
+                arguments.time_limit,
+            )
+        })
+    }
+
+    fn refuted(&self, failure: Failure) -> Result<Found, Failure> {
+        let reason = failure.text.splitn(3, ": ").last().unwrap_or_default();
+        let receipt = self.attest("", "")?.refutation(self.claimed, reason);
+        Ok(Found::Failure(Box::new(receipt), failure))
+    }
+
+    /// What the mission has landed last in the contract's repository.
+    fn landed(&self) -> Option<&Bytes> {
+        self.facts.state.delivery.landed.get(&self.contract.place)
+    }
+
+    async fn read(&self) -> Result<Found, Failure> {
+        let seen = target::read(&self.contract, &sources(self.arguments, self.client)).await?;
+        let record = match readback(&self.facts, &self.contract, self.claimed, &seen) {
+            Ok(record) => record,
+            Err(failure) => return self.refuted(failure),
+        };
+        self.client.report(Progress::Read(seen.source, record.result.to_string()));
+        Ok(Found::Proof(RunnerEvidence::Readback(self.seal(&record))))
+    }
+
+    /// Runs the contract's command on the claimed commit, with the rights of the caller.
+    async fn check_command(&self) -> Result<Found, Failure> {
+        let client = self.client;
+        let arguments = self.arguments;
+        let facts = &self.facts;
+        let contract = &self.contract;
+        let configured = client.config().address_of(contract.place.as_str());
+        let repo = arguments.repo.as_deref().or(configured).unwrap_or(".");
+        let commit = commit(arguments, facts, contract, self.claimed, repo, client.reporter())?;
+        // A commit that contains the mission's landing is of its repository.
+        if self.landed().is_none() {
+            ancestry::check(client, &contract.place, repo, &commit).await?;
+        }
+        let default_log = || PathBuf::from(format!("mission-{}.log", arguments.mission.id()));
+        let log = arguments.log.clone().unwrap_or_else(default_log);
+        if !facts.summary.has_slot || current_branch(facts).is_some() {
+            let command = escape::value(contract.target.as_str());
+            client.reporter().notice(format!("no person has confirmed the command of {}: {command}", contract.place));
+        }
+        let attest = self.attest(repo, &commit)?;
+        let reporter = client.reporter();
+        let destination = reporter.destination(&log)?;
+        let command = contract.target.clone();
+        let checked = attest::check(&attest, command, self.landed(), &self.signer, &destination, reporter).await?;
+        Ok(match checked.passed(&log) {
+            Ok(()) => Found::Proof(RunnerEvidence::Receipt(self.seal(&checked.receipt))),
+            Err(failure) => Found::Failure(Box::new(checked.receipt), failure),
+        })
+    }
+
+    /// Runs the contract's command in a sandbox, on the claimed commit of the configured repository.
+    async fn check_isolated(&self, sandbox: &dyn Sandbox, allowed: &[String]) -> Result<Found, Failure> {
+        let client = self.client;
+        let contract = &self.contract;
+        let place = &self.contract.place;
+        if !allowed.iter().any(|it| it == contract.target.as_str()) && !self.facts.is_confirmed(client).await? {
+            let command = escape::value(contract.target.as_str());
+            return Err(usage(&format!("no person has confirmed the command {command}"))
+                .hint("to run it, add it to `allowed_commands`"));
+        }
+        let in_force = client.for_call().await?.in_force().await?;
+        let repo = &client.address_for_service(&in_force, place).map_err(|_| {
+            usage(&format!("this runner does not know where the repository {place} is"))
+                .hint(format!("set `repositories.{place}` to its path or URL"))
+        })?;
+        let Some(commit) = self.facts.claimed_commit(contract) else {
+            return self.refuted(usage("the claim does not name its commit"));
+        };
+        let attest = self.attest(repo, &commit)?;
+        let mut workspace = Workspace::fetch(sandbox, &attest)?;
+        workspace.terms = client.repository_terms(place, &self.signer.subject.subject_id).await?;
+        let rules = in_force.constitution;
+        workspace.protection = Some(rules.protection_of(place));
+        workspace.terms.needs_lfs = rules.checks.iter().any(|it| it.repository == *place && it.terms.needs_lfs);
+        let obstacle = match self.landed() {
+            Some(_) => None,
+            None => ancestry::objection(workspace.folder.path(), &commit, repo, &rules.protection_of(place))?,
+        };
+        let (mut receipt, log) = workspace.run(self.landed(), obstacle, Cache::None).await?;
+        workspace.push(&log, None, (&self.signer, client.rosters().scope()))?;
+        let found = &mut receipt.verdict_and_findings;
+        found.findings.push(Text::lossy(&format!("redlatch check log {}", found.log_digest)));
+        Ok(match receipt.check(&self.claimed) {
+            Ok(()) => Found::Proof(RunnerEvidence::Receipt(self.seal(&receipt))),
+            Err(reason) => Found::Failure(Box::new(receipt), usage(&reason.to_string())),
+        })
+    }
+}
+
+/// The current contract and the claimed value. Refuses now what the journal would refuse after the runner's work.
+fn to_verify(
+    facts: &MissionFacts,
+    contract: Option<ContractV1>,
+    signer: &Signer,
+) -> Result<(ContractV1, Digest), Failure> {
+    let hint = hints::position(&facts.summary, &facts.state);
+    let position = facts.state.path.last().filter(|it| it.proof.is_none());
+    let Some((contract, position)) = contract.zip(position) else {
+        return Err(refused(Refusal::WrongState).hint(hint));
+    };
+    let method = contract.method;
+    let Some(claim) = position.claim.as_ref().filter(|_| method.needs_runner()) else {
+        let cause = if method.needs_runner() {
+            "the agent has to claim first".to_owned()
+        } else {
+            format!("no runner verifies a {method}")
+        };
+        return Err(match position.claim {
+            Some(_) => usage(&cause).hint(hint),
+            None => hints::because(Refusal::NotProven, &cause).hint(hint),
+        });
+    };
+    let runner = &signer.subject.subject_id;
+    if !contract.verifiers.contains(runner) {
+        let cause = format!("{runner} is no verifier of this contract");
+        let hint = format!("the contract can be verified by: {}", hints::join(&contract.verifiers));
+        return Err(hints::because(Refusal::Unauthorized, &cause).hint(hint));
+    }
+    Ok((contract, claim.value))
+}
+
+/// The full id of the claimed commit. Refuses another commit before its command runs.
+fn commit(
+    arguments: &Verify,
+    facts: &MissionFacts,
+    contract: &ContractV1,
+    claimed: Digest,
+    repo: &str,
+    reporter: &Reporter,
+) -> Result<String, Failure> {
+    let noted = facts.claimed_commit(contract);
+    let noted = noted.as_deref();
+    let named = arguments.commit.as_deref().or(noted);
+    let named = named.ok_or_else(|| usage("name the claimed commit with --commit"))?;
+    let commit = source::commit(named, repo, reporter)?.0.to_string();
+    if candidate(contract, &commit)? == claimed {
+        return Ok(commit);
+    }
+    let cause = format!("the agent has claimed {}, and not {commit}", noted.unwrap_or("another commit"));
+    Err(hints::because(Refusal::CandidateMismatch, &cause).hint(format!(
+        "leave out --commit, or the agent runs redlatch mission claim {} --commit {commit}",
+        arguments.mission.id()
+    )))
+}
+
+/// The name of the check in a mission's receipts. Policies accept a receipt by this name alone, and an agent chose the
+/// command. So the name must not be that of a check which a policy requires, or of a repository.
+fn gate_id(mission: MissionNumber) -> Result<Name, Failure> {
+    let name = format!("mission/{}", mission.id()).parse::<Name>();
+    name.map_err(|error| usage(&error.to_string()))
+}
+
+/// What the runner's configuration and its options allow.
+fn sources<'a>(arguments: &'a Verify, client: &Client) -> Sources<'a> {
+    let mut allowed = client.mission_sources().clone();
+    for (name, address) in &client.config().repositories {
+        allowed.repositories.entry(name.clone()).or_insert(address.clone());
+    }
+    allowed.hosts.extend_from_slice(&arguments.hosts);
+    allowed.public.extend_from_slice(&arguments.public);
+    allowed.folder = arguments.folder.clone().unwrap_or(allowed.folder);
+    Sources {
+        allowed,
+        repo: arguments.repo.as_deref(),
+        authority: arguments.authority.as_deref(),
+        organism: client.genesis.organism_id().to_string(),
+    }
+}
+
+/// The runner's statement. Refuses with the journal's code if the statement would prove nothing.
+fn readback(facts: &MissionFacts, contract: &ContractV1, claimed: Digest, seen: &Seen) -> Result<ReadbackV1, Failure> {
+    let content = seen.content.as_deref();
+    let expected = &contract.expected;
+    let result = target::result(content, expected);
+    let is_expected = result == *expected;
+    // A claim about the expected line says nothing about the other lines.
+    let content_digest = if is_expected && claimed == target::expected_value(contract) {
+        claimed
+    } else {
+        Digest::of(content.unwrap_or_default())
+    };
+    let refusal = if content_digest == claimed { Refusal::NotProven } else { Refusal::CandidateMismatch };
+    let source = escape::value(&seen.source);
+    if !is_expected {
+        let result = escape::value(result.as_str());
+        let cause = format!("the contract expects `{expected}`, but the runner read `{result}` from {source}");
+        return Err(hints::because(refusal, &cause).hint("verify again once the target is as expected"));
+    }
+    if content_digest != claimed {
+        let cause = format!("the runner read `{expected}` from {source}, but the agent has claimed other content");
+        return Err(hints::because(refusal, &cause).hint(format!(
+            "to claim only the expected line, the agent runs redlatch mission claim {}",
+            facts.number.id()
+        )));
+    }
+    Ok(ReadbackV1 {
+        mission: facts.number,
+        head: facts.state.head,
+        scope_digest: facts.state.scope.scope_digest,
+        contract_digest: contract.digest(),
+        resolved_place: contract.place.clone(),
+        resolved_target: Text::lossy(&seen.source),
+        result,
+        content_digest,
+        read_at_clock: world::now_unix_ms(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Otherwise an agent could have `true` attested as the check that a policy requires for a landing.
+    #[test]
+    fn a_receipt_for_a_mission_has_a_name_that_the_agent_cannot_choose() {
+        let gate = gate_id(MissionNumber(7)).expect("a name");
+        assert_eq!(gate.as_str(), "mission/m7");
+    }
+}

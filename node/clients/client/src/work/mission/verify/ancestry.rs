@@ -1,0 +1,160 @@
+//! Checks that a claimed commit is of the contract's repository: it shares history with a protected branch there.
+//!
+//! That the repository has the commit is not enough, because an agent can push any commit as a candidate.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use redlatch_types::records::{GitRef, ProtectionV1, Text};
+use redlatch_types::{Name, Refusal};
+
+use crate::client::Client;
+use crate::failure::{Failure, usage};
+use crate::git::{Git, GitError};
+use crate::in_force::InForce;
+use crate::progress::Reporter;
+use crate::services::attest::{checkout, source};
+use crate::work::mission::hints;
+
+/// How many branches of a clone are compared with the journal, the newest first.
+const BRANCHES_MAX: usize = 64;
+
+/// Refuses a commit of `repo` that is not of the repository `place`. `repo` can be any clone.
+///
+/// # Errors
+/// [`Failure`] also if the runner cannot tell.
+pub(super) async fn check(client: &Client, place: &Name, repo: &str, commit: &str) -> Result<(), Failure> {
+    let rules = client.in_force().await?;
+    let protection = rules.constitution.protection_of(place);
+    if let Some(git) = source::folder(repo).as_deref().map(Git::in_folder) {
+        if git.format().is_err() {
+            return Err(usage(&format!("{repo} is no git repository")).hint("name a clone with --repo"));
+        }
+        if meets_journal_head(client, &git, commit, &protection).await? {
+            return Ok(());
+        }
+    }
+    let address = known_address(client, &rules, place).ok_or_else(|| {
+        usage(&format!("cannot tell whether commit {commit} is of the repository {place}")).hint(format!(
+            "fetch the last landing into this clone, or set `missions.repositories.{place}` in the runner's \
+             configuration to the path or URL of {place}"
+        ))
+    })?;
+    let work = tempfile::tempdir().map_err(GitError::Start)?;
+    let (id, format) = source::commit(commit, repo, &Reporter::default())?;
+    checkout::fetched(work.path(), repo, &id, format, None, &Reporter::default())?;
+    objection(work.path(), commit, &address, &protection)?.map_or(Ok(()), Err)
+}
+
+/// Why a commit is not of the repository at `address`. `work` has the clone of [`checkout::fetched`]. A repository
+/// without a protected branch has no history yet, so every commit can be its first one.
+pub(super) fn objection(
+    work: &Path,
+    commit: &str,
+    address: &str,
+    protection: &ProtectionV1,
+) -> Result<Option<Failure>, Failure> {
+    let git = Git::in_folder(&work.join("tree"));
+    if git.run(&["cat-file", "-e", commit]).is_err() {
+        // No command runs without the commit, and the failed fetch says why.
+        return Ok(None);
+    }
+    let listed = source::refs(address, &["HEAD".to_owned(), "refs/heads/*".to_owned()])?;
+    let default = listed.iter().find(|(name, _)| name == "HEAD").map(|(_, id)| id);
+    let protected = listed.iter().filter(|(name, _)| name.starts_with("refs/heads/") && protection.covers(name));
+    let mut heads = Vec::from_iter(protected.map(|(_, id)| id));
+    heads.sort_by_key(|id| Some(*id) != default);
+    for head in &heads {
+        if !shares_history(&git, commit, head)? {
+            checkout::fetch(git.folder(), address, head, &Reporter::default())?;
+        }
+        if shares_history(&git, commit, head)? {
+            return Ok(None);
+        }
+    }
+    Ok((!heads.is_empty()).then(|| {
+        let place = &protection.repository;
+        let cause = format!("commit {commit} shares no history with a protected branch of {place}");
+        hints::because(Refusal::CandidateMismatch, &cause)
+            .hint(format!("the agent claims a commit from a clone of {place}"))
+    }))
+}
+
+/// Whether two commits have a common ancestor. `false` if the clone lacks one of them.
+fn shares_history(git: &Git, one: &str, other: &str) -> Result<bool, GitError> {
+    Ok(git.output(&["merge-base", "--end-of-options", one, other])?.status.success())
+}
+
+/// Whether the commit shares history with the journal's head of a branch whose name the clone knows.
+async fn meets_journal_head(
+    client: &Client,
+    git: &Git,
+    commit: &str,
+    protection: &ProtectionV1,
+) -> Result<bool, Failure> {
+    let listed =
+        git.line(&["for-each-ref", "--sort=-committerdate", "--format=%(refname)", "refs/heads/", "refs/remotes/"])?;
+    let names = listed.lines().filter_map(|it| it.strip_prefix("refs/heads/").or_else(|| it.splitn(4, '/').nth(3)));
+    let names = BTreeSet::from_iter(names.take(BRANCHES_MAX).chain(["main", "master"]));
+    let references = names.iter().map(|it| format!("refs/heads/{it}"));
+    for reference in references.filter(|it| protection.covers(it)) {
+        let branch = GitRef { repository: protection.repository.clone(), reference: Text::lossy(&reference) };
+        let state = client.ask(async |left| client.nodes.resource(branch.id(), left).await).await?;
+        if let Some(head) = state.head.filter(|it| !it.is_empty())
+            && shares_history(git, commit, &hex::encode(head))?
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Where the repository itself is: as configured, or beside the genesis of a development organism, or where persons have
+/// added it.
+fn known_address(client: &Client, rules: &InForce, place: &Name) -> Option<String> {
+    let config = client.config();
+    let beside_genesis = config.genesis.with_file_name(format!("repositories/{place}.git"));
+    let developed = || beside_genesis.is_dir().then(|| beside_genesis.display().to_string());
+    let added = || Some(rules.repositories.iter().find(|it| it.name == *place)?.url.to_string());
+    config.address_of(place.as_str()).map(str::to_owned).or_else(developed).or_else(added)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::git::ObjectFormat;
+
+    #[test]
+    fn only_a_commit_with_the_history_of_a_protected_branch_is_of_the_repository() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let git = Git::init(folder.path(), ObjectFormat::Sha1).expect("git runs");
+        let commit = |reference: &str, parent: Option<&str>| {
+            let tree = git.line(&["mktree"]).expect("git runs");
+            let mut arguments =
+                vec!["-c", "user.name=a", "-c", "user.email=a@example.org", "commit-tree", "-m", reference, &tree];
+            arguments.extend(parent.into_iter().flat_map(|it| ["-p", it]));
+            let id = git.line(&arguments).expect("git runs");
+            git.run(&["update-ref", reference, &id]).expect("git runs");
+            id
+        };
+        let protection = ProtectionV1 {
+            repository: "demo".parse().expect("a name"),
+            ref_prefixes: vec![Text::lossy("refs/heads/main")],
+            allows_submodules: false,
+        };
+        let address = folder.path().display().to_string();
+        let refusal = |commit: &str| {
+            let (work, reporter) = (tempfile::tempdir().expect("a folder"), Reporter::default());
+            let (id, format) = source::commit(commit, &address, &reporter).expect("an id");
+            checkout::fetched(work.path(), &address, &id, format, None, &reporter).expect("fetched");
+            objection(work.path(), commit, &address, &protection).expect("git runs").and_then(|it| it.refusal)
+        };
+        let foreign = commit("refs/heads/free", None);
+        assert_eq!(refusal(&foreign), None, "the repository has no history yet");
+        let first = commit("refs/heads/main", None);
+        let candidate = commit("refs/redlatch/candidate/c", Some(&first));
+        commit("refs/heads/main", Some(&first));
+        assert_eq!(refusal(&candidate), None);
+        assert_eq!(refusal(&foreign), Some(Refusal::CandidateMismatch));
+    }
+}

@@ -1,0 +1,237 @@
+//! Releases: builds a candidate once, takes its mission to stable, and verifies the result offline.
+//!
+//! ```text
+//!   brief ─▶ build ─▶ files to the effector ─▶ mission ─▶ gates, review ─▶ canary ─▶ stable ─▶ folder ─▶ verify
+//! ```
+//!
+//! The client keeps nothing. The journal has the manifest and the effector has the files, so a repeat continues.
+
+mod brief;
+mod build;
+mod drive;
+mod folder;
+mod order;
+mod packages;
+mod record;
+mod sandboxed;
+mod stage;
+#[cfg(test)]
+mod tests;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use futures::future::join_all;
+use redlatch_base::exit::ExitCode;
+use redlatch_journal::evidence::Candidate;
+use redlatch_journal::mission::Mission;
+use redlatch_types::records::{ManifestV1, ReleaseChannel, Text};
+use redlatch_types::{MissionNumber, Name};
+
+use crate::answer::ReleaseReport;
+use crate::client::Client;
+use crate::failure::{Failure, Unsuccessful, usage};
+use crate::git::{Git, ObjectId};
+use crate::work::call::transfer::Store;
+use crate::work::mission::facts::{candidates, fetch_brief, fetch_live, fetch_state, fetch_unproven_brief};
+use brief::Brief;
+use stage::Stage;
+
+pub use crate::work::call::transfer::PIECE_BYTES_MAX;
+pub use brief::gates_of;
+pub use folder::verify;
+pub use packages::released_builds;
+pub use sandboxed::ProvenBuild;
+
+/// How many of the latest missions are searched for a released version, and how many are read at a time.
+const SEARCHED_MISSIONS_MAX: usize = 1_024;
+const MISSIONS_PER_READ: usize = 32;
+
+/// A request to release one commit.
+#[derive(Clone, Debug)]
+pub struct NewRelease {
+    /// The version, for people.
+    pub version: String,
+    /// The brief, in TOML.
+    pub brief: PathBuf,
+    /// A clone of the repository. Without `build`, the brief's paths start here.
+    pub source: PathBuf,
+    /// The commit, as the clone names it.
+    pub commit: String,
+    /// The last channel to promote to.
+    pub to: ReleaseChannel,
+    /// How long to wait for the runners' build, and again after any build.
+    pub wait: Duration,
+    /// A folder that [`Client::save_release`] has written. A repeat sends from it what the effector has lost.
+    pub saved: Option<PathBuf>,
+}
+
+impl Client {
+    /// Builds and proposes a candidate, or continues the one with this version and commit. Proposes each promotion when
+    /// it is due. Ends the mission of a candidate that has failed.
+    ///
+    /// # Errors
+    /// [`Unsuccessful`] unless the channel has the candidate.
+    pub async fn new_release(&self, request: &NewRelease) -> Result<ReleaseReport, Unsuccessful<ReleaseReport>> {
+        let mission = begin(self, request).await?;
+        let failure = drive::drive(self, mission, request).await.err();
+        match self.release(Some(mission)).await {
+            Ok(report) => Unsuccessful::unless(failure, report),
+            Err(unread) => Err(failure.unwrap_or(unread).into()),
+        }
+    }
+
+    /// The results of a release, or of the latest one. Only the manifest is proven.
+    ///
+    /// # Errors
+    /// [`Failure`] if the mission is no release, or if no node answers.
+    pub async fn release(&self, mission: Option<MissionNumber>) -> Result<ReleaseReport, Failure> {
+        let client = &self.for_call().await?;
+        let mission = match mission {
+            Some(mission) => mission,
+            None => latest(client).await?,
+        };
+        let manifest = client.release_manifest(mission).await?;
+        let next = Stage::fetch(client, mission, &manifest).await?.sentence(&manifest);
+        let (record, state) = record::fetch(client, mission, manifest).await?;
+        Ok(record.report(state, next))
+    }
+
+    /// The manifest of a release, as a receipt proves it.
+    async fn release_manifest(&self, mission: MissionNumber) -> Result<ManifestV1, Failure> {
+        let client = &self.for_call().await?;
+        let none =
+            || usage(&format!("{} is no release", mission.id())).hint("redlatch release show shows the latest one");
+        if !(1..=fetch_live(client, Some(mission)).await?.last).contains(&mission.0) {
+            return Err(none());
+        }
+        fetch_brief(client, mission).await?.manifest().cloned().ok_or_else(none)
+    }
+}
+
+/// The mission of the request: an earlier one, or else a new one.
+async fn begin(client: &Client, request: &NewRelease) -> Result<MissionNumber, Failure> {
+    let brief = Brief::read(&request.brief)?;
+    let version = build::word("the version", &request.version)?;
+    let commit = Git::in_folder(&request.source).named_commit(&request.commit)?;
+    let client = &client.for_call().await?;
+    if let Some(mission) = earlier(client, &brief, &version, &commit.0).await? {
+        client.reporter().notice(format!("{} has this candidate, so nothing is built", mission.id()));
+        restore_files(client, mission, request.saved.as_deref()).await?;
+        return Ok(mission);
+    }
+    let manifest = build::candidate(client, &brief, request, version, commit).await?;
+    let mission = client.draft_release(&manifest, brief.deadline).await?;
+    client.reporter().notice(format!("mission {}, manifest {}", mission.id(), manifest.digest()));
+    Ok(mission)
+}
+
+/// The caller's live mission with this candidate, or the one that has released it last.
+async fn earlier(
+    client: &Client,
+    brief: &Brief,
+    version: &Text,
+    commit: &ObjectId,
+) -> Result<Option<MissionNumber>, Failure> {
+    let (signer, rules) = client.signer().await?;
+    let name = brief.name()?;
+    rules.check_admission_level("a release")?;
+    for mission in client.missions_of(&signer.subject.subject_id).await? {
+        let Some(open) = live_manifest(client, mission).await?.filter(|it| it.terms.name == name) else {
+            continue;
+        };
+        if open.version == *version && open.commit.0 == commit.bytes() {
+            return Ok(Some(mission));
+        }
+        let id = mission.id();
+        let at = hex::encode(&open.commit.0);
+        let Stage::Failed(reason) = Stage::fetch(client, mission, &open).await? else {
+            return Err(Failure::new(
+                ExitCode::Refused,
+                format!("{id} still releases {name} {} from commit {at}", open.version),
+            )
+            .hint(format!(
+                "continue it with that version and --commit, or end it: redlatch mission give-up {id} --reason TEXT"
+            )));
+        };
+        client.reporter().notice(drive::give_up(client, mission, &reason).await?);
+    }
+    match released(client, &name, version).await? {
+        Some(it) if it.manifest.commit.0 != commit.bytes() => {
+            let text = format!("{} has released {name} {version} from another commit", it.mission.id());
+            Err(usage(&text).hint("choose a new version"))
+        }
+        released => Ok(released.map(|it| it.mission)),
+    }
+}
+
+/// The candidate with this version that has reached stable. The state keeps only the latest one, so this reads briefs.
+async fn released(client: &Client, name: &Name, version: &Text) -> Result<Option<Candidate>, Failure> {
+    let last = fetch_live(client, None).await?.last;
+    let missions = Vec::from_iter((1..=last).rev().take(SEARCHED_MISSIONS_MAX).map(MissionNumber));
+    for missions in missions.chunks(MISSIONS_PER_READ) {
+        let briefs = join_all(missions.iter().map(|it| fetch_unproven_brief(client, *it))).await;
+        client.restart_deadline();
+        for (mission, brief) in missions.iter().zip(briefs) {
+            let brief = brief?;
+            if let Some(manifest) = brief.manifest().filter(|it| it.terms.name == *name && it.version == *version) {
+                let (record, _) = record::fetch(client, *mission, manifest.clone()).await?;
+                if record.candidate.is_released() {
+                    return Ok(Some(record.candidate));
+                }
+            }
+        }
+    }
+    if last > SEARCHED_MISSIONS_MAX as u64 {
+        client.reporter().notice(format!(
+            "searched only the latest {SEARCHED_MISSIONS_MAX} missions for an earlier release of {name} {version}"
+        ));
+    }
+    Ok(None)
+}
+
+/// Refuses to wait for an open release whose files are gone, unless the saved folder replaces them.
+async fn restore_files(client: &Client, mission: MissionNumber, saved: Option<&Path>) -> Result<(), Failure> {
+    let manifest = client.release_manifest(mission).await?;
+    let stage = Stage::fetch(client, mission, &manifest).await?;
+    if matches!(stage, Stage::Ended | Stage::Complete | Stage::Failed(_) | Stage::Blocked(_)) {
+        return Ok(());
+    }
+    let store = Store::of(client, &manifest.terms.realm).await?;
+    let copies = saved.and_then(|it| folder::intact_files(it, &manifest));
+    for file in Vec::from_iter(manifest.files()) {
+        match &copies {
+            Some(copies) => store.put(file, &copies.join(file.name.as_str())).await?,
+            None => drop(store.piece(file, file.bytes).await.map_err(|it| match it.code {
+                ExitCode::Refused => it.hint(format!(
+                    "name a saved folder with {} in --out, or end the release: redlatch mission give-up {} --reason TEXT", file.name, mission.id())),
+                _ => it,
+            })?),
+        }
+    }
+    Ok(())
+}
+
+/// The manifest of a live mission, unproven.
+async fn live_manifest(client: &Client, mission: MissionNumber) -> Result<Option<ManifestV1>, Failure> {
+    let manifest = |(_, state): (_, Mission)| state.scope.steps.into_iter().find_map(|it| it.terms.release_optional);
+    Ok(fetch_state(client, mission).await?.and_then(manifest).map(|it| *it))
+}
+
+async fn latest(client: &Client) -> Result<MissionNumber, Failure> {
+    client.in_force().await?.check_admission_level("a release")?;
+    let live = fetch_live(client, None).await?.missions;
+    let mut latest = candidates(client).await?.iter().map(|it| it.mission).max();
+    for listed in live {
+        let mission = MissionNumber(listed.mission);
+        if Some(mission) > latest && live_manifest(client, mission).await?.is_some() {
+            latest = Some(mission);
+        }
+    }
+    latest.ok_or_else(|| usage("there is no release yet").hint("redlatch release new VERSION begins one"))
+}
+
+fn unreadable(fault: impl std::fmt::Display) -> Failure {
+    Failure::new(ExitCode::Error, format!("cannot read a node's answer about the release: {fault}"))
+        .hint("install the version that the nodes run")
+}

@@ -1,0 +1,356 @@
+//! Reads the brief of a release, and fills in what the file leaves out.
+
+use std::path::Path;
+
+use redlatch_base::config::{self, ConfigError, Sources};
+use redlatch_link::spelling::{file_pattern_flaw, ref_name_flaw};
+use redlatch_types::endpoint;
+use redlatch_types::limits::RELEASE_BUILD_LEVEL;
+use redlatch_types::records::{BadRelease, GateMetricV1, GitRef, ReleaseBuildV1, ReleaseGateV1, ReleaseTermsV1, Text};
+use redlatch_types::{Name, Refusal, SubjectId};
+use serde::Deserialize;
+
+use crate::client::Client;
+use crate::failure::{Failure, usage};
+use crate::git::full_ref;
+use crate::in_force::InForce;
+use crate::services::attest::check_passable;
+use crate::work::mission::brief::{name, names, one_line, runners, text};
+use crate::work::mission::terms::{TIME_LIMIT_SECONDS, person_of, reviewers_and_hosts};
+
+const GUIDE: &str = "docs/guides/releases.md explains the brief";
+
+/// The file.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Brief {
+    /// Name of the product, and of the effector's action. Required.
+    name: String,
+    /// The command that builds, in one line. It runs in a fresh checkout with `$REDLATCH_VERSION`; without `builders`,
+    /// with your account and variables. Without it, the files must be below the current folder already.
+    pub(super) build: Option<String>,
+    /// How many runners build the release, and must get the same bytes. Default: the agent builds.
+    builders: Option<u64>,
+    /// Paths of the released files. A file's name may have `*` and `?`. Required.
+    pub(super) artifacts: Vec<String>,
+    /// Path of a CycloneDX or SPDX document. Required.
+    pub(super) sbom: String,
+    /// Path of a text that says how to go back. Required.
+    pub(super) rollback_plan: String,
+    /// The release gates, in the order in which they run. Required.
+    gates: Vec<Gate>,
+    /// Up to 12 lines that the review must answer.
+    threats: Vec<String>,
+    /// The release gate that rehearses upgrade and rollback. Default: `rehearsal`.
+    rehearsal: Option<String>,
+    /// Name of the claim that every release gate has passed, and stable has the candidate. Default: `final`.
+    final_gate: Option<String>,
+    /// The repository in which the commit must have landed. Default: the only one.
+    repository: Option<String>,
+    /// The branch on which the commit must have landed. Default: the repository's default branch.
+    branch: Option<String>,
+    /// The effector's realm. Default: the only one.
+    realm: Option<String>,
+    /// The runners whose gate receipts count. Default: all of the repository.
+    runners: Vec<String>,
+    /// One of these must approve, and none may object. Default: up to 8 that are ready.
+    reviewers: Vec<String>,
+    /// The providers that see the code. With this key, named reviewers need not run yet. Default: what the reviewers
+    /// announce.
+    hosts: Option<Vec<String>>,
+    /// Seconds for each release gate and for the review. Default: 1800.
+    time_limit: Option<u64>,
+    /// Seconds for each channel before the journal calls a founder.
+    pub(super) deadline: Option<u64>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Gate {
+    /// Name of the release gate. Required.
+    name: String,
+    /// What it checks, for people.
+    about: String,
+    /// Its command, in one line. Without a command, the gate is `not_run`.
+    command: Option<String>,
+    /// Name of a value that the command prints.
+    metric: Option<String>,
+    /// The lowest value of the metric that passes.
+    at_least: Option<f64>,
+    /// The highest value of the metric that passes.
+    at_most: Option<f64>,
+}
+
+impl Client {
+    /// The terms in the brief of a release, for an evidence rule.
+    ///
+    /// # Errors
+    /// [`Failure`] that names the invalid key, or the missing party.
+    pub async fn release_terms(&self, brief: &Path) -> Result<ReleaseTermsV1, Failure> {
+        let brief = Brief::read(brief)?;
+        let client = &self.for_call().await?;
+        brief.terms(client, &client.in_force().await?).await
+    }
+}
+
+/// The gates in the brief of a release. Asks no node.
+pub fn gates_of(brief: &Path) -> Result<Vec<ReleaseGateV1>, Failure> {
+    Brief::read(brief)?.gates.iter().map(Gate::record).collect()
+}
+
+impl Gate {
+    fn metric(&self) -> Result<Option<GateMetricV1>, Failure> {
+        let [min_optional, max_optional] = [self.at_least, self.at_most].map(|it| Some(Text::lossy(&it?.to_string())));
+        match &self.metric {
+            Some(metric) => Ok(Some(GateMetricV1 { name: name("metric", metric)?, min_optional, max_optional })),
+            None if self.at_least.or(self.at_most).is_some() => {
+                Err(usage(&format!("release gate {}: {}", self.name, BadRelease::Metric)))
+            }
+            None => Ok(None),
+        }
+    }
+
+    fn record(&self) -> Result<ReleaseGateV1, Failure> {
+        let command = self.command.as_deref().map(|it| check_passable(it).and_then(|()| one_line("command", it)));
+        Ok(ReleaseGateV1 {
+            name: name("the name of a release gate", &self.name)?,
+            about: text("about", &self.about)?,
+            metric_optional: self.metric()?,
+            command_optional: command
+                .transpose()
+                .map_err(|it| Failure { text: format!("release gate {}: {}", self.name, it.text), ..it })?,
+        })
+    }
+}
+
+/// The name in the file, or else the only one of `known`.
+fn chosen(key: &str, given: Option<&str>, mut known: Vec<&Name>) -> Result<Name, Failure> {
+    let all = Vec::from_iter(known.iter().map(|it| it.as_str())).join(", ");
+    known.retain(|it| given.is_none_or(|given| given.trim() == it.as_str()));
+    match known[..] {
+        [only] => Ok(only.clone()),
+        _ if all.is_empty() => Err(usage(&format!("the organism has no {key} for a release"))
+            .hint("a release needs a gated repository, and an effector: see docs/guides/calls.md")),
+        _ => Err(usage(&format!("the brief's {key} must be one of: {all}"))),
+    }
+}
+
+/// Says why a path of a brief names no file. Only its last part is a pattern, and that matches no hidden file.
+fn file_flaw(path: &str) -> Option<String> {
+    let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
+    let cause = if folder.contains(['*', '?']) {
+        "only its last part can have wildcards: list each folder"
+    } else if name.is_empty() {
+        "it names a folder: add * for the files in it"
+    } else if name.starts_with('.') {
+        "a release has no hidden files: rename the file in the build"
+    } else {
+        return file_pattern_flaw(path);
+    };
+    file_pattern_flaw(path).or_else(|| Some(format!("{path:?} matches nothing, because {cause}")))
+}
+
+impl Brief {
+    pub(super) fn read(path: &Path) -> Result<Brief, Failure> {
+        let brief: Brief = config::load(&Sources::none().file(path)).map_err(|error| match error {
+            ConfigError::Unreadable { path, source } => {
+                usage(&format!("cannot read the brief {}: {source}", path.display())).hint(GUIDE)
+            }
+            other => other.into(),
+        })?;
+        // The shell would go on after a line that fails.
+        brief.build.as_deref().map(|it| one_line("build", it)).transpose()?;
+        let required = [
+            ("name", brief.name.is_empty()),
+            ("artifacts", brief.artifacts.is_empty()),
+            ("sbom", brief.sbom.is_empty()),
+            ("rollback_plan", brief.rollback_plan.is_empty()),
+            ("[[gates]]", brief.gates.is_empty()),
+        ];
+        match required.iter().find(|(_, is_missing)| *is_missing) {
+            Some((key, _)) => Err(usage(&format!("{}: {key} is missing", path.display())).hint(GUIDE)),
+            None if brief.deadline == Some(0) => Err(usage("deadline must be at least 1 second")),
+            None => brief.check_files().map(|()| brief),
+        }
+    }
+
+    /// Refuses before the build a pattern that no file can match after it.
+    fn check_files(&self) -> Result<(), Failure> {
+        let artifacts = self.artifacts.iter().map(|it| ("artifacts", it));
+        let others = [("sbom", &self.sbom), ("rollback_plan", &self.rollback_plan)];
+        let flaw = artifacts.chain(others).find_map(|(key, it)| Some(format!("{key}: {}", file_flaw(it)?)));
+        flaw.map_or(Ok(()), |it| Err(usage(&it).hint(GUIDE)))
+    }
+
+    pub(super) fn name(&self) -> Result<Name, Failure> {
+        name("name", &self.name)
+    }
+
+    /// The part of a brief that a runner needs for its build.
+    pub(super) fn of_build(build: &ReleaseBuildV1) -> Brief {
+        Brief {
+            build: Some(build.command.to_string()),
+            artifacts: build.artifacts.iter().map(Text::to_string).collect(),
+            sbom: build.sbom.to_string(),
+            rollback_plan: build.rollback_plan.to_string(),
+            ..Brief::default()
+        }
+    }
+
+    fn build_by(&self, builders: u64) -> Result<Box<ReleaseBuildV1>, Failure> {
+        let path = |key: &str, it: &str| one_line(key, it.trim_start_matches("./"));
+        let command = self.build.as_deref().ok_or_else(|| usage("builders needs the command `build`").hint(GUIDE))?;
+        Ok(Box::new(ReleaseBuildV1 {
+            command: one_line("build", command)?,
+            artifacts: self.artifacts.iter().map(|it| path("artifacts", it)).collect::<Result<_, _>>()?,
+            sbom: path("sbom", &self.sbom)?,
+            rollback_plan: path("rollback_plan", &self.rollback_plan)?,
+            builders,
+        }))
+    }
+
+    /// Replaces the defaults by what the file names.
+    pub(super) fn applied_to(&self, mut terms: ReleaseTermsV1) -> Result<ReleaseTermsV1, Failure> {
+        terms.gates = self.gates.iter().map(Gate::record).collect::<Result<_, _>>()?;
+        terms.build_optional = self.builders.map(|it| self.build_by(it)).transpose()?;
+        terms.threats = self.threats.iter().map(|it| one_line("threats", it)).collect::<Result<_, _>>()?;
+        for (key, given, term) in [
+            ("rehearsal", &self.rehearsal, &mut terms.rehearsal),
+            ("final_gate", &self.final_gate, &mut terms.final_gate),
+            ("repository", &self.repository, &mut terms.branch.repository),
+            ("realm", &self.realm, &mut terms.realm),
+        ] {
+            if let Some(given) = given {
+                *term = name(key, given)?;
+            }
+        }
+        for (key, given, term) in
+            [("runners", &self.runners, &mut terms.runners), ("reviewers", &self.reviewers, &mut terms.reviewers)]
+        {
+            if !given.is_empty() {
+                *term = names(key, given)?;
+            }
+        }
+        if let Some(branch) = &self.branch {
+            terms.branch.reference = one_line("branch", &full_ref(branch.trim()))?;
+        }
+        if let Some(hosts) = &self.hosts {
+            // An earlier brief can have any name here.
+            terms.hosts = endpoint::parse_all(hosts).or_else(|_| names("hosts", hosts))?;
+        }
+        terms.time_limit_seconds = self.time_limit.unwrap_or(terms.time_limit_seconds);
+        terms.validate().map_err(|it| usage(&it.to_string()).hint(GUIDE))?;
+        Ok(terms)
+    }
+
+    /// The terms, with the organism's present parties as defaults.
+    async fn terms(&self, client: &Client, rules: &InForce) -> Result<ReleaseTermsV1, Failure> {
+        if let Some(flaw) = self.branch.as_deref().and_then(|it| ref_name_flaw(it.trim())) {
+            return Err(usage(&format!("branch: {flaw}")));
+        }
+        let repository = chosen("repository", self.repository.as_deref(), rules.gated_repositories())?;
+        let realms =
+            Vec::from_iter(rules.repositories.iter().filter(|it| it.effector_address().is_some()).map(|it| &it.name));
+        let realm = chosen("realm", self.realm.as_deref(), realms)?;
+        let named: Vec<SubjectId> = names("reviewers", &self.reviewers)?;
+        let (reviewers, hosts) = if named.is_empty() || self.hosts.is_none() {
+            let crew = client.ask(async |left| client.nodes.crew(left).await).await?;
+            reviewers_and_hosts(rules, &crew.members, &repository, &named)?
+        } else {
+            (named, Vec::new())
+        };
+        let branch = self.branch.clone().unwrap_or_else(|| client.default_branch(rules, Some(repository.as_str())));
+        let enrolled = runners(&repository, &rules.subjects);
+        let terms = self.applied_to(ReleaseTermsV1 {
+            name: self.name()?,
+            runners: enrolled.clone(),
+            branch: GitRef { repository, reference: one_line("branch", &full_ref(&branch))? },
+            realm,
+            gates: Vec::new(),
+            rehearsal: name("rehearsal", "rehearsal")?,
+            final_gate: name("final_gate", "final")?,
+            time_limit_seconds: TIME_LIMIT_SECONDS,
+            reviewers,
+            hosts,
+            build_optional: None,
+            threats: Vec::new(),
+        })?;
+        if terms.is_of_build_level() && rules.feature_level < RELEASE_BUILD_LEVEL {
+            let text = format!("builders, threats and metrics need feature level {RELEASE_BUILD_LEVEL}");
+            return Err(Failure::of_refusal(Refusal::FeatureLevel, text).hint("an operator runs redlatch raise-level"));
+        }
+        match terms.runners.iter().find(|it| !enrolled.contains(it)) {
+            Some(other) => {
+                Err(usage(&format!("runners: {other} is no enrolled runner of {}", terms.branch.repository)))
+            }
+            None => Ok(terms),
+        }
+    }
+
+    /// The terms for a candidate of this agent. Refuses before the build what the journal would refuse after it.
+    pub(super) async fn terms_for(
+        &self,
+        client: &Client,
+        rules: &InForce,
+        agent: &SubjectId,
+    ) -> Result<ReleaseTermsV1, Failure> {
+        let terms = match &rules.constitution.evidence_optional {
+            Some(rule) => self.ratified(&rule.releases)?,
+            None if self.builders.is_some() => self.ratified(&[])?,
+            None => self.terms(client, rules).await?,
+        };
+        let is_able = |party: &SubjectId| {
+            person_of(rules, party) != person_of(rules, agent)
+                && rules.subjects.iter().any(|it| {
+                    it.subject_id == *party
+                        && it.revoked_at_optional.is_none()
+                        && it.scopes.contains(&terms.branch.repository)
+                })
+        };
+        for (role, parties) in [("runner", &terms.runners), ("reviewer", &terms.reviewers)] {
+            if !parties.iter().any(is_able) {
+                return Err(usage(&format!("the release has no enrolled {role} that is independent of {agent}"))
+                    .hint("redlatch governance lists the subjects"));
+            }
+        }
+        Ok(terms)
+    }
+
+    /// The terms of the evidence rule, unless the file contradicts them.
+    pub(super) fn ratified(&self, releases: &[ReleaseTermsV1]) -> Result<ReleaseTermsV1, Failure> {
+        let name = self.name()?;
+        let cause = match releases.iter().find(|it| it.name == name) {
+            Some(fixed) => match self.applied_to(fixed.clone())? {
+                own if own == *fixed => return Ok(own),
+                own if own.gates != fixed.gates => "has other gates for the",
+                own if own.build_optional != fixed.build_optional => "has another build for the",
+                _ => "has other parties or settings for the",
+            },
+            None => "does not list the",
+        };
+        let text = format!("refused: {}: the evidence rule {cause} release {name}", Refusal::NotMeasured.code());
+        Err(Failure::of_refusal(Refusal::NotMeasured, text)
+            .hint("persons ratify a brief: redlatch propose evidence --release FILE"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refuses_a_pattern_that_no_file_can_match_before_the_build() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let read = |artifact: &str| {
+            let (file, rest) = (folder.path().join("a.toml"), "sbom = 's'\nrollback_plan = 'r'\n[[gates]]");
+            std::fs::write(&file, format!("name = 'a'\nartifacts = ['{artifact}']\n{rest}")).expect("written");
+            Brief::read(&file).map(drop).map_err(|it| it.text)
+        };
+        assert_eq!(read("../dist/*.whl"), Ok(()));
+        for (artifact, cause) in
+            [("dist/*.{whl,gz}", "braces"), ("**/*.whl", "last part"), ("dist/", "a folder"), (".a", "hidden")]
+        {
+            assert!(read(artifact).is_err_and(|it| it.contains(cause)), "{artifact}");
+        }
+    }
+}

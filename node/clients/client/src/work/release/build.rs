@@ -1,0 +1,286 @@
+//! Builds a landed commit once, describes its files in a manifest, and gives them to the effector.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Read};
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access, FileError};
+use redlatch_base::world;
+use redlatch_link::attestation::STATEMENT;
+use redlatch_types::pattern::Pattern;
+use redlatch_types::records::{BadRelease, BuildOrderV1, GitRef, ManifestV1, ReleaseFileV1, Text};
+use redlatch_types::{Bytes, SubjectId};
+use serde_json::{Value, json};
+
+use super::brief::Brief;
+use super::{NewRelease, order};
+use crate::client::Client;
+use crate::clone::{self, Remote};
+use crate::environment::blocking;
+use crate::escape;
+use crate::failure::{Failure, usage};
+use crate::git::{Git, GitError, ObjectFormat, ObjectId};
+use crate::landed::not_landed;
+use crate::progress::Reporter;
+use crate::services::attest::checkout::lfs::{POINTER_BYTES_LIMIT, Pointer};
+use crate::services::attest::checkout::{self, tags};
+use crate::services::attest::self_checking;
+use crate::work::call::transfer::Store;
+
+const PROVENANCE_FILE: &str = "provenance.intoto.json";
+/// How often the build's new output is shown.
+const OUTPUT_INTERVAL: Duration = Duration::from_millis(200);
+/// A longer line of the build's output is shown in parts.
+const LINE_BYTES_MAX: u64 = 4_096;
+/// Most bytes of an SBOM.
+const SBOM_BYTES_MAX: u64 = 64 << 20;
+
+/// A file of the candidate, and where it is.
+pub(super) type Found = (ReleaseFileV1, PathBuf);
+
+/// What a provenance says about the builder.
+pub(super) struct Builder {
+    pub(super) id: String,
+    /// Whether the command was isolated from the builder's host.
+    pub(super) is_isolated: bool,
+}
+
+/// Builds the candidate. When this returns, the effector has all its files.
+pub(super) async fn candidate(
+    client: &Client,
+    brief: &Brief,
+    request: &NewRelease,
+    version: Text,
+    commit: (ObjectId, ObjectFormat),
+) -> Result<ManifestV1, Failure> {
+    let (signer, rules) = client.signer().await?;
+    let reporter = client.reporter();
+    let agent = &signer.subject.subject_id;
+    let terms = brief.terms_for(client, &rules, agent).await?;
+    let store = Store::of(client, &terms.realm).await?;
+    // Finds a missing action before the build.
+    let definition_digest = store.promoter(&terms.name).await?;
+    let source = request.source.as_path();
+    let id = Bytes(commit.0.bytes().to_vec());
+    let mut order =
+        BuildOrderV1 { terms: terms.clone(), version, commit: id, definition_digest, created_at: world::now_unix_ms() };
+
+    let clone = Git::in_folder(source);
+    let repository = Some(&terms.branch.repository);
+    let remote = Remote::find(client, (&signer, &rules), &clone, repository, "")?;
+    let work = tempfile::tempdir().map_err(GitError::Start)?;
+    let url = clone::url(&clone, &remote.address);
+    client.protected_head(&terms.branch).await?;
+    let fresh = fetch_landed(work.path(), &url, &terms.branch, &commit, reporter)?;
+    if terms.build_optional.is_some() {
+        return Box::pin(order::built(client, agent, order, &url, request.wait)).await;
+    }
+    let root = match &brief.build {
+        Some(command) => {
+            reporter.notice(format!("building commit {}", commit.0));
+            let protection = rules.constitution.protection_of(&remote.name);
+            if let Some(note) = tags::add(&fresh, &url, &commit.0, |it| protection.covers(it))? {
+                reporter.notice(note);
+            }
+            checkout::check_out_for_build(&fresh, &url, &commit.0, commit.1)?;
+            run(command, fresh.folder(), work.path(), &order.version, reporter).await?;
+            fresh.folder()
+        }
+        None => source,
+    };
+    order.definition_digest = store.promoter(&terms.name).await?;
+    let builder = Builder { id: builder_id(client, agent), is_isolated: false };
+    let (manifest, files) = blocking(|| manifest_of(order, brief, root, work.path(), &builder))?;
+    for (file, path) in files {
+        reporter.notice(format!("sending {}, {} bytes", file.name, file.bytes));
+        store.put(&file, &path).await?;
+    }
+    Ok(manifest)
+}
+
+/// The name of a subject in a provenance.
+pub(super) fn builder_id(client: &Client, builder: &SubjectId) -> String {
+    format!("urn:redlatch:{}:{builder}", client.genesis.organism_id())
+}
+
+/// Describes the files below `root`, and writes their provenance into `work`.
+pub(super) fn manifest_of(
+    order: BuildOrderV1,
+    brief: &Brief,
+    root: &Path,
+    work: &Path,
+    builder: &Builder,
+) -> Result<(ManifestV1, Vec<Found>), Failure> {
+    let (mut files, [sbom, rollback_plan]) = collect(brief, root)?;
+    let provenance = stored(&provenance(&files, &order, brief.build.as_deref(), builder), work.join(PROVENANCE_FILE))?;
+    let BuildOrderV1 { terms, version, commit, definition_digest, created_at } = order;
+    let manifest = ManifestV1 {
+        definition_digest,
+        terms,
+        version,
+        commit,
+        artifacts: files.iter().map(|it| it.0.clone()).collect(),
+        sbom: sbom.0.clone(),
+        provenance: provenance.0.clone(),
+        rollback_plan: rollback_plan.0.clone(),
+        created_at,
+    };
+    manifest.validate().map_err(|it| usage(&it.to_string()))?;
+    files.extend([sbom, provenance, rollback_plan]);
+    Ok((manifest, files))
+}
+
+/// Fetches the branch into a new clone below `work`. Refuses a commit that has not landed there.
+fn fetch_landed(
+    work: &Path,
+    url: &str,
+    branch: &GitRef,
+    (commit, format): &(ObjectId, ObjectFormat),
+    reporter: &Reporter,
+) -> Result<Git, Failure> {
+    let tree = work.join("tree");
+    let landed = "refs/landed";
+    file::create_private_folder(&tree)?;
+    let git = Git::init(&tree, *format)?;
+    checkout::fetch(&tree, url, &format!("{}:{landed}", branch.reference), reporter)?;
+    let [id, head] = [commit, &git.resolve(landed, *format)?].map(|it| Bytes(it.bytes().to_vec()));
+    if git.has_landed(&id, &head)? { Ok(git) } else { Err(not_landed(&commit.to_string(), branch)) }
+}
+
+/// Runs the build in `tree`. Its output goes through a file, because a daemon that it starts would keep a pipe open.
+async fn run(line: &str, tree: &Path, work: &Path, version: &Text, reporter: &Reporter) -> Result<(), Failure> {
+    let failed = |error: std::io::Error| Failure::new(ExitCode::Error, format!("cannot run the build: {error}"));
+    let log = tempfile::NamedTempFile::new_in(work).map_err(failed)?;
+    let mut output = BufReader::new(log.reopen().map_err(failed)?);
+    let writer = || log.as_file().try_clone().map_err(failed);
+    let mut child = tokio::process::Command::new("/bin/sh")
+        .arg("-c")
+        .arg(self_checking(line, &work.join("pipes"))?)
+        .current_dir(tree)
+        .env("REDLATCH_VERSION", version.as_str())
+        .stdin(Stdio::null())
+        .stdout(writer()?)
+        .stderr(writer()?)
+        .kill_on_drop(true)
+        .spawn()
+        .map_err(failed)?;
+    let status = loop {
+        let ended = world::timeout(OUTPUT_INTERVAL, child.wait()).await;
+        let mut line = Vec::new();
+        while (&mut output).take(LINE_BYTES_MAX).read_until(b'\n', &mut line).map_err(failed)? > 0 {
+            let plain = crate::logs::without_colours(&String::from_utf8_lossy(&line));
+            reporter.notice(format!("  | {}", escape::line(plain.trim_end())));
+            line.clear();
+        }
+        if let Ok(status) = ended {
+            break status.map_err(failed)?;
+        }
+    };
+    if status.success() {
+        Ok(())
+    } else {
+        Err(Failure::new(ExitCode::Error, format!("the build has failed with {status}"))
+            .hint("it runs in a fresh checkout, which has only the files of the commit"))
+    }
+}
+
+/// The artifacts below `root`, and then the SBOM and the rollback plan.
+pub(super) fn collect(brief: &Brief, root: &Path) -> Result<(Vec<Found>, [Found; 2]), Failure> {
+    let one = |key: &str, pattern: &str| match <[PathBuf; 1]>::try_from(matching(root, key, pattern)?) {
+        Ok([path]) => described(path),
+        Err(_) => Err(usage(&format!("{key}: several files match {pattern}"))),
+    };
+    let sbom = one("sbom", &brief.sbom)?;
+    let plan = one("rollback_plan", &brief.rollback_plan)?;
+    let content = String::from_utf8_lossy(&file::read_at_most(&sbom.1, SBOM_BYTES_MAX)?).to_ascii_lowercase();
+    if !["cyclonedx", "spdx"].iter().any(|it| content.contains(it)) {
+        return Err(usage(&format!("sbom: {} is no CycloneDX or SPDX document in UTF-8", brief.sbom)));
+    }
+    let mut paths = Vec::new();
+    for pattern in &brief.artifacts {
+        paths.extend(matching(root, "artifacts", pattern)?);
+    }
+    paths.sort();
+    paths.dedup();
+    paths.retain(|it| *it != sbom.1 && *it != plan.1);
+    Ok((paths.into_iter().map(described).collect::<Result<_, _>>()?, [sbom, plan]))
+}
+
+/// The files that a path means, whose last part is a pattern. As in a shell, hidden files do not match.
+fn matching(root: &Path, key: &str, path: &str) -> Result<Vec<PathBuf>, Failure> {
+    let (folder, name) = path.split_at(path.rfind('/').map_or(0, |it| it + 1));
+    let pattern = Pattern::new(name).ok();
+    let matches = |name: &str| !name.starts_with('.') && pattern.as_ref().is_some_and(|it| it.matches(name));
+    let entries = fs::read_dir(root.join(folder)).into_iter().flatten().flatten();
+    let named = entries.filter(|it| matches(&it.file_name().to_string_lossy())).map(|it| it.path());
+    let files = Vec::from_iter(named.filter(|it| !it.is_dir()));
+    if files.is_empty() {
+        return Err(usage(&format!("{key}: no file matches {path}")).hint(
+            "with `build`, a file must be in the commit, or come from the build; pack a folder into an archive",
+        ));
+    }
+    Ok(files)
+}
+
+fn stored(statement: &Value, path: PathBuf) -> Result<Found, Failure> {
+    file::create_file(&path, format!("{statement:#}\n").as_bytes(), Access::Private)?;
+    described(path)
+}
+
+fn described(path: PathBuf) -> Result<Found, Failure> {
+    let name = word("the file", &path.file_name().unwrap_or_default().to_string_lossy())?;
+    // A pipe or a device has no size either.
+    let bytes = path.metadata().map_err(FileError::io("read", &path))?.len();
+    if bytes == 0 {
+        return Err(usage(&format!("the file {name} is empty")));
+    }
+    if bytes < POINTER_BYTES_LIMIT && Pointer::parse(&file::read_at_most(&path, bytes)?).is_some() {
+        return Err(usage(&format!("the file {name} is a pointer of Git LFS, and not its content"))
+            .hint("give it the attribute filter=lfs in the commit; without `build`, run git lfs pull"));
+    }
+    let digest = file::digest_file(&path)?;
+    Ok((ReleaseFileV1 { name, digest, bytes }, path))
+}
+
+/// A version, or the name of a file.
+pub(super) fn word(what: &str, text: &str) -> Result<Text, Failure> {
+    let word = Text::new(text).ok().filter(ManifestV1::accepts_word);
+    word.ok_or_else(|| usage(&format!("{what} {text:?}: {}", BadRelease::Word)))
+}
+
+/// The in-toto statement, with a predicate of SLSA provenance v1. Without a command, it claims no build.
+pub(super) fn provenance(artifacts: &[Found], order: &BuildOrderV1, command: Option<&str>, builder: &Builder) -> Value {
+    let subjects =
+        artifacts.iter().map(|(it, _)| json!({"name": it.name.as_str(), "digest": {"sha256": it.digest.to_string()}}));
+    let branch = &order.terms.branch;
+    let version = &order.version;
+    let kind = match (&order.terms.build_optional, command) {
+        (Some(_), _) if builder.is_isolated => "runner-sandbox",
+        (Some(_), _) => "runner-unisolated",
+        (None, Some(_)) => "fresh-checkout",
+        (None, None) => "supplied-files",
+    };
+    json!({
+        "_type": STATEMENT,
+        "subject": Vec::from_iter(subjects),
+        "predicateType": "https://slsa.dev/provenance/v1",
+        "predicate": {
+            "buildDefinition": {
+                "buildType": format!("urn:redlatch:build:{kind}:v1"),
+                "externalParameters": {
+                    "ref": branch.reference.as_str(),
+                    "version": version.as_str(),
+                    "command": command,
+                },
+                "resolvedDependencies": [{
+                    "name": branch.repository.as_str(),
+                    "digest": {"gitCommit": hex::encode(&order.commit.0)},
+                }],
+            },
+            "runDetails": {"builder": {"id": builder.id}},
+        },
+    })
+}

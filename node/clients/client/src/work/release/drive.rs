@@ -1,0 +1,201 @@
+//! Does the agent's part of a release. Each act follows from the journal's state, so an outage only delays it.
+
+use std::time::Duration;
+
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
+use redlatch_types::event::Accepted;
+use redlatch_types::records::{ActionPayload, ManifestV1, Mode, ReleaseChannel, ResourceRef, SwapPayload, Text};
+use redlatch_types::{Bytes, IntentDigest, MissionNumber, Refusal};
+
+use super::stage::{Stage, Unpromoted};
+use super::{NewRelease, candidates, record};
+use crate::checks::{CheckedCommit, log_end};
+use crate::client::request::Request;
+use crate::client::{Client, TIME_LIMIT_MAX};
+use crate::failure::{Failure, refused, unexpected_answer};
+use crate::govern::propose::Terms;
+use crate::intent;
+use crate::progress::Reporter;
+use crate::work::mission::Act;
+
+/// The pause between two looks grows from the first to the second while nothing changes.
+const POLL_INTERVALS: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(2)];
+
+struct Driver<'a> {
+    mission: MissionNumber,
+    manifest: ManifestV1,
+    request: &'a NewRelease,
+    /// The last promotion that this call has seen open. Only a repeat of the call tries again after its failure.
+    watched: Option<IntentDigest>,
+}
+
+enum Turn {
+    Acted,
+    Waiting(String),
+    Done,
+}
+
+/// Returns once the requested channel has the candidate.
+pub(super) async fn drive(client: &Client, mission: MissionNumber, request: &NewRelease) -> Result<(), Failure> {
+    let manifest = client.release_manifest(mission).await?;
+    let mut driver = Driver { mission, manifest, request, watched: None };
+    let until = Monotonic::now().plus(request.wait.min(TIME_LIMIT_MAX));
+    let mut shown = String::new();
+    let mut pause = POLL_INTERVALS[0];
+    loop {
+        let client = &client.for_call().await?;
+        let turn = match Stage::fetch(client, mission, &driver.manifest).await {
+            Ok(Stage::Blocked(failure)) => return Err(failure),
+            Ok(stage) => driver.turn(client, stage).await,
+            Err(failure) => Err(failure),
+        };
+        let text = match turn {
+            Ok(Turn::Done) => return Ok(()),
+            Ok(Turn::Acted) => continue,
+            Ok(Turn::Waiting(text)) => text,
+            Err(failure) if is_temporary(&failure) => failure.text,
+            Err(failure) => return Err(failure),
+        };
+        if Monotonic::now() >= until {
+            let failure = Failure::new(ExitCode::Unavailable, format!("the release is still open: {text}"));
+            return Err(failure.hint("repeat this command to continue it"));
+        }
+        if shown != text {
+            client.reporter().notice(text.clone());
+            (shown, pause) = (text, POLL_INTERVALS[0]);
+        }
+        world::sleep(pause).await;
+        pause = (pause * 5 / 4).min(POLL_INTERVALS[1]);
+    }
+}
+
+pub(super) fn is_temporary(failure: &Failure) -> bool {
+    matches!(failure.code, ExitCode::Unavailable | ExitCode::Indeterminate)
+        || matches!(failure.refusal, Some(Refusal::StaleHead | Refusal::TooEarly | Refusal::SentinelRequired))
+}
+
+/// A client that reports no event ids: a repeat of the release needs none.
+fn silent(client: &Client) -> Client {
+    client.with_reporter(Reporter::default())
+}
+
+/// Ends the mission of a failed candidate, which frees the slot. Returns a sentence about that.
+pub(super) async fn give_up(client: &Client, mission: MissionNumber, reason: &str) -> Result<String, Failure> {
+    let act = Act::GiveUp(Text::lossy(reason).to_string());
+    let id = mission.id();
+    match silent(client).act_on_mission(mission, &act, None).await {
+        Ok(it) if it.result == "failed" => Ok(format!("{id} has ended: {reason}")),
+        Err(failure) if failure.refusal != Some(Refusal::MissionBlocked) => Err(failure),
+        _ => Ok(format!(
+            "{id} has failed, and keeps the slot until a founder agrees (redlatch mission next {id}): {reason}"
+        )),
+    }
+}
+
+impl Driver<'_> {
+    async fn turn(&mut self, client: &Client, stage: Stage) -> Result<Turn, Failure> {
+        let mission = self.mission;
+        let to = self.request.to;
+        if to == ReleaseChannel::Canary
+            && candidates(client).await?.iter().any(|it| it.mission == mission && it.promoted.contains_key(&to))
+        {
+            return Ok(Turn::Done);
+        }
+        match stage {
+            Stage::Waiting(text) => return Ok(Turn::Waiting(text)),
+            Stage::Promoting(intent, text) => {
+                self.watched = Some(intent);
+                return Ok(Turn::Waiting(text));
+            }
+            Stage::Ready(head) => silent(client).ready_release(mission, head).await?,
+            Stage::Promote(channel, earlier) => {
+                if let Some(earlier) = earlier {
+                    self.leave(client, earlier).await?;
+                }
+                self.watched = Some(self.promote(client, channel).await?);
+            }
+            Stage::Complete => drop(silent(client).act_on_mission(mission, &Act::Complete(Vec::new()), None).await?),
+            Stage::Failed(reason) => {
+                let text =
+                    give_up(client, mission, &reason).await? + &self.failed_log(client).await.unwrap_or_default();
+                return Err(Failure::new(ExitCode::Refused, text)
+                    .hint("remove the cause; a repeat of this command builds a new candidate"));
+            }
+            Stage::Blocked(failure) => return Err(failure),
+            Stage::Ended => {
+                let (record, state) = record::fetch(client, mission, self.manifest.clone()).await?;
+                let text = format!("{} has ended as {state}, and the candidate is not in {to}", mission.id());
+                return record
+                    .candidate
+                    .promoted
+                    .get(&to)
+                    .map(|_| Turn::Done)
+                    .ok_or(Failure::new(ExitCode::Refused, text));
+            }
+        }
+        Ok(Turn::Acted)
+    }
+
+    /// Makes room for another promotion, or fails with the reason why this one has ended.
+    async fn leave(&self, client: &Client, earlier: Unpromoted) -> Result<(), Failure> {
+        let Unpromoted { intent, reason, is_outdated } = earlier;
+        // A refused intent would wait until it expires. For all others the journal refuses this.
+        let _ = silent(client).withdraw(intent, &reason, None).await;
+        if is_outdated || self.watched != Some(intent) {
+            client.reporter().notice(format!("proposing again after this {reason}"));
+            return Ok(());
+        }
+        let ended = silent(client).await_call(intent, Duration::ZERO).await.err();
+        let output = ended.and_then(|it| it.answer?.output).unwrap_or_default();
+        Err(Failure::new(ExitCode::Refused, reason + &log_end(output.as_bytes())).hint(self.repeat_or_end()))
+    }
+
+    fn repeat_or_end(&self) -> String {
+        format!(
+            "remove the cause and repeat this command, or end the release: redlatch mission give-up {} --reason TEXT",
+            self.mission.id()
+        )
+    }
+
+    async fn promote(&self, client: &Client, channel: ReleaseChannel) -> Result<IntentDigest, Failure> {
+        let (signer, rules) = client.signer().await?;
+        let resource = self.manifest.terms.resource(channel);
+        let id = ResourceRef::External(resource.clone()).id();
+        let old = client.ask(async |left| client.nodes.resource(id, left).await).await?.head;
+        let payload = ActionPayload::ReleasePromote(SwapPayload {
+            resource,
+            old: Bytes(old.unwrap_or_default()),
+            new: self.manifest.head(),
+        });
+        let now = client.signed_status().await?.record().state_time;
+        let mut proposal = intent::proposal(&signer, &rules, payload, None, now)?;
+        proposal.mission_id_optional = Some(self.mission.id());
+        // A used or expired grant must not keep persons from deciding.
+        let grant = rules.grant(&signer.subject.subject_id, &proposal.payload, now);
+        proposal.applicable_grant_id = grant.filter(|it| rules.allows_more(it, now)).map(|it| it.id());
+        // Only in this mode can a grant take the place of persons.
+        let is_autonomous = proposal.applicable_grant_id.is_some() && rules.epoch.active_mode == Mode::FullAutonomy;
+        client.measure_for(&proposal.payload, !is_autonomous).await?;
+        let submitted =
+            intent::submit(client, &signer, proposal, &Request::unrepeatable(), Terms::default().ttl).await?;
+        match submitted.accepted() {
+            Ok(Accepted::Frozen(intent)) => Ok(intent),
+            Ok(other) => Err(unexpected_answer(&other)),
+            Err(refusal) => Err(refused(refusal).hint(self.repeat_or_end())),
+        }
+    }
+
+    /// The last lines of the failed gate's log, if they can be read.
+    async fn failed_log(&self, client: &Client) -> Option<String> {
+        let gates = client.release(Some(self.mission)).await.ok()?.gates;
+        let digest = gates.into_iter().find(|it| it.state == "failed")?.log_digest?.parse().ok()?;
+        let of = CheckedCommit {
+            commit: self.request.commit.clone(),
+            repository: Some(self.manifest.terms.branch.repository.clone()),
+            repo: String::new(),
+            source: self.request.source.clone(),
+        };
+        Some(log_end(client.check_log(&of, Some(digest)).await.ok()?.log.as_bytes()))
+    }
+}

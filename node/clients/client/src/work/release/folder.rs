@@ -1,0 +1,178 @@
+//! Writes the folder of a release, and verifies it with only a trust policy.
+//!
+//! ```text
+//!   manifest.json   for people and tools      files/NAME      receipts/POSITION-KIND.tlog-proof
+//! ```
+//!
+//! The check takes the manifest from a receipt. A left-out objection hides nothing, because the journal promotes no
+//! candidate that has one.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use redlatch_base::file::{self, Access, FileError};
+use redlatch_base::text;
+use redlatch_link::json;
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_types::event::Event;
+use redlatch_types::policy::Policy;
+use redlatch_types::records::{ManifestV1, ReleaseChannel};
+use redlatch_types::{MissionNumber, Refusal};
+use serde_json::Value;
+
+use super::record::{self, Record, shown};
+use crate::answer::VerifiedRelease;
+use crate::client::Client;
+use crate::config::read_policy;
+use crate::environment::blocking;
+use crate::failure::{Failure, usage};
+use crate::receipt::{Rejection, judge_bytes};
+use crate::work::mission::facts::brief_in;
+
+const MANIFEST: &str = "manifest.json";
+pub(super) const FILES: &str = "files";
+const RECEIPTS: &str = "receipts";
+const RECEIPT_ENDING: &str = "tlog-proof";
+
+/// The entries of a folder, ascending. A missing folder has none.
+pub(super) fn entries(folder: &Path) -> Vec<PathBuf> {
+    let listed = fs::read_dir(folder).into_iter().flatten().flatten();
+    let mut paths = Vec::from_iter(listed.map(|it| it.path()));
+    paths.sort();
+    paths
+}
+
+fn receipts(folder: &Path) -> Vec<PathBuf> {
+    let mut paths = entries(&folder.join(RECEIPTS));
+    paths.retain(|it| it.is_file() && it.extension().is_some_and(|it| it == RECEIPT_ENDING));
+    paths
+}
+
+/// Whether the folder's `manifest.json` describes this manifest.
+fn describes(folder: &Path, manifest: &ManifestV1) -> bool {
+    let path = Some(folder.join(MANIFEST)).filter(|it| it.is_file());
+    let read = |path: PathBuf| json::read::<Value>(text::decode(&file::read_file(&path).ok()?).ok()?.as_bytes()).ok();
+    path.and_then(read) == Some(serde_json::json!(shown(manifest)))
+}
+
+/// The folder's `files`, if these are exactly the manifest's.
+pub(super) fn intact_files(folder: &Path, manifest: &ManifestV1) -> Option<PathBuf> {
+    Some(folder.join(FILES)).filter(|it| blocking(|| check_files(it, manifest)).is_ok())
+}
+
+impl Client {
+    /// Writes the manifest, the files and the receipts of a release into a folder that is new, empty, or this candidate's.
+    ///
+    /// # Errors
+    /// [`Failure`] if the folder has other content, or if the nodes or the effector do not answer.
+    pub async fn save_release(&self, mission: MissionNumber, folder: &Path) -> Result<(), Failure> {
+        let client = &self.for_call().await?;
+        let manifest = client.release_manifest(mission).await?;
+        if !entries(folder).is_empty() && !describes(folder, &manifest) {
+            return Err(usage(&format!("{} has other files than those of {}", folder.display(), mission.id()))
+                .hint("repeat the command with a new folder in --out"));
+        }
+        let (record, _) = record::fetch(client, mission, manifest.clone()).await?;
+        let mut proofs = BTreeMap::new();
+        for (position, kind) in record.leaves {
+            client.restart_deadline();
+            let proof = client.ask(async |left| client.nodes.receipt(At::Position(position), left).await).await?;
+            client.verified(&proof)?;
+            proofs.insert(folder.join(RECEIPTS).join(format!("{position}-{kind}.{RECEIPT_ENDING}")), proof);
+        }
+        let create = |path: &Path| fs::create_dir_all(path).map_err(FileError::io("create", path));
+        create(folder)?;
+        let described = format!("{:#}\n", serde_json::json!(shown(&manifest)));
+        file::replace_file(&folder.join(MANIFEST), described.as_bytes(), Access::Public)?;
+        create(&folder.join(RECEIPTS))?;
+        for (path, proof) in &proofs {
+            file::replace_file(path, proof.as_bytes(), Access::Public)?;
+        }
+        for voided in receipts(folder).into_iter().filter(|it| !proofs.contains_key(it)) {
+            fs::remove_file(&voided).map_err(FileError::io("remove", &voided))?;
+        }
+        let files = folder.join(FILES);
+        create(&files)?;
+        // New receipts need no effector, which may have dropped the files by now.
+        if intact_files(folder, &manifest).is_none() {
+            client.fetch_release_files(&manifest, &files).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Verifies that the files in a release's folder have passed their gates and review, and were promoted to `channel`.
+/// Asks no node.
+///
+/// # Errors
+/// [`Failure`] if the folder is missing, or if the policy is not valid. The inner error rejects the release.
+pub fn verify(
+    folder: &Path,
+    policy: &Path,
+    channel: ReleaseChannel,
+) -> Result<Result<VerifiedRelease, Rejection>, Failure> {
+    let policy = read_policy(policy)?;
+    if !folder.is_dir() {
+        return Err(usage(&format!("{} is no folder", folder.display()))
+            .hint("redlatch release show --out DIR writes the folder of a release"));
+    }
+    Ok(judge(folder, &policy, channel))
+}
+
+fn invalid(reason: impl std::fmt::Display) -> Rejection {
+    Rejection::Invalid(format!("invalid release: {reason}"))
+}
+
+fn judge(folder: &Path, policy: &Policy, channel: ReleaseChannel) -> Result<VerifiedRelease, Rejection> {
+    let mut leaves = BTreeMap::new();
+    let mut origin = String::new();
+    for path in receipts(folder) {
+        let name = path.display().to_string();
+        let (verified, event) =
+            judge_bytes(&file::read_file(&path).map_err(invalid)?, policy).map_err(|rejection| match rejection {
+                Rejection::Invalid(reason) => invalid(format!("{name}: {reason}")),
+                Rejection::PolicyNotMet(reason) => Rejection::PolicyNotMet(format!("{name}: {reason}")),
+            })?;
+        let event = event.ok_or_else(|| invalid(format!("this version cannot read {name}")))?;
+        origin = verified.origin.to_string();
+        leaves.insert(verified.index, (name, event));
+    }
+    let drafted = leaves.values().find_map(|(_, event)| match event {
+        Event::Mission(it) => {
+            Some((it.mission, brief_in(it).ok()?.manifest()?.clone())).filter(|(_, it)| describes(folder, it))
+        }
+        _ => None,
+    });
+    let (mission, manifest) =
+        drafted.ok_or_else(|| invalid(format!("no receipt proves {}", folder.join(MANIFEST).display())))?;
+    let mut record = Record::new(mission, manifest);
+    for (position, (name, event)) in &leaves {
+        record.add(*position, event).map_err(|refusal| match refusal {
+            Refusal::UnknownIntent => invalid(format!("{name} lacks the receipt of its intent")),
+            _ => invalid(format!("{name} does not count for this candidate: {}", refusal.code())),
+        })?;
+    }
+    let candidate = &record.candidate;
+    candidate.check_passed().map_err(|it| invalid(format!("by its receipts, {it}")))?;
+    let mut needed = ReleaseChannel::ALL.iter().filter(|it| **it <= channel);
+    if let Some(missing) = needed.find(|it| !candidate.promoted.contains_key(*it)) {
+        return Err(invalid(format!("no receipt proves its promotion to {missing}")));
+    }
+    check_files(&folder.join(FILES), &candidate.manifest)?;
+    Ok(VerifiedRelease { valid: true, origin, has_rule: record.has_rule, release: record.report("verified", None) })
+}
+
+/// Checks that a folder has exactly the manifest's files. Another file there would look verified.
+fn check_files(folder: &Path, manifest: &ManifestV1) -> Result<(), Rejection> {
+    let mut others = entries(folder);
+    for listed in manifest.files() {
+        let path = folder.join(listed.name.as_str());
+        let bytes = path.metadata().map_err(FileError::io("read", &path)).map_err(invalid)?.len();
+        if bytes != listed.bytes || file::digest_file(&path).map_err(invalid)? != listed.digest {
+            return Err(invalid(format!("{} differs from the manifest", path.display())));
+        }
+        others.retain(|it| *it != path);
+    }
+    others.first().map_or(Ok(()), |it| Err(invalid(format!("{} is not in the manifest", it.display()))))
+}

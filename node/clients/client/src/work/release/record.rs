@@ -1,0 +1,239 @@
+//! What the journal's leaves say about one candidate. `release show` and the offline check read them by the same rules.
+
+use std::collections::BTreeMap;
+
+use redlatch_journal::IndexKey;
+use redlatch_journal::evidence::Candidate;
+use redlatch_link::nodes::CallError;
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_types::event::Event;
+use redlatch_types::records::{
+    EvidenceActV1, GateFindingsV1, ManifestV1, MissionBasis, MissionChange, ReleaseChannel, ReleaseGateV1, ResourceRef,
+    ReviewV1, ReviewVerdict, SovereignActionIntentV1, Text,
+};
+use redlatch_types::{Canonical, IntentDigest, MissionNumber, Name, Refusal, SubjectId};
+
+use super::{candidates, unreadable};
+use crate::answer::{ReleaseFile, ReleaseManifest, ReleaseReport, ReleaseResult};
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::work::mission::facts::fetch_events;
+
+/// A candidate with the details of its results.
+pub(super) struct Record {
+    pub(super) candidate: Candidate,
+    /// Position and kind of each leaf that it has taken.
+    pub(super) leaves: Vec<(u64, &'static str)>,
+    /// Whether an evidence rule applied to the last proposed promotion.
+    pub(super) has_rule: bool,
+    proposer: Option<SubjectId>,
+    findings: BTreeMap<Name, GateFindingsV1>,
+    reviews: Vec<(SubjectId, ReviewV1)>,
+    proposed: BTreeMap<IntentDigest, ReleaseChannel>,
+}
+
+impl Record {
+    pub(super) fn new(mission: MissionNumber, manifest: ManifestV1) -> Record {
+        Record {
+            candidate: Candidate::new(mission, manifest),
+            leaves: Vec::new(),
+            has_rule: false,
+            proposer: None,
+            findings: BTreeMap::new(),
+            reviews: Vec::new(),
+            proposed: BTreeMap::new(),
+        }
+    }
+
+    /// Takes a leaf about exactly this candidate. The freeze of a promotion must come before its outcome.
+    pub(super) fn add(&mut self, position: u64, event: &Event) -> Result<(), Refusal> {
+        let other = Refusal::CandidateMismatch;
+        let kind = match event {
+            Event::Evidence(act, origin) => {
+                let signer = &origin.subject_id;
+                self.candidate.check(signer, act)?;
+                self.candidate.record(signer, act);
+                if let EvidenceActV1::Gate(_, it) = &**act {
+                    self.findings.insert(it.gate_id.clone(), it.verdict_and_findings.clone());
+                } else if let EvidenceActV1::Review(_, _, it) = &**act {
+                    self.reviews.push((signer.clone(), it.clone()));
+                }
+                act.word()
+            }
+            Event::Frozen(digest, _, intent, _) => {
+                self.proposed.insert(*digest, self.channel_of(intent).ok_or(other)?);
+                self.has_rule = intent.measured_optional.as_ref().is_some_and(|it| it.has_rule);
+                "intent"
+            }
+            Event::Mission(it) if it.mission == self.candidate.mission => match it.change {
+                MissionChange::Landed(intent) => {
+                    let channel = *self.proposed.get(&intent).ok_or(Refusal::UnknownIntent)?;
+                    self.candidate.promoted.insert(channel, intent);
+                    channel.word()
+                }
+                _ if it.head == 1 => {
+                    if let MissionBasis::Command(origin) = &it.basis {
+                        self.proposer = Some(origin.subject_id.clone());
+                    }
+                    "manifest"
+                }
+                _ => return Err(other),
+            },
+            _ => return Err(other),
+        };
+        self.leaves.push((position, kind));
+        Ok(())
+    }
+
+    fn channel_of(&self, intent: &SovereignActionIntentV1) -> Option<ReleaseChannel> {
+        let manifest = intent.promoted_manifest().filter(|it| **it == self.candidate.manifest)?;
+        let ResourceRef::External(resource) = intent.payload.resource() else {
+            return None;
+        };
+        manifest.terms.channel_of(&resource)
+    }
+
+    pub(super) fn report(&self, state: &str, next: Option<String>) -> ReleaseReport {
+        let candidate = &self.candidate;
+        let terms = &self.candidate.manifest.terms;
+        let is_built_by_runners = terms.build_optional.is_some();
+        let builders = if is_built_by_runners { &candidate.builders[..] } else { self.proposer.as_slice() };
+        let mut built_by = Vec::from_iter(builders.iter().map(SubjectId::to_string));
+        built_by.sort();
+        ReleaseReport {
+            mission: candidate.mission.id().to_string(),
+            state: state.to_owned(),
+            manifest: shown(&candidate.manifest),
+            built_by,
+            is_built_by_runners,
+            gates: terms.gates.iter().map(|it| self.gate(it)).collect(),
+            review: self.review(),
+            channels: candidate.promoted.keys().map(ToString::to_string).collect(),
+            final_gate: terms.final_gate.to_string(),
+            is_final_gate_claimed: candidate.claims_final_gate(),
+            next,
+        }
+    }
+
+    fn gate(&self, gate: &ReleaseGateV1) -> ReleaseResult {
+        let found = self.findings.get(&gate.name);
+        ReleaseResult {
+            name: gate.name.to_string(),
+            state: self.candidate.gate(&gate.name).word().to_owned(),
+            is_required: gate.command_optional.is_some(),
+            about: gate.about.to_string(),
+            by: self.candidate.gates.get(&gate.name).map(|it| it.0.to_string()),
+            findings: found.iter().flat_map(|it| &it.findings).map(Text::to_string).collect(),
+            log_digest: found.map(|it| it.log_digest.to_string()),
+            value: found.and_then(|it| it.metric_optional.as_ref()).map(Text::to_string),
+            provider: None,
+            model: None,
+        }
+    }
+
+    /// The review that decides: an objection, or else an approval.
+    fn review(&self) -> ReleaseResult {
+        let review = self.reviews.iter().min_by_key(|(_, it)| it.verdict == ReviewVerdict::Approve);
+        let stated = review.and_then(|(_, it)| it.release_optional.clone()).unwrap_or_default();
+        let [provider, model] =
+            [&stated.provider, &stated.model].map(|it| Some(it.to_string()).filter(|it| !it.is_empty()));
+        let mut findings = Vec::from_iter(review.iter().flat_map(|(_, it)| &it.findings).map(Text::to_string));
+        let answers = self.candidate.manifest.terms.threats.iter().zip(&stated.answers);
+        findings.extend(answers.map(|(threat, answer)| format!("threat \"{threat}\": {answer}")));
+        ReleaseResult {
+            name: "review".to_owned(),
+            state: self.candidate.review().word().to_owned(),
+            is_required: true,
+            about: review.map(|(_, it)| format!("{}: {}", it.verdict, it.summary)).unwrap_or_default(),
+            by: review.map(|(it, _)| it.to_string()),
+            findings,
+            log_digest: None,
+            value: None,
+            provider,
+            model,
+        }
+    }
+}
+
+pub(super) fn shown(manifest: &ManifestV1) -> ReleaseManifest {
+    let others =
+        [("sbom", &manifest.sbom), ("provenance", &manifest.provenance), ("rollback_plan", &manifest.rollback_plan)];
+    let files = manifest.artifacts.iter().map(|it| ("artifact", it)).chain(others);
+    let files = files.map(|(kind, it)| ReleaseFile {
+        kind: kind.to_owned(),
+        name: it.name.to_string(),
+        bytes: it.bytes.into(),
+        sha256: it.digest.to_string(),
+    });
+    ReleaseManifest {
+        digest: manifest.digest().to_string(),
+        name: manifest.terms.name.to_string(),
+        version: manifest.version.to_string(),
+        repository: manifest.terms.branch.repository.to_string(),
+        commit: hex::encode(&manifest.commit.0),
+        files: files.collect(),
+    }
+}
+
+/// The keys of the results. While the state keeps the candidate, it says which of them a stop of their signer has voided.
+fn result_keys(mission: MissionNumber, manifest: &ManifestV1, kept: Option<&Candidate>) -> Vec<IndexKey> {
+    let terms = &manifest.terms;
+    let gates = terms.required().filter(|(name, _)| kept.is_none_or(|it| it.gates.contains_key(*name)));
+    let reviewers = terms.reviewers.iter().filter(|name| kept.is_none_or(|it| it.reviews.contains_key(*name)));
+    let gates = gates.map(|(it, _)| IndexKey::ReleaseGate(mission, it.clone()));
+    let builders =
+        terms.runners.iter().filter(|name| kept.map_or(terms.builders() > 0, |it| it.builders.contains(name)));
+    let builds = builders.map(|it| IndexKey::ReleaseBuild(manifest.digest(), it.clone()));
+    builds.chain(gates).chain(reviewers.map(|it| IndexKey::ReleaseReview(mission, it.clone()))).collect()
+}
+
+/// The record of a release, and the state of its mission. Both are unproven.
+pub(super) async fn fetch(
+    client: &Client,
+    mission: MissionNumber,
+    manifest: ManifestV1,
+) -> Result<(Record, &'static str), Failure> {
+    let events = fetch_events(client, mission).await?;
+    let kept = candidates(client).await?.into_iter().find(|it| it.mission == mission);
+    let mut keys = result_keys(mission, &manifest, kept.as_ref());
+    let mut state = "draft";
+    keys.push(IndexKey::Mission(mission, 1));
+    for event in events {
+        match event.change {
+            MissionChange::Readied(..) | MissionChange::Declined(_) => state = "draft",
+            MissionChange::Confirmed(_, true) => state = "queued",
+            MissionChange::Distrusted(_) if state == "queued" => state = "draft",
+            MissionChange::Opened => state = "open",
+            MissionChange::Closed(packet) => state = packet.disposition.word(),
+            MissionChange::Landed(intent) => {
+                let counts = match &kept {
+                    Some(kept) => kept.promoted.values().any(|it| *it == intent),
+                    None => is_done_promotion(client, intent).await?,
+                };
+                if counts {
+                    keys.extend([IndexKey::Frozen(intent), IndexKey::Mission(mission, event.head)]);
+                }
+            }
+            _ => {}
+        }
+    }
+    let mut record = Record::new(mission, manifest);
+    for key in keys {
+        let at = At::IndexKey(key.to_bytes());
+        match client.ask(async |left| client.nodes.leaf(at, left).await).await {
+            Ok((position, leaf)) => {
+                record.add(position, &Event::from_canonical(&leaf).map_err(unreadable)?).map_err(unreadable)?
+            }
+            Err(CallError::Absent(_)) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    record.candidate.is_undone = kept.is_some_and(|it| it.is_undone);
+    Ok((record, state))
+}
+
+/// A branch of the mission can land a commit too, and a stop can order a promotion to be undone.
+async fn is_done_promotion(client: &Client, intent: IntentDigest) -> Result<bool, Failure> {
+    let is_promotion = crate::govern::approve::fetch_intent(client, intent).await?.promoted_manifest().is_some();
+    Ok(is_promotion && client.intent(intent).await?.state == "done")
+}

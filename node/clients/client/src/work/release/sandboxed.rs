@@ -1,0 +1,305 @@
+//! A runner's build of a release. The command is not trusted, so the runner hashes the files outside the sandbox.
+//!
+//! ```text
+//!   proven order ─▶ landed commit ─▶ sandbox ─▶ PATH \0 SIZE \0 CONTENT … ─▶ manifest ─┬─ first: files to the effector
+//!                                                                                     └─ later: compare with the first
+//! ```
+
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, Read};
+use std::path::{Component, Path};
+use std::time::Duration;
+
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access, FileError};
+use redlatch_base::world::{self, Monotonic};
+use redlatch_journal::IndexKey;
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_types::event::Event;
+use redlatch_types::limits::RELEASE_LISTED_MAX;
+use redlatch_types::records::{BuildOrderV1, EvidenceActV1, GateVerdict, ManifestV1, ReleaseBuildV1, Text};
+use redlatch_types::{Digest, SubjectId};
+
+use super::brief::Brief;
+use super::build::{Builder, Found, builder_id, manifest_of};
+use super::order::builds;
+use crate::client::Client;
+use crate::environment::blocking;
+use crate::failure::{Failure, usage};
+use crate::landed::not_landed;
+use crate::services::attest::isolated::Workspace;
+use crate::services::attest::{Attest, BuildOutput, Cache, Sandbox};
+use crate::services::duty::{through_outage, unproven};
+use crate::work::call::transfer::Store;
+
+/// Most files in the output. Several patterns can match one file.
+const ENTRIES_MAX: usize = 4 * RELEASE_LISTED_MAX;
+/// Most bytes of a path or a size in the output.
+const FIELD_BYTES_MAX: u64 = 2_048;
+/// A disk that cannot take so many more bytes counts as full.
+const FREE_BYTES_MIN: u64 = 4 << 20;
+/// How long a failed upload is repeated. The effector may learn of an order later than this runner.
+const SEND_RETRY_TIME: Duration = Duration::from_secs(30);
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+
+/// An order that the journal has accepted, so persons have ratified its command.
+pub struct ProvenBuild {
+    /// The order.
+    pub order: BuildOrderV1,
+    /// The runner that has built first, and its manifest.
+    first: Option<(SubjectId, ManifestV1)>,
+    client: Client,
+}
+
+impl Client {
+    /// Reads an order. One node alone cannot make a runner run a command.
+    ///
+    /// # Errors
+    /// [`Failure`] unless a receipt proves the order, and a receipt of its runner proves an earlier build.
+    pub async fn proven_build(&self, digest: Digest) -> Result<ProvenBuild, Failure> {
+        let client = self.for_call().await?;
+        let build = builds(&client).await?.into_iter().find(|it| it.order.digest() == digest);
+        let build = build.ok_or_else(|| unproven("an open order to build"))?;
+        let mut acts = vec![(IndexKey::BuildOrder(digest), EvidenceActV1::OrderBuild(Box::new(build.order.clone())))];
+        if let Some(first) = &build.manifest {
+            let runner = build.builders.first().filter(|_| first.order() == build.order);
+            let key =
+                IndexKey::ReleaseBuild(first.digest(), runner.ok_or_else(|| unproven("the first build"))?.clone());
+            acts.push((key, EvidenceActV1::Build(Box::new(first.clone()))));
+        }
+        for (key, act) in acts {
+            if !matches!(client.proven(At::IndexKey(key.to_bytes())).await?.0, Event::Evidence(it, _) if *it == act) {
+                return Err(unproven("the order to build, or its first build"));
+            }
+        }
+        Ok(ProvenBuild { order: build.order, first: build.builders.into_iter().next().zip(build.manifest), client })
+    }
+}
+
+impl ProvenBuild {
+    /// Builds the commit without a cache, and reports the manifest or the failure. Returns whether it has succeeded.
+    ///
+    /// # Errors
+    /// [`Failure`] if there is no result in the journal.
+    pub async fn run(&self, sandbox: &dyn Sandbox) -> Result<bool, Failure> {
+        let client = &self.client;
+        let terms = &self.order.terms;
+        let (signer, rules) = client.signer().await?;
+        let own = &signer.subject.subject_id;
+        let branch = &terms.branch;
+        let commit = hex::encode(&self.order.commit.0);
+        let build = terms.build_optional.as_deref().filter(|_| terms.runners.contains(own));
+        let build = build.ok_or_else(|| unproven("a build that names this runner"))?;
+        let address = client.address_for_service(&rules, &branch.repository)?;
+        let attest = Attest::of(
+            terms.name.clone(),
+            &branch.repository,
+            &address,
+            &commit,
+            &build.command,
+            terms.time_limit_seconds,
+        );
+        let mut workspace = Workspace::fetch(sandbox, &attest)?;
+        workspace.protection = Some(rules.constitution.protection_of(&branch.repository));
+        workspace.terms = client.repository_terms(&branch.repository, own).await?;
+        let obstacle = match client.for_call().await?.protected_head(branch).await {
+            Ok(head) if workspace.is_on(branch.reference.as_str(), head.as_ref())? => None,
+            Ok(_) => Some(not_landed(&commit, branch)),
+            Err(failure) if failure.code == ExitCode::Usage => Some(failure),
+            Err(failure) => return Err(failure),
+        };
+        let output = workspace.folder.path().join("output");
+        file::create_file(&output, b"", Access::Private)?;
+        if obstacle.is_none() {
+            let time = workspace.git().line(&["log", "-1", "--format=%ct", commit.as_str()])?;
+            let variables = [("REDLATCH_VERSION", self.order.version.to_string()), ("SOURCE_DATE_EPOCH", time)];
+            let variables = variables.map(|(name, value)| (name.to_owned(), value)).into();
+            workspace.build = Some(BuildOutput { file: output.clone(), script: packing(build), variables });
+        }
+        let (receipt, log) = workspace.run(None, obstacle, Cache::None).await?;
+        let found = receipt.verdict_and_findings;
+        let built = match found.verdict {
+            GateVerdict::Passed => self.finish(build, &output, own, sandbox.is_isolated()).await,
+            _ => Err(usage(&Vec::from_iter(found.findings.iter().map(Text::as_str)).join("; "))),
+        };
+        let act = match built {
+            Ok(manifest) => EvidenceActV1::Build(Box::new(manifest)),
+            Err(failure) => {
+                let reason = blocking(|| reason_to_report(failure, workspace.folder.path()))?;
+                let workspace = &workspace;
+                let log = &log;
+                let signer = &signer;
+                through_outage(move || async move {
+                    let scope = *client.for_call().await?.signed_status().await?.scope();
+                    workspace.push(log, None, (signer, scope))
+                })
+                .await?;
+                EvidenceActV1::FailBuild(self.order.digest(), reason, found.log_digest)
+            }
+        };
+        client.deliver_evidence(&act).await?;
+        Ok(matches!(act, EvidenceActV1::Build(_)))
+    }
+
+    /// The manifest that this runner can sign for the output of its build.
+    async fn finish(
+        &self,
+        build: &ReleaseBuildV1,
+        output: &Path,
+        runner: &SubjectId,
+        is_isolated: bool,
+    ) -> Result<ManifestV1, Failure> {
+        let id = builder_id(&self.client, self.first.as_ref().map_or(runner, |(first, _)| first));
+        let builder = &Builder { id, is_isolated };
+        let work = output.with_file_name("built");
+        let root = work.join("files");
+        file::create_private_folder(&work)?;
+        let (own, files) = blocking(|| {
+            let packed = BufReader::new(File::open(output).map_err(FileError::io("read", output))?);
+            unpack(packed, &root).map_err(|it| usage(&format!("cannot read the files of the build: {it}")))?;
+            manifest_of(self.order.clone(), &Brief::of_build(build), &root, &work, builder)
+        })?;
+        if let Some((_, first)) = &self.first {
+            return check_same(first, &own).map(|()| first.clone());
+        }
+        let begun = Monotonic::now();
+        loop {
+            match self.send(&files).await {
+                Err(_) if begun.elapsed() < SEND_RETRY_TIME => world::sleep(RETRY_PAUSE).await,
+                sent => return sent.map(|()| own),
+            }
+        }
+    }
+
+    async fn send(&self, files: &[Found]) -> Result<(), Failure> {
+        let store = Store::of(&self.client, &self.order.terms.realm).await?;
+        for (file, path) in files {
+            store.put(file, path).await?;
+        }
+        Ok(())
+    }
+}
+
+/// The reason with which a failure ends the order for all runners.
+///
+/// # Errors
+/// [`Failure`] after an outage, or if the disk of `folder` is full or broken. Neither says anything about the commit. Git
+/// and the shell report a full disk only as text, so this function tries a write.
+fn reason_to_report(failure: Failure, folder: &Path) -> Result<Text, Failure> {
+    if failure.code == ExitCode::Unavailable {
+        return Err(failure);
+    }
+    let written = tempfile::tempfile_in(folder).and_then(|mut probe| {
+        io::copy(&mut io::repeat(1).take(FREE_BYTES_MIN), &mut probe)?;
+        probe.sync_all()
+    });
+    written.map_err(FileError::io("write to", folder))?;
+    Ok(Text::lossy(&failure.text))
+}
+
+/// Compares all files but the SBOM, because most SBOMs have a time or a random id.
+fn check_same(first: &ManifestV1, own: &ManifestV1) -> Result<(), Failure> {
+    let [first, own] =
+        [first, own].map(|it| Vec::from_iter(it.artifacts.iter().chain([&it.rollback_plan, &it.provenance])));
+    let other = (0..first.len().max(own.len())).find(|at| first.get(*at) != own.get(*at));
+    match other.and_then(|at| first.get(at).or(own.get(at))) {
+        Some(file) => Err(usage(&format!("the build is not reproducible: {} differs from the first build", file.name))),
+        None => Ok(()),
+    }
+}
+
+/// The script that writes the brief's files to the output. The shell expands only `*` and `?`.
+fn packing(build: &ReleaseBuildV1) -> String {
+    let quoted =
+        |it: &Text| format!("'{}'", it.as_str().replace('\'', r"'\''").replace('*', "'*'").replace('?', "'?'"));
+    let paths = Vec::from_iter(build.paths().map(quoted)).join(" ");
+    format!(
+        r#"for it in {paths}; do
+    [ ! -f "$it" ] || {{ printf '%s\000' "$it" "$(wc -c <"$it")" && cat <"$it"; }} || exit
+done >"$REDLATCH_OUTPUT" && echo 'redlatch: the command has passed'"#
+    )
+}
+
+fn field(packed: &mut impl BufRead) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    packed.take(FIELD_BYTES_MAX).read_until(0, &mut bytes)?;
+    bytes.pop().filter(|it| *it == 0).ok_or(io::ErrorKind::InvalidData)?;
+    String::from_utf8(bytes).map_err(io::Error::other)
+}
+
+/// Writes only plain files, and only below `root`.
+fn unpack(mut packed: impl BufRead, root: &Path) -> io::Result<()> {
+    for _ in 0..=ENTRIES_MAX {
+        if packed.fill_buf()?.is_empty() {
+            return Ok(());
+        }
+        let name = field(&mut packed)?;
+        if name.is_empty() || !Path::new(&name).components().all(|it| matches!(it, Component::Normal(_))) {
+            return Err(io::Error::other("a path leaves the checkout"));
+        }
+        let path = root.join(name);
+        let bytes = field(&mut packed)?.trim().parse::<u64>().map_err(io::Error::other)?;
+        fs::create_dir_all(path.parent().unwrap_or(root))?;
+        if io::copy(&mut packed.by_ref().take(bytes), &mut File::create(path)?)? != bytes {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+    }
+    Err(io::Error::other(format!("the brief matches more than {ENTRIES_MAX} files")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reports_no_failure_after_an_outage_or_with_an_unwritable_folder() {
+        let (folder, failed) = (tempfile::tempdir().unwrap(), usage("exit code 1"));
+        assert_eq!(reason_to_report(failed.clone(), folder.path()).unwrap().as_str(), "exit code 1");
+        assert!(reason_to_report(failed, &folder.path().join("absent")).is_err());
+        assert!(reason_to_report(Failure::new(ExitCode::Unavailable, "no answer"), folder.path()).is_err());
+    }
+
+    #[test]
+    fn only_the_sbom_may_differ_from_the_first_build() {
+        let first = redlatch_kit::release_manifest();
+        let accepts = |change: fn(&mut ManifestV1)| {
+            let mut own = first.clone();
+            change(&mut own);
+            check_same(&first, &own).is_ok()
+        };
+        assert!(accepts(|it| it.sbom.digest = Digest::ZERO));
+        assert!(!accepts(|it| it.artifacts[0].digest = Digest::ZERO));
+        assert!(!accepts(|it| it.artifacts.clear()));
+        assert!(!accepts(|it| it.rollback_plan.digest = Digest::ZERO));
+        assert!(!accepts(|it| it.provenance.digest = Digest::ZERO));
+    }
+
+    #[test]
+    fn copies_the_matching_files_whatever_their_folder_is_called() {
+        let folder = tempfile::tempdir().unwrap();
+        let [tree, output, copy] = ["it's $HOME", "output", "copy"].map(|it| folder.path().join(it));
+        fs::create_dir(&tree).unwrap();
+        for name in ["a.tar", "b.txt"] {
+            fs::write(tree.join(name), "x\0y").unwrap();
+        }
+        let [command, pattern, sbom, rollback_plan] = ["", "it's $HOME/*.t?r", "none", "none"].map(Text::lossy);
+        let script = packing(&ReleaseBuildV1 { command, artifacts: vec![pattern], sbom, rollback_plan, builders: 1 });
+        let mut shell = std::process::Command::new("/bin/sh");
+        shell.args(["-c", &script]).current_dir(&folder).env("REDLATCH_OUTPUT", &output);
+        assert!(shell.output().unwrap().status.success());
+        unpack(&fs::read(output).unwrap()[..], &copy).unwrap();
+        assert_eq!(fs::read(copy.join("it's $HOME/a.tar")).unwrap(), b"x\0y");
+        assert!(!copy.join("it's $HOME/b.txt").exists());
+    }
+
+    #[test]
+    fn refuses_an_output_that_leaves_its_folder_is_cut_or_has_too_many_files() {
+        let folder = tempfile::tempdir().unwrap();
+        let outside = folder.path().join("outside");
+        let (absolute, many) = (format!("{}|1|x", outside.display()), "a|1|x".repeat(ENTRIES_MAX + 2));
+        for packed in ["../outside|1|x", &absolute, "a|2|x", "a|x|", "a", &many] {
+            assert!(unpack(packed.replace('|', "\0").as_bytes(), &folder.path().join("copy")).is_err(), "{packed}");
+        }
+        assert!(!outside.exists());
+    }
+}

@@ -1,0 +1,181 @@
+//! What a release waits for, as one node shows it. The journal checks each act that follows from this.
+
+use redlatch_base::exit::ExitCode;
+use redlatch_journal::evidence::{Candidate, Missing};
+use redlatch_types::reach::Reach;
+use redlatch_types::records::{ManifestV1, MissionChange, ReleaseChannel};
+use redlatch_types::{IntentDigest, MissionNumber, Refusal};
+
+use super::candidates;
+use super::order::builds;
+use crate::authenticator::command_for_person;
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::govern::approve::fetch_intent;
+use crate::in_force::InForce;
+use crate::work::call::{called, current_report};
+use crate::work::mission::facts::{fetch_events, fetch_state};
+use crate::work::mission::hints::{join, position};
+use crate::work::mission::history::last_no;
+
+const ROLLED_BACK: &str = "a stop has ordered a rollback, which persons make by the rollback plan";
+
+/// The next act in a release.
+pub(super) enum Stage {
+    /// The agent stores its readiness, after the event with this number.
+    Ready(u64),
+    /// Another party acts. The text says which.
+    Waiting(String),
+    /// The agent proposes a promotion, after an earlier one that has changed nothing.
+    Promote(ReleaseChannel, Option<Unpromoted>),
+    /// This promotion goes on.
+    Promoting(IntentDigest, String),
+    /// The agent completes the mission.
+    Complete,
+    /// The candidate can never be promoted, for this reason.
+    Failed(String),
+    /// Persons must end a stop, or resolve an outcome.
+    Blocked(Failure),
+    /// The mission has ended.
+    Ended,
+}
+
+/// A promotion that has ended without an effect.
+pub(super) struct Unpromoted {
+    pub(super) intent: IntentDigest,
+    pub(super) reason: String,
+    /// Whether only time or a change of the organism has ended it.
+    pub(super) is_outdated: bool,
+}
+
+impl Stage {
+    pub(super) async fn fetch(
+        client: &Client,
+        mission: MissionNumber,
+        manifest: &ManifestV1,
+    ) -> Result<Stage, Failure> {
+        let Some((summary, state)) = fetch_state(client, mission).await? else {
+            return Ok(Stage::Ended);
+        };
+        let rules = client.in_force().await?;
+        let id = mission.id();
+        if matches!(summary.stopped_by.parse(), Ok(Refusal::RedLatched | Refusal::Frozen))
+            || Reach::of_release(&manifest.terms).meets(rules.grounds.iter().flat_map(|it| &it.scopes))
+        {
+            return Ok(Stage::Blocked(stopped()));
+        }
+        // The order of a rollback opens a branch.
+        if state.last_branch > 0 && is_rolled_back(client, mission).await? {
+            return Ok(Stage::Failed(ROLLED_BACK.to_owned()));
+        }
+        let person = |what: &str, verb: &str| {
+            let command = command_for_person(client.genesis.kind, format!("redlatch mission {verb} {id}"));
+            Stage::Waiting(format!("{what}: {command}"))
+        };
+        // Read first, because the build becomes the candidate when the mission opens.
+        let is_built =
+            manifest.terms.builders() == 0 || builds(client).await?.iter().any(|it| it.built() == Some(manifest));
+        let candidate = candidates(client).await?.into_iter().find(|it| it.mission == mission);
+        let step = state.path.last().filter(|it| it.branch.is_none());
+        Ok(match (summary.next.as_str(), candidate, step) {
+            (_, None, _) if !is_built => Stage::Failed(Missing::Build.to_string()),
+            ("ready", ..) => match last_no(&fetch_events(client, mission).await?) {
+                Some(reason) => Stage::Failed(format!("declined by {reason}")),
+                None => Stage::Ready(state.head),
+            },
+            ("confirm", ..) => person("waiting for a person", "confirm"),
+            ("judge", ..) => person("the journal has called a founder", "answer"),
+            ("complete", ..) => Stage::Complete,
+            ("land", Some(candidate), Some(step)) => {
+                let channel = if candidate.promoted.contains_key(&ReleaseChannel::Canary) {
+                    ReleaseChannel::Stable
+                } else {
+                    ReleaseChannel::Canary
+                };
+                match (of_results(&candidate), step.landing) {
+                    (Some(stage), _) => stage,
+                    (None, Some(intent)) => of_promotion(client, &rules, channel, intent).await?,
+                    (None, None) => Stage::Promote(channel, None),
+                }
+            }
+            _ => Stage::Waiting(position(&summary, &state)),
+        })
+    }
+
+    /// The stage, for people. `None` after the mission's end.
+    pub(super) fn sentence(&self, manifest: &ManifestV1) -> Option<String> {
+        let repeat = format!("the agent repeats redlatch release new {}", manifest.version);
+        Some(match self {
+            Stage::Waiting(text) | Stage::Promoting(_, text) => text.clone(),
+            Stage::Ready(_) | Stage::Complete => repeat,
+            Stage::Promote(channel, None) => format!("{channel} is due: {repeat}"),
+            Stage::Promote(_, Some(it)) => format!("{}; to try again, {repeat}", it.reason),
+            Stage::Failed(reason) => format!("{reason}; to end the mission, {repeat}"),
+            Stage::Blocked(it) => format!("{}: {}", it.text, it.hint.as_deref().unwrap_or(&repeat)),
+            Stage::Ended => return None,
+        })
+    }
+}
+
+pub(super) fn stopped() -> Failure {
+    Failure::of_refusal(Refusal::RedLatched, "a stop covers the release")
+        .hint("redlatch red show names the cause; repeat the release after the reset")
+}
+
+/// An effector cannot undo a promotion. So the channel keeps its head, and the journal refuses to promote it again.
+async fn is_rolled_back(client: &Client, mission: MissionNumber) -> Result<bool, Failure> {
+    let events = fetch_events(client, mission).await?;
+    Ok(events.iter().any(|it| matches!(it.change, MissionChange::ProofVoided(_))))
+}
+
+/// `None` once the required gates and the review have passed.
+fn of_results(candidate: &Candidate) -> Option<Stage> {
+    let terms = &candidate.manifest.terms;
+    Some(match candidate.check_passed().err()? {
+        Missing::GateNotRun(gate) => Stage::Waiting(format!(
+            "waiting for release gate {gate} ({} of {}) on {}",
+            candidate.gates.len() + 1,
+            terms.required().count(),
+            join(&terms.runners)
+        )),
+        Missing::ReviewNotRun => Stage::Waiting(format!(
+            "waiting for the review by {}; to see failed tries: redlatch mission show {}",
+            join(&terms.reviewers),
+            candidate.mission.id()
+        )),
+        failed => Stage::Failed(failed.to_string()),
+    })
+}
+
+async fn of_promotion(
+    client: &Client,
+    rules: &InForce,
+    channel: ReleaseChannel,
+    intent: IntentDigest,
+) -> Result<Stage, Failure> {
+    let report = current_report(client, intent).await?;
+    let call = called(&report);
+    let reason = if call.is_open() || call.detail.starts_with(&call.state) {
+        format!("promotion to {channel}: {}", call.detail)
+    } else {
+        format!("promotion to {channel}: {}: {}", call.state, call.detail)
+    };
+    let is_outdated = match call.state.as_str() {
+        "voided" | "expired" => true,
+        "refused" | "committed" => fetch_intent(client, intent).await?.autonomy_epoch < rules.epoch.autonomy_epoch,
+        _ => false,
+    };
+    Ok(match call.state.as_str() {
+        "declined" => Stage::Failed(reason),
+        "outcome_unknown" => {
+            Stage::Blocked(Failure { hint: report.next, ..Failure::new(ExitCode::Indeterminate, reason) })
+        }
+        "done" => Stage::Promoting(intent, "the promotion is done".to_owned()),
+        _ if call.waits_for_persons() => {
+            let command = command_for_person(client.genesis.kind, format!("redlatch approve {intent}"));
+            Stage::Promoting(intent, format!("{channel} waits for persons: {command}"))
+        }
+        _ if call.is_open() && !is_outdated => Stage::Promoting(intent, reason),
+        _ => Stage::Promote(channel, Some(Unpromoted { intent, reason, is_outdated })),
+    })
+}
