@@ -35,6 +35,11 @@ impl Failure {
         Failure { code, text: text.into(), hint: None, refusal: None, cause: None, event_id: None, is_repeat: false }
     }
 
+    /// The failure for a request that is wrong in itself.
+    pub fn usage(text: impl Into<String>) -> Failure {
+        Failure::new(ExitCode::Usage, text)
+    }
+
     /// A refusal, in other words than its general ones.
     pub(crate) fn of_refusal(refusal: Refusal, text: impl Into<String>) -> Failure {
         Failure { refusal: Some(refusal), ..Failure::new(ExitCode::Refused, text) }
