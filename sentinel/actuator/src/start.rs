@@ -4,7 +4,7 @@
 use redlatch_base::exit::{ExitCode, ProcessError};
 use redlatch_base::setup::SetupFailure;
 use redlatch_base::transport::TransportError;
-use redlatch_service::pins::PinsError;
+use redlatch_service::pins::{NOT_PINNED_HINT, PinsError};
 use redlatch_service::running::Ended;
 use redlatch_service::store::StoreError;
 use redlatch_types::pins::NotPinned;
@@ -83,7 +83,7 @@ impl ProcessError for StartFailure {
         let hint = match self {
             F::Setup(error) => return error.hint(),
             F::Pins(error) => return error.hint(),
-            F::NotPinned(_) => "install what is pinned, or have the offline root pin this: redlatch root draft",
+            F::NotPinned(_) => NOT_PINNED_HINT,
             F::Transport(error) => return error.hint(),
             F::Kept(StoredDataError::Store(error)) => return error.hint(),
             F::NotTheActuator(_) => "give it the certificate of the actuator that the roster names",
