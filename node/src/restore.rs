@@ -198,9 +198,9 @@ fn empty_staging(data: &Path) -> Result<PathBuf, FileError> {
     for entry in entries {
         let path = entry.map_err(FileError::io("read", &staging))?.path();
         if path.is_dir() {
-            remove_folder(&path)?
+            remove_folder(&path)?;
         } else {
-            fs::remove_file(&path).map_err(FileError::io("remove", &path))?
+            fs::remove_file(&path).map_err(FileError::io("remove", &path))?;
         }
     }
     Ok(staging)

@@ -35,8 +35,8 @@ pub(crate) async fn catch_up<S: Store>(
     };
     // The caller looks for the seat again, so the result is not needed.
     let _ = catch_up_and_check(&mut follower, names_this_verifier, &mut parts.rng).await;
-    // Only rosters were read so far. The next reader needs grants and subjects too, so it starts at the first leaf.
     let trust = follower.trust().clone();
+    // Only rosters were read so far. The next reader needs grants and subjects too, so it starts at the first leaf.
     let next = 0;
     let followed = FollowedV1 { next, trust: trust.kept().clone() };
     let store = parts.store.clone();

@@ -146,7 +146,9 @@ fn wanted(event: &Event) -> Wanted {
 /// Asks each watched node to sign a nonce. An answer counts as its heartbeat.
 async fn ask_nodes<S: Store>(context: &Arc<SentinelContext<S>>, nodes: &Nodes) -> Result<(), Stopping> {
     for (node, signal) in context.watched_nodes().await? {
-        let (context, nodes, nonce) = (Arc::clone(context), nodes.clone(), context.draw().await?);
+        let nonce = context.draw().await?;
+        let context = Arc::clone(context);
+        let nodes = nodes.clone();
         world::spawn(async move {
             let status = nodes.status(&node, nonce, None, COMPARE_TIMEOUT).await;
             if status.is_ok() {

@@ -352,7 +352,8 @@ fn read_into(bytes: &mut Vec<u8>, file: File, path: &Path, bytes_max: u64) -> Re
     bytes.reserve_exact(usize::try_from(size).unwrap_or(0).saturating_add(1));
     // A pipe or a device does not tell its size.
     let read = file.take(bytes_max.saturating_add(1)).read_to_end(bytes);
-    if read.map_err(FileError::io("read", path))? as u64 > bytes_max { Err(too_large(None)) } else { Ok(()) }
+    let length = read.map_err(FileError::io("read", path))? as u64;
+    if length > bytes_max { Err(too_large(None)) } else { Ok(()) }
 }
 
 /// Returns the SHA-256 of a file of any size, without holding the file in memory.

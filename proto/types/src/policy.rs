@@ -171,9 +171,7 @@ impl Policy {
     pub fn new(logs: Vec<VerifierKey>, nodes: Group, witnesses: Option<Group>) -> Result<Policy, PolicyError> {
         let origin = common_origin(&logs)?;
         if logs.len() != nodes.members.len() {
-            let logs = logs.len();
-            let nodes = nodes.members.len();
-            return Err(PolicyError::LogPerNode { logs, nodes });
+            return Err(PolicyError::LogPerNode { logs: logs.len(), nodes: nodes.members.len() });
         }
         let policy = Policy { origin, logs, nodes, witnesses };
         policy.check_keys()?;

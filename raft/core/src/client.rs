@@ -9,7 +9,7 @@ use redlatch_types::{Digest, MissionId, Refusal, SubjectId};
 
 use crate::admit::ClientCommand;
 use crate::authority::{Authority, Governance};
-use crate::guard::{check_scope, governance, require};
+use crate::guard::{check_scope, ensure, governance, require};
 use crate::planted::Bug;
 
 /// The result of [`check_client`]: a new command, or the first outcome of a repeat.
@@ -90,10 +90,7 @@ fn check_envelope_fields(
         && envelope.target_digest_optional.is_none_or(|named| named == payload.target())
         && agrees(envelope.block_id_optional, payload.block())
         && agrees(envelope.delegation_id_optional, payload.delegation());
-    if !agree {
-        return Err(Refusal::CandidateMismatch);
-    }
-    Ok(())
+    ensure(agree, Refusal::CandidateMismatch)
 }
 
 /// Checks that the caller may send commands, and that this command is current. Recognises

@@ -16,10 +16,7 @@ pub(crate) fn require(holds: bool, refusal: Refusal, bug: Bug) -> Result<(), Ref
 
 /// Refuses a command unless `holds` is true.
 pub(crate) fn ensure(holds: bool, refusal: Refusal) -> Result<(), Refusal> {
-    if !holds {
-        return Err(refusal);
-    }
-    Ok(())
+    if holds { Ok(()) } else { Err(refusal) }
 }
 
 /// The governance in force.
@@ -30,8 +27,5 @@ pub(crate) fn governance(state: &Authority) -> Result<&Governance, Refusal> {
 /// Refuses a record that was signed for another organism or another organism epoch.
 pub(crate) fn check_scope(governance: &Governance, scope: &Scope) -> Result<(), Refusal> {
     let is_current = scope.organism_id == governance.organism_id && scope.organism_epoch == governance.organism_epoch;
-    if !is_current {
-        return Err(Refusal::WrongOrganism);
-    }
-    Ok(())
+    ensure(is_current, Refusal::WrongOrganism)
 }

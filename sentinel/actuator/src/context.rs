@@ -417,9 +417,7 @@ impl ActuatorState {
         match event.event() {
             Event::RedLatched(..) => return self.apply_latch(event, verifier, now, out),
             Event::RedChained(number, root) => {
-                let number = *number;
-                let root = *root;
-                self.advance_watermark(event.index(), SeenV1 { number, root });
+                self.advance_watermark(event.index(), SeenV1 { number: *number, root: *root });
             }
             Event::SafetyTerminal(latch, _) => {
                 self.open_latches.remove(latch);

@@ -87,9 +87,9 @@ impl RedVerifier {
     /// [`NotAuthentic`]. The actuator then makes no attempt for it.
     pub fn latched(&self, envelope: &Envelope) -> Result<AuthenticRed, NotAuthentic> {
         if self.former.contains(&envelope.key) {
-            self.check_organism(envelope)?
+            self.check_organism(envelope)?;
         } else {
-            self.check_sender(envelope)?
+            self.check_sender(envelope)?;
         }
         let is_in_epoch = true;
         open_red(envelope, is_in_epoch)

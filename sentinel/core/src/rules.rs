@@ -75,7 +75,7 @@ impl AllowedOrAdded {
     fn judge(&self, case: &Case<'_>) -> Finding {
         let named = Limit::Allowed(self.scopes.clone()).judge(case);
         let payload = &case.intent.payload;
-        let resource = case.intent.payload.resource();
+        let resource = payload.resource();
         if payload.land().is_none() && payload.call().is_none() && case.intent.promoted_manifest().is_none() {
             return named;
         }

@@ -107,16 +107,14 @@ impl Verifier {
                 None
             }
         };
-        // This rejects a holder of a fixed role whose key is not pinned.
-        let identity = leaf
-            .and_then(|leaf| {
-                if is_admitted {
-                    leaf.check_caller(end, &self.admission).map(|()| leaf.identity)
-                } else {
-                    leaf.authorise(end, &self.admission, &material.pins)
-                }
-            })
-            .map_err(refusal)?;
+        let leaf = leaf.map_err(refusal)?;
+        let identity = if is_admitted {
+            leaf.check_caller(end, &self.admission).map_err(refusal)?;
+            leaf.identity
+        } else {
+            // This rejects a holder of a fixed role whose key is not pinned.
+            leaf.authorise(end, &self.admission, &material.pins).map_err(refusal)?
+        };
         match out_of_validity {
             Some(error) if self.pin_suffices != Some(identity.role) || !identity.role.is_fixed() => Err(error),
             Some(error) => {

@@ -99,9 +99,7 @@ impl Policy {
     pub fn accept(&self, head: &Note, required_signers: RequiredSigners) -> Result<AcceptedHead, HeadError> {
         let checkpoint = Checkpoint::parse(head.text()).map_err(InvalidHead::from)?;
         if checkpoint.origin != self.origin {
-            let expected = self.origin;
-            let found = checkpoint.origin;
-            return Err(NotMet::OtherOrigin { expected, found }.into());
+            return Err(NotMet::OtherOrigin { expected: self.origin, found: checkpoint.origin }.into());
         }
         let signers = self.signers(head)?;
         if !signers.log {

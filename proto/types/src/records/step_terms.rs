@@ -211,10 +211,7 @@ pub(super) fn is_set<T: Ord>(list: &[T], max: usize) -> bool {
 }
 
 pub(super) fn ensure<E>(holds: bool, fault: E) -> Result<(), E> {
-    if !holds {
-        return Err(fault);
-    }
-    Ok(())
+    if holds { Ok(()) } else { Err(fault) }
 }
 
 impl StepTermsV1 {

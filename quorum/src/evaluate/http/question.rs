@@ -53,7 +53,7 @@ struct Resource<'a> {
 /// The question about a case, as JSON.
 pub(super) fn of(case: &Case, scope: Scope) -> Vec<u8> {
     let intent = case.intent();
-    let changed = case.intent().payload.resource();
+    let changed = intent.payload.resource();
     let heads = intent.payload.swap();
     let question = Question {
         version: 1,

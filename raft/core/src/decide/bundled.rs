@@ -10,7 +10,7 @@ use redlatch_types::records::{
 use redlatch_types::{Digest, GrantId, PublicKey, Refusal, SubjectId};
 
 use crate::authority::{Authority, Governance, Grant};
-use crate::guard::require;
+use crate::guard::{ensure, require};
 use crate::planted::Bug;
 
 /// Refuses an admission that has ended, or whose public file names another party or other keys.
@@ -51,10 +51,7 @@ pub(super) fn check_admissions(
     } else {
         true
     };
-    if !is_sound {
-        return Err(Refusal::KernelFloor);
-    }
-    Ok(())
+    ensure(is_sound, Refusal::KernelFloor)
 }
 
 /// The record of a subject whose admission the action may set.
@@ -149,10 +146,7 @@ pub(super) fn check_renewal(
         && renewal.daily_budget_optional != Some(0)
         && renewal.expires_at > state.clock.state_time
         && ![renewal.dataset_digest, renewal.rollback_digest].contains(&Digest::ZERO);
-    if !is_valid {
-        return Err(Refusal::KernelFloor);
-    }
-    Ok(())
+    ensure(is_valid, Refusal::KernelFloor)
 }
 
 /// Checks a restoration. No grant rises above the tier from which a reset has lowered it.
@@ -170,10 +164,7 @@ pub(super) fn check_restoration(
     let is_valid = !grants.is_empty()
         && grants.windows(2).all(|it| it[0].grant_id < it[1].grant_id)
         && ![restoration.dataset_digest, restoration.rollback_digest].contains(&Digest::ZERO);
-    if !is_valid {
-        return Err(Refusal::KernelFloor);
-    }
-    Ok(())
+    ensure(is_valid, Refusal::KernelFloor)
 }
 
 /// The grant, if it belongs to the named subject, and that is not the proposer's person.

@@ -36,7 +36,7 @@ fn check_one(
         // sure that the constitution allows the mode in which the action is decided.
         Effect::SovereignMutation => {
             let mode_is_allowed = governance.constitution.allowed_autonomy_modes.contains(&intent.active_mode);
-            if mode_is_allowed { Ok(()) } else { Err(Refusal::WrongVariant) }
+            ensure(mode_is_allowed, Refusal::WrongVariant)
         }
         Effect::ProcessSpawn | Effect::NetworkExpose => check_executor(governance, intent),
         // No action changes graphs or missions. Missions have commands of their own.
@@ -82,8 +82,5 @@ fn check_executor(governance: &Governance, intent: &SovereignActionIntentV1) -> 
     let resource = intent.payload.resource();
     let is_gate_of_realm = executor.actor_kind == ActorKind::Gate
         && executor.scopes.iter().any(|scope| scope.as_str() == resource.realm());
-    if !is_gate_of_realm {
-        return Err(Refusal::Unauthorized);
-    }
-    Ok(())
+    ensure(is_gate_of_realm, Refusal::Unauthorized)
 }

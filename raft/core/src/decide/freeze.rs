@@ -18,7 +18,7 @@ use crate::authority::{Authority, Governance};
 use crate::checks::check_landing;
 use crate::client::{ClientCheck, check_client, origination};
 use crate::grants::covers;
-use crate::guard::{Decision, governance, require};
+use crate::guard::{Decision, ensure, governance, require};
 use crate::mission::{check_money, check_proposal};
 use crate::planted::Bug;
 use crate::queue::{Entry, approves_change};
@@ -64,16 +64,13 @@ pub(super) fn compose(
     let mut checked = check_landing(state, governance, subject, proposal, may_be_review)?;
     checked.weakened.extend(entry.and_then(|it| state.size_note(it)));
     let earlier_decline = declined::check_proposal(state, proposal)?;
-    let classified = if checked.redefined.is_empty()
-        && !checked.weakened.iter().any(|(_, it)| it.are_weakened())
-        && proposal.waived_checks.is_empty()
-        && earlier_decline.is_none()
-        && entry.is_none_or(|it| it.review.is_none())
-    {
-        classified
-    } else {
-        Classification { variant: AuthorityVariant::Human, ..classified }
-    };
+    let needs_persons = !checked.redefined.is_empty()
+        || checked.weakened.iter().any(|(_, it)| it.are_weakened())
+        || !proposal.waived_checks.is_empty()
+        || earlier_decline.is_some()
+        || entry.is_some_and(|it| it.review.is_some());
+    let classified =
+        if needs_persons { Classification { variant: AuthorityVariant::Human, ..classified } } else { classified };
     let grant = applicable_grant(governance, subject, proposal, &classified)?;
     check_roles(governance, subject, proposal)?;
     check_times(state, proposal)?;
@@ -207,7 +204,7 @@ fn check_roles(governance: &Governance, caller: &ClientIdentityV1, proposal: &Pr
     }
     let executor_id = proposal.executor_subject_id_optional.as_ref();
     if !proposal.payload.class().is_external() {
-        return executor_id.is_none().then_some(()).ok_or(Refusal::Unauthorized);
+        return ensure(executor_id.is_none(), Refusal::Unauthorized);
     }
     let name = executor_id.ok_or(Refusal::Unauthorized)?;
     if *name == caller.subject_id {
@@ -217,10 +214,7 @@ fn check_roles(governance: &Governance, caller: &ClientIdentityV1, proposal: &Pr
     let realm = proposal.payload.resource();
     let is_gate_of_realm =
         executor.actor_kind == ActorKind::Gate && executor.scopes.iter().any(|scope| scope.as_str() == realm.realm());
-    if !is_gate_of_realm {
-        return Err(Refusal::Unauthorized);
-    }
-    Ok(())
+    ensure(is_gate_of_realm, Refusal::Unauthorized)
 }
 
 fn check_times(state: &Authority, proposal: &ProposalV1) -> Result<(), Refusal> {
@@ -232,10 +226,7 @@ fn check_times(state: &Authority, proposal: &ProposalV1) -> Result<(), Refusal> 
         && proposal.effect_deadline_ms >= 1
         && proposal.effect_deadline_ms <= EFFECT_DEADLINE_MS_MAX
         && proposal.payload.activates_at().saturating_sub(now) <= INTENT_TTL_MS_MAX;
-    if !within_limits {
-        return Err(Refusal::TimeStale);
-    }
-    Ok(())
+    ensure(within_limits, Refusal::TimeStale)
 }
 
 /// Limits the open intents, so that one subject cannot fill the state.
@@ -249,10 +240,7 @@ fn check_quota(state: &Authority, subject: &SubjectId) -> Result<(), Refusal> {
 
 fn check_evidence(proposal: &ProposalV1) -> Result<(), Refusal> {
     let is_sorted = proposal.evidence.windows(2).all(|w| w[0] < w[1]);
-    if !is_sorted || proposal.evidence.len() > 64 {
-        return Err(Refusal::NotCanonical);
-    }
-    Ok(())
+    ensure(is_sorted && proposal.evidence.len() <= 64, Refusal::NotCanonical)
 }
 
 /// What an intent is built from: the client's proposal, and values from the state that the client cannot choose.

@@ -70,10 +70,7 @@ pub(super) fn check_payload(
         ActionPayload::ResolveEffect(resolve) => return check_resolution(state, resolve),
         ActionPayload::AdoptHead(moved) => return crate::gates::check_adoption(state, moved),
     };
-    if !holds {
-        return Err(Refusal::KernelFloor);
-    }
-    Ok(())
+    ensure(holds, Refusal::KernelFloor)
 }
 
 /// Checks the amendment of an added repository, or the keys and the grant of an admission. Each part is checked in the
@@ -120,10 +117,7 @@ fn check_landing(land: &LandPayload) -> Result<(), Refusal> {
         && land.new.0.iter().any(|b| *b != 0)
         && land.resource.repository.as_str() != ORGANISM_REALM
         && land.resource.reference.as_str().starts_with("refs/");
-    if !is_well_formed {
-        return Err(Refusal::UnlandableCandidate);
-    }
-    Ok(())
+    ensure(is_well_formed, Refusal::UnlandableCandidate)
 }
 
 fn check_swap(swap: &SwapPayload) -> Result<(), Refusal> {
@@ -134,10 +128,7 @@ fn check_swap(swap: &SwapPayload) -> Result<(), Refusal> {
         && swap.old != swap.new
         && swap.resource.realm.as_str() != ORGANISM_REALM
         && !swap.resource.path.as_str().is_empty();
-    if !is_well_formed {
-        return Err(Refusal::UnlandableCandidate);
-    }
-    Ok(())
+    ensure(is_well_formed, Refusal::UnlandableCandidate)
 }
 
 /// A mode needs an activation of its own and gate receipts, and the constitution must allow
@@ -147,10 +138,7 @@ fn check_mode_change(governance: &Governance, mode: &ModePayload) -> Result<(), 
         && mode.mode != governance.epoch.active_mode
         && (mode.gate_receipts_digest != Digest::ZERO || Bug::ModeWithoutGates.planted())
         && mode.rollback_plan_digest != Digest::ZERO;
-    if !allowed {
-        return Err(Refusal::KernelFloor);
-    }
-    Ok(())
+    ensure(allowed, Refusal::KernelFloor)
 }
 
 fn check_grant_change(
@@ -165,13 +153,13 @@ fn check_grant_change(
             let stored = governance.grants.get(id).ok_or(Refusal::WrongState)?;
             // A lowered grant can still be demoted, so that it is never restored higher.
             let highest = stored.grant.restorable_tier_optional;
-            if *tier < highest.unwrap_or(stored.grant.max_tier) { Ok(()) } else { Err(Refusal::KernelFloor) }
+            ensure(*tier < highest.unwrap_or(stored.grant.max_tier), Refusal::KernelFloor)
         }
         GrantPayload::Renew(it) => bundled::check_renewal(state, governance, proposer, it),
         GrantPayload::Restore(it) => bundled::check_restoration(governance, proposer, it),
         GrantPayload::Revoke(id) => {
             let is_known = governance.grants.contains_key(id);
-            if is_known { Ok(()) } else { Err(Refusal::WrongState) }
+            ensure(is_known, Refusal::WrongState)
         }
     }
 }
@@ -216,10 +204,7 @@ fn check_promotion(
         && bounded(grant.action_classes.len())
         && bounded(grant.risk_domains.len())
         && bounded(grant.resource_environment_scope.len());
-    if !is_valid {
-        return Err(Refusal::KernelFloor);
-    }
-    Ok(())
+    ensure(is_valid, Refusal::KernelFloor)
 }
 
 /// Whether both grants are for the same subject, mode, actions, risks, resources and delegates.
@@ -244,16 +229,16 @@ fn check_subject_change(
     match change {
         SubjectPayload::Enrol(subject) => {
             let new = subject_can_be_enrolled(governance, subject);
-            if new { Ok(()) } else { Err(Refusal::KernelFloor) }
+            ensure(new, Refusal::KernelFloor)
         }
         SubjectPayload::Admit(admit) => {
             let new = subject_can_be_enrolled(governance, &admit.subject) && bundled::is_for_one_subject(admit);
-            if new { Ok(()) } else { Err(Refusal::KernelFloor) }
+            ensure(new, Refusal::KernelFloor)
         }
         SubjectPayload::AddRepository(added) => {
             let new =
                 subject_can_be_enrolled(governance, &added.gate) && bundled::repository_can_be_added(governance, added);
-            if new { Ok(()) } else { Err(Refusal::KernelFloor) }
+            ensure(new, Refusal::KernelFloor)
         }
         // What persons read as a new key must not also be a new admission.
         SubjectPayload::Rotate(it) if it.admission_optional.is_some() => Err(Refusal::KernelFloor),
@@ -265,21 +250,16 @@ fn check_subject_change(
                 OrganismAfter { removed_subject: Some(&subject.subject_id), ..OrganismAfter::unchanged(governance) };
             let is_allowed = subject_can_be_rotated(governance, known, subject)
                 && (governs(subject) || !governs(known) || leaves_enough_persons(&without_subject));
-            if is_allowed { Ok(()) } else { Err(Refusal::KernelFloor) }
+            ensure(is_allowed, Refusal::KernelFloor)
         }
         SubjectPayload::Revoke(subject) => {
             governance.enrolled(subject).ok_or(Refusal::WrongState)?;
             if *subject == proposer.subject_id {
                 return Err(Refusal::SelfAuthorization);
             }
-            if leaves_enough_persons(&OrganismAfter {
-                removed_subject: Some(subject),
-                ..OrganismAfter::unchanged(governance)
-            }) {
-                Ok(())
-            } else {
-                Err(Refusal::KernelFloor)
-            }
+            let without_subject =
+                OrganismAfter { removed_subject: Some(subject), ..OrganismAfter::unchanged(governance) };
+            ensure(leaves_enough_persons(&without_subject), Refusal::KernelFloor)
         }
     }
 }
@@ -334,22 +314,18 @@ fn check_key_change(governance: &Governance, proposer: &ClientIdentityV1, change
                 return Err(Refusal::SelfAuthorization);
             }
             let new = key_can_be_enrolled(governance, key);
-            if new { Ok(()) } else { Err(Refusal::KernelFloor) }
+            ensure(new, Refusal::KernelFloor)
         }
         KeyPayload::Rotate(old, key) => {
             let live = live_key(governance, old)?;
             let is_allowed =
                 live.subject_id == key.subject_id && live.scopes == key.scopes && key_can_be_enrolled(governance, key);
-            if is_allowed { Ok(()) } else { Err(Refusal::KernelFloor) }
+            ensure(is_allowed, Refusal::KernelFloor)
         }
         KeyPayload::Revoke(old) => {
             let key = live_key(governance, old)?;
-            if leaves_enough_persons(&OrganismAfter { removed_key: Some(key), ..OrganismAfter::unchanged(governance) })
-            {
-                Ok(())
-            } else {
-                Err(Refusal::KernelFloor)
-            }
+            let without_key = OrganismAfter { removed_key: Some(key), ..OrganismAfter::unchanged(governance) };
+            ensure(leaves_enough_persons(&without_key), Refusal::KernelFloor)
         }
     }
 }
@@ -410,8 +386,5 @@ fn check_resolution(state: &Authority, resolve: &ResolvePayload) -> Result<(), R
     let transaction = state.transactions.get(&resolve.transaction_id).ok_or(Refusal::UnknownTransaction)?;
     let open =
         matches!(transaction.stage, TransactionStage::Committed(_, EffectStage::Claimed(..) | EffectStage::Unknown));
-    if !open || resolve.outcome == OutcomeKind::OutcomeUnknown {
-        return Err(Refusal::WrongState);
-    }
-    Ok(())
+    ensure(open && resolve.outcome != OutcomeKind::OutcomeUnknown, Refusal::WrongState)
 }

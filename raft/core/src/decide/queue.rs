@@ -170,10 +170,12 @@ impl<'a> Call<'a> {
         ensure(onto.is_none_or(|it| it == build.onto), Refusal::StaleHead)?;
         ensure([0, land.new.0.len()].contains(&build.onto.0.len()), Refusal::UnlandableCandidate)?;
         if let BuildResult::Commit(commit, contents, _) = &build.result {
-            let is_requested = match entry.request.method == LandingMethod::Exact {
-                true if queue::is_pinned(self.state, entry) => build.onto == land.old && *commit == land.new,
-                true => !build.onto.0.is_empty() && *commit == land.new,
-                false => !build.onto.0.is_empty() && commit.0.len() == land.new.0.len(),
+            let is_requested = if entry.request.method != LandingMethod::Exact {
+                !build.onto.0.is_empty() && commit.0.len() == land.new.0.len()
+            } else if queue::is_pinned(self.state, entry) {
+                build.onto == land.old && *commit == land.new
+            } else {
+                !build.onto.0.is_empty() && *commit == land.new
             };
             require(is_requested, Refusal::CandidateMismatch, Bug::GateSwapsTheCommit)?;
             declined::check_contents(self.state, contents, commit)?;

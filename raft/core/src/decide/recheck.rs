@@ -5,7 +5,7 @@ use redlatch_types::records::{ActionPayload, AuthorityVariant, SovereignActionIn
 
 use crate::authority::{Authority, Intent};
 use crate::fence::check_stop_path;
-use crate::guard::{governance, require};
+use crate::guard::{ensure, governance, require};
 use crate::mission::{check_intent_step, check_money};
 use crate::planted::Bug;
 use crate::rules_digests::RulesDigests;
@@ -63,7 +63,7 @@ fn check_grant(state: &Authority, intent: &SovereignActionIntentV1) -> Result<()
     let Some(id) = &intent.applicable_grant_id else {
         // Without a grant only persons decide.
         let human = intent.required_authority_variant == AuthorityVariant::Human;
-        return human.then_some(()).ok_or(Refusal::Unauthorized);
+        return ensure(human, Refusal::Unauthorized);
     };
     let grant = governance.grants.get(id).ok_or(Refusal::Unauthorized)?;
     if state.clock.state_time >= grant.grant.expires_at {

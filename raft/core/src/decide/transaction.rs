@@ -17,7 +17,7 @@ use super::recheck::check_still_authorised;
 use crate::authority::{Authority, Governance, Intent, IntentStage, Permit, Transaction, TransactionStage};
 use crate::evidence_rules;
 use crate::fence::{fence, one_step_per_entry};
-use crate::guard::{Decision, governance, require};
+use crate::guard::{Decision, ensure, governance, require};
 use crate::planted::Bug;
 use crate::scope::Act;
 
@@ -78,10 +78,7 @@ fn check_permit(governance: &Governance, live: &Intent, digest: &IntentDigest, p
         && capability.idempotency_key == intent.idempotency_key
         && capability.capability_kind == intent.required_authority_variant
         && capability.budget == grant.map(|budgeted| budgeted.grant.budget);
-    if !fits {
-        return Err(Refusal::Unauthorized);
-    }
-    Ok(())
+    ensure(fits, Refusal::Unauthorized)
 }
 
 /// Checks what may have changed since the freeze: the resource and parties behind each effect, and
@@ -225,10 +222,7 @@ fn revalidate(
         && stored.expected_active_mode == governance.epoch.active_mode
         && stored.expected_activation_receipt_id == governance.epoch.activation_receipt_id
         && stored.identity_role_binding_digest == PositiveAuthorityTransactionV1::role_binding(&stored.binding);
-    if !unchanged {
-        return Err(Refusal::EpochFenced);
-    }
-    Ok(())
+    ensure(unchanged, Refusal::EpochFenced)
 }
 
 /// The authority in force, for audits long after this entry.

@@ -56,12 +56,11 @@ impl Authority {
     pub fn mission_next_act(&self, number: MissionNumber) -> Option<NextAct> {
         let missions = self.missions.as_ref()?;
         let mission = missions.live.get(&number)?;
-        Some(if missions.slot == Some(number) {
-            at_work(mission)
-        } else {
-            preparation::next_act(self, number)
-                .unwrap_or_else(|| outside_slot(missions, number, mission, self.clock.state_time))
-        })
+        if missions.slot == Some(number) {
+            return Some(at_work(mission));
+        }
+        let preparing = preparation::next_act(self, number);
+        Some(preparing.unwrap_or_else(|| outside_slot(missions, number, mission, self.clock.state_time)))
     }
 }
 
@@ -69,11 +68,14 @@ impl Authority {
 fn at_work(mission: &Mission) -> NextAct {
     let position = mission.path.last();
     let Some((position, contract)) = position.zip(mission.current_contract()) else {
-        return match mission.branches.is_empty() {
-            true if !mission.work.uncleaned.is_empty() => NextAct::Clean,
-            true if mission.closing.is_some() => NextAct::Advance,
-            true => NextAct::Complete,
-            false => NextAct::Resolve,
+        return if !mission.branches.is_empty() {
+            NextAct::Resolve
+        } else if !mission.work.uncleaned.is_empty() {
+            NextAct::Clean
+        } else if mission.closing.is_some() {
+            NextAct::Advance
+        } else {
+            NextAct::Complete
         };
     };
     if mission.may_leave(position) {

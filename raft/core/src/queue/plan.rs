@@ -201,7 +201,7 @@ impl Planner<'_> {
     /// An entry that waits for its forge is outside the line. No pull request can create a ref.
     fn step_on_forge(&self) -> Option<Step> {
         let request = &self.entry.request;
-        let repository = &self.entry.request.land.resource.repository;
+        let repository = &request.land.resource.repository;
         if self.entry.on_forge.is_ready || request.land.old.0.is_empty() || !self.state.is_relayed(repository) {
             return None;
         }

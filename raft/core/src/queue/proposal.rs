@@ -39,12 +39,14 @@ pub(crate) fn check_request(entry: &Entry, land: LandPayload, definition_digest:
 /// The proposal for the last build, with these receipts of named checks.
 pub(crate) fn proposal(state: &Authority, governance: &Governance, entry: &Entry, receipts: &[Digest]) -> ProposalV1 {
     let request = &entry.request;
-    let branch = &entry.request.land.resource;
+    let branch = &request.land.resource;
     let payload = ActionPayload::Land(entry.landing().unwrap_or_else(|| request.land.clone()));
-    let rollback = match state.is_relayed(&branch.repository) {
-        _ if branch.is_tag() => RollbackPlan::FreezeRef,
-        true => RollbackPlan::Revert,
-        false => RollbackPlan::MoveRefBack,
+    let rollback = if branch.is_tag() {
+        RollbackPlan::FreezeRef
+    } else if state.is_relayed(&branch.repository) {
+        RollbackPlan::Revert
+    } else {
+        RollbackPlan::MoveRefBack
     };
     let mut evidence = [&request.evidence, receipts].concat();
     evidence.sort();

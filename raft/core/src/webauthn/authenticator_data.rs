@@ -72,11 +72,14 @@ impl AuthenticatorData {
         if data.flags.has(Flags::RESERVED) {
             return Err(AssertionRefused::ReservedFlags);
         }
-        match data.flags.has(Flags::EXTENSIONS) {
-            true if !is_map_by_name(rest) => Err(AssertionRefused::ExtensionsMalformed),
-            false if !rest.is_empty() => Err(AssertionRefused::TrailingBytes),
-            _ => Ok(()),
+        let has_extensions = data.flags.has(Flags::EXTENSIONS);
+        if has_extensions && !is_map_by_name(rest) {
+            return Err(AssertionRefused::ExtensionsMalformed);
         }
+        if !has_extensions && !rest.is_empty() {
+            return Err(AssertionRefused::TrailingBytes);
+        }
+        Ok(())
     }
 
     /// Checks the rules of §7.2 steps 14 to 19.

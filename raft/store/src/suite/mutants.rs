@@ -139,10 +139,7 @@ impl Mutant {
             }
             Flaw::RetriesSync => {
                 self.inner.write(batch, Durability::Buffered).await?;
-                match synced {
-                    true if self.sync().await.is_err() => self.sync().await,
-                    _ => Ok(()),
-                }
+                if synced && self.sync().await.is_err() { self.sync().await } else { Ok(()) }
             }
             Flaw::GoesOnAfterFailedWrite => {
                 self.inner.get(Family::Meta, b"fuse")?;

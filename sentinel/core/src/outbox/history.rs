@@ -98,7 +98,8 @@ impl Outbox {
         }
         let is_rolled_back = known.number > self.state.head.number;
         if !Bug::LostRedsIgnored.planted() {
-            self.damage(if is_rolled_back { Damage::RolledBack(known) } else { Damage::Forked(known) }, out);
+            let damage = if is_rolled_back { Damage::RolledBack(known) } else { Damage::Forked(known) };
+            self.damage(damage, out);
         }
         if is_rolled_back { known } else { self.state.head }
     }

@@ -194,16 +194,14 @@ pub(super) fn read(
             reader.head = head;
         }
         if may_be_unsigned && entry.progress == Progress::Chained && entry.envelope.lacks_signature() {
-            reader.next_unsigned(&entry.envelope)?
+            reader.next_unsigned(&entry.envelope)?;
         } else {
-            reader.next(&entry.envelope)?
+            reader.next(&entry.envelope)?;
         }
         entries.insert(reader.head.number, entry);
     }
     if reader.head.number < state.head.number {
-        let end = reader.head;
-        let anchor = state.head;
-        return Err(ChainFault::Shorter { end, anchor }.into());
+        return Err(ChainFault::Shorter { end: reader.head, anchor: state.head }.into());
     }
     if reader.head != state.head {
         return Err(ChainFault::Forked { anchor: state.head }.into());

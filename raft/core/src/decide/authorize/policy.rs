@@ -92,8 +92,5 @@ fn check_clause(clause: &PolicyClauseV1, receipts: &[Signed<GateReceiptV1>]) -> 
         return Err(Refusal::InsufficientQuorum);
     }
     let passed = |gate: &Name| receipts.iter().any(|r| r.record().gate_id == *gate && clause.runners.contains(r.key()));
-    if !clause.required_gates.iter().all(passed) {
-        return Err(Refusal::InsufficientQuorum);
-    }
-    Ok(())
+    ensure(clause.required_gates.iter().all(passed), Refusal::InsufficientQuorum)
 }

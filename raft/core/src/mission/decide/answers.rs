@@ -117,9 +117,9 @@ fn confirm(live: &LiveMission<'_>, person: &SubjectId) -> Result<MissionChange, 
 /// Records that a person says no, either to scope and readiness or to the current claim.
 fn decline(live: &LiveMission<'_>, person: &SubjectId) -> Result<MissionChange, Refusal> {
     if live.mission.path.is_empty() {
-        check_confirmer(live, person)?
+        check_confirmer(live, person)?;
     } else {
-        check_judge(live, person)?
+        check_judge(live, person)?;
     }
     Ok(MissionChange::Declined(person.clone()))
 }
