@@ -20,7 +20,7 @@ mod world;
 const ROUNDS: u32 = 2_000;
 
 /// A command with the state before it.
-struct Step {
+struct RecordedCommand {
     before: Authority,
     command: Command,
 }
@@ -43,7 +43,7 @@ impl Signed {
 }
 
 /// The four commands of a landing with the states before them, and all their signatures.
-fn landing() -> (Vec<Step>, Vec<Signed>) {
+fn landing() -> (Vec<RecordedCommand>, Vec<Signed>) {
     let mut world = World::new();
     let proposal = world.proposal("agent", MAIN, 0, 1);
     let freeze = world.freeze_command(AGENT, "agent", &proposal);
@@ -66,14 +66,14 @@ fn landing() -> (Vec<Step>, Vec<Signed>) {
     (steps, signed)
 }
 
-fn step(world: &mut World, command: &RawCommand, steps: &mut Vec<Step>) {
+fn step(world: &mut World, command: &RawCommand, steps: &mut Vec<RecordedCommand>) {
     let mut before = world.state.authority.clone();
     // An entry starts with an empty set.
     before.stepped.clear();
     let bytes = command.to_canonical();
     let command_admitted = admit(&bytes).expect("signed by those who may");
     world.ok(command.clone());
-    steps.push(Step { before, command: command_admitted });
+    steps.push(RecordedCommand { before, command: command_admitted });
 }
 
 /// The next command for the landing's current step.
@@ -87,7 +87,7 @@ fn next(world: &World) -> RawCommand {
     }
 }
 
-fn decided(mut states: Vec<Authority>, steps: &[Step]) -> Vec<Authority> {
+fn decided(mut states: Vec<Authority>, steps: &[RecordedCommand]) -> Vec<Authority> {
     for (state, step) in states.iter_mut().zip(steps) {
         let outcome = decide(state, &step.command);
         assert!(outcome.reply.is_ok(), "{:?}", outcome.reply);
@@ -98,7 +98,7 @@ fn decided(mut states: Vec<Authority>, steps: &[Step]) -> Vec<Authority> {
     states
 }
 
-fn states(steps: &[Step]) -> Vec<Authority> {
+fn states(steps: &[RecordedCommand]) -> Vec<Authority> {
     steps.iter().map(|step| step.before.clone()).collect()
 }
 
@@ -110,7 +110,7 @@ fn verified(signed: &[Signed]) {
 
 /// Time of deciding divided by time of verifying. The two alternate, so that noise on the machine
 /// affects both.
-fn ratio(steps: &[Step], signed: &[Signed]) -> f64 {
+fn ratio(steps: &[RecordedCommand], signed: &[Signed]) -> f64 {
     let (mut deciding, mut verifying) = (Duration::ZERO, Duration::ZERO);
     for _ in 0..ROUNDS {
         let ready = states(steps);

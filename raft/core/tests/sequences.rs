@@ -19,7 +19,7 @@ use redlatch_types::*;
 use super::world::*;
 
 /// A step: the kind of its command, and two numbers that select what the command is about.
-type Step = (u8, u8, u8);
+type CommandChoice = (u8, u8, u8);
 
 /// The world and the ids that the steps have created.
 struct RandomRun {
@@ -52,7 +52,7 @@ impl RandomRun {
     }
 
     /// The command of a step. `None` if the state has nothing for it.
-    fn command(&mut self, (kind, a, b): Step) -> Option<RawCommand> {
+    fn command(&mut self, (kind, a, b): CommandChoice) -> Option<RawCommand> {
         let reference = ["refs/heads/a", "refs/heads/b"][usize::from(a % 2)];
         match kind % 16 {
             0 => {
@@ -143,7 +143,7 @@ impl RandomRun {
     }
 
     /// Applies a step, remembers its result, and checks the rules.
-    fn step(&mut self, step: Step) {
+    fn step(&mut self, step: CommandChoice) {
         let Some(command) = self.command(step) else {
             return;
         };
@@ -214,7 +214,7 @@ fn check_history(world: &World) {
 }
 
 /// Runs the steps and checks everything.
-fn run_steps(steps: Vec<Step>) {
+fn run_steps(steps: Vec<CommandChoice>) {
     let mut run = RandomRun::new();
     for step in steps {
         run.step(step);
@@ -231,8 +231,8 @@ fn run_steps(steps: Vec<Step>) {
     assert_eq!(again.digest(), world.state.digest());
 }
 
-fn steps() -> impl Strategy<Value = Vec<Step>> {
-    proptest::collection::vec(any::<Step>(), 1..120)
+fn steps() -> impl Strategy<Value = Vec<CommandChoice>> {
+    proptest::collection::vec(any::<CommandChoice>(), 1..120)
 }
 
 proptest! {

@@ -192,7 +192,7 @@ impl Net {
 }
 
 #[derive(Debug, Clone)]
-enum Step {
+enum StopPathEvent {
     Raise(u8),
     RaiseIntent(u8),
     /// This message arrives so many times.
@@ -206,51 +206,51 @@ enum Step {
     Tick,
 }
 
-fn step() -> impl Strategy<Value = Step> {
+fn step() -> impl Strategy<Value = StopPathEvent> {
     prop_oneof![
-        2 => (0..4u8).prop_map(Step::Raise),
-        1 => (0..3u8).prop_map(Step::RaiseIntent),
-        14 => (0..12usize, 1..3usize).prop_map(|(at, times)| Step::Arrive(at, times)),
-        2 => (0..12usize).prop_map(Step::Lose),
-        4 => (0..6_000u64).prop_map(Step::Time),
-        1 => (0..4u8, 0..3usize).prop_map(|(s, kept)| Step::CrashSentinel(s, kept)),
-        1 => (0..6usize).prop_map(Step::CrashActuatorAfter),
-        1 => Just(Step::RestartActuator),
-        1 => Just(Step::Tick),
+        2 => (0..4u8).prop_map(StopPathEvent::Raise),
+        1 => (0..3u8).prop_map(StopPathEvent::RaiseIntent),
+        14 => (0..12usize, 1..3usize).prop_map(|(at, times)| StopPathEvent::Arrive(at, times)),
+        2 => (0..12usize).prop_map(StopPathEvent::Lose),
+        4 => (0..6_000u64).prop_map(StopPathEvent::Time),
+        1 => (0..4u8, 0..3usize).prop_map(|(s, kept)| StopPathEvent::CrashSentinel(s, kept)),
+        1 => (0..6usize).prop_map(StopPathEvent::CrashActuatorAfter),
+        1 => Just(StopPathEvent::RestartActuator),
+        1 => Just(StopPathEvent::Tick),
     ]
 }
 
-fn run_step(net: &mut Net, step: Step, serial: u64) {
+fn run_step(net: &mut Net, step: StopPathEvent, serial: u64) {
     match step {
-        Step::Raise(s) => net.raise(serial, subject(&format!("s{s}"))),
-        Step::RaiseIntent(n) => {
+        StopPathEvent::Raise(s) => net.raise(serial, subject(&format!("s{s}"))),
+        StopPathEvent::RaiseIntent(n) => {
             let intent = net.intents.keys().nth(n.into()).copied().unwrap();
             net.raise(serial, RedScope::Intent(intent));
         }
-        Step::Arrive(at, times) if at < net.packets.len() => {
+        StopPathEvent::Arrive(at, times) if at < net.packets.len() => {
             let packet = net.packets.remove(at);
             for _ in 0..times {
                 net.arrive(packet.clone());
             }
         }
-        Step::Lose(at) if at < net.packets.len() => {
+        StopPathEvent::Lose(at) if at < net.packets.len() => {
             net.packets.remove(at);
         }
-        Step::Arrive(..) | Step::Lose(_) => {}
-        Step::Time(ms) => net.pass_time(ms),
-        Step::CrashSentinel(s, kept) => {
+        StopPathEvent::Arrive(..) | StopPathEvent::Lose(_) => {}
+        StopPathEvent::Time(ms) => net.pass_time(ms),
+        StopPathEvent::CrashSentinel(s, kept) => {
             let scope = subject(&format!("s{s}"));
             let red = request(serial, scope.clone());
             if net.sentinel.red_then_crash(red, kept).is_some() {
                 net.raised.push(scope);
             }
         }
-        Step::CrashActuatorAfter(effects) => net.actuator.effects_before_crash = Some(effects),
-        Step::RestartActuator => {
+        StopPathEvent::CrashActuatorAfter(effects) => net.actuator.effects_before_crash = Some(effects),
+        StopPathEvent::RestartActuator => {
             net.actuator.restart();
             net.collect();
         }
-        Step::Tick => {
+        StopPathEvent::Tick => {
             let now = net.world.now() + 130_000;
             net.world.tick(now);
             net.collect();

@@ -494,7 +494,7 @@ fn beats_are_numbered_and_name_the_last_red() {
 
 /// One random step of the simulation.
 #[derive(Debug, Clone)]
-enum Step {
+enum OutboxEvent {
     Raise(u8, u8),
     RaiseThenCrash(u8, usize),
     Restart,
@@ -505,15 +505,15 @@ enum Step {
     Progress,
 }
 
-fn step() -> impl Strategy<Value = Step> {
+fn step() -> impl Strategy<Value = OutboxEvent> {
     prop_oneof![
-        4 => (0..6u8, 0..4u8).prop_map(|(s, v)| Step::Raise(s, v)),
-        1 => (0..6u8, 0..4usize).prop_map(|(s, kept)| Step::RaiseThenCrash(s, kept)),
-        1 => Just(Step::Restart),
-        3 => (0..6_000u64).prop_map(Step::Time),
-        6 => (0..9usize, 1..3usize).prop_map(|(at, times)| Step::Deliver(at, times)),
-        2 => (0..9usize).prop_map(Step::Lose),
-        3 => Just(Step::Progress),
+        4 => (0..6u8, 0..4u8).prop_map(|(s, v)| OutboxEvent::Raise(s, v)),
+        1 => (0..6u8, 0..4usize).prop_map(|(s, kept)| OutboxEvent::RaiseThenCrash(s, kept)),
+        1 => Just(OutboxEvent::Restart),
+        3 => (0..6_000u64).prop_map(OutboxEvent::Time),
+        6 => (0..9usize, 1..3usize).prop_map(|(at, times)| OutboxEvent::Deliver(at, times)),
+        2 => (0..9usize).prop_map(OutboxEvent::Lose),
+        3 => Just(OutboxEvent::Progress),
     ]
 }
 
@@ -549,37 +549,37 @@ impl Simulation {
         }
     }
 
-    fn step(&mut self, step: Step, serial: u64) {
+    fn step(&mut self, step: OutboxEvent, serial: u64) {
         match step {
-            Step::Raise(s, v) => {
+            OutboxEvent::Raise(s, v) => {
                 let red = with_verbs(request(serial, subject(&format!("s{s}"))), &verbs(v));
                 self.accepted_reds.push((red.scope.clone(), red.verbs.clone()));
                 let (_, deliveries) = self.sentinel.red(red);
                 self.pending.extend(deliveries);
             }
-            Step::RaiseThenCrash(s, kept) => {
+            OutboxEvent::RaiseThenCrash(s, kept) => {
                 let red = request(serial, subject(&format!("s{s}")));
                 let scope = red.scope.clone();
                 if self.sentinel.red_then_crash(red, kept).is_some() {
                     self.accepted_reds.push((scope, Vec::new()));
                 }
             }
-            Step::Restart => self.pending.extend(self.sentinel.restart()),
-            Step::Time(ms) => {
+            OutboxEvent::Restart => self.pending.extend(self.sentinel.restart()),
+            OutboxEvent::Time(ms) => {
                 let now = self.sentinel.now + ms;
                 self.pending.extend(self.sentinel.timeout(now));
             }
-            Step::Deliver(at, times) if at < self.pending.len() => {
+            OutboxEvent::Deliver(at, times) if at < self.pending.len() => {
                 let delivery = self.pending.remove(at);
                 for _ in 0..times {
                     self.deliver(&delivery);
                 }
             }
-            Step::Lose(at) if at < self.pending.len() => {
+            OutboxEvent::Lose(at) if at < self.pending.len() => {
                 self.pending.remove(at);
             }
-            Step::Deliver(..) | Step::Lose(_) => {}
-            Step::Progress => self.progress(),
+            OutboxEvent::Deliver(..) | OutboxEvent::Lose(_) => {}
+            OutboxEvent::Progress => self.progress(),
         }
     }
 

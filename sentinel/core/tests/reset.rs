@@ -387,19 +387,19 @@ fn no_reset_ends_a_red_that_replaced_others_for_lack_of_room() {
 }
 
 #[derive(Debug, Clone)]
-enum Step {
+enum JudgeEvent {
     Red(u8),
     Reset(u8),
     Restart,
     Replay,
 }
 
-fn step() -> impl Strategy<Value = Step> {
+fn step() -> impl Strategy<Value = JudgeEvent> {
     prop_oneof![
-        4 => (0..4u8).prop_map(Step::Red),
-        3 => (0..4u8).prop_map(Step::Reset),
-        1 => Just(Step::Restart),
-        1 => Just(Step::Replay),
+        4 => (0..4u8).prop_map(JudgeEvent::Red),
+        3 => (0..4u8).prop_map(JudgeEvent::Reset),
+        1 => Just(JudgeEvent::Restart),
+        1 => Just(JudgeEvent::Replay),
     ]
 }
 
@@ -413,10 +413,10 @@ proptest! {
         let mut bench = Bench::new(rules_that_never_trip());
         for step in steps {
             match step {
-                Step::Red(who) => {
+                JudgeEvent::Red(who) => {
                     bench.stop(subject(&format!("s{who}")));
                 }
-                Step::Reset(who) => {
+                JudgeEvent::Reset(who) => {
                     let scope = subject(&format!("s{who}"));
                     let grounds = bench.world.state.authority.grounds.clone();
                     let named: Vec<u64> = grounds
@@ -428,8 +428,8 @@ proptest! {
                         bench.make_reset(&named);
                     }
                 }
-                Step::Restart => bench.restart(),
-                Step::Replay => bench.events_shown = 0,
+                JudgeEvent::Restart => bench.restart(),
+                JudgeEvent::Replay => bench.events_shown = 0,
             }
             bench.show_new_events();
             let grounds = &bench.world.state.authority.grounds;

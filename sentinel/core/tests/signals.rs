@@ -198,7 +198,7 @@ fn merges_signals_that_trip_together() {
 
 /// A random step of a reporter, or of the people who handle it.
 #[derive(Debug, Clone)]
-enum Step {
+enum SignalEvent {
     /// These signals go out of bounds together.
     Report(Vec<usize>),
     /// All running stops complete.
@@ -208,12 +208,12 @@ enum Step {
     Restart,
 }
 
-fn step() -> impl Strategy<Value = Step> {
+fn step() -> impl Strategy<Value = SignalEvent> {
     prop_oneof![
-        6 => proptest::collection::vec(0..SCOPES.len() * 3, 1..4).prop_map(Step::Report),
-        3 => Just(Step::Stop),
-        1 => Just(Step::Reset),
-        1 => Just(Step::Restart),
+        6 => proptest::collection::vec(0..SCOPES.len() * 3, 1..4).prop_map(SignalEvent::Report),
+        3 => Just(SignalEvent::Stop),
+        1 => Just(SignalEvent::Reset),
+        1 => Just(SignalEvent::Restart),
     ]
 }
 
@@ -245,12 +245,12 @@ impl Simulation {
         }
     }
 
-    fn step(&mut self, step: Step) {
+    fn step(&mut self, step: SignalEvent) {
         match step {
-            Step::Report(tripping) => self.report(&tripping),
-            Step::Stop => self.stop(),
-            Step::Reset => self.reset(),
-            Step::Restart => drop(self.sentinel.restart()),
+            SignalEvent::Report(tripping) => self.report(&tripping),
+            SignalEvent::Stop => self.stop(),
+            SignalEvent::Reset => self.reset(),
+            SignalEvent::Restart => drop(self.sentinel.restart()),
         }
     }
 

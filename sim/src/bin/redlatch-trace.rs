@@ -61,7 +61,7 @@ enum Show {
 
 /// Why the trace could not be shown.
 #[derive(Debug, thiserror::Error)]
-enum Failure {
+enum ShowError {
     #[error("{}: {source}", path.display())]
     File { path: PathBuf, source: io::Error },
     #[error("{}: {source}", path.display())]
@@ -74,7 +74,7 @@ fn main() -> ExitCode {
     match show(Arguments::parse().command) {
         Ok(()) => ExitCode::SUCCESS,
         // The reader has closed the output, so it needs no more.
-        Err(Failure::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
+        Err(ShowError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         Err(failure) => {
             eprintln!("redlatch-trace: {failure}");
             ExitCode::FAILURE
@@ -82,7 +82,7 @@ fn main() -> ExitCode {
     }
 }
 
-fn show(command: Show) -> Result<(), Failure> {
+fn show(command: Show) -> Result<(), ShowError> {
     match command {
         Show::Html { trace, title } => {
             let picture = Picture::of(&read(&trace)?);
@@ -102,9 +102,9 @@ fn show(command: Show) -> Result<(), Failure> {
     Ok(())
 }
 
-fn read(path: &Path) -> Result<Vec<Line>, Failure> {
-    let text = std::fs::read_to_string(path).map_err(|source| Failure::File { path: path.to_owned(), source })?;
-    line::read(&text).map_err(|source| Failure::NotATrace { path: path.to_owned(), source })
+fn read(path: &Path) -> Result<Vec<Line>, ShowError> {
+    let text = std::fs::read_to_string(path).map_err(|source| ShowError::File { path: path.to_owned(), source })?;
+    line::read(&text).map_err(|source| ShowError::NotATrace { path: path.to_owned(), source })
 }
 
 /// Carries out commands until the input ends.

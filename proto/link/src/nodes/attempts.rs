@@ -35,7 +35,7 @@ const SEARCH_PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// Why an attempt failed, as far as it decides which node is asked next, and when.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Failure {
+enum RetryCause {
     /// No connection to the node, or its build lacks the call.
     Unreachable,
     /// The node is not the leader.
@@ -43,12 +43,12 @@ enum Failure {
     Other,
 }
 
-impl Failure {
-    fn of<T>(outcome: &AttemptOutcome<T>) -> Failure {
+impl RetryCause {
+    fn of<T>(outcome: &AttemptOutcome<T>) -> RetryCause {
         match outcome {
-            AttemptOutcome::NeverSent(_) | AttemptOutcome::UnknownCall(_) => Failure::Unreachable,
-            AttemptOutcome::NotLeader(..) => Failure::NotLeader,
-            _ => Failure::Other,
+            AttemptOutcome::NeverSent(_) | AttemptOutcome::UnknownCall(_) => RetryCause::Unreachable,
+            AttemptOutcome::NotLeader(..) => RetryCause::NotLeader,
+            _ => RetryCause::Other,
         }
     }
 }
@@ -111,7 +111,7 @@ impl Schedule {
     }
 
     /// Records that an attempt has ended without an answer. The node may have named the leader.
-    fn failed(&mut self, node: usize, failure: Failure, leader: Option<usize>, now: Monotonic) {
+    fn failed(&mut self, node: usize, failure: RetryCause, leader: Option<usize>, now: Monotonic) {
         self.asked[node] = false;
         self.failed[node] = true;
         let is_new = |other: &usize| !self.asked[*other] && !self.failed[*other];
@@ -119,15 +119,15 @@ impl Schedule {
         self.leader = leader.filter(is_new).or(self.leader.filter(is_new));
         // After a named leader that is gone, the next node in turn would name the same one.
         let was_in_turn = self.next == (node + 1) % self.asked.len();
-        let skips_node = failure == Failure::Unreachable && was_in_turn && is_new(&self.next);
+        let skips_node = failure == RetryCause::Unreachable && was_in_turn && is_new(&self.next);
         if self.leader.is_some() || skips_node {
             self.due = now;
             return;
         }
         self.failed.fill(false);
         let pause_max = match failure {
-            Failure::Unreachable | Failure::NotLeader => SEARCH_PAUSE_MAX,
-            Failure::Other => PAUSE_MAX,
+            RetryCause::Unreachable | RetryCause::NotLeader => SEARCH_PAUSE_MAX,
+            RetryCause::Other => PAUSE_MAX,
         };
         self.due = now.plus(self.pause.min(pause_max));
         self.pause = (self.pause * 2).min(PAUSE_MAX);
@@ -140,7 +140,7 @@ pub(super) struct Attempts<F> {
     trust: CertificateVerdicts,
     open: FuturesUnordered<F>,
     /// How the last attempt failed, unless it was answered.
-    failure: Failure,
+    failure: RetryCause,
     until: Monotonic,
 }
 
@@ -152,7 +152,7 @@ impl<T, F: Future<Output = (usize, AttemptOutcome<T>)>> Attempts<F> {
             schedule: Schedule::new(nodes, first, now),
             trust: CertificateVerdicts::new(nodes),
             open: FuturesUnordered::new(),
-            failure: Failure::Other,
+            failure: RetryCause::Other,
             until: now.plus(deadline),
         }
     }
@@ -180,7 +180,7 @@ impl<T, F: Future<Output = (usize, AttemptOutcome<T>)>> Attempts<F> {
             };
             if let Some((node, outcome)) = ended {
                 self.trust.record(&outcome);
-                self.failure = Failure::of(&outcome);
+                self.failure = RetryCause::of(&outcome);
                 return Some((node, outcome));
             }
             // Without `due`, the wait was for the deadline.
@@ -322,14 +322,14 @@ mod tests {
         assert_eq!(schedule.wait(now), Some(HEDGE_DELAY));
         schedule.one_at_a_time = true;
         assert_eq!(schedule.wait(now), None);
-        schedule.failed(1, Failure::Other, None, now);
+        schedule.failed(1, RetryCause::Other, None, now);
         assert_eq!(schedule.wait(now), Some(PAUSE_MIN));
         assert_eq!(schedule.start(now), Some(2));
     }
 
     #[test]
     fn finds_a_new_leader_after_one_pause() {
-        use Failure::{NotLeader, Unreachable};
+        use RetryCause::{NotLeader, Unreachable};
         let now = Monotonic::now();
         let mut schedule = Schedule::new(3, 0, now);
         // The leader is gone, and the others still name it.
@@ -360,8 +360,8 @@ mod tests {
         let mut schedule = Schedule::new(5, 0, now);
         assert_eq!(schedule.start(now), Some(0));
         assert_eq!(schedule.start(now), Some(1));
-        schedule.failed(1, Failure::NotLeader, Some(4), now);
-        schedule.failed(0, Failure::Unreachable, None, now);
+        schedule.failed(1, RetryCause::NotLeader, Some(4), now);
+        schedule.failed(0, RetryCause::Unreachable, None, now);
         assert_eq!(schedule.wait(now), Some(Duration::ZERO));
         assert_eq!(schedule.start(now), Some(4));
     }
@@ -373,7 +373,7 @@ mod tests {
         for node in 0..3 {
             assert_eq!(schedule.wait(now), Some(Duration::ZERO));
             assert_eq!(schedule.start(now), Some(node));
-            schedule.failed(node, Failure::Unreachable, None, now);
+            schedule.failed(node, RetryCause::Unreachable, None, now);
         }
         assert_eq!(schedule.wait(now), Some(PAUSE_MIN));
     }

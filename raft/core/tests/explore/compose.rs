@@ -18,7 +18,7 @@ use redlatch_types::*;
 use super::super::world::*;
 use super::past::Past;
 use super::scenario::{Goal, GroundSelection, LANDINGS, RedTarget, Scenario};
-use super::step::{Claimer, Distortion, Flaw, Moment, Signer, Step};
+use super::step::{Claimer, Distortion, Flaw, Moment, Move, Signer};
 
 /// Lifetime of an intent, and deadline of its effect.
 const INTENT_MS: u64 = 10 * MINUTE;
@@ -30,8 +30,8 @@ pub(super) struct SignedCommandId(u32);
 
 #[derive(Default)]
 struct SignedCommands {
-    ids: HashMap<(Step, Digest), Option<SignedCommandId>>,
-    signed: Vec<(Step, Arc<Command>)>,
+    ids: HashMap<(Move, Digest), Option<SignedCommandId>>,
+    signed: Vec<(Move, Arc<Command>)>,
 }
 
 /// Builds commands, and remembers the signed ones.
@@ -53,25 +53,25 @@ impl Composer {
     }
 
     /// The step that repeats a signed command, and the command.
-    pub(super) fn again(&self, signed: SignedCommandId) -> (Step, Arc<Command>) {
+    pub(super) fn again(&self, signed: SignedCommandId) -> (Move, Arc<Command>) {
         let signed_commands = self.signed_commands.read().expect("no other thread may have panicked");
         let (step, command) = &signed_commands.signed[signed.0 as usize];
-        (Step::Again(Box::new(step.clone())), Arc::clone(command))
+        (Move::Again(Box::new(step.clone())), Arc::clone(command))
     }
 
     /// The command of a step. `None` if no party could send it on this path, because something that
     /// the command must name does not exist yet.
-    pub(super) fn compose(&self, step: &Step, state: &Authority, past: &Past) -> Option<Composed> {
+    pub(super) fn compose(&self, step: &Move, state: &Authority, past: &Past) -> Option<Composed> {
         let goal = |w: &usize| &past.goals[*w];
         let unsigned = |command: Command| Some((Arc::new(command), None));
         match step {
-            Step::Prepare(w, c) => unsigned(Command::Prepare(goal(w).intent?, goal(c).capability?)),
-            Step::Commit(w) => unsigned(Command::Commit(goal(w).transaction?)),
-            Step::Abort(w, reason) => unsigned(Command::Abort(goal(w).transaction?, reason.clone())),
-            Step::Activate(w) => unsigned(Command::Activate(goal(w).transaction?)),
-            Step::ClaimSafety(r, a) => unsigned(Command::ClaimSafety(past.reds[*r].transaction(*a)?)),
-            Step::FinishSafety(r, a) => unsigned(Command::FinishSafety(past.reds[*r].transaction(*a)?)),
-            Step::Again(_) => None,
+            Move::Prepare(w, c) => unsigned(Command::Prepare(goal(w).intent?, goal(c).capability?)),
+            Move::Commit(w) => unsigned(Command::Commit(goal(w).transaction?)),
+            Move::Abort(w, reason) => unsigned(Command::Abort(goal(w).transaction?, reason.clone())),
+            Move::Activate(w) => unsigned(Command::Activate(goal(w).transaction?)),
+            Move::ClaimSafety(r, a) => unsigned(Command::ClaimSafety(past.reds[*r].transaction(*a)?)),
+            Move::FinishSafety(r, a) => unsigned(Command::FinishSafety(past.reds[*r].transaction(*a)?)),
+            Move::Again(_) => None,
             _ => {
                 let inputs_digest = self.inputs_digest(step, state, past)?;
                 self.remember_command(step, inputs_digest, || self.sign_command(step, state, past))
@@ -81,7 +81,7 @@ impl Composer {
 
     fn remember_command(
         &self,
-        step: &Step,
+        step: &Move,
         inputs_digest: Digest,
         sign_command: impl FnOnce() -> Option<RawCommand>,
     ) -> Option<Composed> {
@@ -110,49 +110,49 @@ impl Composer {
     }
 
     /// Digest of everything besides the step that determines the command's bytes.
-    fn inputs_digest(&self, step: &Step, state: &Authority, past: &Past) -> Option<Digest> {
+    fn inputs_digest(&self, step: &Move, state: &Authority, past: &Past) -> Option<Digest> {
         let epoch = state.governance.as_ref()?.epoch.autonomy_epoch;
         let now = state.clock.state_time;
         Some(match step {
-            Step::Freeze(w) => {
+            Move::Freeze(w) => {
                 let resource = state.resources.get(&self.resource(*w).id());
                 let head_and_version = resource.map(|r| (r.head.clone(), r.store_version));
                 let grants: Vec<GrantId> = state.governance.as_ref()?.grants.keys().copied().collect();
                 let grounds: Vec<GroundNumber> = state.grounds.keys().copied().collect();
                 digest_of(&(now, epoch, head_and_version, grants, grounds))
             }
-            Step::Challenge(w) | Step::Withdraw(w) => digest_of(&(past.goals[*w].intent?, now)),
-            Step::Authorize(w, _) => {
+            Move::Challenge(w) | Move::Withdraw(w) => digest_of(&(past.goals[*w].intent?, now)),
+            Move::Authorize(w, _) => {
                 let intent = past.goals[*w].intent?;
                 state.intents.get(&intent)?;
                 digest_of(&(intent, self.open_challenge(state, &intent)))
             }
-            Step::AuthorizeAgain(w) | Step::AuthorizeBadly(w, _) => {
+            Move::AuthorizeAgain(w) | Move::AuthorizeBadly(w, _) => {
                 let intent = past.goals[*w].intent?;
                 state.intents.get(&intent)?;
                 digest_of(&(intent, now, epoch, self.open_challenge(state, &intent)))
             }
-            Step::Claim(w, _) | Step::Report(w, _) => {
+            Move::Claim(w, _) | Move::Report(w, _) => {
                 let goal = &past.goals[*w];
                 let open_claim = open_claim(state, &goal.transaction?);
                 digest_of(&(goal.transaction?, goal.marker?, open_claim))
             }
-            Step::Red(_, last) => {
+            Move::Red(_, last) => {
                 let aims = self.scenario.reds[..=*last].iter();
                 let scopes: Option<Vec<RedScope>> = aims.map(|r| scope(r.target, past)).collect();
                 digest_of(&scopes?)
             }
-            Step::Store(r) | Step::StoreBadly(r, _) => {
+            Move::Store(r) | Move::StoreBadly(r, _) => {
                 let latch = state.latches.get(&past.reds[*r].latch?)?;
                 let previous = latch.attempt.as_ref().map(|a| a.intent.digest());
                 digest_of(&(latch.receipt.digest(), previous, epoch))
             }
-            Step::PrepareSafety(r, a, _) => {
+            Move::PrepareSafety(r, a, _) => {
                 let stored = past.reds[*r].attempts.iter();
                 digest_of(&stored.clone().find(|s| s.attempt_sequence == *a)?.digest())
             }
-            Step::Acknowledge(r) => digest_of(&past.reds[*r].latch?),
-            Step::Tick => {
+            Move::Acknowledge(r) => digest_of(&past.reds[*r].latch?),
+            Move::Tick => {
                 let next = self.scenario.point(now) + 1;
                 (next < self.scenario.times.len()).then(|| digest_of(&now))?
             }
@@ -179,36 +179,36 @@ impl Composer {
     }
 
     /// Builds and signs a command.
-    fn sign_command(&self, step: &Step, state: &Authority, past: &Past) -> Option<RawCommand> {
+    fn sign_command(&self, step: &Move, state: &Authority, past: &Past) -> Option<RawCommand> {
         match step {
-            Step::Freeze(w) => self.freeze_goal(*w, state),
-            Step::Challenge(w) => {
+            Move::Freeze(w) => self.freeze_goal(*w, state),
+            Move::Challenge(w) => {
                 let mut world = World::at(state.clone(), 1_000 * (*w as u64 + 1) + 100);
                 Some(world.challenge_command(past.goals[*w].intent?, &alice()))
             }
-            Step::Withdraw(w) => self.withdraw(*w, state, past),
-            Step::Authorize(w, moment) => self.authorize(past.goals[*w].intent?, *w, state, *moment, None, 200),
-            Step::AuthorizeAgain(w) => {
+            Move::Withdraw(w) => self.withdraw(*w, state, past),
+            Move::Authorize(w, moment) => self.authorize(past.goals[*w].intent?, *w, state, *moment, None, 200),
+            Move::AuthorizeAgain(w) => {
                 let now = self.moment(state)?;
                 self.authorize(past.goals[*w].intent?, *w, state, now, None, 300)
             }
-            Step::AuthorizeBadly(w, flaw) => {
+            Move::AuthorizeBadly(w, flaw) => {
                 let now = self.moment(state)?;
                 self.authorize(past.goals[*w].intent?, *w, state, now, Some(*flaw), 400)
             }
-            Step::Claim(w, who) => Some(RawCommand::ClaimEffect(self.claim(*w, *who, state, past)?)),
-            Step::Report(w, outcome) => self.report(*w, *outcome, state, past),
-            Step::Red(first, last) => self.red(*first, *last, state, past),
-            Step::Store(r) => {
+            Move::Claim(w, who) => Some(RawCommand::ClaimEffect(self.claim(*w, *who, state, past)?)),
+            Move::Report(w, outcome) => self.report(*w, *outcome, state, past),
+            Move::Red(first, last) => self.red(*first, *last, state, past),
+            Move::Store(r) => {
                 let attempt = attempt(*r, state, past, None)?;
                 let is_within_limit = attempt.attempt_sequence <= self.scenario.attempts;
                 is_within_limit.then(|| RawCommand::StoreSafetyIntent(Box::new(attempt)))
             }
-            Step::StoreBadly(r, how) => {
+            Move::StoreBadly(r, how) => {
                 let attempt = attempt(*r, state, past, Some(*how))?;
                 Some(RawCommand::StoreSafetyIntent(Box::new(attempt)))
             }
-            Step::PrepareSafety(r, a, signer) => {
+            Move::PrepareSafety(r, a, signer) => {
                 let mut stored = past.reds[*r].attempts.iter();
                 let stored = stored.find(|s| s.attempt_sequence == *a)?;
                 let n = match signer {
@@ -217,11 +217,11 @@ impl Composer {
                 };
                 Some(World::at(state.clone(), 0).capability_command(stored, n))
             }
-            Step::Acknowledge(r) => {
+            Move::Acknowledge(r) => {
                 let world = World::at(state.clone(), 0);
                 Some(world.ack(past.reds[*r].latch?, *r as u64 + 1))
             }
-            Step::Tick => {
+            Move::Tick => {
                 let world = World::at(state.clone(), 0);
                 let next = self.scenario.point(world.now()) + 1;
                 let time = self.scenario.time(next);

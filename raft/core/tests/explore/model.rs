@@ -20,7 +20,7 @@ use super::past::Past;
 use super::rules::{self, AcceptedStep, Broken, Rule};
 use super::scenario::{Goal, Scenario};
 use super::shape::Shape;
-use super::step::{Claimer, Distortion, Flaw, Moment, Signer, Step};
+use super::step::{Claimer, Distortion, Flaw, Moment, Move, Signer};
 
 /// One exploration: a scenario with an optional planted bug.
 pub(super) struct Exploration {
@@ -79,7 +79,7 @@ impl fmt::Debug for Node {
 /// A step with the state that it leads to, so that no command is decided twice.
 #[derive(Clone, PartialEq)]
 pub(super) struct Action {
-    pub(super) step: Step,
+    pub(super) step: Move,
     pub(super) reply: String,
     pub(super) next: Node,
 }
@@ -144,7 +144,7 @@ impl Exploration {
         &self,
         node: &Node,
         before: &Authority,
-        step: Step,
+        step: Move,
         command: &Command,
         command_id: Option<SignedCommandId>,
     ) -> Option<Action> {
@@ -183,7 +183,7 @@ impl Exploration {
         }
         let point = self.scenario.point(after.clock.state_time);
         // `steps` tries every RED again anyway, so accepted REDs need not be remembered.
-        let repeatable = outcome.reply.is_ok() && !matches!(step, Step::Red(..));
+        let repeatable = outcome.reply.is_ok() && !matches!(step, Move::Red(..));
         let next = past.after(&step, command_id.filter(|_| repeatable), &outcome.events, point);
         let seen = Milestones::of(before, &outcome.events, &after, &next);
         self.seen.fetch_or(seen.bits(), Ordering::Relaxed);
@@ -197,7 +197,7 @@ impl Exploration {
         &self,
         after: &Authority,
         past: &Past,
-        step: &Step,
+        step: &Move,
         events: &[Event],
         broken: &mut Broken,
     ) {
@@ -214,11 +214,11 @@ impl Exploration {
                 continue;
             };
             let steps = [
-                Step::Authorize(goal, now),
-                Step::Prepare(goal, goal),
-                Step::Commit(goal),
-                Step::Activate(goal),
-                Step::Claim(goal, Claimer::Gate),
+                Move::Authorize(goal, now),
+                Move::Prepare(goal, goal),
+                Move::Commit(goal),
+                Move::Activate(goal),
+                Move::Claim(goal, Claimer::Gate),
             ];
             for step in steps {
                 let Some((command, _)) = self.composer.compose(&step, after, &past) else {
@@ -233,13 +233,13 @@ impl Exploration {
     }
 
     /// Every step that any party can take on this path, valid or not.
-    fn steps(&self, state: &Authority, past: &Past) -> Vec<Step> {
-        let mut steps = vec![Step::Tick];
+    fn steps(&self, state: &Authority, past: &Past) -> Vec<Move> {
+        let mut steps = vec![Move::Tick];
         for goal in 0..past.goals.len() {
             self.goal_steps(state, past, goal, &mut steps);
         }
         for last in 0..past.reds.len() {
-            steps.extend((0..=last).map(|first| Step::Red(first, last)));
+            steps.extend((0..=last).map(|first| Move::Red(first, last)));
             if past.reds[last].latch.is_some() {
                 red_steps(past, last, &mut steps);
             }
@@ -247,45 +247,45 @@ impl Exploration {
         steps
     }
 
-    fn goal_steps(&self, state: &Authority, past: &Past, goal: usize, steps: &mut Vec<Step>) {
+    fn goal_steps(&self, state: &Authority, past: &Past, goal: usize, steps: &mut Vec<Move>) {
         let history = &past.goals[goal];
         let Some(intent) = history.intent else {
-            return steps.push(Step::Freeze(goal));
+            return steps.push(Move::Freeze(goal));
         };
         if let Some(live) = state.intents.get(&intent) {
             let human = !matches!(self.scenario.goals[goal], Goal::Land(..));
             if human && state.challenges.is_empty() {
-                steps.push(Step::Challenge(goal));
+                steps.push(Move::Challenge(goal));
             }
             let moments = self.moments(state, past, history.frozen_at);
             let last = moments.len().saturating_sub(1);
             // A person approves now. The quorum may use a verdict that was signed earlier.
             let signed = if human { &moments[last..] } else { &moments[..] };
-            steps.extend(signed.iter().map(|m| Step::Authorize(goal, *m)));
-            steps.extend([Step::AuthorizeAgain(goal), Step::Withdraw(goal)]);
+            steps.extend(signed.iter().map(|m| Move::Authorize(goal, *m)));
+            steps.extend([Move::AuthorizeAgain(goal), Move::Withdraw(goal)]);
             if history.capability.is_none() {
-                steps.extend(Flaw::ALL.iter().map(|f| Step::AuthorizeBadly(goal, *f)));
+                steps.extend(Flaw::ALL.iter().map(|f| Move::AuthorizeBadly(goal, *f)));
             }
             debug_assert!(live.intent.digest() == intent);
         }
         for other in 0..past.goals.len() {
             if past.goals[other].capability.is_some() {
-                steps.push(Step::Prepare(goal, other));
+                steps.push(Move::Prepare(goal, other));
             }
         }
         let Some(id) = history.transaction else {
             return;
         };
-        steps.extend([Step::Commit(goal), Step::Activate(goal)]);
+        steps.extend([Move::Commit(goal), Move::Activate(goal)]);
         let prepared = state.transactions.get(&id).is_some_and(|t| t.stage == TransactionStage::Prepared);
         if prepared {
-            steps.extend(abort_reasons().into_iter().map(|r| Step::Abort(goal, r)));
+            steps.extend(abort_reasons().into_iter().map(|r| Move::Abort(goal, r)));
         } else {
-            steps.push(Step::Abort(goal, AbortReason::Expired));
+            steps.push(Move::Abort(goal, AbortReason::Expired));
         }
         if history.marker.is_some() {
-            steps.extend(Claimer::ALL.iter().map(|who| Step::Claim(goal, *who)));
-            steps.extend(OutcomeKind::ALL.iter().map(|how| Step::Report(goal, *how)));
+            steps.extend(Claimer::ALL.iter().map(|who| Move::Claim(goal, *who)));
+            steps.extend(OutcomeKind::ALL.iter().map(|how| Move::Report(goal, *how)));
         }
     }
 
@@ -302,19 +302,19 @@ impl Exploration {
     }
 }
 
-fn red_steps(past: &Past, red: usize, steps: &mut Vec<Step>) {
-    steps.push(Step::Store(red));
-    steps.extend(Distortion::ALL.iter().map(|d| Step::StoreBadly(red, *d)));
+fn red_steps(past: &Past, red: usize, steps: &mut Vec<Move>) {
+    steps.push(Move::Store(red));
+    steps.extend(Distortion::ALL.iter().map(|d| Move::StoreBadly(red, *d)));
     let stored = past.reds[red].attempts.iter().map(|a| a.attempt_sequence);
     for attempt in stored {
         steps.extend([
-            Step::PrepareSafety(red, attempt, Signer::Actuator),
-            Step::PrepareSafety(red, attempt, Signer::Gate),
-            Step::ClaimSafety(red, attempt),
-            Step::FinishSafety(red, attempt),
+            Move::PrepareSafety(red, attempt, Signer::Actuator),
+            Move::PrepareSafety(red, attempt, Signer::Gate),
+            Move::ClaimSafety(red, attempt),
+            Move::FinishSafety(red, attempt),
         ]);
     }
-    steps.push(Step::Acknowledge(red));
+    steps.push(Move::Acknowledge(red));
 }
 
 fn abort_reasons() -> [AbortReason; 7] {

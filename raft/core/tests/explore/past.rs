@@ -6,7 +6,7 @@ use redlatch_types::records::{RedLatchReceiptV1, SafetyActionIntentV1, SafetyCap
 use redlatch_types::{AutonomyEpoch, CapabilityId, IntentDigest, LatchNumber, MarkerNumber, TransactionId};
 
 use super::compose::SignedCommandId;
-use super::step::Step;
+use super::step::Move;
 
 /// The past of one goal. A goal is the purpose of an intent, such as a landing.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
@@ -81,7 +81,7 @@ impl Past {
     /// The past after one more step.
     pub(super) fn after(
         &self,
-        step: &Step,
+        step: &Move,
         command_id: Option<SignedCommandId>,
         events: &[Event],
         point: usize,
@@ -94,10 +94,10 @@ impl Past {
         past
     }
 
-    fn record_event(&mut self, step: &Step, event: &Event, point: usize) {
+    fn record_event(&mut self, step: &Move, event: &Event, point: usize) {
         match event {
             Event::Frozen(digest, ..) => {
-                if let Step::Freeze(goal) = step {
+                if let Move::Freeze(goal) = step {
                     self.goals[*goal].intent = Some(*digest);
                     self.goals[*goal].frozen_at = point;
                 }

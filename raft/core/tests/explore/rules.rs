@@ -11,7 +11,7 @@ use redlatch_types::records::{ActionPayload, RedScope, ResetPayload, SovereignAc
 use redlatch_types::{Canonical, TransactionId};
 
 use super::past::Past;
-use super::step::Step;
+use super::step::Move;
 
 mod positive;
 mod stop;
@@ -94,7 +94,7 @@ pub(super) struct AcceptedStep<'a> {
     pub(super) before: &'a Authority,
     /// The past before the step.
     pub(super) past: &'a Past,
-    pub(super) step: &'a Step,
+    pub(super) step: &'a Move,
     pub(super) command: &'a redlatch_journal::Command,
     pub(super) events: &'a [Event],
     pub(super) after: &'a Authority,
@@ -111,7 +111,7 @@ impl AcceptedStep<'_> {
         self.reservations(&mut broken);
         self.check_numbers(&mut broken);
         self.latches(&mut broken);
-        let again = matches!(self.step, Step::Again(_));
+        let again = matches!(self.step, Move::Again(_));
         broken.unless(!again, Rule::Refused);
         broken.unless(self.replays_to_same_state(), Rule::Replay);
         broken
@@ -177,13 +177,13 @@ impl AcceptedStep<'_> {
 }
 
 /// Checks a command that was refused, or accepted without events.
-pub(super) fn refused(state: &Authority, past: &Past, step: &Step, outcome: &Outcome) -> Broken {
+pub(super) fn refused(state: &Authority, past: &Past, step: &Move, outcome: &Outcome) -> Broken {
     let mut broken = Broken::default();
     if let Ok(accepted) = &outcome.reply {
         broken.unless(is_first_outcome(state, past, accepted), Rule::Refused);
     }
     // A correctly signed RED of the pinned sentinel is never refused.
-    if matches!(step, Step::Red(..)) {
+    if matches!(step, Move::Red(..)) {
         broken.unless(outcome.reply.is_ok(), Rule::I32);
     }
     broken

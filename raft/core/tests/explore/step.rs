@@ -6,7 +6,7 @@ use redlatch_types::records::{AbortReason, OutcomeKind};
 
 /// One command. Goals and REDs are numbered from 0, attempts from 1.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) enum Step {
+pub(super) enum Move {
     /// The proposer freezes the intent of a goal.
     Freeze(usize),
     /// A challenge is issued to a person.
@@ -46,7 +46,7 @@ pub(super) enum Step {
     /// Time moves to the next point.
     Tick,
     /// A command that was accepted before arrives again.
-    Again(Box<Step>),
+    Again(Box<Move>),
 }
 
 /// When a verdict was signed: point of time and autonomy epoch.
@@ -115,39 +115,39 @@ pub(super) enum Signer {
     Gate,
 }
 
-impl fmt::Display for Step {
+impl fmt::Display for Move {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let n = |goal: &usize| goal + 1;
         match self {
-            Step::Freeze(w) => write!(f, "freeze intent {}", n(w)),
-            Step::Challenge(w) => write!(f, "challenge a person about intent {}", n(w)),
-            Step::Authorize(w, m) => {
+            Move::Freeze(w) => write!(f, "freeze intent {}", n(w)),
+            Move::Challenge(w) => write!(f, "challenge a person about intent {}", n(w)),
+            Move::Authorize(w, m) => {
                 write!(f, "authorize intent {} by a verdict of time {} and epoch {}", n(w), m.point, m.epoch)
             }
-            Step::AuthorizeAgain(w) => write!(f, "authorize intent {} by another verdict", n(w)),
-            Step::AuthorizeBadly(w, flaw) => write!(f, "authorize intent {} ({flaw:?})", n(w)),
-            Step::Prepare(w, c) if w == c => write!(f, "prepare intent {}", n(w)),
-            Step::Prepare(w, c) => {
+            Move::AuthorizeAgain(w) => write!(f, "authorize intent {} by another verdict", n(w)),
+            Move::AuthorizeBadly(w, flaw) => write!(f, "authorize intent {} ({flaw:?})", n(w)),
+            Move::Prepare(w, c) if w == c => write!(f, "prepare intent {}", n(w)),
+            Move::Prepare(w, c) => {
                 write!(f, "prepare intent {} with intent {}'s capability", n(w), n(c))
             }
-            Step::Commit(w) => write!(f, "commit intent {}", n(w)),
-            Step::Abort(w, reason) => write!(f, "abort intent {} ({reason:?})", n(w)),
-            Step::Withdraw(w) => write!(f, "withdraw intent {}", n(w)),
-            Step::Activate(w) => write!(f, "activate intent {}", n(w)),
-            Step::Claim(w, who) => write!(f, "claim the effect of intent {} ({who:?})", n(w)),
-            Step::Report(w, how) => write!(f, "report the effect of intent {} ({how:?})", n(w)),
-            Step::Red(first, last) if first == last => write!(f, "RED {}", n(first)),
-            Step::Red(first, last) => write!(f, "REDs {} to {} together", n(first), n(last)),
-            Step::Store(r) => write!(f, "store an attempt for RED {}", n(r)),
-            Step::StoreBadly(r, how) => write!(f, "store an attempt for RED {} ({how:?})", n(r)),
-            Step::PrepareSafety(r, a, who) => {
+            Move::Commit(w) => write!(f, "commit intent {}", n(w)),
+            Move::Abort(w, reason) => write!(f, "abort intent {} ({reason:?})", n(w)),
+            Move::Withdraw(w) => write!(f, "withdraw intent {}", n(w)),
+            Move::Activate(w) => write!(f, "activate intent {}", n(w)),
+            Move::Claim(w, who) => write!(f, "claim the effect of intent {} ({who:?})", n(w)),
+            Move::Report(w, how) => write!(f, "report the effect of intent {} ({how:?})", n(w)),
+            Move::Red(first, last) if first == last => write!(f, "RED {}", n(first)),
+            Move::Red(first, last) => write!(f, "REDs {} to {} together", n(first), n(last)),
+            Move::Store(r) => write!(f, "store an attempt for RED {}", n(r)),
+            Move::StoreBadly(r, how) => write!(f, "store an attempt for RED {} ({how:?})", n(r)),
+            Move::PrepareSafety(r, a, who) => {
                 write!(f, "prepare attempt {a} for RED {} ({who:?})", n(r))
             }
-            Step::ClaimSafety(r, a) => write!(f, "claim the latch of RED {}, attempt {a}", n(r)),
-            Step::FinishSafety(r, a) => write!(f, "finish the stop of RED {}, attempt {a}", n(r)),
-            Step::Acknowledge(r) => write!(f, "acknowledge RED {}", n(r)),
-            Step::Tick => f.write_str("time moves on"),
-            Step::Again(step) => write!(f, "again: {step}"),
+            Move::ClaimSafety(r, a) => write!(f, "claim the latch of RED {}, attempt {a}", n(r)),
+            Move::FinishSafety(r, a) => write!(f, "finish the stop of RED {}, attempt {a}", n(r)),
+            Move::Acknowledge(r) => write!(f, "acknowledge RED {}", n(r)),
+            Move::Tick => f.write_str("time moves on"),
+            Move::Again(step) => write!(f, "again: {step}"),
         }
     }
 }

@@ -14,7 +14,7 @@ use super::rules::{check_event, check_state};
 use super::*;
 
 /// A step: the kind of its command, and two numbers that select what the command is about.
-type Step = (u8, u8, u8);
+type CommandChoice = (u8, u8, u8);
 
 /// An effect whose outcome is open, with the commit that it lands.
 type OpenEffect = (TransactionId, MarkerNumber, u8);
@@ -94,7 +94,7 @@ impl RandomRun {
         self.apply(answer)
     }
 
-    fn step(&mut self, (kind, a, b): Step) -> Option<Accepted> {
+    fn step(&mut self, (kind, a, b): CommandChoice) -> Option<Accepted> {
         match kind % 16 {
             0 => self.propose(),
             1 => {
@@ -305,7 +305,7 @@ fn is_audit(event: &Event) -> bool {
 }
 
 /// Runs the steps and checks everything.
-fn run_steps(steps: &[Step]) {
+fn run_steps(steps: &[CommandChoice]) {
     let mut run = RandomRun::new();
     for step in steps {
         run.step(*step);
@@ -328,7 +328,7 @@ fn random_work_keeps_every_rule_and_replays_to_the_same_state() {
     let config = ProptestConfig { cases: 48, failure_persistence: None, ..ProptestConfig::default() };
     let rng = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
     let mut runner = TestRunner::new_with_rng(config, rng);
-    let steps = proptest::collection::vec(any::<Step>(), 1..100);
+    let steps = proptest::collection::vec(any::<CommandChoice>(), 1..100);
     let outcome = runner.run(&steps, |steps| {
         run_steps(&steps);
         Ok(())

@@ -150,7 +150,7 @@ impl AcceptedStep<'_> {
         });
         let reset_grounds = reset_grounds.next().cloned().unwrap_or_default();
         broken.unless(removed_grounds.eq(reset_grounds.iter()), Rule::Whole);
-        if let Step::Red(first, last) = self.step {
+        if let Move::Red(first, last) = self.step {
             let mut latched = self.past.reds.clone();
             for event in self.events {
                 if let Event::RedLatched(receipt, ..) = event

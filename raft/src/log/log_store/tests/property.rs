@@ -7,7 +7,7 @@ use super::*;
 
 /// One step in the life of the store.
 #[derive(Clone, Debug)]
-enum Step {
+enum StoreEvent {
     /// Appends this many entries, this many terms later.
     Append { count: u64, terms: u64 },
     /// Truncates this many entries from the end.
@@ -17,31 +17,31 @@ enum Step {
     /// Votes, this many terms later.
     Vote { terms: u64 },
     /// Makes the same call, but the power fails before its fsync ends. This many batches survive.
-    Cut { during: Box<Step>, keep: usize },
+    Cut { during: Box<StoreEvent>, keep: usize },
     /// SIGKILL between calls.
     Kill,
     /// Power loss between calls.
     PowerLoss { keep: usize },
 }
 
-fn call() -> impl Strategy<Value = Step> {
+fn call() -> impl Strategy<Value = StoreEvent> {
     prop_oneof![
-        4 => (1_u64..4, 0_u64..2).prop_map(|(count, terms)| Step::Append { count, terms }),
-        1 => (0_u64..4).prop_map(|back| Step::Truncate { back }),
-        1 => (1_u64..4).prop_map(|front| Step::Purge { front }),
-        1 => (0_u64..3).prop_map(|terms| Step::Vote { terms }),
+        4 => (1_u64..4, 0_u64..2).prop_map(|(count, terms)| StoreEvent::Append { count, terms }),
+        1 => (0_u64..4).prop_map(|back| StoreEvent::Truncate { back }),
+        1 => (1_u64..4).prop_map(|front| StoreEvent::Purge { front }),
+        1 => (0_u64..3).prop_map(|terms| StoreEvent::Vote { terms }),
     ]
 }
 
-fn step() -> impl Strategy<Value = Step> {
+fn step() -> impl Strategy<Value = StoreEvent> {
     prop_oneof![
         6 => call(),
-        2 => (call(), 0_usize..3).prop_map(|(during, keep)| Step::Cut {
+        2 => (call(), 0_usize..3).prop_map(|(during, keep)| StoreEvent::Cut {
             during: Box::new(during),
             keep,
         }),
-        1 => Just(Step::Kill),
-        1 => (0_usize..3).prop_map(|keep| Step::PowerLoss { keep }),
+        1 => Just(StoreEvent::Kill),
+        1 => (0_usize..3).prop_map(|keep| StoreEvent::PowerLoss { keep }),
     ]
 }
 
@@ -60,34 +60,34 @@ impl Model {
     }
 
     /// The model after `step`, and the call to make. `None` if the step is impossible now.
-    fn next(&self, step: &Step) -> Option<(Model, Call)> {
+    fn next(&self, step: &StoreEvent) -> Option<(Model, Call)> {
         let mut next = self.clone();
         let call = match step {
-            Step::Append { count, terms } => {
+            StoreEvent::Append { count, terms } => {
                 next.term += terms;
                 let first = self.last().map_or(1, |last| last.index + 1);
                 let new: Vec<_> = (first..first + count).map(|at| entry(next.term, at)).collect();
                 next.log.extend(new.iter().map(|entry| entry.log_id));
                 Call::Append(new)
             }
-            Step::Truncate { back } => {
+            StoreEvent::Truncate { back } => {
                 let keep = self.log.len().saturating_sub(usize::try_from(*back).ok()?);
                 self.log.get(keep)?;
                 next.log.truncate(keep);
                 Call::Truncate(next.last())
             }
-            Step::Purge { front } => {
+            StoreEvent::Purge { front } => {
                 let at = usize::try_from(*front).ok()?.min(self.log.len()).checked_sub(1)?;
                 next.purged = Some(self.log[at]);
                 next.log.drain(..=at);
                 Call::Purge(self.log[at])
             }
-            Step::Vote { terms } => {
+            StoreEvent::Vote { terms } => {
                 next.term += terms;
                 next.vote = Some(Vote::new(next.term, 1));
                 Call::Vote(Vote::new(next.term, 1))
             }
-            Step::Cut { .. } | Step::Kill | Step::PowerLoss { .. } => return None,
+            StoreEvent::Cut { .. } | StoreEvent::Kill | StoreEvent::PowerLoss { .. } => return None,
         };
         Some((next, call))
     }
@@ -120,17 +120,17 @@ impl Call {
     }
 }
 
-fn run_steps(steps: &[Step]) {
+fn run_steps(steps: &[StoreEvent]) {
     let disk = SimDisk::new();
     let mut store = start(&disk);
     let mut model = Model { term: 1, ..Model::default() };
     for step in steps {
         match step {
-            Step::Kill => disk.kill(),
-            Step::PowerLoss { keep } => {
+            StoreEvent::Kill => disk.kill(),
+            StoreEvent::PowerLoss { keep } => {
                 disk.power_loss(*keep);
             }
-            Step::Cut { during, keep } => {
+            StoreEvent::Cut { during, keep } => {
                 let Some((next, call)) = model.next(during) else {
                     continue;
                 };
