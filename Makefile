@@ -12,15 +12,15 @@ help: ## shows this list
 
 install: ## builds and installs the seven programs, with completion and manual pages (PREFIX=DIR)
 	@deploy/prerequisites.sh
-	@deploy/install.sh
+	@deploy/programs/install.sh
 
 build: ## builds every binary in the dev profile
 	@deploy/prerequisites.sh
-	@deploy/build.sh
+	@deploy/programs/build.sh
 
 release: ## builds the binaries that the packages contain, in the release profile
 	@deploy/prerequisites.sh
-	@deploy/build.sh release
+	@deploy/programs/build.sh release
 
 test: ## runs the small tests, and tests on real processes for the main promises and released data
 	@deploy/prerequisites.sh --tests
@@ -31,36 +31,36 @@ test-long: ## runs the other tests on real processes
 	@deploy/test.sh long
 
 test-all: ## runs all tests and lints
-	@deploy/test-all.sh
+	@deploy/testing/test-all.sh
 
 suites: ## runs the scripts of tests/suites.txt (ARGS="--changed": only if their inputs have changed; ARGS="SCRIPT...")
 	@deploy/prerequisites.sh --interop
-	@deploy/interop.sh deploy/suites.sh $(ARGS)
+	@deploy/testing/interop.sh deploy/testing/suites.sh $(ARGS)
 
 interop: ## runs only the scripts in tests/interop
 	@deploy/prerequisites.sh --interop
-	@deploy/interop.sh
+	@deploy/testing/interop.sh
 
 macos: ## type-checks the tool without RocksDB for macOS
 	@deploy/macos.sh
 
 demo: ## shows the product's main job on real processes (ARGS="...": options of the demo)
 	@deploy/prerequisites.sh
-	@deploy/build.sh
-	@deploy/demo.sh $(ARGS)
+	@deploy/programs/build.sh
+	@deploy/programs/demo.sh $(ARGS)
 
 chaos: ## races REDs against landings under faults, and writes a report (ARGS="...": options of the run)
 	@deploy/prerequisites.sh --chaos
-	@deploy/build.sh
+	@deploy/programs/build.sh
 	@. deploy/env.sh; "$$CARGO_TARGET_DIR/debug/redlatch" chaos $(ARGS)
 
 docs: ## generates the reference, and builds the manual as a site with search and checked links (ARGS="--check")
 	@deploy/prerequisites.sh
 	@deploy/docs.sh $(ARGS)
 
-check: ## checks formatting, lints, dependencies and public items; no file changes (ARGS="STEP...": see deploy/check.sh)
+check: ## checks formatting, lints, dependencies and public items; no file changes (ARGS="STEP...": see deploy/lint/check.sh)
 	@deploy/prerequisites.sh
-	@deploy/check.sh $(ARGS)
+	@deploy/lint/check.sh $(ARGS)
 
 fix: ## formats the code and applies clippy's automatic fixes
 	@. deploy/env.sh; cargo fmt --all
@@ -69,14 +69,14 @@ fix: ## formats the code and applies clippy's automatic fixes
 
 sim: ## runs only the tests in the simulated world (SEEDS="1 2 3")
 	@deploy/prerequisites.sh
-	@deploy/sim.sh $(SEEDS)
+	@deploy/testing/sim.sh $(SEEDS)
 
 explore: ## tries every order of commands to the journal, up to a bound (minutes; EXPLORE=wide: longer)
-	@deploy/explore.sh
+	@deploy/testing/explore.sh
 
 fuzz: ## searches for a command that breaks the journal, with libFuzzer (FUZZ_SECONDS, default 900)
 	@deploy/prerequisites.sh
-	@deploy/fuzz.sh
+	@deploy/testing/fuzz.sh
 
 bench: ## compares redlatch with etcd, and the landing queue with a race (ARGS="...": options of the benchmark)
 	@deploy/prerequisites.sh

@@ -14,7 +14,7 @@ if [ "${1:-}" = --record ] && [ $# -gt 1 ]; then
     echo "bench: --record has no other options" >&2
     exit 2
 fi
-"$(dirname "${BASH_SOURCE[0]}")/build.sh" release
+"$(dirname "${BASH_SOURCE[0]}")/programs/build.sh" release
 if [ $# -gt 0 ] && [ "$1" != --record ] && [ "$1" != --only ]; then
     exec "$CARGO_TARGET_DIR/release/redlatch" bench "$@"
 fi

@@ -17,7 +17,7 @@ root="$work/root"
 units="$root/usr/lib/systemd/system"
 binaries="${1:-$CARGO_TARGET_DIR/debug}" packages="${2:-$work}" prefix="$work/a prefix"
 [ -n "${2:-}" ] || "$here/package.sh" --fast --binaries "$binaries" --out "$work" >/dev/null
-DESTDIR="" PREFIX="$prefix" "$here/install.sh" "$binaries" >/dev/null
+DESTDIR="" PREFIX="$prefix" "$here/programs/install.sh" "$binaries" >/dev/null
 
 fail() {
     echo "check-packages: $*" >&2

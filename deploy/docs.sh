@@ -9,7 +9,7 @@ cd "$REDLATCH_ROOT"
 redlatch_need mdbook=0.5.2
 redlatch_need lychee=0.23.0
 
-deploy/build.sh
+deploy/programs/build.sh
 "$CARGO_TARGET_DIR/debug/redlatch-reference" --programs "$CARGO_TARGET_DIR/debug" "$@"
 
 book="$(mktemp -d)"

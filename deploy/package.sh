@@ -29,7 +29,7 @@ fi
 
 processes=(node verifier sentinel actuator runner brain)
 if [ -z "$binaries" ]; then
-    deploy/build.sh release
+    deploy/programs/build.sh release
     binaries="$CARGO_TARGET_DIR/release"
 fi
 version="$(sed -n '/^\[workspace.package\]/,/^\[/s/^version = "\(.*\)"$/\1/p' Cargo.toml)"

@@ -14,7 +14,7 @@ if [ "$tier" != first ] && [ "$tier" != long ]; then
     exit 2
 fi
 
-# redlatch-sim exists only in the simulated world: deploy/sim.sh builds and tests it.
+# redlatch-sim exists only in the simulated world: deploy/testing/sim.sh builds and tests it.
 real=(--workspace --exclude redlatch-sim)
 
 # Runs the tests that the arguments select. Nextest prints the time of each test on real processes.
@@ -33,7 +33,7 @@ phase() {
     echo "test: $1 took $((SECONDS - began)) s"
 }
 
-phase "the build" deploy/build.sh tests
+phase "the build" deploy/programs/build.sh tests
 
 # The long tier is whatever the list lacks, so each test is in exactly one tier. The names match as parts in both tiers,
 # because nextest ignores --skip after --exact.

@@ -2,7 +2,7 @@
 # Checks formatting, lints, dependencies and the library's promise. A warning is an error. No file of the repository
 # changes.
 #
-#   deploy/check.sh [STEP]...      default: all steps but `advisories`, whose result can change without a commit
+#   deploy/lint/check.sh [STEP]...      default: all steps but `advisories`, whose result can change without a commit
 #
 #   fmt, clippy, clippy-sim    the Rust code, of the real and the simulated world
 #   scripts                    shell scripts and GitHub workflows
@@ -10,7 +10,7 @@
 #   public-items               the public items of the libraries, against the last release
 #   advisories                 known vulnerabilities of dependencies
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/env.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../env.sh"
 cd "$REDLATCH_ROOT"
 
 # Prints the shell scripts that are newer than release 1.0.0. The older ones were written without shellcheck.
@@ -48,7 +48,7 @@ check() {
             # Its only warnings name second versions of crates, which our dependencies choose.
             cargo-deny --locked check --allow duplicate licenses bans sources
             ;;
-        public-items) deploy/public-items.sh ;;
+        public-items) deploy/lint/public-items.sh ;;
         advisories)
             redlatch_need cargo-deny=0.19.0
             cargo-deny --locked check advisories

@@ -3,9 +3,9 @@
 # with its own keys and state, mutual TLS on loopback, and a git repository behind a gate. `redlatch demo` runs
 # and checks it all.
 #
-#   deploy/demo.sh [--strict N | --mission | --worker] [--keep]      `redlatch demo --help` explains the options
+#   deploy/programs/demo.sh [--strict N | --mission | --worker] [--keep]      `redlatch demo --help` explains the options
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/env.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../env.sh"
 
 redlatch="$CARGO_TARGET_DIR/debug/redlatch"
 [ -x "$redlatch" ] || {

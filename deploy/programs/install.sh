@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Installs the seven programs, with completion and manual pages. `make install` runs this file.
 #
-#   deploy/install.sh [BINARIES]      default: builds them in one run of cargo
+#   deploy/programs/install.sh [BINARIES]      default: builds them in one run of cargo
 #
 #   PREFIX    where they go; default: /usr/local for root, ~/.local for other users
 #   DESTDIR   a folder that stands for /, to make a package from
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/env.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../env.sh"
 
 if [ -z "${PREFIX:-}" ]; then
     if [ "$(id -u)" -eq 0 ]; then PREFIX=/usr/local; else PREFIX="$HOME/.local"; fi
@@ -27,7 +27,7 @@ done
 
 binaries="${1:-}"
 if [ -z "$binaries" ]; then
-    "$REDLATCH_ROOT/deploy/build.sh" quick
+    "$REDLATCH_ROOT/deploy/programs/build.sh" quick
     binaries="$CARGO_TARGET_DIR/quick"
 fi
 

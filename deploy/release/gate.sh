@@ -44,10 +44,10 @@ gate_static() {
     mkdir -p cargo/registry
     ln -s "${CARGO_HOME:?name the folder in which cargo has fetched the crates}"/registry/{cache,index} cargo/registry
     PATH="$toolchains" CARGO_HOME="$work/cargo" CARGO_NET_OFFLINE=true ROCKSDB_LIB_DIR="$work" \
-        "$source/deploy/check.sh" fmt clippy clippy-sim
+        "$source/deploy/lint/check.sh" fmt clippy clippy-sim
 }
 
-# Runs a test of tests/interop. The runner's PATH must lead to the clients that deploy/interop.sh installs.
+# Runs a test of tests/interop. The runner's PATH must lead to the clients that deploy/testing/interop.sh installs.
 gate_interop() {
     unpack "$candidate"
     local program

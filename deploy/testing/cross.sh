@@ -3,7 +3,7 @@
 # and a relying party (raft/core/cross). These are in a separate workspace, so that no shipped binary depends on
 # them. `make suites` runs this file.
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/env.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../env.sh"
 cd "$REDLATCH_ROOT/raft/core/cross"
 
 cargo test --locked --quiet --test webauthn

@@ -3,11 +3,11 @@
 # bounds of raft/core/tests/explore/scenario.rs. It runs the journal's own decide and evolve, optimised and with
 # all assertions. If a rule is broken, it exits with code 101 and lists the steps that lead there.
 #
-#   deploy/explore.sh                 all scenarios with full bounds
-#   EXPLORE=small deploy/explore.sh   the smaller scenarios of the ordinary tests
-#   EXPLORE=wide deploy/explore.sh    three intents; this can take very long
+#   deploy/testing/explore.sh                 all scenarios with full bounds
+#   EXPLORE=small deploy/testing/explore.sh   the smaller scenarios of the ordinary tests
+#   EXPLORE=wide deploy/testing/explore.sh    three intents; this can take very long
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/env.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../env.sh"
 cd "$REDLATCH_ROOT"
 
 export EXPLORE="${EXPLORE:-full}"
@@ -23,7 +23,7 @@ began=$SECONDS
 # If a test had another name, cargo would not run it and succeed.
 for test in "${tests[@]}"; do
     cargo test --profile sim -p redlatch-journal --lib -- --list --exact "$test" | grep -x "$test: test" >/dev/null || {
-        echo "exploration: the test $test does not exist; correct its name in deploy/explore.sh" >&2
+        echo "exploration: the test $test does not exist; correct its name in deploy/testing/explore.sh" >&2
         exit 1
     }
 done

@@ -4,14 +4,14 @@
 # ends after FUZZ_SECONDS. If an input breaks something, the search ends at once with libFuzzer's exit code and
 # the name of the file with that input. Pass this file as an argument to repeat the failure.
 #
-#   deploy/fuzz.sh                           15 minutes
-#   FUZZ_SECONDS=3600 deploy/fuzz.sh         an hour
-#   FUZZ_JOBS=4 deploy/fuzz.sh               four processes with a common corpus
-#   deploy/fuzz.sh .../crash-0123abcd        only this input
+#   deploy/testing/fuzz.sh                           15 minutes
+#   FUZZ_SECONDS=3600 deploy/testing/fuzz.sh         an hour
+#   FUZZ_JOBS=4 deploy/testing/fuzz.sh               four processes with a common corpus
+#   deploy/testing/fuzz.sh .../crash-0123abcd        only this input
 #
 # Inputs that reached new code stay in $CARGO_TARGET_DIR/fuzz/corpus, and the next run begins with them.
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/env.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../env.sh"
 cd "$REDLATCH_ROOT/raft/core/fuzz"
 
 # A separate folder: all code is compiled again, with coverage counters.

@@ -2,9 +2,9 @@
 # Runs a command with the programs that the suites in tests/interop need, and that the distribution lacks. It installs
 # these programs from conda-forge, PyPI and npm into the target directory, once.
 #
-#   deploy/interop.sh [COMMAND [ARGUMENT]...]      default: all suites in tests/interop
+#   deploy/testing/interop.sh [COMMAND [ARGUMENT]...]      default: all suites in tests/interop
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/env.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../env.sh"
 cd "$REDLATCH_ROOT"
 
 gitea=1.25.5
@@ -82,7 +82,7 @@ if ! command -v promtool >/dev/null 2>&1; then
     (cd "$unpacked" && { apt-get download promtool 2>/dev/null || apt-get download prometheus; } && dpkg-deb --extract ./*.deb . && rm ./*.deb)
 fi
 
-deploy/build.sh
+deploy/programs/build.sh
 export PATH="$CARGO_TARGET_DIR/debug:$programs/bin:$opentofu/bin:$PATH"
-[ "$#" -gt 0 ] || set -- deploy/suites.sh tests/interop/*.sh
+[ "$#" -gt 0 ] || set -- deploy/testing/suites.sh tests/interop/*.sh
 exec "$@"

@@ -3,10 +3,10 @@
 # invariants. Then it runs random faults on the given seeds. Each seed runs twice, side by side in two processes, and both
 # traces must be equal byte for byte.
 #
-#   deploy/sim.sh [SEED]...      default: 1 2 3
-#   deploy/sim.sh --build        only builds
+#   deploy/testing/sim.sh [SEED]...      default: 1 2 3
+#   deploy/testing/sim.sh --build        only builds
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/env.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../env.sh"
 cd "$REDLATCH_ROOT"
 
 seeds=("$@")

@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
 # Runs test scripts from one queue, prints the time of each, and records each pass with a digest of the script's inputs.
-# tests/suites.txt lists scripts and inputs. Start this script through deploy/interop.sh, which provides outside programs.
+# tests/suites.txt lists scripts and inputs. Start this script through deploy/testing/interop.sh, which provides outside
+# programs.
 #
-#   deploy/suites.sh [--changed] [SCRIPT]...      default: the listed scripts, and all others in tests/interop
+#   deploy/testing/suites.sh [--changed] [SCRIPT]...      default: the listed scripts, and all others in tests/interop
 #
 #   --changed    leaves out, and names, each script whose inputs are those of its last recorded pass
 set -euo pipefail
 shopt -s inherit_errexit
-. "$(dirname "${BASH_SOURCE[0]}")/env.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../env.sh"
 cd "$REDLATCH_ROOT"
 
 only_changed=false
@@ -34,7 +35,7 @@ digest() {
         return 1
     fi
     # For a file that is deleted but still in git's index, the error message counts as its content.
-    "${list[@]}" -- "$1" "${1%.sh}" deploy/{interop,prerequisites}.sh "${inputs[@]}" | LC_ALL=C sort -z |
+    "${list[@]}" -- "$1" "${1%.sh}" deploy/{testing/interop,prerequisites}.sh "${inputs[@]}" | LC_ALL=C sort -z |
         { xargs -0 sha256sum 2>&1 || true; } | sha256sum | cut -c-64
 }
 

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # Runs all tests and lints. Prints the minutes of each step, and ends with the test runners' own closing lines.
 #
-#   deploy/test-all.sh              `make test-all`
-#   deploy/test-all.sh --changed    `.ci/run`: leaves out each suite that has passed with today's inputs (tests/suites.txt)
+#   deploy/testing/test-all.sh              `make test-all`
+#   deploy/testing/test-all.sh --changed    `.ci/run`: leaves out each suite that has passed with today's inputs (tests/suites.txt)
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/env.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../env.sh"
 cd "$REDLATCH_ROOT"
 
 # A run from nothing writes about 8 GB. The tests need some more for a while.
@@ -48,7 +48,7 @@ make_room() {
 # Tests on real processes often wait, so other builds run beside them. Clippy is late, because it locks the folder in
 # which the tests are built.
 long_tests_and_lints() {
-    redlatch_start_idle bash -ec 'deploy/sim.sh --build; deploy/macos.sh; deploy/check.sh clippy-sim clippy public-items'
+    redlatch_start_idle bash -ec 'deploy/testing/sim.sh --build; deploy/macos.sh; deploy/lint/check.sh clippy-sim clippy public-items'
     deploy/test.sh long
     echo "== the lints"
     redlatch_finish_idle
@@ -69,10 +69,10 @@ trap closing EXIT
 
 step prerequisites deploy/prerequisites.sh --interop
 step disk make_room
-step quick-lints deploy/check.sh fmt scripts dependencies
+step quick-lints deploy/lint/check.sh fmt scripts dependencies
 step test deploy/test.sh
 step docs deploy/docs.sh --check
 step test-long-and-lints long_tests_and_lints
 # The simulator uses every core, so it would starve the real processes of a suite.
-step sim deploy/sim.sh
-step suites deploy/interop.sh deploy/suites.sh "$@"
+step sim deploy/testing/sim.sh
+step suites deploy/testing/interop.sh deploy/testing/suites.sh "$@"

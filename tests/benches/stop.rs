@@ -1,6 +1,6 @@
 //! Measures on nine real processes how soon after an order a stop takes effect.
 //!
-//!     deploy/build.sh && cargo bench -p redlatch-tests --bench stop --profile dev
+//!     deploy/programs/build.sh && cargo bench -p redlatch-tests --bench stop --profile dev
 //!
 //! - *denied at gates*: the actuator's answer to a gate holds the scope.
 //! - *latched and signed*: a majority of the nodes has signed the latch.

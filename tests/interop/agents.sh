@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The official MCP clients use the server that `redlatch attach` has configured, and schemathesis tries the REST routes.
-# Needs `redlatch`, `redlatch-brain`, `curl`, `openssl` and `node` in PATH, and in AGENT_CLIENTS what deploy/interop.sh
-# installs.
+# Needs `redlatch`, `redlatch-brain`, `curl`, `openssl` and `node` in PATH, and in AGENT_CLIENTS what
+# deploy/testing/interop.sh installs.
 set -euo pipefail
 scripts="$(realpath "$(dirname "${BASH_SOURCE[0]}")/agents")"
 work="$(mktemp -d)"

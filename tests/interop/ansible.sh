@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Lints the Ansible collection and its Python. Needs what deploy/interop.sh installs in ANSIBLE_LINT and AGENT_CLIENTS.
+# Lints the Ansible collection and its Python. Needs what deploy/testing/interop.sh installs in ANSIBLE_LINT and
+# AGENT_CLIENTS.
 set -euo pipefail
 work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT

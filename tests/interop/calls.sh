@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # The shipped definitions run with real OpenTofu, a real npm registry and a real MCP server.
-# Needs `redlatch`, `tofu`, `npm`, `curl` and `jq` in PATH, and in AGENT_CLIENTS what deploy/interop.sh installs.
+# Needs `redlatch`, `tofu`, `npm`, `curl` and `jq` in PATH, and in AGENT_CLIENTS what deploy/testing/interop.sh
+# installs.
 set -euo pipefail
 shipped="$(realpath "$(dirname "${BASH_SOURCE[0]}")/../../deploy/actions")"
 work="$(mktemp -d)"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Chromium visits every page of the console, and axe-core judges each one.
 # Needs `redlatch`, `redlatch-brain`, `chromium`, `curl`, `openssl` and `node` in PATH, and in AGENT_CLIENTS what
-# deploy/interop.sh installs.
+# deploy/testing/interop.sh installs.
 #
 #   PICTURES=FOLDER   keeps a picture of each page, in both sizes and colours. The texts are then not hostile.
 #   CLONE=FOLDER      first lands the last 110 commits of this Python project, one by one.

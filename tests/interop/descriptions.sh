@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the tests that use the test servers for GitHub and GitLab, and compares their calls with the published API
-# descriptions. Needs in AGENT_CLIENTS what deploy/interop.sh installs.
+# descriptions. Needs in AGENT_CLIENTS what deploy/testing/interop.sh installs.
 #
 #   GITHUB_OPENAPI=FILE   api.github.com.json of the npm package @octokit/openapi
 #   GITLAB_OPENAPI=FILE   doc/api/openapi/openapi_v2.yaml of GitLab's source. No registry has it, so it is optional.

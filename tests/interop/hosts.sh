@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # `npm ci` and `pip install` through the runner's proxy, with only a registry listed that this test serves on loopback.
-# Needs `redlatch`, `npm`, `curl` and `openssl` in PATH, and in AGENT_CLIENTS what deploy/interop.sh installs.
+# Needs `redlatch`, `npm`, `curl` and `openssl` in PATH, and in AGENT_CLIENTS what deploy/testing/interop.sh installs.
 set -Eeuo pipefail
 servers="$(realpath "$(dirname "${BASH_SOURCE[0]}")/hosts/servers.py")"
 work="$(mktemp -d)"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Validates the manifests strictly against the schemas of Kubernetes, for each role. No cluster runs.
-# Needs in KUBERNETES_VALIDATE what deploy/interop.sh installs.
+# Needs in KUBERNETES_VALIDATE what deploy/testing/interop.sh installs.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../../deploy/kubernetes"
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Follows the README's story, the tutorials and the guides, and compares what they show with the real output.
-# Needs `redlatch`, `gitea`, `chromium` and `node` in PATH, and in AGENT_CLIENTS what deploy/interop.sh installs.
+# Needs `redlatch`, `gitea`, `chromium` and `node` in PATH, and in AGENT_CLIENTS what deploy/testing/interop.sh
+# installs.
 #
 #   tests/interop/manual.sh [--show] [PAGE]...      default: all of them, two at a time unless PAGES_AT_ONCE is set
 set -euo pipefail

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The real Claude Code, Codex and Gemini CLI work and review through the runner's proxy, against a scripted model.
-# Needs `redlatch`, `node` 20, `curl`, `jq` and `ip` in PATH, and what deploy/interop.sh installs in AGENT_CLIENTS and
-# in the folder `providers` beside it.
+# Needs `redlatch`, `node` 20, `curl`, `jq` and `ip` in PATH, and what deploy/testing/interop.sh installs in
+# AGENT_CLIENTS and in the folder `providers` beside it.
 set -Eeuo pipefail
 # The test's network has only a loopback interface, so no program can reach its provider, and all ports are free.
 if [ "${1:-}" != --inside ]; then

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The Ansible collection founds, grows and upgrades an organism on Debian servers: real packages, units, firewalls and ssh.
-# Needs root, `redlatch` and `gitea` in PATH, and what deploy/prerequisites.sh and deploy/interop.sh install.
+# Needs root, `redlatch` and `gitea` in PATH, and what deploy/prerequisites.sh and deploy/testing/interop.sh install.
 # Arguments choose the parts that run after the servers have booted.
 set -euo pipefail
 here="$(realpath "$(dirname "${BASH_SOURCE[0]}")")"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A production organism whose root and services have their keys in SoftHSM2 lands, stops and resets, while tokens are
-# removed or hang. Needs `redlatch` in PATH, and what deploy/prerequisites.sh and deploy/interop.sh install.
+# removed or hang. Needs `redlatch` in PATH, and what deploy/prerequisites.sh and deploy/testing/interop.sh install.
 set -euo pipefail
 here="$(realpath "$(dirname "${BASH_SOURCE[0]}")")"
 

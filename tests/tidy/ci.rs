@@ -13,8 +13,8 @@ impl Checkout {
         let checkout = Checkout(tempfile::tempdir().expect("a folder"));
         fs::create_dir(checkout.0.path().join("clone")).expect("writable");
         checkout.run(
-            r#"mkdir -p .ci deploy src tests/interop
-            for it in .ci/run deploy/env.sh deploy/suites.sh rust-toolchain.toml; do cp "$SOURCE/$it" "$it"; done
+            r#"mkdir -p .ci deploy/testing src tests/interop
+            for it in .ci/run deploy/env.sh deploy/testing/suites.sh rust-toolchain.toml; do cp "$SOURCE/$it" "$it"; done
             for it in listed always unlisted; do
                 printf '#!/bin/sh\n. ../outcome\n' | install /dev/stdin "tests/interop/$it.sh"
             done
@@ -38,7 +38,7 @@ impl Checkout {
 
     /// Runs the changed suites after `change`, and returns whether `listed.sh` was among them.
     fn runs_listed_after(&self, change: &str) -> bool {
-        let output = self.run(&format!("{change}\ndeploy/suites.sh --changed"));
+        let output = self.run(&format!("{change}\ndeploy/testing/suites.sh --changed"));
         assert!(output.contains("always.sh passed") && output.contains("unlisted.sh passed"), "{output}");
         let ran = output.contains("/listed.sh passed");
         assert_ne!(ran, output.contains("/listed.sh is not run"), "{output}");
@@ -55,22 +55,22 @@ fn a_suite_runs_without_a_record_and_after_each_change_of_an_input() {
         assert!(checkout.runs_listed_after(change), "{change}");
         assert!(!checkout.runs_listed_after("echo more >>other"), "{change}");
     }
-    assert!(checkout.run("deploy/suites.sh").contains("suites: 3 passed, 0 failed"));
+    assert!(checkout.run("deploy/testing/suites.sh").contains("suites: 3 passed, 0 failed"));
 }
 
 #[test]
 fn a_suite_that_failed_or_could_not_check_runs_again() {
     let checkout = Checkout::new();
     for (outcome, code) in [("exit 1", 1), ("echo NOT checked", 0)] {
-        checkout.run(&format!("deploy/suites.sh; echo '{outcome}' >../outcome"));
-        assert_eq!(checkout.run("deploy/suites.sh >/dev/null && echo 0 || echo $?").trim(), code.to_string());
+        checkout.run(&format!("deploy/testing/suites.sh; echo '{outcome}' >../outcome"));
+        assert_eq!(checkout.run("deploy/testing/suites.sh >/dev/null && echo 0 || echo $?").trim(), code.to_string());
         assert!(checkout.runs_listed_after(": >../outcome"), "{outcome}");
     }
 }
 
 #[test]
 fn an_input_that_has_moved_fails_the_run() {
-    let output = Checkout::new().run("git mv src moved; if deploy/suites.sh --changed 2>&1; then exit 1; fi");
+    let output = Checkout::new().run("git mv src moved; if deploy/testing/suites.sh --changed 2>&1; then exit 1; fi");
     assert!(output.contains("an input of tests/interop/listed.sh does not exist"), "{output}");
 }
 

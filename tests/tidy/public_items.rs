@@ -23,7 +23,7 @@ fn compare(folder: &Path, source: &str, arguments: &[&str]) -> Answer {
     );
     Answer::of(rustdoc.env("RUSTC_BOOTSTRAP", "1").current_dir(folder)).assert_exit(0, &[]);
     let mut script = Command::new("python3");
-    script.arg(repository().join("deploy/public-items.py")).arg(".").args(arguments);
+    script.arg(repository().join("deploy/lint/public-items.py")).arg(".").args(arguments);
     Answer::of(script.current_dir(folder))
 }
 

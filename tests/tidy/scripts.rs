@@ -48,7 +48,7 @@ fn selection(tier: &str) -> String {
             *--list*) { grep :: tests/first-tier.txt; echo other::test; } | sed 's/$/: test/' ;;
             "nextest run"*) echo "$*" | sed 's/.* -- /selects /' ;;
         esac; }
-        deploy/build.sh() { :; }
+        deploy/programs/build.sh() { :; }
         nice() { :; }
         . deploy/test.sh"#;
     let output = bash(&format!("{script} {tier}"), &["cat", "comm", "grep", "mktemp", "rm", "sed", "sort"], None);
