@@ -1,4 +1,5 @@
-//! The loop and the shell of the services that carry out what the journal has committed: the relay and the effector.
+//! The shell of the services that carry out what the journal has committed: `gate watch`, the relay and the effector.
+//! The relay and the effector also share their loop:
 //!
 //! ```text
 //!   twice a second ─▶ one round ─▶ readiness        every minute, or SIGHUP ─▶ the gate's files and the roster again
@@ -95,6 +96,11 @@ impl ShellHandle {
     /// Resolves when the shell ends.
     pub fn ended(&self) -> impl Future<Output = ()> + use<> {
         closed(self.reloads.clone())
+    }
+
+    /// Waits at most `limit` for a SIGHUP that this handle has not seen yet. Returns whether one came.
+    pub async fn wait_for_hangup(&mut self, limit: Duration) -> bool {
+        matches!(world::timeout(limit, self.reloads.changed()).await, Ok(Ok(())))
     }
 
     /// Like [`Shell::rounds`].

@@ -17,12 +17,12 @@ use redlatch_base::exit::Failure;
 use redlatch_base::world;
 use redlatch_executor::config::LoadedGate;
 use redlatch_executor::sentinel::{Sentinel, drift_text};
+use redlatch_executor::service::ShellHandle;
 use redlatch_gate::GateError;
 use redlatch_gate::survey::UnusedRefs;
 use redlatch_service::diagnostics::{Condition, Diagnostics, Gauge, GaugeName};
 use redlatch_terminal::output::note;
 use redlatch_types::records::LandPayload;
-use tokio::signal::unix::Signal;
 
 use super::logs;
 use super::probe::{Fault, probe};
@@ -68,7 +68,7 @@ impl Guard {
     }
 
     /// Probes every minute, and after each SIGHUP.
-    pub(super) async fn rounds(&mut self, config: &Path, repository: &Path, hangup: &mut Signal) -> Infallible {
+    pub(super) async fn rounds(&mut self, config: &Path, repository: &Path, mut shell: ShellHandle) -> Infallible {
         loop {
             let fault = probe_repository(repository).await.err();
             self.show_fault(fault.as_ref());
@@ -81,7 +81,7 @@ impl Guard {
                 self.report_to_sentinel(configured.sentinel.as_ref(), fault.as_ref()).await;
             }
             compact_refs(repository).await;
-            let _ = world::timeout(PROBE_INTERVAL, hangup.recv()).await;
+            shell.wait_for_hangup(PROBE_INTERVAL).await;
         }
     }
 

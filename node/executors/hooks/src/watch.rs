@@ -13,20 +13,17 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use redlatch_base::exit::{ExitCode, Failure};
+use redlatch_base::exit::Failure;
 use redlatch_base::world;
 use redlatch_client::queue::{GatedRepository, RefMover};
 use redlatch_executor::config::LoadedGate;
 use redlatch_executor::queue::carry;
-use redlatch_executor::service::endpoint;
+use redlatch_executor::service::{Shell, ShellHandle};
 use redlatch_gate::{GateError, PendingWork, is_due, reconcile, settle_unstored};
 use redlatch_service::build_alarm::BuildAlarm;
-use redlatch_service::diagnostics::{
-    CertificateStatus, Condition, Counter, CounterName, Diagnostics, Gauge, GaugeName, Registry,
-};
+use redlatch_service::diagnostics::{CertificateStatus, Condition, Counter, CounterName, Gauge, GaugeName, Registry};
 use redlatch_service::supervisor::{self, Notification};
 use redlatch_terminal::output::note;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::guard::Guard;
 use super::mover::Mover;
@@ -83,23 +80,18 @@ struct Watch<'a> {
 /// [`Failure`] if the configuration or the repository is unusable at the start.
 pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure> {
     let stopped = world::stop_signal();
-    let hangup = || {
-        signal(SignalKind::hangup())
-            .map_err(|error| Failure::new(ExitCode::Error, format!("cannot receive signals: {error}")))
-    };
-    let mut reload = hangup()?;
-    let mut probe_now = hangup()?;
+    let shell = Shell::new()?;
     let configured = LoadedGate::open(config).await?;
     let folder = Repository::open(repository)?.folder;
     let mover: Arc<dyn RefMover> = Arc::new(Mover::new(config.to_owned(), folder.clone()));
     let open = move || Ok(GatedRepository { mover: Some(Arc::clone(&mover)), ..Repository::open(&folder)?.gated()? });
     let queue = carry(config.to_owned(), configured.gate.identity().repository.clone(), open, stopped);
-    let diagnostics = Diagnostics::default();
+    let diagnostics = &shell.diagnostics;
     let nodes = diagnostics.readiness.condition("nodes", "no majority of the nodes has listed the open rollbacks yet");
-    let mut guard = Guard::new(&diagnostics);
+    let mut guard = Guard::new(diagnostics);
     let validity = configured.credentials.validity();
-    let certificate = CertificateStatus::new(&diagnostics, &validity, world::now_unix_ms());
-    let _endpoint = endpoint(configured.diagnostics.as_deref(), &diagnostics).await?;
+    let certificate = CertificateStatus::new(diagnostics, &validity, world::now_unix_ms());
+    let address = configured.diagnostics.clone();
     let mut watch = Watch {
         config,
         repository,
@@ -107,24 +99,27 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
         metrics: Metrics::new(&diagnostics.metrics),
         nodes,
         certificate,
-        build_alarm: BuildAlarm::new(&diagnostics),
+        build_alarm: BuildAlarm::new(diagnostics),
         last_error: String::new(),
     };
-    world::spawn(supervisor::feed_watchdog());
-    // Fails only if there is no supervisor.
-    let _ = supervisor::notify(Notification::Ready);
-    tokio::select! {
-        biased;
-        () = queue => {}
-        () = watch.rounds(&mut reload) => {}
-        never = guard.rounds(config, repository, &mut probe_now) => match never {},
-    }
-    let _ = supervisor::notify(Notification::Stopping);
-    Ok(())
+    let rounds = watch.rounds(shell.handle());
+    let probes = guard.rounds(config, repository, shell.handle());
+    let work = async {
+        tokio::select! {
+            biased;
+            () = queue => {}
+            () = rounds => {}
+            never = probes => match never {},
+        }
+        // Fails only if there is no supervisor.
+        let _ = supervisor::notify(Notification::Stopping);
+        Ok(())
+    };
+    shell.serve(address, Box::pin(work)).await
 }
 
 impl Watch<'_> {
-    async fn rounds(&mut self, hangup: &mut Signal) {
+    async fn rounds(&mut self, mut shell: ShellHandle) {
         let mut round: u32 = 0;
         loop {
             let is_full = round.is_multiple_of(FULL_ROUND_EVERY);
@@ -138,8 +133,7 @@ impl Watch<'_> {
             }
             let validity = self.configured.credentials.validity();
             self.certificate.show(&validity, world::now_unix_ms());
-            let woken = world::timeout(POLL_INTERVAL, hangup.recv()).await;
-            if matches!(woken, Ok(Some(()))) {
+            if shell.wait_for_hangup(POLL_INTERVAL).await {
                 self.reload().await;
                 round = 0;
             }
