@@ -27,7 +27,7 @@ use serde_json::Value;
 use crate::forge::rules::{self, Changes};
 use crate::forge::{self, Api, ApiError, ExistingRules, ForgeConfig, Kind, Store, Token};
 pub use disconnect::Disconnect;
-use undo::{Step, UndoLog};
+use undo::{UndoLog, UndoStep};
 
 /// Largest file with a token or a public key, in bytes.
 const FILE_BYTES_MAX: u64 = 16 * 1024;
@@ -241,7 +241,7 @@ impl Connection<'_> {
         let changes = rules::changes(admin, config, &self.protection).await?;
         let is_github_user = config.kind == Kind::Github && config.app_id == 0 && !config.has_deploy_key();
         for (rule, found) in &changes.set {
-            self.log.record(Step::Rule { title: rule.title(), before: found.clone() })?;
+            self.log.record(UndoStep::Rule { title: rule.title(), before: found.clone() })?;
             rule.set(admin, config, found).await.map_err(|error| match error {
                 ApiError::Refused { status: 422, .. } if is_github_user => usage(error.to_string())
                     .hint("if no account can bypass a ruleset there, add --app-id, or --ssh-key"),
@@ -249,7 +249,7 @@ impl Connection<'_> {
             })?;
         }
         for (title, found) in changes.stale {
-            self.log.record(Step::Rule { title: title.clone(), before: found })?;
+            self.log.record(UndoStep::Rule { title: title.clone(), before: found })?;
             rules::restore(admin, &title, &Value::Null).await?;
         }
         // The test must not disturb a relay that relies on the rulesets.
@@ -266,7 +266,7 @@ impl Connection<'_> {
 
     /// Restores the forge and `forge.toml` after a failure.
     async fn undo(&mut self, has_fences: bool) -> Result<(), Failure> {
-        let has_set_rules = self.log.recent.iter().any(|it| matches!(it, Step::Rule { .. }));
+        let has_set_rules = self.log.recent.iter().any(|it| matches!(it, UndoStep::Rule { .. }));
         let remove_new_fences = || {
             if has_set_rules && !has_fences {
                 remove_fences(&self.loaded, &self.admin);

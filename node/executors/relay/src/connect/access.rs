@@ -4,7 +4,7 @@ use http::Method;
 use redlatch_base::exit::Failure;
 use serde_json::{Value, json};
 
-use super::undo::{Step, UndoLog};
+use super::undo::{UndoLog, UndoStep};
 use super::{read_text, usage};
 use crate::forge::{Api, ApiError, ForgeConfig, Kind, rules};
 
@@ -70,7 +70,7 @@ pub(super) async fn missing_key(config: &mut ForgeConfig, admin: &Api) -> Result
 
 /// Adds the relay's deploy key, and returns its id.
 pub(super) async fn add_key(config: &ForgeConfig, admin: &Api, key: &str, log: &mut UndoLog) -> Result<u64, Failure> {
-    log.record(Step::Key(key.to_owned()))?;
+    log.record(UndoStep::Key(key.to_owned()))?;
     let made = match config.kind {
         Kind::Gitlab => add_key_as_relay(config, admin, key, log).await?,
         Kind::Github | Kind::Gitea => {
@@ -92,7 +92,7 @@ async fn add_key_as_relay(config: &ForgeConfig, admin: &Api, key: &str, log: &mu
     let own = config.open()?;
     // An account that has its role through a group is no member of the project.
     let direct = admin.find(&member).await?.map(|it| json!({ "access_level": it["access_level"] }));
-    log.record(Step::Member { path: member.clone(), before: direct.clone().unwrap_or_default() })?;
+    log.record(UndoStep::Member { path: member.clone(), before: direct.clone().unwrap_or_default() })?;
     let joining = json!({ "user_id": config.account_id, "access_level": MAINTAINER });
     match direct {
         Some(_) => admin.call(Method::PUT, &member, &json!({ "access_level": MAINTAINER })).await?,
@@ -111,12 +111,12 @@ pub(super) async fn add_collaborator(config: &ForgeConfig, admin: &Api, log: &mu
         Some(_) => json!({ "permission": admin.get(&format!("{path}/permission")).await?["permission"] }),
         None => Value::Null,
     };
-    log.record(Step::Member { path: path.clone(), before })?;
+    log.record(UndoStep::Member { path: path.clone(), before })?;
     admin.call(Method::PUT, &path, &json!({ "permission": "write" })).await?;
 
     let repository = admin.get("").await?;
     let names = ["has_pull_requests", "allow_manual_merge"];
-    log.record(Step::Settings(Value::from_iter(names.map(|it| (it, repository[it].clone())))))?;
+    log.record(UndoStep::Settings(Value::from_iter(names.map(|it| (it, repository[it].clone())))))?;
     admin.call(Method::PATCH, "", &Value::from_iter(names.map(|it| (it, true)))).await?;
     Ok(())
 }

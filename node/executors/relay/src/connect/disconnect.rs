@@ -8,7 +8,7 @@ use redlatch_executor::config::LoadedGate;
 use redlatch_gate::GateError;
 use redlatch_terminal::output::note;
 
-use super::undo::{self, Step, UndoLog};
+use super::undo::{self, UndoLog, UndoStep};
 use super::{IF_DELETED, administrator, confirm, remove_fences, remove_file, usage};
 use crate::forge;
 
@@ -49,7 +49,7 @@ impl Disconnect {
             Err(_) => LoadedGate::open(gate).await?,
         };
         note(&format!("in {}, refs will move without a decision, and no stop will undo a landing", log.config.project));
-        log.steps.iter().rev().map(Step::line).for_each(|it| note(&it));
+        log.steps.iter().rev().map(UndoStep::line).for_each(|it| note(&it));
         if log.repository_id.is_null() {
             note("an earlier release has connected it: restore replaced rules and remove the relay's access by hand");
         }

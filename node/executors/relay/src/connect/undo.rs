@@ -20,7 +20,7 @@ const FILE: &str = "forge-undo.json";
 /// Restores one setting of a forge.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Step {
+pub(super) enum UndoStep {
     /// The rule with this title was `before`. Null means that it did not exist.
     Rule { title: String, before: Value },
     /// This public key was no deploy key.
@@ -31,13 +31,13 @@ pub(super) enum Step {
     Settings(Value),
 }
 
-impl Step {
+impl UndoStep {
     /// What the step restores, for people. Two steps for one setting have the same subject.
     fn subject(&self) -> String {
         match self {
-            Step::Rule { title: name, .. } | Step::Member { path: name, .. } => name.clone(),
-            Step::Key(key) => format!("the deploy key {key}"),
-            Step::Settings(_) => "the settings of pull requests".to_owned(),
+            UndoStep::Rule { title: name, .. } | UndoStep::Member { path: name, .. } => name.clone(),
+            UndoStep::Key(key) => format!("the deploy key {key}"),
+            UndoStep::Settings(_) => "the settings of pull requests".to_owned(),
         }
     }
 
@@ -45,25 +45,27 @@ impl Step {
     pub(super) fn line(&self) -> String {
         let is_new = matches!(
             self,
-            Step::Key(_) | Step::Rule { before: Value::Null, .. } | Step::Member { before: Value::Null, .. }
+            UndoStep::Key(_)
+                | UndoStep::Rule { before: Value::Null, .. }
+                | UndoStep::Member { before: Value::Null, .. }
         );
         format!("  {}  {}", if is_new { "remove " } else { "restore" }, escape::line(&self.subject()))
     }
 
     async fn run(&self, admin: &Api) -> Result<(), ApiError> {
         let (method, path, body) = match self {
-            Step::Rule { title, before } => return rules::restore(admin, title, before).await,
-            Step::Settings(before) => return admin.call(Method::PATCH, "", before).await.map(drop),
-            Step::Key(key) => {
+            UndoStep::Rule { title, before } => return rules::restore(admin, title, before).await,
+            UndoStep::Settings(before) => return admin.call(Method::PATCH, "", before).await.map(drop),
+            UndoStep::Key(key) => {
                 let list = access::keys_path(&admin.config);
                 let Some(own) = admin.list(list).await?.into_iter().find(|it| access::is_key(it, key)) else {
                     return Ok(());
                 };
                 (Method::DELETE, format!("{list}/{}", own["id"]), &Value::Null)
             }
-            Step::Member { path, .. } if admin.find(path).await?.is_none() => return Ok(()),
-            Step::Member { path, before: Value::Null } => (Method::DELETE, path.clone(), &Value::Null),
-            Step::Member { path, before } => (Method::PUT, path.clone(), before),
+            UndoStep::Member { path, .. } if admin.find(path).await?.is_none() => return Ok(()),
+            UndoStep::Member { path, before: Value::Null } => (Method::DELETE, path.clone(), &Value::Null),
+            UndoStep::Member { path, before } => (Method::PUT, path.clone(), before),
         };
         admin.call(method, &path, body).await.map(drop)
     }
@@ -71,9 +73,9 @@ impl Step {
 
 /// Runs steps, the last one first. `remove_fences` runs when no rule forbids that, and the relay still has its access.
 /// Replaced rules come back before added ones go, so a failure leaves no branch without a rule.
-pub(super) async fn restore(steps: &[Step], admin: &Api, remove_fences: impl FnOnce()) -> Result<(), ApiError> {
-    let (mut rules, others): (Vec<_>, Vec<_>) = steps.iter().rev().partition(|it| matches!(it, Step::Rule { .. }));
-    rules.sort_by_key(|it| matches!(it, Step::Rule { before: Value::Null, .. }));
+pub(super) async fn restore(steps: &[UndoStep], admin: &Api, remove_fences: impl FnOnce()) -> Result<(), ApiError> {
+    let (mut rules, others): (Vec<_>, Vec<_>) = steps.iter().rev().partition(|it| matches!(it, UndoStep::Rule { .. }));
+    rules.sort_by_key(|it| matches!(it, UndoStep::Rule { before: Value::Null, .. }));
     for step in rules {
         step.run(admin).await?;
     }
@@ -91,10 +93,10 @@ pub(super) struct UndoLog {
     /// The forge's id of the repository, which a rename keeps. Null if an earlier release has connected it.
     pub(super) repository_id: Value,
     /// For each setting, its state before the first change.
-    pub(super) steps: Vec<Step>,
+    pub(super) steps: Vec<UndoStep>,
     /// The steps that undo the running command.
     #[serde(skip)]
-    pub(super) recent: Vec<Step>,
+    pub(super) recent: Vec<UndoStep>,
     #[serde(skip)]
     file: PathBuf,
 }
@@ -112,7 +114,7 @@ impl UndoLog {
                 })?;
         }
         if let Some(config) = ForgeConfig::beside(gate)? {
-            config.rules.keys().for_each(|it| log.keep(Step::Rule { title: it.clone(), before: Value::Null }));
+            config.rules.keys().for_each(|it| log.keep(UndoStep::Rule { title: it.clone(), before: Value::Null }));
             log.config = config;
         }
         Ok(UndoLog { file, ..log })
@@ -125,17 +127,17 @@ impl UndoLog {
 
     /// Whether this gate has added the rule with this title.
     pub(super) fn has_added(&self, title: &str) -> bool {
-        self.steps.iter().any(|it| matches!(it, Step::Rule { title: own, before: Value::Null } if own == title))
+        self.steps.iter().any(|it| matches!(it, UndoStep::Rule { title: own, before: Value::Null } if own == title))
     }
 
-    fn keep(&mut self, step: Step) {
+    fn keep(&mut self, step: UndoStep) {
         if self.steps.iter().all(|it| it.subject() != step.subject()) {
             self.steps.push(step);
         }
     }
 
     /// Stores the step for a change that follows.
-    pub(super) fn record(&mut self, step: Step) -> Result<(), Failure> {
+    pub(super) fn record(&mut self, step: UndoStep) -> Result<(), Failure> {
         self.recent.push(step.clone());
         self.keep(step);
         self.save()
