@@ -51,7 +51,7 @@ pub(crate) fn command_for_person(kind: OrganismKind, in_terminal: String) -> Str
 /// The failure of a command that needs an authenticator, if the configuration names none.
 pub(crate) fn missing(kind: OrganismKind) -> Failure {
     let text = "`authenticator` is not set in the configuration";
-    Failure::new(ExitCode::Usage, text).hint(match kind {
+    Failure::usage(text).hint(match kind {
         OrganismKind::Development => "act as a person who has an authenticator, for example with --as approver",
         OrganismKind::Production => "decide in a browser with redlatch console: this organism accepts only passkeys",
     })
@@ -144,15 +144,16 @@ fn print(stored: &AuthenticatorFile) -> Result<Zeroizing<String>, Failure> {
 
 fn broken(file: &Path, error: &dyn std::fmt::Display) -> Failure {
     let text = format!("{} is not an authenticator file: {error}", file.display());
-    Failure::new(ExitCode::Usage, text).hint("redlatch dev creates one for each person of a new organism")
+    Failure::usage(text).hint("redlatch dev creates one for each person of a new organism")
 }
 
 /// Creates an authenticator in a new file, and writes its public record beside it. It must be enrolled before it counts.
 pub fn create_with_record(out: &Path, person: SubjectId) -> Result<CreatedAuthenticator, Failure> {
     if Destination::of(out)?.file().is_none() {
         let text = format!("{} is not a regular file", out.display());
-        return Err(Failure::new(ExitCode::Usage, text)
-            .hint("the authenticator stores a counter in its file: name a new, regular file"));
+        return Err(
+            Failure::usage(text).hint("the authenticator stores a counter in its file: name a new, regular file")
+        );
     }
     let key = create(out, person, &mut world::rng())?;
     let record = file::beside(out, ".key");

@@ -15,7 +15,7 @@ use crate::answer::{CheckLog, CheckTry, CommitChecks, Decimal};
 use crate::client::Client;
 use crate::clone::{self, Remote};
 use crate::escape;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectId, listed_refs};
 use crate::progress::Reporter;
 use crate::services::attest::{checkout, source};
@@ -117,7 +117,7 @@ impl Client {
                 let ended =
                     tries.iter().filter_map(|it| Some((it.state != "passed", it.log_digest.as_ref()?.parse().ok()?)));
                 let (_, digest) = ended.max_by_key(|(has_failed, _)| *has_failed).ok_or_else(|| {
-                    usage("no check of this commit has ended").hint("redlatch land requests the checks")
+                    Failure::usage("no check of this commit has ended").hint("redlatch land requests the checks")
                 })?;
                 digest
             }

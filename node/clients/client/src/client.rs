@@ -139,9 +139,7 @@ impl Client {
     pub fn open(config: ClientConfig) -> Result<Client, Failure> {
         if (config.nodes.is_empty() && is_unset(&config.tls.roster)) || config.genesis.as_os_str().is_empty() {
             let text = "no configuration: `nodes` or `genesis` is not set";
-            return Err(
-                Failure::new(ExitCode::Usage, text).hint("pass --config PATH, or --dir DIR for a development organism")
-            );
+            return Err(Failure::usage(text).hint("pass --config PATH, or --dir DIR for a development organism"));
         }
         let genesis = setup::read_genesis(&config.genesis)?.record().clone();
         let credentials = Credentials::load(&config.tls)?;
@@ -386,7 +384,7 @@ impl Client {
     /// [`Failure`] if the actuator holds it, does not permit it `within` this time, or is not configured.
     pub(crate) async fn permits(&self, intent: &SovereignActionIntentV1, within: Duration) -> Result<(), Failure> {
         let line = HoldLine::new(&self.dialer, self.rosters.roster(), &self.config.actuator)
-            .map_err(|what| Failure::new(ExitCode::Usage, format!("`actuator`: {what}")))?;
+            .map_err(|what| Failure::usage(format!("`actuator`: {what}")))?;
         Ok(line.permits(intent, within).await?)
     }
 
@@ -402,11 +400,10 @@ impl Client {
     pub(crate) fn link(&self, key: &str, role: Role, name: &str, address: &str) -> Result<Link, Failure> {
         if address.is_empty() {
             let text = format!("`{key}` is not set in the configuration");
-            return Err(Failure::new(ExitCode::Usage, text).hint(format!("set `{key}` to the {role}'s host:port")));
+            return Err(Failure::usage(text).hint(format!("set `{key}` to the {role}'s host:port")));
         }
         let organism = self.genesis.organism_id();
-        let peer = PeerIdentity::new(organism, role, name)
-            .map_err(|error| Failure::new(ExitCode::Usage, error.to_string()))?;
+        let peer = PeerIdentity::new(organism, role, name).map_err(|error| Failure::usage(error.to_string()))?;
         match role {
             Role::Sentinel => Ok(self.dialer.red_line(address, &peer)?),
             _ => Ok(self.dialer.channel(address, &peer)?),
@@ -419,7 +416,7 @@ impl Client {
     /// [`Failure`] if no node has this name.
     pub fn node(&self, name: &str) -> Result<Nodes, Failure> {
         let one = self.nodes.members().find(|member| member.name == name);
-        let one = one.ok_or_else(|| Failure::new(ExitCode::Usage, format!("no node is named {name}")))?;
+        let one = one.ok_or_else(|| Failure::usage(format!("no node is named {name}")))?;
         Ok(Nodes::new(&self.dialer, std::slice::from_ref(one))?)
     }
 
@@ -433,10 +430,7 @@ impl Client {
         let roster = self.rosters.roster();
         match roster.voters().find(|node| !named(node)) {
             None => Ok(roster.voters().map(|node| (node.node_id, node.name.as_str())).collect()),
-            Some(node) => Err(Failure::new(
-                ExitCode::Usage,
-                format!("`nodes.{}` is not set; every voter must be asked", node.name),
-            )),
+            Some(node) => Err(Failure::usage(format!("`nodes.{}` is not set; every voter must be asked", node.name))),
         }
     }
 
@@ -448,7 +442,7 @@ impl Client {
         let name = node.name.as_str();
         let mut addresses = self.dialer.directory().addresses(Service::Node, &self.config.nodes);
         let address = addresses.remove(name).ok_or_else(|| {
-            Failure::new(ExitCode::Usage, format!("`nodes.{name}` is not set"))
+            Failure::usage(format!("`nodes.{name}` is not set"))
                 .hint("set it to the host:port of the node's client listener")
         })?;
         let member = Member { name: name.to_owned(), address, record_key: node.record_key };

@@ -3,7 +3,7 @@
 use redlatch_types::Name;
 
 use crate::client::{Client, Signer};
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::git::{Git, listed_refs};
 use crate::in_force::{InForce, repository_at};
 
@@ -33,7 +33,7 @@ impl Remote {
         let configured = || Some(client.config().address_of(name.as_str())?.to_owned());
         let added = || Some(in_force.repositories.iter().find(|it| it.name == name)?.url.to_string());
         let address = given.or_else(configured).or_else(|| remote_of(git)).or_else(added).ok_or_else(|| {
-            usage(&format!("cannot tell where the repository {name} is"))
+            Failure::usage(format!("cannot tell where the repository {name} is"))
                 .hint("run this command in a clone of it, or name it with --repo")
         })?;
         Ok(Remote { name, address })
@@ -54,9 +54,9 @@ impl Remote {
             (None, scopes) => {
                 let address = Some(address.to_owned()).filter(|it| !it.is_empty()).or_else(|| remote_of(git));
                 let found = address.and_then(|it| repository_at(&url(git, &it), &in_force.repositories, scopes));
-                found
-                    .cloned()
-                    .ok_or_else(|| usage("this subject may use several repositories: choose one with --repository"))
+                found.cloned().ok_or_else(|| {
+                    Failure::usage("this subject may use several repositories: choose one with --repository")
+                })
             }
         }
     }
@@ -103,7 +103,8 @@ pub(crate) fn branch(
     let followed = followed.and_then(|it| heads.remove_entry(&it)).map(|(name, head)| (name, Some(head)));
     let found = followed.or(default.map(|it| (it.to_owned(), heads.remove("HEAD"))));
     found.ok_or_else(|| {
-        usage("the repository has no default branch yet").hint("name the branch with --ref, such as --ref main")
+        Failure::usage("the repository has no default branch yet")
+            .hint("name the branch with --ref, such as --ref main")
     })
 }
 

@@ -107,7 +107,7 @@ pub fn is_unset(path: &Path) -> bool {
 pub fn read_policy(file: &Path) -> Result<Policy, Failure> {
     text::trust_policy(&read_named(file)?).map_err(|error| {
         let text = format!("{} must not be used: {error}", file.display());
-        Failure::new(ExitCode::Usage, text).hint("use the trust policy that was published for this organism")
+        Failure::usage(text).hint("use the trust policy that was published for this organism")
     })
 }
 

@@ -240,7 +240,7 @@ impl InForce {
         gated.retain(|it| name.is_empty() || it.as_str() == name);
         match gated[..] {
             [only] => Ok(only.to_string()),
-            _ => Err(Failure::new(ExitCode::Usage, "name a repository that has a git gate with --repository")
+            _ => Err(Failure::usage("name a repository that has a git gate with --repository")
                 .hint("redlatch governance lists the git gates")),
         }
     }
@@ -255,11 +255,12 @@ impl InForce {
                 && subject.revoked_at_optional.is_none()
                 && subject.scopes.contains(realm)
         });
-        let usage = |text: String| Failure::new(ExitCode::Usage, text);
         match (gates.next(), gates.next()) {
             (Some(gate), None) => Ok(gate.subject_id.clone()),
-            (None, _) => Err(usage(format!("no executor is enrolled for {realm}"))),
-            (Some(_), Some(_)) => Err(usage(format!("{realm} has several executors")).hint("name one with --executor")),
+            (None, _) => Err(Failure::usage(format!("no executor is enrolled for {realm}"))),
+            (Some(_), Some(_)) => {
+                Err(Failure::usage(format!("{realm} has several executors")).hint("name one with --executor"))
+            }
         }
     }
 

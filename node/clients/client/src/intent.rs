@@ -14,7 +14,6 @@ pub(crate) mod watch;
 
 use std::path::Path;
 
-use redlatch_base::exit::ExitCode;
 use redlatch_base::world;
 use redlatch_link::nodes::Submitted;
 use redlatch_link::spelling::ref_name_flaw;
@@ -192,7 +191,6 @@ fn result(submitted: Submitted, event: EventId) -> Result<answer::Submitted, Fai
 }
 
 fn land(arguments: &Freeze) -> Result<LandPayload, Failure> {
-    let usage = |text: String| Failure::new(ExitCode::Usage, text);
     let object = |name: &str, text: &str| {
         let bytes = hex::decode(text).ok().filter(|it| matches!(it.len(), 0 | 20 | 32));
         let resolve = || {
@@ -200,17 +198,17 @@ fn land(arguments: &Freeze) -> Result<LandPayload, Failure> {
             Some(git.resolve(text, git.format().ok()?).ok()?.bytes().to_vec())
         };
         bytes.or_else(resolve).map(Bytes).ok_or_else(|| {
-            usage(format!("--{name}: {text} is not a full object id, and no commit in the current folder"))
+            Failure::usage(format!("--{name}: {text} is not a full object id, and no commit in the current folder"))
                 .hint("run this command in the repository, or give the full id that git rev-parse prints")
         })
     };
     // A full name is frozen as it is. The gate decides whether it moves such a ref.
     let flaw = ref_name_flaw(&arguments.reference);
     if let Some(flaw) = flaw.filter(|_| !arguments.reference.starts_with("refs/")) {
-        return Err(usage(format!("--ref: {flaw}")));
+        return Err(Failure::usage(format!("--ref: {flaw}")));
     }
     let reference =
-        Text::new(&git::full_ref(&arguments.reference)).map_err(|error| usage(format!("--ref: {error}")))?;
+        Text::new(&git::full_ref(&arguments.reference)).map_err(|error| Failure::usage(format!("--ref: {error}")))?;
     Ok(LandPayload {
         resource: GitRef { repository: arguments.repo.clone(), reference },
         old: object("old", &arguments.old)?,
@@ -232,8 +230,7 @@ pub fn proposal(
 ) -> Result<ProposalV1, Failure> {
     let class = payload.class();
     let grant = in_force.grant(&signer.subject.subject_id, &payload, now);
-    let realm =
-        Name::new(payload.resource().realm()).map_err(|error| Failure::new(ExitCode::Usage, error.to_string()))?;
+    let realm = Name::new(payload.resource().realm()).map_err(|error| Failure::usage(error.to_string()))?;
     let executor = match (class.is_external(), executor) {
         (true, None) => Some(in_force.only_gate(&realm)?),
         (_, named) => named,

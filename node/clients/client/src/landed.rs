@@ -6,7 +6,7 @@ use redlatch_types::Bytes;
 use redlatch_types::records::{GitRef, RollbackOrderV1};
 
 use crate::client::Client;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectId};
 
 impl Client {
@@ -20,7 +20,7 @@ impl Client {
                 "{} of {} is not protected, so no commit counts as landed there",
                 branch.reference, branch.repository
             );
-            return Err(usage(&text)
+            return Err(Failure::usage(text)
                 .hint("name a protected branch, or have persons protect this one: redlatch propose protect"));
         }
         let state = self.ask(async |left| self.nodes.resource(branch.id(), left).await).await?;
@@ -34,7 +34,7 @@ pub(crate) fn not_landed(commit: &str, branch: &GitRef) -> Failure {
         "commit {commit} has not landed on {} of {}, or a stop has undone its landing",
         branch.reference, branch.repository
     );
-    usage(&text).hint("land it first, or name a landed one with --commit")
+    Failure::usage(text).hint("land it first, or name a landed one with --commit")
 }
 
 impl Git {

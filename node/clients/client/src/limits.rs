@@ -2,14 +2,14 @@
 
 use redlatch_types::records::BoundedText;
 
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 
 /// Refuses an amount above its limit.
 pub(crate) fn check(field: &str, amount: u64, unit: &str, limit: u64) -> Result<(), Failure> {
     if amount <= limit {
         return Ok(());
     }
-    Err(usage(&format!("{field} has {amount} {unit}, but the limit is {limit}")))
+    Err(Failure::usage(format!("{field} has {amount} {unit}, but the limit is {limit}")))
 }
 
 /// A text for a record.
@@ -21,6 +21,6 @@ pub(crate) fn bounded<const MAX: usize>(field: &str, value: &str) -> Result<Boun
     BoundedText::new(value).map_err(|_| {
         let control = value.chars().find(|it| it.is_control());
         let control = control.unwrap_or_default().escape_default();
-        usage(&format!("{field} has the control character {control}")).hint("remove it, or write a blank")
+        Failure::usage(format!("{field} has the control character {control}")).hint("remove it, or write a blank")
     })
 }

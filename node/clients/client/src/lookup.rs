@@ -16,7 +16,7 @@ use redlatch_types::{Canonical, Digest, HumanKeyId, IntentDigest, TransactionId}
 use crate::checks::CheckedCommit;
 use crate::client::Client;
 use crate::escape;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::intent::cause::NODE_TIMEOUT;
 use crate::snapshot::Meter;
 use crate::tail::Tail;
@@ -54,10 +54,12 @@ impl Client {
         };
         let Some(request) = request else { return found };
         let entry = self.landing_request(request).await?;
-        Err(usage(&format!("{typed} is a landing request, and persons answer an intent")).hint(match entry.intent {
-            Some(intent) if entry.state == "persons" => format!("run this command with its intent {intent}"),
-            _ => format!("the request does not wait for persons: see redlatch queue show {typed}"),
-        }))
+        Err(Failure::usage(format!("{typed} is a landing request, and persons answer an intent")).hint(
+            match entry.intent {
+                Some(intent) if entry.state == "persons" => format!("run this command with its intent {intent}"),
+                _ => format!("the request does not wait for persons: see redlatch queue show {typed}"),
+            },
+        ))
     }
 
     /// The landing request that these digits name, among all requests of the journal.

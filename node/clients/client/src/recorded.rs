@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use redlatch_base::{config, file};
 
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::git::Git;
 use crate::{environment, escape};
 
@@ -63,7 +63,7 @@ impl CloneRecord {
         let text = format!("this clone uses the organism in {}, but {flaw}", escape::line(&folder.to_string_lossy()));
         let hint = "run redlatch dev DIR --repo . again, or pass --dir or --config; \
                     git config --remove-section redlatch removes the record";
-        Some(Err(usage(&text).hint(hint)))
+        Some(Err(Failure::usage(text).hint(hint)))
     }
 
     /// Records the organism in this folder, in place of an earlier one.

@@ -63,8 +63,7 @@ impl Client {
         };
         let policy = read_policy(&self.config.policy)?;
         let policy = self.rosters.policy(&policy).map_err(|error| {
-            Failure::new(ExitCode::Usage, error.to_string())
-                .hint("update the trust policy: redlatch trust-policy update")
+            Failure::usage(error.to_string()).hint("update the trust policy: redlatch trust-policy update")
         })?;
         let proof = Receipt::parse(receipt.as_bytes()).map_err(|error| bad(error.to_string()))?;
         let event = Event::from_canonical(&proof.leaf).map_err(|error| bad(error.to_string()))?;

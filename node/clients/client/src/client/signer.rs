@@ -1,6 +1,5 @@
 //! A subject that signs its commands.
 
-use redlatch_base::exit::ExitCode;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
     CausalEnvelopeV1, ChallengeRequestV1, CheckRequestV1, ClientIdentityV1, EvidenceActV1, Ingress, MissionCommandV1,
@@ -91,7 +90,7 @@ impl Signer {
     pub fn no_repository(&self) -> Failure {
         let subject = &self.subject.subject_id;
         let text = format!("{subject} is enrolled for no repository");
-        Failure::new(ExitCode::Usage, text).hint("configure the key of a subject that is enrolled for the repository")
+        Failure::usage(text).hint("configure the key of a subject that is enrolled for the repository")
     }
 
     /// Signs a record as this subject.

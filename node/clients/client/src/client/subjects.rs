@@ -8,7 +8,7 @@ use redlatch_types::in_force::AdmittedV1;
 use redlatch_types::records::{ActorKind, ClientIdentityV1};
 
 use super::Client;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 
 impl Client {
     /// The subjects that a majority of the nodes lists. From now on the client accepts their admitted TLS keys.
@@ -38,13 +38,13 @@ impl Client {
         let mut brains = self.agreed_subjects("the brain's key").await?;
         brains.retain(|it| it.actor_kind == ActorKind::Brain && it.revoked_at_optional.is_none());
         if brains.is_empty() {
-            return Err(usage("the organism has no brain").hint("admit one, or ask your clone with --local"));
+            return Err(Failure::usage("the organism has no brain").hint("admit one, or ask your clone with --local"));
         }
         if brains.len() > 1 {
             brains.retain(|it| it.scopes.iter().any(|it| it.as_str() == repository));
         }
         let [brain] = &brains[..] else {
-            return Err(usage("several brains are enrolled")
+            return Err(Failure::usage("several brains are enrolled")
                 .hint("name a repository that only one of them serves with --repository"));
         };
         let name = brain.subject_id.as_str();

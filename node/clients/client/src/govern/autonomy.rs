@@ -24,7 +24,7 @@ use redlatch_types::receipt::{Receipt, Verified, verify_for};
 use crate::answer::Autonomy;
 use crate::client::Client;
 use crate::config::read_policy;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::snapshot::Meter;
 use crate::tail::Tail;
 use stored::StoredCount;
@@ -46,9 +46,8 @@ impl Client {
         if let Some(subject) = subject {
             answer.standings.retain(|it| it.subject == subject.as_str());
             if answer.standings.is_empty() {
-                return Err(
-                    usage(&format!("{subject} is no measured agent or reviewer")).hint("redlatch autonomy lists them")
-                );
+                return Err(Failure::usage(format!("{subject} is no measured agent or reviewer"))
+                    .hint("redlatch autonomy lists them"));
             }
         }
         Ok(answer)

@@ -32,7 +32,6 @@ pub mod verifiers;
 
 use std::path::Path;
 
-use redlatch_base::exit::ExitCode;
 use redlatch_base::file;
 use redlatch_base::world::Monotonic;
 use redlatch_journal::IndexKey;
@@ -52,7 +51,7 @@ use crate::answer::Proposed;
 use crate::client::Client;
 use crate::client::Signer;
 use crate::client::request::{Content, Request};
-use crate::failure::{Failure, refused, unexpected_answer, usage};
+use crate::failure::{Failure, refused, unexpected_answer};
 use crate::follow_up::{Answered, FollowUp};
 use crate::govern::approve::fetch_intent;
 use crate::in_force::InForce;
@@ -348,11 +347,11 @@ fn rescoped(
 
 fn find_subject<'a>(in_force: &'a InForce, name: &SubjectId) -> Result<&'a ClientIdentityV1, Failure> {
     let found = in_force.subjects.iter().find(|it| it.subject_id == *name);
-    found.ok_or_else(|| usage(&format!("no subject is named {name}")))
+    found.ok_or_else(|| Failure::usage(format!("no subject is named {name}")))
 }
 
 fn text(what: &str, value: &str) -> Result<Text, Failure> {
-    Text::new(value).map_err(|error| Failure::new(ExitCode::Usage, format!("{what}: {error}")))
+    Text::new(value).map_err(|error| Failure::usage(format!("{what}: {error}")))
 }
 
 fn promotion(it: &Promotion, in_force: &InForce, now: u64, reporter: &Reporter) -> Result<GrantPayload, Failure> {
@@ -378,7 +377,7 @@ fn promoted(
     if let Some(old) = old {
         let next = Tier::ALL.iter().copied().find(|tier| *tier > old.max_tier);
         return Ok(AutonomyGrantV1 {
-            max_tier: next.ok_or_else(|| usage("the grant already has the highest tier, A5"))?,
+            max_tier: next.ok_or_else(|| Failure::usage("the grant already has the highest tier, A5"))?,
             promotion_receipt_id: Digest::ZERO,
             issued_at: now,
             expires_at,
@@ -388,7 +387,7 @@ fn promoted(
     }
     let known = in_force.grants.iter().flat_map(|(it, _)| &it.resource_environment_scope);
     if let Some(flaw) = parse::flaws(&promotion.resources, &promotion.actions, known).first() {
-        return Err(usage(&format!("--resource {flaw}")));
+        return Err(Failure::usage(format!("--resource {flaw}")));
     }
     let lists = [
         ("--action", promotion.actions.len()),
@@ -400,7 +399,7 @@ fn promoted(
     }
     let subject = promotion.subject.clone();
     Ok(AutonomyGrantV1 {
-        subject_id: subject.ok_or_else(|| usage("--subject is missing"))?,
+        subject_id: subject.ok_or_else(|| Failure::usage("--subject is missing"))?,
         role_id: promotion.role.clone(),
         mode: promotion.mode.unwrap_or(in_force.epoch.active_mode),
         max_tier: promotion.tier,
@@ -427,7 +426,7 @@ pub fn key_record(path: &Path) -> Result<HumanKeyV1, Failure> {
     let bytes = file::read_file(path)?;
     HumanKeyV1::from_canonical(&bytes).map_err(|error| {
         let text = format!("{} is not the record of a key: {error}", path.display());
-        Failure::new(ExitCode::Usage, text)
+        Failure::usage(text)
     })
 }
 
@@ -439,11 +438,11 @@ fn reset(cause: &str, grounds: &[u64], in_force: &InForce, reporter: &Reporter) 
     numbers.sort();
     numbers.dedup();
     if numbers.is_empty() {
-        return Err(Failure::new(ExitCode::Usage, "there is nothing to reset: nothing is frozen"));
+        return Err(Failure::usage("there is nothing to reset: nothing is frozen"));
     }
     let cause = text("--cause", cause)?;
     if cause.as_str().trim().is_empty() {
-        return Err(Failure::new(ExitCode::Usage, "--cause is empty: say what went wrong and how it was repaired"));
+        return Err(Failure::usage("--cause is empty: say what went wrong and how it was repaired"));
     }
     let reset = ResetPayload { grounds: numbers, cause };
     if !names_every_ground(in_force.grounds.iter(), &reset) {

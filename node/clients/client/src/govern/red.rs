@@ -92,7 +92,7 @@ impl Client {
 
 async fn raise(client: &Client, arguments: &Raise) -> Result<Raised, Failure> {
     if arguments.reason.trim().is_empty() {
-        return Err(Failure::new(ExitCode::Usage, "--reason is empty: an order says why")
+        return Err(Failure::usage("--reason is empty: an order says why")
             .hint("describe the reason for the people who will read it"));
     }
     let order_id = arguments.order_id.unwrap_or_else(random);
@@ -142,7 +142,7 @@ async fn intent_to_undo(client: &Client, arguments: &Raise) -> Result<Option<Sov
         return Ok(None);
     }
     let RedScope::Intent(intent) = arguments.scope else {
-        return Err(Failure::new(ExitCode::Usage, "the verb rollback needs --scope intent:DIGEST")
+        return Err(Failure::usage("the verb rollback needs --scope intent:DIGEST")
             .hint("each intent has its own rollback plan"));
     };
     let named = frozen_intent(client, intent).await?;

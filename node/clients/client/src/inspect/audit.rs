@@ -24,7 +24,7 @@ use redlatch_types::time::rfc3339;
 
 use crate::answer::AuditedBranch;
 use crate::config::read_policy;
-use crate::failure::{Failure, Unsuccessful, usage};
+use crate::failure::{Failure, Unsuccessful};
 use crate::git::{Git, GitError, full_ref};
 use crate::receipt::Rejection;
 use compare::Graph;
@@ -76,14 +76,16 @@ impl Audit {
         // A graft would hide the real parents of a commit.
         let git = Git::in_folder(&self.source).with("GIT_GRAFT_FILE", "/dev/null");
         if git.is_shallow() {
-            return Err(usage("a shallow clone hides commits, so it cannot be audited").hint("git fetch --unshallow"));
+            return Err(
+                Failure::usage("a shallow clone hides commits, so it cannot be audited").hint("git fetch --unshallow")
+            );
         }
         let (reference, head) = self.find_branch(&git)?;
         let graph = Graph::parse(&String::from_utf8_lossy(&git.run(&[&Graph::LIST[..], &[&head, "--"]].concat())?));
         let since = self.since.as_ref().map(|name| {
             let found = commit_of(&git, name)?.filter(|it| graph.has(it));
             found.ok_or_else(|| {
-                usage(&format!("{name} is not a commit of {}", self.branch))
+                Failure::usage(format!("{name} is not a commit of {}", self.branch))
                     .hint("if the branch had this commit, it was moved back: audit it since an earlier commit")
             })
         });
@@ -108,7 +110,9 @@ impl Audit {
             repositories = [named.clone()].into();
         }
         if repositories.len() > 1 {
-            return Err(usage("the receipts name several repositories").hint("name this one with --repository"));
+            return Err(
+                Failure::usage("the receipts name several repositories").hint("name this one with --repository")
+            );
         }
         let branch =
             repositories.pop_first().map(|repository| GitRef { repository, reference: Text::lossy(&answer.reference) });
@@ -129,7 +133,7 @@ impl Audit {
                 return Ok((reference, git.named_commit(&id)?.0.to_string()));
             }
         }
-        Err(usage(&format!("this clone has no branch {typed}")).hint("git branch --all lists the branches"))
+        Err(Failure::usage(format!("this clone has no branch {typed}")).hint("git branch --all lists the branches"))
     }
 }
 
@@ -163,10 +167,12 @@ fn commit_of(git: &Git, name: &str) -> Result<Option<String>, GitError> {
 
 /// The leaves that the clone proves. Adds the rejected receipts to the answer.
 async fn read_leaves(git: &Git, policy: &Policy, answer: &mut AuditedBranch) -> Result<Leaves, Failure> {
-    let commit =
-        commit_of(git, RECEIPTS)?.ok_or_else(|| usage("this clone has no journal receipts").hint(fetch_hint()))?;
+    let commit = commit_of(git, RECEIPTS)?
+        .ok_or_else(|| Failure::usage("this clone has no journal receipts").hint(fetch_hint()))?;
     let listed = files::list(git, &commit).await.map_err(|error| match git.promisor() {
-        Some(_) => usage("this partial clone lacks the files of the receipts").hint("clone again without --filter"),
+        Some(_) => {
+            Failure::usage("this partial clone lacks the files of the receipts").hint("clone again without --filter")
+        }
         None => error.into(),
     })?;
     let mut leaves = Leaves::default();

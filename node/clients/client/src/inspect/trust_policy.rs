@@ -108,8 +108,7 @@ fn prepare(old: &Policy, mark: Option<RosterEpoch>, rosters: &RosterChain) -> Re
 /// The roster that the file names. A file published with a genesis, or written by hand, names none.
 fn read_mark(path: &Path) -> Result<Option<RosterEpoch>, Failure> {
     let bytes = file::read_file(path)?;
-    let text =
-        text::decode(&bytes).map_err(|error| Failure::new(ExitCode::Usage, format!("{}: {error}", path.display())))?;
+    let text = text::decode(&bytes).map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?;
     let mut marks = text.lines().filter_map(|line| line.strip_prefix(MARK));
     let Some(mark) = marks.next() else {
         return Ok(None);
@@ -117,7 +116,7 @@ fn read_mark(path: &Path) -> Result<Option<RosterEpoch>, Failure> {
     let epoch = mark.trim().parse().map(RosterEpoch);
     epoch.map(Some).map_err(|_| {
         let text = format!("{}: `{MARK}{mark}` is not a roster number", path.display());
-        Failure::new(ExitCode::Usage, text)
+        Failure::usage(text)
     })
 }
 

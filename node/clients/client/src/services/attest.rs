@@ -37,7 +37,7 @@ use rustix::process::Pid;
 use crate::answer::Attested;
 use crate::client::{Client, Signer, random};
 use crate::environment;
-use crate::failure::{Failure, Unsuccessful, usage};
+use crate::failure::{Failure, Unsuccessful};
 use crate::git::{Git, ObjectId};
 use crate::in_force::repository_at;
 use crate::limits::bounded;
@@ -221,7 +221,7 @@ impl Client {
 async fn attest(client: &Client, arguments: &Attest) -> Result<(Attested, Option<Failure>), Failure> {
     let command: Text = bounded("--command", &arguments.command)?;
     if command.as_str().trim().is_empty() {
-        return Err(usage("--command is empty"));
+        return Err(Failure::usage("--command is empty"));
     }
     let outputs = outputs(arguments, client.reporter())?;
     // The receipt names the organism's epoch. Use the newest one that a node proves, or else the known one.
@@ -262,13 +262,13 @@ fn outputs(arguments: &Attest, reporter: &Reporter) -> Result<Outputs, Failure> 
         (None, Some(_)) => arguments.out.with_extension("log"),
         (None, None) => {
             let out = arguments.out.display();
-            return Err(usage(&format!("{out} is not a regular file, so the log cannot be written beside it"))
+            return Err(Failure::usage(format!("{out} is not a regular file, so the log cannot be written beside it"))
                 .hint("choose a file for the log with --log"));
         }
     };
     let log = reporter.destination(&log_name)?;
     if log == receipt && !matches!(log, Destination::Stream(_)) {
-        return Err(usage("--out and --log name the same file"));
+        return Err(Failure::usage("--out and --log name the same file"));
     }
     Ok(Outputs { receipt, log, log_name })
 }
@@ -350,7 +350,7 @@ fn repository(arguments: &Attest, signer: &Signer) -> Result<Name, Failure> {
                 .or_else(|| repository_at(&arguments.repo, &[], scopes));
             found
                 .cloned()
-                .ok_or_else(|| usage("this runner may use several repositories: choose one with --repository"))
+                .ok_or_else(|| Failure::usage("this runner may use several repositories: choose one with --repository"))
         }
     }
 }

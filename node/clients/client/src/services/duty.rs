@@ -34,7 +34,7 @@ pub use packet::{Packet, Remark, SeatOrders};
 use crate::client::request::Request;
 use crate::client::{Client, Signer};
 use crate::clone::Remote;
-use crate::failure::{Failure, refused, unexpected_answer, usage};
+use crate::failure::{Failure, refused, unexpected_answer};
 use crate::git::ObjectId;
 use crate::in_force::InForce;
 use crate::progress::Reporter;
@@ -68,7 +68,7 @@ impl Client {
         let added = rules.repositories.iter().find(|it| it.name == *name);
         let address = self.config().address_of(name.as_str()).or(added.map(|it| it.url.as_str()));
         address.map(str::to_owned).ok_or_else(|| {
-            usage(&format!(
+            Failure::usage(format!(
                 "`repositories.{name}` is not set in the configuration of {}",
                 self.credentials().identity().name
             ))

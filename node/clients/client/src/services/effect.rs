@@ -401,7 +401,7 @@ impl ReportTarget {
     /// The head in `--head`, or else the head that fits the outcome.
     fn observed(&self, outcome: OutcomeKind, head: Option<&str>) -> Result<Bytes, Failure> {
         if let Some(text) = head {
-            let refuse = |error| Failure::new(ExitCode::Usage, format!("--head: {error}"));
+            let refuse = |error| Failure::usage(format!("--head: {error}"));
             return hex::decode(text).map(Bytes).map_err(refuse);
         }
         Ok(match outcome {

@@ -40,7 +40,7 @@ pub use review::{Material, ProvenLanding};
 
 use crate::checks::cause::{SETUP_OUTAGE, has_finding};
 use crate::client::Client;
-use crate::failure::{Failure, refused, usage};
+use crate::failure::{Failure, refused};
 use crate::progress::Reporter;
 use crate::services::attest::isolated::{Ran, Workspace};
 use crate::services::attest::{Attest, Cache, CiReader, Sandbox, checkout, ci, source};
@@ -129,7 +129,7 @@ impl ProvenJob {
         }
         match Rebuild::new(git, request, &land.old).check(&land.new).await {
             Err(fault @ BuildError::Git(_)) => Err(Failure::new(ExitCode::Error, fault.to_string())),
-            checked => Ok(checked.err().map(|it| usage(&it.to_string()))),
+            checked => Ok(checked.err().map(|it| Failure::usage(it.to_string()))),
         }
     }
 
@@ -143,15 +143,18 @@ impl ProvenJob {
         if self.ci.is_none() {
             let text =
                 format!("the runner cannot read the forge's CI: add [ci.{}] to its configuration", check.repository);
-            return Ok(Some(usage(&text)));
+            return Ok(Some(Failure::usage(text)));
         }
         if self.protection.covers(ci::BRANCHES) {
-            return Ok(Some(usage(&format!("the forge's CI cannot start, because {} is protected", ci::BRANCHES))));
+            return Ok(Some(Failure::usage(format!(
+                "the forge's CI cannot start, because {} is protected",
+                ci::BRANCHES
+            ))));
         }
         if redefines(changed) {
             let text =
                 format!("a runner starts no CI with a changed definition: use redlatch land --waive {}", check.name);
-            return Ok(Some(usage(&text)));
+            return Ok(Some(Failure::usage(text)));
         }
         let head = self.head_of(&self.base_branch())?.and_then(|it| hex::decode(it).ok()).unwrap_or_default();
         if redefines(&workspace.paths_against(&Bytes(head)).await?) {
@@ -317,7 +320,7 @@ impl Client {
         let name = job.check.repository.as_str();
         let address = self.config().address_of(name).or(job.url_optional.as_ref().map(Text::as_str));
         let address = address.ok_or_else(|| {
-            usage(&format!("this runner does not know where the repository {name} is"))
+            Failure::usage(format!("this runner does not know where the repository {name} is"))
                 .hint(format!("set `repositories.{name}` to its path or URL"))
         })?;
         let rules = client.in_force().await?;

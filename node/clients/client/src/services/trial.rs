@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::checks::cause::likely_cause;
 use crate::checks::log_end;
 use crate::escape;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::git::{Git, ObjectId};
 use crate::services::attest::isolated::Workspace;
 use crate::services::attest::observe::{REPORTED_FAILURE, REPORTS_VARIABLE};
@@ -90,7 +90,7 @@ pub async fn run(
     sandbox: &dyn Sandbox,
 ) -> Result<Trial, Failure> {
     let (branch, id) = crate::clone::default_branch(&Git::in_folder(Path::new(".")), repo)?
-        .ok_or_else(|| usage(&format!("{repo} has no default branch")))?;
+        .ok_or_else(|| Failure::usage(format!("{repo} has no default branch")))?;
     let branch = branch.trim_start_matches("refs/heads/");
     let id = hex::encode(id);
     let attest = Attest::of(check.name.clone(), &check.repository, repo, &id, &check.command, check.time_limit_seconds);

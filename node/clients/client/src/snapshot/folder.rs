@@ -192,7 +192,7 @@ pub fn replay(folder: &TileFolder, to: Option<u64>, reporter: &Reporter) -> Resu
     let to = to.unwrap_or(size);
     if to > size {
         let text = format!("{} has only {size} leaves", folder.path().display());
-        return Err(Failure::new(ExitCode::Usage, text));
+        return Err(Failure::usage(text));
     }
     replay_first(folder, size, to, None, reporter)
 }

@@ -3,7 +3,6 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use redlatch_base::exit::ExitCode;
 use redlatch_base::text::cut_list;
 use redlatch_tiles::TileFolder;
 
@@ -30,7 +29,7 @@ pub(super) fn no_journal(path: &Path) -> Failure {
         let hint = "name the folder that redlatch snapshot save has written";
         ("does not exist", hint.to_owned())
     };
-    Failure::new(ExitCode::Usage, format!("{shown} {what}")).hint(hint)
+    Failure::usage(format!("{shown} {what}")).hint(hint)
 }
 
 fn file_hint(path: &Path) -> String {

@@ -107,7 +107,7 @@ fn decide_again(folder: &TileFolder, to: Option<u64>, reporter: &Reporter) -> Re
         // The size is the user's choice, so the folder can still be good.
         Some(to) => {
             let text = format!("the state after {to} leaves has no digest: {fault}");
-            Failure::new(ExitCode::Usage, text).hint("choose a larger size")
+            Failure::usage(text).hint("choose a larger size")
         }
         None => cut_off(&fault),
     })

@@ -196,7 +196,7 @@ mod tests {
 
     #[tokio::test]
     async fn keeps_the_code_cause_and_hint_of_a_failure() {
-        let failure = Failure::new(ExitCode::Usage, "no such commit").hint("fetch it");
+        let failure = Failure::usage("no such commit").hint("fetch it");
         let printed = serde_json::to_string(&Failed::from(&failure)).unwrap();
         let script = format!("echo '{printed}'; exit 2");
         assert_eq!(ask(&script, LONG).await, Err(failure));

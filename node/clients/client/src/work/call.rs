@@ -27,7 +27,7 @@ use redlatch_types::{Bytes, Canonical, Digest, EventId, IntentDigest, Name, Refu
 use crate::answer::{Actions, Called, DefinedAction, EventView, IntentReport};
 use crate::client::request::Content;
 use crate::client::{Client, Signer, TIME_LIMIT_MAX};
-use crate::failure::{Failure, Unsuccessful, refused, unexpected_answer, usage};
+use crate::failure::{Failure, Unsuccessful, refused, unexpected_answer};
 use crate::follow_up::FollowUp;
 use crate::govern::approve::fetch_intent;
 use crate::govern::propose::{Terms, waiting_intent};
@@ -215,9 +215,9 @@ async fn realm_of(client: &Client, (signer, rules): (&Signer, &InForce), call: &
     }
     match &realms[..] {
         [only] => Ok(only.clone()),
-        [] => Err(usage(&format!("no effector has this action for {}", signer.subject.subject_id))
+        [] => Err(Failure::usage(format!("no effector has this action for {}", signer.subject.subject_id))
             .hint("redlatch effect actions lists the actions; docs/guides/calls.md says how to add an effector")),
-        _ => Err(usage("several effectors may have this action").hint("name the realm with --realm")),
+        _ => Err(Failure::usage("several effectors may have this action").hint("name the realm with --realm")),
     }
 }
 
@@ -351,7 +351,7 @@ async fn finish(
     let client = &client.for_call().await?;
     let frozen = fetch_intent(client, intent).await?;
     let realm = &call_of(&frozen)
-        .ok_or_else(|| usage("this intent is no call").hint("redlatch intent show describes it"))?
+        .ok_or_else(|| Failure::usage("this intent is no call").hint("redlatch intent show describes it"))?
         .swap
         .resource
         .realm;

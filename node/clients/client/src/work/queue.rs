@@ -30,7 +30,7 @@ use crate::answer::{Queue, QueueEntry};
 use crate::client::request::Request;
 use crate::client::{Client, Signer};
 use crate::escape;
-use crate::failure::{Failure, refused, usage};
+use crate::failure::{Failure, refused};
 
 /// How long an act on a request is valid, in state time.
 const ACT_TTL_MS: u64 = 60 * 1_000;
@@ -149,7 +149,8 @@ impl Client {
         if let Some(open) = listing.find(id) {
             return Ok(listing.describe(open));
         }
-        let unknown = || usage(&format!("the journal has no landing request {id}")).hint("redlatch queue lists them");
+        let unknown =
+            || Failure::usage(format!("the journal has no landing request {id}")).hint("redlatch queue lists them");
         let end = client.request_end(id).await?.ok_or_else(unknown)?;
         client.ended_request(id, &end).await
     }
@@ -210,7 +211,7 @@ impl Client {
         let (signer, in_force) = client.signer().await?;
         if in_force.feature_level < TEAM_LEVEL {
             let text = format!("moving a request needs feature level {TEAM_LEVEL}");
-            return Err(usage(&text).hint("an operator runs redlatch raise-level"));
+            return Err(Failure::usage(text).hint("an operator runs redlatch raise-level"));
         }
         match client.act_on_queue(&signer, &QueueActV1::Front(id)).await? {
             Ok(_) => self.landing_request(id).await,
@@ -232,9 +233,12 @@ impl Client {
     async fn end_request(&self, id: Digest, cause: RequestEnd, remarks: &[String]) -> Result<QueueEntry, Failure> {
         let one_line = remarks.iter().map(|it| Vec::from_iter(it.split_whitespace()).join(" "));
         let remarks: Result<Vec<Text>, _> = one_line.filter(|it| !it.is_empty()).map(|it| Text::new(&it)).collect();
-        let remarks = remarks.map_err(|it| usage(&format!("a reason or comment is invalid: {it}")))?;
+        let remarks = remarks.map_err(|it| Failure::usage(format!("a reason or comment is invalid: {it}")))?;
         if !(1..=REQUEST_REMARKS_MAX).contains(&remarks.len()) {
-            return Err(usage(&format!("give 1 to {REQUEST_REMARKS_MAX} reasons and comments, not {}", remarks.len())));
+            return Err(Failure::usage(format!(
+                "give 1 to {REQUEST_REMARKS_MAX} reasons and comments, not {}",
+                remarks.len()
+            )));
         }
         let client = self.for_call().await?;
         let (signer, _) = client.signer().await?;

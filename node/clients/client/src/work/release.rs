@@ -30,7 +30,7 @@ use redlatch_types::{MissionNumber, Name};
 
 use crate::answer::ReleaseReport;
 use crate::client::Client;
-use crate::failure::{Failure, Unsuccessful, usage};
+use crate::failure::{Failure, Unsuccessful};
 use crate::git::{Git, ObjectId};
 use crate::work::call::transfer::Store;
 use crate::work::mission::facts::{candidates, fetch_brief, fetch_live, fetch_state, fetch_unproven_brief};
@@ -100,8 +100,9 @@ impl Client {
     /// The manifest of a release, as a receipt proves it.
     async fn release_manifest(&self, mission: MissionNumber) -> Result<ManifestV1, Failure> {
         let client = &self.for_call().await?;
-        let none =
-            || usage(&format!("{} is no release", mission.id())).hint("redlatch release show shows the latest one");
+        let none = || {
+            Failure::usage(format!("{} is no release", mission.id())).hint("redlatch release show shows the latest one")
+        };
         if !(1..=fetch_live(client, Some(mission)).await?.last).contains(&mission.0) {
             return Err(none());
         }
@@ -159,7 +160,7 @@ async fn earlier(
     match released(client, &name, version).await? {
         Some(it) if it.manifest.commit.0 != commit.bytes() => {
             let text = format!("{} has released {name} {version} from another commit", it.mission.id());
-            Err(usage(&text).hint("choose a new version"))
+            Err(Failure::usage(text).hint("choose a new version"))
         }
         released => Ok(released.map(|it| it.mission)),
     }
@@ -228,7 +229,7 @@ async fn latest(client: &Client) -> Result<MissionNumber, Failure> {
             latest = Some(mission);
         }
     }
-    latest.ok_or_else(|| usage("there is no release yet").hint("redlatch release new VERSION begins one"))
+    latest.ok_or_else(|| Failure::usage("there is no release yet").hint("redlatch release new VERSION begins one"))
 }
 
 fn unreadable(fault: impl std::fmt::Display) -> Failure {

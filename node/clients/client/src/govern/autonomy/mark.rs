@@ -13,7 +13,7 @@ use redlatch_types::{Canonical, IntentDigest, Refusal};
 use super::Ledger;
 use crate::answer::Marked;
 use crate::client::Client;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::git::Git;
 use crate::govern::approve::fetch_intent;
 use crate::lookup::{LookupError, ShortId, frozen_intent};
@@ -56,7 +56,7 @@ impl Client {
             client.read_leaves(&mut ledger, observe).await?;
         }
         match found.len() {
-            0 => Err(usage(&format!("{name} is no intent, and no landing has moved a ref to it"))
+            0 => Err(Failure::usage(format!("{name} is no intent, and no landing has moved a ref to it"))
                 .hint("name the last commit of the landing, or its intent: redlatch journal tail lists both")),
             1 => Ok((found.into_values().flatten().collect(), ledger)),
             _ => Err(LookupError::ambiguous("commit or intent", name, found.into_keys()).into()),
@@ -69,10 +69,10 @@ impl Client {
     /// # Errors
     /// [`Failure`] without an evidence rule, if the action had no effect, or if the client is no person or operator.
     pub async fn mark_wrong(&self, digest: IntentDigest, reason: &str) -> Result<Marked, Failure> {
-        let reason =
-            Text::new(reason.trim()).map_err(|fault| usage(&format!("the reason cannot be recorded: {fault}")))?;
+        let reason = Text::new(reason.trim())
+            .map_err(|fault| Failure::usage(format!("the reason cannot be recorded: {fault}")))?;
         if reason.as_str().is_empty() {
-            return Err(usage("the reason is empty").hint("say what was wrong"));
+            return Err(Failure::usage("the reason is empty").hint("say what was wrong"));
         }
         let client = &self.for_call().await?;
         let refused = |text: &str| Failure::of_refusal(Refusal::WrongState, format!("refused: wrong_state: {text}"));

@@ -7,7 +7,7 @@ use redlatch_types::records::{ActionPayload, BlockPayload, BlockV1, GitRef, Risk
 use super::check::{Check, check_usable, completed};
 use super::{parse, text};
 use crate::client::request::Content;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::git::full_ref;
 use crate::in_force::InForce;
 use crate::progress::Reporter;
@@ -42,9 +42,9 @@ impl Block {
 
     pub(super) fn ratification(&self, in_force: &InForce, reporter: &Reporter) -> Result<ActionPayload, Failure> {
         if let Some(flaw) = ref_name_flaw(&self.branch) {
-            return Err(usage(&format!("--branch {flaw}")));
+            return Err(Failure::usage(format!("--branch {flaw}")));
         }
-        let paths = parse::patterns(&self.paths).map_err(|flaw| usage(&format!("--path {flaw}")))?;
+        let paths = parse::patterns(&self.paths).map_err(|flaw| Failure::usage(format!("--path {flaw}")))?;
         let branch = GitRef {
             repository: named(self.repository.as_ref(), in_force)?,
             reference: text("--branch", &full_ref(&self.branch))?,
@@ -83,13 +83,14 @@ pub(super) fn archival(repository: Option<&Name>, name: &Name, in_force: &InForc
 
 fn named(repository: Option<&Name>, in_force: &InForce) -> Result<Name, Failure> {
     let name = in_force.named_repository(repository.map_or("", Name::as_str))?;
-    Name::new(&name).map_err(|fault| usage(&fault.to_string()))
+    Name::new(&name).map_err(|fault| Failure::usage(fault.to_string()))
 }
 
 /// Refuses a change that the journal would refuse without naming the reason.
 fn checked(change: BlockPayload, name: &Name, in_force: &InForce) -> Result<ActionPayload, Failure> {
     let next = in_force.constitution.after_block_change(&change).map_err(|fault| fault.to_string());
-    next.and_then(|it| check_usable(&it, in_force))
-        .map_err(|fault| usage(&format!("block {name}: {fault}")).hint("redlatch block list shows the blocks"))?;
+    next.and_then(|it| check_usable(&it, in_force)).map_err(|fault| {
+        Failure::usage(format!("block {name}: {fault}")).hint("redlatch block list shows the blocks")
+    })?;
     Ok(ActionPayload::BlockChange(Box::new(change)))
 }

@@ -15,7 +15,7 @@ use redlatch_types::records::{ActionPayload, BuildsV1, RosterPayload};
 use crate::answer::{PartyBuild, ReleasedBuilds};
 use crate::client::Client;
 use crate::client::request::Content;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::in_force::InForce;
 
 /// A change of the roster's lists of builds. A role without an entry keeps its list.
@@ -62,7 +62,7 @@ impl Build {
             Build::Known(digest) => Ok(*digest),
             Build::Executable(path) => file::digest_file(path)
                 .map_err(|it| Failure::from(it).hint("name an executable, or its SHA-256 as 64 digits")),
-            Build::Any => Err(usage("`any` removes a list, so it cannot stand beside a build")),
+            Build::Any => Err(Failure::usage("`any` removes a list, so it cannot stand beside a build")),
         }
     }
 }
@@ -145,12 +145,14 @@ impl Builds {
     /// Refuses a list that the feature level lacks, and `any` where the boot policy needs the list.
     fn allowed_by(&self, rules: &InForce) -> Result<&Builds, Failure> {
         if !self.services.is_empty() && rules.feature_level < SERVICE_BUILDS_LEVEL {
-            return Err(usage(&format!("a list of builds for services needs feature level {SERVICE_BUILDS_LEVEL}"))
-                .hint("upgrade every party, and run redlatch raise-level"));
+            return Err(Failure::usage(format!(
+                "a list of builds for services needs feature level {SERVICE_BUILDS_LEVEL}"
+            ))
+            .hint("upgrade every party, and run redlatch raise-level"));
         }
         let removes_list = [&self.nodes, &self.verifiers, &self.services].iter().any(|it| it.contains(&Build::Any));
         if removes_list && BootPolicy::of(&rules.kernel) == BootPolicy::Refuse {
-            return Err(usage("the boot policy allows only listed builds, so it needs its lists")
+            return Err(Failure::usage("the boot policy allows only listed builds, so it needs its lists")
                 .hint("list the build, or end that policy: redlatch root draft --boot-policy alarm"));
         }
         Ok(self)
@@ -163,12 +165,12 @@ impl Builds {
             services: self.next_list(&listed.services, &self.services)?,
         };
         if next == *listed {
-            return Err(usage("the roster has these lists of builds already").hint("redlatch upgrade check shows them"));
+            return Err(Failure::usage("the roster has these lists of builds already")
+                .hint("redlatch upgrade check shows them"));
         }
         if !next.is_valid() {
-            return Err(
-                usage(&format!("a list can have {BUILDS_MAX} builds")).hint("drop the earlier ones with --only")
-            );
+            return Err(Failure::usage(format!("a list can have {BUILDS_MAX} builds"))
+                .hint("drop the earlier ones with --only"));
         }
         Ok(ActionPayload::RosterChange(Box::new(RosterPayload::Builds(next))))
     }

@@ -11,7 +11,7 @@ use super::test_paths::usual_test_paths;
 use super::{Ci, defining_paths, parse};
 use crate::client::request::Content;
 use crate::client::unmatched::Definition;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::git::Git;
 use crate::in_force::InForce;
 use crate::services::attest::{check_passable, ci};
@@ -237,10 +237,12 @@ pub(super) fn amended(check: &Check, in_force: &InForce, now: u64) -> Result<Con
     if check.command.is_empty() && check.ci.is_none() {
         let is_removed = next.checks != in_force.constitution.checks;
         let text = format!("{} has no check named {}", check.repository, check.name);
-        return is_removed.then_some(next).ok_or_else(|| usage(&text).hint("redlatch constitution lists the checks"));
+        return is_removed
+            .then_some(next)
+            .ok_or_else(|| Failure::usage(text).hint("redlatch constitution lists the checks"));
     }
     next.checks.push(completed(check, in_force)?);
-    check_usable(&next, in_force).map_err(|it| usage(&it))?;
+    check_usable(&next, in_force).map_err(Failure::usage)?;
     Ok(next)
 }
 
@@ -250,9 +252,8 @@ pub(super) fn completed(mut check: Check, in_force: &InForce) -> Result<CheckV1,
         check.runners = runners(in_force, &check.repository);
     }
     if check.runners.is_empty() {
-        return Err(
-            usage(&format!("{} has no runner", check.repository)).hint("enrol one with redlatch enrol, and admit it")
-        );
+        return Err(Failure::usage(format!("{} has no runner", check.repository))
+            .hint("enrol one with redlatch enrol, and admit it"));
     }
     let mut options = check.options();
     if options.protection == TestProtection::Paths && check.ci.is_none() && in_force.feature_level >= TEAM_LEVEL {
@@ -263,7 +264,7 @@ pub(super) fn completed(mut check: Check, in_force: &InForce) -> Result<CheckV1,
             old.map_or(TestProtection::Scripts, |it| it.options().protection.max(TestProtection::Scripts));
         check = check.with_options(options);
     }
-    check.with_defaults(in_force.feature_level).record().map_err(|it| usage(&it))
+    check.with_defaults(in_force.feature_level).record().map_err(Failure::usage)
 }
 
 /// The enrolled runners of a repository.

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use redlatch_base::config::{self, Sources};
-use redlatch_base::exit::ExitCode;
 use redlatch_base::text::pasted_id;
 use redlatch_link::spelling::pattern_flaw;
 use redlatch_types::records::{
@@ -124,9 +123,9 @@ pub(super) fn edited(
     reporter: &Reporter,
 ) -> Result<ConstitutionV1, Failure> {
     let current = &in_force.constitution;
-    let usage = |what: String| Failure::new(ExitCode::Usage, format!("{}: {what}", path.display()));
+    let invalid = |what: String| Failure::usage(format!("{}: {what}", path.display()));
     let edited: Edited = config::load(&Sources::none().file(path))?;
-    let next = edited.apply(current, now).map_err(usage)?;
+    let next = edited.apply(current, now).map_err(invalid)?;
     if (&next.checks, &next.protections) != (&current.checks, &current.protections) {
         in_force.check_admission_level("a named check or a choice of protected refs")?;
     }
@@ -142,7 +141,7 @@ pub(super) fn edited(
         let prefix = scope.ref_prefix.as_str();
         let is_of_effector = in_force.effector_address(&scope.repository).is_some();
         if prefix.starts_with("refs/") || prefix.contains('*') || is_of_effector && !prefix.starts_with(CALLS) {
-            return Err(usage(format!(
+            return Err(invalid(format!(
                 "reserved_resources: {} would reserve nothing: write a prefix such as ops:calls/npm/",
                 parse::written(scope)
             )));
@@ -151,12 +150,12 @@ pub(super) fn edited(
             reporter.notice(format!("warning: reserved_resources: no effector has the realm {}", scope.repository));
         }
     }
-    super::check::check_usable(&next, in_force).map_err(usage)?;
+    super::check::check_usable(&next, in_force).map_err(invalid)?;
     // A definition that is already in force must not block another amendment.
     let known = flaws(current);
     for flaw in flaws(&next) {
         if !known.contains(&flaw) {
-            return Err(usage(flaw));
+            return Err(invalid(flaw));
         }
         reporter.notice(format!("warning: {flaw}"));
     }

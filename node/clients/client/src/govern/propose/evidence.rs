@@ -13,7 +13,7 @@ use redlatch_types::{Name, Refusal, SubjectId};
 use crate::client::Client;
 use crate::client::request::Content;
 use crate::evidence::lack_of_runners;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::in_force::InForce;
 
 /// Changes to the rule in force, or to the default rule. An absent value stays as it is.
@@ -119,9 +119,8 @@ impl Evidence {
         rule.mode_delay_seconds = self.mode_delay.unwrap_or(rule.mode_delay_seconds);
         rule.mode_release_optional = self.mode_release.clone().unwrap_or(rule.mode_release_optional);
         if let Some(name) = self.dropped_releases.iter().find(|name| rule.releases.iter().all(|it| it.name != **name)) {
-            return Err(
-                usage(&format!("the evidence rule has no release {name}")).hint("redlatch autonomy shows the rule")
-            );
+            return Err(Failure::usage(format!("the evidence rule has no release {name}"))
+                .hint("redlatch autonomy shows the rule"));
         }
         rule.releases
             .retain(|old| !self.dropped_releases.contains(&old.name) && releases.iter().all(|it| it.name != old.name));
@@ -155,7 +154,8 @@ pub(super) fn removal(in_force: &InForce) -> Result<ActionPayload, Failure> {
             .hint("only the root can lift that: redlatch root draft --require-evidence-rule false"));
     }
     let rule = in_force.evidence_rule();
-    rule.map(|_| ActionPayload::EvidenceChange(None)).ok_or_else(|| usage("the constitution has no evidence rule"))
+    rule.map(|_| ActionPayload::EvidenceChange(None))
+        .ok_or_else(|| Failure::usage("the constitution has no evidence rule"))
 }
 
 fn enrolled(in_force: &InForce, kind: ActorKind) -> BTreeSet<SubjectId> {
@@ -166,7 +166,7 @@ fn enrolled(in_force: &InForce, kind: ActorKind) -> BTreeSet<SubjectId> {
 /// Refuses a rule that the journal would refuse without naming the reason, or that hides the verdicts of no reviewer.
 fn check(rule: &EvidenceRuleV1, in_force: &InForce) -> Result<(), Failure> {
     rule.validate().map_err(|fault| {
-        usage(&format!("invalid evidence rule: {fault}")).hint(match fault {
+        Failure::usage(format!("invalid evidence rule: {fault}")).hint(match fault {
             BadRule::Counts => "check --cases, --approvals and --high-risk together",
             BadRule::Times => {
                 "write at most 28d, and keep --mode-delay below the --valid-for of agents and of reviewers"
@@ -180,16 +180,18 @@ fn check(rule: &EvidenceRuleV1, in_force: &InForce) -> Result<(), Failure> {
     {
         for (names, kind) in [(runners, ActorKind::Runner), (reviewers, ActorKind::Agent)] {
             if let Some(name) = names.iter().find(|it| !enrolled(in_force, kind).contains(it)) {
-                return Err(usage(&format!("{part} lists {name}, which is no enrolled {kind}"))
+                return Err(Failure::usage(format!("{part} lists {name}, which is no enrolled {kind}"))
                     .hint("redlatch governance lists the subjects"));
             }
         }
     }
     if rule.hides_verdicts && rule.reviewers.is_empty() {
-        return Err(usage("no reviewer is measured, so there are no verdicts to hide").hint("add --reviewer NAME"));
+        return Err(
+            Failure::usage("no reviewer is measured, so there are no verdicts to hide").hint("add --reviewer NAME")
+        );
     }
     if in_force.evidence_rule() == Some(rule) {
-        Err(usage("this evidence rule is in force already").hint("redlatch autonomy shows it"))
+        Err(Failure::usage("this evidence rule is in force already").hint("redlatch autonomy shows it"))
     } else {
         Ok(())
     }

@@ -8,7 +8,7 @@ use redlatch_types::{Digest, Name, Refusal, SubjectId};
 use serde::{Deserialize, Serialize};
 
 use crate::client::request::Content;
-use crate::failure::{Failure, refused, usage};
+use crate::failure::{Failure, refused};
 use crate::in_force::InForce;
 
 /// Rules for the pull requests of a repository. In a proposal, what they do not name stays as it is.
@@ -76,7 +76,7 @@ impl ForgeRules {
             ..in_force.constitution.successor()
         };
         let repository = in_force.named_repository(&self.repository)?;
-        ForgeRules { repository, ..self.clone() }.apply(&mut next).map_err(|it| usage(&it))?;
+        ForgeRules { repository, ..self.clone() }.apply(&mut next).map_err(Failure::usage)?;
         check_new_rules(in_force, &next).map(|()| next)
     }
 }
@@ -93,7 +93,7 @@ pub(super) fn check_new_rules(in_force: &InForce, next: &ConstitutionV1) -> Resu
         if in_force.feature_level < QUEUE_LEVEL {
             return Err(refused(Refusal::FeatureLevel));
         } else if !in_force.relayed.contains(repository.as_str()) {
-            return Err(usage(&format!("{repository} has no relay")).hint("run redlatch gate connect first"));
+            return Err(Failure::usage(format!("{repository} has no relay")).hint("run redlatch gate connect first"));
         }
         let able = in_force.subjects.iter().filter(|it| {
             matches!(it.actor_kind, ActorKind::Agent | ActorKind::Human | ActorKind::Operator)
@@ -103,7 +103,7 @@ pub(super) fn check_new_rules(in_force: &InForce, next: &ConstitutionV1) -> Resu
         let mut known = subjects(in_force.constitution.forge_rules_of(repository));
         known.extend(able.map(|it| it.subject_id.clone()));
         if let Some(unknown) = subjects(rules.clone()).iter().find(|it| !known.contains(it)) {
-            return Err(usage(&format!("{unknown} is no agent or person that may act on {repository}"))
+            return Err(Failure::usage(format!("{unknown} is no agent or person that may act on {repository}"))
                 .hint("redlatch governance lists the subjects and their scopes, and redlatch admit adds one"));
         }
     }

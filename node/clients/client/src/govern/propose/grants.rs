@@ -9,7 +9,7 @@ use redlatch_types::records::{AutonomyGrantV1, RenewalPayload, RestorationPayloa
 use redlatch_types::{Digest, GrantId};
 
 use crate::client::request::Content;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::in_force::InForce;
 
 /// The default budget of a grant.
@@ -77,7 +77,7 @@ pub(super) fn justifying(option: &str, path: Option<&PathBuf>, default: Option<&
         (Some(path), _) => Ok(file::digest_file(path)?),
         (None, Some(text)) => Ok(Digest::of(text.as_bytes())),
         (None, None) => {
-            Err(usage(&format!("{option} FILE is required, because the constitution has no evidence rule"))
+            Err(Failure::usage(format!("{option} FILE is required, because the constitution has no evidence rule"))
                 .hint("under a rule the journal's cases take the place of files: redlatch propose evidence"))
         }
     }
@@ -146,7 +146,7 @@ impl Restoration {
         };
         let restored: Vec<RestoredGrant> = grants.filter_map(restored).collect();
         if restored.is_empty() {
-            return Err(usage(&format!("{name} has nothing to restore")).hint("only a tier that a reset has taken can be restored; raise other grants with redlatch propose grant promote"));
+            return Err(Failure::usage(format!("{name} has nothing to restore")).hint("only a tier that a reset has taken can be restored; raise other grants with redlatch propose grant promote"));
         }
         Ok(restored)
     }
@@ -184,7 +184,7 @@ fn named<'a>(in_force: &'a InForce, name: &str) -> Result<Vec<&'a AutonomyGrantV
     let of_digits = Vec::from_iter(grants().filter(|it| typed.as_ref().is_some_and(|typed| typed.matches(&it.id()))));
     if of_subject.is_empty() && of_digits.is_empty() {
         let text = format!("no grant has the id or the subject {name}");
-        return Err(usage(&text).hint("redlatch governance lists the grants"));
+        return Err(Failure::usage(text).hint("redlatch governance lists the grants"));
     }
     let Some(typed) = typed.filter(|_| !of_digits.is_empty()) else {
         return Ok(of_subject);
@@ -193,7 +193,7 @@ fn named<'a>(in_force: &'a InForce, name: &str) -> Result<Vec<&'a AutonomyGrantV
     if is_subject && of_subject != of_digits && typed.whole::<GrantId>().is_none() {
         let both = BTreeMap::from_iter(of_subject.into_iter().chain(of_digits).map(described));
         let lines = String::from_iter(both.iter().map(|(id, about)| format!("\n  {id}  {about}")));
-        return Err(usage(&format!("{name} is a subject, and also the start of a grant's id:{lines}"))
+        return Err(Failure::usage(format!("{name} is a subject, and also the start of a grant's id:{lines}"))
             .hint("name the grant by its whole id"));
     }
     typed.select("grant", of_digits.iter().copied().map(described))?;

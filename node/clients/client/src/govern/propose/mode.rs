@@ -9,7 +9,7 @@ use redlatch_types::{Canonical, Digest};
 
 use super::grants::{MEASURED, WAY_BACK, justifying};
 use crate::client::Client;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::in_force::InForce;
 
 /// Added to a delay, because the state time of an idle journal is up to a minute behind at the freeze.
@@ -23,7 +23,7 @@ pub(super) fn activation(
 ) -> Result<ActionPayload, Failure> {
     let needs_files = mode > in_force.epoch.active_mode && in_force.evidence_rule().is_none();
     if mode == in_force.epoch.active_mode && evidence.is_empty() {
-        return Err(usage(&format!("{mode} is in force already")));
+        return Err(Failure::usage(format!("{mode} is in force already")));
     }
     let mut digests = evidence.iter().map(|it| file::digest_file(it)).collect::<Result<Vec<Digest>, _>>()?;
     digests.sort();

@@ -12,7 +12,7 @@ use super::parse;
 use crate::client::Client;
 use crate::client::request::Content;
 use crate::clone::{self, Remote};
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::git::{Git, ObjectId, full_ref};
 use crate::in_force::InForce;
 use crate::progress::Reporter;
@@ -71,7 +71,7 @@ impl Protection {
         if in_force.relayed.contains(&repository) {
             reporter.notice("the forge enforces this only after the approval and another redlatch gate connect");
         }
-        let record = Protection { repository, ..self.clone() }.record().map_err(|it| usage(&it))?;
+        let record = Protection { repository, ..self.clone() }.record().map_err(Failure::usage)?;
         let mut next = ConstitutionV1 {
             old_runtime_approval_digest: Digest::ZERO,
             effective_at: now,
@@ -109,14 +109,16 @@ impl Adoption {
             "" => clone::branch(&git, &remote.address, |_| false)?.0,
             typed => full_ref(typed),
         };
-        let resource =
-            GitRef { repository: remote.name, reference: Text::new(&reference).map_err(|it| usage(&it.to_string()))? };
+        let resource = GitRef {
+            repository: remote.name,
+            reference: Text::new(&reference).map_err(|it| Failure::usage(it.to_string()))?,
+        };
         let known = client.ask(async |left| client.nodes.resource(resource.id(), left).await).await?.head;
         let head = push::remote_head(&git, &remote.address, &reference, format)?;
         let new = head.as_ref().map_or(Vec::new(), |it| it.bytes().to_vec());
         let Some(old) = known.filter(|it| *it != new) else {
             let flaw = ref_name_flaw(&self.reference).filter(|_| !self.reference.is_empty());
-            return Err(usage(&format!("the journal has no other head of {reference}"))
+            return Err(Failure::usage(format!("the journal has no other head of {reference}"))
                 .hint(flaw.unwrap_or("there is nothing to adopt".to_owned())));
         };
         if let Some(head) = &head {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::parse;
 use crate::client::request::Content;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::in_force::InForce;
 
 /// The files of a repository that the brain's service may read and show.
@@ -61,9 +61,9 @@ impl ServedPaths {
         all.push(ServedPaths { repository, paths: self.paths.clone() });
         let mut next =
             ConstitutionV1 { old_runtime_approval_digest: Digest::ZERO, effective_at: now, ..current.successor() };
-        ServedPaths::replace(&all, &mut next).map_err(|it| usage(&it))?;
+        ServedPaths::replace(&all, &mut next).map_err(Failure::usage)?;
         if next.served_paths == current.served_paths {
-            Err(usage(&unchanged).hint("redlatch constitution lists them"))
+            Err(Failure::usage(unchanged).hint("redlatch constitution lists them"))
         } else {
             Ok(next)
         }

@@ -8,7 +8,6 @@
 //! A client only proposes a new key. In every mode, persons decide on it. Then the verifiers create the key among
 //! themselves. Until it is confirmed there is no key, so the verifiers cannot decide anything.
 
-use redlatch_base::exit::ExitCode;
 use redlatch_types::records::RosterVerifier;
 use redlatch_types::{FailureDomain, PublicKey, VerifierId};
 
@@ -34,7 +33,7 @@ pub(super) fn replaced(mut verifiers: Vec<RosterVerifier>, replace: &Replace) ->
     let names: Vec<String> = verifiers.iter().map(|it| it.verifier_id.to_string()).collect();
     let seat = verifiers.iter_mut().find(|it| it.verifier_id == replace.verifier).ok_or_else(|| {
         let text = format!("no verifier in the roster is named {}", replace.verifier);
-        Failure::new(ExitCode::Usage, text).hint(format!("the roster has {}", names.join(", ")))
+        Failure::usage(text).hint(format!("the roster has {}", names.join(", ")))
     })?;
     seat.vote_key = replace.vote_key;
     seat.witness_key = replace.witness_key;
@@ -51,6 +50,7 @@ pub(super) fn replaced(mut verifiers: Vec<RosterVerifier>, replace: &Replace) ->
 
 #[cfg(test)]
 mod tests {
+    use redlatch_base::exit::ExitCode;
     use redlatch_types::{Digest, SigningKey};
 
     use super::*;

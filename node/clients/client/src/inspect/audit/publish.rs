@@ -23,7 +23,7 @@ use super::moves::move_of;
 use crate::answer::{Decimal, PublishedReceipts};
 use crate::client::Client;
 use crate::config::read_policy;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::git::{Git, GitError, listed_refs};
 use crate::tail::{Next, Tail};
 use crate::work::queue::GatedRepository;
@@ -142,8 +142,10 @@ impl Publisher {
     /// # Errors
     /// [`Failure`] if the nodes, the witnesses or git do not answer, or if the ref has moved meanwhile. A retry is safe.
     pub async fn publish(&mut self, client: &Client, gated: &GatedRepository) -> Result<PublishedReceipts, Failure> {
-        let policy =
-            client.rosters().policy(&read_policy(client.policy_file())?).map_err(|it| usage(&it.to_string()))?;
+        let policy = client
+            .rosters()
+            .policy(&read_policy(client.policy_file())?)
+            .map_err(|it| Failure::usage(it.to_string()))?;
         if self.policy.as_ref() != Some(&policy) {
             (self.policy, self.valid, self.complete) = (Some(policy.clone()), BTreeSet::new(), None);
         }

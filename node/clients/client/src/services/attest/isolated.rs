@@ -27,7 +27,7 @@ use super::observe::{Observer, Seen};
 use super::setup::{Setup, SetupEnd, Setups};
 use super::{Attest, CommandEnd, Hosts, Run, checkout, failed, findings, lacks, receipt, source};
 use crate::clone::Remote;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::git::{Git, ObjectFormat, ObjectId};
 use crate::progress::Reporter;
 use crate::push::{self, Seal, Stored};
@@ -180,7 +180,7 @@ impl<'a> Workspace<'a> {
     /// # Errors
     /// [`Failure`] if the repository does not answer. Another runner may reach it.
     pub(crate) fn fetch(sandbox: &'a dyn Sandbox, attest: &'a Attest) -> Result<Workspace<'a>, Failure> {
-        let name = attest.repository.clone().ok_or_else(|| usage("the repository has no name"))?;
+        let name = attest.repository.clone().ok_or_else(|| Failure::usage("the repository has no name"))?;
         let (id, format) = source::commit(&attest.commit, &attest.repo, &Reporter::default())?;
         let folder = tempfile::tempdir_in(sandbox.folder()).map_err(|error| failed("make a folder", &error))?;
         let unfetched = checkout::fetched(
@@ -281,10 +281,10 @@ impl<'a> Workspace<'a> {
 
     pub(crate) async fn list(&self, arguments: &[&str]) -> Result<String, Failure> {
         if let Some(reason) = &self.unfetched {
-            return Err(usage(reason));
+            return Err(Failure::usage(reason));
         }
         match self.git.run_limited(arguments, LIST_BYTES_MAX, LIST_TIMEOUT).await? {
-            (_, true) => Err(usage("the commit has too many files")),
+            (_, true) => Err(Failure::usage("the commit has too many files")),
             (listed, false) => Ok(String::from_utf8_lossy(&listed).into_owned()),
         }
     }
@@ -293,12 +293,14 @@ impl<'a> Workspace<'a> {
     /// release gets the same files as its build. Returns a note if tags are left out.
     async fn check_out(&self, id: &ObjectId, landed: Option<&Bytes>) -> Result<Option<String>, Failure> {
         let listed = self.list(&["ls-tree", "-r", "-z", "-l", &id.to_string()]).await?;
-        lacks(&self.git, id, landed).map_or(Ok(()), |it| Err(usage(&it)))?;
+        lacks(&self.git, id, landed).map_or(Ok(()), |it| Err(Failure::usage(it)))?;
         let sizes = listed.split('\0').filter_map(|it| it.split_whitespace().nth(3)?.parse::<u64>().ok());
         let bytes = sizes.fold(0, u64::saturating_add);
         let limit = self.sandbox.disk_bytes_max();
         if bytes > limit {
-            return Err(usage(&format!("the files of the commit have {bytes} bytes, but the limit is {limit}")));
+            return Err(Failure::usage(format!(
+                "the files of the commit have {bytes} bytes, but the limit is {limit}"
+            )));
         }
         // Kept files only save time, so their failure says nothing about the commit.
         if !self.files.take().unwrap_or(false) || kept::update(&self.git, id, self.commit.1).is_err() {
@@ -331,7 +333,7 @@ impl<'a> Workspace<'a> {
             return Ok(None);
         }
         let (Some(setups), Some(mut setup)) = (self.sandbox.setups(), self.setup_of(id).await?) else {
-            return Err(usage("this sandbox runs no setup"));
+            return Err(Failure::usage("this sandbox runs no setup"));
         };
         setup.hosts = hosts.clone();
         if let Some((_, head)) = &self.setup_cache
@@ -414,7 +416,7 @@ impl<'a> Workspace<'a> {
             obstacle.map_or(Ok(()), Err)?;
             super::pipes::self_checking(&attest.command, Path::new(""))?;
             if self.test_protection != TestProtection::Paths && self.sandbox.observer().is_none() {
-                return Err(usage("this sandbox observes no check"));
+                return Err(Failure::usage("this sandbox observes no check"));
             }
             let setup = self.prepare_setup(id, &setup_hosts).await?;
             self.check_out(id, landed).await.map(|note| (setup, note))

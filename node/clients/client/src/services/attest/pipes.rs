@@ -15,7 +15,7 @@ use redlatch_base::file;
 
 use super::LOG_BYTES_MAX;
 use super::shell::outline;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 
 /// Programs that run the text after `-c` as a command.
 const SHELLS: [&str; 6] = ["sh", "ash", "bash", "dash", "ksh", "zsh"];
@@ -111,13 +111,14 @@ fn pipes(line: &str) -> Result<Vec<Vec<Range<usize>>>, Failure> {
         return Ok(Vec::new());
     }
     let outline = outline(line).ok_or_else(|| {
-        usage("cannot find the pipes of the command, so a failure inside a pipe could pass").hint(
+        Failure::usage("cannot find the pipes of the command, so a failure inside a pipe could pass").hint(
             "write the command for a POSIX shell, with $(…) in place of backquotes, or call a script of the repository",
         )
     })?;
     if outline.commands.iter().any(|it| passes_a_pipe_on(it)) {
         let text = "the command gives a pipe to another shell, so a failure inside that pipe could pass";
-        return Err(usage(text).hint("write the pipe outside the quotes, or start that shell with bash -o pipefail -c"));
+        return Err(Failure::usage(text)
+            .hint("write the pipe outside the quotes, or start that shell with bash -o pipefail -c"));
     }
     Ok(outline.pipes)
 }
@@ -150,7 +151,7 @@ pub fn check_passable(line: &str) -> Result<(), Failure> {
     };
     if outline(line).is_some_and(|it| it.commands.iter().all(is_silent)) {
         let text = "the command prints nothing, and a run with an empty log does not pass";
-        return Err(usage(text).hint("append && echo ok"));
+        return Err(Failure::usage(text).hint("append && echo ok"));
     }
     Ok(())
 }

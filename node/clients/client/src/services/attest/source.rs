@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use redlatch_base::text::pasted_id;
 
 use crate::escape;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectFormat, ObjectId, full_ref};
 use crate::progress::{Progress, Reporter};
 
@@ -30,7 +30,7 @@ pub(crate) fn commit(text: &str, repo: &str, reporter: &Reporter) -> Result<(Obj
             let shown = escape::value(name);
             let id = resolve(name, repo)?.ok_or_else(|| {
                 let repo = folder(repo).map_or(repo.to_owned(), |it| it.display().to_string());
-                usage(&format!("--commit: {repo} has no commit named {shown}"))
+                Failure::usage(format!("--commit: {repo} has no commit named {shown}"))
                     .hint("name a branch, a tag or HEAD of that repository, or the full id of the commit")
             })?;
             reporter.report(Progress::CommitNamed(name.to_owned(), id.clone()));
@@ -39,7 +39,9 @@ pub(crate) fn commit(text: &str, repo: &str, reporter: &Reporter) -> Result<(Obj
     };
     let parse = |format| Some((ObjectId::parse(&id, format)?, format));
     let parsed = parse(ObjectFormat::Sha1).or_else(|| parse(ObjectFormat::Sha256));
-    parsed.ok_or_else(|| usage("--commit is not a full object id").hint("git rev-parse prints one; HEAD works too"))
+    parsed.ok_or_else(|| {
+        Failure::usage("--commit is not a full object id").hint("git rev-parse prints one; HEAD works too")
+    })
 }
 
 /// Fetches the files of the commit's history, if `repo` is a partial clone and the caller works in it. The settings of any

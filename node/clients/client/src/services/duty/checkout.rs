@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use super::{Assignment, bytes, through_outage};
 use crate::clone::Remote;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectFormat, ObjectId};
 use crate::progress::Reporter;
 use crate::push::{self, Stored};
@@ -147,7 +147,7 @@ impl<'a> Checkout<'a> {
         let base = self.base.to_string();
         let commit = hex::encode(&commit.0);
         if self.git.line(&["rev-parse", &format!("{commit}^@")])? != base {
-            return Err(usage("the base is not the only parent of the commit"));
+            return Err(Failure::usage("the base is not the only parent of the commit"));
         }
         compare(&self.git, &base, &commit).await
     }
@@ -195,7 +195,7 @@ pub(crate) async fn compare(git: &Git, base: &str, commit: &str) -> Result<Chang
     let arguments = [&compare[..], &["-p", "--text"]].concat();
     let (diff, is_cut) = git.run_limited(&arguments, DIFF_BYTES_MAX, DIFF_TIMEOUT).await?;
     if is_cut {
-        return Err(usage(&format!("the diff has more than {DIFF_BYTES_MAX} bytes")));
+        return Err(Failure::usage(format!("the diff has more than {DIFF_BYTES_MAX} bytes")));
     }
     let paths = git.run(&[&compare[..], &["-z", "--name-only"]].concat())?;
     Ok(Change {

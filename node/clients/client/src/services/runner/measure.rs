@@ -8,7 +8,7 @@ use redlatch_types::records::{CaseRole, DEMOTION_SIGNAL, EvidenceActV1, Evidence
 use redlatch_types::{Digest, EventId, Refusal, SubjectId};
 
 use crate::client::Client;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 
 /// How long the sentinel may take. Measurements wait meanwhile.
 const SENTINEL_DEADLINE: Duration = Duration::from_secs(3);
@@ -32,7 +32,7 @@ impl Measurer {
     pub fn new(client: Client) -> Result<Measurer, Failure> {
         let runner = client.credentials().identity().name.parse();
         Ok(Measurer {
-            runner: runner.map_err(|error| usage(&format!("the name in the certificate: {error}")))?,
+            runner: runner.map_err(|error| Failure::usage(format!("the name in the certificate: {error}")))?,
             client,
             ledger: Ledger::default(),
             leaves_read: 0,

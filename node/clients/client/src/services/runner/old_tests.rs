@@ -5,7 +5,7 @@ use std::time::Duration;
 use redlatch_old_tests::{FILE_BYTES_MAX, TestFiles, lists_dependencies};
 use redlatch_types::records::{CheckV1, path_matcher};
 
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectId};
 use crate::services::attest::isolated::{Ran, Workspace};
 
@@ -67,7 +67,7 @@ async fn compare_files(
     let mut listings = Vec::new();
     for id in [base, commit].map(ToString::to_string) {
         match git.run_limited(&["ls-tree", "-r", "-z", &id], LIST_BYTES_MAX, READ_TIMEOUT).await? {
-            (_, true) => return Err(usage("the commit has too many files")),
+            (_, true) => return Err(Failure::usage("the commit has too many files")),
             (listing, false) => listings.push(listing),
         }
     }

@@ -9,7 +9,7 @@ use redlatch_proto::v1::AskRequest;
 use redlatch_proto::v1::brain_client::BrainClient;
 
 use crate::client::Client;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 
 fn unavailable(text: String) -> Failure {
     Failure::new(ExitCode::Unavailable, text)
@@ -23,7 +23,9 @@ impl Client {
     /// [`Failure`] if the configuration names no service, or if the service gives no answer `within` this time.
     pub async fn ask_brain(&self, repository: &str, request: &Request, within: Duration) -> Result<Answer, Failure> {
         if self.config().brain.is_empty() {
-            return Err(usage("`brain` is not set in the configuration").hint("set it to the service's host:port"));
+            return Err(
+                Failure::usage("`brain` is not set in the configuration").hint("set it to the service's host:port")
+            );
         }
         let answered = world::timeout(within, Box::pin(ask(self, repository, request))).await;
         answered.map_err(|_| unavailable("the brain has not answered in time".to_owned()))?

@@ -14,7 +14,7 @@ use redlatch_types::{Digest, IntentDigest, Name};
 use tonic::{Response, Status};
 
 use crate::client::Client;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::in_force::InForce;
 
 /// How long an effector may be silent. It learns of a newly admitted subject within this time.
@@ -34,8 +34,9 @@ pub(super) struct Effector {
 impl Effector {
     /// The effector of a realm, not connected yet. A majority of the nodes must show its key.
     pub(super) async fn of(client: &Client, rules: &InForce, realm: &Name) -> Result<Effector, Failure> {
-        let address =
-            rules.effector_address(realm).ok_or_else(|| usage(&format!("the realm {realm} has no effector")))?;
+        let address = rules
+            .effector_address(realm)
+            .ok_or_else(|| Failure::usage(format!("the realm {realm} has no effector")))?;
         let name = rules.only_gate(realm)?;
         client.agreed_subjects("the effector's key").await?;
         Ok(Effector {

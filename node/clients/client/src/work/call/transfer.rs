@@ -16,7 +16,7 @@ use tempfile::NamedTempFile;
 use super::effector::Effector;
 use crate::client::Client;
 use crate::environment::blocking;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 
 /// Most bytes of a file in one message.
 pub const PIECE_BYTES_MAX: u64 = 1 << 20;
@@ -31,7 +31,7 @@ impl Client {
     /// [`Failure`], with [`Refusal::CandidateMismatch`] if the effector has other bytes than the manifest names.
     pub async fn fetch_release_files(&self, manifest: &ManifestV1, folder: &Path) -> Result<(), Failure> {
         // No name of a valid manifest leaves the folder.
-        manifest.validate().map_err(|it| usage(&it.to_string()))?;
+        manifest.validate().map_err(|it| Failure::usage(it.to_string()))?;
         let store = Store::of(self, &manifest.terms.realm).await?;
         for file in Vec::from_iter(manifest.files()) {
             store.save(file, folder).await?;

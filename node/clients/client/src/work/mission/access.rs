@@ -11,7 +11,7 @@ use redlatch_types::{Refusal, SubjectId};
 use super::brief::StepFile;
 use super::hints::{because, join};
 use super::terms::Defaults;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::progress::Reporter;
 
 impl StepFile {
@@ -23,7 +23,7 @@ impl StepFile {
         proposed: Option<&ContractV1>,
     ) -> Result<(), Failure> {
         terms.access = AccessV1 {
-            hosts: endpoint::parse_all(&self.hosts).map_err(|it| usage(&format!("hosts: {it}")))?,
+            hosts: endpoint::parse_all(&self.hosts).map_err(|it| Failure::usage(format!("hosts: {it}")))?,
             has_fetch_tools: self.fetch_tools,
             ..proposed.map(|it| it.terms.access.clone()).unwrap_or_default()
         };
@@ -87,7 +87,7 @@ pub(super) fn check_budget(brief: &BriefV1, reporter: &Reporter) -> Result<(), F
     if let Some(service) = brief.steps.iter().find_map(|it| it.terms.access.priced.first())
         && brief.budget == 0
     {
-        return Err(usage(&format!("the calls of {service} count against the budget, and the brief has none"))
+        return Err(Failure::usage(format!("the calls of {service} count against the budget, and the brief has none"))
             .hint("set `budget` at the top of the brief, in the unit of the operator's prices"));
     }
     if let Some(services) = brief.steps.iter().map(|it| unpriced(&it.terms)).find(|it| !it.is_empty()) {

@@ -24,7 +24,7 @@ use serde::Deserialize;
 use super::seats::{self, ByRole, MemberFile};
 use super::terms::{self, Defaults};
 use super::{form, limits, parse_number};
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::git::full_ref;
 use crate::services::attest;
 
@@ -189,7 +189,7 @@ pub(super) fn read(path: &Path) -> Result<BriefFile, Failure> {
     config::load(&Sources::none().file(path)).map_err(|error| match error {
         ConfigError::Unreadable { path, source } => {
             let text = format!("cannot read the brief {}: {source}", path.display());
-            usage(&text).hint("name a TOML file with a goal and steps; docs/guides/missions.md shows one")
+            Failure::usage(text).hint("name a TOML file with a goal and steps; docs/guides/missions.md shows one")
         }
         other => other.into(),
     })
@@ -215,7 +215,7 @@ impl BriefFile {
     pub(super) fn check_spelling(&self) -> Result<(), Failure> {
         self.steps.iter().zip(1..).try_for_each(|(step, number): (_, u64)| {
             form::check_spelling(step.land.as_deref(), step.paths.as_deref().unwrap_or_default())
-                .map_err(|it| usage(&format!("step {number}: {}", it.text)))
+                .map_err(|it| Failure::usage(format!("step {number}: {}", it.text)))
         })
     }
 
@@ -248,7 +248,7 @@ impl BriefFile {
         for (index, step) in self.steps.iter().enumerate() {
             let name = format!("step {}", index + 1);
             let phase = step.phase.as_deref().map(str::parse::<StepPhase>).transpose();
-            let phase = phase.map_err(|error| usage(&format!("{name}: phase: {error}")))?;
+            let phase = phase.map_err(|error| Failure::usage(format!("{name}: phase: {error}")))?;
             let options = ContractOptions::from(step);
             let contract = options.contract(phase.unwrap_or(StepPhase::Work), caller);
             let contract = contract.and_then(|it| check_step(step.with_terms(it, cost, defaults, &steps)?, caller));
@@ -277,9 +277,9 @@ impl BriefFile {
             contacts: names("contacts", &self.contacts)?,
             budget: self.budget,
             places,
-            supersedes_optional: supersedes.map_err(|it| usage(&format!("supersedes: {it}")))?,
+            supersedes_optional: supersedes.map_err(|it| Failure::usage(format!("supersedes: {it}")))?,
         };
-        brief.check().map_err(|missing| usage(&missing.to_string()))?;
+        brief.check().map_err(|missing| Failure::usage(missing.to_string()))?;
         Ok(brief)
     }
 
@@ -312,7 +312,7 @@ fn check_step(step: ContractV1, caller: &Caller<'_>) -> Result<ContractV1, Failu
     };
     let key = key(step.method);
     let has_runner = !runners(&step.place, caller.subjects).is_empty();
-    Err(usage(&match (missing, step.method.fixed_result()) {
+    Err(Failure::usage(match (missing, step.method.fixed_result()) {
         (MissingField::Claim, _) => "claim is missing: say what must be true".to_owned(),
         (MissingField::Target, _) => format!("{key} is empty"),
         (MissingField::Expected, Some(fixed)) => {
@@ -415,7 +415,7 @@ impl ContractOptions {
         let given = all.into_iter().filter_map(|(method, target)| Some((method, target.as_deref()?)));
         match given.collect::<Vec<_>>()[..] {
             [only] => Ok(only),
-            _ => Err(usage("exactly one of command, land, read and judge must say how it is proven")),
+            _ => Err(Failure::usage("exactly one of command, land, read and judge must say how it is proven")),
         }
     }
 
@@ -429,7 +429,7 @@ impl ContractOptions {
         }
         match &caller.places[..] {
             [only] => Ok(only.clone()),
-            _ => Err(usage("place is missing: name the repository or host")),
+            _ => Err(Failure::usage("place is missing: name the repository or host")),
         }
     }
 }
@@ -466,7 +466,7 @@ pub(crate) fn text<const MAX: usize>(field: &str, value: &str) -> Result<Bounded
 /// A text that a runner executes or compares. Joined lines would have another meaning.
 pub(crate) fn one_line(field: &str, value: &str) -> Result<Text, Failure> {
     if value.trim().contains('\n') {
-        let failure = usage(&format!("{field} must be one line"));
+        let failure = Failure::usage(format!("{field} must be one line"));
         return Err(failure.hint("join commands with &&, or make several steps"));
     }
     text(field, value)
@@ -481,7 +481,7 @@ pub(crate) fn name<T: std::str::FromStr<Err: std::fmt::Display>>(field: &str, va
     let value = value.trim();
     limits::check(field, value.len() as u64, "bytes", NAME_LEN_MAX as u64)?;
     let parsed = value.parse::<T>();
-    parsed.map_err(|error| usage(&format!("{field}: {error}")))
+    parsed.map_err(|error| Failure::usage(format!("{field}: {error}")))
 }
 
 /// Names in ascending order, without repeats.

@@ -11,7 +11,7 @@ use redlatch_types::records::ContractV1;
 use super::brief::url_host;
 use super::target::ABSENT;
 use crate::escape;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 
 /// Refuses a ref that no gate moves.
 pub(super) fn check_landing(reference: &str) -> Result<(), Failure> {
@@ -22,7 +22,7 @@ pub(super) fn check_landing(reference: &str) -> Result<(), Failure> {
         return Ok(());
     }
     let text = format!("no git gate lands on {}", escape::value(reference));
-    Err(usage(&text).hint("name one branch, such as main or refs/heads/main"))
+    Err(Failure::usage(text).hint("name one branch, such as main or refs/heads/main"))
 }
 
 /// Refuses a typed branch or pattern of a new step that can never match. A proposed step stays as it is.
@@ -30,7 +30,7 @@ pub(super) fn check_spelling(land: Option<&str>, paths: &[String]) -> Result<(),
     let of_land = land.and_then(|it| Some(format!("land: {}", ref_name_flaw(it.trim())?)));
     let of_path = |it: &String| Some(format!("paths: {}", pattern_flaw(it.trim())?));
     let flaw = of_land.or_else(|| paths.iter().find_map(of_path));
-    flaw.map_or(Ok(()), |it| Err(usage(&it)))
+    flaw.map_or(Ok(()), |it| Err(Failure::usage(it)))
 }
 
 /// Refuses a readback that cannot give the expected value, or that would give `absent` for a name that means something
@@ -46,7 +46,7 @@ pub(super) fn check_readback(contract: &ContractV1) -> Result<(), Failure> {
     let Some(hint) = fault else {
         return Ok(());
     };
-    Err(usage(&format!("a runner cannot read {}", escape::value(target))).hint(hint))
+    Err(Failure::usage(format!("a runner cannot read {}", escape::value(target))).hint(hint))
 }
 
 /// Whether git accepts the name for a ref: see git-check-ref-format(1).

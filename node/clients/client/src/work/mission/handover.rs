@@ -11,7 +11,7 @@ use super::act::Delegation;
 use super::brief::{name, text};
 use super::hints::{because, join};
 use super::terms::patterns;
-use crate::failure::{Failure, refused, usage};
+use crate::failure::{Failure, refused};
 
 /// The capability that a worker announces if it takes delegated tasks.
 pub const DELEGATION_CAPABILITY: &str = "delegation";
@@ -26,7 +26,7 @@ pub(super) fn delegation(state: &Mission, asked: &Delegation) -> Result<BranchV1
     let mut fallbacks = whole.fallbacks_of(&state.agent);
     let worker = fallbacks.find(|it| asked.to.as_ref().is_none_or(|to| to == *it));
     let worker = worker.ok_or_else(|| {
-        usage(&format!("a delegation needs another confirmed worker than {}", state.agent))
+        Failure::usage(format!("a delegation needs another confirmed worker than {}", state.agent))
             .hint(format!("the confirmed workers are: {}", join(&whole.workers)))
     })?;
     super::form::check_spelling(None, &asked.paths)?;
@@ -38,7 +38,7 @@ pub(super) fn delegation(state: &Mission, asked: &Delegation) -> Result<BranchV1
     };
     if !whole.includes(&part) {
         let hint = format!("name a part of {}, and fewer than {} attempts", join(&whole.paths), whole.attempts);
-        return Err(usage("a delegation needs fewer paths and fewer attempts than the whole work").hint(hint));
+        return Err(Failure::usage("a delegation needs fewer paths and fewer attempts than the whole work").hint(hint));
     }
     let terms = state.current_contract().map(|it| it.terms.clone()).unwrap_or_default();
     let contract = ContractV1 {
@@ -70,7 +70,7 @@ pub(super) fn if_accepted(branch: BranchV1, crew: &[v1::CrewMember]) -> Result<B
     };
     match crew.iter().find(refuses) {
         None => Ok(branch),
-        Some(member) => Err(usage(&format!("{} takes no delegated tasks", member.name))
+        Some(member) => Err(Failure::usage(format!("{} takes no delegated tasks", member.name))
             .hint("its operator can set `worker.accepts_delegation = true`; or name another worker with --to")),
     }
 }
@@ -79,7 +79,7 @@ pub(super) fn if_accepted(branch: BranchV1, crew: &[v1::CrewMember]) -> Result<B
 pub(super) fn carry_forward(state: &Mission, notes: &[String]) -> Result<BranchV1, Failure> {
     let notes = Vec::from_iter(notes.iter().map(|it| it.trim()).filter(|it| !it.is_empty()));
     if notes.is_empty() {
-        return Err(usage("a carry-forward needs a note").hint("say what the next mission should know"));
+        return Err(Failure::usage("a carry-forward needs a note").hint("say what the next mission should know"));
     }
     let repository = state.work.run.as_ref().map(|it| &it.terms.branch.repository);
     let place = repository.or(state.scope.places.first());
@@ -98,7 +98,7 @@ pub(super) fn carry_forward(state: &Mission, notes: &[String]) -> Result<BranchV
 }
 
 fn blocking(state: &Mission, kind: BranchKind, contract: ContractV1) -> Result<BranchV1, Failure> {
-    contract.check(&state.scope.places).map_err(|it| usage(&it.to_string()))?;
+    contract.check(&state.scope.places).map_err(|it| Failure::usage(it.to_string()))?;
     // The journal would join an open branch with the same cause.
     let cause = format!("{kind}-{}", state.last_branch + 1).replace('_', "-");
     Ok(BranchV1 { kind, is_blocking: true, cause: name("cause", &cause)?, contract, amount: 0 })

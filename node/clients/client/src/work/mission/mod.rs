@@ -53,7 +53,7 @@ use crate::answer::MissionChanged;
 use crate::client::request::{Content, Request};
 use crate::client::{Client, Signer, Stamp};
 use crate::clone::Remote;
-use crate::failure::{Failure, refused, unexpected_answer, usage};
+use crate::failure::{Failure, refused, unexpected_answer};
 use crate::git::Git;
 use crate::in_force::InForce;
 use crate::progress::Reporter;
@@ -220,7 +220,7 @@ async fn built(
         Act::CarryForward(it) => {
             return branched(client, mission, |state| handover::carry_forward(state, it)).await;
         }
-        Act::Note(note) if note.trim().is_empty() => return Err(usage("the note is empty")),
+        Act::Note(note) if note.trim().is_empty() => return Err(Failure::usage("the note is empty")),
         Act::Note(note) => MissionActV1::Note(text("the note", note)?),
         Act::Park(branch) => MissionActV1::Park(*branch),
         Act::Enter(branch) => MissionActV1::Enter(*branch),
@@ -254,7 +254,7 @@ fn unforeseen(
     rules: &InForce,
 ) -> Result<BranchV1, Failure> {
     if asked.kind.is_of_runs() {
-        return Err(usage(&format!("this command opens no branch of the kind {}", asked.kind))
+        return Err(Failure::usage(format!("this command opens no branch of the kind {}", asked.kind))
             .hint("choose another --kind, or use redlatch mission delegate or carry-forward"));
     }
     let caller = Caller {
@@ -270,7 +270,7 @@ fn unforeseen(
         let id = mission.id();
         let places = hints::join(places);
         let text = format!("the scope of {id} has the places {places}, and not {place}");
-        return Err(usage(&text).hint("use one of them, or propose a mission that supersedes this one"));
+        return Err(Failure::usage(text).hint("use one of them, or propose a mission that supersedes this one"));
     }
     propose::check_provers(&contract, &state.agent, &[], rules)?;
     Ok(BranchV1 {
@@ -320,12 +320,12 @@ fn claim(
     let note = text("--note", &note)?;
     let value = match (contract.method, commit) {
         (ProofMethod::Landing, ..) => {
-            return Err(usage("the journal itself sees landings: use redlatch land --mission"));
+            return Err(Failure::usage("the journal itself sees landings: use redlatch land --mission"));
         }
         (ProofMethod::Judgement, ..) => Digest::of(note.as_str().as_bytes()),
         (ProofMethod::Command, Some(commit)) => candidate(contract, &commit)?,
         (ProofMethod::Command, None) => {
-            return Err(usage("name the tested commit with --commit, such as --commit HEAD"));
+            return Err(Failure::usage("name the tested commit with --commit, such as --commit HEAD"));
         }
         (ProofMethod::Readback, commit) => readback_value(mission, arguments, commit, contract)?,
     };
@@ -369,7 +369,8 @@ fn commit_value(contract: &ContractV1, commit: &str) -> Result<Digest, Failure> 
 fn candidate(contract: &ContractV1, commit: &str) -> Result<Digest, Failure> {
     let bytes = hex::decode(commit.trim().to_ascii_lowercase()).ok();
     let bytes = bytes.filter(|it| matches!(it.len(), 20 | 32));
-    let bytes = bytes.ok_or_else(|| usage("--commit is not a full object id").hint("git rev-parse prints one"))?;
+    let bytes =
+        bytes.ok_or_else(|| Failure::usage("--commit is not a full object id").hint("git rev-parse prints one"))?;
     Ok(candidate_digest(&contract.place, &Bytes(bytes)))
 }
 

@@ -27,7 +27,7 @@ use crate::answer::MissionChanged;
 use crate::client::Client;
 use crate::client::request::Content;
 use crate::client::unmatched::Definition;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::follow_up::{Answered, FollowUp};
 use crate::in_force::InForce;
 use crate::progress::Reporter;
@@ -269,19 +269,19 @@ fn check_same_scope(mission: MissionNumber, proposed: &BriefV1, brief: &BriefV1)
     };
     let id = mission.id();
     let text = format!("{key} is not the same as in {id}, and --renew changes only the readiness");
-    Err(usage(&text).hint(format!("propose a new mission with supersedes = \"{id}\", without --renew")))
+    Err(Failure::usage(text).hint(format!("propose a new mission with supersedes = \"{id}\", without --renew")))
 }
 
 /// Refuses what the journal would refuse only after it has accepted the brief.
 fn check_readiness(readiness: &ReadinessV1, budget: u64) -> Result<(), Failure> {
     let complete = readiness.check();
-    complete.map_err(|missing| usage(&format!("readiness: {missing}")))?;
+    complete.map_err(|missing| Failure::usage(format!("readiness: {missing}")))?;
     if readiness.expires_at == 0 {
-        return Err(usage("readiness.days must be at least 1"));
+        return Err(Failure::usage("readiness.days must be at least 1"));
     }
     if readiness.cost > budget {
         let cost = readiness.cost;
-        return Err(usage(&format!("readiness.cost is {cost}, but the budget is only {budget}")));
+        return Err(Failure::usage(format!("readiness.cost is {cost}, but the budget is only {budget}")));
     }
     limits::check_command(&MissionCommandV1 {
         mission: MissionNumber(u64::MAX),
@@ -301,7 +301,7 @@ pub(super) fn check_provers(
     let runners = runners(place, &rules.subjects);
     if let Some(other) = contract.verifiers.iter().find(|it| !runners.contains(it)) {
         let text = format!("verifiers: {other} is no enrolled runner for {place}");
-        return Err(usage(&text).hint("redlatch governance lists the runners"));
+        return Err(Failure::usage(text).hint("redlatch governance lists the runners"));
     }
     let enrolled = rules.subjects.iter().filter(|it| it.revoked_at_optional.is_none());
     let serves_place = |kind| {
@@ -332,7 +332,8 @@ pub(super) fn check_provers(
         }
         _ => return Ok(()),
     };
-    Err(usage(&text).hint("correct the step, or enrol the missing party: redlatch governance lists the subjects"))
+    Err(Failure::usage(text)
+        .hint("correct the step, or enrol the missing party: redlatch governance lists the subjects"))
 }
 
 /// Refuses verifiers and contacts that could never act, and warns of places that are probably misspelt.
@@ -348,7 +349,7 @@ fn check_parties(brief: &BriefV1, rules: &InForce, reporter: &Reporter) -> Resul
     };
     if let Some(other) = brief.contacts.iter().find(|it| !has_key(it)) {
         let text = format!("contacts: {other} is no person with a usable key");
-        return Err(usage(&text).hint("redlatch governance lists persons and their keys"));
+        return Err(Failure::usage(text).hint("redlatch governance lists persons and their keys"));
     }
     for place in unknown_places(brief, rules) {
         reporter.notice(format!(
@@ -367,7 +368,8 @@ fn check_independence(brief: &BriefV1, rules: &InForce) -> Result<(), Failure> {
     let is_same = |one: &SubjectId, other: &SubjectId| person_of(rules, one) == person_of(rules, other);
     let works = |id: &SubjectId| work().flat_map(|it| &it.workers).chain([&brief.agent]).any(|it| is_same(it, id));
     let refuse = |text: &str| {
-        Err(usage(text).hint("name other workers, or enrol the missing party: redlatch governance lists the subjects"))
+        Err(Failure::usage(text)
+            .hint("name other workers, or enrol the missing party: redlatch governance lists the subjects"))
     };
     let mut founders =
         rules.human_keys.iter().filter(|it| rules.is_usable(it) && it.scopes.contains(&ActionClass::Land));

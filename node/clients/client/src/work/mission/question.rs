@@ -17,7 +17,7 @@ use super::facts::MissionFacts;
 use super::hints::{self, join};
 use super::{closing, runs, show, submit_once};
 use crate::client::Client;
-use crate::failure::{Failure, refused, usage};
+use crate::failure::{Failure, refused};
 
 // Names of the rows that can change while the question stays the same.
 const LAST_EVENT: &str = "last event";
@@ -273,7 +273,7 @@ pub fn unsigned_answer(
     reason: Text,
 ) -> Result<MissionAnswerV1, Failure> {
     if needs_reason(&decision) && reason.as_str().trim().is_empty() {
-        return Err(usage("the reason is missing: say why you decide so"));
+        return Err(Failure::usage("the reason is missing: say why you decide so"));
     }
     let summary = &mission.summary;
     let state = &mission.state;

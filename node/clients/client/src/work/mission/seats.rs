@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer};
 use super::brief::{StepFile, names, one_line, text};
 use super::hints::{because, join};
 use super::terms::Defaults;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 
 /// One value for each role.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -81,7 +81,7 @@ impl StepFile {
             if exists || self.needs.of(*role).is_empty() && self.instructions.of(*role).is_empty() {
                 return Ok(());
             }
-            Err(usage(&format!("needs and instructions of a {role} are only for a step with {key}"))
+            Err(Failure::usage(format!("needs and instructions of a {role} are only for a step with {key}"))
                 .hint("see docs/guides/seats.md"))
         })
     }

@@ -18,7 +18,7 @@ use super::brief::url_host;
 use super::{form, repository};
 use crate::config::MissionSources;
 use crate::escape;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 
 /// Time limit for a URL.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(30);
@@ -104,9 +104,9 @@ fn check_listed(host: &str, hosts: &[String]) -> Result<(), Failure> {
 /// The service behind a URL. Without an `authority`, those of the system may have certified it.
 fn service(url: &str, authority: Option<&Path>) -> Result<HttpService, Failure> {
     if url.starts_with("http://") {
-        return HttpService::local(url).map_err(|error| usage(&error));
+        return HttpService::local(url).map_err(Failure::usage);
     }
-    let parsed = HttpService::parse_url(url).map_err(|error| usage(&error))?;
+    let parsed = HttpService::parse_url(url).map_err(Failure::usage)?;
     let connector = match authority {
         Some(authority) => ExternalConnector::new(authority, None, "http/1.1")?,
         None => ExternalConnector::with_system_roots(None)?,
@@ -217,7 +217,7 @@ fn below(target: &str, folder: &Path) -> Result<Option<PathBuf>, Failure> {
     };
     let Some(root) = real(folder)? else {
         let text = format!("the folder {} does not exist", folder.display());
-        return Err(usage(&text).hint(FOLDER_HINT));
+        return Err(Failure::usage(text).hint(FOLDER_HINT));
     };
     let path = root.join(target);
     let found = real(&path)?;

@@ -15,7 +15,7 @@ use redlatch_types::{Name, Refusal, SubjectId};
 use super::brief::{StepFile, name, names, text};
 use super::hints::{because, join};
 use super::seats;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::in_force::InForce;
 
 /// Attempts of a step whose brief names no number.
@@ -123,7 +123,7 @@ impl StepFile {
             return Ok(terms);
         }
         let text = "work or panel is not as proposed, and --renew changes only the readiness";
-        Err(usage(text).hint("propose a mission that supersedes it"))
+        Err(Failure::usage(text).hint("propose a mission that supersedes it"))
     }
 
     /// Refuses a key that would have no effect.
@@ -146,7 +146,7 @@ impl StepFile {
         ];
         match keys.iter().find(|(_, is_given, _, fits)| *is_given && !fits) {
             Some((key, _, other, _)) => {
-                Err(usage(&format!("{key} is only for a step with {other}")).hint("see docs/guides/runs.md"))
+                Err(Failure::usage(format!("{key} is only for a step with {other}")).hint("see docs/guides/runs.md"))
             }
             None => Ok(()),
         }
@@ -244,7 +244,7 @@ impl Crew<'_> {
         chair: &[SubjectId],
     ) -> Result<(Vec<SubjectId>, SubjectId, Vec<Name>), Failure> {
         if !(2..=RUN_PARTIES_MAX).contains(&members.len()) {
-            return Err(usage(&BadTerms::Panel.to_string()));
+            return Err(Failure::usage(BadTerms::Panel.to_string()));
         }
         let misfit = |id: &SubjectId, needs: &[Name]| self.misfit(id, &[WORKER, REVIEWER], needs);
         let candidates = |chair: &[SubjectId]| -> Result<Vec<_>, Failure> {
@@ -264,7 +264,8 @@ impl Crew<'_> {
             Some((seats::assign(&candidates(std::slice::from_ref(&chair)).ok()?, Vec::new())?, chair))
         });
         let (members, chair) = seated.ok_or_else(|| {
-            usage("too few services fit the panel: each seat and the chair need a different one").hint(START_HINT)
+            Failure::usage("too few services fit the panel: each seat and the chair need a different one")
+                .hint(START_HINT)
         })?;
         let hosts = self.hosts(members.iter().chain([&chair]))?;
         Ok((members, chair, hosts))
@@ -277,7 +278,7 @@ impl Crew<'_> {
         named: &[SubjectId],
         misfit: impl Fn(&SubjectId) -> Option<String>,
     ) -> Result<Vec<SubjectId>, Failure> {
-        let refuse = |text: String| usage(&text).hint(START_HINT);
+        let refuse = |text: String| Failure::usage(text).hint(START_HINT);
         if let Some((id, fault)) = named.iter().find_map(|it| Some((it, misfit(it)?))) {
             return Err(refuse(format!("{id} cannot be a {post}: it {fault}")));
         } else if !named.is_empty() {

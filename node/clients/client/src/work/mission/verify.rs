@@ -23,7 +23,7 @@ use super::{candidate, changed, hints, submit_once};
 use crate::answer::MissionChanged;
 use crate::client::{Client, Signer};
 use crate::escape;
-use crate::failure::{Failure, FailureCause, refused, usage};
+use crate::failure::{Failure, FailureCause, refused};
 use crate::progress::{Progress, Reporter};
 use crate::services::attest::isolated::Workspace;
 use crate::services::attest::{self, Attest, Cache, DedicatedProcess, Sandbox, source};
@@ -236,16 +236,16 @@ impl Verification<'_> {
         let place = &self.contract.place;
         if !allowed.iter().any(|it| it == contract.target.as_str()) && !self.facts.is_confirmed(client).await? {
             let command = escape::value(contract.target.as_str());
-            return Err(usage(&format!("no person has confirmed the command {command}"))
+            return Err(Failure::usage(format!("no person has confirmed the command {command}"))
                 .hint("to run it, add it to `allowed_commands`"));
         }
         let in_force = client.for_call().await?.in_force().await?;
         let repo = &client.address_for_service(&in_force, place).map_err(|_| {
-            usage(&format!("this runner does not know where the repository {place} is"))
+            Failure::usage(format!("this runner does not know where the repository {place} is"))
                 .hint(format!("set `repositories.{place}` to its path or URL"))
         })?;
         let Some(commit) = self.facts.claimed_commit(contract) else {
-            return self.refuted(usage("the claim does not name its commit"));
+            return self.refuted(Failure::usage("the claim does not name its commit"));
         };
         let attest = self.attest(repo, &commit)?;
         let mut workspace = Workspace::fetch(sandbox, &attest)?;
@@ -263,7 +263,7 @@ impl Verification<'_> {
         found.findings.push(Text::lossy(&format!("redlatch check log {}", found.log_digest)));
         Ok(match receipt.check(&self.claimed) {
             Ok(()) => Found::Proof(RunnerEvidence::Receipt(self.seal(&receipt))),
-            Err(reason) => Found::Failure(Box::new(receipt), usage(&reason.to_string())),
+            Err(reason) => Found::Failure(Box::new(receipt), Failure::usage(reason.to_string())),
         })
     }
 }
@@ -287,7 +287,7 @@ fn to_verify(
             format!("no runner verifies a {method}")
         };
         return Err(match position.claim {
-            Some(_) => usage(&cause).hint(hint),
+            Some(_) => Failure::usage(cause).hint(hint),
             None => hints::because(Refusal::NotProven, &cause).hint(hint),
         });
     };
@@ -312,7 +312,7 @@ fn commit(
     let noted = facts.claimed_commit(contract);
     let noted = noted.as_deref();
     let named = arguments.commit.as_deref().or(noted);
-    let named = named.ok_or_else(|| usage("name the claimed commit with --commit"))?;
+    let named = named.ok_or_else(|| Failure::usage("name the claimed commit with --commit"))?;
     let commit = source::commit(named, repo, reporter)?.0.to_string();
     if candidate(contract, &commit)? == claimed {
         return Ok(commit);
@@ -328,7 +328,7 @@ fn commit(
 /// command. So the name must not be that of a check which a policy requires, or of a repository.
 fn gate_id(mission: MissionNumber) -> Result<Name, Failure> {
     let name = format!("mission/{}", mission.id()).parse::<Name>();
-    name.map_err(|error| usage(&error.to_string()))
+    name.map_err(|error| Failure::usage(error.to_string()))
 }
 
 /// What the runner's configuration and its options allow.

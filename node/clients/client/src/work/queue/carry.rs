@@ -25,7 +25,7 @@ use redlatch_types::{Bytes, Digest, IntentDigest, Name, Refusal};
 use super::{Listing, PullRequests, size};
 use crate::checks::receipt_in;
 use crate::client::{Client, Signer};
-use crate::failure::{Failure, FailureCause, refused, usage};
+use crate::failure::{Failure, FailureCause, refused};
 use crate::git::{Git, GitError, ObjectId};
 use crate::in_force::InForce;
 use crate::intent::cause::{Cause, Prospect};
@@ -157,7 +157,7 @@ impl Carrier {
             return Ok(());
         }
         if !gated.git.has_version([2, 38])? {
-            return Err(usage("the landing queue needs git 2.38 or later, so agents land by themselves"));
+            return Err(Failure::usage("the landing queue needs git 2.38 or later, so agents land by themselves"));
         }
         // A task of its own, because git blocks this one.
         let mut tasks = tokio::task::JoinSet::new();

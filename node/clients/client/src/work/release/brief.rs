@@ -11,7 +11,7 @@ use redlatch_types::{Name, Refusal, SubjectId};
 use serde::Deserialize;
 
 use crate::client::Client;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::git::full_ref;
 use crate::in_force::InForce;
 use crate::services::attest::check_passable;
@@ -104,7 +104,7 @@ impl Gate {
         match &self.metric {
             Some(metric) => Ok(Some(GateMetricV1 { name: name("metric", metric)?, min_optional, max_optional })),
             None if self.at_least.or(self.at_most).is_some() => {
-                Err(usage(&format!("release gate {}: {}", self.name, BadRelease::Metric)))
+                Err(Failure::usage(format!("release gate {}: {}", self.name, BadRelease::Metric)))
             }
             None => Ok(None),
         }
@@ -129,9 +129,9 @@ fn chosen(key: &str, given: Option<&str>, mut known: Vec<&Name>) -> Result<Name,
     known.retain(|it| given.is_none_or(|given| given.trim() == it.as_str()));
     match known[..] {
         [only] => Ok(only.clone()),
-        _ if all.is_empty() => Err(usage(&format!("the organism has no {key} for a release"))
+        _ if all.is_empty() => Err(Failure::usage(format!("the organism has no {key} for a release"))
             .hint("a release needs a gated repository, and an effector: see docs/guides/calls.md")),
-        _ => Err(usage(&format!("the brief's {key} must be one of: {all}"))),
+        _ => Err(Failure::usage(format!("the brief's {key} must be one of: {all}"))),
     }
 }
 
@@ -154,7 +154,7 @@ impl Brief {
     pub(super) fn read(path: &Path) -> Result<Brief, Failure> {
         let brief: Brief = config::load(&Sources::none().file(path)).map_err(|error| match error {
             ConfigError::Unreadable { path, source } => {
-                usage(&format!("cannot read the brief {}: {source}", path.display())).hint(GUIDE)
+                Failure::usage(format!("cannot read the brief {}: {source}", path.display())).hint(GUIDE)
             }
             other => other.into(),
         })?;
@@ -168,8 +168,8 @@ impl Brief {
             ("[[gates]]", brief.gates.is_empty()),
         ];
         match required.iter().find(|(_, is_missing)| *is_missing) {
-            Some((key, _)) => Err(usage(&format!("{}: {key} is missing", path.display())).hint(GUIDE)),
-            None if brief.deadline == Some(0) => Err(usage("deadline must be at least 1 second")),
+            Some((key, _)) => Err(Failure::usage(format!("{}: {key} is missing", path.display())).hint(GUIDE)),
+            None if brief.deadline == Some(0) => Err(Failure::usage("deadline must be at least 1 second")),
             None => brief.check_files().map(|()| brief),
         }
     }
@@ -179,7 +179,7 @@ impl Brief {
         let artifacts = self.artifacts.iter().map(|it| ("artifacts", it));
         let others = [("sbom", &self.sbom), ("rollback_plan", &self.rollback_plan)];
         let flaw = artifacts.chain(others).find_map(|(key, it)| Some(format!("{key}: {}", file_flaw(it)?)));
-        flaw.map_or(Ok(()), |it| Err(usage(&it).hint(GUIDE)))
+        flaw.map_or(Ok(()), |it| Err(Failure::usage(it).hint(GUIDE)))
     }
 
     pub(super) fn name(&self) -> Result<Name, Failure> {
@@ -199,7 +199,8 @@ impl Brief {
 
     fn build_by(&self, builders: u64) -> Result<Box<ReleaseBuildV1>, Failure> {
         let path = |key: &str, it: &str| one_line(key, it.trim_start_matches("./"));
-        let command = self.build.as_deref().ok_or_else(|| usage("builders needs the command `build`").hint(GUIDE))?;
+        let command =
+            self.build.as_deref().ok_or_else(|| Failure::usage("builders needs the command `build`").hint(GUIDE))?;
         Ok(Box::new(ReleaseBuildV1 {
             command: one_line("build", command)?,
             artifacts: self.artifacts.iter().map(|it| path("artifacts", it)).collect::<Result<_, _>>()?,
@@ -239,14 +240,14 @@ impl Brief {
             terms.hosts = endpoint::parse_all(hosts).or_else(|_| names("hosts", hosts))?;
         }
         terms.time_limit_seconds = self.time_limit.unwrap_or(terms.time_limit_seconds);
-        terms.validate().map_err(|it| usage(&it.to_string()).hint(GUIDE))?;
+        terms.validate().map_err(|it| Failure::usage(it.to_string()).hint(GUIDE))?;
         Ok(terms)
     }
 
     /// The terms, with the organism's present parties as defaults.
     async fn terms(&self, client: &Client, rules: &InForce) -> Result<ReleaseTermsV1, Failure> {
         if let Some(flaw) = self.branch.as_deref().and_then(|it| ref_name_flaw(it.trim())) {
-            return Err(usage(&format!("branch: {flaw}")));
+            return Err(Failure::usage(format!("branch: {flaw}")));
         }
         let repository = chosen("repository", self.repository.as_deref(), rules.gated_repositories())?;
         let realms =
@@ -281,7 +282,7 @@ impl Brief {
         }
         match terms.runners.iter().find(|it| !enrolled.contains(it)) {
             Some(other) => {
-                Err(usage(&format!("runners: {other} is no enrolled runner of {}", terms.branch.repository)))
+                Err(Failure::usage(format!("runners: {other} is no enrolled runner of {}", terms.branch.repository)))
             }
             None => Ok(terms),
         }
@@ -309,8 +310,10 @@ impl Brief {
         };
         for (role, parties) in [("runner", &terms.runners), ("reviewer", &terms.reviewers)] {
             if !parties.iter().any(is_able) {
-                return Err(usage(&format!("the release has no enrolled {role} that is independent of {agent}"))
-                    .hint("redlatch governance lists the subjects"));
+                return Err(Failure::usage(format!(
+                    "the release has no enrolled {role} that is independent of {agent}"
+                ))
+                .hint("redlatch governance lists the subjects"));
             }
         }
         Ok(terms)

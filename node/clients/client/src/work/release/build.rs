@@ -21,7 +21,7 @@ use crate::client::Client;
 use crate::clone::{self, Remote};
 use crate::environment::blocking;
 use crate::escape;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectFormat, ObjectId};
 use crate::landed::not_landed;
 use crate::progress::Reporter;
@@ -128,7 +128,7 @@ pub(super) fn manifest_of(
         rollback_plan: rollback_plan.0.clone(),
         created_at,
     };
-    manifest.validate().map_err(|it| usage(&it.to_string()))?;
+    manifest.validate().map_err(|it| Failure::usage(it.to_string()))?;
     files.extend([sbom, provenance, rollback_plan]);
     Ok((manifest, files))
 }
@@ -191,13 +191,13 @@ async fn run(line: &str, tree: &Path, work: &Path, version: &Text, reporter: &Re
 pub(super) fn collect(brief: &Brief, root: &Path) -> Result<(Vec<Found>, [Found; 2]), Failure> {
     let one = |key: &str, pattern: &str| match <[PathBuf; 1]>::try_from(matching(root, key, pattern)?) {
         Ok([path]) => described(path),
-        Err(_) => Err(usage(&format!("{key}: several files match {pattern}"))),
+        Err(_) => Err(Failure::usage(format!("{key}: several files match {pattern}"))),
     };
     let sbom = one("sbom", &brief.sbom)?;
     let plan = one("rollback_plan", &brief.rollback_plan)?;
     let content = String::from_utf8_lossy(&file::read_at_most(&sbom.1, SBOM_BYTES_MAX)?).to_ascii_lowercase();
     if !["cyclonedx", "spdx"].iter().any(|it| content.contains(it)) {
-        return Err(usage(&format!("sbom: {} is no CycloneDX or SPDX document in UTF-8", brief.sbom)));
+        return Err(Failure::usage(format!("sbom: {} is no CycloneDX or SPDX document in UTF-8", brief.sbom)));
     }
     let mut paths = Vec::new();
     for pattern in &brief.artifacts {
@@ -218,7 +218,7 @@ fn matching(root: &Path, key: &str, path: &str) -> Result<Vec<PathBuf>, Failure>
     let named = entries.filter(|it| matches(&it.file_name().to_string_lossy())).map(|it| it.path());
     let files = Vec::from_iter(named.filter(|it| !it.is_dir()));
     if files.is_empty() {
-        return Err(usage(&format!("{key}: no file matches {path}")).hint(
+        return Err(Failure::usage(format!("{key}: no file matches {path}")).hint(
             "with `build`, a file must be in the commit, or come from the build; pack a folder into an archive",
         ));
     }
@@ -235,10 +235,10 @@ fn described(path: PathBuf) -> Result<Found, Failure> {
     // A pipe or a device has no size either.
     let bytes = path.metadata().map_err(FileError::io("read", &path))?.len();
     if bytes == 0 {
-        return Err(usage(&format!("the file {name} is empty")));
+        return Err(Failure::usage(format!("the file {name} is empty")));
     }
     if bytes < POINTER_BYTES_LIMIT && Pointer::parse(&file::read_at_most(&path, bytes)?).is_some() {
-        return Err(usage(&format!("the file {name} is a pointer of Git LFS, and not its content"))
+        return Err(Failure::usage(format!("the file {name} is a pointer of Git LFS, and not its content"))
             .hint("give it the attribute filter=lfs in the commit; without `build`, run git lfs pull"));
     }
     let digest = file::digest_file(&path)?;
@@ -248,7 +248,7 @@ fn described(path: PathBuf) -> Result<Found, Failure> {
 /// A version, or the name of a file.
 pub(super) fn word(what: &str, text: &str) -> Result<Text, Failure> {
     let word = Text::new(text).ok().filter(ManifestV1::accepts_word);
-    word.ok_or_else(|| usage(&format!("{what} {text:?}: {}", BadRelease::Word)))
+    word.ok_or_else(|| Failure::usage(format!("{what} {text:?}: {}", BadRelease::Word)))
 }
 
 /// The in-toto statement, with a predicate of SLSA provenance v1. Without a command, it claims no build.

@@ -26,7 +26,7 @@ use crate::answer::VerifiedRelease;
 use crate::client::Client;
 use crate::config::read_policy;
 use crate::environment::blocking;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::receipt::{Rejection, judge_bytes};
 use crate::work::mission::facts::brief_in;
 
@@ -70,7 +70,7 @@ impl Client {
         let client = &self.for_call().await?;
         let manifest = client.release_manifest(mission).await?;
         if !entries(folder).is_empty() && !describes(folder, &manifest) {
-            return Err(usage(&format!("{} has other files than those of {}", folder.display(), mission.id()))
+            return Err(Failure::usage(format!("{} has other files than those of {}", folder.display(), mission.id()))
                 .hint("repeat the command with a new folder in --out"));
         }
         let (record, _) = record::fetch(client, mission, manifest.clone()).await?;
@@ -114,7 +114,7 @@ pub fn verify(
 ) -> Result<Result<VerifiedRelease, Rejection>, Failure> {
     let policy = read_policy(policy)?;
     if !folder.is_dir() {
-        return Err(usage(&format!("{} is no folder", folder.display()))
+        return Err(Failure::usage(format!("{} is no folder", folder.display()))
             .hint("redlatch release show --out DIR writes the folder of a release"));
     }
     Ok(judge(folder, &policy, channel))

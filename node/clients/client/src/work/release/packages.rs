@@ -14,7 +14,7 @@ use redlatch_types::records::ReleaseChannel;
 
 use super::folder::{FILES, entries, verify};
 use crate::answer::{ReleaseFile, ReleaseManifest, ReleasedBuilds};
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::receipt::Rejection;
 
 /// The name of the release. Another product has other gates, so its files do not count, whatever their names are.
@@ -66,7 +66,7 @@ fn packages_of(manifest: &ReleaseManifest) -> impl Iterator<Item = &ReleaseFile>
 
 fn builds(files: &Path, manifest: &ReleaseManifest) -> Result<BTreeMap<String, Vec<String>>, Failure> {
     if manifest.name != PRODUCT {
-        return Err(usage(&format!("this is a release of {}, and not of {PRODUCT}", manifest.name)));
+        return Err(Failure::usage(format!("this is a release of {}, and not of {PRODUCT}", manifest.name)));
     }
     let mut builds = BTreeMap::<String, Vec<String>>::new();
     for role in ROLES.into_iter().chain(ReleasedBuilds::SERVICES) {
@@ -76,9 +76,8 @@ fn builds(files: &Path, manifest: &ReleaseManifest) -> Result<BTreeMap<String, V
             found.push(build_in(files, package, &program)?.to_string());
         }
         if found.is_empty() && ROLES.contains(&role) {
-            return Err(
-                usage(&format!("the release has no package {program}")).hint("release all files of make package")
-            );
+            return Err(Failure::usage(format!("the release has no package {program}"))
+                .hint("release all files of make package"));
         }
     }
     Ok(builds)
@@ -122,7 +121,7 @@ fn differing(folder: &Path, released: &BTreeMap<String, String>) -> Result<Vec<S
     let names = entries(folder).into_iter().filter_map(|it| Some(it.file_name()?.to_string_lossy().into_owned()));
     let names = Vec::from_iter(names.filter(|it| is_package(it)));
     if names.is_empty() {
-        return Err(usage(&format!("{} is no folder with packages of {PRODUCT}", folder.display())));
+        return Err(Failure::usage(format!("{} is no folder with packages of {PRODUCT}", folder.display())));
     }
     let mut differing = Vec::new();
     for name in names {

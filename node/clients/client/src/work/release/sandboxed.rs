@@ -25,7 +25,7 @@ use super::build::{Builder, Found, builder_id, manifest_of};
 use super::order::builds;
 use crate::client::Client;
 use crate::environment::blocking;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::landed::not_landed;
 use crate::services::attest::isolated::Workspace;
 use crate::services::attest::{Attest, BuildOutput, Cache, Sandbox};
@@ -120,7 +120,7 @@ impl ProvenBuild {
         let found = receipt.verdict_and_findings;
         let built = match found.verdict {
             GateVerdict::Passed => self.finish(build, &output, own, sandbox.is_isolated()).await,
-            _ => Err(usage(&Vec::from_iter(found.findings.iter().map(Text::as_str)).join("; "))),
+            _ => Err(Failure::usage(Vec::from_iter(found.findings.iter().map(Text::as_str)).join("; "))),
         };
         let act = match built {
             Ok(manifest) => EvidenceActV1::Build(Box::new(manifest)),
@@ -156,7 +156,7 @@ impl ProvenBuild {
         file::create_private_folder(&work)?;
         let (own, files) = blocking(|| {
             let packed = BufReader::new(File::open(output).map_err(FileError::io("read", output))?);
-            unpack(packed, &root).map_err(|it| usage(&format!("cannot read the files of the build: {it}")))?;
+            unpack(packed, &root).map_err(|it| Failure::usage(format!("cannot read the files of the build: {it}")))?;
             manifest_of(self.order.clone(), &Brief::of_build(build), &root, &work, builder)
         })?;
         if let Some((_, first)) = &self.first {
@@ -203,7 +203,9 @@ fn check_same(first: &ManifestV1, own: &ManifestV1) -> Result<(), Failure> {
         [first, own].map(|it| Vec::from_iter(it.artifacts.iter().chain([&it.rollback_plan, &it.provenance])));
     let other = (0..first.len().max(own.len())).find(|at| first.get(*at) != own.get(*at));
     match other.and_then(|at| first.get(at).or(own.get(at))) {
-        Some(file) => Err(usage(&format!("the build is not reproducible: {} differs from the first build", file.name))),
+        Some(file) => {
+            Err(Failure::usage(format!("the build is not reproducible: {} differs from the first build", file.name)))
+        }
         None => Ok(()),
     }
 }
@@ -253,7 +255,7 @@ mod tests {
 
     #[test]
     fn reports_no_failure_after_an_outage_or_with_an_unwritable_folder() {
-        let (folder, failed) = (tempfile::tempdir().unwrap(), usage("exit code 1"));
+        let (folder, failed) = (tempfile::tempdir().unwrap(), Failure::usage("exit code 1"));
         assert_eq!(reason_to_report(failed.clone(), folder.path()).unwrap().as_str(), "exit code 1");
         assert!(reason_to_report(failed, &folder.path().join("absent")).is_err());
         assert!(reason_to_report(Failure::new(ExitCode::Unavailable, "no answer"), folder.path()).is_err());

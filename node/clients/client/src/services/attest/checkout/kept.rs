@@ -14,7 +14,7 @@ use redlatch_types::Digest;
 
 use super::{Content, Files, committed, difference, entry, failed, found, without_conversion};
 use crate::environment::blocking;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::git::{Git, ObjectFormat, ObjectId};
 
 /// Most kept checkouts of one repository. A job can begin while another one fills a cache.
@@ -103,7 +103,7 @@ pub(crate) fn update(git: &Git, id: &ObjectId, format: ObjectFormat) -> Result<(
     without_conversion(git, || git.run_with_input(&["checkout-index", "-z", "--stdin"], &missing))?;
     git.run(&["update-ref", "--no-deref", "HEAD", &name])?;
     let files = blocking(|| found(tree, format, kept)).map_err(|error| failed("read the checkout", &error))?;
-    difference(&committed(&listed)?, &files).map_or(Ok(()), |it| Err(usage(&it)))
+    difference(&committed(&listed)?, &files).map_or(Ok(()), |it| Err(Failure::usage(it)))
 }
 
 /// Parses an entry of `ls-tree -l`, which has the size before the tab.

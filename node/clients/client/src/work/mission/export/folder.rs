@@ -16,7 +16,7 @@ use redlatch_base::file::{self, Access, FileError};
 use serde::{Deserialize, Serialize};
 
 use crate::answer::Decimal;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::progress::Reporter;
 use crate::snapshot::folder::{Lock, lock};
 
@@ -54,13 +54,13 @@ impl RecordFolder {
         let cursor = match file::read_if_exists(&path.join(CURSOR))? {
             Some(bytes) => serde_json::from_slice(&bytes).map_err(|error| {
                 let text = format!("{CURSOR} in {} is not valid: {error}", path.display());
-                usage(&text).hint("export to a new folder")
+                Failure::usage(text).hint("export to a new folder")
             })?,
             None => Cursor { journal: journal.to_owned(), records: Decimal(0), bytes: Decimal(0) },
         };
         if cursor.journal != journal || cursor.records.0 > ended {
             let text = format!("{} has the records of another journal", path.display());
-            return Err(usage(&text).hint("export to a new folder"));
+            return Err(Failure::usage(text).hint("export to a new folder"));
         }
         Ok(RecordFolder { path: path.to_owned(), cursor, _lock: lock })
     }

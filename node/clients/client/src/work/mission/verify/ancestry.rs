@@ -9,7 +9,7 @@ use redlatch_types::records::{GitRef, ProtectionV1, Text};
 use redlatch_types::{Name, Refusal};
 
 use crate::client::Client;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::git::{Git, GitError};
 use crate::in_force::InForce;
 use crate::progress::Reporter;
@@ -28,14 +28,14 @@ pub(super) async fn check(client: &Client, place: &Name, repo: &str, commit: &st
     let protection = rules.constitution.protection_of(place);
     if let Some(git) = source::folder(repo).as_deref().map(Git::in_folder) {
         if git.format().is_err() {
-            return Err(usage(&format!("{repo} is no git repository")).hint("name a clone with --repo"));
+            return Err(Failure::usage(format!("{repo} is no git repository")).hint("name a clone with --repo"));
         }
         if meets_journal_head(client, &git, commit, &protection).await? {
             return Ok(());
         }
     }
     let address = known_address(client, &rules, place).ok_or_else(|| {
-        usage(&format!("cannot tell whether commit {commit} is of the repository {place}")).hint(format!(
+        Failure::usage(format!("cannot tell whether commit {commit} is of the repository {place}")).hint(format!(
             "fetch the last landing into this clone, or set `missions.repositories.{place}` in the runner's \
              configuration to the path or URL of {place}"
         ))
