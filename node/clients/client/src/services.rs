@@ -1,7 +1,9 @@
-//! What enrolled services do: run checks, work on duties, and carry out effects.
+//! What enrolled services do: run checks, carry the landing queue, verify claims, work on duties, and carry out effects.
 
 pub mod attest;
+pub(crate) mod carrier;
 pub mod duty;
 pub mod effect;
 pub mod runner;
 pub mod trial;
+pub(crate) mod verification;

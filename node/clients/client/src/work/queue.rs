@@ -1,11 +1,6 @@
 //! The landing queue: lists requests, and ends them. [`Carrier`] is the gate's part, and [`crate::land`] the agent's.
 
-mod carry;
 mod ended;
-mod forge;
-mod size;
-#[cfg(test)]
-mod tests;
 
 use std::time::Duration;
 
@@ -22,8 +17,7 @@ use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, SubjectId};
 
 pub use crate::intent::request_end::describe_end;
-pub use carry::{Carrier, GatedRepository, RefMover};
-pub use forge::{ForgeLanding, PullRequests};
+pub use crate::services::carrier::{Carrier, ForgeLanding, GatedRepository, PullRequests, RefMover};
 pub use redlatch_journal::queue::{Entry, Step};
 
 use crate::answer::{Queue, QueueEntry};
@@ -33,7 +27,7 @@ use crate::escape;
 use crate::failure::{Failure, refused};
 
 /// How long an act on a request is valid, in state time.
-const ACT_TTL_MS: u64 = 60 * 1_000;
+pub(crate) const ACT_TTL_MS: u64 = 60 * 1_000;
 /// Pause after an answer of a node that cannot wait for a change.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a removal waits until the git gate has listed the request's lines.

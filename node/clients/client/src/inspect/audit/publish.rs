@@ -25,8 +25,8 @@ use crate::client::Client;
 use crate::config::read_policy;
 use crate::failure::Failure;
 use crate::git::{Git, GitError, listed_refs};
+use crate::services::carrier::GatedRepository;
 use crate::tail::{Next, Tail};
-use crate::work::queue::GatedRepository;
 
 /// The file of the [`Scan`] in the gate's state.
 const SCAN_FILE: &str = "receipts.json";

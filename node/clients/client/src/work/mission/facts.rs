@@ -212,7 +212,7 @@ impl MissionFacts {
     }
 
     /// The full id of the commit that the current claim is about: the agent's, or the landed one if a step is repeated.
-    pub(super) fn claimed_commit(&self, contract: &ContractV1) -> Option<String> {
+    pub(crate) fn claimed_commit(&self, contract: &ContractV1) -> Option<String> {
         let value = self.state.path.last()?.claim.as_ref()?.value;
         let landed = self.state.delivery.landed.get(&contract.place).map(|it| hex::encode(&it.0));
         let landed = landed.filter(|it| commit_value(contract, it).is_ok_and(|it| it == value));
@@ -220,7 +220,7 @@ impl MissionFacts {
     }
 
     /// Whether persons have confirmed the current contract: it is a step, and a receipt proves that the mission is open.
-    pub(super) async fn is_confirmed(&self, client: &Client) -> Result<bool, Failure> {
+    pub(crate) async fn is_confirmed(&self, client: &Client) -> Result<bool, Failure> {
         let is_step = self.state.path.last().is_some_and(|it| it.branch.is_none());
         let opened = self.events.iter().find(|it| is_step && it.change == MissionChange::Opened);
         let Some(MissionEventV1 { head, .. }) = opened else {

@@ -18,7 +18,7 @@ use crate::failure::{Failure, refused};
 use crate::govern::approve::reason::STOPPED_PERSON;
 
 /// A refusal with its cause in place of the general meaning of its code.
-pub(super) fn because(refusal: Refusal, cause: &str) -> Failure {
+pub(crate) fn because(refusal: Refusal, cause: &str) -> Failure {
     let text = format!("refused: {}: {cause}", refusal.code());
     Failure::of_refusal(refusal, text)
 }

@@ -27,10 +27,9 @@ mod repository;
 pub mod runs;
 mod seats;
 pub mod show;
-mod target;
+pub(crate) mod target;
 pub(crate) mod terms;
 pub mod timeline;
-mod verify;
 pub mod waiting;
 mod watch;
 
@@ -62,12 +61,12 @@ use crate::services::attest::source;
 use brief::{Caller, names, text};
 use facts::{MissionFacts, fetch_head, fetch_live_state, fetch_state};
 
+pub use crate::services::verification::Verify;
 pub use act::{Act, Branch, Claim, Delegation};
 pub use brief::ContractOptions;
 pub use handover::DELEGATION_CAPABILITY;
 pub use person::{Answer, Prompt};
 pub use propose::New;
-pub use verify::Verify;
 pub use watch::Watch;
 
 /// Begins the note of a claim about a commit. The id follows, and then a colon if there is more.
@@ -366,7 +365,7 @@ fn commit_value(contract: &ContractV1, commit: &str) -> Result<Digest, Failure> 
 }
 
 /// The digest that a gate receipt has for this commit.
-fn candidate(contract: &ContractV1, commit: &str) -> Result<Digest, Failure> {
+pub(crate) fn candidate(contract: &ContractV1, commit: &str) -> Result<Digest, Failure> {
     let bytes = hex::decode(commit.trim().to_ascii_lowercase()).ok();
     let bytes = bytes.filter(|it| matches!(it.len(), 20 | 32));
     let bytes =
@@ -382,14 +381,19 @@ fn accepted(submitted: Submitted) -> Result<(MissionNumber, u64), Failure> {
     }
 }
 
-fn changed(mission: MissionNumber, head: u64, result: &str, event: Option<EventId>) -> MissionChanged {
+pub(crate) fn changed(mission: MissionNumber, head: u64, result: &str, event: Option<EventId>) -> MissionChanged {
     MissionChanged { mission, result: result.to_owned(), head: head.into(), event_id: event.map(|it| it.to_string()) }
 }
 
 /// Submits evidence or an answer about the event `head` of a mission. The journal refuses a repeat, because the mission
 /// has another event since, or has ended. So this looks whether the next event is this very record. Notes can come
 /// before an answer. Returns the number of its event.
-async fn submit_once(client: &Client, command: &RawCommand, mission: MissionNumber, head: u64) -> Result<u64, Failure> {
+pub(crate) async fn submit_once(
+    client: &Client,
+    command: &RawCommand,
+    mission: MissionNumber,
+    head: u64,
+) -> Result<u64, Failure> {
     let submitted = client.submit(command).await?;
     let refusal = match submitted.accepted() {
         Ok(Accepted::Mission(_, head)) => return Ok(head),

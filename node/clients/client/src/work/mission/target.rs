@@ -34,31 +34,31 @@ const FOLDER_HINT: &str = "name the folder that missions may read: `missions.fol
 const REPLACE_HINT: &str = "a step cannot change, so propose a mission that supersedes this one";
 
 /// Where a runner may read.
-pub(super) struct Sources<'a> {
+pub(crate) struct Sources<'a> {
     /// The runner's configuration, with the additions of its options.
-    pub(super) allowed: MissionSources,
+    pub(crate) allowed: MissionSources,
     /// Path or URL of the repository, if an option names one.
-    pub(super) repo: Option<&'a str>,
+    pub(crate) repo: Option<&'a str>,
     /// The only authorities that may have certified the host of a URL. `None` means those of the system.
-    pub(super) authority: Option<&'a Path>,
+    pub(crate) authority: Option<&'a Path>,
     /// Id of the runner's organism.
-    pub(super) organism: String,
+    pub(crate) organism: String,
 }
 
 /// What a runner saw.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Seen {
+pub(crate) struct Seen {
     /// `None` if the target does not exist.
-    pub(super) content: Option<Vec<u8>>,
+    pub(crate) content: Option<Vec<u8>>,
     /// Where the runner looked, for the record.
-    pub(super) source: String,
+    pub(crate) source: String,
 }
 
 /// Reads the contract's target.
 ///
 /// # Errors
 /// [`Failure`] if the target may not be read, or cannot be read now.
-pub(super) async fn read(contract: &ContractV1, sources: &Sources<'_>) -> Result<Seen, Failure> {
+pub(crate) async fn read(contract: &ContractV1, sources: &Sources<'_>) -> Result<Seen, Failure> {
     let target = contract.target.as_str();
     let host = url_host(target);
     let place = contract.place.as_str();
@@ -233,7 +233,7 @@ fn below(target: &str, folder: &Path) -> Result<Option<PathBuf>, Failure> {
 }
 
 /// What the runner reports: the expected text if one line of the content is exactly that, or else the first line.
-pub(super) fn result(content: Option<&[u8]>, expected: &Text) -> Text {
+pub(crate) fn result(content: Option<&[u8]>, expected: &Text) -> Text {
     let Some(content) = content else {
         return Text::lossy(ABSENT);
     };
@@ -249,7 +249,7 @@ pub(super) fn result(content: Option<&[u8]>, expected: &Text) -> Text {
 }
 
 /// The value of a claim that says only what the contract expects. The rest of the content may change.
-pub(super) fn expected_value(contract: &ContractV1) -> Digest {
+pub(crate) fn expected_value(contract: &ContractV1) -> Digest {
     match contract.expected.as_str() {
         ABSENT => Digest::of(b""),
         line => Digest::of(line.as_bytes()),

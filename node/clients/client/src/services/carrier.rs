@@ -3,6 +3,11 @@
 //! The journal names the next step of each request, so the service stores nothing. A restart continues where the last
 //! process has stopped, and a second service only repeats steps.
 
+mod forge;
+mod size;
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +27,6 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Bytes, Digest, IntentDigest, Name, Refusal};
 
-use super::{Listing, PullRequests, size};
 use crate::checks::receipt_in;
 use crate::client::{Client, Signer};
 use crate::failure::{Failure, FailureCause, refused};
@@ -31,6 +35,9 @@ use crate::in_force::InForce;
 use crate::intent::cause::{Cause, Prospect};
 use crate::intent::watch::Watch;
 use crate::push;
+use crate::work::queue::Listing;
+
+pub use forge::{ForgeLanding, PullRequests};
 
 /// Pause before a step is repeated, and between two signs of life.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -72,7 +79,7 @@ pub struct GatedRepository {
 
 impl GatedRepository {
     /// Fetches an object that a relay's copy lacks.
-    pub(super) fn fetch(&self, name: &str) -> Result<(), GitError> {
+    fn fetch(&self, name: &str) -> Result<(), GitError> {
         if let Some((remote, url)) = &self.forge
             && self.git.run(&["cat-file", "-e", name]).is_err()
         {
@@ -90,20 +97,20 @@ impl GatedRepository {
         Ok(())
     }
 
-    pub(super) fn commit(&self, id: &Bytes) -> Result<Option<ObjectId>, GitError> {
+    fn commit(&self, id: &Bytes) -> Result<Option<ObjectId>, GitError> {
         let id = ObjectId::of_bytes(&id.0).map(|(it, _)| it);
         id.iter().try_for_each(|it| self.fetch(&it.to_string()))?;
         Ok(id)
     }
 
-    pub(super) fn head(&self, reference: &Text) -> Result<Bytes, Failure> {
+    fn head(&self, reference: &Text) -> Result<Bytes, Failure> {
         let (git, address) = self.forge.as_ref().map_or((&self.git, "."), |(git, url)| (git, url));
         let head = push::remote_head(git, address, reference.as_str(), self.git.format()?)?;
         Ok(Bytes(head.map(|it| it.bytes().to_vec()).unwrap_or_default()))
     }
 
     /// Stores a built commit where runners and verifiers fetch candidates.
-    pub(super) fn publish(&self, commit: &ObjectId) -> Result<Vec<u8>, GitError> {
+    fn publish(&self, commit: &ObjectId) -> Result<Vec<u8>, GitError> {
         self.set_ref(&format!("{CANDIDATES}{commit}"), commit)
     }
 

@@ -9,11 +9,12 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Bytes, Canonical, Digest, EventId, Refusal};
 
-use super::{ACT_TTL_MS, GatedRepository};
+use super::GatedRepository;
 use crate::answer::QueueEntry;
 use crate::checks::{READ_TIMEOUT, log_archive, log_end};
 use crate::client::Client;
 use crate::failure::{Failure, refused};
+use crate::work::queue::ACT_TTL_MS;
 
 /// The pull requests of a repository.
 pub trait PullRequests: Send + Sync {

@@ -16,10 +16,6 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Bytes, Digest, Envelope, MissionNumber, Name, Record, Refusal};
 
-use super::facts::{MissionFacts, fetch_head};
-use super::question::current_branch;
-use super::target::{self, Seen, Sources};
-use super::{candidate, changed, hints, submit_once};
 use crate::answer::MissionChanged;
 use crate::client::{Client, Signer};
 use crate::escape;
@@ -27,6 +23,10 @@ use crate::failure::{Failure, FailureCause, refused};
 use crate::progress::{Progress, Reporter};
 use crate::services::attest::isolated::Workspace;
 use crate::services::attest::{self, Attest, Cache, DedicatedProcess, Sandbox, source};
+use crate::work::mission::facts::{MissionFacts, fetch_head};
+use crate::work::mission::question::current_branch;
+use crate::work::mission::target::{self, Seen, Sources};
+use crate::work::mission::{candidate, changed, hints, submit_once};
 
 /// Which claim to verify, and what the runner may use for it.
 #[derive(Clone, Debug, Default)]
