@@ -60,6 +60,7 @@ mod landed;
 mod limits;
 pub mod logs;
 pub mod lookup;
+mod node_status;
 mod progress;
 mod push;
 pub mod receipt;
@@ -69,6 +70,7 @@ pub mod rosters;
 pub mod secret;
 pub mod snapshot;
 pub mod tail;
+mod trial_result;
 
 pub use client::{Client, request};
 pub use config::ClientConfig;

@@ -15,43 +15,24 @@ use redlatch_proto::v1::party_client::PartyClient;
 use redlatch_types::records::ActorKind;
 use tonic::Code;
 
-use crate::answer::{Effect, Status, View};
+use crate::answer::{Status, View};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::govern::red::show;
 use crate::inspect::health::Observed;
-use crate::inspect::status::{self, NODE_TIMEOUT, Reported};
-
-impl Client {
-    /// Asks all nodes and the other parties that this subject may ask, and judges the organism's health.
-    ///
-    /// # Errors
-    /// [`Failure`] if no node accepts the caller. An outage is a part of the answer.
-    pub async fn status(&self) -> Result<Status, Failure> {
-        let client = &self.for_call().await?;
-        let (answer, observed) = futures::join!(status::of_all(client), ask_services(client));
-        let (reported, rules) = answer?;
-        let (mut status, observed) = merge(reported, observed);
-        status.judge(rules.as_ref(), &observed);
-        let outages = status.problems.iter();
-        let outages = outages.filter(|it| it.effect == Effect::Unavailable);
-        let hints = outages.map(|it| format!("{}. {}", it.text, it.next));
-        status.hints.extend(hints);
-        Ok(status)
-    }
-}
+use crate::node_status::{self, NODE_TIMEOUT, Reported};
 
 /// Everything that [`Status::judge`] needs besides the rules, and the status to judge.
 ///
 /// # Errors
 /// [`Failure`] if no node accepts the caller.
 pub async fn facts(client: &Client) -> Result<(Status, Observed), Failure> {
-    let (reported, observed) = futures::join!(status::with_reports(client), ask_services(client));
+    let (reported, observed) = futures::join!(node_status::with_reports(client), ask_services(client));
     Ok(merge(reported?, observed))
 }
 
 /// Adds what the leader knows. What a party has just told the caller is newer.
-fn merge((status, reports): Reported, mut observed: Observed) -> (Status, Observed) {
+pub(super) fn merge((status, reports): Reported, mut observed: Observed) -> (Status, Observed) {
     observed.knows_all_calls = observed.present.len() >= status.answering().count().max(1);
     for report in reports {
         let unreached_ms = report.unreached_ms;
@@ -62,7 +43,7 @@ fn merge((status, reports): Reported, mut observed: Observed) -> (Status, Observ
 }
 
 /// Asks everyone at the same time.
-async fn ask_services(client: &Client) -> Observed {
+pub(super) async fn ask_services(client: &Client) -> Observed {
     let within = client.left().min(NODE_TIMEOUT);
     let hurried = client.with_deadline(within);
     let caller = client.credentials().identity().role;

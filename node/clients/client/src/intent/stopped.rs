@@ -11,7 +11,7 @@ use redlatch_types::{AutonomyEpoch, IntentDigest, Refusal};
 use super::cause::NODE_TIMEOUT;
 use crate::client::{Client, random};
 use crate::escape;
-use crate::inspect::status;
+use crate::node_status;
 
 /// How long the nodes may take to name the stops. The tools for agents have little time left for that.
 const STOPS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -42,7 +42,7 @@ pub(super) fn claim_refusal(status: &StatusV1, epoch: AutonomyEpoch) -> Option<R
 impl Client {
     /// A sentence that names the stops in force, unproven. `None` if no node shows a stop.
     pub async fn describe_stops(&self) -> Option<String> {
-        let status = status::of_nodes(&self.with_deadline(STOPS_TIMEOUT)).await.ok()?;
+        let status = node_status::of_nodes(&self.with_deadline(STOPS_TIMEOUT)).await.ok()?;
         let mut stops = Vec::from_iter(status.stops.iter().map(|it| escape::line(it)));
         if status.nodes.iter().any(|it| it.held_reds.0 > 0) {
             stops.push("a RED that the journal has not latched yet".to_owned());

@@ -16,16 +16,14 @@ use crate::services::attest::isolated::Workspace;
 use crate::services::attest::observe::{REPORTED_FAILURE, REPORTS_VARIABLE};
 use crate::services::attest::setup::{SETUP_CACHED, SETUP_FAILED};
 use crate::services::attest::{Attest, Cache, Sandbox};
+use crate::trial_result::WARNING;
 
+pub use crate::trial_result::{FILE, Trial};
 pub use redlatch_journal::summary::TrialVerdict;
 
 /// The argument with which `redlatch-runner` runs a trial. The next one is a file with the [`Request`].
 pub const COMMAND: &str = "try";
-/// The file in a development organism that has the last [`Trial`].
-pub const FILE: &str = "trial.json";
 
-/// How a further line of a trial's text begins if it is a warning.
-pub(crate) const WARNING: &str = "WARNING: ";
 /// The endings of the files that a trial breaks. It also breaks executable files.
 const SOURCE_ENDINGS: [&str; 30] = [
     "py", "pyx", "js", "mjs", "cjs", "jsx", "ts", "mts", "cts", "tsx", "vue", "svelte", "rs", "go", "java", "kt",
@@ -47,35 +45,6 @@ pub struct Request<S> {
     pub sandbox: S,
     /// A folder for the trial alone.
     pub folder: PathBuf,
-}
-
-/// The result of a trial.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Trial {
-    /// Digest of the check's definition.
-    pub check: String,
-    /// What the trial has shown.
-    #[serde(with = "Verdict")]
-    pub verdict: TrialVerdict,
-    /// The same for people. Further lines are the protection and warnings, or the end of a log.
-    pub text: String,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "TrialVerdict", rename_all = "snake_case")]
-enum Verdict {
-    Sound,
-    NoSources,
-    HeadFails,
-    BrokenPasses,
-    NoTests,
-}
-
-impl Trial {
-    /// The last trial in the folder of a development organism.
-    pub fn stored(organism: &Path) -> Option<Trial> {
-        serde_json::from_slice(&std::fs::read(organism.join(FILE)).ok()?).ok()
-    }
 }
 
 /// Runs a check on the default branch of a repository, and on a copy with broken sources. The sandbox must be the trial's own,

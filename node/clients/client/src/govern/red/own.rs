@@ -9,7 +9,7 @@ use redlatch_types::records::RedScope;
 
 use crate::client::Client;
 use crate::failure::Failure;
-use crate::inspect::status;
+use crate::node_status;
 
 /// Pause before the nodes are asked again.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -54,7 +54,7 @@ async fn has_pending_red(client: &Client) -> Result<bool, Failure> {
     let hurried = client.with_deadline(client.deadline() / 2);
     let until = Monotonic::now().plus(hurried.deadline());
     while Monotonic::now() < until {
-        let status = status::of_nodes(&hurried).await?;
+        let status = node_status::of_nodes(&hurried).await?;
         if status.nodes.iter().any(|it| it.unreachable.is_none()) {
             let is_pending = |it: &String| it.starts_with("latch ") && !it.contains("(terminal)");
             return Ok(status.stops.iter().any(is_pending) || status.nodes.iter().any(|it| it.held_reds.0 > 0));

@@ -30,7 +30,7 @@ impl Client {
         let client = &self.for_call().await?;
         // Each part gets the full deadline, so one that does not answer hides no other.
         let (outbox, latches, hold, status) =
-            tokio::join!(outbox(client), latches(client), hold(client), crate::inspect::status::of_nodes(client));
+            tokio::join!(outbox(client), latches(client), hold(client), crate::node_status::of_nodes(client));
         // If all parts fail and one of them refuses the caller, report the refusal.
         let failures = [outbox.as_ref().err(), latches.as_ref().err(), hold.as_ref().err()];
         let refused = |failure: &&Failure| failure.code == ExitCode::Refused;

@@ -9,7 +9,7 @@ use redlatch_base::exit::ExitCode;
 use crate::config::ClientConfig;
 use crate::failure::Failure;
 use crate::in_force::InForce;
-use crate::services::trial::{Trial, WARNING};
+use crate::trial_result::{Trial, WARNING};
 
 /// How long a node on this machine may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);

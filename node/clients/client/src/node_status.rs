@@ -1,0 +1,230 @@
+//! Asks each node for its status, and puts the answers side by side. [`Client::status`] adds the other parties.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::future::join_all;
+use redlatch_link::nodes::CallError;
+use redlatch_proto::v1::{self, ClusterResponse};
+use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
+
+use crate::answer::{Decimal, Drift, Node, PendingRollback, Status, UnlistedBuild};
+use crate::client::Client;
+use crate::failure::Failure;
+
+pub(crate) const NODE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The nodes' part of a status, and the leader's reports about the sentinel and the verifiers.
+pub(crate) type Reported = (Status, Vec<v1::PartyReport>);
+
+/// The role of a node in quarantine.
+const QUARANTINED: &str = "quarantined";
+
+impl Node {
+    /// Whether the node is in quarantine. It then serves nothing, so it also counts as unreachable.
+    pub fn is_quarantined(&self) -> bool {
+        self.role == QUARANTINED
+    }
+}
+
+impl Status {
+    /// The latest state time that a node reports.
+    pub fn state_time(&self) -> u64 {
+        self.nodes.iter().map(|it| it.state_time_ms.0).max().unwrap_or_default()
+    }
+}
+
+/// What the nodes alone report, without digests of their state. Cheap enough to ask every second. Its state is not the
+/// verdict of [`Client::status`]: it says only whether the nodes have a stop, and a majority with a leader.
+///
+/// # Errors
+/// [`Failure`] if no node accepts the caller.
+pub async fn of_nodes(client: &Client) -> Result<Status, Failure> {
+    Ok(with_reports(client).await?.0)
+}
+
+/// Like [`of_nodes`], with the leader's reports.
+pub(crate) async fn with_reports(client: &Client) -> Result<Reported, Failure> {
+    let (answers, quarantined) = ask_nodes(client, false).await;
+    Ok((report(client, &answers, &quarantined)?, reports_of_leader(&answers)))
+}
+
+pub(crate) fn reports_of_leader(answers: &[Result<ClusterResponse, CallError>]) -> Vec<v1::PartyReport> {
+    let leaders = answers.iter().flatten().filter(|it| it.role == "leader");
+    let latest = leaders.max_by_key(|it| (it.history, it.term));
+    latest.map(|it| it.parties.clone()).unwrap_or_default()
+}
+
+/// The answer of each member, in their order, and whether it is in quarantine. A node reads its whole state for
+/// `state_digest`.
+pub(crate) async fn ask_nodes(
+    client: &Client,
+    state_digest: bool,
+) -> (Vec<Result<ClusterResponse, CallError>>, Vec<bool>) {
+    let nodes = &client.nodes;
+    let within = client.left().min(NODE_TIMEOUT);
+    let request = v1::ClusterRequest { state_digest, ..v1::ClusterRequest::default() };
+    let questions = nodes.members().map(|it| nodes.shown_or_quarantined(&it.name, request.clone(), within));
+    join_all(questions).await.into_iter().unzip()
+}
+
+/// The report about the nodes.
+pub(crate) fn report(
+    client: &Client,
+    answers: &[Result<ClusterResponse, CallError>],
+    quarantined: &[bool],
+) -> Result<Status, Failure> {
+    // If no node accepts the caller, say so instead of reporting the cluster as down.
+    let denied = answers.iter().find_map(|answer| match answer {
+        Err(error @ (CallError::Denied(_) | CallError::NotTrusted(_))) => Some(error.clone()),
+        _ => None,
+    });
+    if let (Some(error), false) = (denied, answers.iter().any(Result::is_ok)) {
+        return Err(error.into());
+    }
+    let history = client.history();
+    let nodes = client.nodes.members().zip(answers).zip(quarantined).map(|((member, answer), is_quarantined)| {
+        let mut node = node_answer(&member.name, &member.address, answer);
+        if *is_quarantined {
+            QUARANTINED.clone_into(&mut node.role);
+            node.degraded = node.unreachable.clone().unwrap_or_default();
+        }
+        let shown = answer.as_ref().ok();
+        Node { earlier_history: shown.is_some_and(|it| !is_current(it, history)), ..node }
+    });
+    let mut status = summary(client, nodes.collect(), answers);
+    status.judge_nodes();
+    Ok(status)
+}
+
+/// Whether a node is in the current history of the journal. Otherwise it has missed a recovery. Such a node may have
+/// applied more entries than the others, and shows stops that have ended.
+fn is_current(status: &ClusterResponse, history: u64) -> bool {
+    // Before the genesis a node has no epoch.
+    status.organism_epoch == 0 || status.history >= history
+}
+
+fn node_answer(name: &str, address: &str, answer: &Result<ClusterResponse, CallError>) -> Node {
+    let name = name.to_owned();
+    let address = address.to_owned();
+    let state = answer.as_ref().ok().and_then(|it| it.state_digest.as_ref());
+    match answer {
+        Err(error) => Node {
+            name,
+            address,
+            unreachable: Some(match error {
+                CallError::Unavailable(why) => why.clone(),
+                other => other.to_string(),
+            }),
+            ..Node::default()
+        },
+        Ok(status) => Node {
+            name,
+            address,
+            unreachable: None,
+            earlier_history: false,
+            role: status.role.clone(),
+            standing: status.standing.clone(),
+            membership: status.membership.clone(),
+            leader: status.leader.clone(),
+            term: status.term.into(),
+            last_log: status.last_log.into(),
+            applied: status.applied.into(),
+            tree_size: status.tree_size.into(),
+            cosigned_size: status.cosigned_size.into(),
+            witnessed_size: status.witnessed_size.into(),
+            witnesses_missing: status.witnesses_missing,
+            state_time_ms: status.state_time_ms.into(),
+            clock_skew_ms: Decimal(difference(status.clock_ms, status.state_time_ms)),
+            clock_fit: status.clock_fit,
+            held_reds: status.held_reds.into(),
+            degraded: status.degraded.clone(),
+            disk: status.disk.clone(),
+            build_id: status.build_id.clone(),
+            state_digest: state.map_or(String::new(), |it| hex::encode(&it.digest)),
+            state_digest_size: state.map_or(0, |it| it.tree_size).into(),
+        },
+    }
+}
+
+fn difference(a: u64, b: u64) -> i64 {
+    i64::try_from(i128::from(a) - i128::from(b)).unwrap_or(i64::MAX)
+}
+
+fn summary(client: &Client, nodes: Vec<Node>, answers: &[Result<ClusterResponse, CallError>]) -> Status {
+    let history = client.history();
+    let answered = || {
+        let shown = answers.iter().flatten();
+        shown.filter(move |it| is_current(it, history))
+    };
+    // Use the most up-to-date node.
+    let newest = answered().max_by_key(|status| status.applied).cloned();
+    let newest = newest.unwrap_or_default();
+    let stops: BTreeSet<String> = answered().flat_map(|it| it.stops.clone()).collect();
+    let (stop_path_age_ms, stop_path_proven) = stop_path(&newest);
+    Status {
+        history: history.into(),
+        // The act has the first number of the history.
+        begun_by: (history > 0).then(|| client.rosters().first_number().into()),
+        stop_path_age_ms: stop_path_age_ms.map(Into::into),
+        stop_path_proven,
+        organism: client.genesis.organism_id().to_string(),
+        organism_name: client.genesis.organism_name.to_string(),
+        development: newest.development,
+        mode: newest.active_mode,
+        autonomy_epoch: newest.autonomy_epoch.into(),
+        quorum_key_epoch: newest.quorum_key_epoch.into(),
+        roster_epoch: newest.roster_epoch.into(),
+        constitution_epoch: newest.constitution_epoch.into(),
+        feature_level: newest.feature_level.into(),
+        live_intents: newest.live_intents.into(),
+        live_transactions: newest.live_transactions.into(),
+        stops,
+        rollbacks: newest.rollbacks.into_iter().map(pending_rollback).collect(),
+        drifts: newest.drifts.into_iter().map(drift).collect(),
+        unlisted_builds: unlisted_builds(answered()),
+        unsettled: newest.unsettled,
+        nodes,
+        ..Status::default()
+    }
+}
+
+/// Age of the last successful test of the stop path, and whether it is recent enough for positive decisions. The stop
+/// path is the way of a RED from the sentinel to the journal.
+fn stop_path(status: &ClusterResponse) -> (Option<u64>, bool) {
+    match status.stop_path_proven_at_ms {
+        // Without a mode, no node that answers has applied the genesis.
+        None => (None, !status.active_mode.is_empty()),
+        Some(0) => (None, false),
+        Some(proven_at) => {
+            let now = status.clock_ms.max(status.state_time_ms);
+            let age = now.saturating_sub(proven_at);
+            (Some(age), age <= PROOF_TEST_AGE_MS_MAX)
+        }
+    }
+}
+
+fn drift(it: v1::Drift) -> Drift {
+    Drift { repository: it.repository, kind: it.kind, text: it.text }
+}
+
+/// Lists a party once, also if two nodes believe that they lead.
+fn unlisted_builds<'a>(answers: impl Iterator<Item = &'a ClusterResponse>) -> Vec<UnlistedBuild> {
+    let reported = answers.flat_map(|it| it.unlisted_builds.clone());
+    Vec::from_iter(BTreeSet::from_iter(reported.map(UnlistedBuild::from)))
+}
+
+impl From<v1::UnlistedBuild> for UnlistedBuild {
+    fn from(it: v1::UnlistedBuild) -> UnlistedBuild {
+        UnlistedBuild { role: it.role, name: it.name, build_id: it.build_id, is_certain: it.is_certain }
+    }
+}
+
+fn pending_rollback(rollback: v1::Rollback) -> PendingRollback {
+    PendingRollback {
+        latch: rollback.latch.into(),
+        intent: hex::encode(&rollback.intent_digest),
+        resource: rollback.resource,
+        state: rollback.state,
+    }
+}
