@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::answer::{EventView, count};
 use crate::escape;
 
-/// The fields of an event. The match is so long that three more functions continue it.
+/// The fields of an event.
 pub fn event_view(event: &Event) -> EventView {
     match event {
         Event::Bootstrapped(genesis, _) => EventView::Bootstrapped {
@@ -62,33 +62,6 @@ pub fn event_view(event: &Event) -> EventView {
             committed_at: rfc3339(marker.committed_at),
             effect_deadline: rfc3339(marker.effect_deadline),
         },
-        other => end(other),
-    }
-}
-
-fn decision(body: &Authorized) -> EventView {
-    EventView::Authorized {
-        intent: body.decision.binding.intent_digest.to_string(),
-        capability: body.capability_id.to_string(),
-        label: body.decision.label.to_string(),
-        votes: count(body.votes().len()),
-        approvers: match &body.basis {
-            Basis::Human(it, _) => Some(Vec::from_iter(it.approvers.iter().map(|it| it.as_str())).join(", ")),
-            Basis::Quorum(_) | Basis::Policy(..) => None,
-        },
-        confirmations: Some(count(body.confirmations.len())).filter(|it| *it > 0),
-    }
-}
-
-fn call_text(call: &CallV1) -> String {
-    let arguments = call.arguments.iter().map(|it| format!(" {}={:?}", it.name, it.value.as_str()));
-    let inputs = call.inputs.iter().map(|it| format!(" {}@{}", it.name, it.digest));
-    format!("{}@{}{}", call.action, call.definition_digest, String::from_iter(arguments.chain(inputs)))
-}
-
-/// Events that end an action.
-fn end(event: &Event) -> EventView {
-    match event {
         Event::Aborted(id, intent, reason) => EventView::Aborted {
             transaction: id.to_string(),
             intent: intent.to_string(),
@@ -107,13 +80,6 @@ fn end(event: &Event) -> EventView {
             request: it.request_id.to_string(),
             change: it.end().map_or((&it.change).into(), |end| end.cause.word()).to_owned(),
         },
-        other => repository_or_effect(other),
-    }
-}
-
-/// Events about a repository, or about the effect of an action.
-fn repository_or_effect(event: &Event) -> EventView {
-    match event {
         Event::RepositoryAdded(it) => {
             EventView::RepositoryAdded { repository: it.name.to_string(), url: it.url.to_string() }
         }
@@ -159,13 +125,6 @@ fn repository_or_effect(event: &Event) -> EventView {
         Event::EffectWithheld(id, marker) => {
             EventView::EffectWithheld { transaction: id.to_string(), marker: marker.0.into() }
         }
-        other => question_or_answer(other),
-    }
-}
-
-/// What persons are asked, what they answer, and the events of missions.
-fn question_or_answer(event: &Event) -> EventView {
-    match event {
         Event::ChallengeIssued(id, challenge, _) => EventView::ChallengeIssued {
             challenge: id.to_string(),
             intent: challenge.binding.intent_digest.to_string(),
@@ -194,34 +153,6 @@ fn question_or_answer(event: &Event) -> EventView {
             let (about, detail) = evidence_words(act);
             EventView::Evidence { act: act.word().to_owned(), by: origin.subject_id.to_string(), about, detail }
         }
-        other => organism_change(other),
-    }
-}
-
-/// What an act about evidence concerns, and what it says.
-fn evidence_words(act: &EvidenceActV1) -> (String, String) {
-    match act {
-        EvidenceActV1::Request(it) => (it.subject_id.to_string(), it.role.to_string()),
-        EvidenceActV1::Measure(it) => {
-            let parts = it.counts.iter().map(|it| format!("cases {}, errors {}", it.cases, it.errors));
-            (it.cohort.subject_id.to_string(), Vec::from_iter(parts).join("; "))
-        }
-        EvidenceActV1::MarkWrong(intent, _, reason) => (intent.to_string(), reason.to_string()),
-        EvidenceActV1::Seal(intent, seal) => (intent.to_string(), seal.to_string()),
-        EvidenceActV1::Reveal(intent, it, _) => (intent.to_string(), it.verdict.to_string()),
-        EvidenceActV1::Gate(mission, it) => {
-            (mission.id().to_string(), format!("{} {}", it.gate_id, it.verdict_and_findings.verdict))
-        }
-        EvidenceActV1::Review(mission, _, it) => (mission.id().to_string(), it.verdict.to_string()),
-        EvidenceActV1::OrderBuild(it) => (it.digest().to_string(), format!("{} {}", it.terms.name, it.version)),
-        EvidenceActV1::Build(it) => (it.order().digest().to_string(), format!("manifest {}", it.digest())),
-        EvidenceActV1::FailBuild(order, reason, _) => (order.to_string(), reason.to_string()),
-    }
-}
-
-/// Events that change the organism.
-fn organism_change(event: &Event) -> EventView {
-    match event {
         Event::Activated(id, marker, receipt) => EventView::Activated {
             transaction: id.to_string(),
             marker: marker.0.into(),
@@ -263,13 +194,6 @@ fn organism_change(event: &Event) -> EventView {
             outcome: outcome.to_string(),
             head: hex::encode(&head.0),
         },
-        other => stop_or_journal_event(other),
-    }
-}
-
-/// Events about stops, and about the journal itself.
-fn stop_or_journal_event(event: &Event) -> EventView {
-    match event {
         Event::RedLatched(receipt, place, ground, _) => EventView::RedLatched {
             latch: receipt.latch_epoch.0.into(),
             outbox_epoch: receipt.sentinel_outbox_epoch.0.into(),
@@ -320,7 +244,47 @@ fn stop_or_journal_event(event: &Event) -> EventView {
             index: root.index.into(),
             size: root.size.into(),
         },
-        _ => EventView::Unknown,
+    }
+}
+
+fn decision(body: &Authorized) -> EventView {
+    EventView::Authorized {
+        intent: body.decision.binding.intent_digest.to_string(),
+        capability: body.capability_id.to_string(),
+        label: body.decision.label.to_string(),
+        votes: count(body.votes().len()),
+        approvers: match &body.basis {
+            Basis::Human(it, _) => Some(Vec::from_iter(it.approvers.iter().map(|it| it.as_str())).join(", ")),
+            Basis::Quorum(_) | Basis::Policy(..) => None,
+        },
+        confirmations: Some(count(body.confirmations.len())).filter(|it| *it > 0),
+    }
+}
+
+fn call_text(call: &CallV1) -> String {
+    let arguments = call.arguments.iter().map(|it| format!(" {}={:?}", it.name, it.value.as_str()));
+    let inputs = call.inputs.iter().map(|it| format!(" {}@{}", it.name, it.digest));
+    format!("{}@{}{}", call.action, call.definition_digest, String::from_iter(arguments.chain(inputs)))
+}
+
+/// What an act about evidence concerns, and what it says.
+fn evidence_words(act: &EvidenceActV1) -> (String, String) {
+    match act {
+        EvidenceActV1::Request(it) => (it.subject_id.to_string(), it.role.to_string()),
+        EvidenceActV1::Measure(it) => {
+            let parts = it.counts.iter().map(|it| format!("cases {}, errors {}", it.cases, it.errors));
+            (it.cohort.subject_id.to_string(), Vec::from_iter(parts).join("; "))
+        }
+        EvidenceActV1::MarkWrong(intent, _, reason) => (intent.to_string(), reason.to_string()),
+        EvidenceActV1::Seal(intent, seal) => (intent.to_string(), seal.to_string()),
+        EvidenceActV1::Reveal(intent, it, _) => (intent.to_string(), it.verdict.to_string()),
+        EvidenceActV1::Gate(mission, it) => {
+            (mission.id().to_string(), format!("{} {}", it.gate_id, it.verdict_and_findings.verdict))
+        }
+        EvidenceActV1::Review(mission, _, it) => (mission.id().to_string(), it.verdict.to_string()),
+        EvidenceActV1::OrderBuild(it) => (it.digest().to_string(), format!("{} {}", it.terms.name, it.version)),
+        EvidenceActV1::Build(it) => (it.order().digest().to_string(), format!("manifest {}", it.digest())),
+        EvidenceActV1::FailBuild(order, reason, _) => (order.to_string(), reason.to_string()),
     }
 }
 
