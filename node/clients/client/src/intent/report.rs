@@ -33,7 +33,7 @@ use crate::escape;
 use crate::failure::Failure;
 
 /// A leaf of the journal about the intent.
-struct Step {
+struct IntentLeaf {
     position: u64,
     event: Event,
     /// Whether a receipt proves the leaf under the configured trust policy.
@@ -47,7 +47,7 @@ pub(super) struct IntentFacts {
     pub(super) digest: IntentDigest,
     pub(super) intent: SovereignActionIntentV1,
     /// In the order of their positions. The freeze comes first.
-    steps: Vec<Step>,
+    steps: Vec<IntentLeaf>,
     /// Progress of the decision, from the node that knows most.
     progress: v1::ProgressResponse,
     /// The current rules and the resource. `None` if no node reports them.
@@ -142,7 +142,7 @@ async fn fetch_facts(client: &Client, digest: IntentDigest) -> Result<IntentFact
 }
 
 /// Fetches a leaf, and its proof if one arrives in time. An invalid proof ends the command.
-async fn fetch_step(client: &Client, key: IndexKey) -> Result<Option<Step>, Failure> {
+async fn fetch_step(client: &Client, key: IndexKey) -> Result<Option<IntentLeaf>, Failure> {
     let at = At::IndexKey(key.to_bytes());
     let (position, bytes) = match client.ask(async |left| client.nodes.leaf(at, left).await).await {
         Ok(found) => found,
@@ -158,7 +158,7 @@ async fn fetch_step(client: &Client, key: IndexKey) -> Result<Option<Step>, Fail
     };
     // Ignore a leaf that does not match the requested key.
     let event = event.filter(|event| IndexKey::of(event).contains(&key));
-    Ok(event.map(|event| Step { position, event, proven }))
+    Ok(event.map(|event| IntentLeaf { position, event, proven }))
 }
 
 /// Asks for the progress of the decision. Before the decision only the leader knows it. Afterwards this asks every node,
