@@ -139,7 +139,7 @@ impl EffectorConfig {
         let paths =
             entries.flatten().filter(|it| !it.file_name().as_encoded_bytes().starts_with(b".")).map(|it| it.path());
         paths
-            .filter(|it| it.extension().is_some_and(|it| it.eq_ignore_ascii_case("toml")))
+            .filter(|path| path.extension().is_some_and(|it| it.eq_ignore_ascii_case("toml")))
             .map(|it| resolved(&it))
             .collect()
     }

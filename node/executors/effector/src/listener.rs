@@ -83,10 +83,10 @@ impl Listener {
         let Some((subjects, _)) = listed.as_ref().filter(|(_, at)| at.elapsed() < SUBJECTS_AGE_MAX) else {
             return Err(NoAnswer::Unavailable.status("no majority of the nodes has listed the enrolled subjects"));
         };
-        let found = subjects.iter().find(|it| {
-            it.subject_id.as_str() == peer.name.as_str()
-                && Role::of_subject(it.actor_kind) == peer.role
-                && (it.scopes.contains(&self.realm) && peer.role != Role::Runner || is_guest(&it.subject_id))
+        let found = subjects.iter().find(|subject| {
+            subject.subject_id.as_str() == peer.name.as_str()
+                && Role::of_subject(subject.actor_kind) == peer.role
+                && (subject.scopes.contains(&self.realm) && peer.role != Role::Runner || is_guest(&subject.subject_id))
         });
         found
             .cloned()

@@ -70,12 +70,13 @@ impl Output {
             if at < shown.start {
                 continue;
             }
-            match at < hidden_until {
-                true if is_masking => {}
-                true => text.extend(MASK),
-                false => text.push(*byte),
+            let is_hidden = at < hidden_until;
+            if !is_hidden {
+                text.push(*byte);
+            } else if !is_masking {
+                text.extend(MASK);
             }
-            is_masking = at < hidden_until;
+            is_masking = is_hidden;
         }
         String::from_utf8_lossy(&text).into_owned()
     }

@@ -216,7 +216,7 @@ async fn begin(
     let intent = gate.frozen(digest).await?;
     let (origin, marker) = gate.marker_of(digest).await?;
     let key = if Bug::CallKeyShared.planted() { digest.0 } else { nonce() };
-    let (permit, payload) = bind_call(gate.identity(), digest, &intent, (&origin, &marker), key)?;
+    let (permit, payload) = bind_call(gate.identity(), digest, &intent, &origin, &marker, key)?;
     // A claim reserves its resource, so make none during an outage. A hold ends the call after its claim.
     let held = match ask_actuator(gate, &intent).await {
         Ok(()) => None,

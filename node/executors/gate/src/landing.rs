@@ -219,7 +219,7 @@ async fn abandon_claim(
         && repository.end_pushes(&open.pusher, &open.reference).is_ok()
         && let Ok(head) = repository.head(&open.reference)
         && let Some(outcome) = outcome_of(&open.old.0, &open.new.0, &head, Pusher::Gone)
-        && let Err(report_error) = report_outcome(gate, state, open, (outcome, head), COMPARED).await
+        && let Err(report_error) = report_outcome(gate, state, open, outcome, head, COMPARED).await
     {
         gate.notify(&format!("the outcome is not reported yet, the executor will retry: {report_error}"));
     }
@@ -329,7 +329,7 @@ pub async fn settle_unstored(
             OpenClaim { stage: Stage::LetThrough, ..OpenClaim::of(&permit, &gate.scope().await?, PusherId::default()) };
         let head = repository.head(&open.reference)?;
         if let Some(outcome) = outcome_of(&open.old.0, &open.new.0, &head, Pusher::MayStillMove) {
-            report_outcome(gate, state, &open, (outcome, head), COMPARED).await?;
+            report_outcome(gate, state, &open, outcome, head, COMPARED).await?;
             continue;
         }
         still_open += 1;
@@ -369,7 +369,7 @@ async fn settle_except(
             }
             continue;
         };
-        report_outcome(gate, state, &open, (outcome, head), COMPARED).await?;
+        report_outcome(gate, state, &open, outcome, head, COMPARED).await?;
     }
     Ok(still_open)
 }
@@ -392,7 +392,8 @@ pub(crate) async fn report_outcome(
     gate: &Gate,
     state: &GateState<impl Store>,
     open: &OpenClaim,
-    (outcome, head): (OutcomeKind, Vec<u8>),
+    outcome: OutcomeKind,
+    head: Vec<u8>,
     detail: &str,
 ) -> Result<(), GateError> {
     // An act of the offline root key may have raised the organism epoch since the claim. The claim

@@ -230,23 +230,11 @@ async fn land(
 
     let_through(gate, fenced, state, &permit, open.pusher.clone()).await?;
     let open = OpenClaim { stage: Stage::LetThrough, ..open };
-    push(gate, fenced, state, (&permit, open), &fence).await
-}
 
-/// Pushes a claimed landing, and gives it up at once if a stop comes.
-async fn push(
-    gate: &Gate,
-    fenced: &Fenced<'_, impl Forge>,
-    state: &GateState<impl Store>,
-    (permit, open): (&Permit, OpenClaim),
-    fence: &Fence,
-) -> Result<(), GateError> {
-    let pushed = match select(
-        pin!(fenced.0.push(&permit.wanted, fence, permit.claim.marker.0)),
-        pin!(stop_of(gate, permit, &open)),
-    )
-    .await
-    {
+    // A stop ends the push at once.
+    let push = fenced.0.push(wanted, &fence, marker);
+    let stop = stop_of(gate, &permit, &open);
+    let pushed = match select(pin!(push), pin!(stop)).await {
         Either::Left((pushed, _)) => pushed,
         Either::Right((stop, _)) => Err(PushFailure::Rejected(stop.to_string())),
     };
@@ -286,7 +274,7 @@ async fn give_up(
     fenced.end_pushes(&open.pusher, &open.reference)?;
     let head = fenced.head(&open.reference)?;
     match outcome_of(&open.old.0, &open.new.0, &head, Pusher::Gone) {
-        Some(outcome) => report_outcome(gate, state, open, (outcome, head), reason).await,
+        Some(outcome) => report_outcome(gate, state, open, outcome, head, reason).await,
         None => Ok(()),
     }
 }

@@ -289,7 +289,8 @@ pub(crate) mod tests {
     /// Closes a claim of marker 7, and returns what the gate still has about it.
     fn closed(first_number: u64) -> Vec<StoredClaim> {
         let store = SimDisk::new().open().expect("an empty disk opens");
-        let (state, claim) = (GateState(store), open_claim(7));
+        let state = GateState(store);
+        let claim = open_claim(7);
         state.put(&claim).expect("stored");
         let open = state.stored_claims().expect("readable");
         assert_eq!(open, [StoredClaim::of(&claim, None)]);

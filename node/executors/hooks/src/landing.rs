@@ -19,7 +19,8 @@ use super::update::Landing;
 pub(super) async fn check_and_claim(
     configured: &mut LoadedGate,
     repository: &Repository,
-    (landing, intent): (&Landing, IntentDigest),
+    landing: &Landing,
+    intent: IntentDigest,
     possible_holds: &PossibleHolds,
     mover: PusherId,
 ) -> Result<(GateState<RedbStore>, Monotonic), GateError> {

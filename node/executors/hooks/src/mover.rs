@@ -94,7 +94,7 @@ impl RefMover for Mover {
                 Some((configured, _)) => configured,
                 None => LoadedGate::load(&self.config).await?,
             };
-            move_ref(&mut configured, (&repository, git), &landing, intent).await.map(|()| configured)
+            move_ref(&mut configured, &repository, git, &landing, intent).await.map(|()| configured)
         };
         *kept = Some((tokio::task::block_in_place(|| Handle::current().block_on(moved))?, digests));
         Ok(true)
@@ -113,7 +113,8 @@ fn landing_of(repository: &Repository, land: &LandPayload, intent: IntentDigest)
 
 async fn move_ref(
     configured: &mut LoadedGate,
-    (repository, git): (&Repository, &Git),
+    repository: &Repository,
+    git: &Git,
     landing: &Landing,
     intent: IntentDigest,
 ) -> Result<(), GateError> {
@@ -133,7 +134,7 @@ async fn move_ref(
     let ((), possible_holds) = tokio::try_join!(world::blocking(move || own.check_complete(&wanted)), questions)?;
     let process = start(git)?;
     let id = process.id().and_then(|it| pusher::identify(it.into())).ok_or(GitError::Unreadable("update-ref"))?;
-    let (state, until) = check_and_claim(configured, repository, (landing, intent), &possible_holds, id).await?;
+    let (state, until) = check_and_claim(configured, repository, landing, intent, &possible_holds, id).await?;
     // After a failure the claim stays open for a retry, as that of a push does.
     swap(process, landing, Expiry::of(until)?, bounds.freshness).await?;
     settle(configured, repository, &state).await

@@ -372,7 +372,8 @@ pub(crate) async fn check_submodules(changes_gitlinks: bool, gate: &Gate) -> Res
 
 /// Whether a name is certainly valid for a ref, and so a path inside the repository.
 pub(crate) fn is_plain_ref(name: &str) -> bool {
-    let is_word = |it: &str| !it.is_empty() && it.chars().all(|it| it.is_ascii_alphanumeric() || "-_".contains(it));
+    let is_word =
+        |part: &str| !part.is_empty() && part.chars().all(|it| it.is_ascii_alphanumeric() || "-_".contains(it));
     name.starts_with("refs/") && !name.contains(".lock") && name.split(['/', '.']).all(is_word)
 }
 

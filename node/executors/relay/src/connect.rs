@@ -349,17 +349,19 @@ fn plan(config: &ForgeConfig, protection: &ProtectionV1, changes: &Changes, adds
         (app, _) => format!("the App {app}"),
     };
     let refs: Vec<&str> = protection.ref_prefixes.iter().map(Text::as_str).collect();
-    let mut lines = vec![match refs.is_empty() {
-        true => format!(
+    let heading = if refs.is_empty() {
+        format!(
             "in {}, only {pusher} will move ANY branch or tag; to keep feature branches, first run redlatch propose protect main",
             config.project
-        ),
-        false => format!(
+        )
+    } else {
+        format!(
             "in {}, only {pusher} will move the refs that begin with {}, and no one will merge there",
             config.project,
             refs.join(" or ")
-        ),
-    }];
+        )
+    };
+    let mut lines = vec![heading];
     lines.extend(adds_key.then(|| "  add      the deploy key".to_owned()));
     lines.extend((adds_key && config.kind == Kind::Github).then(|| {
         "           GitHub deletes it with the administrator's token: keep that token, or first add the key by hand"
@@ -381,11 +383,12 @@ fn plan(config: &ForgeConfig, protection: &ProtectionV1, changes: &Changes, adds
 }
 
 fn broken(reason: Option<String>) -> Result<(), Failure> {
-    reason.map_or(Ok(()), |it| {
-        Err(Failure::new(ExitCode::Error, it).hint(
-            "redlatch cannot protect this repository: correct that on the forge, and run redlatch gate connect again",
-        ))
-    })
+    let Some(reason) = reason else {
+        return Ok(());
+    };
+    Err(Failure::new(ExitCode::Error, reason).hint(
+        "redlatch cannot protect this repository: correct that on the forge, and run redlatch gate connect again",
+    ))
 }
 
 /// Tests each assumption about the forge, and reports the state of the repository to the journal.
@@ -425,8 +428,10 @@ pub(crate) async fn report(
     weakness: &str,
     unknown: &str,
 ) -> Result<(), GateError> {
-    let described = loaded.gate.report_survey(survey, |it| {
-        (it.is_relay, it.weakness, it.unknown) = (true, Text::lossy(weakness), Text::lossy(unknown));
+    let described = loaded.gate.report_survey(survey, |report| {
+        report.is_relay = true;
+        report.weakness = Text::lossy(weakness);
+        report.unknown = Text::lossy(unknown);
     });
     described.await
 }

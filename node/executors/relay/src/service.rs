@@ -247,7 +247,7 @@ impl RepositoryContext {
     /// Reads the forge's settings again.
     fn reload(&mut self) {
         let changed = ForgeConfig::beside(&self.config)
-            .and_then(|it| it.filter(|it| *it != self.api.config).map(|it| it.open()).transpose());
+            .and_then(|stored| stored.filter(|it| *it != self.api.config).map(|it| it.open()).transpose());
         match changed {
             Ok(Some(api)) => {
                 self.informing = api.in_background(&self.pace, COMMENTS_RESERVE_PERCENT);

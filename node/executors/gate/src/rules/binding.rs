@@ -145,7 +145,8 @@ pub(crate) fn bind_call(
     identity: &GateIdentity,
     asked: IntentDigest,
     intent: &SovereignActionIntentV1,
-    (origin, marker): (&Origin, &CommitMarkerV1),
+    origin: &Origin,
+    marker: &CommitMarkerV1,
     effect_key: Digest,
 ) -> Result<(Permit, CallPayload), Refused> {
     let payload = call_of(intent).ok_or(Refused::IntentMismatch)?;

@@ -107,11 +107,11 @@ impl UndoLog {
         let file = gate.with_file_name(FILE);
         let mut log = UndoLog::default();
         if file.exists() {
-            log =
-                serde_json::from_slice(&std::fs::read(&file).map_err(FileError::io("read", &file))?).map_err(|it| {
-                    Failure::new(ExitCode::Error, format!("{} is damaged: {it}", file.display()))
-                        .hint("delete it; you must then restore replaced rules by hand")
-                })?;
+            let bytes = std::fs::read(&file).map_err(FileError::io("read", &file))?;
+            log = serde_json::from_slice(&bytes).map_err(|error| {
+                Failure::new(ExitCode::Error, format!("{} is damaged: {error}", file.display()))
+                    .hint("delete it; you must then restore replaced rules by hand")
+            })?;
         }
         if let Some(config) = ForgeConfig::beside(gate)? {
             config.rules.keys().for_each(|it| log.keep(UndoStep::Rule { title: it.clone(), before: Value::Null }));

@@ -348,9 +348,9 @@ fn header<'a>(answer: &'a Answer, name: &str) -> Option<&'a str> {
 
 /// How long an answer at the Unix time `now` asks to wait.
 fn rate_limit(answer: &Answer, now: u64) -> Option<Duration> {
-    let retry_after = header(answer, "retry-after").and_then(|it| {
-        let date = || httpdate::parse_http_date(it).ok()?.duration_since(UNIX_EPOCH).ok();
-        it.parse().ok().or_else(|| Some(date()?.as_secs().saturating_sub(now)))
+    let retry_after = header(answer, "retry-after").and_then(|value| {
+        let date = || httpdate::parse_http_date(value).ok()?.duration_since(UNIX_EPOCH).ok();
+        value.parse().ok().or_else(|| Some(date()?.as_secs().saturating_sub(now)))
     });
     let reset = until_reset(answer, now, 0).map(|it| it.as_secs());
     // GitHub's secondary limit may have no header.

@@ -197,9 +197,13 @@ impl Api {
         };
         let comments = self.list(&self.comments(number)).await?;
         let own = comments.iter().filter(|it| it.pointer(pointer).and_then(Value::as_u64) == Some(own));
-        let mut own = Vec::from_iter(own.filter_map(|it| {
-            let text = it["body"].as_str()?.strip_prefix(MARK)?.to_owned();
-            Some(Comment { id: it["id"].as_u64()?, text, updated_at: time(&it["updated_at"]).unwrap_or(u64::MAX) })
+        let mut own = Vec::from_iter(own.filter_map(|comment| {
+            let text = comment["body"].as_str()?.strip_prefix(MARK)?.to_owned();
+            Some(Comment {
+                id: comment["id"].as_u64()?,
+                text,
+                updated_at: time(&comment["updated_at"]).unwrap_or(u64::MAX),
+            })
         }));
         // Two relays can each write a first comment. Only one stays current.
         own.sort_by_key(|it| it.id);

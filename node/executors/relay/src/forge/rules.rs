@@ -148,7 +148,7 @@ pub(crate) async fn restore(api: &Api, title: &str, before: &Value) -> Result<()
 /// The request that creates a rule as the forge shows it.
 fn request_for(kind: Kind, shown: &Value) -> Value {
     let only = |from: &Value, names: &str| {
-        Value::from_iter(names.split(' ').filter(|it| !from[it].is_null()).map(|it| (it, from[it].clone())))
+        Value::from_iter(names.split(' ').filter(|name| !from[name].is_null()).map(|name| (name, from[name].clone())))
     };
     match kind {
         _ if shown.is_null() => Value::Null,

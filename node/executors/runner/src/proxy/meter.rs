@@ -75,9 +75,9 @@ impl Meter {
     /// Keeps a line for the program's log, once.
     pub(super) fn note(&self, text: &impl Display) {
         let line = format!("redlatch: {}\n", Text::lossy(&text.to_string()));
-        self.totals.send_modify(|it| {
-            if it.notes.len() < NOTES_MAX && !it.notes.contains(&line) {
-                it.notes.push(line);
+        self.totals.send_modify(|totals| {
+            if totals.notes.len() < NOTES_MAX && !totals.notes.contains(&line) {
+                totals.notes.push(line);
             }
         });
     }
@@ -85,9 +85,9 @@ impl Meter {
     /// Keeps the name of a model that the program calls, once.
     pub(super) fn note_model(&self, model: &str) {
         let model = Text::lossy(model).to_string();
-        self.totals.send_modify(|it| {
-            if it.models.len() < NOTES_MAX && !it.models.contains(&model) {
-                it.models.push(model);
+        self.totals.send_modify(|totals| {
+            if totals.models.len() < NOTES_MAX && !totals.models.contains(&model) {
+                totals.models.push(model);
             }
         });
     }
@@ -183,9 +183,9 @@ impl Meter {
             let needed = self.totals.borrow().cost.saturating_add(cost).div_ceil(UNIT);
             match self.cover(&mut reservation, needed, cost / UNIT / 4).await {
                 Ok(()) => {
-                    self.totals.send_modify(|it| {
-                        it.cost = it.cost.saturating_add(cost);
-                        it.open_calls += 1;
+                    self.totals.send_modify(|totals| {
+                        totals.cost = totals.cost.saturating_add(cost);
+                        totals.open_calls += 1;
                     });
                     return Ok(Charge { meter: Arc::clone(self), price, cost, tokens: Tokens::default() });
                 }
@@ -233,11 +233,12 @@ impl Charge {
     pub(crate) fn correct(&mut self, tokens: Tokens) {
         let usage = |it: Tokens| UsageV1 { input_tokens: it.input, output_tokens: it.output, ..UsageV1::default() };
         let cost = tokens.cost(self.price);
-        self.meter.totals.send_modify(|it| {
-            it.cost = it.cost.saturating_sub(self.cost).saturating_add(cost);
-            it.usage.replace(&usage(self.tokens), &usage(tokens));
+        self.meter.totals.send_modify(|totals| {
+            totals.cost = totals.cost.saturating_sub(self.cost).saturating_add(cost);
+            totals.usage.replace(&usage(self.tokens), &usage(tokens));
         });
-        (self.cost, self.tokens) = (cost, tokens);
+        self.cost = cost;
+        self.tokens = tokens;
     }
 }
 

@@ -189,7 +189,7 @@ fn output_tokens(api: &ApiConfig, path: &str, json: &Value) -> Result<u64, Denia
         (ApiKind::OpenAi, _) => &Value::Null,
     };
     let limits = LIMITS.iter().filter_map(|it| top.get(*it).copied()).chain([own]);
-    Ok(limits.map(|it| it.as_u64().filter(|it| *it > 0).unwrap_or(api.output_tokens_max)).fold(0, u64::max))
+    Ok(limits.map(|limit| limit.as_u64().filter(|it| *it > 0).unwrap_or(api.output_tokens_max)).fold(0, u64::max))
 }
 
 impl Call {

@@ -110,7 +110,9 @@ impl TokenReader {
         self.is_finished |= !self.is_stream
             || event["delta"]["stop_reason"].is_string()
             || matches!(event["type"].as_str(), Some("response.completed" | "response.incomplete" | "response.failed"))
-            || event["choices"].as_array().is_some_and(|it| it.iter().all(|it| it["finish_reason"].is_string()))
+            || event["choices"]
+                .as_array()
+                .is_some_and(|choices| choices.iter().all(|it| it["finish_reason"].is_string()))
             || event["candidates"][0]["finishReason"].is_string();
     }
 

@@ -309,7 +309,8 @@ impl Bubblewrap {
     /// A checkout of this process or of an earlier one whose name begins with `prefix`.
     pub(crate) fn leftover(&self, prefix: &str) -> Result<Option<PathBuf>, FileError> {
         let list = |folder: &Path| {
-            let paths = fs::read_dir(folder).and_then(|it| it.map(|it| Ok(it?.path())).collect::<io::Result<Vec<_>>>());
+            let paths = fs::read_dir(folder)
+                .and_then(|entries| entries.map(|it| Ok(it?.path())).collect::<io::Result<Vec<_>>>());
             paths.map_err(FileError::io("read", folder))
         };
         let folders = match self.folder().parent().filter(|_| self.0.is_isolated) {

@@ -163,7 +163,8 @@ impl Bubblewrap {
     /// The program that runs a setup, and writes its result to a new file in `folder`.
     fn setup_program(
         &self,
-        (tree, time_limit): (&Path, Duration),
+        tree: &Path,
+        time_limit: Duration,
         setup: &Setup,
         folder: &Path,
         is_for_cache: bool,
@@ -188,7 +189,7 @@ impl Bubblewrap {
             return Ok(());
         }
         let folder = tempfile::tempdir_in(self.0.folder.path()).map_err(failed)?;
-        let (program, archive) = self.setup_program((task.tree, task.time_limit), setup, folder.path(), true)?;
+        let (program, archive) = self.setup_program(task.tree, task.time_limit, setup, folder.path(), true)?;
         let end = self.run_behind_proxy(program, &setup.hosts).await?;
         match String::from_utf8_lossy(&end.log).rsplit_once(uses::HEADING).filter(|_| has_passed(&end)) {
             Some((_, uses)) => self.0.setups.insert(&setup.key, head, &archive, uses).map_err(failed),
@@ -225,7 +226,7 @@ impl Bubblewrap {
         check.installed = cached_commit.map(|_| link);
         if own_setup.is_some() {
             let (mut program, archive) =
-                self.setup_program((&check.tree, check.time_limit), setup, folder.path(), false)?;
+                self.setup_program(&check.tree, check.time_limit, setup, folder.path(), false)?;
             program.installed = check.installed.replace(archive);
             if keeps_packages {
                 program.before += "export keeps_packages=yes\n";

@@ -31,10 +31,12 @@ const NOT_LANDED: &str = "Not landed. Remove the cause, and ask again.";
 
 pub(super) fn invitation(pull: &PullRequest, rules: &ForgeRulesV1) -> &'static str {
     let [of_draft, by_comment, by_command] = INVITATIONS;
-    match rules.others_optional.is_some() || !rules.accounts.is_empty() {
-        _ if pull.is_draft => of_draft,
-        true => by_comment,
-        false => by_command,
+    if pull.is_draft {
+        of_draft
+    } else if rules.others_optional.is_some() || !rules.accounts.is_empty() {
+        by_comment
+    } else {
+        by_command
     }
 }
 
@@ -176,9 +178,9 @@ impl Story<'_> {
         lines.extend(self.report.iter().flat_map(decision));
         // Outside a block, every forge makes a link of a commit's id.
         let landed = if self.has_landed() { format!(" Commit: {commit}") } else { String::new() };
-        let link = self.link().map_or(String::new(), |it| {
-            let start = if it.starts_with("http://localhost") { ", while `redlatch console` runs" } else { "" };
-            format!("\n\n[Open in the console]({it}){start}")
+        let link = self.link().map_or(String::new(), |url| {
+            let start = if url.starts_with("http://localhost") { ", while `redlatch console` runs" } else { "" };
+            format!("\n\n[Open in the console]({url}){start}")
         });
         format!("**redlatch:** {}{landed}\n\n{}{link}", self.status().1, block(&lines))
     }
