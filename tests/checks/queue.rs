@@ -1,5 +1,7 @@
 //! The landing queue, with the real service of a gate.
 
+mod outages;
+
 use redlatch_client::client::request::Request;
 use redlatch_client::{Client, ClientConfig};
 use redlatch_proto::v1::QueueRequest;

@@ -1,0 +1,66 @@
+//! Outages and stops while the queue lands. tests/landing.rs and tests/stops.rs have the same cases for direct landings.
+
+use redlatch_tests::cluster::Cluster;
+
+use super::*;
+
+#[test]
+fn a_request_lands_without_one_verifier_and_waits_for_a_second_one_or_the_sentinel() {
+    let (mut organism, clone) = checked_organism("queue-absent", &[]);
+    let _runner = Runner::start(&organism, "runner", "runner");
+    let _service = organism.watch();
+    let intent_of = |request: &str| text(&until(&clone, request, "decision")["intent"]);
+
+    organism.stop("sentinel");
+    let request = detach(&clone, "--rebase", "a", "");
+    eventually("the decision lacks the sentinel", STEP_TIMEOUT, || {
+        let shown = clone.run(&format!("-o json intent show {}", intent_of(&request)));
+        shown.out.contains("sentinel_required").then_some(())
+    });
+    assert_eq!(landed(&organism, &clone), "");
+    organism.start_again("sentinel");
+    until(&clone, &request, "landed");
+
+    organism.stop("v3");
+    organism.stop("v4");
+    let request = detach(&clone, "--rebase", "b", "");
+    let first = intent_of(&request);
+    eventually("the gate retries with a new intent", STEP_TIMEOUT, || (intent_of(&request) != first).then_some(()));
+    assert_eq!(landed(&organism, &clone), "a");
+    organism.start_again("v3");
+    until(&clone, &request, "landed");
+    assert_eq!(landed(&organism, &clone), "a b");
+}
+
+#[test]
+fn a_red_without_nodes_stops_a_committed_request_and_one_in_its_check() {
+    let (mut organism, clone) = checked_organism("queue-officer", &[]);
+    let _runner = Runner::start(&organism, "runner", "runner");
+    let service = organism.watch();
+    // Persons decide a change of the script, so the test chooses when this landing commits.
+    let committed = detach(&clone, "", "check.sh", &format!("echo begin\n{SCRIPT}"));
+    until(&clone, &committed, "persons");
+    let checking = detach(&clone, "--rebase", "held.test", &held(&organism, "never"));
+    until(&clone, &checking, "checks");
+    // Without its service, the gate does not move the ref.
+    service.stop();
+    let intent = approve(&clone, &committed);
+    let commit = text(&until(&clone, &committed, "gate")["commit"]);
+
+    for node in Cluster::names() {
+        organism.kill(node);
+    }
+    organism.tool(&["red", "raise", "--scope", "repository:demo", "--reason", "drill"]).assert_exit(0, &[]);
+    organism.start_all();
+    organism.wait_until_stops_end("with all nodes");
+    until(&clone, &committed, "stopped");
+    until(&clone, &checking, "stopped");
+
+    eventually("the gate refuses the committed landing", STEP_TIMEOUT, || {
+        let line = format!("push -o redlatch-intent={intent} origin {commit}:refs/heads/main");
+        let pushed = Answer::of(redlatch_fakes::git::command(&clone.folder).args(line.split(' ')));
+        assert_ne!(pushed.code, Some(0), "{pushed:#?}");
+        pushed.err.contains("refused").then_some(())
+    });
+    assert_eq!(landed(&organism, &clone), "");
+}
