@@ -4,6 +4,7 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use redlatch_fakes::git;
 use redlatch_tests::cluster::{STEP_TIMEOUT, free_port};
 use redlatch_tests::organism::{LAND_TIMEOUT_S, Organism};
 use redlatch_tests::process::{Answer, Process, command, page, preload};
@@ -178,7 +179,7 @@ impl Served {
     fn keeps_a_second_repository_apart(&self) {
         let bare = self.organism.bare();
         let web = bare.with_file_name("web.git");
-        Answer::of(command("git".as_ref()).args(["clone", "-q", "--bare"]).args([&bare, &web])).assert_exit(0, &[]);
+        git::run(&bare, &["clone", "-q", "--bare", ".", &web.display().to_string()]);
         let added = format!("web={}", web.display());
         let admit = ["admit", "web-gate", "--new", "gate", "--repository", &added, "--for", "brain"];
         self.organism.tool_as("operator", &[], &admit).assert_exit(0, &[]);

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
+use redlatch_fakes::git;
 use redlatch_tests::cluster::STEP_TIMEOUT;
 use redlatch_tests::organism::Organism;
 use redlatch_tests::process::{Answer, Process, command};
@@ -161,9 +162,7 @@ fn the_checker_notices_that_the_gate_was_removed() {
     let attempts = |run: &Process| run.output().matches("refs/heads/one  ").count();
     eventually("a commit lands", STEP_TIMEOUT, || run.output().contains("landed").then_some(()));
     std::fs::remove_dir_all(repo.join("hooks")).expect("the gate has hooks");
-    let mut unset = command(Path::new("git"));
-    unset.arg("-C").arg(&repo).args(["config", "--unset-all", "receive.procReceiveRefs"]);
-    Answer::of(&mut unset).assert_exit(0, &[]);
+    git::run(&repo, &["config", "--unset-all", "receive.procReceiveRefs"]);
     // The first attempt from here on may have begun with the gate.
     let before = attempts(&run);
     eventually("two more attempts end", STEP_TIMEOUT, || (attempts(&run) > before + 1).then_some(()));
