@@ -14,6 +14,8 @@ const UNAVAILABLE: i32 = 4;
 const ONE_BALLOT_S: u32 = 30;
 /// The setting with which a verifier rejects larger files.
 const STRICT: &str = "evaluate.git.file_bytes_max=20";
+/// A ballot usually goes on without a fourth vote that is one second late. With this setting it waits a minute longer.
+const PATIENT: &str = "evaluate.deadline_ms=80000";
 
 /// Returns the last frozen intent.
 fn last_intent(organism: &Organism) -> String {
@@ -44,7 +46,7 @@ fn assert_shown_as_in(page: &str, opening: &str, organism: &Organism) {
 
 fn restart_with_file_limit(organism: &mut Organism, name: &'static str) {
     organism.stop(name);
-    organism.spawn_with(name, &[STRICT]);
+    organism.spawn_with(name, &[STRICT, PATIENT]);
     organism.wait_ready(name);
 }
 

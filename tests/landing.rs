@@ -210,8 +210,14 @@ fn a_verifier_that_asks_for_an_attestation_approves_the_landing_that_brings_it()
     let author = organism.author("attested");
     let commit = author.commit("tested");
     let receipt = author.attest(&commit);
-    let without = author.land_with(&[], &commit, LAND_TIMEOUT_S, &["--evidence", &receipt]);
     let missing = format!("no valid {TEST_RESULT}; one is needed");
+    // A landing prints only the votes and findings that the leader has when the ballot ends.
+    let without = eventually("a refusal has v4's vote and the finding", STEP_TIMEOUT, || {
+        let answer = author.land_with(&[], &commit, LAND_TIMEOUT_S, &["--evidence", &receipt]);
+        assert!(matches!(answer.code, Some(REFUSED | UNAVAILABLE)), "{answer:#?}");
+        let is_explained = answer.err.contains("v4 REJECT") && answer.err.contains(&missing);
+        (answer.code == Some(REFUSED) && is_explained).then_some(answer)
+    });
     without.assert_exit(REFUSED, &["insufficient_quorum", "v4 REJECT", &missing]);
     assert!(without.out.contains(&missing), "the JSON failure has the finding: {without:#?}");
     assert_eq!(author.head(), None);
