@@ -9,11 +9,12 @@
 //!   ci         CI tests the checkout's files, and leaves out only suites that have passed with them
 //!   scripts    installation and test tiers are complete; a check that cannot run fails in CI
 //!   sources    opening comments, words banned in cores, one signature check, nonces
-//!   laptops    only the platform module names a system; service modules come from their own crate
+//!   laptops    only the platform module names a system; base and service modules come from their own crate
 //!   leftovers  unfinished notes and paths of one machine
 //!   commands   every positive command passes the fence
 //!   mutants    shipped code has no test hooks and no planted bugs
 //!   processes  each process is simulated, and an invariant watches it
+//!   packing    shipped code has one `let` for each value, and `if` for a condition
 //!   sizes      maximum length of functions and files
 //!   documents, readme, invariants, metrics    documents agree with code and tests
 //!   system_calls    calls to the operating system stay in their listed files
@@ -27,7 +28,7 @@
 //! because a rule that cannot fail is useless. The rules read line by line and rely on the format
 //! of rustfmt, which is checked first.
 //!
-//! This suite does not judge style and does not repeat clippy's checks.
+//! This suite does not repeat clippy's checks.
 
 #[path = "tidy/ci.rs"]
 mod ci;
@@ -55,6 +56,8 @@ mod manifests;
 mod metrics;
 #[path = "tidy/mutants.rs"]
 mod mutants;
+#[path = "tidy/packing.rs"]
+mod packing;
 #[path = "tidy/processes.rs"]
 mod processes;
 #[path = "tidy/public_items.rs"]

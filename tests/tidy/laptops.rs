@@ -29,6 +29,14 @@ const SYSTEM_WORDS: [&str; 4] = ["/proc", "target_os", "os::linux", "os::macos"]
 const SERVICE_MODULES: [&str; 10] =
     ["alarm", "diagnostics", "logs", "passphrase", "pins", "running", "shell", "store", "stored_state", "supervisor"];
 
+/// The items of redlatch-base that redlatch-link re-exports for outside users.
+const BASE_ITEMS: &str = "PeerIdentity Role build_id certificate client_type config exit failpoint file flaw identity \
+    key_value keys log_config metric_name party platform private_memory server_type setup short_id text transport \
+    validity version waiting world";
+
+/// The programs in this folder are frozen, and keep the paths of their release.
+const RELEASED: &str = "tests/released/";
+
 /// Whether `text` contains `word`, and no letter follows it.
 fn has_word(text: &str, word: &str) -> bool {
     let mut rests = text.split(word).skip(1);
@@ -50,18 +58,22 @@ fn system_words_outside_the_platform(sources: &[Source]) -> Vec<Finding> {
     findings
 }
 
-/// Finds service modules that are imported through redlatch-link. Such an import compiles in a build of the whole
-/// workspace, which turns the feature on, but not in a build of one package.
-fn service_imports_through_link(sources: &[Source]) -> Vec<Finding> {
+fn is_reexported(name: &str) -> bool {
+    SERVICE_MODULES.contains(&name) || BASE_ITEMS.split(' ').any(|it| it == name)
+}
+
+/// Finds base and service modules that are imported through redlatch-link. Such an import hides where a module is. For
+/// a service module, it also compiles only in a build of the whole workspace, which turns the feature on.
+fn imports_through_link(sources: &[Source]) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for source in sources {
+    for source in sources.iter().filter(|it| !it.path.starts_with(RELEASED)) {
         for (index, line) in source.lines.iter().enumerate() {
             for rest in line.code.split("redlatch_link::").skip(1) {
                 let mut names = rest.split(|it: char| !it.is_alphanumeric() && it != '_');
-                let is_service = |name: &&str| SERVICE_MODULES.contains(name);
-                let found = match rest.starts_with('{') {
-                    true => names.find(is_service),
-                    false => names.next().filter(is_service),
+                let found = if rest.starts_with('{') {
+                    names.find(|it| is_reexported(it))
+                } else {
+                    names.next().filter(|it| is_reexported(it))
                 };
                 findings.extend(found.map(|it| Finding::new(&source.path, index + 1, it)));
             }
@@ -79,8 +91,11 @@ fn only_the_platform_module_names_a_system() {
 }
 
 #[test]
-fn service_modules_are_imported_from_their_own_crate() {
-    assert_no_findings(service_imports_through_link(&source::all()), "Import the module from redlatch_service.");
+fn base_and_service_modules_are_imported_from_their_own_crate() {
+    assert_no_findings(
+        imports_through_link(&source::all()),
+        "Import the module from redlatch_base or redlatch_service.",
+    );
 }
 
 mod bad_examples {
@@ -98,8 +113,15 @@ mod bad_examples {
     #[test]
     fn a_service_module_is_found_behind_the_link() {
         let text =
-            "use redlatch_link::store::Store;\nuse redlatch_link::{pins, world};\nredlatch_link::file::read(store);\n";
-        let found = service_imports_through_link(&[Source::parse("a.rs", text)]);
+            "use redlatch_link::store::Store;\nuse redlatch_link::{pins, world};\nredlatch_link::json::read(store);\n";
+        let found = imports_through_link(&[Source::parse("a.rs", text)]);
+        assert_eq!(places(&found), [("a.rs", 1), ("a.rs", 2)]);
+    }
+
+    #[test]
+    fn a_base_module_is_found_behind_the_link_except_in_released_programs() {
+        let text = "use redlatch_link::exit::ExitCode;\nuse redlatch_link::{Role, nodes};\nuse redlatch_base::file;\n";
+        let found = imports_through_link(&["a.rs", "tests/released/programs/a.rs"].map(|it| Source::parse(it, text)));
         assert_eq!(places(&found), [("a.rs", 1), ("a.rs", 2)]);
     }
 }

@@ -167,7 +167,7 @@ fn mark_test_modules(sources: &mut [Source]) {
     let mut files = Vec::new();
     for source in sources.iter() {
         for line in source.lines.iter().filter(|line| line.test) {
-            let code = line.code.trim().trim_start_matches("pub(crate) ");
+            let code = line.code.trim().trim_start_matches("pub(crate) ").trim_start_matches("pub(super) ");
             let name = code.strip_prefix("mod ").and_then(|it| it.strip_suffix(';'));
             if let Some(name) = name {
                 files.push(module_stem(&source.path, name));
