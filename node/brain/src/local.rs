@@ -64,7 +64,8 @@ pub(crate) fn widen_proof(
         return Ok(proof);
     }
     if proof.hits.is_empty() || own.verdict == Verdict::Abstain {
-        (proof.verdict, proof.reason) = (own.verdict, own.reason);
+        proof.verdict = own.verdict;
+        proof.reason = own.reason;
     } else if proof.reason != own.reason {
         proof.reason = format!("{}; for the file in the work tree, {}", proof.reason, own.reason);
     }

@@ -42,7 +42,8 @@ fn parse_within(language: Language, source: &[u8], mut reports: usize) -> Result
 }
 
 pub(crate) fn read(language: Language, text: &str) -> Extraction {
-    let (plain, marks) = (language == Language::Cpp).then(|| cpp::without_marks(text)).unzip();
+    let prepared = (language == Language::Cpp).then(|| cpp::without_marks(text));
+    let (plain, marks) = prepared.unzip();
     let tree = match parse(language, plain.as_deref().unwrap_or(text.as_bytes())) {
         Ok(tree) => tree,
         Err(reason) => {

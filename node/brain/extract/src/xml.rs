@@ -88,9 +88,11 @@ pub(crate) fn read(text: &str) -> Extraction {
         Item::Text(_) => {}
     });
     if let Err(at) = walked {
-        (read.outcome, read.reason) = (Outcome::Degraded, format!("syntax error on line {}", lines.line(at)));
+        read.outcome = Outcome::Degraded;
+        read.reason = format!("syntax error on line {}", lines.line(at));
     } else if has_entity {
-        (read.outcome, read.reason) = (Outcome::Degraded, "its entities are not expanded".to_owned());
+        read.outcome = Outcome::Degraded;
+        read.reason = "its entities are not expanded".to_owned();
     }
     read
 }

@@ -129,7 +129,8 @@ pub fn doubt(request: &Request, answer: &mut Answer, text: String) {
             answer.reason = "the brain has not seen all your files, so the change may reach more".to_owned();
         }
         (Request::Seek(_) | Request::North(_) | Request::Context(_), Verdict::Act) => {
-            (answer.verdict, answer.hit_rate) = (Verdict::Verify, None);
+            answer.verdict = Verdict::Verify;
+            answer.hit_rate = None;
         }
         _ => {}
     }

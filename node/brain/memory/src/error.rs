@@ -78,9 +78,8 @@ impl ProcessError for Error {
 
 /// Refuses an input over its limit.
 pub(crate) fn at_most(what: &str, count: usize, most: usize) -> Result<(), Error> {
-    if count <= most {
-        Ok(())
-    } else {
-        Err(Error::Invalid(format!("too many {what}: {count}, and at most {most} are allowed")))
+    if count > most {
+        return Err(Error::Invalid(format!("too many {what}: {count}, and at most {most} are allowed")));
     }
+    Ok(())
 }

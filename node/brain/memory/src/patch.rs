@@ -51,7 +51,10 @@ fn records(output: &[u8]) -> impl Iterator<Item = &[u8]> {
 
 fn permitted(paths: &Paths, path: &[u8]) -> Result<String, Error> {
     let path = path_text(path);
-    if paths.permits(&path) { Ok(path) } else { Err(Error::Refused(format!("{path} is outside the served paths"))) }
+    if !paths.permits(&path) {
+        return Err(Error::Refused(format!("{path} is outside the served paths")));
+    }
+    Ok(path)
 }
 
 impl<'a> Patched<'a> {
@@ -157,17 +160,17 @@ impl<'a> Patched<'a> {
             differences.push(Difference { path: permitted(paths, path)?, old, is_deleted: head.ends_with('D') });
         }
         if differences.is_empty() {
-            Err(Error::Invalid("the patch changes nothing".to_owned()))
-        } else {
-            Ok(differences)
+            return Err(Error::Invalid("the patch changes nothing".to_owned()));
         }
+        Ok(differences)
     }
 
     /// Creates the commit. Returns its id, and a pack of its new objects.
     pub(crate) fn commit(
         &self,
         message: &str,
-        (name, email): (&str, &str),
+        name: &str,
+        email: &str,
         seconds: u64,
     ) -> Result<(String, Vec<u8>), Error> {
         let mut git = self.git();

@@ -121,7 +121,8 @@ fn summary_of<'a>(lines: impl Iterator<Item = &'a str>) -> Summary {
     let mut records = 0;
     let mut digest = Digest::of(&[]);
     for line in lines {
-        (records, digest) = (records + 1, Digest::of_parts(&[&digest.0, line.as_bytes()]));
+        records = records + 1;
+        digest = Digest::of_parts(&[&digest.0, line.as_bytes()]);
     }
     Summary { records, digest: digest.to_string() }
 }
@@ -175,14 +176,13 @@ impl Store {
         entry: &Arc<Entry>,
         check: impl FnOnce(&[Arc<Entry>]) -> Result<(), Error>,
     ) -> Result<u64, Error> {
-        let choose = |entries: &[Arc<Entry>]| {
+        let choose = |entries: &[Arc<Entry>]| -> Result<Vec<Arc<Entry>>, Error> {
             if is_stored(entry, entries.iter().find(|it| it.id == entry.id))? {
-                Ok(Vec::new())
-            } else {
-                check(entries)
-                    .and_then(|()| quota::check(entry, entries, self.quota_bytes))
-                    .map(|()| vec![entry.clone()])
+                return Ok(Vec::new());
             }
+            check(entries)?;
+            quota::check(entry, entries, self.quota_bytes)?;
+            Ok(vec![entry.clone()])
         };
         Ok(self.with(|open| open.extend(choose))?.1)
     }

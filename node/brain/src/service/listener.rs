@@ -203,7 +203,8 @@ mod tests {
         let mut status = schedule::Status::default();
         assert_eq!(kinds(Some("old"), &status), []);
         assert_eq!(kinds(Some("new"), &status), [LimitKind::Lag]);
-        (status.is_failing, status.is_degraded) = (true, true);
+        status.is_failing = true;
+        status.is_degraded = true;
         assert_eq!(kinds(None, &status), [LimitKind::Lag, LimitKind::DegradedPersistence]);
     }
 

@@ -222,8 +222,10 @@ impl Status {
                 Verdict::Publish(self.highest_generation)
             }
             (Kind::Load, Outcome::Loaded(generation)) => {
-                (self.is_loaded, self.is_due) = (true, true);
-                (self.published, self.saved) = (generation, generation);
+                self.is_loaded = true;
+                self.is_due = true;
+                self.published = generation;
+                self.saved = generation;
                 self.highest_generation = self.highest_generation.max(generation.unwrap_or(0));
                 generation.map_or(Verdict::Done, Verdict::Publish)
             }
@@ -266,8 +268,10 @@ impl Schedule {
     pub fn change_source(&mut self, name: &str, is_served: bool) {
         let brain = self.brains.entry(name.to_owned()).or_default();
         brain.revision += 1;
-        (brain.is_served, brain.is_due) = (is_served, true);
-        (brain.is_failing, brain.ingest_at_ms) = (false, 0);
+        brain.is_served = is_served;
+        brain.is_due = true;
+        brain.is_failing = false;
+        brain.ingest_at_ms = 0;
     }
 
     /// The branch may have moved. A running ingest still counts, so frequent landings cannot starve the brain.
@@ -320,7 +324,9 @@ impl Schedule {
         let Some(brain) = brain.filter(|it| it.job.as_ref() == Some(job)) else {
             return Verdict::Stale;
         };
-        (brain.job, brain.is_late, brain.is_cancelled) = (None, false, false);
+        brain.job = None;
+        brain.is_late = false;
+        brain.is_cancelled = false;
         let verdict = brain.judge(job, outcome, now_ms);
         brain.is_abandoned = false;
         brain.tickets.end(Ticket::is_running, verdict, now_ms);
@@ -330,9 +336,11 @@ impl Schedule {
         let has_failed = matches!(verdict, Verdict::Failed | Verdict::Late);
         let again_ms = if has_failed { now_ms + RETRY_PAUSE_MS } else { 0 };
         if job.kind == Kind::Checkpoint {
-            (brain.is_degraded, brain.checkpoint_at_ms) = (has_failed, again_ms);
+            brain.is_degraded = has_failed;
+            brain.checkpoint_at_ms = again_ms;
         } else {
-            (brain.is_failing, brain.ingest_at_ms) = (has_failed, again_ms);
+            brain.is_failing = has_failed;
+            brain.ingest_at_ms = again_ms;
             brain.is_due |= has_failed;
         }
         verdict
@@ -366,7 +374,9 @@ impl Schedule {
         loaded.sort_by_key(|(_, it)| Reverse((it.is_served, it.last_call)));
         for (rank, (name, brain)) in loaded.into_iter().enumerate() {
             if (rank >= self.limits.loaded_max || !brain.is_served) && brain.may_be_evicted() {
-                (brain.is_loaded, brain.is_due, brain.is_failing) = (false, false, false);
+                brain.is_loaded = false;
+                brain.is_due = false;
+                brain.is_failing = false;
                 brain.published = None;
                 // Only a failing brain is evicted while tickets wait.
                 brain.tickets.end(Ticket::is_waiting, Verdict::Failed, now_ms);

@@ -99,7 +99,8 @@ impl Tickets {
     /// Ends the chosen tickets. An ended ticket keeps its verdict.
     pub(super) fn end(&mut self, is_chosen: impl Fn(&Ticket) -> bool, verdict: Verdict, now_ms: u64) {
         for ticket in self.0.iter_mut().filter(|it| it.is_open() && is_chosen(it)) {
-            (ticket.verdict, ticket.ended_ms) = (Some(verdict), Some(now_ms));
+            ticket.verdict = Some(verdict);
+            ticket.ended_ms = Some(now_ms);
         }
     }
 

@@ -409,7 +409,8 @@ mod tests {
 
     async fn status(guard: &Arc<Guard>, method: Method, path: &'static str, sent: &[(&'static str, &str)]) -> u16 {
         let mut request: Request = Request::default();
-        (*request.method_mut(), *request.uri_mut()) = (method, Uri::from_static(path));
+        *request.method_mut() = method;
+        *request.uri_mut() = Uri::from_static(path);
         *request.headers_mut() = headers(&[&[("host", "localhost:7480")], sent].concat());
         let routes = protect(Router::new().fallback(async || "done"), Arc::clone(guard));
         routes.oneshot(request).await.expect("an answer").status().as_u16()

@@ -75,7 +75,8 @@ impl History {
                 Ok(event) => self.index.apply(position, &event),
                 Err(_) => self.has_gaps = true,
             }
-            (self.size, self.last_leaf) = (position + 1, digest);
+            self.size = position + 1;
+            self.last_leaf = digest;
         } else if digest != self.last_leaf {
             *self = History::default();
         }

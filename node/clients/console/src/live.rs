@@ -235,7 +235,8 @@ async fn read(common: &Common, reader: &mut Option<Reader>, view: &mut LiveView)
         reader.client.restart_deadline();
         let queue = async { if view.lacks_queue() { None } else { reader.client.queue().await.ok() } };
         let (blocks, queue) = futures::join!(block::list(&reader.client, &reader.rules.constitution), queue);
-        (view.blocks, view.queue) = (blocks.ok(), queue.map(Arc::new));
+        view.blocks = blocks.ok();
+        view.queue = queue.map(Arc::new);
     }
     Ok(())
 }

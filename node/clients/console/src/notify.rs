@@ -311,9 +311,9 @@ fn add_alarms(queue: &mut Queue, shown: &LiveView, origin: &str, now: Monotonic)
     let day = world::now_unix_ms() / DAY_MS;
     let mut is_full = false;
     for it in shown.alarms() {
-        // The text may contain an age.
         let effect = it.effect.word();
         let next = &it.next;
+        // The text may contain an age.
         let about = format!("{organism} {effect} {} {} {next}", it.party, it.repository);
         let id = format!("health-{}-{day}", Digest::of(about.as_bytes()));
         let text = chat_text(&it.text, &format!("{origin}/organism"));

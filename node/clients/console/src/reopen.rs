@@ -81,11 +81,10 @@ fn reset(form: &Form, rules: &InForce) -> Result<ActionPayload, Failure> {
         return Err(usage("the cause is empty").hint("say what went wrong, and how it was repaired"));
     }
     let reset = ResetPayload { grounds, cause };
-    if names_every_ground(rules.grounds.iter(), &reset) {
-        Ok(ActionPayload::ResetFrozen(reset))
-    } else {
-        Err(usage("another stop covers the same scope").hint("read it, and tick it too"))
+    if !names_every_ground(rules.grounds.iter(), &reset) {
+        return Err(usage("another stop covers the same scope").hint("read it, and tick it too"));
     }
+    Ok(ActionPayload::ResetFrozen(reset))
 }
 
 /// The grants that a reset has lowered, each with its earlier tier.

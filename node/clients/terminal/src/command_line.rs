@@ -45,7 +45,8 @@ impl CommandLine {
             let Some(next) = command.find_subcommand(name) else {
                 return content;
             };
-            (command, matches) = (next, inner);
+            command = next;
+            matches = inner;
         }
     }
 

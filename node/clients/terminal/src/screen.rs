@@ -138,13 +138,14 @@ fn new_key(payload: &ActionPayload) -> Option<&HumanKeyV1> {
 
 /// What an approved action does.
 pub fn consequence(payload: &ActionPayload, executor: &str) -> String {
-    match payload.class().is_external() {
-        true if payload.land().is_some() => format!("{executor} may move the branch once"),
-        true if payload.call().is_some() => {
-            format!("{executor} may start this call once, with its credentials")
-        }
-        true => format!("{executor} may carry out the effect once"),
-        false => "the change takes effect, and everything permitted before it is void".to_owned(),
+    if !payload.class().is_external() {
+        "the change takes effect, and everything permitted before it is void".to_owned()
+    } else if payload.land().is_some() {
+        format!("{executor} may move the branch once")
+    } else if payload.call().is_some() {
+        format!("{executor} may start this call once, with its credentials")
+    } else {
+        format!("{executor} may carry out the effect once")
     }
 }
 

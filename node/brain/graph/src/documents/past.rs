@@ -151,7 +151,8 @@ fn last_changes<'a>(view: View<'_>, mut pending: BTreeSet<&'a str>) -> Result<BT
         for ((_, commit), differences) in batch.iter().zip(view.repository.differences(batch)?) {
             last.extend(differences.iter().filter_map(|it| Some((pending.take(it.path.as_str())?, *commit))));
         }
-        (rest, size) = (later, size * 4);
+        rest = later;
+        size = size * 4;
     }
     last.extend(pending.into_iter().map(|it| (it, line.last().copied().unwrap_or(head))));
     Ok(last)

@@ -60,8 +60,8 @@ impl View<'_> {
                     .answer
                     .limits
                     .push(Limit { kind: LimitKind::AmbiguousName, text: self.ambiguity(spec, &found) });
-                (packing.answer.verdict, packing.answer.reason) =
-                    (Verdict::Verify, format!("{spec} is ambiguous: name it as PATH:SYMBOL"));
+                packing.answer.verdict = Verdict::Verify;
+                packing.answer.reason = format!("{spec} is ambiguous: name it as PATH:SYMBOL");
             }
             left_out += found.len().saturating_sub(PLACES_MAX);
             places.extend(found.into_iter().take(PLACES_MAX));
@@ -101,7 +101,8 @@ impl View<'_> {
         let mut source = lines_of(&text, lines).peekable();
         while let Some(line) = source.next_if(|it| it.len() < allowed) {
             data.extend([line, "\n"]);
-            (allowed, next) = (allowed - line.len() - 1, next + 1);
+            allowed = allowed - line.len() - 1;
+            next = next + 1;
         }
         let part = |first, last| Place { lines: Some(Lines { first, last }), ..place.clone() };
         if source.peek().is_some() {

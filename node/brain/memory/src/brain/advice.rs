@@ -109,7 +109,8 @@ impl Call<'_> {
             locks.into_iter().take(RECORDS_MAX).chain(fitting).map(|it| memory.show(it)).collect::<Result<_, _>>()?;
         answer.limits.extend(truncated(found - answer.records.len(), "list them with recall"));
         if answer.verdict == Verdict::Abstain && notes.iter().any(|it| it.0.terms > 0) {
-            (answer.verdict, answer.reason) = (Verdict::Verify, "no file matches, but a note does".to_owned());
+            answer.verdict = Verdict::Verify;
+            answer.reason = "no file matches, but a note does".to_owned();
             // The rate was that of abstaining, and history says nothing about notes.
             answer.hit_rate = None;
         }

@@ -97,8 +97,7 @@ impl Call<'_> {
                 return Err(Error::Unproven(unproven.join("; ")));
             }
             marks.retain(|mark| mark.agent != self.caller.subject || files.iter().all(|it| it.path != mark.path));
-            let (commit, pack) =
-                patched.commit(&message, (&self.caller.subject, &self.email()), self.now_ms / 1_000)?;
+            let (commit, pack) = patched.commit(&message, &self.caller.subject, &self.email(), self.now_ms / 1_000)?;
             let candidate = Candidate { files, commit: Some(commit), pack: Some(hex::encode(pack)) };
             let mut answer = Answer {
                 candidate: Some(candidate),

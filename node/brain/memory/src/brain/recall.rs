@@ -117,7 +117,8 @@ impl<'a> Call<'a> {
         answer.records = latest.iter().map(|it| memory.show(it)).collect::<Result<_, _>>()?;
         answer.limits.extend(truncated(older.len(), "name a kind, or find notes with seek"));
         if listed.is_empty() {
-            (answer.verdict, answer.reason) = (Verdict::Abstain, "there is no such record".to_owned());
+            answer.verdict = Verdict::Abstain;
+            answer.reason = "there is no such record".to_owned();
         }
         Ok(answer)
     }

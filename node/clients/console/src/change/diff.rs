@@ -183,7 +183,8 @@ pub(super) fn patch(text: &[u8], is_cut: bool, skip: usize) -> Option<Patch> {
             b'+' => (Sign::Added, (None, Some(new.next()?))),
             b'-' => (Sign::Removed, (Some(old.next()?), None)),
             _ if old.is_empty() && new.is_empty() => {
-                ([old, new], begins_hunk) = (line_numbers(line)?, true);
+                [old, new] = line_numbers(line)?;
+                begins_hunk = true;
                 continue;
             }
             _ => return None,

@@ -78,7 +78,9 @@ fn compare(old: &[u8], new: &[u8]) -> [Vec<bool>; 2] {
         }
     }
     let kept = old.iter().zip(&changed[0]).filter(|(byte, is_changed)| !**is_changed && !byte.is_ascii_whitespace());
-    if kept.count() * 3 >= old.trim_ascii().len().min(new.trim_ascii().len()) { changed } else { Default::default() }
+    let shorter_length = old.trim_ascii().len().min(new.trim_ascii().len());
+    let is_similar = kept.count() * 3 >= shorter_length;
+    if is_similar { changed } else { Default::default() }
 }
 
 /// Two values, each with its changed words marked.

@@ -468,7 +468,8 @@ impl Index {
     /// COMMIT ends the review of a landing without another leaf. `None` if the intent has no review.
     fn spend_review(&mut self, position: u64, intent: IntentDigest) -> Option<()> {
         let review = self.end(self.action(&intent)?.approved_in?, Outcome::Spent, "")?;
-        (review.spent_by, review.receipt) = (Some(intent), position);
+        review.spent_by = Some(intent);
+        review.receipt = position;
         Some(())
     }
 
@@ -546,7 +547,8 @@ impl Index {
     fn apply_to_effect(&mut self, event: &Event) -> Option<()> {
         match event {
             Event::Activated(id, ..) => {
-                (self.acting_ground, self.acting_intent) = (None, self.transactions.remove(id));
+                self.acting_ground = None;
+                self.acting_intent = self.transactions.remove(id);
                 self.end(self.acting_intent?, Outcome::Done, "")?;
             }
             Event::EffectClaimed(id, ..) => {

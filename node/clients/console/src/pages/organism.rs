@@ -158,7 +158,8 @@ mod tests {
         });
         let view = LiveView { manifest: serde_json::from_value(manifest).ok(), ..LiveView::default() };
         let mut rules = InForce::of_genesis(redlatch_kit::development_genesis()).unwrap();
-        (rules.grants[0].0.budget, rules.grants[0].1) = (100, 97);
+        rules.grants[0].0.budget = 100;
+        rules.grants[0].1 = 97;
         let page = agents(&view, &rules).into_string();
         for part in ["&lt;b&gt;land</q>", "3 of 100 left", "needs a renewal"] {
             assert!(page.contains(part), "no {part:?} in {page}");

@@ -78,7 +78,8 @@ fn toml_server(text: &str, entry: Option<(&String, Vec<String>)>) -> Result<Stri
         servers.insert(NAME, Item::Table(Table::new()));
     }
     let own = servers.get_mut(NAME).filter(|it| it.is_table_like()).ok_or("`mcp_servers.redlatch` is not a table")?;
-    (own["command"], own["args"]) = (value(program), value(Array::from_iter(arguments)));
+    own["command"] = value(program);
+    own["args"] = value(Array::from_iter(arguments));
     Ok(document.to_string())
 }
 

@@ -87,11 +87,12 @@ pub(super) async fn wait(door: &Door, intent: IntentDigest, begun: Monotonic) ->
     let reply = match ended {
         Ok(called) => Reply::new(State::Done, called, Next::say("The call is done.")),
         Err(Unsuccessful { answer: Some(called), .. }) if called.is_open() => {
-            let next = again(if called.waits_for_persons() {
+            let text = if called.waits_for_persons() {
                 "Persons decide, and have a day. Tell your user. The call goes on while you do other work."
             } else {
                 "The call goes on. Wait for it."
-            });
+            };
+            let next = again(text);
             Reply::new(State::Waiting, *called, next)
         }
         Err(Unsuccessful { failure, answer }) => {

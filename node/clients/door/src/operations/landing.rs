@@ -208,7 +208,10 @@ async fn follow(
                 start(door, slot, lock, last.clone())?;
                 purpose = Purpose::Wait;
             }
-            (None, Some(stored)) if stored.end.is_none() => (last, purpose) = (stored, Purpose::Wait),
+            (None, Some(stored)) if stored.end.is_none() => {
+                last = stored;
+                purpose = Purpose::Wait;
+            }
             // Another call reads the record, or is about to write it.
             (None, _) => {}
         }
@@ -290,7 +293,8 @@ impl Record {
         match progress {
             Progress::EventId(id) => {
                 self.forget_intent();
-                (self.event_id, self.proposed_at_ms) = (Some(id.to_string()), world::now_unix_ms());
+                self.event_id = Some(id.to_string());
+                self.proposed_at_ms = world::now_unix_ms();
                 return;
             }
             Progress::Landing(commit, branch) => {
@@ -312,17 +316,20 @@ impl Record {
     }
 
     fn forget_intent(&mut self) {
-        (self.event_id, self.landing.intent, self.waits_for_persons) = (None, None, false);
+        self.event_id = None;
+        self.landing.intent = None;
+        self.waits_for_persons = false;
         self.landing.request = None;
     }
 
     fn waiting(&self) -> Reply<Landing> {
-        let text = match self.waits_for_persons && self.landing.intent.is_some() {
-            true if self.landing.request.is_some() => {
-                "Persons decide. Tell your user. The landing goes on without you."
-            }
-            true => "Persons decide, and have an hour. Tell your user. The landing goes on while you do other work.",
-            false => "The landing goes on. Wait for it.",
+        let persons_decide = self.waits_for_persons && self.landing.intent.is_some();
+        let text = if !persons_decide {
+            "The landing goes on. Wait for it."
+        } else if self.landing.request.is_some() {
+            "Persons decide. Tell your user. The landing goes on without you."
+        } else {
+            "Persons decide, and have an hour. Tell your user. The landing goes on while you do other work."
         };
         let next = Next::call(text, "wait", json!({ "landing": self.landing.landing }));
         Reply::new(State::Waiting, self.landing.clone(), next)
@@ -358,7 +365,8 @@ impl Record {
         let again = |text, request: Land| Next::call(text, "land", json!(request));
         let next = match failure.cause {
             _ if reply.is_interrupted() && self.waits_for_persons && self.event_id.is_none() => {
-                (reply.state, reply.code) = (State::Refused, Some(Refusal::Expired.code().to_owned()));
+                reply.state = State::Refused;
+                reply.code = Some(Refusal::Expired.code().to_owned());
                 Next::say("Persons have not decided in time. Tell your user.")
             }
             _ if reply.is_interrupted() || failure.is_caused_by_outage() => {

@@ -163,7 +163,8 @@ fn advice(step: &NextStep) -> (State, Next) {
     let number = |text: Option<&str>| text.and_then(|it| it.parse::<u32>().ok());
     let mission = &step.mission;
     let update = |text, action: &str, mut more: Value| {
-        (more["mission"], more["action"]) = (json!(mission), json!(action));
+        more["mission"] = json!(mission);
+        more["action"] = json!(action);
         Next::call(text, "mission_update", more)
     };
     let wait = |text| (State::Waiting, Next::call(text, "wait", json!({ "mission": mission })));

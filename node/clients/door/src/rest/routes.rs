@@ -188,8 +188,9 @@ fn with_cause(mut response: Response<Body>, cause: Option<String>) -> Response<B
 
 /// Problem details (RFC 9457), with the members of `more`.
 fn problem(status: StatusCode, detail: &str, mut more: Value) -> Response<Body> {
-    (more["title"], more["status"], more["detail"]) =
-        (json!(status.canonical_reason()), json!(status.as_u16()), json!(detail));
+    more["title"] = json!(status.canonical_reason());
+    more["status"] = json!(status.as_u16());
+    more["detail"] = json!(detail);
     let mut response = response(status, "application/problem+json", more.to_string());
     let header = match status {
         StatusCode::UNAUTHORIZED => Some((WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"))),

@@ -96,7 +96,8 @@ fn compare<'a>(
         return Ok(change);
     }
     if differences.is_empty() {
-        (answer.verdict, answer.reason) = (Verdict::Verify, "no file differs between the two commits".to_owned());
+        answer.verdict = Verdict::Verify;
+        answer.reason = "no file differs between the two commits".to_owned();
     }
     for difference in &differences {
         let old = old_version(view, difference)?;

@@ -131,9 +131,9 @@ fn add_history(snapshot: &Snapshot, targets: &BTreeSet<FileId>, all: &mut [Signa
     let mut totals = vec![ONE / 2; all.len()];
     let mut shared = BTreeMap::<(FileId, FileId), Commits>::new();
     for (age, change) in snapshot.changes()?.iter().enumerate() {
-        // A small commit says more about its files.
         let size = change.files.len() as u64;
         let recency = rank::recency(age);
+        // A small commit says more about its files.
         let weight = recency * 10 / (size + 8);
         for file in &change.files {
             totals[*file] += weight;
@@ -155,14 +155,16 @@ fn add_history(snapshot: &Snapshot, targets: &BTreeSet<FileId>, all: &mut [Signa
         let own = &shared[&(target, target)];
         let share = root(commits.weight, totals[target]).max(1);
         if share > signals.co_change {
-            (signals.co_change, signals.partner) = (share, Some((target, commits.count)));
+            signals.co_change = share;
+            signals.partner = Some((target, commits.count));
         }
         raise(&mut signals.close_change, root(commits.close, own.close + ONE / 2));
         raise(&mut signals.late_change, root(commits.late, own.late + ONE / 2));
         raise(&mut signals.loyalty, root(commits.weight, totals[file]));
     }
     for (signals, activity) in all.iter_mut().zip(rank::activity(snapshot)?) {
-        (signals.activity, signals.heat) = (activity, signals.heat.min(ONE));
+        signals.activity = activity;
+        signals.heat = signals.heat.min(ONE);
     }
     Ok(())
 }

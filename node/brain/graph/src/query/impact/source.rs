@@ -219,10 +219,12 @@ impl Source {
         if lines.is_empty() || self.language != other.language || is_private {
             return Vec::new();
         }
-        let sight = match is_linked {
-            true => Sight::Direct,
-            false if self.sees(other, owner.unwrap_or(name)) => Sight::Indirect,
-            false => Sight::None,
+        let sight = if is_linked {
+            Sight::Direct
+        } else if self.sees(other, owner.unwrap_or(name)) {
+            Sight::Indirect
+        } else {
+            Sight::None
         };
         // In C, a file declares what another one defines.
         let hides = |(it, own): (&Symbol, &Option<String>)| it.name == name && own.is_some() == owner.is_some();
