@@ -29,10 +29,10 @@ use redlatch_types::{Digest, IntentDigest};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::ceremony::{SignedByBrowser, signature_options};
+use super::ceremony::SignedByBrowser;
 use super::page::{json_answer, read_json};
-use super::request::{complete, parse};
-use super::{ConsoleContext, Routes, passkey};
+use super::request::{Context, complete, parse};
+use super::{Routes, passkey};
 
 /// The state of an intent that persons can still decide, as `intent show` prints it.
 pub(super) const UNDECIDED: &str = "undecided";
@@ -86,90 +86,75 @@ impl Click {
 
 pub(super) fn routes() -> Routes {
     Router::new()
-        .route("/intents/{digest}/question", post(ask))
-        .route("/intents/{digest}/answer", post(record))
+        .route("/intents/{digest}/question", post(open_question))
+        .route("/intents/{digest}/answer", post(send_answer))
         .route_layer(Extension(Arc::new(OpenQuestions::default())))
-}
-
-async fn ask(
-    State(context): State<Arc<ConsoleContext>>,
-    Extension(open): Extension<Arc<OpenQuestions>>,
-    Path(digest): Path<String>,
-    body: Bytes,
-) -> Response {
-    json_answer(complete(open_question(&context, &open, &digest, &body)))
-}
-
-async fn record(
-    State(context): State<Arc<ConsoleContext>>,
-    Extension(open): Extension<Arc<OpenQuestions>>,
-    Path(digest): Path<String>,
-    body: Bytes,
-) -> Response {
-    json_answer(complete(send_answer(&context, &open, &digest, &body)))
 }
 
 /// Opens a challenge for this person, or gets the open one. Returns the options for the browser.
 async fn open_question(
-    context: &ConsoleContext,
-    open: &OpenQuestions,
-    digest: &str,
-    body: &[u8],
-) -> Result<Value, Failure> {
-    let digest = parse(digest, "intent")?;
-    let click: Click = read_json(body)?;
-    let answer = click.answer()?;
-    let client = context.common.current_client("approver").await?;
-    let person = Person::new(&client).await?;
-    // Check everything that can fail before a challenge is opened. A person gets only a few for one intent.
-    let intent = fetch_intent(&client, digest).await?;
-    click.check_text(summary(&intent, &digest).as_bytes())?;
-    if answer == Answer::Approve {
-        check_approvable(&client, digest, &intent).await?;
-    }
-    let keys = person.keys(intent.action);
-    let (rp_id, keys) = passkey::usable(&person, &keys, &context.origin)?;
-    let question = match person.question(digest, &Request::unrepeatable()).await {
-        Ok(question) => question,
-        Err(failure) => return Err(explain(&client, digest, failure).await),
-    };
-    let ids = keys.iter().map(|key| &*key.credential_id.0);
-    let options = signature_options(&question.to_sign(&answer), rp_id, ids);
-    open.lock().insert(digest, question);
-    Ok(options)
+    State(context): Context,
+    Extension(open): Extension<Arc<OpenQuestions>>,
+    Path(digest): Path<String>,
+    body: Bytes,
+) -> Response {
+    json_answer(complete(async {
+        let digest = parse(&digest, "intent")?;
+        let click: Click = read_json(&body)?;
+        let answer = click.answer()?;
+        let client = context.common.current_client("approver").await?;
+        let person = Person::new(&client).await?;
+        // Check everything that can fail before a challenge is opened. A person gets only a few for one intent.
+        let intent = fetch_intent(&client, digest).await?;
+        click.check_text(summary(&intent, &digest).as_bytes())?;
+        if answer == Answer::Approve {
+            check_approvable(&client, digest, &intent).await?;
+        }
+        let keys = person.keys(intent.action);
+        let (rp_id, keys) = passkey::usable(&person, &keys, &context.origin)?;
+        let question = match person.question(digest, &Request::unrepeatable()).await {
+            Ok(question) => question,
+            Err(failure) => return Err(explain(&client, digest, failure).await),
+        };
+        let options = passkey::options(&question.to_sign(&answer), rp_id, &keys);
+        open.lock().insert(digest, question);
+        Ok(options)
+    }))
 }
 
 /// Sends the signed answer to the leader. Returns the outcome for the page.
 async fn send_answer(
-    context: &ConsoleContext,
-    open: &OpenQuestions,
-    digest: &str,
-    body: &[u8],
-) -> Result<Value, Failure> {
-    let digest = parse(digest, "intent")?;
-    let mut click: Click = read_json(body)?;
-    let answer = click.answer()?;
-    let question = open.lock().remove(&digest);
-    let (Some(question), Some(signed)) = (question, click.assertion.take()) else {
-        let text = "this question is not open any more, and nothing was recorded";
-        return Err(Failure::new(ExitCode::Refused, text).hint("press the button again"));
-    };
-    click.check_text(&question.challenge.canonical_summary.0)?;
-    let client = context.common.current_client("approver").await?;
-    let person = Person::new(&client).await?;
-    if answer == Answer::Approve {
-        check_approvable(&client, digest, &question.intent).await?;
-    }
-    let keys = person.keys(question.intent.action);
-    let (_, keys) = passkey::usable(&person, &keys, &context.origin)?;
-    let assertion = SoftAssertion::from(signed);
-    let key = passkey::signer(&person, &keys, &assertion)?;
-    let until = Monotonic::now().plus(SEND_TIMEOUT);
-    let recorded = person.send(&question, &answer, key, assertion, until);
-    match recorded.await {
-        Ok(recorded) => Ok(outcome(&answer, recorded, question.intent.request_optional.is_some())),
-        Err(failure) => Err(explain(&client, digest, failure).await),
-    }
+    State(context): Context,
+    Extension(open): Extension<Arc<OpenQuestions>>,
+    Path(digest): Path<String>,
+    body: Bytes,
+) -> Response {
+    json_answer(complete(async {
+        let digest = parse(&digest, "intent")?;
+        let mut click: Click = read_json(&body)?;
+        let answer = click.answer()?;
+        let question = open.lock().remove(&digest);
+        let (Some(question), Some(signed)) = (question, click.assertion.take()) else {
+            let text = "this question is not open any more, and nothing was recorded";
+            return Err(Failure::new(ExitCode::Refused, text).hint("press the button again"));
+        };
+        click.check_text(&question.challenge.canonical_summary.0)?;
+        let client = context.common.current_client("approver").await?;
+        let person = Person::new(&client).await?;
+        if answer == Answer::Approve {
+            check_approvable(&client, digest, &question.intent).await?;
+        }
+        let keys = person.keys(question.intent.action);
+        let (_, keys) = passkey::usable(&person, &keys, &context.origin)?;
+        let assertion = SoftAssertion::from(signed);
+        let key = passkey::signer(&person, &keys, &assertion)?;
+        let until = Monotonic::now().plus(SEND_TIMEOUT);
+        let recorded = person.send(&question, &answer, key, assertion, until);
+        match recorded.await {
+            Ok(recorded) => Ok(outcome(&answer, recorded, question.intent.request_optional.is_some())),
+            Err(failure) => Err(explain(&client, digest, failure).await),
+        }
+    }))
 }
 
 /// What the page says after the journal has recorded the answer.

@@ -8,8 +8,6 @@
 //! The signed value names the mission's last event, so it needs no challenge from the journal. The page sends back the
 //! digest of the text that it shows. If the question has changed since, nothing is signed.
 
-use std::sync::Arc;
-
 use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
@@ -23,13 +21,12 @@ use redlatch_client::{Client, Failure};
 use redlatch_journal::development::authenticator::SoftAssertion;
 use redlatch_types::records::{MissionAnswerV1, MissionDecision, MissionDisposition, Text};
 use redlatch_types::{ChallengeId, Digest, MissionId, MissionNumber};
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::ceremony::signature_options;
 use super::decision::Click;
 use super::page::{json_answer, read_json};
-use super::request::complete;
-use super::{ConsoleContext, Routes, passkey};
+use super::request::{Context, complete};
+use super::{Routes, passkey};
 
 /// A button: the answer that it sends, and its text.
 pub(super) type Button = (&'static str, &'static str);
@@ -42,15 +39,9 @@ pub(super) const ENDS: [Button; 3] =
 pub(super) const WAIVE_CLEANUP: Button = ("waive-cleanup", "End without the cleanup");
 
 pub(super) fn routes() -> Routes {
-    Router::new().route("/missions/{id}/question", post(ask)).route("/missions/{id}/answer", post(send))
-}
-
-async fn ask(State(context): State<Arc<ConsoleContext>>, Path(id): Path<String>, body: Bytes) -> Response {
-    json_answer(complete(signing_options(&context, &id, &body)))
-}
-
-async fn send(State(context): State<Arc<ConsoleContext>>, Path(id): Path<String>, body: Bytes) -> Response {
-    json_answer(complete(submit_answer(&context, &id, &body)))
+    Router::new()
+        .route("/missions/{id}/question", post(signing_options))
+        .route("/missions/{id}/answer", post(submit_answer))
 }
 
 /// Accepts only the mission's exact name. The page's RED takes its scope from the address, and `mission:7` would not
@@ -117,38 +108,41 @@ async fn unsigned_answer(
 }
 
 /// The options with which the browser asks for a signature. Writes nothing.
-async fn signing_options(context: &ConsoleContext, id: &str, body: &[u8]) -> Result<Value, Failure> {
-    let click: Click = read_json(body)?;
-    let client = context.common.current_client("approver").await?;
-    let person = Person::new(&client).await?;
-    let (_, value, _) = unsigned_answer(&client, id, &click).await?;
-    let keys = person.usable_keys();
-    let (rp_id, keys) = passkey::usable(&person, &keys, &context.origin)?;
-    let ids = keys.iter().map(|key| &*key.credential_id.0);
-    Ok(signature_options(&value, rp_id, ids))
+async fn signing_options(State(context): Context, Path(id): Path<String>, body: Bytes) -> Response {
+    json_answer(complete(async {
+        let click: Click = read_json(&body)?;
+        let client = context.common.current_client("approver").await?;
+        let person = Person::new(&client).await?;
+        let (_, value, _) = unsigned_answer(&client, &id, &click).await?;
+        let keys = person.usable_keys();
+        let (rp_id, keys) = passkey::usable(&person, &keys, &context.origin)?;
+        Ok(passkey::options(&value, rp_id, &keys))
+    }))
 }
 
 /// Submits the signed answer. Returns the outcome for the page.
-async fn submit_answer(context: &ConsoleContext, id: &str, body: &[u8]) -> Result<Value, Failure> {
-    let mut click: Click = read_json(body)?;
-    let signed = click.assertion.take().ok_or_else(|| {
-        let text = "the answer is not signed, and nothing was recorded";
-        Failure::new(ExitCode::Usage, text).hint("press the button again")
-    })?;
-    let client = context.common.current_client("approver").await?;
-    let person = Person::new(&client).await?;
-    let (mut answer, value, mission) = unsigned_answer(&client, id, &click).await?;
-    let assertion = SoftAssertion::from(signed);
-    let key = passkey::signer(&person, &person.usable_keys(), &assertion)?;
-    answer.assertion = record(ChallengeId(value), key, assertion);
-    let decision = answer.decision.clone();
-    // The person has signed, so slow answers before must not stop this.
-    client.restart_deadline();
-    let head = question::submit(&client, answer).await?;
-    let result = question::result(&client, &mission, &decision, head).await?;
-    let outcome = format!("{result}: recorded as event {head} of mission {id}");
-    // Each answer changes the question, so the page has to be read again.
-    Ok(json!({ "outcome": outcome, "ended": true }))
+async fn submit_answer(State(context): Context, Path(id): Path<String>, body: Bytes) -> Response {
+    json_answer(complete(async {
+        let mut click: Click = read_json(&body)?;
+        let signed = click.assertion.take().ok_or_else(|| {
+            let text = "the answer is not signed, and nothing was recorded";
+            Failure::new(ExitCode::Usage, text).hint("press the button again")
+        })?;
+        let client = context.common.current_client("approver").await?;
+        let person = Person::new(&client).await?;
+        let (mut answer, value, mission) = unsigned_answer(&client, &id, &click).await?;
+        let assertion = SoftAssertion::from(signed);
+        let key = passkey::signer(&person, &person.usable_keys(), &assertion)?;
+        answer.assertion = record(ChallengeId(value), key, assertion);
+        let decision = answer.decision.clone();
+        // The person has signed, so slow answers before must not stop this.
+        client.restart_deadline();
+        let head = question::submit(&client, answer).await?;
+        let result = question::result(&client, &mission, &decision, head).await?;
+        let outcome = format!("{result}: recorded as event {head} of mission {id}");
+        // Each answer changes the question, so the page has to be read again.
+        Ok(json!({ "outcome": outcome, "ended": true }))
+    }))
 }
 
 #[cfg(test)]

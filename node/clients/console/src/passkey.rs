@@ -6,7 +6,16 @@ use redlatch_base::exit::ExitCode;
 use redlatch_client::Failure;
 use redlatch_client::approve::person::Person;
 use redlatch_journal::development::authenticator::SoftAssertion;
+use redlatch_types::Digest;
 use redlatch_types::records::{AttestationClass, ConstitutionV1, HumanKeyV1};
+use serde_json::Value;
+
+use crate::ceremony::signature_options;
+
+/// The options with which the browser asks one of these passkeys to sign `challenge`.
+pub(super) fn options(challenge: &Digest, rp_id: &str, keys: &[&HumanKeyV1]) -> Value {
+    signature_options(challenge, rp_id, keys.iter().map(|key| &*key.credential_id.0))
+}
 
 /// The passkeys among these keys of the person that work on a page of `origin`, and their relying party.
 ///
