@@ -16,7 +16,7 @@ use crate::xray::crate_name;
 /// A reached file is a hub if it leads to more new files than this. Behind a hub is most of a program.
 pub(super) const USERS_MAX: usize = 5;
 
-/// What has happened to the symbols of a [`Step`].
+/// What has happened to the [`AffectedSymbols`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Extent {
     Changed,
@@ -26,7 +26,7 @@ enum Extent {
 }
 
 /// Symbols of one file whose users are reached.
-struct Step {
+struct AffectedSymbols {
     source: Rc<Source>,
     symbols: BTreeSet<usize>,
     extent: Extent,
@@ -39,7 +39,7 @@ pub(super) struct Walk<'a> {
     /// The name of each Rust crate, by its manifest.
     crates: BTreeMap<FileId, String>,
     followed: BTreeSet<(FileId, usize)>,
-    next: Vec<Step>,
+    next: Vec<AffectedSymbols>,
 }
 
 impl<'a> Walk<'a> {
@@ -93,7 +93,7 @@ impl<'a> Walk<'a> {
         let source = self.read(path, text, extraction.clone())?;
         let removed = (0..source.symbols().len()).filter(|it| names.contains(&source.symbols()[*it].name));
         let symbols = removed.filter(|it| !source.is_namespace(*it) && source.called_as(*it) == *it).collect();
-        self.next.push(Step { source, symbols, extent: Extent::Removed });
+        self.next.push(AffectedSymbols { source, symbols, extent: Extent::Removed });
         Ok(())
     }
 
@@ -110,18 +110,20 @@ impl<'a> Walk<'a> {
             }
         }
         if extent == Extent::WholeFile || !symbols.is_empty() {
-            self.next.push(Step { source, symbols, extent });
+            self.next.push(AffectedSymbols { source, symbols, extent });
         }
         Ok(())
     }
 
-    /// The source files that may use the symbols of a step.
-    fn candidates(&self, step: &Step) -> Result<Vec<Link>, Error> {
+    /// The source files that may use the affected symbols.
+    fn candidates(&self, affected: &AffectedSymbols) -> Result<Vec<Link>, Error> {
         let snapshot = self.view.snapshot;
-        let mut links = step.source.file.map(|it| snapshot.dependants(it)).transpose()?.unwrap_or_default();
-        for at in step.symbols.iter().filter(|_| step.extent == Extent::Removed) {
-            let users = snapshot.users(&step.source.symbols()[*at].name)?;
-            links.extend(users.into_iter().map(|file| Link { file, weight: 0, is_certain: false }));
+        let mut links = affected.source.file.map(|it| snapshot.dependants(it)).transpose()?.unwrap_or_default();
+        if affected.extent == Extent::Removed {
+            for at in &affected.symbols {
+                let users = snapshot.users(&affected.source.symbols()[*at].name)?;
+                links.extend(users.into_iter().map(|file| Link { file, weight: 0, is_certain: false }));
+            }
         }
         links.sort_by_key(|it| it.file);
         links.dedup_by_key(|it| it.file);
@@ -137,19 +139,19 @@ impl<'a> Walk<'a> {
         for hops in 1..=HOPS {
             let mut users = BTreeMap::<FileId, Vec<usize>>::new();
             let passes_on = |file: FileId| hops < HOPS && files[file].role != Role::Test;
-            'steps: for step in std::mem::take(&mut self.next) {
+            'frontier: for affected in std::mem::take(&mut self.next) {
                 let mut found = Vec::new();
                 let mut new = 0;
-                for link in self.candidates(&step)? {
+                for link in self.candidates(&affected)? {
                     let is_new = all.get(&link.file).is_none_or(|it| it.hops == hops);
                     if is_new || passes_on(link.file) {
-                        let visit = step.visit(&*self.source(link.file)?, link, hops);
+                        let visit = affected.visit(&*self.source(link.file)?, link, hops);
                         new += usize::from(is_new && visit.is_some());
                         found.extend(visit);
                     }
                     if hops > 1 && new > USERS_MAX {
-                        hubs.extend(step.source.file);
-                        continue 'steps;
+                        hubs.extend(affected.source.file);
+                        continue 'frontier;
                     }
                 }
                 for (reached, symbols) in found {
@@ -160,13 +162,15 @@ impl<'a> Walk<'a> {
                     users.entry(file).or_default().extend(symbols.into_iter().filter(|_| passes_on(file)));
                 }
             }
-            users.into_iter().try_for_each(|(file, symbols)| self.follow(file, symbols, Extent::Changed))?;
+            for (file, symbols) in users {
+                self.follow(file, symbols, Extent::Changed)?;
+            }
         }
         Ok((all, hubs))
     }
 }
 
-impl Step {
+impl AffectedSymbols {
     /// How a file uses these symbols, and in which of its own symbols.
     fn visit(&self, user: &Source, link: Link, hops: u32) -> Option<(Reached, Vec<usize>)> {
         let source = &*self.source;
@@ -192,7 +196,7 @@ impl Step {
         // A use of a removed name is the strongest link.
         let (through, weight) =
             if self.extent == Extent::Removed { (None, u32::from(u16::MAX)) } else { (source.file, link.weight) };
-        let reached = Reached { place, hops, through, name: shown.map(|it| it.0.clone()), weight };
-        Some((reached, uses.iter().filter_map(|it| it.1).collect()))
+        let reached = Reached { place, hops, through, name: shown.map(|&(name, _, _)| name.clone()), weight };
+        Some((reached, uses.iter().filter_map(|&(_, symbol, _)| symbol).collect()))
     }
 }
