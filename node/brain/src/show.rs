@@ -7,7 +7,7 @@ use redlatch_brain_model::{Answer, HitKind, Outcome, Request};
 use redlatch_client::escape;
 use redlatch_terminal::output;
 
-use crate::local::Files;
+use crate::local::{FileOutcome, Files};
 
 /// The hits, one a line, with source and signatures below them.
 pub(crate) fn hits(answer: &Answer) -> String {
@@ -20,7 +20,10 @@ pub(crate) fn hits(answer: &Answer) -> String {
         line.extend(hit.name.as_ref().map(|it| format!("  {it}")));
         let hops = hit.hops.filter(|it| *it > 1).map(|it| format!("{it} hops: "));
         let _ = writeln!(text, "{}", escape::line(&format!("{line}  ({}{})", hops.unwrap_or_default(), hit.reason)));
-        for line in hit.data.iter().filter(|_| !is_found(hit.kind)).flat_map(|it| it.lines()) {
+        if is_found(hit.kind) {
+            continue;
+        }
+        for line in hit.data.iter().flat_map(|data| data.lines()) {
             let _ = writeln!(text, "  | {}", escape::line(&line.replace('\t', "    ")));
         }
     }
@@ -49,15 +52,15 @@ pub(crate) fn verdict(answer: &Answer) -> String {
 /// The outcomes of an ingest. Without `all`, lists only the files that a parser has tried and not read completely.
 pub(crate) fn files(ingested: &Files, all: bool) -> String {
     let word = |outcome: Outcome| format!("{outcome:?}").to_uppercase();
-    let is_listed = |it: &&crate::local::FileOutcome| {
+    let is_listed = |it: &&FileOutcome| {
         all || it.outcome == Outcome::Failed || (it.outcome != Outcome::Ingested && !it.provider.starts_with("text/"))
     };
-    let row = |it: &crate::local::FileOutcome| {
-        vec![word(it.outcome), it.provider.clone(), it.path.clone(), it.reason.clone()]
-    };
+    let row = |it: &FileOutcome| vec![word(it.outcome), it.provider.clone(), it.path.clone(), it.reason.clone()];
     let rows: Vec<Vec<String>> = ingested.files.iter().filter(is_listed).map(row).collect();
-    let count =
-        |outcome| format!("{} {}", ingested.files.iter().filter(|it| it.outcome == outcome).count(), word(outcome));
+    let count = |outcome| {
+        let files = ingested.files.iter().filter(|file| file.outcome == outcome);
+        format!("{} {}", files.count(), word(outcome))
+    };
     let counts = [Outcome::Ingested, Outcome::Degraded, Outcome::Unsupported, Outcome::Failed].map(count).join(", ");
     let table =
         if rows.is_empty() { String::new() } else { output::table(&["outcome", "provider", "path", "reason"], &rows) };

@@ -35,12 +35,14 @@ impl View<'_> {
         let mut truth = Truth { documents: u32::try_from(chosen.len()).unwrap_or(u32::MAX), ..Truth::default() };
         let mut citing = Vec::new();
         for document in chosen {
-            citing
-                .extend(Some((document, self.snapshot.extraction(document)?.citations)).filter(|it| !it.1.is_empty()));
+            let citations = self.snapshot.extraction(document)?.citations;
+            if !citations.is_empty() {
+                citing.push((document, citations));
+            }
         }
-        let symbols = citing.iter().flat_map(|it| &it.1).filter(|it| it.kind == CitationKind::Symbol);
+        let symbols = citing.iter().flat_map(|(_, citations)| citations).filter(|it| it.kind == CitationKind::Symbol);
         let names = symbols.map(|it| check::name_of(&it.text).1).collect();
-        let past = Past::read(*self, citing.iter().map(|it| self.path(it.0)), names)?;
+        let past = Past::read(*self, citing.iter().map(|(document, _)| self.path(*document)), names)?;
         let mut checker = Checker::new(*self, past);
         for (document, citations) in &citing {
             for citation in citations {
@@ -48,11 +50,11 @@ impl View<'_> {
                     Judgement::Fresh => truth.fresh += 1,
                     Judgement::Unchecked => truth.unchecked += 1,
                     Judgement::Found(state, reason) => {
-                        *match state {
-                            FindingState::Missing => &mut truth.missing,
-                            FindingState::Changed => &mut truth.changed,
-                            FindingState::Ambiguous => &mut truth.ambiguous,
-                        } += 1;
+                        match state {
+                            FindingState::Missing => truth.missing += 1,
+                            FindingState::Changed => truth.changed += 1,
+                            FindingState::Ambiguous => truth.ambiguous += 1,
+                        }
                         let document = self.path(*document).to_owned();
                         let cited = citation.text.clone();
                         truth.findings.push(Finding { state, document, line: citation.line, cited, reason });
@@ -77,7 +79,9 @@ impl View<'_> {
     }
 
     fn chosen_documents(&self, path: Option<&str>) -> Result<Vec<FileId>, Error> {
-        path.map_or(Ok(()), check_question)?;
+        if let Some(path) = path {
+            check_question(path)?;
+        }
         let top = kinds::join("", path.unwrap_or_default());
         let is_chosen = |id: &FileId| {
             let file = &self.snapshot.files()[*id];

@@ -121,7 +121,7 @@ fn summary_of<'a>(lines: impl Iterator<Item = &'a str>) -> Summary {
     let mut records = 0;
     let mut digest = Digest::of(&[]);
     for line in lines {
-        records = records + 1;
+        records += 1;
         digest = Digest::of_parts(&[&digest.0, line.as_bytes()]);
     }
     Summary { records, digest: digest.to_string() }

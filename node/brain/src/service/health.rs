@@ -34,11 +34,14 @@ const TROUBLES: [Trouble; 3] = [
 ];
 
 /// Measures a wait until it is dropped, so the wait of a caller that gives up counts too.
-pub(super) struct Wait(Histogram, Monotonic);
+pub(super) struct Wait {
+    histogram: Histogram,
+    started: Monotonic,
+}
 
 impl Drop for Wait {
     fn drop(&mut self) {
-        self.0.observe_span(self.1.elapsed());
+        self.histogram.observe_span(self.started.elapsed());
     }
 }
 
@@ -79,7 +82,7 @@ impl Health {
 
     pub(super) fn begin_wait(&self, access: Access) -> Wait {
         let waits = if access == Access::Write { &self.write_waits } else { &self.read_waits };
-        Wait(waits.clone(), Monotonic::now())
+        Wait { histogram: waits.clone(), started: Monotonic::now() }
     }
 
     /// A job of this brain has just started.
@@ -96,7 +99,7 @@ impl Health {
         self.writes.set(brains.values().map(|it| it.writes).sum::<usize>());
         let mut remarks = Vec::new();
         for ((word, applies), gauge) in TROUBLES.iter().zip(&self.troubled) {
-            let troubled = Vec::from_iter(brains.iter().filter(|it| applies(it.1)));
+            let troubled = Vec::from_iter(brains.iter().filter(|(_, status)| applies(status)));
             gauge.set(troubled.len());
             remarks.extend(troubled.iter().map(|(name, status)| match &status.job {
                 Some(job) if status.is_late => {

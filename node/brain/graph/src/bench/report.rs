@@ -40,11 +40,13 @@ pub(super) fn write_gates(f: &mut fmt::Formatter<'_>, gates: &[Gate]) -> fmt::Re
 
 pub(super) fn write_table(f: &mut fmt::Formatter<'_>, headings: &[&str], mut rows: Vec<Vec<String>>) -> fmt::Result {
     rows.insert(0, headings.iter().map(|it| (*it).to_owned()).collect());
-    let widths: Vec<usize> =
-        (0..headings.len()).map(|at| rows.iter().map(|it| it[at].chars().count()).fold(3, usize::max)).collect();
+    let width_of = |column: usize| rows.iter().map(|row| row[column].chars().count()).fold(3, usize::max);
+    let widths: Vec<usize> = (0..headings.len()).map(width_of).collect();
     rows.insert(1, widths.iter().map(|it| "-".repeat(*it)).collect());
     for row in rows {
-        row.iter().zip(&widths).try_for_each(|(cell, width)| write!(f, "| {cell:width$} "))?;
+        for (cell, width) in row.iter().zip(&widths) {
+            write!(f, "| {cell:width$} ")?;
+        }
         writeln!(f, "|")?;
     }
     Ok(())
@@ -150,38 +152,34 @@ impl Report {
     pub fn new(runs: Vec<Run>, earlier: &[Run]) -> Report {
         let all: Vec<&Sample> = runs.iter().flat_map(|it| &it.samples).collect();
         let mut columns: Vec<Vec<&Sample>> = runs.iter().map(|it| it.samples.iter().collect()).collect();
-        columns.extend((runs.len() > 1).then(|| all.clone()));
+        if runs.len() > 1 {
+            columns.push(all.clone());
+        }
         let row =
             |(measure, estimate): Measure| Row { measure, estimates: columns.iter().map(|it| estimate(it)).collect() };
         let rows = MEASURES.map(row).into();
 
         // Sums of fractions are not exact.
         let at_least = |it: Option<Estimate>, bound: f64| it.map(|it| (it.to_string(), it.value >= bound - 1e-9));
+        let at_most = |it: Option<Estimate>, bound: f64| it.map(|it| (it.to_string(), it.value <= bound));
+        let abstained = |question| share(asked(&all, question).map(abstains));
+        let wrongly = abstained(Question::Subject).map(|it| (it.to_string(), it.value < 7.0));
+        let hits = share(asked(&all, Question::Subject).map(is_hit));
         let tasks = asked(&all, Question::Subject).count();
         let unfindable = asked(&all, Question::Deleted).chain(asked(&all, Question::Unrelated));
         let mut gates = vec![
             Gate::new("tasks", "at least 200", Some((tasks.to_string(), tasks >= 200))),
             Gate::new("findable, top five", "at least 90", at_least(findable(&all), 90.0)),
             Gate::new("abstains when unfindable", "at least 95", at_least(share(unfindable.map(abstains)), 95.0)),
-            Gate::new("act on wrong ground", "at most 1", wrong_acts(&all).map(|it| (it.to_string(), it.value <= 1.0))),
+            Gate::new("act on wrong ground", "at most 1", at_most(wrong_acts(&all), 1.0)),
             Gate::new("seek minus BM25", "at least 5", at_least(lead(&all, Question::Subject), 5.0)),
             Gate::new("impact minus co-change", "at least 5", at_least(lead(&all, Question::Impact), 5.0)),
-            Gate::new(
-                "median impact reaches",
-                "at most 15",
-                reached(&all).map(|it| (it.to_string(), it.value <= 15.0)),
-            ),
-        ];
-        let abstained = |question| share(asked(&all, question).map(abstains));
-        let wrongly = abstained(Question::Subject).map(|it| (it.to_string(), it.value < 7.0));
-        let wrong = wrong_among_acts(&all).map(|it| (it.to_string(), it.value <= 3.0));
-        let hits = share(asked(&all, Question::Subject).map(is_hit));
-        gates.extend([
+            Gate::new("median impact reaches", "at most 15", at_most(reached(&all), 15.0)),
             Gate::new("seek, top five", "at least 83", at_least(hits, 83.0)),
             Gate::new("abstains on unrelated subjects", "at least 90", at_least(abstained(Question::Unrelated), 90.0)),
             Gate::new("abstains wrongly", "below 7", wrongly),
-            Gate::new("wrong among the act answers", "at most 3", wrong),
-        ]);
+            Gate::new("wrong among the act answers", "at most 3", at_most(wrong_among_acts(&all), 3.0)),
+        ];
         gates.extend(regressions(&all, earlier));
         Report { gates, rows, runs }
     }
@@ -193,8 +191,10 @@ fn regressions(all: &Samples<'_>, earlier: &[Run]) -> Vec<Gate> {
         earlier.iter().flat_map(|it| &it.samples).map(|it| ((it.question, &it.commit, &it.input), it)).collect();
     let gate = |name: &str, questions: &[Question], score: fn(&Sample) -> f64| {
         let asked = all.iter().filter(|it| questions.contains(&it.question));
-        let gain =
-            mean(asked.filter_map(|it| Some(score(it) - score(earlier.get(&(it.question, &it.commit, &it.input))?))));
+        let gain = mean(asked.filter_map(|sample| {
+            let before = earlier.get(&(sample.question, &sample.commit, &sample.input))?;
+            Some(score(sample) - score(before))
+        }));
         let result = gain.map(|it| (format!("{it}, n={}", it.samples), it.high >= 0.0));
         Gate::new(&format!("{name} minus the earlier run"), "no significant loss", result)
     };
@@ -212,7 +212,9 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut headings = vec!["percent (95 % interval)".to_owned()];
         headings.extend(self.runs.iter().map(|it| format!("{} {:.8}, {} files", it.name, it.commit, it.files)));
-        headings.extend((self.runs.len() > 1).then(|| "pooled".to_owned()));
+        if self.runs.len() > 1 {
+            headings.push("pooled".to_owned());
+        }
         let cell = |it: &Option<Estimate>| it.map_or(String::new(), |it| format!("{it}, n={}", it.samples));
         let row = |it: &Row| [it.measure.to_owned()].into_iter().chain(it.estimates.iter().map(cell)).collect();
         writeln!(f, "Every system ranks the source files of the task's parent, with their tests.\n")?;

@@ -2,6 +2,7 @@
 //!
 //! The copy is one flat folder with numbers as names. So no path of the repository reaches the file system.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Write};
@@ -45,10 +46,10 @@ impl Ripgrep {
         let mut old = std::mem::take(&mut self.copies);
         for file in files {
             let number = match old.remove(&file.path) {
-                Some(copy) if copy.1 == file.blob => copy.0,
+                Some((number, blob)) if blob == file.blob => number,
                 other => {
                     self.written += 1;
-                    let number = other.map_or(self.written, |it| it.0);
+                    let number = other.map_or(self.written, |(number, _)| number);
                     let bytes = match repository.read(file.blob)? {
                         Blob::Bytes(bytes) => bytes,
                         Blob::TooLarge | Blob::Missing => Vec::new(),
@@ -60,8 +61,11 @@ impl Ripgrep {
             };
             self.copies.insert(file.path.clone(), (number, file.blob));
         }
-        let remove = |copy: (usize, ObjectId)| fs::remove_file(self.folder.path().join(copy.0.to_string()));
-        old.into_values().try_for_each(remove).map_err(Error::io("remove a temporary file"))
+        for (number, _) in old.into_values() {
+            let copy = self.folder.path().join(number.to_string());
+            fs::remove_file(copy).map_err(Error::io("remove a temporary file"))?;
+        }
+        Ok(())
     }
 
     /// Whether any of the files has exactly this text.
@@ -85,9 +89,9 @@ impl Ripgrep {
         });
         let counts: BTreeMap<usize, u64> = counts.collect();
         let mut found: Vec<_> =
-            self.copies.iter().filter_map(|(path, copy)| Some((path.as_str(), counts.get(&copy.0)?))).collect();
-        found.sort_by(|a, b| b.1.cmp(a.1));
-        Ok(found.into_iter().map(|it| it.0).collect())
+            self.copies.iter().filter_map(|(path, (number, _))| Some((path.as_str(), *counts.get(number)?))).collect();
+        found.sort_by_key(|&(_, count)| Reverse(count));
+        Ok(found.into_iter().map(|(path, _)| path).collect())
     }
 
     /// Runs `rg`, which prints the number of matches in each file.
@@ -100,7 +104,8 @@ impl Ripgrep {
         }
         let mut rg = Command::new("rg");
         rg.args(["--no-config", "--no-ignore", "--count-matches", "--ignore-case", "--fixed-strings"]);
-        rg.args(if telling.is_empty() { all } else { telling }.into_iter().flat_map(|word| ["-e", word]));
+        let searched = if telling.is_empty() { all } else { telling };
+        rg.args(searched.into_iter().flat_map(|word| ["-e", word]));
         let failed = Error::io("run rg");
         let output = rg.arg(".").current_dir(self.folder.path()).stdin(Stdio::null()).output().map_err(&failed)?;
         // The code 1 means no match.

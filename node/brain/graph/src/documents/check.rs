@@ -32,7 +32,10 @@ pub(super) fn is_markdown(path: &str) -> bool {
 
 /// The last two parts of a cited symbol: `Client` and `open` for `net::Client::open()`.
 pub(super) fn name_of(cited: &str) -> (Option<&str>, &str) {
-    words::identifiers(cited).fold((None, ""), |(_, outer), name| (Some(outer).filter(|it| !it.is_empty()), name))
+    let mut parts = Vec::from_iter(words::identifiers(cited));
+    let name = parts.pop().unwrap_or_default();
+    let outer = parts.pop().filter(|part| !part.is_empty());
+    (outer, name)
 }
 
 /// Sites differ in how they make a fragment of a heading, but all keep its letters and digits.
@@ -109,11 +112,8 @@ impl<'a> Checker<'a> {
             || matches!(kinds::extension(&path).as_str(), "" | "html");
         let is_below_file = path.match_indices('/').any(|it| snapshot.find(&path[..it.0]).is_some());
         let is_dead = self.past.is_whole() && !is_of_site;
-        Ok(if !is_below_file && (is_dead || self.past.had(document, &path)?) {
-            self.missing(&path)
-        } else {
-            Judgement::Unchecked
-        })
+        let is_missing = !is_below_file && (is_dead || self.past.had(document, &path)?);
+        Ok(if is_missing { self.missing(&path) } else { Judgement::Unchecked })
     }
 
     fn missing(&self, path: &str) -> Judgement {
@@ -197,9 +197,8 @@ impl<'a> Checker<'a> {
             [] => {}
         }
         // A field, a key or a library's name is in the code without a definition.
-        for file in
-            snapshot.mentions(name)?.into_iter().filter(|it| Language::of(&snapshot.files()[*it].path).is_some())
-        {
+        let is_source = |file: &FileId| Language::of(&snapshot.files()[*file].path).is_some();
+        for file in snapshot.mentions(name)?.into_iter().filter(is_source) {
             if words::identifiers(&self.view.text(file)?).any(|it| it == name) {
                 return Ok(Judgement::Unchecked);
             }
@@ -221,12 +220,15 @@ impl<'a> Checker<'a> {
                     || words::identifiers(self.path_of(file)).any(|it| it == outer)
             };
             let is_type = symbols.iter().filter(|it| it.name == name).map(|it| it.kind == SymbolKind::Type).max();
-            if let Some(is_type) = is_type.filter(|_| outer.is_none_or(is_of)) {
-                ranked.push(((snapshot.files()[file].role == Role::Code, is_type), file));
+            if let Some(is_type) = is_type
+                && outer.is_none_or(is_of)
+            {
+                let is_code = snapshot.files()[file].role == Role::Code;
+                ranked.push(((is_code, is_type), file));
             }
         }
-        let best = ranked.iter().map(|it| it.0).max();
-        Ok(ranked.into_iter().filter(|it| Some(it.0) == best).map(|it| it.1).collect())
+        let best = ranked.iter().map(|&(rank, _)| rank).max();
+        Ok(ranked.into_iter().filter(|&(rank, _)| Some(rank) == best).map(|(_, file)| file).collect())
     }
 
     fn file(&mut self, document: &str, file: FileId) -> Result<Judgement, Error> {
@@ -246,9 +248,9 @@ impl<'a> Checker<'a> {
         let Some(Some(old)) = self.past.since(document)?.get(path).copied() else {
             return Ok(Judgement::Fresh);
         };
-        let (Some(old), Some(new)) =
-            (self.version(file, old)?, self.version(file, self.view.snapshot.files()[file].blob)?)
-        else {
+        let old = self.version(file, old)?;
+        let new = self.version(file, self.view.snapshot.files()[file].blob)?;
+        let (Some(old), Some(new)) = (old, new) else {
             return Ok(Judgement::Unchecked);
         };
         let content = |version: &Version| -> Vec<String> {

@@ -152,7 +152,7 @@ fn last_changes<'a>(view: View<'_>, mut pending: BTreeSet<&'a str>) -> Result<BT
             last.extend(differences.iter().filter_map(|it| Some((pending.take(it.path.as_str())?, *commit))));
         }
         rest = later;
-        size = size * 4;
+        size *= 4;
     }
     last.extend(pending.into_iter().map(|it| (it, line.last().copied().unwrap_or(head))));
     Ok(last)

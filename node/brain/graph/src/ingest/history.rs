@@ -129,18 +129,16 @@ pub(super) fn read(repository: &Repository, plan: &Plan<'_>, files: &[File]) -> 
             known.insert(listed.id, commit(listed, &differences));
         }
     }
-    let newer = listed.iter().map(|it| {
-        known
-            .remove(&it.id)
-            .filter(|_| it.parents.len() == 1)
-            .unwrap_or_else(|| Commit { has_one_parent: false, ..commit(it, &[]) })
+    let newer = listed.iter().map(|listed| match known.remove(&listed.id) {
+        Some(known) if listed.parents.len() == 1 => known,
+        _ => Commit { has_one_parent: false, ..commit(listed, &[]) },
     });
     let commits: Vec<Commit> = newer.chain(older).take(COMMITS).collect();
     let is_shallow = lacks_trees || repository.is_shallow() && listed.iter().any(|it| it.parents.is_empty());
     let changes = changes(&commits, files);
-    let base =
-        changes[..Calibration::window(changes.len())].iter().map(|it| it.position).min_by_key(|it| commits[*it].id);
-    let base = base.map(|at| Base { commit: commits[at].id, depth: is_shallow.then_some(commits.len() - at) });
+    let window = &changes[..Calibration::window(changes.len())];
+    let base_position = window.iter().map(|change| change.position).min_by_key(|at| commits[*at].id);
+    let base = base_position.map(|at| Base { commit: commits[at].id, depth: is_shallow.then_some(commits.len() - at) });
     Ok(History { changes: Page::of(&changes), commits: Page::of(&commits), is_shallow, base })
 }
 

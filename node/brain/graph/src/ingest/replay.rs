@@ -48,7 +48,10 @@ fn tasks<'a>(repository: &Repository, snapshot: &'a Snapshot) -> Result<Vec<Task
         let commit = commits.get(changes[age].position)?;
         let sources = changes[age].files.iter().filter(|it| is_source(snapshot, **it)).count();
         let is_task = (1..=SOURCE_FILES_MAX).contains(&sources) && is_question(&commit.subject);
-        is_task.then_some(((age, &commit.subject), (*commit.parents.first()?, commit.id)))
+        let parent = *commit.parents.first()?;
+        let subject = (age, &commit.subject);
+        let pair = (parent, commit.id);
+        is_task.then_some((subject, pair))
     });
     let (subjects, pairs): (Vec<_>, Vec<_>) = chosen.take(TASKS_MAX).unzip();
     let moves = history::moves(&history::stored(snapshot)?);
@@ -75,10 +78,14 @@ pub(super) fn calibrate(repository: &Repository, snapshot: &Snapshot) -> Result<
         for &(file, old) in &task.files {
             let Some(old) = old else {
                 // A file with older commits has only moved.
-                added.extend(task.older.iter().all(|it| !it.files.contains(&file)).then_some(file));
+                if task.older.iter().all(|change| !change.files.contains(&file)) {
+                    added.insert(file);
+                }
                 continue;
             };
-            expected.extend(is_source(snapshot, file).then_some(file));
+            if is_source(snapshot, file) {
+                expected.push(file);
+            }
             match repository.read(old)? {
                 Blob::Bytes(bytes) => rewind(&mut postings, file, &String::from_utf8_lossy(&bytes)),
                 Blob::TooLarge => rewind(&mut postings, file, ""),
@@ -93,7 +100,7 @@ pub(super) fn calibrate(repository: &Repository, snapshot: &Snapshot) -> Result<
         }
         let mut evidence = Evidence::new(snapshot.files(), task.older, &postings, &task.question);
         let ranked = evidence.rank(snapshot, &Weights::MIXED)?;
-        let is_hit = ranked.iter().take(BEST_FILES as usize).any(|it| expected.contains(&it.0));
+        let is_hit = ranked.iter().take(BEST_FILES as usize).any(|(file, _)| expected.contains(file));
         trials.push((evidence.odds(&ranked), is_hit));
     }
     Ok(Calibration::of(&trials))
@@ -101,19 +108,24 @@ pub(super) fn calibrate(repository: &Repository, snapshot: &Snapshot) -> Result<
 
 /// The files besides source that have every term of a subject, as a later changelog does.
 fn quoting_documents(snapshot: &Snapshot, postings: &Postings) -> BTreeSet<FileId> {
-    let in_text = postings.iter().filter(|it| it.0.0 == Field::Text);
-    let having = in_text.map(|it| it.1.iter().map(|it| it.0).filter(|it| !is_source(snapshot, *it)).collect());
-    having.reduce(|all: BTreeSet<FileId>, next| &all & &next).unwrap_or_default()
+    let text_terms = postings.iter().filter(|((field, _), _)| *field == Field::Text);
+    let documents_by_term = text_terms.map(|(_, counts)| {
+        let files = counts.iter().map(|(file, _)| *file);
+        files.filter(|file| !is_source(snapshot, *file)).collect()
+    });
+    documents_by_term.reduce(|all: BTreeSet<FileId>, next| &all & &next).unwrap_or_default()
 }
 
 /// Lowers a file's counts to those of its `old` text. A search for the stems is much quicker than parsing it.
 fn rewind(postings: &mut Postings, file: FileId, old: &str) {
     let old = words::fold(old);
-    for ((_, term), files) in postings.iter_mut().filter(|it| it.0.0 != Field::Path) {
+    for ((_, term), files) in postings.iter_mut().filter(|((field, _), _)| *field != Field::Path) {
         if let Ok(at) = files.binary_search_by_key(&file, |it| it.0) {
             // A stem is the beginning of its word, except that `retry` becomes `retri`.
             let found = old.matches(term.strip_suffix('i').unwrap_or(term));
-            files[at].1 = (1..=files[at].1).zip(found).last().map_or(0, |it| it.0);
+            let (_, count) = &mut files[at];
+            // Count the matches, but stop at today's count.
+            *count = (1..=*count).zip(found).last().map_or(0, |(number, _)| number);
         }
     }
 }

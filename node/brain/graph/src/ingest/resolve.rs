@@ -138,7 +138,9 @@ impl<'a> Resolver<'a> {
         imported.extend(content.cites.lines().filter_map(|it| self.cited(id, it)));
         imported.sort_unstable();
         imported.dedup();
-        imported.iter().for_each(|file| add(*file, UNIT, true));
+        for file in &imported {
+            add(*file, UNIT, true);
+        }
         let mut scopes = self.visible_packages(id, content);
         scopes.extend(self.visible_namespaces(id, content));
         scopes.push(&imported);
@@ -159,9 +161,11 @@ impl<'a> Resolver<'a> {
             if found.len() > DEFINITIONS_MAX {
                 found.retain(|it| imported.binary_search(it).is_ok() || kinds::stem(&self.files[*it].path) == name);
             }
+            for file in &found {
+                add(*file, share(found.len()), true);
+            }
             // A header only declares what another file defines.
             let is_open = found.is_empty() || self.languages[id] == Some(Language::C);
-            found.iter().for_each(|file| add(*file, share(found.len()), true));
             if !is_open || own.binary_search(&name).is_ok() {
                 continue;
             }
@@ -174,7 +178,9 @@ impl<'a> Resolver<'a> {
             };
             if likely.len() <= DEFINITIONS_MAX {
                 let others = likely.iter().filter(|it| self.may_use(id, **it) && !found.contains(it));
-                others.for_each(|file| add(*file, share(2 * likely.len()), false));
+                for file in others {
+                    add(*file, share(2 * likely.len()), false);
+                }
             }
         }
         links.remove(&id);
@@ -224,7 +230,8 @@ impl<'a> Resolver<'a> {
         let mut names = BTreeSet::from_iter(own.iter().copied().chain(content.imports.lines()).chain([""]));
         if self.languages[id] == Some(Language::CSharp) {
             names.extend(own.into_iter().flat_map(beginnings));
-            names.extend(self.global_imports.iter().filter(|it| path.starts_with(it.0)).map(|it| it.1));
+            let global = self.global_imports.iter().filter(|(project, _)| path.starts_with(*project));
+            names.extend(global.map(|&(_, namespace)| namespace));
         }
         names.into_iter().filter_map(|it| self.namespaces.get(it).map(Vec::as_slice)).collect()
     }
@@ -233,7 +240,8 @@ impl<'a> Resolver<'a> {
     fn members(&self, id: FileId, target: &str) -> Option<Vec<FileId>> {
         let (namespace, name) = target.rsplit_once('/')?;
         let found = common(self.namespaces.get(namespace)?, self.definitions.get(name)?);
-        Some(Vec::from_iter(found.filter(|it| self.may_use(id, *it)))).filter(|it| !it.is_empty())
+        let usable = Vec::from_iter(found.filter(|file| self.may_use(id, *file)));
+        (!usable.is_empty()).then_some(usable)
     }
 
     /// The files of an import. Its last parts may name something inside the module.

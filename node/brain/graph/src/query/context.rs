@@ -54,12 +54,12 @@ impl View<'_> {
         for spec in &request.anchors {
             let mut found = self.places(spec)?;
             found.retain(|it| self.snapshot.files()[it.file].outcome.is_read());
-            unknown.extend(found.is_empty().then_some(spec.as_str()));
+            if found.is_empty() {
+                unknown.push(spec.as_str());
+            }
             if found.iter().any(|it| it.file != found[0].file) {
-                packing
-                    .answer
-                    .limits
-                    .push(Limit { kind: LimitKind::AmbiguousName, text: self.ambiguity(spec, &found) });
+                let text = self.ambiguity(spec, &found);
+                packing.answer.limits.push(Limit { kind: LimitKind::AmbiguousName, text });
                 packing.answer.verdict = Verdict::Verify;
                 packing.answer.reason = format!("{spec} is ambiguous: name it as PATH:SYMBOL");
             }
@@ -74,7 +74,9 @@ impl View<'_> {
         }
         for place in &places {
             let (hits, others) = self.neighbours(place)?;
-            hits.into_iter().for_each(|hit| packing.add(hit));
+            for hit in hits {
+                packing.add(hit);
+            }
             left_out += others;
         }
         let mut answer = packing.answer;
@@ -101,8 +103,8 @@ impl View<'_> {
         let mut source = lines_of(&text, lines).peekable();
         while let Some(line) = source.next_if(|it| it.len() < allowed) {
             data.extend([line, "\n"]);
-            allowed = allowed - line.len() - 1;
-            next = next + 1;
+            allowed -= line.len() + 1;
+            next += 1;
         }
         let part = |first, last| Place { lines: Some(Lines { first, last }), ..place.clone() };
         if source.peek().is_some() {
@@ -125,17 +127,18 @@ impl View<'_> {
         let mut links = self.snapshot.dependencies(place.file)?;
         links.sort_by_key(|it| (!it.is_certain, Reverse(it.weight)));
         let mut definitions = Vec::new();
-        for file in place.lines.map(|_| place.file).into_iter().chain(links.iter().map(|it| it.file).take(ANCHORS_MAX))
-        {
+        // A part of a file can also use definitions in the rest of that file.
+        let own_file = place.lines.map(|_| place.file);
+        let linked_files = links.iter().map(|link| link.file).take(ANCHORS_MAX);
+        for file in own_file.into_iter().chain(linked_files) {
             let is_shown = |line| file == place.file && place.lines.is_some_and(|it| it.contains(line));
             let symbols = self.snapshot.extraction(file)?.symbols.into_iter();
-            definitions.extend(
-                symbols.filter(|it| used.contains(it.name.as_str()) && !is_shown(it.lines.first)).map(|it| (file, it)),
-            );
+            let wanted = symbols.filter(|symbol| used.contains(symbol.name.as_str()) && !is_shown(symbol.lines.first));
+            definitions.extend(wanted.map(|symbol| (file, symbol)));
         }
         // A long name is less often a coincidence.
-        definitions.sort_by_key(|it| Reverse(it.1.name.len()));
-        definitions.dedup_by(|a, b| a.1.name == b.1.name);
+        definitions.sort_by_key(|(_, symbol)| Reverse(symbol.name.len()));
+        definitions.dedup_by(|(_, a), (_, b)| a.name == b.name);
         let mut hits = Vec::new();
         let defined = definitions.len();
         for (file, symbol) in definitions.into_iter().take(NEIGHBOURS_MAX) {

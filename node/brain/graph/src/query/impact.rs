@@ -69,7 +69,8 @@ struct Related {
 impl Related {
     /// The files that are not reached, but use a name of a target.
     fn name_matches(&self) -> impl Iterator<Item = FileId> {
-        self.unconfirmed.iter().filter(|(file, it)| it.hops == 1 && !self.reached.contains_key(file)).map(|it| *it.0)
+        let direct = self.unconfirmed.iter().filter(|(_, found)| found.hops == 1);
+        direct.map(|(file, _)| *file).filter(|file| !self.reached.contains_key(file))
     }
 }
 
@@ -122,9 +123,9 @@ impl View<'_> {
         };
         // After the best files, the nearest users come first, so that a long history cannot push them out.
         let mut chosen = related.ranked.clone();
-        let mut sources = chosen.iter().enumerate().filter(|(_, it)| Language::of(self.path(it.0)).is_some());
-        let best = sources.nth(BEST_FILES - 1).map_or(0, |it| it.0 + 1);
-        chosen[best..].sort_by_key(|it| related.reached.get(&it.0).map_or(u32::MAX, |it| it.hops));
+        let mut sources = chosen.iter().enumerate().filter(|(_, (file, _))| Language::of(self.path(*file)).is_some());
+        let best = sources.nth(BEST_FILES - 1).map_or(0, |(position, _)| position + 1);
+        chosen[best..].sort_by_key(|(file, _)| related.reached.get(file).map_or(u32::MAX, |reached| reached.hops));
         let rest = chosen.split_off(limit.min(chosen.len()));
         let mut tests = Vec::new();
         for (file, score) in &rank::best_first(chosen) {
@@ -133,14 +134,14 @@ impl View<'_> {
         }
         tests.sort_by_key(|it| it.kind != HitKind::Test);
         answer.hits.splice(..0, tests);
-        let mut hint = match rest.iter().filter(|it| is_test(it.0)).count() {
+        let mut hint = match rest.iter().filter(|(file, _)| is_test(*file)).count() {
             0 => "raise the limit".to_owned(),
             tests => format!("raise the limit to see {}", counted(tests, "more test")),
         };
         let is_direct = |file: FileId| {
             self.snapshot.files()[file].role == Role::Code && related.reached.get(&file).is_some_and(|it| it.hops == 1)
         };
-        let direct = some_of(rest.iter().filter(|it| is_direct(it.0)).map(|it| self.path(it.0)));
+        let direct = some_of(rest.iter().filter(|(file, _)| is_direct(*file)).map(|(file, _)| self.path(*file)));
         if !direct.is_empty() {
             hint = format!("{hint}; unlisted direct users: {direct}");
         }
@@ -168,12 +169,14 @@ impl View<'_> {
         let signals = score::gather(self.snapshot, &[file].into(), &BTreeMap::new())?;
         let weight = if *weights == Weights::CO_CHANGE { 100 } else { 0 };
         let scores = signals.iter().map(|it| u32::try_from(weight * it.co_change).unwrap_or(u32::MAX));
-        Ok(rank::best_first(scores.enumerate().filter(|it| it.0 != file).collect()))
+        Ok(rank::best_first(scores.enumerate().filter(|&(other, _)| other != file).collect()))
     }
 
     /// The number of source files that the impact of `file` reaches, without any limit.
     pub(crate) fn reached_sources(&self, file: FileId) -> Result<usize, Error> {
-        Ok(Change::of(*self, &[Place::whole(file)])?.walk.finish()?.0.keys().filter(|it| **it != file).count())
+        let change = Change::of(*self, &[Place::whole(file)])?;
+        let (reached, _) = change.walk.finish()?;
+        Ok(reached.keys().filter(|it| **it != file).count())
     }
 
     fn named_places(&self, spec: &str, answer: &mut Answer) -> Result<Vec<Place>, Error> {
@@ -209,9 +212,11 @@ impl View<'_> {
         let mut signals = score::gather(self.snapshot, &files, &reached)?;
         if targets.iter().all(|it| !it.is_whole) {
             let direct = reached.iter().filter(|(file, it)| it.hops == 1 && role(**file) != Role::Document);
-            direct.for_each(|(file, _)| signals[*file].uses_symbol = true);
+            for (file, _) in direct {
+                signals[*file].uses_symbol = true;
+            }
         }
-        let others = signals.iter().enumerate().filter(|it| !files.contains(&it.0));
+        let others = signals.iter().enumerate().filter(|(file, _)| !files.contains(file));
         let mut ranked = rank::best_first(others.map(|(file, it)| (file, it.score(role(file)))).collect());
         let is_source = |file: FileId| Language::of(self.path(file)).is_some();
         let has_history = self.snapshot.changes()?.len() >= COMMITS_MIN;

@@ -62,8 +62,8 @@ impl View<'_> {
         let [Place { file, lines: None, .. }] = self.places(question)?[..] else {
             return Ok(None);
         };
-        let score = ranked.first().map_or(1, |it| it.1);
-        ranked.retain(|it| it.0 != file);
+        let score = ranked.first().map_or(1, |&(_, score)| score);
+        ranked.retain(|&(other, _)| other != file);
         ranked.insert(0, (file, score));
         Ok(Some(file))
     }
@@ -71,7 +71,7 @@ impl View<'_> {
     fn judge(&self, evidence: &Evidence, ranked: &[(FileId, u32)]) -> (Verdict, String) {
         let verdict = self.snapshot.head.calibration.thresholds().verdict(evidence.odds(ranked));
         let unknown = some_of(evidence.names.iter().filter(|it| evidence.is_unknown(it)).map(|it| it.text.as_str()));
-        let unique = ranked.first().and_then(|it| Some((self.path(it.0), evidence.unique_name(it.0)?)));
+        let unique = ranked.first().and_then(|&(file, _)| Some((self.path(file), evidence.unique_name(file)?)));
         let reason = match (verdict, unknown.is_empty(), unique) {
             (Verdict::Abstain, true, _) => {
                 "no file has enough of these words: ask with fewer words, or with a name".to_owned()
@@ -106,19 +106,17 @@ impl View<'_> {
             .map(|it| it.text.as_str())
             .filter(|it| by_name.is_none_or(|symbol| symbol.name != *it));
         let found = some_of(others.filter(has));
-        reasons.extend((!found.is_empty()).then(|| format!("has {found}")));
-        if evidence.signals[file].history * 2 > ONE || reasons.is_empty() {
-            reasons.push(
-                if evidence.signals[file].history > 0 {
-                    "changed by commits with such words"
-                } else {
-                    "has parts of the words"
-                }
-                .to_owned(),
-            );
+        if !found.is_empty() {
+            reasons.push(format!("has {found}"));
+        }
+        let history = evidence.signals[file].history;
+        if history * 2 > ONE || reasons.is_empty() {
+            let reason = if history > 0 { "changed by commits with such words" } else { "has parts of the words" };
+            reasons.push(reason.to_owned());
         }
         let reason = reasons.join("; ");
-        Ok(match by_name.or_else(|| by_words(evidence, &symbols, &text)).filter(|_| !is_named) {
+        let best_symbol = if is_named { None } else { by_name.or_else(|| by_words(evidence, &symbols, &text)) };
+        Ok(match best_symbol {
             Some(symbol) => {
                 let kind = if symbol.kind == SymbolKind::Section { HitKind::Section } else { HitKind::Symbol };
                 Hit { data: Some(symbol.signature.clone()), ..self.hit(kind, &Place::of(file, symbol), &text, reason) }
@@ -140,12 +138,9 @@ fn by_words<'a>(evidence: &Evidence, symbols: &'a [Symbol], text: &str) -> Optio
     // A stem is the beginning of its word, except that `retry` becomes `retri`.
     let stems: Vec<(&str, u64)> =
         evidence.terms.iter().map(|it| (it.text.strip_suffix('i').unwrap_or(&it.text), it.rarity)).collect();
-    let lines: Vec<Vec<usize>> = stems
-        .iter()
-        .map(|(stem, _)| {
-            searched.match_indices(stem).map(|it| line_ends.partition_point(|end| *end < it.0) + 1).collect()
-        })
-        .collect();
+    let line_at = |offset: usize| line_ends.partition_point(|end| *end < offset) + 1;
+    let lines_with = |stem: &str| Vec::from_iter(searched.match_indices(stem).map(|(offset, _)| line_at(offset)));
+    let lines: Vec<Vec<usize>> = stems.iter().map(|(stem, _)| lines_with(stem)).collect();
     let score = |symbol: &Symbol| {
         let name = symbol.name.to_ascii_lowercase();
         let first = symbol.lines.first as usize;
@@ -156,6 +151,7 @@ fn by_words<'a>(evidence: &Evidence, symbols: &'a [Symbol], text: &str) -> Optio
         };
         stems.iter().zip(&lines).map(weight).sum::<u64>() * ONE / (200 + last.saturating_sub(first) as u64)
     };
-    let scored = symbols.iter().rev().map(|it| (score(it), it)).filter(|it| it.0 > 0);
-    scored.max_by_key(|it| it.0).map(|it| it.1)
+    let scored = symbols.iter().rev().map(|symbol| (score(symbol), symbol));
+    let (best_score, best) = scored.max_by_key(|&(score, _)| score)?;
+    (best_score > 0).then_some(best)
 }

@@ -33,13 +33,16 @@ fn cut<'a>(snapshot: &Snapshot, sentence: &'a str) -> Result<Vec<&'a str>, Error
         if snapshot.postings(Field::Text, pair)?.is_empty() && snapshot.postings(Field::Path, pair)?.is_empty() {
             continue;
         }
-        let start = known.pop_if(|it| it.1 > start).map_or(start, |it| it.0);
+        // A pair that overlaps the previous stretch extends that stretch.
+        let overlapped = known.pop_if(|(_, previous_end)| *previous_end > start);
+        let start = overlapped.map_or(start, |(previous_start, _)| previous_start);
         known.push((start, end));
     }
     let mut words = Vec::new();
     let mut at = 0;
     for (start, end) in known {
-        words.extend(unknown_words(&sentence[at..start]).chain([&sentence[start..end]]));
+        words.extend(unknown_words(&sentence[at..start]));
+        words.push(&sentence[start..end]);
         at = end;
     }
     words.extend(unknown_words(&sentence[at..]));

@@ -53,13 +53,17 @@ pub(super) fn suggestions(
         groups.entry(home).or_insert_with(|| Group { folders: vec![home], ..Group::default() }).files.insert(file);
     }
     let is_tests = |group: &Group<'_>| group.files.iter().all(|it| view.snapshot.files()[*it].role == Role::Test);
-    for tests in Vec::from_iter(groups.iter().filter(|it| is_tests(it.1)).map(|it| *it.0)) {
+    let test_homes = Vec::from_iter(groups.iter().filter(|(_, group)| is_tests(group)).map(|(home, _)| *home));
+    for tests in test_homes {
         let mut used = references(uses, &groups[tests], &homes);
         used.remove(tests);
         let all: usize = used.values().sum();
-        let tested =
-            used.into_iter().find(|it| 3 * it.1 > 2 * all && groups.get(it.0).is_some_and(|group| !is_tests(group)));
-        if let Some((tested, joining)) = tested.and_then(|it| Some((it.0, groups.remove(tests)?))) {
+        let has_code = |home: &str| groups.get(home).is_some_and(|group| !is_tests(group));
+        // The tested group gets more than two thirds of the references.
+        let tested = used.into_iter().find(|&(home, count)| 3 * count > 2 * all && has_code(home));
+        if let Some((tested, _)) = tested
+            && let Some(joining) = groups.remove(tests)
+        {
             let group = groups.entry(tested).or_default();
             group.folders.extend(joining.folders);
             group.files.extend(joining.files);
@@ -72,14 +76,21 @@ pub(super) fn suggestions(
 }
 
 fn manifest(view: View<'_>, folder: &str) -> Option<(&'static str, &'static str)> {
-    MANIFESTS.into_iter().find(|it| kinds::join(folder, it.0).is_some_and(|path| view.snapshot.find(&path).is_some()))
+    let has_file = |name: &str| kinds::join(folder, name).is_some_and(|path| view.snapshot.find(&path).is_some());
+    MANIFESTS.into_iter().find(|(name, _)| has_file(name))
+}
+
+/// `a` and `a/b` for `a/b/c`.
+fn folders_above(path: &str) -> impl DoubleEndedIterator<Item = &str> {
+    path.match_indices('/').map(move |(slash, _)| &path[..slash])
 }
 
 /// The folder of a file's group.
 fn home<'a>(view: View<'_>, path: &'a str) -> &'a str {
-    let folders = || path.match_indices('/').map(|it| &path[..it.0]);
-    let package = folders().rfind(|it| manifest(view, it).is_some());
-    package.or_else(|| folders().find(|it| !CONTAINERS.contains(&kinds::file_name(it)))).unwrap_or(folder(path))
+    if let Some(package) = folders_above(path).rfind(|it| manifest(view, it).is_some()) {
+        return package;
+    }
+    folders_above(path).find(|it| !CONTAINERS.contains(&kinds::file_name(it))).unwrap_or(folder(path))
 }
 
 /// How many of a group's references go to each group.
@@ -104,7 +115,7 @@ fn suggestion(
     let used = references(uses, group, homes);
     let inside: usize = group.folders.iter().filter_map(|it| used.get(it)).sum();
     let package = manifest(view, top);
-    let kind = package.map_or("a folder".to_owned(), |it| format!("a package by its {}", it.0));
+    let kind = package.map_or("a folder".to_owned(), |(file, _)| format!("a package by its {file}"));
     let tests = if group.folders.len() > 1 { ", with the tests that use it" } else { "" };
     let reason = match used.values().sum::<usize>() {
         0 => format!("{kind}{tests}"),
@@ -114,7 +125,7 @@ fn suggestion(
         Some((_, test)) if !top.is_empty() => {
             format!("cd {} && {test}", quoted(&format!("./{top}")))
         }
-        _ => manifest(view, "").map_or("make test", |it| it.1).to_owned(),
+        _ => manifest(view, "").map_or("make test", |(_, test)| test).to_owned(),
     };
     let options: String = paths.iter().map(|it| format!(" --path={}", quoted(it))).collect();
     let command = format!("redlatch block ratify {name}{options} --check={}", quoted(&format!("test={check}")));
@@ -130,15 +141,14 @@ fn patterns(view: View<'_>, group: &Group<'_>, homes: &[&str]) -> Vec<String> {
         .filter(|(id, it)| matches!(it.role, Role::Code | Role::Test) && !group.files.contains(id));
     let mut shared = BTreeSet::from([""]);
     let mut shared_kinds = BTreeSet::new();
-    for path in others.map(|it| it.1.path.as_str()) {
-        shared.extend(path.match_indices('/').map(|it| &path[..it.0]));
+    for path in others.map(|(_, file)| file.path.as_str()) {
+        shared.extend(folders_above(path));
         shared_kinds.insert((folder(path), kinds::extension(path)));
     }
     let pattern = |file: &FileId| {
         let path = files[*file].path.as_str();
-        let mut folders = path.match_indices('/').map(|it| &path[..it.0]);
         let kind = (folder(path), kinds::extension(path));
-        match folders.find(|it| it.len() >= homes[*file].len() && !shared.contains(it)) {
+        match folders_above(path).find(|it| it.len() >= homes[*file].len() && !shared.contains(it)) {
             Some(own) => own.to_owned(),
             None if shared_kinds.contains(&kind) => path.to_owned(),
             None => kinds::join(kind.0, &format!("*.{}", kind.1)).unwrap_or_default(),
@@ -151,8 +161,8 @@ fn patterns(view: View<'_>, group: &Group<'_>, homes: &[&str]) -> Vec<String> {
 fn free_name(folder: &str, taken: &mut BTreeSet<String>) -> String {
     let spelled = |text: &str| {
         let lower = text.to_lowercase();
-        let mut name =
-            Vec::from_iter(lower.split(|it: char| !it.is_ascii_alphanumeric()).filter(|it| !it.is_empty())).join("-");
+        let words = lower.split(|it: char| !it.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+        let mut name = Vec::from_iter(words).join("-");
         name.truncate(NAME_BYTES_MAX);
         if name.is_empty() { "top".to_owned() } else { name }
     };

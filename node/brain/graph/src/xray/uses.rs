@@ -12,29 +12,36 @@ pub(super) fn all(view: View<'_>) -> Result<Vec<Vec<FileId>>, Error> {
     let files = view.snapshot.files();
     // Rust imports another crate by a name that only its manifest has.
     let mut crates = BTreeMap::new();
-    for (id, file) in files.iter().enumerate().filter(|it| kinds::file_name(&it.1.path) == "Cargo.toml") {
-        crates.extend(crate_name(&view.text(id)?).map(|name| (kinds::folder(&file.path), name)));
+    for (id, file) in files.iter().enumerate() {
+        if kinds::file_name(&file.path) == "Cargo.toml"
+            && let Some(name) = crate_name(&view.text(id)?)
+        {
+            crates.insert(kinds::folder(&file.path), name);
+        }
     }
-    let crate_of =
-        |path: &str| path.rmatch_indices('/').map(|it| &path[..it.0]).chain([""]).find_map(|it| crates.get(it));
-    let uses = |user: FileId| {
-        let imports = match Language::of(view.path(user)) {
-            None => return Ok(Vec::new()),
-            Some(Language::Rust) => view.snapshot.extraction(user)?.imports,
-            Some(_) => Vec::new(),
-        };
-        let is_imported = |name: &String| imports.iter().any(|it| it.target.split('/').next() == Some(name));
-        let links = view.snapshot.dependencies(user)?.into_iter();
-        Ok(links
-            .filter(|it| it.is_certain || crate_of(view.path(it.file)).is_some_and(is_imported))
-            .map(|it| it.file)
-            .collect())
+    (0..files.len()).map(|user| imported_by(view, user, &crates)).collect()
+}
+
+/// The files that `user` imports. `crates` has the name of each Rust crate, by its folder.
+fn imported_by(view: View<'_>, user: FileId, crates: &BTreeMap<&str, String>) -> Result<Vec<FileId>, Error> {
+    let imports = match Language::of(view.path(user)) {
+        None => return Ok(Vec::new()),
+        Some(Language::Rust) => view.snapshot.extraction(user)?.imports,
+        Some(_) => Vec::new(),
     };
-    (0..files.len()).map(uses).collect()
+    let is_imported = |name: &String| imports.iter().any(|import| import.target.split('/').next() == Some(name));
+    let is_in_imported_crate = |path: &str| {
+        let mut folders = path.rmatch_indices('/').map(|(slash, _)| &path[..slash]).chain([""]);
+        folders.find_map(|folder| crates.get(folder)).is_some_and(is_imported)
+    };
+    let links = view.snapshot.dependencies(user)?.into_iter();
+    let trusted = links.filter(|link| link.is_certain || is_in_imported_crate(view.path(link.file)));
+    Ok(trusted.map(|link| link.file).collect())
 }
 
 pub(crate) fn crate_name(manifest: &str) -> Option<String> {
-    let package = manifest.split_once("[package]")?.1;
-    let value = package.lines().find_map(|it| it.split_once('=').filter(|it| it.0.trim() == "name"))?.1;
+    let (_, package) = manifest.split_once("[package]")?;
+    let mut settings = package.lines().filter_map(|line| line.split_once('='));
+    let (_, value) = settings.find(|(key, _)| key.trim() == "name")?;
     Some(value.split(['"', '\'']).nth(1)?.replace('-', "_"))
 }

@@ -103,18 +103,26 @@ impl Call<'_> {
         let notes = self.ranked_notes(&memory, interest);
         let found = locks.len() + notes.len();
         let mut budget = interest.budget.unwrap_or(usize::MAX);
-        let fits = |it: &&(Rank, &Entry)| budget.checked_sub(it.1.body.text.len()).map(|rest| budget = rest).is_some();
-        let fitting = notes.iter().filter(fits).map(|it| it.1).take(RECORDS_MAX);
-        answer.records =
-            locks.into_iter().take(RECORDS_MAX).chain(fitting).map(|it| memory.show(it)).collect::<Result<_, _>>()?;
+        let mut fitting = Vec::new();
+        for &(_, note) in &notes {
+            let bytes = note.body.text.len();
+            if fitting.len() < RECORDS_MAX && bytes <= budget {
+                budget -= bytes;
+                fitting.push(note);
+            }
+        }
+        let shown = locks.into_iter().take(RECORDS_MAX).chain(fitting);
+        answer.records = shown.map(|entry| memory.show(entry)).collect::<Result<_, _>>()?;
         answer.limits.extend(truncated(found - answer.records.len(), "list them with recall"));
-        if answer.verdict == Verdict::Abstain && notes.iter().any(|it| it.0.terms > 0) {
+        if answer.verdict == Verdict::Abstain && notes.iter().any(|(rank, _)| rank.terms > 0) {
             answer.verdict = Verdict::Verify;
             answer.reason = "no file matches, but a note does".to_owned();
             // The rate was that of abstaining, and history says nothing about notes.
             answer.hit_rate = None;
         }
-        if let Some(soul) = current(&memory, Kind::Soul).next().filter(|_| interest.is_orientation) {
+        if interest.is_orientation
+            && let Some(soul) = current(&memory, Kind::Soul).next()
+        {
             self.add_soul(&memory, soul, &mut answer)?;
         }
         Ok(answer)
@@ -149,8 +157,9 @@ impl Call<'_> {
                 is_carried: interest.is_orientation && note.sealed.is_none() && Some(&note.body.author) == last_carried,
             }
         };
-        let mut ranked: Vec<_> = notes.iter().map(|it| (rank(it), *it)).filter(|it| it.0 != Rank::default()).collect();
-        ranked.sort_by_key(|it| Reverse(it.0));
+        let mut ranked: Vec<_> = notes.iter().map(|note| (rank(note), *note)).collect();
+        ranked.retain(|&(rank, _)| rank != Rank::default());
+        ranked.sort_by_key(|&(rank, _)| Reverse(rank));
         ranked
     }
 

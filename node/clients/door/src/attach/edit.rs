@@ -53,8 +53,11 @@ pub(super) fn server(host: Host, text: &str, command: Option<&[String]>) -> Resu
     }
     edit_json(text, |root| {
         let Some((program, arguments)) = entry else {
-            let own = root.object_value("mcpServers").and_then(|it| it.get(NAME));
-            return Ok(own.map(|it| it.remove()).is_some_and(|()| remove_if_empty(root, "mcpServers")));
+            let Some(own) = root.object_value("mcpServers").and_then(|servers| servers.get(NAME)) else {
+                return Ok(false);
+            };
+            own.remove();
+            return Ok(remove_if_empty(root, "mcpServers"));
         };
         let own = object(&object(root, "mcpServers")?, NAME)?;
         set(&own, "command", &json!(program));
@@ -68,7 +71,7 @@ fn toml_server(text: &str, entry: Option<(&String, Vec<String>)>) -> Result<Stri
     let Some((program, arguments)) = entry else {
         let servers = document.get_mut("mcp_servers").and_then(Item::as_table_like_mut);
         let removed = servers.and_then(|it| it.remove(NAME));
-        return Ok(removed.map_or_else(|| text.to_owned(), |_| document.to_string()));
+        return Ok(if removed.is_some() { document.to_string() } else { text.to_owned() });
     };
     let mut implicit = Table::new();
     implicit.set_implicit(true);
@@ -93,7 +96,10 @@ pub(super) fn has_hook(host: Host, text: &str) -> bool {
 }
 
 pub(super) fn hook(host: Host, text: &str, command: Option<&[String]>) -> Result<String, String> {
-    let line = command.map(|it| Vec::from_iter(it.iter().map(|it| shell_word(it))).join(" ") + &hook_ending(host));
+    let line = command.map(|words| {
+        let quoted = Vec::from_iter(words.iter().map(|word| shell_word(word)));
+        quoted.join(" ") + &hook_ending(host)
+    });
     let entry = line.map(|line| match host {
         Host::Cursor => json!({ "command": line, "failClosed": true }),
         _ => json!({ "matcher": "*", "hooks": [{ "type": "command", "command": line }] }),
@@ -115,7 +121,9 @@ pub(super) fn hook(host: Host, text: &str, command: Option<&[String]>) -> Result
                     members.into_iter().flatten().partition(|it| has_hook(host, &it.to_string()));
                 if others.is_empty() { group.remove() } else { own.into_iter().for_each(|it| it.remove()) }
             }
-            entry.iter().for_each(|it| drop(list.append(input(it))));
+            if let Some(entry) = &entry {
+                list.append(input(entry));
+            }
             remove_if_empty(&hooks, event);
         }
         Ok(remove_if_empty(root, "hooks"))
@@ -163,8 +171,13 @@ fn set(object: &CstObject, name: &str, new: &Value) {
 /// Removes a list or an object that has no content and no comment.
 fn remove_if_empty(parent: &CstObject, name: &str) -> bool {
     let is_empty = |text: String| text.chars().all(|it| it.is_whitespace() || "{}[]".contains(it));
-    let member = parent.get(name).filter(|it| it.value().is_some_and(|it| is_empty(it.to_string())));
-    member.map(|it| it.remove()).is_some()
+    if let Some(member) = parent.get(name)
+        && member.value().is_some_and(|content| is_empty(content.to_string()))
+    {
+        member.remove();
+        return true;
+    }
+    false
 }
 
 fn input(value: &Value) -> CstInputValue {

@@ -43,11 +43,15 @@ impl Store {
 
     /// Removes old records, and returns the others.
     pub(super) fn recent(&self) -> Vec<Slot> {
-        let paths = std::fs::read_dir(&self.0).into_iter().flatten().flatten().map(|it| it.path());
-        let slots = paths.filter(|it| it.extension().is_some_and(|it| it == "json")).map(Slot);
+        let Ok(entries) = std::fs::read_dir(&self.0) else {
+            return Vec::new();
+        };
+        let paths = entries.flatten().map(|entry| entry.path());
+        let slots = paths.filter(|path| path.extension().is_some_and(|it| it == "json")).map(Slot);
         let (old, recent): (Vec<Slot>, Vec<Slot>) = slots.partition(Slot::is_old);
         for Slot(path) in old {
-            let _ = std::fs::remove_file(path.with_extension("lock")).and(std::fs::remove_file(path));
+            let _ = std::fs::remove_file(path.with_extension("lock"));
+            let _ = std::fs::remove_file(path);
         }
         recent
     }

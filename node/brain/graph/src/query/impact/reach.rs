@@ -70,16 +70,24 @@ pub(super) fn is_inside(place: &Place, it: &Symbol) -> bool {
 
 /// The smallest symbol around a line. Symbols are sorted by their first line.
 fn innermost(symbols: &[Symbol], line: u32) -> Option<&Symbol> {
-    symbols[..symbols.partition_point(|it| it.lines.first <= line)].iter().rev().find(|it| it.lines.contains(line))
+    let started = symbols.partition_point(|it| it.lines.first <= line);
+    symbols[..started].iter().rev().find(|it| it.lines.contains(line))
 }
 
 /// The lines of a file that use or cite one of the names, each with the name.
 fn uses<'a>(extraction: &'a Extraction, names: &BTreeSet<String>) -> Vec<(u32, &'a str)> {
-    let references = extraction.references.iter().filter(|it| names.contains(&it.name));
-    let cited = extraction.citations.iter().filter(|it| it.kind == CitationKind::Symbol);
-    let cited =
-        cited.filter_map(|it| Some((it.line, words::identifiers(&it.text).last()?))).filter(|it| names.contains(it.1));
-    references.flat_map(|it| it.lines.iter().map(|line| (*line, it.name.as_str()))).chain(cited).collect()
+    let mut found = Vec::new();
+    for reference in extraction.references.iter().filter(|it| names.contains(&it.name)) {
+        found.extend(reference.lines.iter().map(|line| (*line, reference.name.as_str())));
+    }
+    for citation in extraction.citations.iter().filter(|it| it.kind == CitationKind::Symbol) {
+        if let Some(name) = words::identifiers(&citation.text).last()
+            && names.contains(name)
+        {
+            found.push((citation.line, name));
+        }
+    }
+    found
 }
 
 /// The files that may use a target, each with the weight of its link.
@@ -127,10 +135,14 @@ pub(super) fn dependants(
             reached.entry(file).or_insert(first);
             let known = followed.entry(file).or_default();
             target.names.retain(|name| known.insert(name.clone()));
-            next.extend((passes_on(file) && !target.names.is_empty()).then_some(target));
+            if passes_on(file) && !target.names.is_empty() {
+                next.push(target);
+            }
         }
     }
-    targets.iter().filter_map(|it| it.file).for_each(|it| drop(reached.remove(&it)));
+    for file in targets.iter().filter_map(|target| target.file) {
+        reached.remove(&file);
+    }
     Ok(reached)
 }
 
@@ -143,12 +155,8 @@ fn visit(file: FileId, extraction: &Extraction, used: &[(&Target, u32)], hops: u
         if uses.is_empty() && !target.is_whole {
             continue;
         }
-        names.extend(
-            uses.iter()
-                .filter_map(|it| innermost(&extraction.symbols, it.0))
-                .filter(|it| it.kind != SymbolKind::Section)
-                .map(|it| it.name.clone()),
-        );
+        let users = uses.iter().filter_map(|&(line, _)| innermost(&extraction.symbols, line));
+        names.extend(users.filter(|user| user.kind != SymbolKind::Section).map(|user| user.name.clone()));
         if best.as_ref().is_some_and(|it| it.weight >= *weight) {
             continue;
         }
@@ -159,8 +167,8 @@ fn visit(file: FileId, extraction: &Extraction, used: &[(&Target, u32)], hops: u
             Some(symbol) => Place::of(file, symbol),
             None => Place { file, lines: Some(Lines { first: *line, last: *line }), name: None },
         });
-        best =
-            Some(Reached { place, hops, through: target.file, name: shown.map(|it| it.1.to_owned()), weight: *weight });
+        let name = shown.map(|&(_, name)| name.to_owned());
+        best = Some(Reached { place, hops, through: target.file, name, weight: *weight });
     }
     Some((best?, Target::new(file, extraction, names, false)))
 }

@@ -55,8 +55,12 @@ fn last_word(text: &str) -> &str {
 /// `B` for `impl<T> A<T> for b::B<T> where T: C {`.
 fn implemented(line: &str) -> Option<String> {
     let head = line.trim_start().trim_start_matches("unsafe ").strip_prefix("impl")?;
+    if !head.starts_with([' ', '<']) {
+        return None;
+    }
+    // Keep only the text outside angle brackets.
     let mut depth = 0;
-    let mut outside = head.starts_with([' ', '<']).then(|| head.replace("->", ""))?;
+    let mut outside = head.replace("->", "");
     outside.retain(|it| {
         depth += i32::from(it == '<') - i32::from(it == '>');
         depth == 0
@@ -127,9 +131,9 @@ impl Source {
                 implemented(own).or_else(|| implemented(outer.next()?))
             }
             Language::C => {
-                let before = symbol.signature.split_once(&format!("::{}(", symbol.name))?.0;
+                let (before, _) = symbol.signature.split_once(&format!("::{}(", symbol.name))?;
                 let generic = before.rsplit_once('<').filter(|_| before.ends_with('>'));
-                Some(last_word(generic.map_or(before, |it| it.0)).to_owned())
+                Some(last_word(generic.map_or(before, |(name, _)| name)).to_owned())
             }
             _ => None,
         }
@@ -174,7 +178,8 @@ impl Source {
     fn qualifiers<'a>(&'a self, line: u32, name: &'a str) -> impl Iterator<Item = Option<&'a str>> {
         let text = self.line(line);
         let sides = text.match_indices(name).map(move |(at, _)| (&text[..at], &text[at + name.len()..]));
-        sides.filter(|it| !it.0.ends_with(is_word) && !it.1.starts_with(is_word)).map(|(before, _)| {
+        let whole_words = sides.filter(|(before, after)| !before.ends_with(is_word) && !after.starts_with(is_word));
+        whole_words.map(|(before, _)| {
             let left = [".", "::", "->"].iter().find_map(|it| before.strip_suffix(it))?;
             let is_global = before.ends_with("::") && !left.ends_with(|it| is_word(it) || it == '>');
             (!left.ends_with('.') && !is_global).then(|| last_word(left.trim_end_matches(['?', '!', '&'])))
@@ -249,7 +254,8 @@ impl Source {
                 !is_hidden && (is_same || knows_owner || is_inside || (is_linked && is_compound(name)))
             }
         };
-        lines.iter().copied().filter(|line| self.qualifiers(*line, name).any(|it| is_meant(*line, it))).collect()
+        let has_use = |line: u32| self.qualifiers(line, name).any(|qualifier| is_meant(line, qualifier));
+        lines.iter().copied().filter(|line| has_use(*line)).collect()
     }
 
     /// Whether a qualifier can stand before the top-level symbol `at` of `other`.
