@@ -99,7 +99,8 @@ fn only_the_digest_binds_an_attestation_to_a_commit() {
         statement["subject"] = subject;
         sealed(&statement, &[1])
     };
-    let (this, other) = ("ab".repeat(20), "cd".repeat(20));
+    let this = "ab".repeat(20);
+    let other = "cd".repeat(20);
     for subject in [
         json!([{ "digest": { "sha1": this } }]),
         json!([{ "name": "app", "digest": { "gitCommit": this, "sha256": "00" } }]),
