@@ -33,7 +33,7 @@ use crate::escape;
 use crate::failure::Failure;
 
 /// A leaf of the journal about the intent.
-struct IntentLeaf {
+struct FetchedLeaf {
     position: u64,
     event: Event,
     /// Whether a receipt proves the leaf under the configured trust policy.
@@ -47,7 +47,7 @@ pub(super) struct IntentFacts {
     pub(super) digest: IntentDigest,
     pub(super) intent: SovereignActionIntentV1,
     /// In the order of their positions. The freeze comes first.
-    steps: Vec<IntentLeaf>,
+    steps: Vec<FetchedLeaf>,
     /// Progress of the decision, from the node that knows most.
     progress: v1::ProgressResponse,
     /// The current rules and the resource. `None` if no node reports them.
@@ -101,15 +101,15 @@ fn notes(progress: &v1::ProgressResponse, kind: &str) -> Vec<String> {
 async fn fetch_facts(client: &Client, digest: IntentDigest) -> Result<IntentFacts, Failure> {
     let mut steps = Vec::new();
     for key in [IndexKey::Frozen(digest), IndexKey::Authorized(digest), IndexKey::Ended(digest)] {
-        steps.extend(fetch_step(client, key).await?);
+        steps.extend(fetch_leaf(client, key).await?);
     }
     if let Some(id) = outcome::transaction(steps.iter().map(|it| &it.event)) {
         for key in [IndexKey::Prepared(id), IndexKey::Committed(id), IndexKey::Effect(id), IndexKey::Rollback(id)] {
-            steps.extend(fetch_step(client, key).await?);
+            steps.extend(fetch_leaf(client, key).await?);
         }
     }
     if let Some(order) = outcome::rollback(steps.iter().map(|it| &it.event)) {
-        steps.extend(fetch_step(client, IndexKey::Effect(order)).await?);
+        steps.extend(fetch_leaf(client, IndexKey::Effect(order)).await?);
     }
     steps.sort_by_key(|it| it.position);
     let frozen = steps.iter().find_map(|it| match &it.event {
@@ -142,7 +142,7 @@ async fn fetch_facts(client: &Client, digest: IntentDigest) -> Result<IntentFact
 }
 
 /// Fetches a leaf, and its proof if one arrives in time. An invalid proof ends the command.
-async fn fetch_step(client: &Client, key: IndexKey) -> Result<Option<IntentLeaf>, Failure> {
+async fn fetch_leaf(client: &Client, key: IndexKey) -> Result<Option<FetchedLeaf>, Failure> {
     let at = At::IndexKey(key.to_bytes());
     let (position, bytes) = match client.ask(async |left| client.nodes.leaf(at, left).await).await {
         Ok(found) => found,
@@ -158,7 +158,7 @@ async fn fetch_step(client: &Client, key: IndexKey) -> Result<Option<IntentLeaf>
     };
     // Ignore a leaf that does not match the requested key.
     let event = event.filter(|event| IndexKey::of(event).contains(&key));
-    Ok(event.map(|event| IntentLeaf { position, event, proven }))
+    Ok(event.map(|event| FetchedLeaf { position, event, proven }))
 }
 
 /// Asks for the progress of the decision. Before the decision only the leader knows it. Afterwards this asks every node,

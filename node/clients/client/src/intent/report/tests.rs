@@ -28,7 +28,7 @@ fn facts(world: &World, digest: IntentDigest, progress: v1::ProgressResponse) ->
         keys.any(|key| event_keys.contains(&key))
     };
     let steps = (0..).zip(&world.events).filter(|(_, event)| is_about_intent(event));
-    let steps = steps.map(|(position, event)| IntentLeaf { position, event: event.clone(), proven: true });
+    let steps = steps.map(|(position, event)| FetchedLeaf { position, event: event.clone(), proven: true });
     let frozen = world.events.iter().find_map(|event| match event {
         Event::Frozen(of, _, intent, _) if *of == digest => Some((**intent).clone()),
         _ => None,
