@@ -196,7 +196,6 @@ mod tests {
 
     use super::*;
     use crate::answer::{Status, json};
-    use crate::failure::usage;
     use crate::inspect::health::Observed;
     use crate::inspect::manifest::assemble;
 
