@@ -3,6 +3,7 @@
 //! An intent is a proposed action. The journal freezes it: from then on, its content can no longer change.
 
 pub mod cause;
+pub(crate) mod frozen;
 mod list;
 mod objections;
 mod outcome;

@@ -21,10 +21,8 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
 use redlatch_journal::development::authenticator::SoftAssertion;
-use redlatch_proto::v1::leaf_at::At;
 use redlatch_proto::v1::support_request::Support;
-use redlatch_types::event::Event;
-use redlatch_types::records::{ActionPayload, HumanApprovalV1, HumanKeyV1, SovereignActionIntentV1, Text};
+use redlatch_types::records::{ActionPayload, HumanApprovalV1, HumanKeyV1, Text};
 use redlatch_types::{ChallengeId, Digest, EventId, IntentDigest, Refusal, SubjectId};
 
 use crate::answer::{Advice, Approved};
@@ -38,6 +36,8 @@ use crate::intent::watch::{Completion, Watch};
 use crate::progress::Progress;
 
 use person::{Answer, Person, Question, Recorded};
+
+pub use crate::intent::frozen::fetch_intent;
 
 /// How often the approval is sent again while other approvals are missing. Below the feature level at which the
 /// journal records approvals, a new leader does not have it.
@@ -106,23 +106,6 @@ async fn approve(client: &Client, request: &Approve, confirm: impl Confirm) -> R
         stage: completion.word().to_owned(),
         position: completion.position().into(),
     })
-}
-
-/// The intent in a proven freeze.
-///
-/// # Errors
-/// [`Failure`] if no node proves it.
-pub async fn fetch_intent(client: &Client, digest: IntentDigest) -> Result<SovereignActionIntentV1, Failure> {
-    let at = At::IndexKey(IndexKey::Frozen(digest).to_bytes());
-    match client.proven(at).await?.0 {
-        Event::Frozen(found, _, intent, _) if found == digest && intent.digest() == digest => Ok(*intent),
-        other => Err(unexpected_answer(&other)),
-    }
-}
-
-fn unexpected_answer(event: &Event) -> Failure {
-    let text = format!("unexpected leaf from a node: {}", event.word());
-    Failure::new(ExitCode::Error, text)
 }
 
 /// A person who decides with the key of their software authenticator.

@@ -53,8 +53,8 @@ use crate::client::Signer;
 use crate::client::request::{Content, Request};
 use crate::failure::{Failure, refused, unexpected_answer};
 use crate::follow_up::{Answered, FollowUp};
-use crate::govern::approve::fetch_intent;
 use crate::in_force::InForce;
+use crate::intent::frozen::fetch_intent;
 use crate::intent::watch::Watch;
 use crate::progress::Reporter;
 

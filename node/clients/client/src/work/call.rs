@@ -29,10 +29,10 @@ use crate::client::request::Content;
 use crate::client::{Client, Signer, TIME_LIMIT_MAX};
 use crate::failure::{Failure, Unsuccessful, refused, unexpected_answer};
 use crate::follow_up::FollowUp;
-use crate::govern::approve::fetch_intent;
 use crate::govern::propose::{Terms, waiting_intent};
 use crate::in_force::InForce;
 use crate::intent;
+use crate::intent::frozen::fetch_intent;
 use effector::Effector;
 
 pub use redlatch_gate::rules::binding::call_of;

@@ -25,11 +25,12 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Bytes, Canonical, ChallengeId, Digest, EventId, IntentDigest, Scope, SubjectId};
 
-use super::{fetch_intent, reason, unexpected_answer};
+use super::reason;
 use crate::client::request::Request;
 use crate::client::{Client, Signer, Stamp, random};
 use crate::failure::{Failure, refused};
 use crate::in_force::InForce;
+use crate::intent::frozen::{fetch_intent, unexpected_answer};
 
 /// How long the request for a challenge is valid, in state time.
 const REQUEST_TTL_MS: u64 = 10 * 60 * 1_000;

@@ -15,7 +15,7 @@ use crate::answer::Marked;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::git::Git;
-use crate::govern::approve::fetch_intent;
+use crate::intent::frozen::fetch_intent;
 use crate::lookup::{LookupError, ShortId, frozen_intent};
 
 /// The states of an intent that has had its effect.

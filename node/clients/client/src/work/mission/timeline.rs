@@ -13,7 +13,7 @@ use super::{commit_value, runs};
 use crate::answer::MissionReport;
 use crate::client::Client;
 use crate::failure::Failure;
-use crate::govern::approve::fetch_intent;
+use crate::intent::frozen::fetch_intent;
 
 /// Everything that has happened to a mission.
 pub struct Timeline {

@@ -234,6 +234,6 @@ pub(super) async fn fetch(
 
 /// A branch of the mission can land a commit too, and a stop can order a promotion to be undone.
 async fn is_done_promotion(client: &Client, intent: IntentDigest) -> Result<bool, Failure> {
-    let is_promotion = crate::govern::approve::fetch_intent(client, intent).await?.promoted_manifest().is_some();
+    let is_promotion = crate::intent::frozen::fetch_intent(client, intent).await?.promoted_manifest().is_some();
     Ok(is_promotion && client.intent(intent).await?.state == "done")
 }

@@ -1,0 +1,29 @@
+//! Fetches a frozen intent with its proof.
+
+use redlatch_base::exit::ExitCode;
+use redlatch_journal::IndexKey;
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_types::IntentDigest;
+use redlatch_types::event::Event;
+use redlatch_types::records::SovereignActionIntentV1;
+
+use crate::client::Client;
+use crate::failure::Failure;
+
+/// The intent in a proven freeze.
+///
+/// # Errors
+/// [`Failure`] if no node proves it.
+pub async fn fetch_intent(client: &Client, digest: IntentDigest) -> Result<SovereignActionIntentV1, Failure> {
+    let at = At::IndexKey(IndexKey::Frozen(digest).to_bytes());
+    match client.proven(at).await?.0 {
+        Event::Frozen(found, _, intent, _) if found == digest && intent.digest() == digest => Ok(*intent),
+        other => Err(unexpected_answer(&other)),
+    }
+}
+
+/// The failure for a leaf that does not fit the question.
+pub(crate) fn unexpected_answer(event: &Event) -> Failure {
+    let text = format!("unexpected leaf from a node: {}", event.word());
+    Failure::new(ExitCode::Error, text)
+}
