@@ -69,24 +69,24 @@ impl Status {
             }
             _ => {}
         }
-        problems.extend(self.nodes.iter().filter(|it| it.is_quarantined()).map(|it| {
+        problems.extend(self.nodes.iter().filter(|it| it.is_quarantined()).map(|node| {
             let next = if is_served {
-                format!("Check its disk, then run redlatch node rejoin {}", it.name)
+                format!("Check its disk, then run redlatch node rejoin {}", node.name)
             } else {
                 "Keep its store, and see docs/runbook/lost-majority.md".to_owned()
             };
-            Problem::new(Effect::Degraded, it.degraded.clone(), next).of(format!("node/{}", it.name))
+            Problem::new(Effect::Degraded, node.degraded.clone(), next).of(format!("node/{}", node.name))
         }));
         let faulty = parties.iter().filter(|it| it.condition.is_faulty());
         let unnamed = faulty.filter(|party| problems.iter().all(|it| it.party != party.id()));
-        let degraded = Vec::from_iter(unnamed.map(|it| {
-            let text = format!("{} {}: {}", it.role, it.name, it.state);
-            Problem::new(Effect::Degraded, text, "Run redlatch doctor on its host").of(it.id())
+        let degraded = Vec::from_iter(unnamed.map(|party| {
+            let text = format!("{} {}: {}", party.role, party.name, party.state);
+            Problem::new(Effect::Degraded, text, "Run redlatch doctor on its host").of(party.id())
         }));
         problems.extend(degraded);
-        problems.extend(self.drifts.iter().filter(|it| it.is_known()).map(|it| {
-            let text = format!("drift in {}", it.repository);
-            Problem::new(Effect::Degraded, text, "Examine the drift that redlatch status lists").at(&it.repository)
+        problems.extend(self.drifts.iter().filter(|it| it.is_known()).map(|drift| {
+            let text = format!("drift in {}", drift.repository);
+            Problem::new(Effect::Degraded, text, "Examine the drift that redlatch status lists").at(&drift.repository)
         }));
         self.conclude(problems);
     }
@@ -169,13 +169,13 @@ fn of_nodes(status: &Status) -> Vec<Problem> {
     let stopped = is_stopped.then(|| stop("the nodes have a stop"));
     // A rollback that is not done keeps its resource closed, even if nothing else is frozen any more.
     let open = status.rollbacks.iter().filter(|it| it.state != OutcomeKind::Done.word());
-    let rollbacks = open.map(|it| {
-        let state = if it.state == OutcomeKind::Failed.word() {
+    let rollbacks = open.map(|rollback| {
+        let state = if rollback.state == OutcomeKind::Failed.word() {
             "has failed: persons must repair it"
         } else {
             "is not done: it needs its git gate or effector, or redlatch gate reconcile"
         };
-        stop(format!("the rollback of {} {state}", it.resource))
+        stop(format!("the rollback of {} {state}", rollback.resource))
     });
     let text = "no majority of the nodes with a leader answers, so nothing lands";
     let outage = (!status.has_majority()).then(|| Problem::unavailable(text, EXAMINE));
@@ -197,8 +197,8 @@ fn of_stop_path(rules: Option<&InForce>, observed: &Observed) -> Vec<Problem> {
     };
     let text = "the sentinel has signed a RED whose stop is not complete";
     let open = has_open_red.then(|| stop(text).of(format!("sentinel/{sentinel}")));
-    let held = hold.filter(|it| !it.held.is_empty()).map(|it| {
-        let text = format!("the actuator blocks {}", it.held.join(", "));
+    let held = hold.filter(|it| !it.held.is_empty()).map(|hold| {
+        let text = format!("the actuator blocks {}", hold.held.join(", "));
         stop(text).of(format!("actuator/{actuator}"))
     });
     open.into_iter().chain(held).collect()
@@ -213,9 +213,9 @@ fn of_boot_policy(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Pr
     let voters = rules.roster.voters().filter(|it| !is_out("node", it.name.as_str()));
     let lacks_nodes = voters.count() < rules.roster.majority();
     let lacks_verifiers = landings::lacking_verifiers(rules, |it| is_out("verifier", it)).is_some();
-    Vec::from_iter(refused.map(|it| {
-        let role = &it.role;
-        let name = &it.name;
+    Vec::from_iter(refused.map(|build| {
+        let role = &build.role;
+        let name = &build.name;
         let is_needed = if role == "node" { lacks_nodes } else { lacks_verifiers };
         let effect = if is_needed { Effect::Unavailable } else { Effect::Degraded };
         let text = format!("the boot policy refuses the build of {role} {name}");
@@ -228,9 +228,9 @@ fn of_boot_policy(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Pr
 fn of_organism(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Problem> {
     let is_needed = |it: &&Party| matches!(it.role, "sentinel" | "actuator");
     let down = parties.iter().filter(is_needed).filter(|it| it.is_down());
-    let mut problems = Vec::from_iter(down.map(|it| {
-        let text = format!("{} is {}, so nothing lands", it.id(), it.state);
-        Problem::unavailable(text, START).of(it.id())
+    let mut problems = Vec::from_iter(down.map(|party| {
+        let text = format!("{} is {}, so nothing lands", party.id(), party.state);
+        Problem::unavailable(text, START).of(party.id())
     }));
     let is_down = |name: &str| parties::is_down(parties, "verifier", name);
     if let Some(names) = landings::lacking_verifiers(rules, is_down) {
@@ -243,9 +243,9 @@ fn of_organism(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Probl
         problems.extend(seen_by_nodes(status).map(|it| Problem::unavailable(it, EXAMINE)));
     }
     let is_full = |it: &&Node| it.role == "leader" && reported::is_disk_full(&it.disk);
-    problems.extend(status.answering().filter(is_full).map(|it| {
-        let text = format!("the disk of the leader {} is full, so nothing lands", it.name);
-        Problem::unavailable(text, "Give it space").of(format!("node/{}", it.name))
+    problems.extend(status.answering().filter(is_full).map(|leader| {
+        let text = format!("the disk of the leader {} is full, so nothing lands", leader.name);
+        Problem::unavailable(text, "Give it space").of(format!("node/{}", leader.name))
     }));
     let end = rules.constitution.expires_at_optional;
     if end.is_some_and(|end| status.state_time() >= end) {

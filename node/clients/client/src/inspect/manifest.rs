@@ -189,15 +189,15 @@ fn of_rules(rules: Option<&InForce>) -> [Fact; 7] {
     }
     [
         fact("mode", |it| (it.epoch.active_mode.to_string(), it.epoch.autonomy_epoch.0, digest(&it.epoch))),
-        fact("constitution", |it| {
-            let value = format!("named checks: {}", it.constitution.checks.len());
-            (value, it.epoch.constitution_epoch.0, Some(it.epoch.constitution_digest))
+        fact("constitution", |rules| {
+            let value = format!("named checks: {}", rules.constitution.checks.len());
+            (value, rules.epoch.constitution_epoch.0, Some(rules.epoch.constitution_digest))
         }),
         fact("kernel", |it| (format!("acts of the root: {}", it.root_acts), it.root_acts, digest(&it.kernel))),
         fact("grants", |it| (it.grants.len().to_string(), it.epoch.autonomy_epoch.0, Some(it.epoch.grants_digest))),
-        fact("roster", |it| {
-            let value = format!("{} voters, {} verifiers", it.roster.voters().count(), it.roster.verifiers.len());
-            (value, it.roster.roster_epoch.0, digest(&it.roster))
+        fact("roster", |rules| {
+            let value = format!("{} voters, {} verifiers", rules.roster.voters().count(), rules.roster.verifiers.len());
+            (value, rules.roster.roster_epoch.0, digest(&rules.roster))
         }),
         fact("feature_level", |it| (it.feature_level.to_string(), it.feature_level, None)),
         fact("blocks", |it| {
@@ -239,15 +239,15 @@ async fn of_clone(client: &Client, folder: &Path) -> [Fact; 3] {
 
 /// Each connection once, as the node that has heard it last reports it.
 fn merged(lists: &[Vec<v1::Present>]) -> Vec<Present> {
-    let listed = lists.iter().flatten().filter_map(|it| {
-        let connection = it.connection.as_ref()?;
+    let listed = lists.iter().flatten().filter_map(|entry| {
+        let connection = entry.connection.as_ref()?;
         Some(Present {
-            subject: it.subject.clone(),
+            subject: entry.subject.clone(),
             instance: hex::encode(connection.instance.get(..6)?),
             ingress: connection.ingress.clone(),
             activity: connection.activity.clone(),
-            age_ms: Decimal(it.age_ms),
-            time_to_live_ms: Decimal(it.time_to_live_ms),
+            age_ms: Decimal(entry.age_ms),
+            time_to_live_ms: Decimal(entry.time_to_live_ms),
         })
     });
     let mut present: Vec<Present> = listed.collect();

@@ -63,7 +63,16 @@ impl Client {
     /// [`Failure`] if the claim does not hold, or if the runner cannot check it.
     pub async fn verify_mission(&self, request: &Verify, _: DedicatedProcess) -> Result<MissionChanged, Failure> {
         let client = &self.for_call().await?;
-        verify(client, request).await
+        let signer = client.signer_by_genesis().await?;
+        let facts = MissionFacts::fetch(client, request.mission).await?;
+        let contract = facts.proven_contract(client).await?;
+        let (contract, claimed) = to_verify(&facts, contract, &signer)?;
+        let claim = Verification { client, arguments: request, signer, facts, contract, claimed };
+        let found = match claim.contract.method {
+            ProofMethod::Command => claim.check_command().await?,
+            _ => claim.read().await?,
+        };
+        claim.record(found).await
     }
 
     /// Verifies the current claim of a mission as a runner service. A command runs in the sandbox for at most `time_limit`
@@ -93,19 +102,6 @@ impl Client {
             recorded => recorded.map(|_| true),
         }
     }
-}
-
-async fn verify(client: &Client, arguments: &Verify) -> Result<MissionChanged, Failure> {
-    let signer = client.signer_by_genesis().await?;
-    let facts = MissionFacts::fetch(client, arguments.mission).await?;
-    let contract = facts.proven_contract(client).await?;
-    let (contract, claimed) = to_verify(&facts, contract, &signer)?;
-    let claim = Verification { client, arguments, signer, facts, contract, claimed };
-    let found = match claim.contract.method {
-        ProofMethod::Command => claim.check_command().await?,
-        _ => claim.read().await?,
-    };
-    claim.record(found).await
 }
 
 /// One claim that a runner verifies.

@@ -181,9 +181,9 @@ impl Context<'_> {
             ),
             None => (" --risk low".to_owned(), format!("{}:refs/heads/", row.resources.repository)),
         };
-        let has_another = self.rows.iter().any(|it| {
-            (&it.subject, it.action, &it.resources) == (&row.subject, row.action, &row.resources)
-                && it.grant.as_ref().is_some_and(is_usable)
+        let has_another = self.rows.iter().any(|other| {
+            (&other.subject, other.action, &other.resources) == (&row.subject, row.action, &row.resources)
+                && other.grant.as_ref().is_some_and(is_usable)
         });
         // The reader pastes the command into a shell.
         let is_plain = resources.chars().all(|it| it.is_ascii_alphanumeric() || ":/._-".contains(it));

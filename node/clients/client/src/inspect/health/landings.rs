@@ -23,11 +23,11 @@ pub(super) fn problems(status: &Status, rules: &InForce, observed: &Observed, pa
     let mut problems = Vec::new();
     for repository in repositories {
         let serving = |kind| {
-            rules.subjects.iter().filter(move |it| {
-                it.actor_kind == kind
-                    && it.revoked_at_optional.is_none()
-                    && it.scopes.contains(repository)
-                    && it.admission_optional.iter().all(|it| status.state_time() < it.expires_at)
+            rules.subjects.iter().filter(move |subject| {
+                subject.actor_kind == kind
+                    && subject.revoked_at_optional.is_none()
+                    && subject.scopes.contains(repository)
+                    && subject.admission_optional.iter().all(|it| status.state_time() < it.expires_at)
             })
         };
         let gates = Vec::from_iter(serving(ActorKind::Gate));
@@ -44,13 +44,13 @@ pub(super) fn problems(status: &Status, rules: &InForce, observed: &Observed, pa
             own.extend(missing("runner", &task, &runners, parties));
         }
         own.extend(unjudged(status, rules, observed, parties, repository));
-        problems.extend(own.into_iter().map(|mut it| {
-            it.text = match it.effect {
-                Effect::Degraded => format!("only persons can decide in {repository}: {}", it.text),
-                _ => format!("nothing lands in {repository}: {}", it.text),
+        for mut problem in own {
+            problem.text = match problem.effect {
+                Effect::Degraded => format!("only persons can decide in {repository}: {}", problem.text),
+                _ => format!("nothing lands in {repository}: {}", problem.text),
             };
-            it.at(repository.as_str())
-        }));
+            problems.push(problem.at(repository.as_str()));
+        }
     }
     problems
 }

@@ -137,11 +137,16 @@ impl Assignment {
 
     fn seat(&self, terms: &StepTermsV1, is_panel: bool) -> SeatOrders {
         let subject = self.subject();
-        let role = match is_panel {
-            true if terms.panel_optional.iter().any(|it| it.chair == *subject) => SeatRole::Chair,
-            true => SeatRole::Member,
-            false if terms.work_optional.iter().any(|it| it.workers.contains(subject)) => SeatRole::Worker,
-            false => SeatRole::Reviewer,
+        let is_chair = terms.panel_optional.iter().any(|it| it.chair == *subject);
+        let is_worker = terms.work_optional.iter().any(|it| it.workers.contains(subject));
+        let role = if is_panel && is_chair {
+            SeatRole::Chair
+        } else if is_panel {
+            SeatRole::Member
+        } else if is_worker {
+            SeatRole::Worker
+        } else {
+            SeatRole::Reviewer
         };
         let own = terms.seats.iter().filter(|it| it.role == role && it.member_optional.iter().all(|it| it == subject));
         SeatOrders {

@@ -432,7 +432,8 @@ pub(super) mod tests {
             let answer = unsigned_answer(&mission(true), decision, Text::lossy(reason));
             answer.map(|it| it.decision).map_err(|it| it.code)
         };
-        let (yes, no) = (MissionDecision::Approve, MissionDecision::Decline);
+        let yes = MissionDecision::Approve;
+        let no = MissionDecision::Decline;
         assert_eq!(answer(yes.clone(), ""), Ok(yes));
         assert_eq!(answer(no.clone(), " "), Err(ExitCode::Usage));
         assert_eq!(answer(no.clone(), "a test is missing"), Ok(no));

@@ -93,8 +93,7 @@ fn readiness_steps_come_first() {
     let item = "[[steps]]\nphase = 'readiness'\ncommand = 'git --version'\n";
     let brief = brief_of(&format!("{SHORT}{item}")).expect("complete");
     let phases: Vec<StepPhase> = brief.steps.iter().map(|it| it.phase).collect();
-    let (work, acceptance) = (StepPhase::Work, StepPhase::Acceptance);
-    assert_eq!(phases, [StepPhase::Readiness, work, acceptance]);
+    assert_eq!(phases, [StepPhase::Readiness, StepPhase::Work, StepPhase::Acceptance]);
     assert_eq!(brief.steps[0].target.as_str(), "git --version");
 }
 
