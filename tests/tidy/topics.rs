@@ -3,6 +3,10 @@
 //! An import is a path in production code that leads through the crate's root: `crate::…`, or enough
 //! `super::…`. A name that the root imports or re-exports counts for the topic that it comes from.
 //! Items that the root itself defines belong to no topic. Circles inside a topic are allowed.
+//!
+//! A room is a top-level module that only groups topics: each module in it is a topic. Such a topic may keep a released
+//! path by a `pub use` from another topic in a room. That line needs no code, so it is no import. Instead, every topic
+//! that mentions the name imports the topic that the name comes from.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -20,6 +24,14 @@ const ONE_TOPIC: &[&str] = &[
     "sentinel/actuator/src/lib.rs",
     "sentinel/src/lib.rs",
     "sim/src/lib.rs",
+];
+
+/// The folders that are rooms.
+const ROOMS: &[&str] = &[
+    "node/clients/client/src/govern",
+    "node/clients/client/src/inspect",
+    "node/clients/client/src/services",
+    "node/clients/client/src/work",
 ];
 
 /// A word, `::` or one other character, with the number of its line.
@@ -108,40 +120,97 @@ fn inline_depth(source: &Source, line: usize) -> usize {
         .count()
 }
 
-/// Returns the names that a file takes from the crate's root, with their lines. `depth` is 1 for a
-/// top-level module.
-fn names_from_root(source: &Source, depth: usize) -> Vec<(&str, usize)> {
+/// Returns the paths of a file that begin with `crate` or `super`, as the crate's root would write them. `module` is the
+/// file's module, such as `work/land`.
+fn paths_from_root<'a>(source: &'a Source, module: &'a str) -> Vec<Path<'a>> {
     let begins = |previous: &str, text: &str| previous != "::" && matches!(text, "crate" | "super");
-    let first_name = |path: &Path<'_>| match path.segments[0] {
-        "crate" => Some(1),
-        _ => {
-            let ups = path.segments.iter().take_while(|it| **it == "super");
-            Some(ups.count()).filter(|ups| *ups == depth + inline_depth(source, path.line))
+    let module: Vec<&str> = module.split('/').collect();
+    let mut found = Vec::new();
+    for path in paths(source, begins) {
+        let ups = path.segments.iter().take_while(|it| matches!(**it, "crate" | "super")).count();
+        // `pub(crate)` and `pub(super)` name nothing.
+        if ups == path.segments.len() {
+            continue;
         }
-    };
-    let paths = paths(source, begins).into_iter();
-    paths.filter_map(|path| Some((*path.segments.get(first_name(&path)?)?, path.line))).collect()
+        let kept = match path.segments[0] {
+            "crate" => 0,
+            _ => (module.len() + inline_depth(source, path.line)).saturating_sub(ups),
+        };
+        let segments = module.iter().take(kept).chain(&path.segments[ups..]).copied().collect();
+        found.push(Path { segments, ..path });
+    }
+    found
+}
+
+/// Whether a line belongs to a `pub use`.
+fn is_in_re_export(source: &Source, line: usize) -> bool {
+    let earlier = source.lines[..line - 1].iter().rev().take_while(|it| !it.code.contains(';'));
+    earlier.chain([&source.lines[line - 1]]).any(|it| it.code.starts_with("pub use "))
+}
+
+/// A file of a crate.
+struct File<'a> {
+    source: &'a Source,
+    /// Such as `work/land/rebase`.
+    module: &'a str,
+    /// Such as `git`, or `work/land` in a room.
+    topic: &'a str,
+}
+
+impl<'a> File<'a> {
+    /// `None` if the file is not below the crate's folder.
+    fn below(folder: &str, source: &'a Source) -> Option<File<'a>> {
+        let module = source.path.strip_prefix(folder)?.trim_end_matches(".rs").trim_end_matches("/mod");
+        let top = module.split('/').next()?;
+        let is_room = ROOMS.iter().any(|room| room.strip_prefix(folder) == Some(top));
+        let end = module.match_indices('/').nth(usize::from(is_room)).map_or(module.len(), |(at, _)| at);
+        Some(File { source, module, topic: &module[..end] })
+    }
+}
+
+/// The room of a topic, if it has one.
+fn room_of(topic: &str) -> Option<&str> {
+    topic.split_once('/').map(|(room, _)| room)
+}
+
+/// The topic in a room with which a path from the root begins.
+fn topic_in_room<'a>(topics: &BTreeSet<&'a str>, segments: &[&str]) -> Option<&'a str> {
+    topics.get(segments.get(..2)?.join("/").as_str()).copied()
 }
 
 /// The topics of a crate, and the names that its root imports.
 struct Root<'a> {
     topics: BTreeSet<&'a str>,
-    /// Each name with the first segment of its path.
+    /// Each name with its topic in a room, or else with the first segment of its path.
     imported: Vec<(&'a str, &'a str)>,
 }
 
 impl<'a> Root<'a> {
-    fn read(source: &'a Source) -> Root<'a> {
+    fn read(source: &'a Source, files: &[File<'a>]) -> Root<'a> {
         let declared = paths(source, |previous, _| previous == "mod");
-        let used = paths(source, |previous, _| previous == "use");
-        let origin = |path: &Path<'a>| {
-            let first = path.segments.iter().find(|it| **it != "crate")?;
-            Some((path.name, *first))
-        };
-        Root {
-            topics: declared.iter().map(|path| path.name).collect(),
-            imported: used.iter().filter_map(origin).collect(),
+        let mut topics: BTreeSet<&str> = declared.iter().map(|path| path.name).collect();
+        topics.extend(files.iter().map(|file| file.topic).filter(|topic| room_of(topic).is_some()));
+        let mut imported = Vec::new();
+        for mut path in paths(source, |previous, _| previous == "use") {
+            path.segments.retain(|it| *it != "crate");
+            if let Some(origin) = topic_in_room(&topics, &path.segments).or(path.segments.first().copied()) {
+                imported.push((path.name, origin));
+            }
         }
+        Root { topics, imported }
+    }
+
+    /// Returns the topics to which a path from the root may lead. A whole room stands for all its topics.
+    fn targets(&self, segments: &[&'a str]) -> Vec<&'a str> {
+        if let Some(topic) = topic_in_room(&self.topics, segments) {
+            return vec![topic];
+        }
+        let mut targets = Vec::new();
+        for target in self.topics_of(segments[0]) {
+            targets.push(target);
+            targets.extend(self.topics.iter().copied().filter(|topic| room_of(topic) == Some(target)));
+        }
+        targets
     }
 
     /// Returns the topics from which a name of the root may come. A glob may stand for any name.
@@ -171,22 +240,34 @@ impl<'a> Root<'a> {
 /// Returns the imports between the topics of the crate with this root file.
 fn imports<'a>(root_file: &'a Source, sources: &'a [Source]) -> Imports<'a> {
     let folder = root_file.path.trim_end_matches(|c| c != '/');
-    let root = Root::read(root_file);
+    let mut files: Vec<File<'a>> = sources.iter().filter_map(|source| File::below(folder, source)).collect();
+    let root = Root::read(root_file, &files);
+    files.retain(|file| root.topics.contains(file.topic));
     let mut imports = Imports::new();
-    for source in sources {
-        let Some(file) = source.path.strip_prefix(folder) else {
-            continue;
-        };
-        let module = file.trim_end_matches(".rs").trim_end_matches("/mod");
-        let module: Vec<&str> = module.split('/').collect();
-        let topic = module[0];
-        if !root.topics.contains(topic) {
-            continue;
+    let mut add = |file: &File<'a>, target: &'a str, line: usize| {
+        if target != file.topic {
+            imports.entry(file.topic).or_default().entry(target).or_insert((file.source.path.as_str(), line));
         }
-        for (name, line) in names_from_root(source, module.len()) {
-            for target in root.topics_of(name).into_iter().filter(|it| *it != topic) {
-                let place = imports.entry(topic).or_default().entry(target);
-                place.or_insert((&source.path, line));
+    };
+    let mut re_exported: BTreeMap<&str, Vec<&'a str>> = BTreeMap::new();
+    for file in &files {
+        for path in paths_from_root(file.source, file.module) {
+            for target in root.targets(&path.segments) {
+                let are_in_rooms = room_of(file.topic).is_some() && room_of(target).is_some() && target != file.topic;
+                if are_in_rooms && path.name != "*" && is_in_re_export(file.source, path.line) {
+                    re_exported.entry(path.name).or_default().push(target);
+                } else {
+                    add(file, target, path.line);
+                }
+            }
+        }
+    }
+    for file in &files {
+        for (word, line) in tokens(file.source) {
+            for &origin in re_exported.get(word).into_iter().flatten() {
+                if !is_in_re_export(file.source, line) {
+                    add(file, origin, line);
+                }
             }
         }
     }
@@ -329,6 +410,47 @@ mod bad_examples {
         ] {
             assert!(!closes_the_circle("", file, text), "{text}");
         }
+    }
+
+    /// Whether these texts of `work/a.rs` and `work/c.rs` close a circle. `services/b.rs` and `work/d.rs` import both.
+    fn has_circle_in_rooms(a: &str, c: &str) -> bool {
+        let files = [
+            ("lib.rs", "mod services;\nmod work;\npub use services::{b, free};"),
+            ("services/b.rs", "use crate::work::{a, c};"),
+            ("services/free.rs", "pub struct Free;"),
+            ("work/a.rs", a),
+            ("work/c.rs", c),
+            ("work/d.rs", "use super::{a, c};"),
+        ];
+        let sources = files.map(|(file, text)| Source::parse(&format!("node/clients/client/src/{file}"), text));
+        !circles(&sources, &[]).is_empty()
+    }
+
+    #[test]
+    fn each_module_of_a_room_is_a_topic() {
+        for text in [
+            "use crate::services::b::B;",
+            "use crate::b::B;",
+            "use crate::services;",
+            "use crate::work::d;",
+            "use super::d;",
+            "use super::*;",
+        ] {
+            assert!(has_circle_in_rooms(text, ""), "{text}");
+        }
+        for text in ["use crate::services::free::Free;", "use crate::free;", "use super::c;", "pub(super) fn f() {}"] {
+            assert!(!has_circle_in_rooms(text, ""), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_re_export_in_a_room_is_an_import_of_the_topics_that_use_it() {
+        let re_export = "pub use crate::services::b::{\n    B,\n};";
+        assert!(!has_circle_in_rooms(re_export, "use super::a;"));
+        assert!(has_circle_in_rooms(re_export, "use super::a;\nfn f(_: a::B) {}"));
+        assert!(has_circle_in_rooms(&format!("{re_export}\nfn f(_: B) {{}}"), ""));
+        assert!(has_circle_in_rooms("pub use crate::services::b::*;", ""));
+        assert!(has_circle_in_rooms("pub(crate) use crate::services::b::B;", ""));
     }
 
     #[test]
