@@ -40,7 +40,9 @@ fn keys(text: &str) -> Vec<Symbol> {
             _ => {}
         }
         let extends = is_in_value && depth > 0 && !first.is_ascii_whitespace() && *first != b'/';
-        if let Some(open) = sections.last_mut().filter(|_| extends) {
+        if let Some(open) = sections.last_mut()
+            && extends
+        {
             open.lines.last = lines.line(at);
         }
         at += length;

@@ -141,7 +141,9 @@ impl Document {
     /// Ends the current line unless it is empty. With a level, the line is a heading.
     fn end_line(&mut self, level: Option<u8>) {
         let line = self.text[self.line_start..].trim_end();
-        if let Some(level) = level.filter(|_| !line.is_empty()) {
+        if let Some(level) = level
+            && !line.is_empty()
+        {
             self.outline.begin(level, line, line_after(self.breaks));
         }
         self.text.truncate(self.line_start + line.len());

@@ -135,7 +135,9 @@ impl Process {
         let is_ready = |at: usize| watched.get(at).is_some_and(|it| !it.revents().is_empty());
         let is_pipe_ready = has_pipe && is_ready(0);
         let has_complaint = is_ready(usize::from(has_pipe));
-        if let Some(errors) = self.errors.as_mut().filter(|_| has_complaint) {
+        if let Some(errors) = self.errors.as_mut()
+            && has_complaint
+        {
             let mut part = [0; COMPLAINT_BYTES_MAX];
             match errors.read(&mut part)? {
                 0 => self.errors = None,

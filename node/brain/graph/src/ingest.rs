@@ -152,7 +152,11 @@ fn build(repository: &Repository, plan: &Plan<'_>) -> Result<(Snapshot, Timing),
 
     let resolving = Instant::now();
     // Other files' links come from these pages, and would hide their damage.
-    file_pages.iter().zip(&is_new).filter(|it| !it.1).try_for_each(|it| it.0.verify())?;
+    for (page, &is_new) in file_pages.iter().zip(&is_new) {
+        if !is_new {
+            page.verify()?;
+        }
+    }
     let links = resolve::links(&files, &contents);
     let links: Vec<Page<'_>> = links.chunks(LINK_GROUP).map(|it| Page::of(&it)).collect();
     let references = resolving.elapsed();

@@ -148,7 +148,9 @@ pub(crate) fn recency(age: usize) -> u64 {
 /// Scales one signal, so that its largest value is [`ONE`].
 fn normalize(all: &mut [Signals], signal: fn(&mut Signals) -> &mut u64) {
     let most = all.iter_mut().map(|it| *signal(it)).max().unwrap_or(0).max(1);
-    all.iter_mut().map(signal).for_each(|it| *it = *it * ONE / most);
+    for value in all.iter_mut().map(signal) {
+        *value = *value * ONE / most;
+    }
 }
 
 /// How often and how lately each file has changed.
@@ -159,10 +161,14 @@ pub(crate) fn activity(snapshot: &Snapshot) -> Result<Vec<u64>, Error> {
 fn activity_in(files: &[File], changes: &[Change]) -> Vec<u64> {
     let mut all = vec![0; files.len()];
     for (age, change) in changes.iter().enumerate() {
-        change.files.iter().for_each(|file| all[*file] += recency(4 * age));
+        for file in &change.files {
+            all[*file] += recency(4 * age);
+        }
     }
     let most = log2(ONE + 4 * all.iter().max().unwrap_or(&0)).max(1);
-    all.iter_mut().filter(|it| **it > 0).for_each(|it| *it = log2(ONE + 4 * *it) * ONE / most);
+    for activity in all.iter_mut().filter(|it| **it > 0) {
+        *activity = log2(ONE + 4 * *activity) * ONE / most;
+    }
     all
 }
 
@@ -256,7 +262,9 @@ impl Evidence {
                 [Field::Text, Field::Path, Field::Names].map(|it| &postings[&(it, text.clone())]);
             let mut having = Vec::new();
             for (file, count) in in_text.iter().chain(in_paths) {
-                having.extend((counts[*file] == 0).then_some(*file));
+                if counts[*file] == 0 {
+                    having.push(*file);
+                }
                 counts[*file] += count;
             }
             having.sort_unstable();
@@ -267,9 +275,13 @@ impl Evidence {
                 self.signals[*file].coverage += weight;
             }
             let in_path = rarity(in_paths.len(), files.len());
-            in_paths.iter().for_each(|(file, _)| self.signals[*file].path += in_path);
+            for (file, _) in in_paths {
+                self.signals[*file].path += in_path;
+            }
             let in_name = rarity(in_names.len(), files.len());
-            in_names.iter().for_each(|(file, count)| self.signals[*file].names += in_name * saturated(*count, ONE));
+            for (file, count) in in_names {
+                self.signals[*file].names += in_name * saturated(*count, ONE);
+            }
             self.terms.push(Term {
                 text: text.clone(),
                 rarity: weight,
@@ -280,11 +292,13 @@ impl Evidence {
             });
         }
         let total = self.terms.iter().map(|it| it.rarity).sum::<u64>().max(1);
-        self.signals.iter_mut().for_each(|it| it.coverage = it.coverage * ONE / total);
+        for signals in &mut self.signals {
+            signals.coverage = signals.coverage * ONE / total;
+        }
         normalize(&mut self.signals, |it| &mut it.words);
         normalize(&mut self.signals, |it| &mut it.path);
         normalize(&mut self.signals, |it| &mut it.names);
-        for (file, signals) in files.iter().zip(&mut self.signals).filter(|it| it.1.path * 2 >= ONE) {
+        for (file, signals) in files.iter().zip(&mut self.signals).filter(|(_, signals)| signals.path * 2 >= ONE) {
             let parts = words::terms(kinds::stem(&file.path));
             let asked = parts.iter().filter(|part| self.terms.iter().any(|it| it.text == **part)).count();
             signals.file_name = ONE * (asked * asked) as u64 / (parts.len() * parts.len()).max(1) as u64;
@@ -307,23 +321,31 @@ impl Evidence {
         let mut having = vec![Vec::new(); self.terms.len()];
         for (age, change) in changes.iter().enumerate() {
             let asked = change.terms.split(' ').filter_map(|term| self.terms.iter().position(|it| it.text == term));
-            asked.for_each(|term| having[term].push(age));
+            for term in asked {
+                having[term].push(age);
+            }
         }
         let mut shared = vec![0; changes.len()];
         let mut total = 1;
         for (term, ages) in self.terms.iter_mut().zip(&having) {
             term.recent_commits = ages.partition_point(|age| (*age as u64) < HALF_LIFE);
             let weight = rarity(ages.len(), changes.len());
-            ages.iter().for_each(|age| shared[*age] += weight);
+            for age in ages {
+                shared[*age] += weight;
+            }
             total += weight;
         }
-        for (age, change) in changes.iter().enumerate().filter(|it| shared[it.0] > 0) {
+        for (age, change) in changes.iter().enumerate().filter(|&(age, _)| shared[age] > 0) {
             let share = shared[age] * ONE / total;
             self.precedent = self.precedent.max(share);
             let weight = share * share * share * recency(age) / (ONE * (change.files.len() as u64 + 2));
-            change.files.iter().for_each(|file| self.signals[*file].history += weight);
+            for file in &change.files {
+                self.signals[*file].history += weight;
+            }
         }
-        self.signals.iter_mut().for_each(|it| it.history = it.history.isqrt());
+        for signals in &mut self.signals {
+            signals.history = signals.history.isqrt();
+        }
         normalize(&mut self.signals, |it| &mut it.history);
     }
 

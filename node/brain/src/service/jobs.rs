@@ -48,7 +48,9 @@ pub(super) fn answer<B: Backend>(
         let ticket = runtime.request(name, subject);
         id = Some(ticket.map_err(|_| Failure::new(ExitCode::Refused, format!("{name} has no served paths")))?);
     }
-    if let Some(id) = id.filter(|_| request.cancel) {
+    if let Some(id) = id
+        && request.cancel
+    {
         runtime.cancel(name, id, subject).map_err(|error| match error {
             CancelError::Unknown => unknown(name),
             CancelError::NotOwn => Failure::new(ExitCode::Refused, format!("job {id} does not belong to {subject}"))

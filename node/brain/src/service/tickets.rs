@@ -80,7 +80,9 @@ impl Tickets {
         }
         let is_full = self.iter().filter(|it| is_own(it)).count() >= KEPT_PER_CALLER;
         let oldest = self.iter().position(|it| is_own(it) && !it.is_open());
-        if let Some(oldest) = oldest.filter(|_| is_full) {
+        if let Some(oldest) = oldest
+            && is_full
+        {
             self.0.remove(oldest);
         }
         *counter += 1;

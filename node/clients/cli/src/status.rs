@@ -69,11 +69,12 @@ fn text(report: &Status) -> String {
     for it in &report.unlisted_builds {
         let [role, name, build] = [&it.role, &it.name, &it.build_id].map(|it| escape::value(it));
         let remedy = format!("if you have installed it, run redlatch propose builds --{role} {build}");
-        text.push_str(&if it.is_certain {
-format!("UNLISTED BUILD on {role} {name}; {remedy}\n")
-} else {
-format!("cannot compare the build of {role} {name}, because the roster has only the digest of its list; {remedy}\n")
-});
+        let finding = if it.is_certain {
+            format!("UNLISTED BUILD on {role} {name}")
+        } else {
+            format!("cannot compare the build of {role} {name}, because the roster has only the digest of its list")
+        };
+        text.push_str(&format!("{finding}; {remedy}\n"));
     }
     for drift in &report.drifts {
         let name = &drift.repository;

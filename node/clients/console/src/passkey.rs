@@ -89,12 +89,11 @@ fn relying_party<'a>(key: &HumanKeyV1, constitution: &'a ConstitutionV1, origin:
 
 #[cfg(test)]
 mod tests {
+    use redlatch_types::Bytes;
     use redlatch_types::records::{RelyingPartyV1, Text};
-    use redlatch_types::{Bytes, Digest};
     use serde_json::json;
 
     use super::*;
-    use crate::ceremony::signature_options;
 
     const HERE: &str = "http://localhost:7480";
 
@@ -129,8 +128,7 @@ mod tests {
         ];
         let keys: Vec<&HumanKeyV1> = keys.iter().collect();
         let (rp_id, usable) = of_origin(&keys, &constitution, HERE).expect("two passkeys");
-        let ids = usable.iter().map(|key| &*key.credential_id.0);
-        let options = signature_options(&Digest([0xff; 32]), rp_id, ids);
+        let options = options(&Digest([0xff; 32]), rp_id, &usable);
         let expected = json!({
             "challenge": "_".repeat(42) + "8",
             "rpId": "here",

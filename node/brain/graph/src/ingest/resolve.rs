@@ -249,7 +249,9 @@ impl<'a> Resolver<'a> {
         let path = &self.files[id].path;
         let language = self.languages[id];
         let (first, rest) = target.split_once('/').unwrap_or((target, ""));
-        if let Some(files) = self.members(id, target).filter(|_| !path.ends_with(".java")) {
+        if let Some(files) = self.members(id, target)
+            && !path.ends_with(".java")
+        {
             return files;
         }
         let own = self.modules[id];

@@ -77,7 +77,9 @@ impl<'a> Call<'a> {
         let mut hidden = BTreeSet::new();
         for entry in own.iter().filter(|it| !it.body.is_audit()) {
             let body = &entry.body;
-            if let Some(of) = body.of.as_ref().filter(|_| self.reaches(body)) {
+            if let Some(of) = body.of.as_ref()
+                && self.reaches(body)
+            {
                 memory.successors.insert(of.clone(), entry.clone());
             }
             let answers_hidden = body.kind == Kind::Reply && body.of.as_ref().is_some_and(|it| hidden.contains(it));

@@ -107,11 +107,15 @@ fn votes(decision: &Decision) -> (Vec<&'static str>, Vec<Vec<String>>) {
         let vote_text = vote.verdict.clone().unwrap_or_else(|| vote.state.replace('_', " "));
         let mut row = vec![vote.verifier.clone(), vote.failure_domain.clone(), vote_text];
         let is_signer = decision.signers.contains(&vote.verifier);
-        row.extend(signed.then(|| if is_signer { "yes" } else { "-" }.to_owned()));
+        if signed {
+            row.push(if is_signer { "yes" } else { "-" }.to_owned());
+        }
         row
     };
     let mut headings = vec!["VERIFIER", "DOMAIN", "VOTE"];
-    headings.extend(signed.then_some("SIGNED"));
+    if signed {
+        headings.push("SIGNED");
+    }
     (headings, decision.votes.iter().map(row).collect())
 }
 

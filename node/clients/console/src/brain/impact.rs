@@ -109,12 +109,12 @@ fn show<'a>(answer: &Answer, blocks: impl Iterator<Item = &'a BlockV1>) -> Marku
 
 /// The counts in one line. It never says that a change is safe.
 fn headline(answer: &Answer) -> Markup {
-    let counts =
-        KINDS.iter().filter_map(|(kind, word)| match answer.hits.iter().filter(|it| it.kind == *kind).count() {
-            0 => None,
-            count if *kind == HitKind::CoChange => Some(format!("{} that may change along", counted(count, "file"))),
-            count => Some(counted(count, word)),
-        });
+    let count_of = |kind: HitKind| answer.hits.iter().filter(|hit| hit.kind == kind).count();
+    let counts = KINDS.iter().filter_map(|(kind, word)| match count_of(*kind) {
+        0 => None,
+        count if *kind == HitKind::CoChange => Some(format!("{} that may change along", counted(count, "file"))),
+        count => Some(counted(count, word)),
+    });
     let counts = Vec::from_iter(counts).join(", ");
     let is_truncated = answer.limits.iter().any(|it| it.kind == LimitKind::Truncated);
     html! {

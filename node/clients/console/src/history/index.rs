@@ -388,7 +388,8 @@ impl Index {
                 self.end_open(*state_time, Outcome::Expired);
             }
             Event::EpochPublished(_) => {
-                self.end_open(u64::MAX, self.acting_ground.map_or(Outcome::Voided, |_| Outcome::Stopped))
+                let outcome = if self.acting_ground.is_some() { Outcome::Stopped } else { Outcome::Voided };
+                self.end_open(u64::MAX, outcome);
             }
             Event::Frozen(digest, at, intent, _) => {
                 let action =
@@ -641,7 +642,10 @@ impl Index {
         match &event.change {
             MissionChange::Assigned(agent) => row.agent = agent.clone(),
             MissionChange::Closing(_, intents) => ended = intents,
-            MissionChange::Closed(packet) => (row.end, ended) = (Some(packet.disposition), &packet.ended_intents[..]),
+            MissionChange::Closed(packet) => {
+                row.end = Some(packet.disposition);
+                ended = &packet.ended_intents[..];
+            }
             _ => {}
         }
         for intent in ended {

@@ -63,7 +63,9 @@ async fn ask(door: &Door, request: Request) -> Reply<Found> {
     let work = async move { brain.ask(&sent, TIME_LIMIT).await };
     let outcome = door.questions.ask(&request, wait, work).await;
     let mut reply = reply(&request, outcome);
-    if let Some(id) = door.questions.id_of(&request).filter(|_| reply.state == State::Waiting) {
+    if let Some(id) = door.questions.id_of(&request)
+        && reply.state == State::Waiting
+    {
         reply.next.text += &format!(" In `jobs`, this call has the id {id}.");
     }
     reply

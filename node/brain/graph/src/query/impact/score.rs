@@ -177,17 +177,23 @@ fn add_links(snapshot: &Snapshot, target: FileId, all: &mut [Signals]) -> Result
     for link in users.iter().chain(&used).filter(|it| is_test(it.file) != is_test(target)) {
         raise(&mut all[link.file].test_link, ONE * u64::from(link.weight) / (u64::from(link.weight) + 48));
     }
-    users.iter().for_each(|it| raise(&mut all[it.file].usage, root(it.weight.into(), incoming)));
+    for link in &users {
+        raise(&mut all[link.file].usage, root(link.weight.into(), incoming));
+    }
     let mut shared = BTreeMap::<FileId, u64>::new();
     let mut total = ONE / 10;
     for link in used {
         raise(&mut all[link.file].dependency, root(link.weight.into(), outgoing));
         let others = snapshot.dependants(link.file)?;
         let rarity = ONE / others.len().max(1) as u64;
-        others.iter().for_each(|it| *shared.entry(it.file).or_default() += rarity);
+        for other in &others {
+            *shared.entry(other.file).or_default() += rarity;
+        }
         total += rarity;
     }
-    shared.into_iter().for_each(|(file, sum)| raise(&mut all[file].kinship, ONE * sum / total));
+    for (file, sum) in shared {
+        raise(&mut all[file].kinship, ONE * sum / total);
+    }
     Ok(())
 }
 
@@ -200,9 +206,13 @@ fn add_path(snapshot: &Snapshot, target: FileId, all: &mut [Signals]) -> Result<
         let files = snapshot.postings(Field::Path, &term)?;
         // A word that no other path has says nothing about the others.
         let rarity = if files.len() > 1 { rank::log2(ONE * all.len() as u64 / files.len() as u64) } else { ONE };
-        files.iter().for_each(|it| *shared.entry(it.0).or_default() += rarity);
+        for (file, _) in &files {
+            *shared.entry(*file).or_default() += rarity;
+        }
         total += rarity;
     }
-    shared.into_iter().for_each(|(file, sum)| raise(&mut all[file].path, ONE * sum / total));
+    for (file, sum) in shared {
+        raise(&mut all[file].path, ONE * sum / total);
+    }
     Ok(())
 }
