@@ -34,8 +34,8 @@ const CLASSIFIERS: &[(&str, &str)] = &[
     // Git, and the gate's lines in git's output.
     ("deploy/admin/src/dev/copy.rs", "stderr"),
     ("deploy/admin/src/doctor/access.rs", "messages"),
-    ("node/clients/client/src/services/attest/checkout.rs", "messages"),
-    ("node/clients/client/src/services/attest/checkout.rs", "stderr"),
+    ("node/clients/client/src/checkout.rs", "messages"),
+    ("node/clients/client/src/checkout.rs", "stderr"),
     ("node/clients/client/src/git.rs", "stderr"),
     ("node/clients/client/src/git/transport.rs", "messages"),
     ("node/clients/client/src/push.rs", "messages"),
@@ -44,7 +44,7 @@ const CLASSIFIERS: &[(&str, &str)] = &[
     ("sim/lab/src/bench/decide/candidate.rs", "messages"),
     ("sim/lab/src/demo/repository.rs", "messages"),
     // Git LFS.
-    ("node/clients/client/src/services/attest/checkout/lfs.rs", "reason"),
+    ("node/clients/client/src/checkout/lfs.rs", "reason"),
     ("node/clients/client/src/work/land/lfs.rs", "messages"),
     // Nodes, the sentinel and the journal. Released builds send only a text.
     ("node/clients/client/src/govern/approve/reason.rs", "reason"),

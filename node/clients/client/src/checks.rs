@@ -12,13 +12,13 @@ use redlatch_types::records::{GateReceiptV1, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, Name};
 
 use crate::answer::{CheckLog, CheckTry, CommitChecks, Decimal};
+use crate::checkout::{self, source};
 use crate::client::Client;
 use crate::clone::{self, Remote};
 use crate::escape;
 use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectId, listed_refs};
 use crate::progress::Reporter;
-use crate::services::attest::{checkout, source};
 
 /// How many lines of a log a failure shows.
 const END_LINES: usize = 30;

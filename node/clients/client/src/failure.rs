@@ -140,6 +140,11 @@ pub(crate) fn usage(text: &str) -> Failure {
     Failure::new(ExitCode::Usage, text)
 }
 
+/// The failure for an error of the operating system.
+pub(crate) fn failed(what: &str, error: &std::io::Error) -> Failure {
+    Failure::new(ExitCode::Error, format!("cannot {what}: {error}"))
+}
+
 #[cfg(test)]
 mod tests {
     use redlatch_types::Digest;

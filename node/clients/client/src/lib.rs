@@ -42,6 +42,7 @@ mod work;
 // What several of those folders share.
 pub mod answer;
 pub mod authenticator;
+mod checkout;
 pub mod checks;
 pub mod client;
 mod clone;

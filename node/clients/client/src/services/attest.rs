@@ -9,17 +9,14 @@
 //! The new clone has no hooks, filters, submodules or branches. Its files are byte for byte those of the commit. The command
 //! is not sandboxed: it runs with all rights of the caller. So runners need hosts of their own.
 
-pub(crate) mod checkout;
 mod children;
 pub(crate) mod ci;
-pub(crate) mod history;
 mod hosts;
 pub(crate) mod isolated;
 pub(crate) mod observe;
 mod pipes;
 pub(crate) mod setup;
 mod shell;
-pub(crate) mod source;
 
 use std::fs::{self, File};
 use std::os::unix::process::ExitStatusExt;
@@ -35,9 +32,11 @@ use redlatch_types::{Bytes, Canonical, Digest, Name};
 use rustix::process::Pid;
 
 use crate::answer::Attested;
+pub(crate) use crate::checkout;
+use crate::checkout::source;
 use crate::client::{Client, Signer, random};
 use crate::environment;
-use crate::failure::{Failure, Unsuccessful};
+use crate::failure::{Failure, Unsuccessful, failed};
 use crate::git::{Git, ObjectId};
 use crate::in_force::repository_at;
 use crate::limits::bounded;
@@ -565,10 +564,6 @@ fn receipt(
         evidence_refs: arguments.evidence_refs.clone(),
         check_optional: None,
     }
-}
-
-fn failed(what: &str, error: &std::io::Error) -> Failure {
-    Failure::new(ExitCode::Error, format!("cannot {what}: {error}"))
 }
 
 #[cfg(test)]

@@ -31,6 +31,7 @@ pub use checkout::{Change, Checkout};
 pub(crate) use checkout::{compare, object_id};
 pub use packet::{Packet, Remark, SeatOrders};
 
+use crate::checkout::source;
 use crate::client::request::Request;
 use crate::client::{Client, Signer};
 use crate::clone::Remote;
@@ -38,7 +39,6 @@ use crate::failure::{Failure, refused, unexpected_answer};
 use crate::git::ObjectId;
 use crate::in_force::InForce;
 use crate::progress::Reporter;
-use crate::services::attest::source;
 use crate::work::mission::facts::{MissionFacts, act};
 use crate::work::mission::{Act, Claim};
 

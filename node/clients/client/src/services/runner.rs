@@ -38,12 +38,13 @@ pub use redlatch_journal::evidence::EvidenceJob;
 pub use release::ProvenRelease;
 pub use review::{Material, ProvenLanding};
 
+use crate::checkout::{self, source};
 use crate::checks::cause::{SETUP_OUTAGE, has_finding};
 use crate::client::Client;
 use crate::failure::{Failure, refused};
 use crate::progress::Reporter;
 use crate::services::attest::isolated::{Ran, Workspace};
-use crate::services::attest::{Attest, Cache, CiReader, Sandbox, checkout, ci, source};
+use crate::services::attest::{Attest, Cache, CiReader, Sandbox, ci};
 use crate::services::duty::through_outage;
 
 /// How often a result is delivered at most while gate or nodes are down.

@@ -17,12 +17,13 @@ use redlatch_types::records::{
 use redlatch_types::{Bytes, Digest, Envelope, MissionNumber, Name, Record, Refusal};
 
 use crate::answer::MissionChanged;
+use crate::checkout::source;
 use crate::client::{Client, Signer};
 use crate::escape;
 use crate::failure::{Failure, FailureCause, refused};
 use crate::progress::{Progress, Reporter};
 use crate::services::attest::isolated::Workspace;
-use crate::services::attest::{self, Attest, Cache, DedicatedProcess, Sandbox, source};
+use crate::services::attest::{self, Attest, Cache, DedicatedProcess, Sandbox};
 use crate::work::mission::facts::{MissionFacts, fetch_head};
 use crate::work::mission::question::current_branch;
 use crate::work::mission::target::{self, Seen, Sources};

@@ -18,14 +18,14 @@ use redlatch_types::records::{
 use redlatch_types::{Bytes, Canonical, Digest, Envelope};
 use tempfile::TempDir;
 
-use super::checkout::kept::{self, KeptFiles};
-use super::checkout::lfs::LfsFiles;
-use super::checkout::tags;
 use super::ci::{self, CiReader};
-use super::history::History;
 use super::observe::{Observer, Seen};
 use super::setup::{Setup, SetupEnd, Setups};
-use super::{Attest, CommandEnd, Hosts, Run, checkout, failed, findings, lacks, receipt, source};
+use super::{Attest, CommandEnd, Hosts, Run, failed, findings, lacks, receipt};
+use crate::checkout::history::History;
+use crate::checkout::kept::{self, KeptFiles};
+use crate::checkout::lfs::LfsFiles;
+use crate::checkout::{self, source, tags};
 use crate::clone::Remote;
 use crate::failure::Failure;
 use crate::git::{Git, ObjectFormat, ObjectId};

@@ -9,14 +9,14 @@ use redlatch_types::{Bytes, Digest, Name};
 use tempfile::TempDir;
 
 use super::{Assignment, bytes, through_outage};
+use crate::checkout::history::History;
+use crate::checkout::lfs::{LfsError, LfsFiles};
+use crate::checkout::{self, tags};
 use crate::clone::Remote;
 use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectFormat, ObjectId};
 use crate::progress::Reporter;
 use crate::push::{self, Stored};
-use crate::services::attest::checkout::lfs::{LfsError, LfsFiles};
-use crate::services::attest::checkout::{self, tags};
-use crate::services::attest::history::History;
 
 /// Most bytes of a diff that a reviewer gets.
 const DIFF_BYTES_MAX: u64 = 4 << 20;

@@ -7,8 +7,8 @@ use redlatch_types::Refusal;
 use redlatch_types::records::{DebriefV1, LongText, RunActV1, RunEnd};
 
 use super::{Assignment, Checkout};
+use crate::checkout::lfs::LfsError;
 use crate::failure::{Failure, FailureCause, refused};
-use crate::services::attest::checkout::lfs::LfsError;
 use crate::work::land::Land;
 
 /// Refusals that say nothing about the commit. Either they pass, or the journal ends the run by itself.

@@ -12,6 +12,8 @@ use redlatch_types::records::{AuthorityVariant, ProtectionV1, SovereignActionInt
 use redlatch_types::{Bytes, Digest, IntentDigest, SubjectId};
 use tempfile::TempDir;
 
+use crate::checkout::history::History;
+use crate::checkout::{self, tags};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::git::Git;
@@ -19,8 +21,6 @@ use crate::in_force::InForce;
 use crate::intent::frozen::fetch_intent;
 use crate::progress::Reporter;
 use crate::services::attest::Artifacts;
-use crate::services::attest::checkout::{self, tags};
-use crate::services::attest::history::History;
 use crate::services::duty::{Packet, Remark, compare, object_id, unproven};
 
 /// Most bytes of one document in a packet.

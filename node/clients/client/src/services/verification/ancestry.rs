@@ -8,12 +8,12 @@ use std::path::Path;
 use redlatch_types::records::{GitRef, ProtectionV1, Text};
 use redlatch_types::{Name, Refusal};
 
+use crate::checkout::{self, source};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::git::{Git, GitError};
 use crate::in_force::InForce;
 use crate::progress::Reporter;
-use crate::services::attest::{checkout, source};
 use crate::work::mission::hints;
 
 /// How many branches of a clone are compared with the journal, the newest first.

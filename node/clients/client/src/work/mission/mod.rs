@@ -49,6 +49,7 @@ use redlatch_types::records::{
 use redlatch_types::{Bytes, Canonical, Digest, EventId, MissionNumber, Name, Refusal, ResourceId};
 
 use crate::answer::MissionChanged;
+use crate::checkout::source;
 use crate::client::request::{Content, Request};
 use crate::client::{Client, Signer, Stamp};
 use crate::clone::Remote;
@@ -57,7 +58,6 @@ use crate::git::Git;
 use crate::in_force::InForce;
 use crate::progress::Reporter;
 use crate::push;
-use crate::services::attest::source;
 use brief::{Caller, names, text};
 use facts::{MissionFacts, fetch_head, fetch_live_state, fetch_state};
 

@@ -12,12 +12,12 @@ use redlatch_gate::config::GateConfig;
 use redlatch_types::records::ContractV1;
 
 use super::target::{ABSENT, Seen, Sources};
+use crate::checkout::source;
 use crate::client::Client;
 use crate::clone::{self, without_login};
 use crate::failure::Failure;
 use crate::git::Git;
 use crate::in_force::InForce;
-use crate::services::attest::source;
 
 /// The default branch of a repository that cannot be read.
 const ASSUMED_BRANCH: &str = "main";

@@ -17,6 +17,8 @@ use serde_json::{Value, json};
 
 use super::brief::Brief;
 use super::{NewRelease, order};
+use crate::checkout::lfs::{POINTER_BYTES_LIMIT, Pointer};
+use crate::checkout::{self, tags};
 use crate::client::Client;
 use crate::clone::{self, Remote};
 use crate::environment::blocking;
@@ -25,8 +27,6 @@ use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectFormat, ObjectId};
 use crate::landed::not_landed;
 use crate::progress::Reporter;
-use crate::services::attest::checkout::lfs::{POINTER_BYTES_LIMIT, Pointer};
-use crate::services::attest::checkout::{self, tags};
 use crate::services::attest::self_checking;
 use crate::work::call::transfer::Store;
 

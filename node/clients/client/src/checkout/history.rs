@@ -11,9 +11,9 @@ use std::time::Duration;
 use redlatch_base::file::{self, Access};
 use redlatch_types::Digest;
 
-use super::{checkout, failed};
+use crate::checkout;
 use crate::environment::blocking;
-use crate::failure::Failure;
+use crate::failure::{Failure, failed};
 use crate::git::{Git, ObjectFormat};
 use crate::progress::Reporter;
 

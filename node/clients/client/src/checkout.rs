@@ -9,8 +9,10 @@
 
 #[cfg(test)]
 mod clone_tests;
-pub(super) mod kept;
+pub(crate) mod history;
+pub(crate) mod kept;
 pub(crate) mod lfs;
+pub(crate) mod source;
 pub(crate) mod tags;
 
 use std::collections::BTreeMap;
@@ -25,11 +27,10 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
 use redlatch_link::fetch_checks::checked_fetch;
 
+use self::history::History;
 use self::lfs::LfsFiles;
-use super::failed;
-use super::history::History;
 use crate::escape;
-use crate::failure::Failure;
+use crate::failure::{Failure, failed};
 use crate::git::{self, Git, GitError, ObjectFormat, ObjectId};
 use crate::progress::Reporter;
 
@@ -150,7 +151,7 @@ fn has_attributes(listed: &[u8]) -> bool {
 }
 
 /// Removes the folder of a check. A command may have left read-only folders in it, as Go's module cache does.
-pub(super) fn remove(work: &Path, reporter: &Reporter) {
+pub(crate) fn remove(work: &Path, reporter: &Reporter) {
     let mut folders = vec![work.to_owned()];
     while let Some(folder) = folders.pop() {
         // If this fails, the removal reports the cause.
