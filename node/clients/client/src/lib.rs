@@ -27,6 +27,18 @@
 //!
 //! [`Client::land`], [`Client::raise_red`] and [`receipt::verify`] have examples too. `examples/land.rs` is a whole program.
 //!
+//! The source has four folders, called rooms. The crate's root exports their modules, so no public path names a room.
+//!
+//! | room | purpose | modules |
+//! |---|---|---|
+//! | `work` | what agents do | [`land`], [`queue`], [`mission`], [`release`], [`call`], [`brain`] |
+//! | `govern` | what persons decide | [`propose`], [`approve`], [`deciders`], [`governance`], [`red`], [`autonomy`] |
+//! | `inspect` | reading and verifying | [`status`], [`health`], [`observe`], [`manifest`], [`audit`], [`block`], [`trust_policy`] |
+//! | `services` | what enrolled services run | [`runner`], [`attest`], [`trial`], [`duty`], [`effect`], the queue's carrier, the verification of missions |
+//!
+//! The modules beside the rooms are shared, and import from no room. A module in a room may use a module in another room,
+//! but modules never import each other in a circle.
+//!
 //! The client has no authority of its own. It signs commands with the key of the configured subject. What it returns is
 //! verified here, or marked as unproven.
 //!
@@ -39,7 +51,7 @@ mod inspect;
 mod services;
 mod work;
 
-// What several of those folders share.
+// What the rooms share.
 pub mod answer;
 pub mod authenticator;
 mod checkout;
