@@ -30,9 +30,9 @@ use crate::progress::Progress;
 use crate::push;
 
 /// How long the FreezeIntent command is valid, in state time.
-pub(super) const COMMAND_TTL_MS: u64 = 10 * 60 * 1_000;
+pub(in crate::work::land) const COMMAND_TTL_MS: u64 = 10 * 60 * 1_000;
 /// How long persons have to decide, without `--wait`.
-pub(super) const REVIEW_TIME: Duration = Duration::from_secs(60 * 60);
+pub(in crate::work::land) const REVIEW_TIME: Duration = Duration::from_secs(60 * 60);
 /// How often the receipts are sent again while waiting for a decision.
 const RECEIPTS_RESEND_INTERVAL: Duration = Duration::from_secs(2);
 /// The longest time that a ballot takes. With less time left, the landing is not proposed again.
@@ -41,12 +41,12 @@ const BALLOT_TIME: Duration = Duration::from_secs(30);
 const PROPOSAL_PAUSE: Duration = Duration::from_secs(10);
 
 /// Gets one landing decided.
-pub(super) struct Proposer<'a> {
-    pub(super) client: &'a Client,
-    pub(super) signer: &'a Signer,
-    pub(super) in_force: &'a InForce,
-    pub(super) plan: &'a Plan<'a>,
-    pub(super) checked: Checked,
+pub(in crate::work::land) struct Proposer<'a> {
+    pub(in crate::work::land) client: &'a Client,
+    pub(in crate::work::land) signer: &'a Signer,
+    pub(in crate::work::land) in_force: &'a InForce,
+    pub(in crate::work::land) plan: &'a Plan<'a>,
+    pub(in crate::work::land) checked: Checked,
 }
 
 impl<'a> Proposer<'a> {
@@ -54,7 +54,7 @@ impl<'a> Proposer<'a> {
     ///
     /// # Errors
     /// [`Failure`] with the cause. The intent can then no longer commit, unless the failure is indeterminate.
-    pub(super) async fn commit(&self) -> Result<(Watch<'a>, CommitLeaf), Failure> {
+    pub(in crate::work::land) async fn commit(&self) -> Result<(Watch<'a>, CommitLeaf), Failure> {
         match self.propose_until_commit().await {
             Err(failure) if self.is_scope_stale(&failure).await => {
                 Err(Cause::over(Refusal::StaleScope, "persons have changed a block of the repository")
@@ -293,7 +293,7 @@ impl<'a> Proposer<'a> {
 }
 
 /// Who decides the proposal. `None` if the journal refuses it.
-pub(super) fn variant(in_force: &InForce, proposal: &ProposalV1) -> Option<AuthorityVariant> {
+pub(in crate::work::land) fn variant(in_force: &InForce, proposal: &ProposalV1) -> Option<AuthorityVariant> {
     let mode = in_force.epoch.active_mode;
     let payload = &proposal.payload;
     let clauses = &in_force.constitution.policy_clauses;
@@ -315,7 +315,7 @@ fn lifetime_ms(variant: Option<AuthorityVariant>, wait: Option<Duration>, effect
 }
 
 /// The intent that a FreezeIntent command has frozen.
-pub(super) fn accepted_intent(
+pub(in crate::work::land) fn accepted_intent(
     submitted: Submitted,
     explain: impl FnOnce(Refusal) -> Failure,
 ) -> Result<IntentDigest, Failure> {

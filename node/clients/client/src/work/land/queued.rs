@@ -1,16 +1,18 @@
 //! Hands a landing to the service of its gate, as a signed request.
 
+pub(super) mod follow;
+
 use std::time::Duration;
 
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_types::event::Accepted;
-use redlatch_types::limits::{QUEUE_LEVEL, REQUEST_TTL_MS_MAX, REQUESTS_OPEN_PER_SUBJECT_MAX};
+use redlatch_types::limits::{REQUEST_TTL_MS_MAX, REQUESTS_OPEN_PER_SUBJECT_MAX};
 use redlatch_types::records::{ActionPayload, AuthorityVariant, GitRef, LandingMethod, LandingRequestV1, QueueActV1};
 use redlatch_types::{Bytes, Digest, MissionNumber, Refusal, SubjectId};
 
 use super::decision::{COMMAND_TTL_MS, REVIEW_TIME, variant};
-use super::{Land, Plan, RETRY_PAUSE, Start, announce, branch, checks, rebase, resume, send_candidate};
+use super::*;
 use crate::client::{Client, Signer};
 use crate::failure::{Failure, refused, unexpected_answer, usage};
 use crate::git::ObjectId;
@@ -21,56 +23,6 @@ use crate::intent::request_end::{already_contained, freeze_failure};
 
 /// How long a gate's service may take to call a new leader.
 pub(super) const CARRIER_WAIT: Duration = Duration::from_secs(5);
-
-/// Who carries a landing.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Route {
-    /// The gate's service if it runs, and otherwise this process.
-    Any,
-    /// Only the gate's service.
-    Queue,
-    /// Only this process.
-    Direct,
-}
-
-/// The gate whose service is to carry the landing. An open request for the same commit keeps it in the queue.
-///
-/// # Errors
-/// [`Failure`] if the landing needs the queue, and cannot use it.
-pub(super) async fn carrier(
-    client: &Client,
-    (signer, in_force): (&Signer, &InForce),
-    (arguments, route): (&Land, Route),
-    (branch, commit): (&GitRef, &ObjectId),
-) -> Result<Option<SubjectId>, Failure> {
-    let is_needed = route == Route::Queue || arguments.method.is_some();
-    let needs = |what: &str| format!("--detach, --merge and --squash need the landing queue, {what}");
-    let obstacle = if in_force.feature_level < QUEUE_LEVEL {
-        usage(&needs(&format!("which needs feature level {QUEUE_LEVEL}"))).hint("an operator runs redlatch raise-level")
-    } else if !in_force.constitution.protects(branch) {
-        usage(&needs("which has only protected refs")).hint(format!("use git push for {}", branch.reference))
-    } else if !is_needed && (route == Route::Direct || resume::has_own_build(client, signer, arguments, commit).await) {
-        return Ok(None);
-    } else {
-        let gate = arguments.executor.clone().map_or_else(|| in_force.only_gate(&branch.repository), Ok);
-        let started = Monotonic::now();
-        while let Ok(gate) = &gate {
-            let listing = client.clone().listing(branch.repository.as_str(), false).await?;
-            let mut own = listing.entries.iter().filter(|(it, _)| it.agent == signer.subject.subject_id);
-            if listing.is_carried_by(gate) || own.any(|(it, _)| it.request.land.new.0 == commit.bytes()) {
-                return Ok(Some(gate.clone()));
-            } else if !is_needed || started.elapsed() >= CARRIER_WAIT {
-                break;
-            }
-            world::sleep(RETRY_PAUSE).await;
-        }
-        gate.err().unwrap_or_else(|| {
-            Failure::new(ExitCode::Unavailable, format!("unavailable: {}", needs("but no git gate's service runs")))
-                .hint("start redlatch gate watch or redlatch gate relay, or land without these options")
-        })
-    };
-    if is_needed { Err(obstacle) } else { Ok(None) }
-}
 
 /// Pushes the candidate, and submits the request. Returns its id, and whether it is new.
 pub(super) async fn submit(
@@ -188,4 +140,16 @@ fn fork_point(client: &Client, plan: &Plan<'_>) -> Result<Bytes, Failure> {
         let what = "the commit and the branch have no common history";
         Cause::over(Refusal::UnlandableCandidate, what).failure().hint("check --repo and --ref")
     })
+}
+
+/// Submits a request, and follows it.
+pub(super) async fn through_queue(
+    client: &Client,
+    who: (&Signer, &InForce),
+    arguments: &Land,
+    mut plan: Plan<'_>,
+) -> Result<Attempt, Failure> {
+    let (id, is_new) = request::submit(client, who, arguments, &mut plan).await?;
+    client.report(Progress::Queued(id));
+    Follower::new(client, who, &plan, id).run(arguments, is_new).await
 }

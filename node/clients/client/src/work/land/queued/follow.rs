@@ -41,7 +41,7 @@ struct Followed<'a> {
 }
 
 /// Follows one request.
-pub(super) struct Follower<'a> {
+pub(in crate::work::land) struct Follower<'a> {
     client: &'a Client,
     signer: &'a Signer,
     in_force: &'a InForce,
@@ -62,7 +62,12 @@ pub(super) struct Follower<'a> {
 }
 
 impl<'a> Follower<'a> {
-    pub(super) fn new(client: &'a Client, who: (&'a Signer, &'a InForce), plan: &'a Plan<'a>, id: Digest) -> Self {
+    pub(in crate::work::land) fn new(
+        client: &'a Client,
+        who: (&'a Signer, &'a InForce),
+        plan: &'a Plan<'a>,
+        id: Digest,
+    ) -> Self {
         Follower {
             client,
             signer: who.0,
@@ -84,7 +89,7 @@ impl<'a> Follower<'a> {
     ///
     /// # Errors
     /// [`Failure`] with the cause. The request can then no longer land, unless the failure is indeterminate.
-    pub(super) async fn run(mut self, arguments: &Land, is_own: bool) -> Result<Attempt, Failure> {
+    pub(in crate::work::land) async fn run(mut self, arguments: &Land, is_own: bool) -> Result<Attempt, Failure> {
         let client = self.client;
         let started = Monotonic::now();
         let mut answered_at = started;

@@ -1,0 +1,103 @@
+//! Says where a commit has landed, and how it reaches `origin` and the caller's own branch.
+
+use super::*;
+use crate::answer::Location;
+
+use crate::clone::{self, without_login};
+use crate::escape::shell_word;
+use crate::git::{Git, ObjectId};
+
+/// The addresses of the gated repository, and of the clone's `origin`.
+pub(super) struct Addresses {
+    gated: String,
+    origin: Option<String>,
+}
+
+pub(super) fn addresses(git: &Git, remote: &str) -> Addresses {
+    let resolved = |url: String| {
+        let near = git.folder().join(url.strip_prefix("file://").unwrap_or(&url));
+        near.canonicalize().map_or_else(|_| without_login(&url), |it| it.display().to_string())
+    };
+    let gated = resolved(clone::url(git, remote));
+    let origin = Some(clone::url(git, "origin")).filter(|it| it != "origin").map(resolved);
+    Addresses { gated, origin }
+}
+
+/// The location of a commit that has landed on `reference`. `is_relayed` says that the repository is on a forge.
+pub(super) fn of(
+    git: &Git,
+    (addresses, reference): (&Addresses, &str),
+    commit: &ObjectId,
+    is_relayed: bool,
+) -> Location {
+    let address = addresses.gated.clone();
+    let origin = &addresses.origin;
+    let is_origin = origin.as_ref().is_some_and(|it| *it == address || is_relayed && project(it) == project(&address));
+    let word = shell_word(reference);
+    let lacks_commit = git.run(&["rev-list", "-1", &commit.to_string(), "^HEAD", "--"]).is_ok_and(|it| !it.is_empty());
+    let source = if is_origin { "origin" } else { &address };
+    Location {
+        push_command: (origin.is_some() && !is_origin).then(|| format!("git push origin {commit}:{word}")),
+        pull_command: lacks_commit.then(|| format!("git pull --rebase {} {word}", shell_word(source))),
+        is_origin,
+        address,
+    }
+}
+
+/// The host and the path in a URL of a forge. They are the same for https and ssh.
+fn project(url: &str) -> String {
+    let rest = url.split_once("://").map_or(url, |it| it.1);
+    let rest = rest.split_once('@').map_or(rest, |it| it.1);
+    rest.trim_end_matches('/').trim_end_matches(".git").replacen(':', "/", 1)
+}
+
+/// How one attempt has ended, unless it has failed.
+pub(super) enum Attempt {
+    /// The answer, and the failure that the gate reports after the push.
+    Committed(Box<Landed>, Option<Failure>),
+    /// The gate's service has stopped before the first intent, and the request is withdrawn.
+    ServiceStopped,
+}
+
+pub(super) fn report(
+    plan: &Plan<'_>,
+    (old, commit): (&Bytes, &ObjectId),
+    (intent, commit_leaf): (IntentDigest, &CommitLeaf),
+    outcome: Option<(u64, OutcomeKind)>,
+    (addresses, is_relayed): (&location::Addresses, bool),
+) -> Attempt {
+    let outcome_word = outcome.map_or("not_reported_yet", |(_, kind)| kind.word());
+    let failure = outcome.and_then(|(_, kind)| outcome_failure(&plan.land.resource, intent, kind));
+
+    let answer = Landed {
+        intent,
+        transaction: commit_leaf.transaction.to_string(),
+        marker: commit_leaf.marker.0.into(),
+        position: commit_leaf.position.into(),
+        repository: plan.land.resource.repository.to_string(),
+        r#ref: plan.land.resource.reference.to_string(),
+        old: hex::encode(&old.0),
+        new: commit.to_string(),
+        outcome: outcome_word.to_owned(),
+        outcome_position: outcome.map(|(position, _)| Decimal(position)),
+        creates_protected_ref: plan.creates_protected_ref,
+        location: location::of(&plan.git, (addresses, plan.land.resource.reference.as_str()), commit, is_relayed),
+    };
+    Attempt::Committed(Box::new(answer), failure)
+}
+
+/// The failure for an outcome other than `done`. Git accepted the push, but something else has moved the branch since.
+pub(super) fn outcome_failure(branch: &GitRef, intent: IntentDigest, outcome: OutcomeKind) -> Option<Failure> {
+    let GitRef { repository, reference } = branch;
+    let text = match outcome {
+        OutcomeKind::Done => return None,
+        OutcomeKind::Failed => {
+            format!("the git gate reports that {reference} of {repository} is not at the commit")
+        }
+        OutcomeKind::OutcomeUnknown => {
+            format!("the git gate cannot tell whether the commit landed on {reference} of {repository}")
+        }
+    };
+    let hint = format!("look at the branch, then run redlatch intent show {intent}");
+    Some(Failure::new(ExitCode::Error, text).hint(hint))
+}
