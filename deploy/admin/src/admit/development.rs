@@ -14,11 +14,11 @@ use redlatch_model::config::NodeConfig;
 use redlatch_types::SubjectId;
 
 use super::change::Newcomer;
+use crate::found::configs::runner::Sandbox;
 use crate::found::configs::{BRAIN_FILE, EFFECTOR_FILE, HostSettings, Repository};
 use crate::found::enrol::enrol_locally;
 use crate::found::enrolment::{Enrolment, PartyRole, check_name};
 use crate::found::init::configs::listen;
-use crate::found::init::runner::Sandbox;
 use crate::found::install::public_file::PublicFile;
 use crate::{approvers, dev};
 

@@ -17,9 +17,9 @@ use redlatch_client::Failure;
 use redlatch_types::records::{BundleV1, GenesisV1, PartyCertificate, fingerprint};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, SigningKey};
 
+use super::genesis::try_genesis;
 use super::plan::{self, Plan};
 use super::{certificates, genesis};
-use crate::found::init::try_genesis;
 
 /// A bundle whose parts fit together.
 #[derive(Clone, Debug)]

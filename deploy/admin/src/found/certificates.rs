@@ -16,7 +16,7 @@ use redlatch_types::{Bytes, Digest, OrganismId};
 use super::enrolment::Enrolment;
 use super::plan::Plan;
 
-pub(super) use crate::found::init::certificates::Authority;
+pub(super) use super::authority::Authority;
 
 /// The identity in the certificate of a party.
 ///

@@ -15,9 +15,9 @@ use redlatch_types::records::{AttestationClass, ORGANISM_REALM, Text};
 use redlatch_types::sentinel_rules::EVERY_ADDED;
 use redlatch_types::{Digest, Name};
 
+use super::configs::stops::own_resources;
 use super::enrolment::{Enrolment, PartyRole};
 use super::plan::{Passkey, Plan};
-use crate::found::init::stops::own_resources;
 
 /// Approvals of verifiers that a decision needs, and their failure domains (the kernel's minimum).
 const VOTES_REQUIRED: usize = 3;

@@ -7,11 +7,15 @@
 //!
 //! `redlatch init --dev` and `redlatch install` use the same functions.
 
+mod process;
+pub(crate) mod runner;
+pub(crate) mod stops;
+pub(crate) mod verifiers;
+
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
-use minicbor::{Decode, Encode};
 use redlatch_base::config;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::transport::Tls;
@@ -26,55 +30,18 @@ use serde::Serialize;
 
 use super::bundle::Bundle;
 use super::enrolment::{Enrolment, PartyRole};
-use super::init::runner;
 use super::plan::Plan;
 use super::provider::Provider;
 use super::{certificates, genesis};
-use crate::found::init::stops;
-use crate::found::init::verifiers::{self, Candidates, GitHost};
 pub(crate) use crate::services::{EFFECTOR_FILE, FORGE_FILE};
+pub(crate) use process::{Addresses, ProcessFiles};
+use verifiers::{Candidates, GitHost};
 
 /// The configuration of the brain's service.
 pub(crate) const BRAIN_FILE: &str = "brain.toml";
 
 /// Pinned public keys of all seats: the section `[tls.pins]`.
 pub(crate) type Pins = BTreeMap<String, Vec<String>>;
-
-/// The files of one process, as its configuration names them.
-pub(crate) struct ProcessFiles {
-    /// Folder of the store, or of a client's state.
-    pub(crate) data: PathBuf,
-    pub genesis: PathBuf,
-    pub(crate) policy: PathBuf,
-    /// Folder with the signing keys.
-    pub keys: PathBuf,
-    /// The list of allowed builds. Empty if every build may run.
-    pub(crate) builds: PathBuf,
-    pub tls: Tls,
-}
-
-/// The addresses at which the processes reach each other, as `host:port`.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[cbor(map)]
-pub(crate) struct Addresses {
-    /// Nodes, for other nodes, by name.
-    #[n(0)]
-    pub peers: BTreeMap<String, String>,
-    /// Nodes, for all other callers, by name.
-    #[n(1)]
-    pub nodes: BTreeMap<String, String>,
-    /// Verifiers by name.
-    #[n(2)]
-    pub verifiers: BTreeMap<String, String>,
-    #[n(3)]
-    pub sentinel: String,
-    /// The actuator, for the sentinel.
-    #[n(4)]
-    pub(crate) red_line: String,
-    /// The actuator, for gates and operators.
-    #[n(5)]
-    pub(crate) hold_line: String,
-}
 
 impl Addresses {
     /// The addresses of a production organism: the enrolled hosts, with the ports of docs/operate/deployment.md.

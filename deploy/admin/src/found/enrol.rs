@@ -13,6 +13,8 @@ use std::path::{Path, PathBuf};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use clap::Args;
+use rand_chacha::ChaCha20Rng;
+use rand_core::RngCore;
 use rcgen::{KeyPair, PublicKeyData};
 use redlatch_base::build_id::build_id_of;
 use redlatch_base::exit::ExitCode;
@@ -25,12 +27,11 @@ use redlatch_terminal::pasted;
 use redlatch_types::{FailureDomain, OrganismId};
 use zeroize::Zeroizing;
 
+use super::authority::request;
 use super::certificates;
 use super::enrolment::{self, Enrolment, PartyRole};
 use super::system::{System, run, sibling_program};
 use crate::Advised;
-use crate::found::init::certificates::request;
-use crate::found::init::keys::create_passphrase;
 
 /// Options of `redlatch enrol`.
 #[derive(Args)]
@@ -263,6 +264,17 @@ fn passphrase(path: &Path) -> Result<(), Failure> {
         Err(FileError::Missing { .. }) => create_passphrase(path, &mut world::rng()),
         found => Ok(found.map(drop)?),
     }
+}
+
+/// Creates the passphrase that encrypts a verifier's key shares.
+///
+/// # Errors
+/// [`Failure`] if the file exists or cannot be written.
+pub(crate) fn create_passphrase(path: &Path, rng: &mut ChaCha20Rng) -> Result<(), Failure> {
+    let mut random_bytes = Zeroizing::new([0; 32]);
+    rng.fill_bytes(&mut random_bytes[..]);
+    let text = Zeroizing::new(hex::encode(&random_bytes[..]));
+    Ok(file::create_file(path, text.as_bytes(), Access::Private)?)
 }
 
 /// Reads the private TLS key, or creates it.

@@ -20,11 +20,11 @@ use redlatch_types::records::{AttestationClass, HumanKeyV1, Text};
 use redlatch_types::{Canonical, Name};
 
 use super::check::{problems, tolerances, warnings};
+use super::configs::stops::{all_refs, own_resources};
 use super::enrolment::{self, Enrolment, PartyRole};
 use super::plan::{self, EvidenceRule, Passkey, Plan, SentinelRules};
 use super::{layout, terms};
 use crate::Advised;
-use crate::found::init::stops::{all_refs, own_resources};
 
 /// Validity of new certificates.
 const CERTIFICATE_DAYS: u32 = 365;

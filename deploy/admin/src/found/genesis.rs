@@ -12,17 +12,21 @@ use redlatch_base::exit::ExitCode;
 use redlatch_client::Failure;
 use redlatch_journal::founding::{self, Terms};
 use redlatch_journal::registry::SERVED_LEVEL;
+use redlatch_journal::{EntryId, State};
 use redlatch_service::pins::{self, SentinelPolicy};
+use redlatch_types::checkpoint::{Origin, Stage};
+use redlatch_types::command::RawCommand;
 use redlatch_types::pins::any_build;
+use redlatch_types::policy::Policy;
 use redlatch_types::records::{
     ActorKind, AttestationClass, BuildsV1, ClientIdentityV1, EvidenceRuleV1, GenesisV1, HumanKeyV1, ORGANISM_REALM,
     OrganismKind, PinnedParty, RelyingPartyV1, RosterNode, RosterV1, RosterVerifier, Seat, Text,
 };
-use redlatch_types::{Digest, Name, NodeId, PublicKey, RosterEpoch, SubjectId};
+use redlatch_types::{Canonical, Digest, Envelope, Name, NodeId, PublicKey, RosterEpoch, SubjectId};
 use serde::Serialize;
 
+use super::configs::stops::signals;
 use super::enrolment::{Enrolment, PartyRole};
-use super::init::stops::signals;
 use super::plan::{EvidenceRule, Passkey, Plan, SentinelRules};
 
 /// Builds the genesis. The caller signs it with the key of `root`.
@@ -55,6 +59,42 @@ pub(crate) fn of(plan: &Plan, root: PublicKey, created_at: u64, nonce: Digest) -
         protections: Vec::new(),
         evidence_rule: plan.evidence_rule.as_ref().map(evidence_rule).transpose()?,
     }))
+}
+
+/// Applies a signed genesis to an empty state, as the nodes will.
+///
+/// # Errors
+/// [`Failure`] with the reason for which the nodes would refuse it.
+pub(crate) fn try_genesis(sealed: &Envelope) -> Result<(), Failure> {
+    let command = RawCommand::Bootstrap(sealed.clone()).to_canonical();
+    let applied = State::new().apply(EntryId::default(), &[command]);
+    let reply = &applied.outcomes[0].reply;
+    let accepted = reply.as_ref().map(|_| ());
+    accepted.map_err(|refusal| {
+        let text = format!("the nodes would refuse this organism: {refusal}");
+        Failure::new(ExitCode::Usage, text)
+    })
+}
+
+/// The origin of a new journal, which was never restored.
+pub fn origin(genesis: &GenesisV1) -> Origin {
+    Origin {
+        stage: match genesis.kind {
+            OrganismKind::Production => Stage::Production,
+            OrganismKind::Development => Stage::Development,
+        },
+        organism: genesis.organism_id(),
+        history: 0,
+    }
+}
+
+/// The trust policy: a majority of the nodes, and three of the four verifiers as witnesses, must sign.
+///
+/// # Errors
+/// [`Failure`] if a name cannot be written in a policy.
+pub(crate) fn policy(genesis: &GenesisV1) -> Result<Policy, Failure> {
+    Policy::of(&origin(genesis), &genesis.roster)
+        .map_err(|error| Failure::new(ExitCode::Error, format!("cannot create the trust policy: {error}")))
 }
 
 fn evidence_rule(rule: &EvidenceRule) -> Result<EvidenceRuleV1, Failure> {
@@ -242,12 +282,11 @@ fn wrong(place: &str, fault: &dyn Display) -> Failure {
 
 #[cfg(test)]
 mod tests {
+    use redlatch_types::SigningKey;
     use redlatch_types::records::Mode;
-    use redlatch_types::{Envelope, SigningKey};
 
     use super::super::samples;
     use super::*;
-    use crate::found::init::try_genesis;
 
     #[test]
     fn the_nodes_accept_the_genesis_of_a_full_plan() {

@@ -16,123 +16,31 @@
 
 pub mod certificates;
 pub mod configs;
-pub(crate) mod keys;
-pub(crate) mod runner;
-pub(crate) mod stops;
-pub(crate) mod verifiers;
+mod keys;
+mod shape;
 
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use clap::Args;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
 use redlatch_base::{Role, world};
 use redlatch_client::Failure;
 use redlatch_journal::development::{Parties, genesis_for_benchmarks, genesis_with};
-use redlatch_journal::{EntryId, State};
-use redlatch_types::checkpoint::{Origin, Stage};
-use redlatch_types::command::RawCommand;
-use redlatch_types::policy::Policy;
-use redlatch_types::records::{ActorKind, CheckV1, GenesisV1, OrganismKind, ProtectionV1, grants_digest};
-use redlatch_types::{Canonical, Envelope, Name};
+use redlatch_types::records::{ActorKind, GenesisV1, grants_digest};
+use redlatch_types::{Canonical, Envelope};
 
+pub(crate) use super::configs::{runner, verifiers};
+pub use super::genesis::origin;
+use super::genesis::{policy, try_genesis};
 use super::provider::REVIEWER;
+pub(crate) use super::system::is_empty;
 use certificates::Authority;
 use keys::Keys;
-
-/// Size and names of a development organism.
-#[derive(Args, Clone)]
-pub struct Shape {
-    /// Number of nodes: 3 or 5.
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(3..=5))]
-    pub nodes: u8,
-    /// Name of the organism.
-    #[arg(long, default_value = "dev")]
-    pub name: Name,
-    /// Name of the repository in which the agent may land commits.
-    #[arg(long, default_value = "demo")]
-    pub repository: Name,
-    /// Public record of a passkey, from `redlatch console enrol`; may be repeated. The persons of these passkeys are
-    /// then the only persons of the organism.
-    #[arg(long = "person-key", value_name = "FILE")]
-    pub person_keys: Vec<PathBuf>,
-    /// Whether agents may land below `refs/bench/` by policy, without a ballot.
-    #[arg(skip)]
-    for_benchmarks: bool,
-    /// Agents in addition to `agent`.
-    #[arg(skip)]
-    more_agents: &'static [&'static str],
-    /// The address of each process's host, by the name of the process. `None`: all run on the loopback address.
-    #[arg(skip)]
-    host_of: Option<HostOf>,
-    /// The checks that landings must pass.
-    #[arg(skip)]
-    pub(crate) checks: Vec<CheckV1>,
-    /// If present, the runner is a service with this sandbox, and all clients know the gated repository.
-    #[arg(skip)]
-    pub(crate) sandbox: Option<runner::Sandbox>,
-    /// Name and role of each agent that is a worker or reviewer service.
-    #[arg(skip)]
-    pub(crate) crew: Vec<(String, &'static str)>,
-    /// Runners in addition to `runner`.
-    #[arg(skip)]
-    pub(crate) more_runners: Vec<String>,
-    /// Which refs are protected, if not all are.
-    #[arg(skip)]
-    pub(crate) protections: Vec<ProtectionV1>,
-    /// The URL of the repository and the login there, if it is on a forge.
-    #[arg(skip)]
-    pub(crate) forge: Option<(String, verifiers::GitHost)>,
-}
-
-/// Returns the address of a process's host.
-pub type HostOf = fn(&str) -> IpAddr;
-
-impl Shape {
-    /// The organism that a benchmark creates for itself.
-    ///
-    /// # Errors
-    /// [`Failure`] if a constant is not a valid name.
-    pub fn for_benchmarks() -> Result<Shape, Failure> {
-        let name = |text: &str| Name::new(text).map_err(|error| Failure::new(ExitCode::Error, error.to_string()));
-        Ok(Shape { name: name("bench")?, for_benchmarks: true, ..Shape::default() })
-    }
-
-    /// The same organism with a runner service, in which landings must pass these checks.
-    #[must_use]
-    pub fn with_checks(self, checks: Vec<CheckV1>) -> Shape {
-        Shape { checks, sandbox: Some(runner::Sandbox::default()), ..self }
-    }
-
-    /// The same organism with a reviewer service. Its `runner.toml` has no program yet.
-    #[must_use]
-    pub fn with_reviewer(mut self, name: &str) -> Shape {
-        self.crew.push((name.to_owned(), REVIEWER));
-        self
-    }
-
-    /// An organism whose processes run on hosts of their own.
-    pub fn on_hosts(nodes: u8, more_agents: &'static [&'static str], host_of: HostOf) -> Shape {
-        Shape { nodes, more_agents, host_of: Some(host_of), ..Shape::default() }
-    }
-}
+pub use shape::{HostOf, Shape};
 
 /// What people must know about a development organism.
 pub const WARNING: &str = "WARNING: this is a DEVELOPMENT organism. All its keys are on this disk, including those of the\n         \
     witnesses. Do not protect anything real with it.";
-
-/// Whether the folder is empty or does not exist.
-pub(crate) fn is_empty(folder: &Path) -> Result<bool, Failure> {
-    match std::fs::read_dir(folder) {
-        Ok(mut entries) => Ok(entries.next().is_none()),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(true),
-        Err(error) => {
-            let text = format!("cannot read {}: {error}", folder.display());
-            Err(Failure::new(ExitCode::Usage, text).hint("choose a folder that you can read"))
-        }
-    }
-}
 
 /// Creates a development organism.
 ///
@@ -205,21 +113,6 @@ fn check_genesis(folder: &Path, sealed: &Envelope) -> Result<(), Failure> {
     })
 }
 
-/// Applies a signed genesis to an empty state, as the nodes will.
-///
-/// # Errors
-/// [`Failure`] with the reason for which the nodes would refuse it.
-pub(crate) fn try_genesis(sealed: &Envelope) -> Result<(), Failure> {
-    let command = RawCommand::Bootstrap(sealed.clone()).to_canonical();
-    let applied = State::new().apply(EntryId::default(), &[command]);
-    let reply = &applied.outcomes[0].reply;
-    let accepted = reply.as_ref().map(|_| ());
-    accepted.map_err(|refusal| {
-        let text = format!("the nodes would refuse this organism: {refusal}");
-        Failure::new(ExitCode::Usage, text)
-    })
-}
-
 const NOTICE: &str = "This folder contains a redlatch development organism. The keys of all parties are on this disk.\n\
     Its signatures prove nothing to anybody else.\n";
 
@@ -261,27 +154,6 @@ fn identities(genesis: &GenesisV1) -> Vec<(Role, String, PathBuf)> {
     all
 }
 
-/// The origin of a new journal, which was never restored.
-pub fn origin(genesis: &GenesisV1) -> Origin {
-    Origin {
-        stage: match genesis.kind {
-            OrganismKind::Production => Stage::Production,
-            OrganismKind::Development => Stage::Development,
-        },
-        organism: genesis.organism_id(),
-        history: 0,
-    }
-}
-
-/// The trust policy: a majority of the nodes, and three of the four verifiers as witnesses, must sign.
-///
-/// # Errors
-/// [`Failure`] if a name cannot be written in a policy.
-pub(crate) fn policy(genesis: &GenesisV1) -> Result<Policy, Failure> {
-    Policy::of(&origin(genesis), &genesis.roster)
-        .map_err(|error| Failure::new(ExitCode::Error, format!("cannot create the trust policy: {error}")))
-}
-
 /// Writes a new public file.
 fn write_public(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
     Ok(file::create_file(path, bytes, Access::Public)?)
@@ -293,37 +165,17 @@ pub(crate) fn make_for_tests(folder: &Path) -> GenesisV1 {
     make(folder, &Shape::default()).expect("made")
 }
 
-impl Default for Shape {
-    fn default() -> Shape {
-        let name = Name::new("demo").expect("a valid name");
-        Shape {
-            nodes: 3,
-            name: name.clone(),
-            repository: name,
-            person_keys: Vec::new(),
-            for_benchmarks: false,
-            more_agents: &[],
-            host_of: None,
-            checks: Vec::new(),
-            sandbox: None,
-            crew: Vec::new(),
-            more_runners: Vec::new(),
-            protections: Vec::new(),
-            forge: None,
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use redlatch_journal::development::authenticator::SoftAuthenticator;
     use redlatch_journal::registry::classify;
-    use redlatch_journal::{Command, admit};
-    use redlatch_types::Bytes;
+    use redlatch_journal::{Command, EntryId, State, admit};
+    use redlatch_types::command::RawCommand;
     use redlatch_types::event::Accepted;
     use redlatch_types::records::{
         ActionPayload, AttestationClass, AuthorityVariant, GitRef, HumanKeyV1, Ingress, LandPayload, Mode, Text,
     };
+    use redlatch_types::{Bytes, Name};
 
     use super::*;
 

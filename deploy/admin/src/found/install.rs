@@ -32,14 +32,12 @@ use redlatch_client::answer::InstalledParty;
 use redlatch_client::{Failure, Reporter, escape};
 
 use super::admission::AdmissionFile;
+use super::configs::runner::Sandbox;
 use super::configs::{self, HostSettings};
 use super::enrolment::{self, Enrolment, PartyRole};
-use super::init::runner::Sandbox;
 use super::provider::Provider;
-use super::system::{BESIDE, System, sibling_program};
-
+use super::system::{BESIDE, System, is_empty, sibling_program};
 use crate::Advised;
-use crate::found::init;
 pub use options::Install;
 use options::absolute;
 use public_file::{CERTIFICATE, PublicFile};
@@ -186,7 +184,7 @@ impl<'a> Installation<'a> {
         if !is_repeat {
             public.check_validity(&party)?;
         }
-        if !is_repeat && !is_renewal && !init::is_empty(&data)? {
+        if !is_repeat && !is_renewal && !is_empty(&data)? {
             let text = format!("{} has the data of another installation", data.display());
             return Err(Failure::new(ExitCode::Refused, text).hint(
                 "install the bundle that this host has, or choose an empty folder with --data; delete the data only if \

@@ -12,7 +12,7 @@ use redlatch_client::Failure;
 use redlatch_types::SigningKey;
 use zeroize::Zeroizing;
 
-use crate::found::init::certificates::AuthorityFiles;
+use super::authority::AuthorityFiles;
 
 const ROOT_KEY: &str = "root.key";
 const AUTHORITY_KEY: &str = "ca.key";

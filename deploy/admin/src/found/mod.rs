@@ -9,6 +9,7 @@
 //! Every private key is drawn on the host that uses it. Only public files travel.
 
 pub(crate) mod admission;
+mod authority;
 pub(crate) mod bundle;
 pub(crate) mod certificates;
 pub(crate) mod check;

@@ -9,12 +9,12 @@ use redlatch_journal::development::authenticator::SoftAuthenticator;
 use redlatch_types::records::{AttestationClass, HumanKeyV1, Text};
 use redlatch_types::{Canonical, Digest, Envelope, SigningKey};
 
+use super::authority::{Authority, AuthorityFiles};
 use super::bundle::Bundle;
+use super::configs::stops::own_resources;
 use super::enrolment::{self, Enrolment, PartyRole};
 use super::plan::{self, Passkey, Plan, SentinelRules};
 use super::{certificates, genesis};
-use crate::found::init::certificates::{Authority, AuthorityFiles};
-use crate::found::init::stops::own_resources;
 
 /// When the organism is created: 2026-12-24, in milliseconds since 1970.
 pub(crate) const CREATED_AT: u64 = 1_798_070_400_000;

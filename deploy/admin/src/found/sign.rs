@@ -21,14 +21,14 @@ use redlatch_types::records::{GenesisV1, PartyCertificate};
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Envelope, Signed, SigningKey};
 
+use super::authority::Authority;
 use super::bundle::Bundle;
 use super::certificates::{self, DAY_MS};
+use super::genesis::try_genesis;
 use super::media::Media;
 use super::plan::{self, Plan};
 use super::{check, genesis, requests, terms};
 use crate::advised::{Advised, check_confirmed};
-use crate::found::init::certificates::Authority;
-use crate::found::init::try_genesis;
 
 /// 2026-01-01. A clock before this date is wrong.
 const CLOCK_MIN_MS: u64 = 1_767_225_600_000;

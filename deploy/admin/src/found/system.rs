@@ -191,3 +191,15 @@ pub(super) fn run(command: &mut Command, input: &[u8]) -> Result<(), Failure> {
         Failure::new(ExitCode::Error, text).hint("remove the cause, and repeat the command: it continues")
     })
 }
+
+/// Whether the folder is empty or does not exist.
+pub(crate) fn is_empty(folder: &Path) -> Result<bool, Failure> {
+    match std::fs::read_dir(folder) {
+        Ok(mut entries) => Ok(entries.next().is_none()),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(true),
+        Err(error) => {
+            let text = format!("cannot read {}: {error}", folder.display());
+            Err(Failure::new(ExitCode::Usage, text).hint("choose a folder that you can read"))
+        }
+    }
+}

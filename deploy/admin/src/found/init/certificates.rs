@@ -1,45 +1,14 @@
-//! Issues certificates: for a development organism, and for a production organism at its founding. Each certificate has
-//! one SAN URI, and is valid as client and server.
+//! The certificate authority of a development organism. Its key is in the organism's folder.
 
-use std::net::Ipv4Addr;
 use std::path::Path;
-use std::time::Duration;
 
-use rcgen::{
-    BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
-    KeyPair, KeyUsagePurpose, PublicKeyData, SanType, date_time_ymd,
-};
-use redlatch_base::certificate::Leaf;
-use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
-use redlatch_base::{PeerIdentity, Role};
 use redlatch_client::Failure;
-use redlatch_types::{Digest, OrganismId};
-use zeroize::Zeroizing;
+
+pub use crate::found::authority::{Authority, AuthorityFiles};
 
 /// Name of the authority of a development organism.
 const DEVELOPMENT: &str = "redlatch development authority";
-
-/// A certificate authority and its key.
-pub struct Authority(Issuer<'static, KeyPair>);
-
-/// The files of a new certificate authority, as PEM.
-pub struct AuthorityFiles {
-    pub(crate) certificate: String,
-    pub(crate) key: Zeroizing<String>,
-}
-
-impl AuthorityFiles {
-    /// Draws the key of an authority, and makes its certificate.
-    pub(crate) fn draw(name: &str) -> Result<AuthorityFiles, Failure> {
-        let key = KeyPair::generate().map_err(|error| failed(&error))?;
-        let certificate = params(name).self_signed(&key);
-        Ok(AuthorityFiles {
-            certificate: certificate.map_err(|error| failed(&error))?.pem(),
-            key: Zeroizing::new(key.serialize_pem()),
-        })
-    }
-}
 
 impl Authority {
     /// Creates an authority and writes `ca.pem` and `ca.key`.
@@ -52,119 +21,4 @@ impl Authority {
         file::create_file(&folder.join("ca.key"), key, Access::Private)?;
         Authority::of_pem(&made.certificate, &made.key)
     }
-
-    /// Opens the authority whose `ca.pem` and `ca.key` are in a folder.
-    ///
-    /// # Errors
-    /// [`Failure`] if one of the files cannot be read.
-    pub fn open(folder: &Path) -> Result<Authority, Failure> {
-        let certificate = file::read_file(&folder.join("ca.pem"))?;
-        let key = Zeroizing::new(file::read_file(&folder.join("ca.key"))?);
-        let certificate = String::from_utf8_lossy(&certificate);
-        Authority::of_pem(&certificate, &String::from_utf8_lossy(&key))
-    }
-
-    /// The authority with this certificate and this private key.
-    ///
-    /// # Errors
-    /// [`Failure`] if one of them is not PEM.
-    pub(crate) fn of_pem(certificate: &str, key: &str) -> Result<Authority, Failure> {
-        let key = KeyPair::from_pem(key).map_err(|error| failed(&error))?;
-        let issuer = Issuer::from_ca_cert_pem(certificate, key);
-        Ok(Authority(issuer.map_err(|error| failed(&error))?))
-    }
-
-    /// Issues a certificate, and writes it to `folder` as `tls.pem` and `tls.key`. Returns the digest of its public key
-    /// info, which other processes pin.
-    pub(crate) fn issue(&self, organism: OrganismId, role: Role, name: &str, folder: &Path) -> Result<Digest, Failure> {
-        let identity = PeerIdentity::new(organism, role, name).map_err(|error| failed(&error))?;
-        self.issue_with(params_of(&identity)?, folder)
-    }
-
-    /// Like [`Authority::issue`], for a program on this machine that checks addresses instead of identities.
-    pub fn issue_for_loopback(&self, identity: &PeerIdentity, folder: &Path) -> Result<Digest, Failure> {
-        let mut params = params_of(identity)?;
-        let address = SanType::IpAddress(Ipv4Addr::LOCALHOST.into());
-        params.subject_alt_names.push(address);
-        self.issue_with(params, folder)
-    }
-
-    fn issue_with(&self, params: CertificateParams, folder: &Path) -> Result<Digest, Failure> {
-        let key = KeyPair::generate().map_err(|error| failed(&error))?;
-        let certificate = params.signed_by(&key, &self.0);
-        let certificate = certificate.map_err(|error| failed(&error))?;
-        let leaf = Leaf::parse(certificate.der()).map_err(|error| failed(&error))?;
-        file::create_private_folder(folder)?;
-        let pem = certificate.pem();
-        file::create_file(&folder.join("tls.pem"), pem.as_bytes(), Access::Public)?;
-        let pem = key.serialize_pem();
-        file::create_file(&folder.join("tls.key"), pem.as_bytes(), Access::Private)?;
-        Ok(leaf.spki)
-    }
-
-    /// Issues a certificate for a public key. `validity` is its first and its last moment, in milliseconds since 1970.
-    /// Without it, the certificate does not expire.
-    pub(crate) fn certify(
-        &self,
-        identity: &PeerIdentity,
-        key: &impl PublicKeyData,
-        validity: Option<(u64, u64)>,
-    ) -> Result<Certificate, Failure> {
-        let mut params = params_of(identity)?;
-        if let Some(validity) = validity {
-            set_validity(&mut params, validity);
-        }
-        let certificate = params.signed_by(key, &self.0);
-        certificate.map_err(|error| failed(&error))
-    }
-}
-
-/// A certificate that its own key signs, as PEM. Only an admission makes it count.
-pub(crate) fn self_signed(identity: &PeerIdentity, key: &KeyPair, validity: (u64, u64)) -> Result<String, Failure> {
-    let mut params = named_params_of(identity)?;
-    set_validity(&mut params, validity);
-    Ok(params.self_signed(key).map_err(|error| failed(&error))?.pem())
-}
-
-/// A request for a certificate (PKCS #10), as PEM.
-pub(crate) fn request(identity: &PeerIdentity, key: &KeyPair) -> Result<String, Failure> {
-    let request = named_params_of(identity)?.serialize_request(key);
-    request.and_then(|it| it.pem()).map_err(|error| failed(&error))
-}
-
-fn set_validity(params: &mut CertificateParams, (first, last): (u64, u64)) {
-    let at = |ms: u64| date_time_ymd(1970, 1, 1) + Duration::from_secs(ms / 1_000);
-    (params.not_before, params.not_after) = (at(first), at(last));
-}
-
-/// Like [`params_of`], with a common name. An issuer must have a name, and authorities expect one in a request.
-fn named_params_of(identity: &PeerIdentity) -> Result<CertificateParams, Failure> {
-    let mut params = params_of(identity)?;
-    params.distinguished_name.push(DnType::CommonName, identity.name.as_str());
-    Ok(params)
-}
-
-/// Parameters of a process's certificate. It does not expire.
-fn params_of(identity: &PeerIdentity) -> Result<CertificateParams, Failure> {
-    let uri = identity.to_string().try_into().map_err(|error| failed(&error))?;
-    let mut params = CertificateParams::default();
-    params.distinguished_name = DistinguishedName::new();
-    params.subject_alt_names = vec![SanType::URI(uri)];
-    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth, ExtendedKeyUsagePurpose::ServerAuth];
-    Ok(params)
-}
-
-/// Parameters of the authority's own certificate.
-fn params(name: &str) -> CertificateParams {
-    let mut params = CertificateParams::default();
-    params.distinguished_name = DistinguishedName::new();
-    params.distinguished_name.push(DnType::CommonName, name);
-    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    params
-}
-
-fn failed(error: &dyn std::fmt::Display) -> Failure {
-    Failure::new(ExitCode::Error, format!("cannot create a certificate: {error}"))
 }

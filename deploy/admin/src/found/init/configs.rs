@@ -17,13 +17,15 @@ use redlatch_client::config::ClientConfig;
 use redlatch_client::config::RepositoryAddress;
 use redlatch_client::{Failure, authenticator};
 use redlatch_model::config::Listen;
-use redlatch_types::records::{GenesisV1, RosterV1};
+use redlatch_types::records::{GenesisV1, ORGANISM_REALM, RosterV1};
 use tokio::net::TcpSocket;
 
-use super::runner;
-use super::{HostOf, Shape, keys, stops, verifiers};
+use super::keys;
+use super::shape::{HostOf, Shape};
 use crate::found::configs as processes;
-use crate::found::configs::{Addresses, Pins, ProcessFiles};
+use crate::found::configs::stops::{self, all_refs, own_resources};
+use crate::found::configs::{Addresses, Pins, ProcessFiles, runner, verifiers};
+use crate::found::plan::SentinelRules;
 
 /// The folder of a process, and the paths that its configuration file uses.
 pub struct ProcessFolder {
@@ -180,7 +182,7 @@ impl Writer<'_> {
         let made = stops::sentinel(
             self.files(&process_folder),
             &self.addresses,
-            stops::development_rules(self.genesis),
+            development_rules(self.genesis),
             self.ports.sentinel,
         );
         write_private(&process_folder.full_path("sentinel.toml"), &config::print(&made)?)?;
@@ -228,6 +230,17 @@ impl Writer<'_> {
         }
         Ok(())
     }
+}
+
+/// The rules of a development organism's sentinel. They allow actions on refs of its repositories, and changes to
+/// the organism.
+fn development_rules(genesis: &GenesisV1) -> SentinelRules {
+    let scopes = genesis.subjects.iter().flat_map(|subject| &subject.scopes);
+    let mut allowed = all_refs(scopes.map(|it| it.as_str()).filter(|it| *it != ORGANISM_REALM));
+    allowed.extend(own_resources());
+    allowed.sort();
+    allowed.dedup();
+    SentinelRules { allowed, forbidden: Vec::new(), demotes: true }
 }
 
 fn write_private(path: &Path, text: &str) -> Result<(), Failure> {

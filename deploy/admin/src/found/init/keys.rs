@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use rand_chacha::ChaCha20Rng;
-use rand_core::RngCore;
 use redlatch_base::exit::ExitCode;
-use redlatch_base::file::{self, Access};
+use redlatch_base::file;
 use redlatch_base::keys::create_key;
 use redlatch_base::{Role, world};
 use redlatch_client::propose::key_record;
@@ -16,7 +15,8 @@ use redlatch_journal::development::Subject;
 use redlatch_types::pins::{any_build, any_policy};
 use redlatch_types::records::{ActorKind, HumanKeyV1, PinnedParty, RosterNode, RosterVerifier, Seat};
 use redlatch_types::{FailureDomain, Name, NodeId, SigningKey, SubjectId, VerifierId};
-use zeroize::Zeroizing;
+
+use crate::found::enrol::create_passphrase;
 
 /// The subjects of every development organism, without its persons.
 const SERVICES: [(&str, ActorKind); 4] = [
@@ -62,17 +62,6 @@ pub(super) fn read_passkeys(
 const VERIFIERS: u16 = 4;
 /// Each verifier has its own failure domain, so any single one may be down.
 const DOMAIN_PREFIX: &str = "domain";
-
-/// Creates the passphrase that encrypts a verifier's key shares.
-///
-/// # Errors
-/// [`Failure`] if the file exists or cannot be written.
-pub(crate) fn create_passphrase(path: &Path, rng: &mut ChaCha20Rng) -> Result<(), Failure> {
-    let mut random_bytes = Zeroizing::new([0; 32]);
-    rng.fill_bytes(&mut random_bytes[..]);
-    let text = Zeroizing::new(hex::encode(&random_bytes[..]));
-    Ok(file::create_file(path, text.as_bytes(), Access::Private)?)
-}
 
 /// The keys and records of all parties.
 pub(super) struct Keys {

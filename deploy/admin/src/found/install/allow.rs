@@ -7,7 +7,7 @@ use super::public_file::PublicFile;
 use crate::Advised;
 use crate::firewall::{self, Callers, Network, Wanted};
 use crate::found::enrolment::{self, PartyRole};
-use crate::found::init;
+use crate::found::system::is_empty;
 
 const NO_FIREWALL: &str = "to create a firewall, repeat this command with --allow ADDRESS for each machine of people, \
     git gates, runners and effectors";
@@ -44,7 +44,7 @@ impl Installation<'_> {
             return refuse(&format!("{name:?} has no address"), "correct the name, or add it to DNS or /etc/hosts");
         }
         // The process may call nodes that the genesis lacks.
-        if is_first && wanted.new_rosters.is_none() && !init::is_empty(&self.data)? {
+        if is_first && wanted.new_rosters.is_none() && !is_empty(&self.data)? {
             let hint = "repeat the command while the nodes run; [nodes] of the configuration needs a current node";
             return refuse("no node shows the roster", hint);
         }

@@ -11,8 +11,8 @@ use redlatch_client::{Failure, environment};
 
 use super::public_file::PublicFile;
 use crate::found::configs::Repository;
+use crate::found::configs::verifiers::GitHost;
 use crate::found::enrolment::PartyRole;
-use crate::found::init::verifiers::GitHost;
 use crate::found::provider::{Provider, REVIEWER, WORKER};
 
 /// Options of `redlatch install`.

@@ -11,12 +11,12 @@ use redlatch_types::records::{GenesisV1, fingerprint};
 use redlatch_types::{Canonical, Digest};
 
 use crate::found::admission::{AdmissionFile, AdmissionFileV1};
+use crate::found::authority::self_signed;
 use crate::found::bundle::Bundle;
 use crate::found::configs::{self, HostSettings, Surroundings};
 use crate::found::enrolment::Enrolment;
-use crate::found::init::certificates::self_signed;
 use crate::found::plan::Plan;
-use crate::found::{certificates, enrol, init};
+use crate::found::{certificates, enrol, genesis};
 
 /// Name of the party's certificate in its folder.
 pub(super) const CERTIFICATE: &str = "tls/tls.pem";
@@ -140,7 +140,7 @@ impl PublicFile {
                 (files, it.surroundings())
             }
         };
-        files.insert(1, ("trust-policy.txt", init::policy(self.genesis())?.to_string().into_bytes()));
+        files.insert(1, ("trust-policy.txt", genesis::policy(self.genesis())?.to_string().into_bytes()));
         let configs = configs::print(party, &around, host)?.into_iter();
         files.extend(configs.map(|(name, text)| (name, text.into_bytes())));
         files.push((self.name(), self.to_bytes()));

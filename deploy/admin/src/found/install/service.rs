@@ -17,8 +17,8 @@ use zeroize::Zeroizing;
 
 use super::options::{Install, absolute};
 use crate::found::configs::FORGE_FILE;
+use crate::found::configs::verifiers::GitHost;
 use crate::found::enrolment::PartyRole;
-use crate::found::init::verifiers::GitHost;
 use crate::found::provider::Provider;
 use crate::found::system::{Account, System};
 

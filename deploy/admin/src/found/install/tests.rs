@@ -20,7 +20,7 @@ use super::super::plan::Plan;
 use super::super::{certificates, genesis, samples};
 use super::options::repository;
 use super::*;
-use crate::found::init::certificates::{Authority, AuthorityFiles};
+use crate::found::authority::{Authority, AuthorityFiles};
 
 /// An enrolled host, and the bundle of its organism.
 struct Host {

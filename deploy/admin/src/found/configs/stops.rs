@@ -9,11 +9,11 @@ use std::path::PathBuf;
 
 use redlatch_base::transport::Tls;
 use redlatch_client::config::is_unset;
-use redlatch_types::records::{CALLS, DEMOTION_SIGNAL, GenesisV1, ORGANISM_REALM, RELEASES};
+use redlatch_types::records::{CALLS, DEMOTION_SIGNAL, ORGANISM_REALM, RELEASES};
 use redlatch_types::sentinel_rules::EVERY_ADDED;
 use serde::Serialize;
 
-use crate::found::configs::{Addresses, ProcessFiles};
+use super::process::{Addresses, ProcessFiles};
 use crate::found::plan::SentinelRules;
 
 /// The sentinel's configuration file.
@@ -98,17 +98,6 @@ pub(crate) fn all_refs<'a>(repositories: impl Iterator<Item = &'a str>) -> Vec<S
         .flat_map(|it| ["heads", "tags"].map(|kind| format!("{it}refs/{kind}/")))
         .chain([CALLS, RELEASES].map(|it| format!("{EVERY_ADDED}{it}")))
         .collect()
-}
-
-/// The rules of a development organism's sentinel. They allow actions on refs of its repositories, and changes to
-/// the organism.
-pub(super) fn development_rules(genesis: &GenesisV1) -> SentinelRules {
-    let scopes = genesis.subjects.iter().flat_map(|subject| &subject.scopes);
-    let mut allowed = all_refs(scopes.map(|it| it.as_str()).filter(|it| *it != ORGANISM_REALM));
-    allowed.extend(own_resources());
-    allowed.sort();
-    allowed.dedup();
-    SentinelRules { allowed, forbidden: Vec::new(), demotes: true }
 }
 
 /// Configures the sentinel. It listens on `listen`: for the other parties, and for diagnostics.

@@ -12,7 +12,7 @@ use redlatch_client::config::is_unset;
 use redlatch_types::records::{ActorKind, GenesisV1};
 use serde::Serialize;
 
-use crate::found::configs::{Addresses, ProcessFiles};
+use super::process::{Addresses, ProcessFiles};
 
 /// A verifier's configuration file.
 #[derive(Serialize)]
