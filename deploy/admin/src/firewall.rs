@@ -13,7 +13,7 @@ mod rules;
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -32,10 +32,10 @@ use redlatch_types::roster_chain::RosterChain;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use host::nft;
 pub(crate) use host::{enable_units, ssh_ports_in_use};
+use host::{nft, unusable};
 pub(crate) use rules::Network;
-use rules::{Line, Opening};
+use rules::{Line, Names, Opening};
 
 /// The firewall's files, below the party's folder.
 const FOLDER: &str = "firewall";
@@ -43,9 +43,6 @@ const CALLERS: &str = "firewall/callers.toml";
 const NAMES: &str = "firewall/names.json";
 const RULES: &str = "firewall/rules.nft";
 const ROSTER_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// The last known addresses of each host name.
-type Names = BTreeMap<String, BTreeSet<IpAddr>>;
 
 /// Options of `redlatch firewall`.
 #[derive(Args)]
@@ -284,9 +281,4 @@ async fn resolve(openings: &[Opening], known: &Names) -> Names {
 fn read_toml<T: DeserializeOwned>(path: &Path) -> Result<T, Failure> {
     host::check_owner(path)?;
     serde_json::from_value(config::load(&Sources::none().file(path))?).map_err(|it| unusable(path, it))
-}
-
-fn unusable(path: &Path, why: impl std::fmt::Display) -> Failure {
-    Failure::new(ExitCode::Usage, format!("the firewall cannot use {}: {why}", path.display()))
-        .hint("correct that, and repeat the command as root")
 }

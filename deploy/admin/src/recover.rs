@@ -14,6 +14,7 @@ mod collect;
 pub(crate) mod development;
 mod draft;
 mod findings;
+mod history;
 mod known;
 mod survivors;
 mod tail;

@@ -22,6 +22,7 @@ use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{Bytes, Digest, Name, SubjectId};
 
 use super::first_rules::FirstRules;
+use super::subjects::enrolled;
 use crate::found::configs::port;
 use crate::found::enrolment::{Enrolment, PartyRole};
 use crate::found::{certificates, genesis};
@@ -155,11 +156,6 @@ pub(super) fn admission_of<'a>(party: &Enrolment, rules: &'a InForce) -> Option<
         _ => &enrolled(rules, name)?.admission_optional,
     };
     admission.as_deref()
-}
-
-pub(super) fn enrolled<'a>(rules: &'a InForce, name: &str) -> Option<&'a ClientIdentityV1> {
-    let mut subjects = rules.subjects.iter();
-    subjects.find(|it| it.subject_id.as_str() == name && it.revoked_at_optional.is_none())
 }
 
 /// The admission at state time `now`, and the change that puts it into force. No change if it is in force.

@@ -8,7 +8,8 @@ use redlatch_types::limits::{SCOPE_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{ActorKind, CheckOptions, CheckV1, ConstitutionV1, ProtectionV1, TestProtection};
 use redlatch_types::{Digest, Name, SubjectId};
 
-use super::change::{enrolled, usage};
+use super::change::usage;
+use super::subjects::enrolled;
 
 /// Name of the first check.
 const CHECK_NAME: &str = "test";

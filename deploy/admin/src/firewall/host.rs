@@ -11,7 +11,6 @@ use redlatch_base::file;
 use redlatch_client::{ExitCode, Failure, environment};
 
 use super::rules::{Needs, Network, Servers};
-use super::unusable;
 use crate::services::{ids_of, stdout_of};
 
 const UNITS: [&str; 2] = ["redlatch-firewall-boot.service", "redlatch-firewall.timer"];
@@ -148,4 +147,9 @@ fn run(program: &str, arguments: &[&str], input: &str) -> io::Result<String> {
         command.stdin(file);
     }
     stdout_of(&command.args(arguments).env("PATH", path).output()?)
+}
+
+pub(super) fn unusable(path: &Path, why: impl std::fmt::Display) -> Failure {
+    Failure::new(ExitCode::Usage, format!("the firewall cannot use {}: {why}", path.display()))
+        .hint("correct that, and repeat the command as root")
 }

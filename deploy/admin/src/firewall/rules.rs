@@ -1,9 +1,10 @@
 //! Renders the chains of the firewall. Only numbers and the administrator's own rules reach the text.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use super::Names;
+/// The last known addresses of each host name.
+pub(super) type Names = BTreeMap<String, BTreeSet<IpAddr>>;
 
 /// IPv6 finds no neighbour and no router without these messages.
 const NEIGHBOURS: &str = "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert, nd-router-solicit, nd-router-advert, \

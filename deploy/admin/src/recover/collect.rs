@@ -27,8 +27,8 @@ use redlatch_types::policy::{Policy, RequiredSigners};
 use redlatch_types::records::{JournalHeadV1, RootActV1, RosterV1};
 use redlatch_types::{Digest, OrganismId, Signed};
 
-use super::draft::{earlier_acts, last_sentinel};
 use super::findings::{FindingsV1, check_writable};
+use super::history::{earlier_acts, last_sentinel};
 use super::known::{Known, add_revocations, add_revoked_keys};
 use super::survivors::Answers;
 use super::tail::{Tail, contradiction};

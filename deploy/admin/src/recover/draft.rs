@@ -17,12 +17,13 @@ use redlatch_journal::State;
 use redlatch_journal::authority::Governance;
 use redlatch_model::view;
 use redlatch_tiles::TileFolder;
-use redlatch_types::limits::{ADMISSION_LEVEL, EVIDENCE_LEVEL, SERVICE_BUILDS_LEVEL, VOTERS_MIN};
-use redlatch_types::records::{ClientIdentityV1, RecoveryV1, ReplacedPersonsV1, RootActV1, RosterNode, RosterV1, Seat};
+use redlatch_types::limits::{EVIDENCE_LEVEL, SERVICE_BUILDS_LEVEL, VOTERS_MIN};
+use redlatch_types::records::{ClientIdentityV1, ReplacedPersonsV1, RootActV1, RosterNode, RosterV1, Seat};
 use redlatch_types::{Digest, Envelope, OutboxEpoch, PublicKey, RosterEpoch, Scope, Signed, SigningKey, SubjectId};
 
 use super::collect::{Backup, collected};
 use super::findings::FindingsV1;
+use super::history::{earlier_acts, governance, last_number, no_genesis, recovery};
 use crate::Advised;
 use crate::node::record;
 use crate::root::SIGN_NEXT;
@@ -173,61 +174,6 @@ fn recover_roster(
     Ok(())
 }
 
-/// The acts of the root that the backup lacks, in order. Readers need those that survivors have too: their proofs are
-/// lost.
-///
-/// # Errors
-/// [`Failure`] if one is missing between them, or if the root did not sign one.
-pub(super) fn earlier_acts(state: &State, findings: &FindingsV1) -> Result<Vec<Signed<RootActV1>>, Failure> {
-    let kept = governance(state)?;
-    let acts = findings.signed_acts();
-    let recovery = recovery(kept, findings, &acts, last_number(findings)?);
-    kept.root_in_force().before(&recovery).map_err(|why| {
-        let text = format!("the acts of the root do not follow the kept leaves: {why}");
-        Failure::new(ExitCode::Refused, text)
-            .hint("name every act after the backup with --act, and only those that were submitted to the nodes")
-    })?;
-    Ok(acts)
-}
-
-/// The key of the last sentinel. Only the root replaces it. `acts` are those that the backup lacks.
-///
-/// # Errors
-/// [`Failure`] if the backup has no genesis.
-pub(super) fn last_sentinel(state: &State, acts: &[Signed<RootActV1>]) -> Result<PublicKey, Failure> {
-    let kept = &governance(state)?.roster;
-    let last = acts.last().map_or(kept, |act| &act.record().roster);
-    Ok(last.sentinel.key)
-}
-
-/// How the journal goes on after the kept leaves, with a new outbox of the sentinel.
-fn recovery(kept: &Governance, findings: &FindingsV1, acts: &[Signed<RootActV1>], last_number: u64) -> RecoveryV1 {
-    // An earlier run may have noted a record that the kept leaves have replaced since.
-    let changes_something = |subject: &&ClientIdentityV1| {
-        let known = kept.enrolled(&subject.subject_id);
-        known.is_some_and(|known| {
-            let has_other_terms = kept.feature_level >= ADMISSION_LEVEL
-                && (subject.scopes != known.scopes || subject.admission_optional != known.admission_optional);
-            let differs = subject.public_key != known.public_key || has_other_terms;
-            subject.revoked_at_optional.is_some() || differs && subject.created_at >= known.created_at
-        })
-    };
-    let subjects = findings.subjects.iter().filter(changes_something);
-    let last_act = acts.last().map_or(0, |act| act.record().number);
-    RecoveryV1 {
-        history: kept.history.saturating_add(1),
-        kept: findings.kept,
-        last_seen: findings.last_seen,
-        last_number,
-        outbox_epoch: OutboxEpoch(0),
-        outbox_root: Digest::ZERO,
-        root_acts: last_act.max(kept.root_acts),
-        earlier_acts: acts.iter().map(|act| act.envelope().clone()).collect(),
-        subjects: subjects.cloned().collect(),
-        revoked_keys: findings.revoked_keys.clone(),
-    }
-}
-
 /// The last known entry of the outbox that belongs to this sentinel, and the root after it.
 fn outbox(state: &State, kept: &Governance, findings: &FindingsV1, sentinel: &PublicKey) -> (OutboxEpoch, Digest) {
     let journal = &state.authority.outbox;
@@ -370,22 +316,6 @@ pub(super) fn check(mut state: State, draft: &Draft) -> Result<(), Failure> {
         let text = format!("the nodes would refuse this act: {refusal}");
         Failure::new(ExitCode::Refused, text).hint(refusal.hint())
     })
-}
-
-fn last_number(findings: &FindingsV1) -> Result<u64, Failure> {
-    findings.last_number().ok_or_else(|| {
-        let text = format!("a party knows the number {}, which leaves no room", findings.highest);
-        Failure::new(ExitCode::Error, text)
-            .hint("no journal reaches it: find out which party reports it, and leave that party out")
-    })
-}
-
-fn governance(state: &State) -> Result<&Governance, Failure> {
-    state.authority.governance.as_ref().ok_or_else(no_genesis)
-}
-
-fn no_genesis() -> Failure {
-    Failure::new(ExitCode::Error, "the backup has no genesis").hint("use another backup")
 }
 
 #[cfg(test)]

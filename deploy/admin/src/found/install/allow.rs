@@ -5,8 +5,8 @@ use redlatch_client::{ExitCode, Failure};
 use super::Installation;
 use super::public_file::PublicFile;
 use crate::Advised;
-use crate::firewall::{self, Callers, Network, Wanted};
-use crate::found::enrolment::{self, PartyRole};
+use crate::firewall::{self, Callers, Wanted};
+use crate::found::enrolment::PartyRole;
 use crate::found::system::is_empty;
 
 const NO_FIREWALL: &str = "to create a firewall, repeat this command with --allow ADDRESS for each machine of people, \
@@ -14,13 +14,6 @@ const NO_FIREWALL: &str = "to create a firewall, repeat this command with --allo
 const OTHER_BUNDLE: &str = "warning: the firewall has the addresses of an earlier bundle, and may block a RED: repeat \
     this command with --allow";
 const NO_UNITS: &str = "no unit serves this firewall: run redlatch firewall at each boot, and then every few seconds";
-
-/// Parses a value of `--allow`.
-pub(super) fn address(text: &str) -> Result<String, &'static str> {
-    let text = text.trim().to_lowercase();
-    let is_valid = Network::parse(&text).is_some() || enrolment::check_address(&text).is_ok();
-    is_valid.then_some(text).ok_or("write an IP address, a range like 192.0.2.0/24, or a host name, without a port")
-}
 
 impl Installation<'_> {
     /// Loads the rules, and starts their units. Returns the files and units that have changed.

@@ -10,9 +10,10 @@ use redlatch_client::config::is_unset;
 use redlatch_client::{Failure, environment};
 
 use super::public_file::PublicFile;
+use crate::firewall::Network;
 use crate::found::configs::Repository;
 use crate::found::configs::verifiers::GitHost;
-use crate::found::enrolment::PartyRole;
+use crate::found::enrolment::{self, PartyRole};
 use crate::found::provider::{Provider, REVIEWER, WORKER};
 
 /// Options of `redlatch install`.
@@ -92,8 +93,15 @@ pub struct Install {
     pub credential: Vec<PathBuf>,
     /// Give a sentinel or an actuator a firewall that follows the roster, and also accepts this IP address, range or host
     /// name; may be repeated. Name all machines of people, git gates, runners and effectors.
-    #[arg(long, value_name = "ADDRESS", value_parser = super::allow::address)]
+    #[arg(long, value_name = "ADDRESS", value_parser = allowed_address)]
     pub allow: Vec<String>,
+}
+
+/// Parses a value of `--allow`.
+fn allowed_address(text: &str) -> Result<String, &'static str> {
+    let text = text.trim().to_lowercase();
+    let is_valid = Network::parse(&text).is_some() || enrolment::check_address(&text).is_ok();
+    is_valid.then_some(text).ok_or("write an IP address, a range like 192.0.2.0/24, or a host name, without a port")
 }
 
 fn brain_address(text: &str) -> Result<String, String> {
