@@ -242,7 +242,7 @@ fn check_options(newcomer: &Newcomer, options: &Options) -> Result<(), Failure> 
         ),
     ];
     match mistakes.iter().find(|(is_made, _)| *is_made) {
-        Some((_, text)) => Err(usage(format!("cannot admit {role}/{name}: {text}"))),
+        Some((_, text)) => Err(Failure::usage(format!("cannot admit {role}/{name}: {text}"))),
         None => Ok(()),
     }
 }
@@ -300,9 +300,8 @@ impl Change<'_> {
             }
             (None, None, None) => {
                 let text = format!("cannot renew {}: the organism has no such party with these keys", party.party());
-                return Err(
-                    usage(text).hint("use the enrolment with its current keys; for a newcomer, leave out --renew")
-                );
+                return Err(Failure::usage(text)
+                    .hint("use the enrolment with its current keys; for a newcomer, leave out --renew"));
             }
         })
     }
@@ -311,7 +310,7 @@ impl Change<'_> {
         let nodes = &self.rules.roster.nodes;
         let find = |name: &String| {
             let found = nodes.iter().find(|it| it.name.as_str() == name);
-            found.map(|it| it.node_id).ok_or_else(|| usage(format!("no node of the roster is named {name}")))
+            found.map(|it| it.node_id).ok_or_else(|| Failure::usage(format!("no node of the roster is named {name}")))
         };
         let replaces_optional = self.options.replaces.as_ref().map(find).transpose()?;
         let highest = rosters.all_nodes().chain(nodes).map(|it| it.node_id.0).max();
@@ -329,11 +328,12 @@ impl Change<'_> {
         let mut seats = self.rules.roster.verifiers.clone();
         let is_replaced = |name: &str| self.options.replaces.as_deref() == Some(name);
         let Some(seat) = seats.iter_mut().find(|it| is_replaced(it.verifier_id.as_str())) else {
-            return Err(usage("a new verifier takes the seat of one of the four".to_owned())
+            return Err(Failure::usage("a new verifier takes the seat of one of the four")
                 .hint("name it with --replaces: redlatch key status lists them"));
         };
         seat.verifier_id = genesis::name(party)?;
-        seat.failure_domain = party.domain.parse().map_err(|error| usage(format!("the failure domain {error}")))?;
+        seat.failure_domain =
+            party.domain.parse().map_err(|error| Failure::usage(format!("the failure domain {error}")))?;
         (seat.vote_key, seat.witness_key) = (genesis::key(party, "vote")?, genesis::key(party, "witness")?);
         seat.admission_optional = Some(self.admission);
         Ok(ActionPayload::VerifierSetChange(seats))
@@ -388,15 +388,15 @@ impl Change<'_> {
                 && self.rules.effector_address(name).is_some()
                 && self.rules.subjects.iter().any(is_effector)
             {
-                return Err(usage(format!("the realm {name} has an effector"))
+                return Err(Failure::usage(format!("the realm {name} has an effector"))
                     .hint("to replace it, revoke it first, and then name the realm without an address"));
             }
             if is_known && url.is_some() {
-                return Err(usage(format!("the name {name} is used"))
+                return Err(Failure::usage(format!("the name {name} is used"))
                     .hint("choose another name; for one more git gate of a repository, leave out the URL"));
             }
             if !known.contains(name) && url.is_none() {
-                return Err(usage(format!("the organism has no repository named {name}"))
+                return Err(Failure::usage(format!("the organism has no repository named {name}"))
                     .hint(format!("it has {}; a git gate with --repository NAME=URL adds one", listed())));
             }
         }
@@ -409,7 +409,7 @@ impl Change<'_> {
                 self.rules.repositories_among(&known)
             };
             if kind == ActorKind::Gate || usual.len() > 1 && !governs(kind) {
-                return Err(usage("--repository is missing".to_owned()).hint(format!("name one of {}; a git gate with --repository NAME=URL adds a new one, and an effector with --realm NAME=HOST:PORT", listed())));
+                return Err(Failure::usage("--repository is missing").hint(format!("name one of {}; a git gate with --repository NAME=URL adds a new one, and an effector with --realm NAME=HOST:PORT", listed())));
             }
             scopes.extend(usual);
         }
@@ -421,7 +421,7 @@ impl Change<'_> {
     fn users(&self, repository: &Name) -> Result<Vec<SubjectId>, Failure> {
         let named = &self.options.subjects;
         if let Some(unknown) = named.iter().find(|it| enrolled(self.rules, it.as_str()).is_none()) {
-            return Err(usage(format!("--for: no subject is named {unknown}")));
+            return Err(Failure::usage(format!("--for: no subject is named {unknown}")));
         }
         let subjects =
             self.rules.subjects.iter().filter(|it| it.revoked_at_optional.is_none() && !it.scopes.contains(repository));
@@ -438,7 +438,7 @@ impl Change<'_> {
         let branches = |name: &Name| ResourceScope { repository: name.clone(), ref_prefix: Text::lossy("refs/heads/") };
         let grant = AutonomyGrantV1 {
             subject_id: subject.subject_id.clone(),
-            role_id: Name::new("developer").map_err(|error| usage(error.to_string()))?,
+            role_id: Name::new("developer").map_err(|error| Failure::usage(error.to_string()))?,
             mode: self.rules.epoch.active_mode,
             max_tier: Tier::A1,
             action_classes: vec![ActionClass::Land],
@@ -472,10 +472,6 @@ pub(super) fn repositories(rules: &InForce) -> BTreeSet<Name> {
     let gates = rules.subjects.iter().filter(|it| it.actor_kind == ActorKind::Gate);
     let scopes = gates.flat_map(|it| &it.scopes);
     scopes.filter(|it| it.as_str() != ORGANISM_REALM).cloned().collect()
-}
-
-pub(super) fn usage(text: String) -> Failure {
-    Failure::new(ExitCode::Usage, text)
 }
 
 #[cfg(test)]

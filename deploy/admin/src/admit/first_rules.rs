@@ -8,7 +8,6 @@ use redlatch_types::limits::{SCOPE_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{ActorKind, CheckOptions, CheckV1, ConstitutionV1, ProtectionV1, TestProtection};
 use redlatch_types::{Digest, Name, SubjectId};
 
-use super::change::usage;
 use super::subjects::enrolled;
 
 /// Name of the first check.
@@ -49,7 +48,7 @@ impl FirstRules {
         }
         if rules.feature_level < SCOPE_LEVEL {
             let text = format!("--protect, --check and --approve-changes need feature level {SCOPE_LEVEL}");
-            return Err(usage(text).hint("run redlatch raise-level first"));
+            return Err(Failure::usage(text).hint("run redlatch raise-level first"));
         }
         let mut next = ConstitutionV1 { old_runtime_approval_digest: Digest::ZERO, ..rules.constitution.successor() };
         next.protections.extend(self.protection(name)?);
@@ -67,18 +66,16 @@ impl FirstRules {
             && self.named_check(name, users, rules)?.is_none_or(|it| current.checks.contains(&it))
             && (!self.approve_changes || current.change_approvals.contains(name));
         if !are_in_force {
-            return Err({
-                usage(format!("the gate is admitted already, and {name} has other rules")).hint(
-                    "leave the rules out here, and change them with redlatch propose protect, check or constitution",
-                )
-            });
+            return Err(Failure::usage(format!("the gate is admitted already, and {name} has other rules")).hint(
+                "leave the rules out here, and change them with redlatch propose protect, check or constitution",
+            ));
         }
         Ok(())
     }
 
     fn protection(&self, name: &Name) -> Result<Option<ProtectionV1>, Failure> {
         let protection = Protection { repository: name.to_string(), refs: self.protect.clone(), submodules: false };
-        (!self.protect.is_empty()).then(|| protection.record().map_err(usage)).transpose()
+        (!self.protect.is_empty()).then(|| protection.record().map_err(Failure::usage)).transpose()
     }
 
     fn named_check(&self, name: &Name, users: &[SubjectId], rules: &InForce) -> Result<Option<CheckV1>, Failure> {
@@ -90,7 +87,7 @@ impl FirstRules {
         runners.sort();
         runners.dedup();
         if runners.is_empty() {
-            return Err(usage(format!("the check of {name} has no runner")).hint("name a runner with --for"));
+            return Err(Failure::usage(format!("the check of {name} has no runner")).hint("name a runner with --for"));
         }
         let check = Check {
             repository: name.to_string(),
@@ -107,6 +104,6 @@ impl FirstRules {
             .with_defaults(rules.feature_level)
             .record()
             .map(Some)
-            .map_err(usage)
+            .map_err(Failure::usage)
     }
 }

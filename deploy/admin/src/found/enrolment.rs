@@ -369,10 +369,7 @@ pub(crate) mod tests {
         let keys = (4 * number..).zip(role.key_names());
         let point = hex::encode([number; 64]);
         let tls_key = hex::decode(format!("{P256_KEY_START}{point}")).expect("digits");
-        let of_seat = |text: String| match role.has_seat() {
-            true => text,
-            false => String::new(),
-        };
+        let of_seat = |text: String| if role.has_seat() { text } else { String::new() };
         Enrolment {
             version: VERSION,
             role,

@@ -38,6 +38,7 @@ use super::enrolment::{self, Enrolment, PartyRole};
 use super::provider::Provider;
 use super::system::{BESIDE, System, is_empty, sibling_program};
 use crate::Advised;
+use allow::FirewallRequest;
 pub use options::Install;
 use options::absolute;
 use public_file::{CERTIFICATE, PublicFile};
@@ -217,7 +218,14 @@ impl<'a> Installation<'a> {
         let kept = |name| format!("{name} was changed by hand and is kept; compare it with {name}{NEW_VERSION}");
         let mut advice: Vec<String> =
             files.kept.iter().map(kept).chain(self.warnings.clone()).chain(self.service.data_warning()).collect();
-        let firewall = self.install_firewall().map(|it| {
+        let request = FirewallRequest {
+            role: self.party.role,
+            public: self.public,
+            folder: &self.folder,
+            data: &self.data,
+            allow: &self.arguments.allow,
+        };
+        let firewall = request.install().map(|it| {
             files.written.extend(it.answer);
             advice.extend(it.advice);
         });
@@ -418,7 +426,7 @@ impl<'a> Installation<'a> {
                 reporter.notice(escape::lines(String::from_utf8_lossy(&output.stderr).trim_end()));
             }
             let is_connected = output.is_ok_and(|it| it.status.success());
-            return Some(is_connected.then_some(()).ok_or_else(|| "redlatch gate connect has failed".to_owned()));
+            return Some(if is_connected { Ok(()) } else { Err("redlatch gate connect has failed".to_owned()) });
         }
         let output = match command.stdin(Stdio::null()).output() {
             Ok(output) => output,
@@ -435,12 +443,15 @@ impl<'a> Installation<'a> {
     fn next_step_after_admission(&self, file: &AdmissionFile) -> String {
         let folder = self.folder.display();
         let role = self.party.role;
+        let is_effector = file.record.effector_port.is_some();
         match role {
-            PartyRole::Gate if file.record.effector_port.is_some() => match self.is_renewal {
-                true => "systemctl reload redlatch-effector".to_owned(),
-                false if self.folder.join("actions").exists() => "systemctl enable --now redlatch-effector".to_owned(),
-                false => "repeat this command with --action FILE, and --credential FILE for each secret".to_owned(),
-            },
+            PartyRole::Gate if is_effector && self.is_renewal => "systemctl reload redlatch-effector".to_owned(),
+            PartyRole::Gate if is_effector && self.folder.join("actions").exists() => {
+                "systemctl enable --now redlatch-effector".to_owned()
+            }
+            PartyRole::Gate if is_effector => {
+                "repeat this command with --action FILE, and --credential FILE for each secret".to_owned()
+            }
             PartyRole::Gate if self.is_renewal => "systemctl reload 'redlatch-gate@*' 'redlatch-relay*'".to_owned(),
             PartyRole::Gate if self.folder.join(configs::FORGE_FILE).exists() => {
                 "a running relay finds this git gate by itself; if none runs: systemctl enable --now redlatch-relay"

@@ -51,15 +51,15 @@ pub fn create(folder: &Path, new: &New) -> Result<Advised<NewNode>, Failure> {
     };
     let name = match &new.name {
         Some(name) => name.clone(),
-        None => Name::new(&format!("n{number}")).map_err(|error| usage(error.to_string()))?,
+        None => Name::new(&format!("n{number}")).map_err(|error| Failure::usage(error.to_string()))?,
     };
     let node_folder = folder.join("nodes").join(name.as_str());
     if node_folder.exists() {
-        return Err(usage(format!("{} exists already", node_folder.display()))
+        return Err(Failure::usage(format!("{} exists already", node_folder.display()))
             .hint("choose another name: existing folders are never overwritten"));
     }
     let Some(template) = node_files.first() else {
-        return Err(usage(format!("{} has no node", folder.display())));
+        return Err(Failure::usage(format!("{} has no node", folder.display())));
     };
     let new_node = make(&folder, &genesis, template, number, &name)?;
     for (file, table, address) in other_configurations(&folder, &new_node)? {
@@ -73,10 +73,6 @@ pub fn create(folder: &Path, new: &New) -> Result<Advised<NewNode>, Failure> {
     ))
 }
 
-fn usage(text: String) -> Failure {
-    Failure::new(ExitCode::Usage, text)
-}
-
 /// The organism's folder. Refuses folders without a development organism.
 fn folder_of(folder: &Path) -> Result<PathBuf, Failure> {
     if !folder.join("DEVELOPMENT").is_file() {
@@ -85,7 +81,7 @@ fn folder_of(folder: &Path) -> Result<PathBuf, Failure> {
         return Err(Failure::new(ExitCode::Refused, text)
             .hint("on the node's host, run redlatch key new, get a certificate, and write node.toml with `number`"));
     }
-    folder.canonicalize().map_err(|error| usage(format!("cannot find {}: {error}", folder.display())))
+    folder.canonicalize().map_err(|error| Failure::usage(format!("cannot find {}: {error}", folder.display())))
 }
 
 fn genesis(folder: &Path) -> Result<GenesisV1, Failure> {
@@ -98,7 +94,7 @@ fn configurations(folder: &Path, file: &str) -> Result<Vec<PathBuf>, Failure> {
     if folder.join(file).is_file() {
         return Ok(vec![folder.join(file)]);
     }
-    let unreadable = |error: std::io::Error| usage(format!("{}: {error}", folder.display()));
+    let unreadable = |error: std::io::Error| Failure::usage(format!("{}: {error}", folder.display()));
     let mut found = Vec::new();
     for entry in std::fs::read_dir(folder).map_err(unreadable)? {
         let path = entry.map_err(unreadable)?.path().join(file);
@@ -210,7 +206,7 @@ fn other_configurations(
 
 /// Adds the address and the certificate pin of the new node to a configuration file.
 fn announce_node(file: &Path, table: &str, name: &Name, address: &str, new_node: &CreatedNode) -> Result<(), Failure> {
-    let broken = |what: &dyn std::fmt::Display| usage(format!("{}: {what}", file.display()));
+    let broken = |what: &dyn std::fmt::Display| Failure::usage(format!("{}: {what}", file.display()));
     let text = String::from_utf8(file::read_file(file)?).map_err(|error| broken(&error))?;
     let mut config: toml::Table = text.parse().map_err(|error| broken(&error))?;
     let mut insert_at = |path: &[&str], key: String, value: toml::Value| {

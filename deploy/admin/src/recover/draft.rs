@@ -27,7 +27,7 @@ use super::history::{earlier_acts, governance, last_number, no_genesis, recovery
 use crate::Advised;
 use crate::node::record;
 use crate::root::SIGN_NEXT;
-use crate::root::draft::{Changes, Draft, usage};
+use crate::root::draft::{Changes, Draft};
 
 /// Options of `redlatch recover draft`.
 #[derive(Args, Default)]
@@ -269,13 +269,13 @@ fn merged(earlier: Option<ReplacedPersonsV1>, later: Option<ReplacedPersonsV1>) 
 fn replace_node(roster: &mut RosterV1, name: &str, node: &RosterNode) -> Result<(), Failure> {
     let position = roster.nodes.iter().position(|it| it.name.as_str() == name);
     let Some(position) = position else {
-        return Err(usage(format!("no node of the roster is named {name}")));
+        return Err(Failure::usage(format!("no node of the roster is named {name}")));
     };
     let replaced = roster.nodes.remove(position);
     let mut others = roster.nodes.iter();
     if others.any(|it| it.node_id == node.node_id || it.name == node.name) {
         let text = format!("another node is named {} or has its number", node.name);
-        return Err(usage(text).hint("give the new node a name and a number that no node has"));
+        return Err(Failure::usage(text).hint("give the new node a name and a number that no node has"));
     }
     roster.nodes.push(RosterNode { seat: replaced.seat, ..node.clone() });
     roster.nodes.sort_by_key(|it| it.node_id);

@@ -15,8 +15,6 @@ use redlatch_types::records::{AddedPinV1, PinnedParty, RosterV1};
 use redlatch_types::sentinel_rules::POLICY_BYTES_MAX;
 use redlatch_types::{Bytes, Digest, builds};
 
-use super::draft::usage;
-
 /// The builds and repositories to add.
 #[derive(Args, Default)]
 pub struct Additions {
@@ -69,7 +67,7 @@ impl Build {
         };
         let cannot_read = |why: String| {
             let text = format!("cannot read the build {}: {why}", path.display());
-            usage(text).hint("name an executable, or its SHA-256 as 64 digits")
+            Failure::usage(text).hint("name an executable, or its SHA-256 as 64 digits")
         };
         let digest = build_id_of(path).map_err(|error| cannot_read(error.to_string()))?;
         digest.parse().map_err(|_| cannot_read("it has no SHA-256".to_owned()))
@@ -120,7 +118,7 @@ impl Additions {
             || is_half(actuator)
             || self.sentinel_policy_file.is_some() != self.add_sentinel_policy.is_some()
         {
-            return Err(usage("each addition needs both the file in force and what is added"));
+            return Err(Failure::usage("each addition needs both the file in force and what is added"));
         }
         let mut additions = Vec::new();
         for (party, (file, builds)) in [(&roster.sentinel, sentinel), (&roster.actuator, actuator)] {
@@ -151,7 +149,7 @@ fn longer_policy(party: &PinnedParty, earlier: &Path, later: &Path) -> Result<Ad
     let pinned = party.latest_policy();
     if pinned == any_policy() {
         let text = format!("{} may apply any policy, so there is none to add to", party.name);
-        return Err(usage(text).hint("pin a first policy with --sentinel-policy"));
+        return Err(Failure::usage(text).hint("pin a first policy with --sentinel-policy"));
     }
     let added = AddedPinV1 {
         party: party.name.clone(),
@@ -165,7 +163,7 @@ fn longer_policy(party: &PinnedParty, earlier: &Path, later: &Path) -> Result<Ad
         );
         let hint = "print both with redlatch-sentinel config policy; for any other change pin the new policy with \
                     --sentinel-policy, which freezes everything";
-        return Err(usage(text).hint(hint));
+        return Err(Failure::usage(text).hint(hint));
     }
     Ok(Addition { pin: Pin::Policy, added, file: later.to_owned() })
 }
@@ -176,11 +174,11 @@ fn longer_list(party: &PinnedParty, path: &Path, new: &[Build]) -> Result<Additi
     let pinned = party.latest_builds();
     if pinned == any_build() {
         let text = format!("{name} may run any build, so there is no list to add to");
-        return Err(usage(text).hint("pin a first list with --sentinel-builds or --actuator-builds"));
+        return Err(Failure::usage(text).hint("pin a first list with --sentinel-builds or --actuator-builds"));
     }
     let earlier = read_pinned(path, pinned, &format!("list of builds for {name}"))?;
     let mut all = builds::parse(&earlier.0).map_err(|line| {
-        usage(format!("{shown} line {line}: one SHA-256 per line, lower case, ascending, each once"))
+        Failure::usage(format!("{shown} line {line}: one SHA-256 per line, lower case, ascending, each once"))
     })?;
     for build in new {
         all.push(build.digest()?);
@@ -189,7 +187,7 @@ fn longer_list(party: &PinnedParty, path: &Path, new: &[Build]) -> Result<Additi
     if !added.only_adds_builds() {
         let most = builds::BUILDS_MAX;
         let text = format!("{shown} already has these builds, or would have more than {most}");
-        return Err(usage(text));
+        return Err(Failure::usage(text));
     }
     Ok(Addition { pin: Pin::Builds, added, file: file::beside(path, ".new") })
 }

@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use redlatch_base::exit::ExitCode;
 use redlatch_base::{file, text};
 use redlatch_client::Failure;
 use redlatch_client::in_force::InForce;
@@ -109,12 +108,12 @@ fn check_boot_policy(in_force: &InForce, next: &SafetyKernelV1) -> Result<(), Fa
     }
     if in_force.feature_level < SCOPE_LEVEL {
         let text = format!("builds below feature level {SCOPE_LEVEL} ignore the boot policy");
-        return Err(usage(text).hint("upgrade every party, and run redlatch raise-level"));
+        return Err(Failure::usage(text).hint("upgrade every party, and run redlatch raise-level"));
     }
     let listed = &in_force.roster.builds;
     if listed.nodes.is_empty() || listed.verifiers.is_empty() {
         let text = "this boot policy needs a list of builds for nodes, and one for verifiers";
-        return Err(usage(text).hint("list them first with redlatch propose builds"));
+        return Err(Failure::usage(text).hint("list them first with redlatch propose builds"));
     }
     Ok(())
 }
@@ -124,10 +123,6 @@ fn named(text: &str) -> Result<(VerifierId, Digest), String> {
     let name = name.parse().map_err(|_| "invalid verifier name".to_owned())?;
     let digest = pasted::id(digest)?;
     Ok((name, digest))
-}
-
-pub(crate) fn usage(text: impl Into<String>) -> Failure {
-    Failure::new(ExitCode::Usage, text)
 }
 
 impl Changes {
@@ -146,12 +141,16 @@ impl Changes {
         if !additions.is_empty() {
             if !is_same {
                 let text = "an act that adds builds or repositories cannot change anything else";
-                return Err(usage(text).hint("draft one act for the additions, and another for the other changes"));
+                return Err(
+                    Failure::usage(text).hint("draft one act for the additions, and another for the other changes")
+                );
             }
             return self.adding(in_force, additions, act.reason);
         }
         if is_same {
-            return Err(usage("nothing would change").hint("redlatch root draft --help lists what an act can change"));
+            return Err(
+                Failure::usage("nothing would change").hint("redlatch root draft --help lists what an act can change")
+            );
         }
         Ok(act)
     }
@@ -163,18 +162,17 @@ impl Changes {
     pub(crate) fn for_recovery(&self, in_force: &InForce, now: u64) -> Result<RootActV1, Failure> {
         if !self.additions.is_empty() {
             let text = "an act that begins a new history cannot add builds or repositories";
-            return Err(
-                usage(text).hint("pin the whole list with --sentinel-builds, --actuator-builds or --sentinel-policy")
-            );
+            return Err(Failure::usage(text)
+                .hint("pin the whole list with --sentinel-builds, --actuator-builds or --sentinel-policy"));
         }
         Ok(self.without_additions(in_force, now)?.0)
     }
 
     /// The act with everything but the additions, and whether it changes nothing.
     fn without_additions(&self, in_force: &InForce, now: u64) -> Result<(RootActV1, bool), Failure> {
-        let reason = Text::new(&self.reason).map_err(|it| usage(format!("--reason: {it}")))?;
+        let reason = Text::new(&self.reason).map_err(|it| Failure::usage(format!("--reason: {it}")))?;
         if reason.as_str().trim().is_empty() {
-            return Err(usage("--reason is empty: an act of the root says why"));
+            return Err(Failure::usage("--reason is empty: an act of the root says why"));
         }
         let roster = self.roster(&in_force.roster)?;
         let kernel = self.kernel(&in_force.kernel, &roster);
@@ -184,7 +182,7 @@ impl Changes {
             let text = format!(
                 "the kernel can require only an evidence rule that is in force, from feature level {FOUNDED_RULE_LEVEL} on"
             );
-            return Err(usage(text).hint(
+            return Err(Failure::usage(text).hint(
                 "run redlatch raise-level and redlatch propose evidence first; to recover from an earlier backup, add \
                  --require-evidence-rule false",
             ));
@@ -226,7 +224,7 @@ impl Changes {
             let roster = before.with_added_pins(&added_builds, &added_policies);
             let too_many = || {
                 let text = "the roster has too many added lists of builds or policies";
-                usage(text).hint("pin one with --sentinel-builds, --actuator-builds or --sentinel-policy")
+                Failure::usage(text).hint("pin one with --sentinel-builds, --actuator-builds or --sentinel-policy")
             };
             (roster.ok_or_else(too_many)?, in_force.kernel.clone())
         } else {
@@ -270,7 +268,7 @@ impl Changes {
         let subjects: Vec<ClientIdentityV1> = subjects.map(|it| person(it, in_force, now)).collect::<Result<_, _>>()?;
         if human_keys.is_empty() && !subjects.is_empty() {
             let text = "--person-subject needs --person-key FILE: the act revokes all approval keys";
-            return Err(usage(text).hint(NEW_KEY));
+            return Err(Failure::usage(text).hint(NEW_KEY));
         }
         Ok((!human_keys.is_empty()).then_some(ReplacedPersonsV1 { subjects, human_keys }))
     }
@@ -335,7 +333,7 @@ fn new_key(path: &Path, in_force: &InForce) -> Result<HumanKeyV1, Failure> {
     let mut known = in_force.human_keys.iter();
     if known.any(|it| it.credential_id == key.credential_id) {
         let text = format!("{} is a known key, and the act revokes all earlier keys", path.display());
-        return Err(usage(text).hint(NEW_KEY));
+        return Err(Failure::usage(text).hint(NEW_KEY));
     }
     Ok(key)
 }
@@ -350,7 +348,7 @@ fn person(subject: &Subject, in_force: &InForce, now: u64) -> Result<ClientIdent
             "{} is of kind {}: an act of the root replaces only persons and operators",
             record.subject_id, record.actor_kind
         );
-        return Err(usage(text).hint("name a new person with --kind human"));
+        return Err(Failure::usage(text).hint("name a new person with --kind human"));
     }
     Ok(record)
 }
@@ -361,7 +359,7 @@ fn verifier<'a>(
 ) -> Result<&'a mut redlatch_types::records::RosterVerifier, Failure> {
     let mut verifiers = roster.verifiers.iter_mut();
     let found = verifiers.find(|it| it.verifier_id == *name);
-    found.ok_or_else(|| usage(format!("no verifier is named {name}")))
+    found.ok_or_else(|| Failure::usage(format!("no verifier is named {name}")))
 }
 
 /// A complete act, with the scope for its signature.
@@ -400,7 +398,7 @@ impl Draft {
     pub(super) fn read(path: &Path) -> Result<Draft, Failure> {
         let bytes = file::read_file(path)?;
         text::parse(&bytes, "#", Draft::parse).map_err(|what| {
-            usage(format!("{} is not a draft of a root act: {what}", path.display()))
+            Failure::usage(format!("{} is not a draft of a root act: {what}", path.display()))
                 .hint("create one with redlatch root draft")
         })
     }

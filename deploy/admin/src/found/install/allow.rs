@@ -1,8 +1,9 @@
 //! `install --allow`: creates the firewall of a sentinel or an actuator.
 
+use std::path::Path;
+
 use redlatch_client::{ExitCode, Failure};
 
-use super::Installation;
 use super::public_file::PublicFile;
 use crate::Advised;
 use crate::firewall::{self, Callers, Wanted};
@@ -15,41 +16,53 @@ const OTHER_BUNDLE: &str = "warning: the firewall has the addresses of an earlie
     this command with --allow";
 const NO_UNITS: &str = "no unit serves this firewall: run redlatch firewall at each boot, and then every few seconds";
 
-impl Installation<'_> {
+/// The firewall that one run of `install` asks for.
+pub(super) struct FirewallRequest<'a> {
+    pub(super) role: PartyRole,
+    pub(super) public: &'a PublicFile,
+    /// The party's folder.
+    pub(super) folder: &'a Path,
+    /// The folder of the process's data.
+    pub(super) data: &'a Path,
+    /// The values of `--allow`.
+    pub(super) allow: &'a [String],
+}
+
+impl FirewallRequest<'_> {
     /// Loads the rules, and starts their units. Returns the files and units that have changed.
-    pub(super) fn install_firewall(&self) -> Result<Advised<Vec<String>>, Failure> {
-        if self.arguments.allow.is_empty() {
-            let is_guarded = matches!(self.party.role, PartyRole::Sentinel | PartyRole::Actuator);
-            let stored = Callers::read(&self.folder);
+    pub(super) fn install(&self) -> Result<Advised<Vec<String>>, Failure> {
+        if self.allow.is_empty() {
+            let is_guarded = matches!(self.role, PartyRole::Sentinel | PartyRole::Actuator);
+            let stored = Callers::read(self.folder);
             let is_missing = is_guarded && matches!(stored, Ok(None));
             let is_stale = matches!(&stored, Ok(Some(it)) if it.bundle != self.public.fingerprint());
             return Ok(Advised::new(Vec::new()).and_if(is_missing, NO_FIREWALL).and_if(is_stale, OTHER_BUNDLE));
         }
-        let _lock = firewall::lock(&self.folder)?;
-        let stored = Callers::read(&self.folder)?;
+        let _lock = firewall::lock(self.folder)?;
+        let stored = Callers::read(self.folder)?;
         let is_first = stored.is_none();
         let has_new_seats = stored.as_ref().is_none_or(|it| it.bundle != self.public.fingerprint());
-        let wanted = block_on(Wanted::find(&self.folder, self.callers(stored.unwrap_or_default())))?;
+        let wanted = block_on(Wanted::find(self.folder, self.callers(stored.unwrap_or_default())))?;
         let refuse = |why: &str, hint: &str| {
             Err(Failure::new(ExitCode::Refused, format!("the firewall is unchanged, because {why}")).hint(hint))
         };
-        if let Some(name) = wanted.unresolved().find(|it| has_new_seats || self.arguments.allow.contains(it)) {
+        if let Some(name) = wanted.unresolved().find(|it| has_new_seats || self.allow.contains(it)) {
             return refuse(&format!("{name:?} has no address"), "correct the name, or add it to DNS or /etc/hosts");
         }
         // The process may call nodes that the genesis lacks.
-        if is_first && wanted.new_rosters.is_none() && !is_empty(&self.data)? {
+        if is_first && wanted.new_rosters.is_none() && !is_empty(self.data)? {
             let hint = "repeat the command while the nodes run; [nodes] of the configuration needs a current node";
             return refuse("no node shows the roster", hint);
         }
         let mut written = wanted.apply()?;
-        let units = firewall::enable_units(&self.folder)?;
+        let units = firewall::enable_units(self.folder)?;
         written.extend(units.iter().flatten().map(|it| (*it).to_owned()));
         Ok(Advised::new(written).and_if(units.is_none(), NO_UNITS))
     }
 
     /// Keeps the stored seats of the same bundle, because the administrator may have corrected their addresses.
     fn callers(&self, mut stored: Callers) -> Callers {
-        let role = self.party.role;
+        let role = self.role;
         let bundle = self.public.fingerprint();
         if let PublicFile::Bundle(file) = self.public
             && stored.bundle != bundle
@@ -59,7 +72,7 @@ impl Installation<'_> {
             stored.seats = seats.map(|it| (it.name.clone(), vec![it.address.clone()])).collect();
         }
         stored.ssh_ports.extend(firewall::ssh_ports_in_use().into_iter().filter(|it| *it != 22));
-        Callers { role: role.to_string(), bundle, allow: self.arguments.allow.iter().cloned().collect(), ..stored }
+        Callers { role: role.to_string(), bundle, allow: self.allow.iter().cloned().collect(), ..stored }
     }
 }
 
