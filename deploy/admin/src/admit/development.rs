@@ -126,7 +126,7 @@ impl LocalParty {
                 PartyRole::Gate => Vec::new(),
                 _ => runner.iter().flat_map(|(_, it)| it.clone()).collect(),
             },
-            brain_port: Some(self.port),
+            ports: if party.role == PartyRole::Brain { vec![self.port] } else { Vec::new() },
             brain: String::new(),
             runner: runner.filter(|_| party.role == PartyRole::Runner).map(|(it, _)| ("./state".into(), it)),
             provider: None,

@@ -17,6 +17,7 @@ use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{Bytes, Canonical, Envelope};
 
 use super::configs::{Addresses, Pins, Surroundings, port};
+use super::plan::SentinelRules;
 
 /// The content of the file.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -83,6 +84,7 @@ impl AdmissionFile {
             addresses: record.addresses.clone(),
             pins: record.pins.clone(),
             repositories: &record.repositories,
+            sentinel_rules: SentinelRules::default(),
             plan: None,
             number: record.number,
             effector_port: record.effector_port,

@@ -9,12 +9,12 @@ use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyPair, KeyUsagePurpose, PublicKeyData, SanType, date_time_ymd,
 };
+use redlatch_base::PeerIdentity;
 use redlatch_base::certificate::Leaf;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
-use redlatch_base::{PeerIdentity, Role};
 use redlatch_client::Failure;
-use redlatch_types::{Digest, OrganismId};
+use redlatch_types::Digest;
 use zeroize::Zeroizing;
 
 /// A certificate authority and its key.
@@ -60,22 +60,12 @@ impl Authority {
         Ok(Authority(issuer.map_err(|error| failed(&error))?))
     }
 
-    /// Issues a certificate, and writes it to `folder` as `tls.pem` and `tls.key`. Returns the digest of its public key
-    /// info, which other processes pin.
-    pub(crate) fn issue(&self, organism: OrganismId, role: Role, name: &str, folder: &Path) -> Result<Digest, Failure> {
-        let identity = PeerIdentity::new(organism, role, name).map_err(|error| failed(&error))?;
-        self.issue_with(params_of(&identity)?, folder)
-    }
-
-    /// Like [`Authority::issue`], for a program on this machine that checks addresses instead of identities.
+    /// Writes `tls.pem` and `tls.key` to `folder`, for a program on this machine that checks addresses instead of
+    /// identities. Returns the digest of the public key info.
     pub fn issue_for_loopback(&self, identity: &PeerIdentity, folder: &Path) -> Result<Digest, Failure> {
         let mut params = params_of(identity)?;
         let address = SanType::IpAddress(Ipv4Addr::LOCALHOST.into());
         params.subject_alt_names.push(address);
-        self.issue_with(params, folder)
-    }
-
-    fn issue_with(&self, params: CertificateParams, folder: &Path) -> Result<Digest, Failure> {
         let key = KeyPair::generate().map_err(|error| failed(&error))?;
         let certificate = params.signed_by(&key, &self.0);
         let certificate = certificate.map_err(|error| failed(&error))?;
@@ -151,6 +141,6 @@ fn params(name: &str) -> CertificateParams {
     params
 }
 
-fn failed(error: &dyn std::fmt::Display) -> Failure {
+pub(super) fn failed(error: &dyn std::fmt::Display) -> Failure {
     Failure::new(ExitCode::Error, format!("cannot create a certificate: {error}"))
 }

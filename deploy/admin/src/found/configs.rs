@@ -1,11 +1,9 @@
 //! The configuration of each process, from addresses, files and pins.
 //!
 //! ```text
-//!   development: free loopback ports, one folder ─┐
-//!   production: a bundle, or an admission ────────┴▶ Addresses, ProcessFiles ─▶ node.toml, verifier.toml …
+//!   init --dev: free loopback ports, one folder ─┐
+//!   install: a bundle, or an admission ──────────┴▶ Surroundings, HostSettings ─▶ render ─▶ node.toml, verifier.toml …
 //! ```
-//!
-//! `redlatch init --dev` and `redlatch install` use the same functions.
 
 mod process;
 pub(crate) mod runner;
@@ -30,7 +28,7 @@ use serde::Serialize;
 
 use super::bundle::Bundle;
 use super::enrolment::{Enrolment, PartyRole};
-use super::plan::Plan;
+use super::plan::{Plan, SentinelRules};
 use super::provider::Provider;
 use super::{certificates, genesis};
 pub(crate) use crate::services::{EFFECTOR_FILE, FORGE_FILE};
@@ -86,7 +84,7 @@ fn seat_addresses(plan: &Plan, role: PartyRole, port: u16) -> BTreeMap<String, S
 }
 
 /// Configures the node `name`.
-pub(crate) fn node(name: &str, files: ProcessFiles, addresses: &Addresses, listen: Listen) -> NodeConfig {
+fn node(name: &str, files: ProcessFiles, addresses: &Addresses, listen: Listen) -> NodeConfig {
     let mut peers = addresses.peers.clone();
     peers.remove(name);
     NodeConfig {
@@ -114,7 +112,7 @@ pub(crate) fn node(name: &str, files: ProcessFiles, addresses: &Addresses, liste
 }
 
 /// Configures the command-line tool for one subject.
-pub(crate) fn client(files: ProcessFiles, addresses: &Addresses) -> ClientConfig {
+fn client(files: ProcessFiles, addresses: &Addresses, host: &HostSettings) -> ClientConfig {
     ClientConfig {
         genesis: files.genesis,
         policy: files.policy,
@@ -123,23 +121,18 @@ pub(crate) fn client(files: ProcessFiles, addresses: &Addresses) -> ClientConfig
         verifiers: BTreeMap::new(),
         sentinel: addresses.sentinel.clone(),
         actuator: addresses.hold_line.clone(),
-        brain: String::new(),
-        authenticator: PathBuf::new(),
+        brain: host.brain.clone(),
+        authenticator: host.authenticator.clone(),
         state: files.data,
         backup: PathBuf::new(),
         missions: MissionSources::default(),
         tls: files.tls,
-        repositories: BTreeMap::new(),
+        repositories: sources(host),
     }
 }
 
-/// Configures the command-line tool for an operator, who can also recover a lost journal.
-pub(crate) fn operator(files: ProcessFiles, addresses: &Addresses) -> ClientConfig {
-    ClientConfig { verifiers: addresses.verifiers.clone(), ..client(files, addresses) }
-}
-
 /// Configures the gate of a repository, based on the client configuration of its subject.
-pub(crate) fn gate(client: ClientConfig, repository: String, diagnostics: SocketAddr) -> GateConfig {
+fn gate(client: ClientConfig, repository: String, diagnostics: SocketAddr) -> GateConfig {
     GateConfig {
         repository,
         state: client.state,
@@ -164,10 +157,10 @@ pub(crate) struct HostSettings {
     pub repositories: Vec<Repository>,
     /// Where a verifier fetches added repositories.
     pub(crate) git_hosts: Vec<GitHost>,
-    /// The address for diagnostics of a node or gate, if it is not the usual one.
+    /// The address for diagnostics, if it is not the usual one.
     pub(crate) diagnostics: Option<SocketAddr>,
-    /// The port of a brain, if it is not the usual one.
-    pub(crate) brain_port: Option<u16>,
+    /// The ports on which a seat or a brain accepts calls, in the order of its `[listen]`. Empty for the usual ports.
+    pub(crate) ports: Vec<u16>,
     /// `host:port` of the brain's service, for its callers. Can be empty.
     pub(crate) brain: String,
     /// A person's software authenticator. Empty in production.
@@ -178,14 +171,27 @@ pub(crate) struct HostSettings {
     pub(crate) provider: Option<Provider>,
 }
 
-/// What a bundle or an admission tells a host about its organism.
+impl HostSettings {
+    /// The addresses on which the process accepts calls.
+    fn listeners<const N: usize>(&self, usual_ports: [u16; N]) -> [SocketAddr; N] {
+        let ports = <[u16; N]>::try_from(self.ports.as_slice()).unwrap_or(usual_ports);
+        ports.map(|port| SocketAddr::new(self.listen, port))
+    }
+
+    fn diagnostics_or(&self, usual_port: u16) -> SocketAddr {
+        self.diagnostics.unwrap_or((Ipv4Addr::LOCALHOST, usual_port).into())
+    }
+}
+
+/// What a host knows about its organism.
 pub(crate) struct Surroundings<'a> {
     pub(crate) genesis: &'a GenesisV1,
     pub(crate) addresses: Addresses,
     pub(crate) pins: Pins,
     /// The repositories among which a verifier or gate can choose.
     pub(crate) repositories: &'a [String],
-    /// The founding plan. `None` for an admitted party.
+    pub(crate) sentinel_rules: SentinelRules,
+    /// The founding plan. `None` for an admitted party, and in a development organism.
     pub(crate) plan: Option<&'a Plan>,
     /// Number of an admitted node, or how many gates there were before an admitted gate.
     pub(crate) number: u64,
@@ -204,8 +210,9 @@ impl Surroundings<'_> {
         Ok(Surroundings {
             genesis: &bundle.genesis,
             addresses: Addresses::of_plan(&bundle.plan),
-            pins: pins(bundle)?,
+            pins: pins(bundle.plan.parties.iter())?,
             repositories: &bundle.plan.repositories,
+            sentinel_rules: bundle.plan.sentinel.clone(),
             plan: Some(&bundle.plan),
             number: 0,
             node_ports: [port::NODE_PEERS, port::NODE_CLIENTS],
@@ -223,7 +230,7 @@ pub struct Repository {
     pub source: PathBuf,
 }
 
-/// Prints the configuration files of a party, each with its name.
+/// The configuration files that `install` writes for a party, each with its name and a checksum.
 ///
 /// # Errors
 /// [`Failure`] if the organism does not have a chosen repository.
@@ -232,55 +239,59 @@ pub(crate) fn print(
     around: &Surroundings<'_>,
     host: &HostSettings,
 ) -> Result<Vec<(&'static str, String)>, Failure> {
+    let rendered = render(party, files(party, around, host), around, host)?;
+    Ok(rendered.into_iter().map(|(name, text)| (name, with_checksum(&text))).collect())
+}
+
+/// The name and the text of each configuration file of a party.
+///
+/// # Errors
+/// [`Failure`] if the organism does not have a chosen repository.
+pub(super) fn render(
+    party: &Enrolment,
+    files: ProcessFiles,
+    around: &Surroundings<'_>,
+    host: &HostSettings,
+) -> Result<Vec<(&'static str, String)>, Failure> {
     let addresses = &around.addresses;
-    let files = files(party, around, host);
     let name = party.name.as_str();
-    let public = |port| SocketAddr::new(host.listen, port);
-    let local = |port| host.diagnostics.unwrap_or((Ipv4Addr::LOCALHOST, port).into());
-    let (file, text) = match party.role {
+    Ok(match party.role {
         PartyRole::Node => {
-            let [peers, clients] = around.node_ports.map(public);
-            let listen = Listen { peers, clients, diagnostics: local(port::NODE_DIAGNOSTICS) };
+            let [peers, clients] = host.listeners(around.node_ports);
+            let listen = Listen { peers, clients, diagnostics: host.diagnostics_or(port::NODE_DIAGNOSTICS) };
             let made = NodeConfig { number: around.number, ..node(name, files, addresses, listen) };
-            ("node.toml", config::print(&made)?)
+            vec![("node.toml", config::print(&made)?)]
         }
         PartyRole::Verifier => {
-            let listen = [public(port::VERIFIER), local(port::VERIFIER_DIAGNOSTICS)];
+            let [ballots] = host.listeners([port::VERIFIER]);
+            let listen = [ballots, host.diagnostics_or(port::VERIFIER_DIAGNOSTICS)];
             let candidates = candidates(around, host)?;
             let made = verifiers::config(name, files, addresses, around.genesis, candidates, listen);
-            ("verifier.toml", with_advice(&config::print(&made)?))
+            vec![("verifier.toml", with_advice(&config::print(&made)?))]
         }
         PartyRole::Sentinel => {
-            let listen = [public(port::SENTINEL), local(port::SENTINEL_DIAGNOSTICS)];
-            let rules = around.plan.map(|it| it.sentinel.clone()).unwrap_or_default();
-            ("sentinel.toml", config::print(&stops::sentinel(files, addresses, rules, listen))?)
+            let [service] = host.listeners([port::SENTINEL]);
+            let listen = [service, host.diagnostics_or(port::SENTINEL_DIAGNOSTICS)];
+            let made = stops::sentinel(files, addresses, around.sentinel_rules.clone(), listen);
+            vec![("sentinel.toml", config::print(&made)?)]
         }
         PartyRole::Actuator => {
-            let red = public(port::RED_LINE);
-            let hold = public(port::HOLD_LINE);
-            let listen = [red, hold, local(port::ACTUATOR_DIAGNOSTICS)];
-            ("actuator.toml", config::print(&stops::actuator(files, addresses, listen))?)
+            let [red, hold] = host.listeners([port::RED_LINE, port::HOLD_LINE]);
+            let listen = [red, hold, host.diagnostics_or(port::ACTUATOR_DIAGNOSTICS)];
+            vec![("actuator.toml", config::print(&stops::actuator(files, addresses, listen))?)]
         }
-        PartyRole::Gate => return print_gate(client(files, addresses), around, host),
+        PartyRole::Gate => {
+            print_gate(ClientConfig { brain: String::new(), ..client(files, addresses, host) }, around, host)?
+        }
         PartyRole::Operator => {
-            let repositories = sources(host);
-            let brain = host.brain.clone();
-            ("client.toml", config::print(&ClientConfig { repositories, brain, ..operator(files, addresses) })?)
+            // An operator asks the verifiers during the recovery of a lost journal.
+            let made = ClientConfig { verifiers: addresses.verifiers.clone(), ..client(files, addresses, host) };
+            vec![("client.toml", config::print(&made)?)]
         }
-        PartyRole::Brain => (BRAIN_FILE, print_brain(files, around, host)?),
-        PartyRole::Runner => return print_runner(client(files, addresses), host),
-        PartyRole::Agent if host.provider.is_some() => {
-            return print_runner(client(files, addresses), host);
-        }
-        PartyRole::Agent | PartyRole::Person => {
-            let authenticator = host.authenticator.clone();
-            let repositories = sources(host);
-            let made =
-                ClientConfig { authenticator, repositories, brain: host.brain.clone(), ..client(files, addresses) };
-            ("client.toml", config::print(&made)?)
-        }
-    };
-    Ok(vec![(file, with_checksum(&text))])
+        PartyRole::Brain => vec![(BRAIN_FILE, print_brain(files, around, host)?)],
+        PartyRole::Runner | PartyRole::Agent => print_runner(client(files, addresses, host), host)?,
+        PartyRole::Person => vec![("client.toml", config::print(&client(files, addresses, host))?)],
+    })
 }
 
 fn print_gate(
@@ -288,20 +299,15 @@ fn print_gate(
     around: &Surroundings<'_>,
     host: &HostSettings,
 ) -> Result<Vec<(&'static str, String)>, Failure> {
-    let text = with_checksum(&config::print(&client)?);
+    let text = config::print(&client)?;
     // Several gates may share a host.
     let port = port::GATE_DIAGNOSTICS.saturating_add(around.number.try_into().unwrap_or(0));
-    let diagnostics = host.diagnostics.unwrap_or((Ipv4Addr::LOCALHOST, port).into());
-    let gate = gate(client, candidates(around, host)?.repository, diagnostics);
-    let mut printed = vec![("client.toml", text), ("gate.toml", with_checksum(&config::print(&gate)?))];
+    let gate = gate(client, candidates(around, host)?.repository, host.diagnostics_or(port));
+    let mut printed = vec![("client.toml", text), ("gate.toml", config::print(&gate)?)];
     if let Some(port) = around.effector_port {
         let listen = SocketAddr::new(host.listen, port);
-        printed.push((
-            EFFECTOR_FILE,
-            with_checksum(&format!(
-                "listen = \"{listen}\"\nactions = \"./actions\"\ncredentials = \"./credentials\"\n"
-            )),
-        ));
+        let text = format!("listen = \"{listen}\"\nactions = \"./actions\"\ncredentials = \"./credentials\"\n");
+        printed.push((EFFECTOR_FILE, text));
     }
     Ok(printed)
 }
@@ -321,9 +327,8 @@ struct BrainToml {
 fn print_brain(files: ProcessFiles, around: &Surroundings<'_>, host: &HostSettings) -> Result<String, Failure> {
     // This refuses an unknown repository.
     candidates(around, host)?;
-    let clients = SocketAddr::new(host.listen, host.brain_port.unwrap_or(port::BRAIN));
-    let usual = (Ipv4Addr::LOCALHOST, port::BRAIN_DIAGNOSTICS).into();
-    let diagnostics = host.diagnostics.unwrap_or(usual);
+    let [clients] = host.listeners([port::BRAIN]);
+    let diagnostics = host.diagnostics_or(port::BRAIN_DIAGNOSTICS);
     Ok(config::print(&BrainToml {
         data: files.data,
         genesis: files.genesis,
@@ -342,19 +347,17 @@ fn sources(host: &HostSettings) -> BTreeMap<String, RepositoryAddress> {
     known.map(|it| (it.name.clone(), address(it))).collect()
 }
 
-/// The files of a runner, worker or reviewer: for the tool, and for the service.
-fn print_runner(mut client: ClientConfig, host: &HostSettings) -> Result<Vec<(&'static str, String)>, Failure> {
-    let diagnostics = host.diagnostics.unwrap_or((Ipv4Addr::LOCALHOST, port::RUNNER_DIAGNOSTICS).into());
-    client.repositories = sources(host);
-    client.brain.clone_from(&host.brain);
-    let mut printed = vec![("client.toml", with_checksum(&config::print(&client)?))];
+/// The files of a runner or an agent: for the tool, and for the service if the host has one.
+fn print_runner(client: ClientConfig, host: &HostSettings) -> Result<Vec<(&'static str, String)>, Failure> {
+    let diagnostics = host.diagnostics_or(port::RUNNER_DIAGNOSTICS);
+    let mut printed = vec![("client.toml", config::print(&client)?)];
     if let Some((state, sandbox)) = host.runner.clone() {
         let service = runner::config(ClientConfig { state, ..client }, sandbox, diagnostics);
         let mut text = config::print(&service)?;
         if let Some(Provider { role, section }) = &host.provider {
             text += &format!("\n{}", config::print(&BTreeMap::from([(role, section)]))?);
         }
-        printed.push(("runner.toml", with_checksum(&text)));
+        printed.push(("runner.toml", text));
     }
     Ok(printed)
 }
@@ -380,9 +383,9 @@ fn files(party: &Enrolment, around: &Surroundings<'_>, host: &HostSettings) -> P
     }
 }
 
-/// The pins of all seats. [`Bundle::read`] has checked that each certificate has the enrolled key.
-fn pins(bundle: &Bundle) -> Result<Pins, Failure> {
-    let seats = bundle.plan.parties.iter().filter(|it| it.role.has_seat());
+/// The pins of all seats. For a bundle, [`Bundle::read`] has checked that each certificate has the enrolled key.
+pub(super) fn pins<'a>(parties: impl Iterator<Item = &'a Enrolment>) -> Result<Pins, Failure> {
+    let seats = parties.filter(|it| it.role.has_seat());
     let pin = |party: &Enrolment| -> Result<(String, Vec<String>), Failure> {
         let key = Digest::of(&certificates::public_key(party)?);
         Ok((party.party(), vec![key.to_string()]))

@@ -6,14 +6,12 @@
 //!
 //! An existing key is never replaced. So an interrupted command can be repeated, and continues with the same keys.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use clap::Args;
-use rand_chacha::ChaCha20Rng;
 use rand_core::RngCore;
 use rcgen::{KeyPair, PublicKeyData};
 use redlatch_base::build_id::build_id_of;
@@ -118,16 +116,7 @@ fn create(arguments: &Enrol, token: Option<&TokenUri>) -> Result<(Enrolment, Pat
     let folder = &system.folder_for(role, &arguments.folder);
     enrolment::check_name(&arguments.name)
         .map_err(|why| Failure::new(ExitCode::Usage, why).hint("choose a short name, for example n1 or anna"))?;
-    let mut enrolment = Enrolment {
-        version: enrolment::VERSION,
-        role,
-        name: arguments.name.clone(),
-        address: String::new(),
-        domain: String::new(),
-        build: String::new(),
-        keys: BTreeMap::new(),
-        tls_key: String::new(),
-    };
+    let mut enrolment = Enrolment::new(role, &arguments.name);
     add_place(&mut enrolment, arguments)?;
     let file = folder.join(format!("{}.enrol", enrolment.name));
     if role == PartyRole::Gate
@@ -152,12 +141,7 @@ fn create(arguments: &Enrol, token: Option<&TokenUri>) -> Result<(Enrolment, Pat
     })?;
     file::create_private_folder(&keys)?;
     claim(folder, &keys.join("party"), &enrolment.party())?;
-    add_keys(&mut enrolment, &keys, token)?;
-    if role == PartyRole::Verifier {
-        passphrase(&keys.join("share.passphrase"))?;
-    }
-    let key = tls_key(&tls.join("tls.key"))?;
-    enrolment.tls_key = BASE64_STANDARD.encode(key.subject_public_key_info());
+    let key = add_keys(&mut enrolment, &keys, &tls, token)?;
     write(&file, &enrolment)?;
     if let Some(organism) = arguments.request {
         let text = request(&certificates::identity(organism, &enrolment)?, &key)?;
@@ -242,8 +226,25 @@ fn claim(folder: &Path, file: &Path, party: &str) -> Result<(), Failure> {
     Err(Failure::new(ExitCode::Usage, text).hint(format!("enrol {party} in another folder: --folder DIR")))
 }
 
+/// Generates the missing secrets of a party in the folders `keys` and `tls`, and adds the public keys to its enrolment.
+/// Returns the TLS key.
+pub(super) fn add_keys(
+    enrolment: &mut Enrolment,
+    keys: &Path,
+    tls: &Path,
+    token: Option<&TokenUri>,
+) -> Result<KeyPair, Failure> {
+    add_signing_keys(enrolment, keys, token)?;
+    if enrolment.role == PartyRole::Verifier {
+        passphrase(&keys.join("share.passphrase"))?;
+    }
+    let key = tls_key(&tls.join("tls.key"))?;
+    enrolment.tls_key = BASE64_STANDARD.encode(key.subject_public_key_info());
+    Ok(key)
+}
+
 /// Reads the signing keys, or creates them.
-fn add_keys(enrolment: &mut Enrolment, folder: &Path, token: Option<&TokenUri>) -> Result<(), Failure> {
+fn add_signing_keys(enrolment: &mut Enrolment, folder: &Path, token: Option<&TokenUri>) -> Result<(), Failure> {
     let mut has_token = false;
     for name in enrolment.role.key_names() {
         let path = folder.join(format!("{name}.key"));
@@ -261,20 +262,14 @@ fn add_keys(enrolment: &mut Enrolment, folder: &Path, token: Option<&TokenUri>) 
 /// Creates the passphrase of a verifier's key shares, unless it exists.
 fn passphrase(path: &Path) -> Result<(), Failure> {
     match file::read_private(path) {
-        Err(FileError::Missing { .. }) => create_passphrase(path, &mut world::rng()),
+        Err(FileError::Missing { .. }) => {
+            let mut random_bytes = Zeroizing::new([0; 32]);
+            world::rng().fill_bytes(&mut random_bytes[..]);
+            let text = Zeroizing::new(hex::encode(&random_bytes[..]));
+            Ok(file::create_file(path, text.as_bytes(), Access::Private)?)
+        }
         found => Ok(found.map(drop)?),
     }
-}
-
-/// Creates the passphrase that encrypts a verifier's key shares.
-///
-/// # Errors
-/// [`Failure`] if the file exists or cannot be written.
-pub(crate) fn create_passphrase(path: &Path, rng: &mut ChaCha20Rng) -> Result<(), Failure> {
-    let mut random_bytes = Zeroizing::new([0; 32]);
-    rng.fill_bytes(&mut random_bytes[..]);
-    let text = Zeroizing::new(hex::encode(&random_bytes[..]));
-    Ok(file::create_file(path, text.as_bytes(), Access::Private)?)
 }
 
 /// Reads the private TLS key, or creates it.

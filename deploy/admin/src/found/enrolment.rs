@@ -134,6 +134,20 @@ pub(crate) struct Enrolment {
 }
 
 impl Enrolment {
+    /// A party that has no keys and no host yet.
+    pub(super) fn new(role: PartyRole, name: &str) -> Enrolment {
+        Enrolment {
+            version: VERSION,
+            role,
+            name: name.to_owned(),
+            address: String::new(),
+            domain: String::new(),
+            build: String::new(),
+            keys: BTreeMap::new(),
+            tls_key: String::new(),
+        }
+    }
+
     /// Role and name, for example `node/n1`.
     pub(crate) fn party(&self) -> String {
         format!("{}/{}", self.role, self.name)

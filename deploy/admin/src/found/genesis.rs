@@ -2,6 +2,8 @@
 //!
 //! It starts in HUMAN_GATED at epoch 1 and has no grants. The roster pins what the processes compute about themselves:
 //! the digest of the list of allowed builds, and the digest of the rules that `redlatch install` writes.
+//!
+//! A development organism has other terms, but uses the same code for its seats, its signature and its trust policy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -22,7 +24,7 @@ use redlatch_types::records::{
     ActorKind, AttestationClass, BuildsV1, ClientIdentityV1, EvidenceRuleV1, GenesisV1, HumanKeyV1, ORGANISM_REALM,
     OrganismKind, PinnedParty, RelyingPartyV1, RosterNode, RosterV1, RosterVerifier, Seat, Text,
 };
-use redlatch_types::{Canonical, Digest, Envelope, Name, NodeId, PublicKey, RosterEpoch, SubjectId};
+use redlatch_types::{Canonical, Digest, Envelope, Name, NodeId, PublicKey, RosterEpoch, SigningKey, SubjectId};
 use serde::Serialize;
 
 use super::configs::stops::signals;
@@ -59,6 +61,16 @@ pub(crate) fn of(plan: &Plan, root: PublicKey, created_at: u64, nonce: Digest) -
         protections: Vec::new(),
         evidence_rule: plan.evidence_rule.as_ref().map(evidence_rule).transpose()?,
     }))
+}
+
+/// Signs a genesis with the root's key.
+///
+/// # Errors
+/// [`Failure`] if the root's token fails, or if the nodes would refuse the genesis.
+pub(super) fn sign(genesis: &GenesisV1, root: &SigningKey) -> Result<Envelope, Failure> {
+    let sealed = Envelope::try_seal(genesis.scope(), root, genesis)?;
+    try_genesis(&sealed)?;
+    Ok(sealed)
 }
 
 /// Applies a signed genesis to an empty state, as the nodes will.
@@ -147,7 +159,8 @@ fn no_policy() -> Result<Digest, Failure> {
 fn roster(plan: &Plan) -> Result<RosterV1, Failure> {
     let nodes = plan.of_role(PartyRole::Node).zip(1..);
     let verifiers = plan.of_role(PartyRole::Verifier).zip(1..);
-    let verifiers = verifiers.map(|(party, number)| verifier(plan, party, number));
+    let verifiers = verifiers
+        .map(|(party, number)| verifier(party, number, builds_digest(plan, PartyRole::Verifier), no_policy()?));
     Ok(RosterV1 {
         roster_epoch: RosterEpoch(1),
         nodes: nodes.map(|(party, number)| node(party, number)).collect::<Result<_, _>>()?,
@@ -175,15 +188,20 @@ pub(crate) fn node(party: &Enrolment, number: u64) -> Result<RosterNode, Failure
     })
 }
 
-fn verifier(plan: &Plan, party: &Enrolment, identifier: u16) -> Result<RosterVerifier, Failure> {
+pub(super) fn verifier(
+    party: &Enrolment,
+    identifier: u16,
+    builds_digest: Digest,
+    policy_digest: Digest,
+) -> Result<RosterVerifier, Failure> {
     Ok(RosterVerifier {
         verifier_id: name(party)?,
         identifier,
         failure_domain: parsed(&format!("domain of {}", party.party()), &party.domain)?,
         vote_key: key(party, "vote")?,
         witness_key: key(party, "witness")?,
-        builds_digest: builds_digest(plan, PartyRole::Verifier),
-        policy_digest: no_policy()?,
+        builds_digest,
+        policy_digest,
         admission_optional: None,
     })
 }
@@ -282,7 +300,6 @@ fn wrong(place: &str, fault: &dyn Display) -> Failure {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::SigningKey;
     use redlatch_types::records::Mode;
 
     use super::super::samples;

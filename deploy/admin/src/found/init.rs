@@ -13,29 +13,35 @@
 //!
 //! The keys of all parties are on one disk. So the origin of this organism begins with `redlatch-dev`, and production
 //! policies reject its receipts. The command never changes a folder that is not empty.
+//!
+//! The code of `enrol`, `found sign` and `install` makes the keys, certificates and configurations. This module chooses
+//! only the parties, the terms, the paths and the ports.
 
 pub mod certificates;
 pub mod configs;
 mod keys;
+pub(crate) mod party;
 mod shape;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
-use redlatch_base::{Role, world};
+use redlatch_base::keys::create_key;
+use redlatch_base::world;
 use redlatch_client::Failure;
-use redlatch_journal::development::{Parties, genesis_for_benchmarks, genesis_with};
-use redlatch_types::records::{ActorKind, GenesisV1, grants_digest};
-use redlatch_types::{Canonical, Envelope};
+use redlatch_journal::development::{genesis_for_benchmarks, genesis_with};
+use redlatch_types::Canonical;
+use redlatch_types::records::{GenesisV1, grants_digest};
 
 pub(crate) use super::configs::{runner, verifiers};
+use super::genesis;
 pub use super::genesis::origin;
-use super::genesis::{policy, try_genesis};
 use super::provider::REVIEWER;
 pub(crate) use super::system::is_empty;
 use certificates::Authority;
 use keys::Keys;
+use party::identity;
 pub use shape::{HostOf, Shape};
 
 /// What people must know about a development organism.
@@ -56,39 +62,33 @@ pub fn make(folder: &Path, shape: &Shape) -> Result<GenesisV1, Failure> {
         return Err(Failure::new(ExitCode::Usage, "an organism needs 3 or 5 nodes")
             .hint("four nodes tolerate no more failures than three"));
     }
-    let crew = shape.crew.iter().map(|(name, _)| name.as_str());
-    let agents = crew.chain(shape.more_agents.iter().copied()).map(|it| (it, ActorKind::Agent));
-    let runners = shape.more_runners.iter().map(|it| (it.as_str(), ActorKind::Runner));
-    let more_services = Vec::from_iter(agents.chain(runners));
-    let passkeys = keys::read_passkeys(&shape.person_keys, &more_services)?;
+    let passkeys = keys::read_passkeys(shape)?;
     file::create_private_folder(folder)?;
     let folder = folder
         .canonicalize()
         .map_err(|error| Failure::new(ExitCode::Error, format!("cannot find {}: {error}", folder.display())))?;
-    let keys = Keys::create(&folder, shape.nodes, &more_services, passkeys)?;
-    let parties = parties(&keys, shape);
+    let keys = Keys::create(&folder, shape, passkeys)?;
+    let authority = Authority::create(&folder.join("authority"))?;
+    let root = create_key(&folder.join("authority/root.key"), &mut world::rng())?;
+    let parties = keys.for_genesis(shape, root.public_key())?;
     let mut made = if shape.for_benchmarks {
         genesis_for_benchmarks(parties)
     } else {
         genesis_with(parties, shape.checks.clone(), shape.protections.clone())
     };
     remove_grants_of_reviewers(&mut made, shape);
-    let sealed = Envelope::seal(made.scope(), &keys.root, &made);
-    check_genesis(&folder, &sealed)?;
+    let hint =
+        format!("delete {}, and check each --person-key: it must be new and made for localhost", folder.display());
+    let sealed = genesis::sign(&made, &root).map_err(|failure| failure.hint(hint))?;
     write_public(&folder.join("genesis.cbor"), &sealed.to_canonical())?;
-    let policy = policy(&made)?;
+    let policy = genesis::policy(&made)?;
     write_public(&folder.join("trust-policy.txt"), policy.to_string().as_bytes())?;
     write_public(&folder.join("DEVELOPMENT"), NOTICE.as_bytes())?;
-    let authority = Authority::create(&folder.join("authority"))?;
     let organism = made.organism_id();
-    let mut pins = Vec::new();
-    for (role, name, subfolder) in identities(&made) {
-        let spki = authority.issue(organism, role, &name, &folder.join(subfolder))?;
-        if role.is_fixed() {
-            pins.push((format!("{role}/{name}"), vec![spki.to_string()]));
-        }
+    for party in keys.parties() {
+        party.certify(&authority, &identity(organism, party.enrolment.role, &party.enrolment.name)?)?;
     }
-    configs::write(&folder, &made, pins.into_iter().collect(), shape)?;
+    configs::write(&folder, &made, &keys, shape)?;
     for name in ["logs", "run"] {
         file::create_private_folder(&folder.join(name))?;
     }
@@ -103,56 +103,8 @@ fn remove_grants_of_reviewers(genesis: &mut GenesisV1, shape: &Shape) {
     }
 }
 
-/// Refuses a genesis that the nodes would refuse, for example because of a person's key.
-fn check_genesis(folder: &Path, sealed: &Envelope) -> Result<(), Failure> {
-    try_genesis(sealed).map_err(|failure| {
-        failure.hint(format!(
-            "delete {}, and check each --person-key: it must be new and made for localhost",
-            folder.display()
-        ))
-    })
-}
-
 const NOTICE: &str = "This folder contains a redlatch development organism. The keys of all parties are on this disk.\n\
     Its signatures prove nothing to anybody else.\n";
-
-fn parties(keys: &Keys, shape: &Shape) -> Parties {
-    Parties {
-        organism_name: shape.name.clone(),
-        created_at: world::now_unix_ms(),
-        nonce: redlatch_client::client::random(),
-        root: keys.root.public_key(),
-        nodes: keys.nodes.clone(),
-        verifiers: keys.verifiers.clone(),
-        sentinel: keys.sentinel.clone(),
-        actuator: keys.actuator.clone(),
-        subjects: keys.subjects.clone(),
-        repository: shape.repository.clone(),
-        human_keys: keys.human_keys.clone(),
-    }
-}
-
-/// Role, name and folder of every process that gets a certificate.
-fn identities(genesis: &GenesisV1) -> Vec<(Role, String, PathBuf)> {
-    let roster = &genesis.roster;
-    let mut all = Vec::new();
-    for node in &roster.nodes {
-        let name = node.name.to_string();
-        all.push((Role::Node, name.clone(), Path::new("nodes").join(name)));
-    }
-    for verifier in &roster.verifiers {
-        let name = verifier.verifier_id.to_string();
-        all.push((Role::Verifier, name.clone(), Path::new("verifiers").join(name)));
-    }
-    all.push((Role::Sentinel, roster.sentinel.name.to_string(), "sentinel".into()));
-    all.push((Role::Actuator, roster.actuator.name.to_string(), "actuator".into()));
-    for subject in &genesis.subjects {
-        let name = subject.subject_id.to_string();
-        let folder = Path::new("clients").join(&name);
-        all.push((keys::role(subject.actor_kind), name, folder));
-    }
-    all
-}
 
 /// Writes a new public file.
 fn write_public(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
@@ -167,15 +119,18 @@ pub(crate) fn make_for_tests(folder: &Path) -> GenesisV1 {
 
 #[cfg(test)]
 mod tests {
+    use std::path::PathBuf;
+
     use redlatch_journal::development::authenticator::SoftAuthenticator;
     use redlatch_journal::registry::classify;
     use redlatch_journal::{Command, EntryId, State, admit};
     use redlatch_types::command::RawCommand;
     use redlatch_types::event::Accepted;
     use redlatch_types::records::{
-        ActionPayload, AttestationClass, AuthorityVariant, GitRef, HumanKeyV1, Ingress, LandPayload, Mode, Text,
+        ActionPayload, ActorKind, AttestationClass, AuthorityVariant, GitRef, HumanKeyV1, Ingress, LandPayload, Mode,
+        Text,
     };
-    use redlatch_types::{Bytes, Name};
+    use redlatch_types::{Bytes, Envelope, Name};
 
     use super::*;
 

@@ -278,16 +278,26 @@ impl<'a> Installation<'a> {
 
     /// All files with their content.
     fn files(&self) -> Result<Vec<(&'static str, Vec<u8>)>, Failure> {
-        let runner_data = default_data(self.system, PartyRole::Runner, &self.folder);
+        let role = self.party.role;
+        let runner_data = match &self.arguments.data {
+            Some(data) => absolute(data)?,
+            None => default_data(self.system, PartyRole::Runner, &self.folder),
+        };
+        let has_runner_service = role == PartyRole::Runner || self.provider.is_some();
+        let mut repositories = self.arguments.repository.clone();
+        if role == PartyRole::Gate {
+            // A gate takes only the name from this option.
+            repositories.iter_mut().for_each(|it| it.source.clear());
+        }
         let host = HostSettings {
-            runner: Some((self.arguments.data.as_deref().map_or(Ok(runner_data), absolute)?, Sandbox::default())),
+            runner: has_runner_service.then(|| (runner_data, Sandbox::default())),
             provider: self.provider.clone(),
             data: self.data.clone(),
             listen: self.listen_address()?,
-            repositories: self.arguments.repository.clone(),
+            repositories,
             git_hosts: self.service.git_hosts.clone(),
             diagnostics: None,
-            brain_port: None,
+            ports: Vec::new(),
             brain: self.arguments.brain.clone().unwrap_or_default(),
             authenticator: PathBuf::new(),
         };

@@ -24,7 +24,6 @@ use redlatch_types::{Canonical, Envelope, Signed, SigningKey};
 use super::authority::Authority;
 use super::bundle::Bundle;
 use super::certificates::{self, DAY_MS};
-use super::genesis::try_genesis;
 use super::media::Media;
 use super::plan::{self, Plan};
 use super::{check, genesis, requests, terms};
@@ -189,9 +188,7 @@ fn check_clock(now: u64, plan: &Path) -> Result<(), Failure> {
 /// Makes and signs the genesis. The organism's id is fixed from here on.
 fn signed_genesis(plan: &Plan, root: &SigningKey, now: u64) -> Result<Signed<GenesisV1>, Failure> {
     let made = genesis::of(plan, root.public_key(), now, client::random())?;
-    let sealed = Envelope::try_seal(made.scope(), root, &made)?;
-    try_genesis(&sealed)?;
-    let signed = sealed.open();
+    let signed = genesis::sign(&made, root)?.open();
     signed.map_err(|error| Failure::new(ExitCode::Error, error.to_string()))
 }
 

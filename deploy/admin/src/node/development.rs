@@ -15,17 +15,19 @@ use clap::Args;
 use redlatch_base::config::{self, Sources};
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
-use redlatch_base::keys::create_key;
-use redlatch_base::{Role, setup, world};
+use redlatch_base::{Role, setup};
 use redlatch_client::Failure;
 use redlatch_client::answer::NewNode;
 use redlatch_model::config::{ArchiveConfig, KeyFiles, Listen, NodeConfig};
 use redlatch_types::records::GenesisV1;
-use redlatch_types::{Name, Refusal};
+use redlatch_types::{Digest, Name, Refusal};
 
 use crate::Advised;
+use crate::found::certificates::public_key;
+use crate::found::enrolment::PartyRole;
 use crate::found::init::certificates::Authority;
 use crate::found::init::configs::{ProcessFolder, listen};
+use crate::found::init::party::{Party, identity};
 
 /// Options of `redlatch node new`.
 #[derive(Args, Default)]
@@ -133,14 +135,15 @@ fn make(folder: &Path, genesis: &GenesisV1, template: &Path, number: u64, name: 
     let template = load(template)?;
     let node_folder = ProcessFolder::new(folder, &format!("nodes/{name}"));
     let authority = Authority::open(&folder.join("authority"))?;
-    let organism = genesis.organism_id();
-    let nodes = folder.join("nodes");
-    let pin = authority.issue(organism, Role::Node, name.as_str(), &nodes.join(name.as_str()))?;
-    let key = |file: &str| -> Result<PathBuf, Failure> {
-        create_key(&node_folder.full_path(file), &mut world::rng())?;
-        Ok(node_folder.own_file(file))
+    let identity = identity(genesis.organism_id(), PartyRole::Node, name.as_str())?;
+    let party = Party::enrol(folder, PartyRole::Node, name.as_str())?;
+    party.certify(&authority, &identity)?;
+    let pin = Digest::of(&public_key(&party.enrolment)?);
+    let keys = KeyFiles {
+        log: node_folder.own_file("log.key"),
+        cosigner: node_folder.own_file("cosigner.key"),
+        record: node_folder.own_file("record.key"),
     };
-    let keys = KeyFiles { log: key("log.key")?, cosigner: key("cosigner.key")?, record: key("record.key")? };
     let mut config = NodeConfig {
         data: node_folder.own_file("data"),
         genesis: node_folder.shared_file("genesis.cbor"),

@@ -12,19 +12,19 @@ use rand_core::RngCore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
 use redlatch_base::transport::Tls;
-use redlatch_base::{Role, config, world};
-use redlatch_client::config::ClientConfig;
-use redlatch_client::config::RepositoryAddress;
+use redlatch_base::world;
 use redlatch_client::{Failure, authenticator};
 use redlatch_model::config::Listen;
-use redlatch_types::records::{GenesisV1, ORGANISM_REALM, RosterV1};
+use redlatch_types::records::{GenesisV1, ORGANISM_REALM};
 use tokio::net::TcpSocket;
 
-use super::keys;
-use super::shape::{HostOf, Shape};
-use crate::found::configs as processes;
-use crate::found::configs::stops::{self, all_refs, own_resources};
-use crate::found::configs::{Addresses, Pins, ProcessFiles, runner, verifiers};
+use super::keys::Keys;
+use super::party::subfolder;
+use super::shape::Shape;
+use crate::found::configs::stops::{all_refs, own_resources};
+use crate::found::configs::verifiers::GitHost;
+use crate::found::configs::{self, Addresses, HostSettings, ProcessFiles, Repository, Surroundings, port};
+use crate::found::enrolment::{Enrolment, PartyRole};
 use crate::found::plan::SentinelRules;
 
 /// The folder of a process, and the paths that its configuration file uses.
@@ -60,175 +60,123 @@ impl ProcessFolder {
 ///
 /// # Errors
 /// [`Failure`] if there are too few free ports, or if a file cannot be written.
-pub(super) fn write(folder: &Path, genesis: &GenesisV1, pins: Pins, shape: &Shape) -> Result<(), Failure> {
-    let roster = &genesis.roster;
-    let crew = shape.crew.len() + shape.more_runners.len();
-    let mut ports = Ports::free(roster.nodes.len(), roster.verifiers.len(), crew)?;
-    if let Some(host_of) = shape.host_of {
-        ports.move_to_hosts(roster, host_of);
+pub(super) fn write(folder: &Path, genesis: &GenesisV1, keys: &Keys, shape: &Shape) -> Result<(), Failure> {
+    let mut scopes = genesis.subjects.iter().flat_map(|subject| &subject.scopes);
+    let repository = scopes.next().map(ToString::to_string).unwrap_or_default();
+    let mut hosts = Vec::new();
+    for party in keys.parties().map(|it| &it.enrolment) {
+        let folder = ProcessFolder::new(folder, &subfolder(party));
+        let settings = settings(party, &folder, &repository, shape)?;
+        hosts.push(Host { party, folder, settings });
     }
-    let writer =
-        Writer { addresses: addresses(genesis, &ports), folder, genesis, pins, ports, forge: shape.forge.as_ref() };
-    writer.nodes()?;
-    writer.verifiers()?;
-    writer.stops()?;
-    writer.clients(shape)
-}
-
-/// The addresses at which the processes reach each other.
-fn addresses(genesis: &GenesisV1, ports: &Ports) -> Addresses {
-    let verifiers = genesis.roster.verifiers.iter().zip(&ports.verifiers);
-    Addresses {
-        peers: node_addresses(genesis, ports, |listen| listen.peers),
-        nodes: node_addresses(genesis, ports, |listen| listen.clients),
-        verifiers: verifiers
-            .map(|(verifier, [ballots, _])| (verifier.verifier_id.to_string(), ballots.to_string()))
-            .collect(),
-        sentinel: ports.sentinel[0].to_string(),
-        red_line: ports.actuator[0].to_string(),
-        hold_line: ports.actuator[1].to_string(),
+    let around = Surroundings {
+        genesis,
+        addresses: addresses(&hosts),
+        pins: configs::pins(hosts.iter().map(|it| it.party))?,
+        repositories: &[repository],
+        sentinel_rules: development_rules(genesis),
+        plan: None,
+        number: 0,
+        node_ports: [port::NODE_PEERS, port::NODE_CLIENTS],
+        effector_port: None,
+    };
+    for host in &hosts {
+        for (name, text) in configs::render(host.party, host.files(&around), &around, &host.settings)? {
+            file::create_file(&host.folder.full_path(name), text.as_bytes(), Access::Private)?;
+        }
     }
+    Ok(())
 }
 
-/// One of the listen addresses of each node, by node name.
-fn node_addresses(genesis: &GenesisV1, ports: &Ports, pick: fn(&Listen) -> SocketAddr) -> BTreeMap<String, String> {
-    let nodes = genesis.roster.nodes.iter().zip(&ports.nodes);
-    nodes.map(|(node, listen)| (node.name.to_string(), pick(listen).to_string())).collect()
+/// A party in its folder, which takes the place of a production host.
+struct Host<'a> {
+    party: &'a Enrolment,
+    folder: ProcessFolder,
+    settings: HostSettings,
 }
 
-/// Settings that all configuration files share.
-struct Writer<'a> {
-    folder: &'a Path,
-    genesis: &'a GenesisV1,
-    pins: Pins,
-    ports: Ports,
-    addresses: Addresses,
-    /// The URL of the repository and the login there, if it is on a forge.
-    forge: Option<&'a (String, verifiers::GitHost)>,
-}
-
-impl Writer<'_> {
-    fn files(&self, process_folder: &ProcessFolder) -> ProcessFiles {
+impl Host<'_> {
+    fn files(&self, around: &Surroundings<'_>) -> ProcessFiles {
         ProcessFiles {
-            data: process_folder.own_file("data"),
-            genesis: process_folder.shared_file("genesis.cbor"),
-            policy: process_folder.shared_file("trust-policy.txt"),
+            data: self.settings.data.clone(),
+            genesis: self.folder.shared_file("genesis.cbor"),
+            policy: self.folder.shared_file("trust-policy.txt"),
             keys: PathBuf::from("."),
             builds: PathBuf::new(),
             tls: Tls {
-                organism: self.genesis.organism_id().to_string(),
-                certificate: process_folder.own_file("tls.pem"),
-                key: process_folder.own_file("tls.key"),
-                authority: process_folder.shared_file("authority/ca.pem"),
-                pins: self.pins.clone(),
+                organism: around.genesis.organism_id().to_string(),
+                certificate: self.folder.own_file("tls.pem"),
+                key: self.folder.own_file("tls.key"),
+                authority: self.folder.shared_file("authority/ca.pem"),
+                pins: around.pins.clone(),
                 roster: PathBuf::new(),
             },
         }
     }
 
-    /// Name of the organism's repository.
-    fn repository(&self) -> String {
-        let subjects = self.genesis.subjects.iter();
-        let mut scopes = subjects.flat_map(|subject| &subject.scopes);
-        scopes.next().map(ToString::to_string).unwrap_or_default()
+    /// The address of the listener with this index, as `host:port`.
+    fn address(&self, index: usize) -> String {
+        SocketAddr::new(self.settings.listen, self.settings.ports[index]).to_string()
     }
+}
 
-    fn nodes(&self) -> Result<(), Failure> {
-        for (node, listen) in self.genesis.roster.nodes.iter().zip(&self.ports.nodes) {
-            let name = node.name.as_str();
-            let process_folder = ProcessFolder::new(self.folder, &format!("nodes/{name}"));
-            let files = self.files(&process_folder);
-            let node = processes::node(name, files, &self.addresses, listen.clone());
-            write_private(&process_folder.full_path("node.toml"), &config::print(&node)?)?;
-        }
-        Ok(())
-    }
+/// Chooses what the options of `install` say in production, and reserves the party's ports.
+fn settings(
+    party: &Enrolment,
+    folder: &ProcessFolder,
+    repository: &str,
+    shape: &Shape,
+) -> Result<HostSettings, Failure> {
+    let role = party.role;
+    let data = folder.own_file(if role.has_seat() { "data" } else { "state" });
+    let is_runner_or_crew = role == PartyRole::Runner || shape.crew.iter().any(|(name, _)| *name == party.name);
+    let sandbox = shape.sandbox.clone().filter(|_| is_runner_or_crew);
+    let has_diagnostics = role.has_seat() || role == PartyRole::Gate || sandbox.is_some();
+    let listeners = match role {
+        PartyRole::Node | PartyRole::Actuator => 2,
+        PartyRole::Verifier | PartyRole::Sentinel => 1,
+        _ => 0,
+    };
+    let source = match &shape.forge {
+        Some((url, _)) => PathBuf::from(url),
+        None => folder.shared_file(&format!("repositories/{repository}.git")),
+    };
+    let knows_source = role == PartyRole::Verifier || shape.sandbox.is_some();
+    let prefix = folder.shared_file("repositories/").display().to_string();
+    let mut git_hosts = vec![GitHost { prefix, ..GitHost::default() }];
+    git_hosts.extend(shape.forge.as_ref().map(|(_, login)| login.clone()));
+    let has_authenticator = folder.full_path(authenticator::FILE).exists();
+    Ok(HostSettings {
+        runner: sandbox.map(|sandbox| (data.clone(), sandbox)),
+        data,
+        listen: match shape.host_of {
+            Some(host_of) if role.has_seat() => host_of(&party.name),
+            _ => Ipv4Addr::LOCALHOST.into(),
+        },
+        ports: free_addresses(listeners)?.iter().map(SocketAddr::port).collect(),
+        diagnostics: if has_diagnostics { free_addresses(1)?.pop() } else { None },
+        repositories: if knows_source { vec![Repository { name: repository.to_owned(), source }] } else { Vec::new() },
+        git_hosts,
+        brain: String::new(),
+        authenticator: if has_authenticator { folder.own_file(authenticator::FILE) } else { PathBuf::new() },
+        provider: None,
+    })
+}
 
-    /// Where a process finds the repository: on its forge, or else in the organism's `repositories/NAME.git`.
-    fn source(&self, process_folder: &ProcessFolder) -> PathBuf {
-        let own = process_folder.shared_file(&format!("repositories/{}.git", self.repository()));
-        self.forge.map_or(own, |(url, _)| url.into())
-    }
-
-    fn verifiers(&self) -> Result<(), Failure> {
-        let verifiers = self.genesis.roster.verifiers.iter();
-        for (verifier, listen) in verifiers.zip(&self.ports.verifiers) {
-            let name = verifier.verifier_id.as_str();
-            let process_folder = ProcessFolder::new(self.folder, &format!("verifiers/{name}"));
-            let repository = self.repository();
-            let candidates = verifiers::Candidates {
-                source: self.source(&process_folder),
-                repository,
-                more: BTreeMap::new(),
-                hosts: [verifiers::GitHost {
-                    prefix: process_folder.shared_file("repositories/").display().to_string(),
-                    ..verifiers::GitHost::default()
-                }]
-                .into_iter()
-                .chain(self.forge.map(|(_, host)| host.clone()))
-                .collect(),
-            };
-            let files = self.files(&process_folder);
-            let addresses = &self.addresses;
-            let genesis = self.genesis;
-            let made = verifiers::config(name, files, addresses, genesis, candidates, *listen);
-            write_private(&process_folder.full_path("verifier.toml"), &config::print(&made)?)?;
-        }
-        Ok(())
-    }
-
-    fn stops(&self) -> Result<(), Failure> {
-        let process_folder = ProcessFolder::new(self.folder, "sentinel");
-        let made = stops::sentinel(
-            self.files(&process_folder),
-            &self.addresses,
-            development_rules(self.genesis),
-            self.ports.sentinel,
-        );
-        write_private(&process_folder.full_path("sentinel.toml"), &config::print(&made)?)?;
-        let process_folder = ProcessFolder::new(self.folder, "actuator");
-        let files = self.files(&process_folder);
-        let made = stops::actuator(files, &self.addresses, self.ports.actuator);
-        write_private(&process_folder.full_path("actuator.toml"), &config::print(&made)?)
-    }
-
-    fn clients(&self, shape: &Shape) -> Result<(), Failure> {
-        let sandbox = shape.sandbox.as_ref();
-        let mut diagnostics = self.ports.runners.iter();
-        for subject in &self.genesis.subjects {
-            let subfolder = format!("clients/{}", subject.subject_id);
-            let process_folder = ProcessFolder::new(self.folder, &subfolder);
-            let has_authenticator = process_folder.full_path(authenticator::FILE).exists();
-            let files = ProcessFiles { data: process_folder.own_file("state"), ..self.files(&process_folder) };
-            let configured = match keys::role(subject.actor_kind) {
-                Role::Operator => processes::operator(files, &self.addresses),
-                _ => processes::client(files, &self.addresses),
-            };
-            let repository = self.repository();
-            let gated = self.source(&process_folder);
-            let known = sandbox.map(|_| (repository, RepositoryAddress(gated.display().to_string())));
-            let client = ClientConfig {
-                repositories: known.into_iter().collect(),
-                authenticator: if has_authenticator {
-                    process_folder.own_file(authenticator::FILE)
-                } else {
-                    PathBuf::new()
-                },
-                ..configured
-            };
-            write_private(&process_folder.full_path("client.toml"), &config::print(&client)?)?;
-            let is_service = keys::role(subject.actor_kind) == Role::Runner
-                || shape.crew.iter().any(|(name, _)| name == subject.subject_id.as_str());
-            if is_service && let Some((sandbox, address)) = sandbox.zip(diagnostics.next()) {
-                let service = runner::config(client.clone(), sandbox.clone(), *address);
-                write_private(&process_folder.full_path("runner.toml"), &config::print(&service)?)?;
-            }
-            if keys::role(subject.actor_kind) == Role::Gate {
-                let gate = processes::gate(client, self.repository(), self.ports.gate);
-                write_private(&process_folder.full_path("gate.toml"), &config::print(&gate)?)?;
-            }
-        }
-        Ok(())
+/// The addresses at which the processes reach each other.
+fn addresses(hosts: &[Host<'_>]) -> Addresses {
+    let all = |role: PartyRole, listener: usize| -> BTreeMap<String, String> {
+        let seats = hosts.iter().filter(|it| it.party.role == role);
+        seats.map(|it| (it.party.name.clone(), it.address(listener))).collect()
+    };
+    let only = |role, listener| all(role, listener).into_values().next().unwrap_or_default();
+    Addresses {
+        peers: all(PartyRole::Node, 0),
+        nodes: all(PartyRole::Node, 1),
+        verifiers: all(PartyRole::Verifier, 0),
+        sentinel: only(PartyRole::Sentinel, 0),
+        red_line: only(PartyRole::Actuator, 0),
+        hold_line: only(PartyRole::Actuator, 1),
     }
 }
 
@@ -243,10 +191,6 @@ fn development_rules(genesis: &GenesisV1) -> SentinelRules {
     SentinelRules { allowed, forbidden: Vec::new(), demotes: true }
 }
 
-fn write_private(path: &Path, text: &str) -> Result<(), Failure> {
-    Ok(file::create_file(path, text.as_bytes(), Access::Private)?)
-}
-
 /// Ports are chosen below the range for outgoing connections. So a restarted process finds its port free, whatever
 /// connections other processes have opened.
 const PORT_RANGE: Range<u16> = 10_000..32_000;
@@ -258,59 +202,8 @@ const TRIES_MAX: usize = 10_000;
 /// # Errors
 /// [`Failure`] if there are too few free ports.
 pub(crate) fn listen() -> Result<Listen, Failure> {
-    let ports = Ports::free(1, 0, 0)?;
-    ports.nodes.into_iter().next().ok_or_else(|| {
-        let none = std::io::Error::from(ErrorKind::AddrInUse);
-        no_ports(&none)
-    })
-}
-
-/// Free addresses for every process.
-struct Ports {
-    nodes: Vec<Listen>,
-    /// Addresses for ballots and diagnostics of each verifier.
-    verifiers: Vec<[SocketAddr; 2]>,
-    /// Addresses of the sentinel: for nodes and operators, and for diagnostics.
-    sentinel: [SocketAddr; 2],
-    /// Addresses of the actuator: RED line, hold line and diagnostics.
-    actuator: [SocketAddr; 3],
-    /// Address for diagnostics of the gate's service.
-    gate: SocketAddr,
-    /// The diagnostics of each runner, worker and reviewer.
-    runners: Vec<SocketAddr>,
-}
-
-impl Ports {
-    /// Gives each listener the address of its host. Diagnostics stay on the loopback address.
-    fn move_to_hosts(&mut self, roster: &RosterV1, host_of: HostOf) {
-        for (node, listen) in roster.nodes.iter().zip(&mut self.nodes) {
-            listen.peers.set_ip(host_of(node.name.as_str()));
-            listen.clients.set_ip(host_of(node.name.as_str()));
-        }
-        for (verifier, [ballots, _]) in roster.verifiers.iter().zip(&mut self.verifiers) {
-            ballots.set_ip(host_of(verifier.verifier_id.as_str()));
-        }
-        self.sentinel[0].set_ip(host_of(roster.sentinel.name.as_str()));
-        for line in &mut self.actuator[..2] {
-            line.set_ip(host_of(roster.actuator.name.as_str()));
-        }
-    }
-
-    /// Finds free ports.
-    fn free(nodes: usize, verifiers: usize, crew: usize) -> Result<Ports, Failure> {
-        let addresses = free_addresses(3 * nodes + 2 * verifiers + 7 + crew)?;
-        let (of_nodes, rest) = addresses.split_at(3 * nodes);
-        let (of_verifiers, rest) = rest.split_at(2 * verifiers);
-        let listen = |three: &[SocketAddr]| Listen { peers: three[0], clients: three[1], diagnostics: three[2] };
-        Ok(Ports {
-            nodes: of_nodes.chunks_exact(3).map(listen).collect(),
-            verifiers: of_verifiers.chunks_exact(2).map(|two| [two[0], two[1]]).collect(),
-            sentinel: [rest[0], rest[1]],
-            actuator: [rest[2], rest[3], rest[4]],
-            gate: rest[5],
-            runners: rest[6..].to_vec(),
-        })
-    }
+    let free = free_addresses(3)?;
+    Ok(Listen { peers: free[0], clients: free[1], diagnostics: free[2] })
 }
 
 /// Finds loopback addresses with free ports. They differ from each other, and from those of every call in the last

@@ -1,54 +1,49 @@
-//! Creates the signing keys of a development organism, each in the folder of its party, and collects the public keys
-//! for the genesis.
+//! Enrols all parties of a development organism, and collects their public keys for the genesis.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use rand_chacha::ChaCha20Rng;
 use redlatch_base::exit::ExitCode;
-use redlatch_base::file;
-use redlatch_base::keys::create_key;
-use redlatch_base::{Role, world};
+use redlatch_base::world;
 use redlatch_client::propose::key_record;
 use redlatch_client::{Failure, authenticator};
-use redlatch_journal::development::Subject;
+use redlatch_journal::development::{Parties, Subject};
 use redlatch_types::pins::{any_build, any_policy};
-use redlatch_types::records::{ActorKind, HumanKeyV1, PinnedParty, RosterNode, RosterVerifier, Seat};
-use redlatch_types::{FailureDomain, Name, NodeId, SigningKey, SubjectId, VerifierId};
+use redlatch_types::records::{HumanKeyV1, PinnedParty};
+use redlatch_types::{Name, PublicKey};
 
-use crate::found::enrol::create_passphrase;
+use super::party::Party;
+use super::shape::Shape;
+use crate::found::enrolment::{Enrolment, PartyRole};
+use crate::found::genesis;
 
 /// The subjects of every development organism, without its persons.
-const SERVICES: [(&str, ActorKind); 4] = [
-    ("agent", ActorKind::Agent),
-    ("gate", ActorKind::Gate),
-    ("operator", ActorKind::Operator),
-    ("runner", ActorKind::Runner),
+const SERVICES: [(&str, PartyRole); 4] = [
+    ("agent", PartyRole::Agent),
+    ("gate", PartyRole::Gate),
+    ("operator", PartyRole::Operator),
+    ("runner", PartyRole::Runner),
 ];
 /// The persons of an organism that is created without passkeys. Each gets an authenticator in a file.
 const PERSONS: [&str; 2] = ["approver", "deputy"];
+const VERIFIERS: u16 = 4;
 
-/// The role in a subject's certificate.
-pub(super) fn role(kind: ActorKind) -> Role {
-    match kind {
-        ActorKind::Agent | ActorKind::Human => Role::Client,
-        ActorKind::Gate => Role::Gate,
-        ActorKind::Operator => Role::Operator,
-        ActorKind::Runner => Role::Runner,
-        ActorKind::Brain => Role::Brain,
-    }
+/// Name and role of each subject that is not a person.
+fn services(shape: &Shape) -> Vec<(&str, PartyRole)> {
+    let mut all = SERVICES.to_vec();
+    all.extend(shape.crew.iter().map(|(name, _)| (name.as_str(), PartyRole::Agent)));
+    all.extend(shape.more_agents.iter().map(|name| (*name, PartyRole::Agent)));
+    all.extend(shape.more_runners.iter().map(|name| (name.as_str(), PartyRole::Runner)));
+    all
 }
 
 /// Reads the public records of passkeys. Each person gets a folder with their name.
 ///
 /// # Errors
 /// [`Failure`] if a record cannot be read, or if its person's name cannot be used.
-pub(super) fn read_passkeys(
-    files: &[PathBuf],
-    more_services: &[(&str, ActorKind)],
-) -> Result<Vec<HumanKeyV1>, Failure> {
-    let keys: Vec<HumanKeyV1> = files.iter().map(|file| key_record(file)).collect::<Result<_, _>>()?;
-    let is_service = |name: &str| SERVICES.iter().chain(more_services).any(|(service, _)| *service == name);
+pub(super) fn read_passkeys(shape: &Shape) -> Result<Vec<HumanKeyV1>, Failure> {
+    let keys: Vec<HumanKeyV1> = shape.person_keys.iter().map(|file| key_record(file)).collect::<Result<_, _>>()?;
+    let is_service = |name: &str| services(shape).iter().any(|(service, _)| *service == name);
     let mut names = keys.iter().map(|key| key.subject_id.as_str());
     match names.find(|name| name.contains('/') || is_service(name)) {
         None => Ok(keys),
@@ -59,138 +54,86 @@ pub(super) fn read_passkeys(
     }
 }
 
-const VERIFIERS: u16 = 4;
-/// Each verifier has its own failure domain, so any single one may be down.
-const DOMAIN_PREFIX: &str = "domain";
-
-/// The keys and records of all parties.
+/// All parties, with their keys.
 pub(super) struct Keys {
-    pub(super) root: SigningKey,
-    pub(super) nodes: Vec<RosterNode>,
-    pub(super) verifiers: Vec<RosterVerifier>,
-    pub(super) sentinel: PinnedParty,
-    pub(super) actuator: PinnedParty,
-    pub(super) subjects: Vec<Subject>,
-    pub(super) human_keys: Vec<HumanKeyV1>,
-}
-
-/// Creates key files below one folder.
-struct Maker<'a> {
-    folder: &'a Path,
-    rng: ChaCha20Rng,
-}
-
-impl Maker<'_> {
-    fn key(&mut self, subfolder: &Path, file_name: &str) -> Result<SigningKey, Failure> {
-        let folder = self.folder.join(subfolder);
-        file::create_private_folder(&folder)?;
-        Ok(create_key(&folder.join(file_name), &mut self.rng)?)
-    }
-
-    fn node(&mut self, number: u8) -> Result<RosterNode, Failure> {
-        let name = name(&format!("n{number}"))?;
-        let subfolder = Path::new("nodes").join(name.as_str());
-        Ok(RosterNode {
-            node_id: NodeId(number.into()),
-            seat: Seat::Voter,
-            log_key: self.key(&subfolder, "log.key")?.public_key(),
-            cosigner_key: self.key(&subfolder, "cosigner.key")?.public_key(),
-            record_key: self.key(&subfolder, "record.key")?.public_key(),
-            name,
-            admission_optional: None,
-            joining_optional: None,
-        })
-    }
-
-    fn verifier(&mut self, identifier: u16) -> Result<RosterVerifier, Failure> {
-        let name_text = format!("v{identifier}");
-        let subfolder = Path::new("verifiers").join(&name_text);
-        let folder = self.folder.join(&subfolder);
-        file::create_private_folder(&folder)?;
-        create_passphrase(&folder.join("share.passphrase"), &mut self.rng)?;
-        Ok(RosterVerifier {
-            verifier_id: VerifierId(name(&name_text)?),
-            identifier,
-            failure_domain: FailureDomain(name(&format!("{DOMAIN_PREFIX}-{identifier}"))?),
-            vote_key: self.key(&subfolder, "vote.key")?.public_key(),
-            witness_key: self.key(&subfolder, "witness.key")?.public_key(),
-            builds_digest: any_build(),
-            policy_digest: any_policy(),
-            admission_optional: None,
-        })
-    }
-
-    fn pinned(&mut self, party: &str) -> Result<PinnedParty, Failure> {
-        Ok(PinnedParty::new(
-            name(party)?,
-            self.key(Path::new(party), "signing.key")?.public_key(),
-            any_build(),
-            any_policy(),
-        ))
-    }
-
-    fn subject(&mut self, subject_id: SubjectId, kind: ActorKind) -> Result<Subject, Failure> {
-        let subfolder = Path::new("clients").join(subject_id.as_str());
-        Ok(Subject { subject_id, actor_kind: kind, public_key: self.key(&subfolder, "signing.key")?.public_key() })
-    }
-
-    /// Creates a person's authenticator beside their signing key.
-    fn human_key(&mut self, person: SubjectId) -> Result<HumanKeyV1, Failure> {
-        let folder = self.folder.join("clients").join(person.as_str());
-        let file = folder.join(authenticator::FILE);
-        authenticator::create(&file, person, &mut self.rng)
-    }
-
-    /// All subjects, and the keys of the persons among them.
-    fn subjects(
-        &mut self,
-        more_services: &[(&str, ActorKind)],
-        passkeys: Vec<HumanKeyV1>,
-    ) -> Result<(Vec<Subject>, Vec<HumanKeyV1>), Failure> {
-        let mut subjects = Vec::new();
-        for &(service, kind) in SERVICES.iter().chain(more_services) {
-            subjects.push(self.subject(SubjectId(name(service)?), kind)?);
-        }
-        let persons = passkeys.iter().map(|key| key.subject_id.clone());
-        for person in persons.collect::<BTreeSet<_>>() {
-            subjects.push(self.subject(person, ActorKind::Human)?);
-        }
-        if !passkeys.is_empty() {
-            return Ok((subjects, passkeys));
-        }
-        let mut keys = Vec::new();
-        for person in PERSONS {
-            let person = SubjectId(name(person)?);
-            subjects.push(self.subject(person.clone(), ActorKind::Human)?);
-            keys.push(self.human_key(person)?);
-        }
-        Ok((subjects, keys))
-    }
+    nodes: Vec<Party>,
+    verifiers: Vec<Party>,
+    sentinel: Party,
+    actuator: Party,
+    subjects: Vec<Party>,
+    human_keys: Vec<HumanKeyV1>,
 }
 
 impl Keys {
-    /// Creates all keys. Without `passkeys`, the persons get authenticators in files.
-    pub(super) fn create(
-        folder: &Path,
-        nodes: u8,
-        more_services: &[(&str, ActorKind)],
-        passkeys: Vec<HumanKeyV1>,
-    ) -> Result<Keys, Failure> {
-        let rng = world::rng();
-        let mut maker = Maker { folder, rng };
-        let (subjects, human_keys) = maker.subjects(more_services, passkeys)?;
+    /// Enrols all parties. Without `human_keys`, the default persons get authenticators in files.
+    pub(super) fn create(folder: &Path, shape: &Shape, mut human_keys: Vec<HumanKeyV1>) -> Result<Keys, Failure> {
+        let mut subjects = Vec::new();
+        for (name, role) in services(shape) {
+            Name::new(name).map_err(|error| Failure::new(ExitCode::Error, error.to_string()))?;
+            subjects.push(Party::enrol(folder, role, name)?);
+        }
+        for name in BTreeSet::from_iter(human_keys.iter().map(|key| key.subject_id.as_str())) {
+            subjects.push(Party::enrol(folder, PartyRole::Person, name)?);
+        }
+        if human_keys.is_empty() {
+            for name in PERSONS {
+                let person = Party::enrol(folder, PartyRole::Person, name)?;
+                let file = person.folder.join(authenticator::FILE);
+                human_keys.push(authenticator::create(&file, genesis::name(&person.enrolment)?, &mut world::rng())?);
+                subjects.push(person);
+            }
+        }
+        let mut verifiers = Vec::new();
+        for number in 1..=VERIFIERS {
+            let mut verifier = Party::enrol(folder, PartyRole::Verifier, &format!("v{number}"))?;
+            // Each verifier has its own failure domain, so any single one may be down.
+            verifier.enrolment.domain = format!("domain-{number}");
+            verifiers.push(verifier);
+        }
+        let nodes = (1..=shape.nodes).map(|number| Party::enrol(folder, PartyRole::Node, &format!("n{number}")));
         Ok(Keys {
-            root: maker.key(Path::new("authority"), "root.key")?,
-            nodes: (1..=nodes).map(|number| maker.node(number)).collect::<Result<_, _>>()?,
-            verifiers: (1..=VERIFIERS).map(|identifier| maker.verifier(identifier)).collect::<Result<_, _>>()?,
-            sentinel: maker.pinned("sentinel")?,
-            actuator: maker.pinned("actuator")?,
+            nodes: nodes.collect::<Result<_, _>>()?,
+            verifiers,
+            sentinel: Party::enrol(folder, PartyRole::Sentinel, "sentinel")?,
+            actuator: Party::enrol(folder, PartyRole::Actuator, "actuator")?,
             subjects,
             human_keys,
         })
     }
+
+    pub(super) fn parties(&self) -> impl Iterator<Item = &Party> {
+        self.nodes.iter().chain(&self.verifiers).chain([&self.sentinel, &self.actuator]).chain(&self.subjects)
+    }
+
+    /// The parties as the genesis lists them. Every seat may run any build with any rules.
+    pub(super) fn for_genesis(&self, shape: &Shape, root: PublicKey) -> Result<Parties, Failure> {
+        let nodes = self.nodes.iter().zip(1..).map(|(it, number)| genesis::node(&it.enrolment, number));
+        let verifiers = self.verifiers.iter().zip(1..);
+        let verifiers =
+            verifiers.map(|(it, number)| genesis::verifier(&it.enrolment, number, any_build(), any_policy()));
+        let mut subjects = Vec::new();
+        for Party { enrolment, .. } in self.parties() {
+            if let Some(actor_kind) = enrolment.role.actor_kind() {
+                let public_key = genesis::key(enrolment, "signing")?;
+                subjects.push(Subject { subject_id: genesis::name(enrolment)?, actor_kind, public_key });
+            }
+        }
+        Ok(Parties {
+            organism_name: shape.name.clone(),
+            created_at: world::now_unix_ms(),
+            nonce: redlatch_client::client::random(),
+            root,
+            nodes: nodes.collect::<Result<_, _>>()?,
+            verifiers: verifiers.collect::<Result<_, _>>()?,
+            sentinel: pinned(&self.sentinel.enrolment)?,
+            actuator: pinned(&self.actuator.enrolment)?,
+            subjects,
+            repository: shape.repository.clone(),
+            human_keys: self.human_keys.clone(),
+        })
+    }
 }
 
-fn name(text: &str) -> Result<Name, Failure> {
-    Name::new(text).map_err(|error| Failure::new(ExitCode::Error, error.to_string()))
+fn pinned(party: &Enrolment) -> Result<PinnedParty, Failure> {
+    Ok(PinnedParty::new(genesis::name(party)?, genesis::key(party, "signing")?, any_build(), any_policy()))
 }
