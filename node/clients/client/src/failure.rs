@@ -135,11 +135,6 @@ pub fn unexpected_answer(accepted: &Accepted) -> Failure {
     Failure::new(ExitCode::Error, text)
 }
 
-/// The failure for a request that is wrong in itself.
-pub(crate) fn usage(text: &str) -> Failure {
-    Failure::new(ExitCode::Usage, text)
-}
-
 /// The failure for an error of the operating system.
 pub(crate) fn failed(what: &str, error: &std::io::Error) -> Failure {
     Failure::new(ExitCode::Error, format!("cannot {what}: {error}"))
