@@ -10,8 +10,13 @@
 //! only proposes and pushes: the nodes decide, and the gate moves the branch. If the call gives up before COMMIT, it
 //! withdraws the intent.
 //!
-//! If the gate's service runs, that service makes all steps after the first line. This call then submits a request
-//! (`request`), and reports its steps (`follow`).
+//! A landing takes these steps:
+//!
+//! 1. `target` resolves repository, branch and commit, once. For each attempt, it makes a candidate and a `plan`.
+//! 2. `route` chooses who carries the plan.
+//! 3. `queued` hands the plan to the gate's service, which makes all steps after the diagram's first line
+//!    (see [`crate::queue::Carrier`]). Without that service, `direct` makes those steps in this process.
+//! 4. `answer` describes the moved branch. After a failure, `retries` decides whether another attempt follows.
 
 mod answer;
 mod branch;
@@ -24,6 +29,7 @@ mod queued;
 pub(crate) mod rebase;
 mod relayed;
 mod resume;
+mod retries;
 mod revert;
 mod route;
 mod send;
@@ -31,49 +37,32 @@ mod target;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
-use checks::Checked;
-use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_gate::push::EVIDENCE;
-use redlatch_types::records::{GitRef, LandPayload, LandingMethod, OutcomeKind, PullRequestV1};
-use redlatch_types::{Bytes, Canonical, Digest, EventId, IntentDigest, MissionNumber, Name, Refusal, SubjectId};
+use redlatch_types::records::LandingMethod;
+use redlatch_types::{EventId, IntentDigest, MissionNumber, Name, SubjectId};
 
-use crate::answer::{Decimal, Landed, QueueEntry};
-use crate::client::request::Request;
-use crate::client::{Client, Signer, TIME_LIMIT_MAX};
-use crate::clone::{self, Remote};
-use crate::environment::together;
-use crate::failure::{Failure, Unsuccessful, usage};
-use crate::git::{Git, GitError, ObjectFormat, ObjectId};
-use crate::in_force::InForce;
+use crate::answer::{Landed, QueueEntry};
+use crate::client::Client;
+use crate::failure::{Failure, Unsuccessful};
 use crate::intent::cause::Circumstances;
-use crate::intent::watch::CommitLeaf;
 use crate::progress::Progress;
-use crate::push;
-use crate::push::{Seal, Stored};
-use crate::work::mission;
-use answer::{self as location, *};
-use decision::Proposer;
-use direct::{attempt, decision, gate_claim, push_branch};
-use evidence::Evidence;
-use follow::Follower;
-use plan::*;
-use push_branch::{push_branch, push_wait};
-use queued::{self as request, follow, through_queue};
-use route::Route;
-use send::*;
-use target::*;
+use answer::Ending;
+use plan::{Caller, Plan};
+use retries::{AttemptOptions, FailedAttempt, Retries, Retry};
+use route::{AllowedRoutes, Route};
+use target::{Candidate, Target};
 
 /// How long to wait for COMMIT, and then for the gate, if there is no `--wait` and persons do not decide.
 const WAIT: Duration = Duration::from_secs(120);
 /// First pause before a step is retried that an outage has prevented.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// How often a landing is rebased at most.
-const RACES_MAX: u32 = 64;
+/// How long persons have to decide, without `--wait`.
+const REVIEW_TIME: Duration = Duration::from_secs(60 * 60);
+/// How long a signed command is valid, in state time.
+const COMMAND_TTL_MS: u64 = 10 * 60 * 1_000;
 
 /// What to land, and where.
 #[derive(Clone, Debug)]
@@ -186,8 +175,32 @@ impl Client {
     /// }
     /// ```
     pub async fn land(&self, request: &Land) -> Result<Landed, Unsuccessful<Landed>> {
-        let (answer, failure) = land(self.for_call().await?, request.clone()).await?;
-        Unsuccessful::unless(failure, answer)
+        let mut attempt = Attempt::begin(self.for_call().await?).await?;
+        let target = Target::resolve(&attempt.caller, request)?;
+        let mut retries = Retries::new(request);
+        let mut previous = None;
+        loop {
+            let candidate = target.candidate(&attempt.caller, AllowedRoutes::Both, previous.as_ref()).await?;
+            let ending = attempt.run(&target, &candidate, retries.options()).await;
+            retries.spend(attempt.started.elapsed());
+            let client = match ending {
+                Ok(Ending::Committed(answer, failure)) => {
+                    return Unsuccessful::unless(failure.map(|it| attempt.caller.client.with_event_id(it)), *answer);
+                }
+                Ok(Ending::ServiceStopped) => {
+                    retries.after_service_stop();
+                    attempt.report_retry("the git gate's service has stopped");
+                    attempt.caller.client
+                }
+                Err(failed) => {
+                    let retry = retries.after(&failed);
+                    attempt.retry_or_fail(retry, failed.failure).await?;
+                    attempt.caller.client.for_call().await?
+                }
+            };
+            attempt = Attempt::begin(client).await?;
+            previous = Some(candidate);
+        }
     }
 
     /// Puts a landing into the queue, and returns at once. Without `wait`, the request lives for seven days.
@@ -195,102 +208,99 @@ impl Client {
     /// # Errors
     /// [`Failure`] if the journal refuses the request, or if no gate's service runs.
     pub async fn request_landing(&self, request: &Land) -> Result<QueueEntry, Failure> {
-        let client = &self.for_call().await?;
-        let mut request = Land { is_durable: true, ..request.clone() };
-        let (signer, in_force) = &client.signer().await?;
-        let resolved = complete(&mut request, Route::Queue, client, signer, in_force).await?;
-        let mut plan = plan(&request, resolved, client, signer, in_force).await?;
-        check_new_name(&request, &plan)?;
-        let submitted = request::submit(client, (signer, in_force), &request, &mut plan).await;
-        let (id, _) = submitted.map_err(|it| client.with_event_id(it))?;
-        request::warn_without_grant(client, (signer, in_force), &plan);
+        let caller = &Caller::new(self.for_call().await?).await?;
+        let target = Target::resolve(caller, request)?;
+        let candidate = target.candidate(caller, AllowedRoutes::Queued, None).await?;
+        let options = AttemptOptions { is_durable: true, may_find_intent: false, ..AttemptOptions::first(request) };
+        let mut plan = target.plan(caller, &candidate, options).await?;
+        check_new_name(&plan)?;
+        let submitted = match Route::choose(caller, &plan, options).await? {
+            Route::Queued(start) => queued::submit(caller, &mut plan, start).await,
+            Route::Direct(_) => {
+                Err(Failure::usage("this intent has no landing request").hint("continue it without --detach"))
+            }
+        };
+        let (id, _) = submitted.map_err(|it| caller.client.with_event_id(it))?;
+        queued::warn_without_grant(caller, &plan);
         let mut entry = self.landing_request(id).await?;
         entry.next.get_or_insert_with(|| format!("redlatch queue show {id}"));
         Ok(entry)
     }
 
     /// Gets the named checks of a landing run, without proposing it. The gate must have the commit.
-    pub(crate) async fn pass_checks(&self, mut request: Land) -> Result<(), Failure> {
-        let client = &self.for_call().await?;
-        let (signer, in_force) = &client.signer().await?;
-        let resolved = complete(&mut request, Route::Direct, client, signer, in_force).await?;
-        let plan = plan(&request, resolved, client, signer, in_force).await?;
-        checks::collect(client, signer, in_force, &plan).await.map(drop)
+    pub(crate) async fn pass_checks(&self, request: Land) -> Result<(), Failure> {
+        let caller = &Caller::new(self.for_call().await?).await?;
+        let target = Target::resolve(caller, &request)?;
+        let candidate = target.candidate(caller, AllowedRoutes::Direct, None).await?;
+        let plan = target.plan(caller, &candidate, AttemptOptions::first(&request)).await?;
+        checks::collect(caller, &plan).await.map(drop)
     }
 }
 
-/// The answer, and the failure that the gate reports after the push. Begins again if a change to the organism voids the
-/// intent, or if another landing came first and this one can follow it.
-async fn land(mut client: Client, mut arguments: Land) -> Result<(Landed, Option<Failure>), Failure> {
-    let mut races = 0;
-    let mut was_drift = false;
-    let mut original = None;
-    let mut may_continue = arguments.intent.is_none() && arguments.event_id.is_none();
-    loop {
+/// One attempt to land, under the rules that are in force at its start.
+struct Attempt {
+    started: Monotonic,
+    caller: Caller,
+    circumstances: Circumstances,
+}
+
+impl Attempt {
+    async fn begin(client: Client) -> Result<Attempt, Failure> {
         let started = Monotonic::now();
-        let (signer, in_force) = client.signer().await?;
-        let circumstances = Circumstances::of(&client, &in_force).await?;
-        let mut resolved = complete(&mut arguments, Route::Any, &client, &signer, &in_force).await?;
-        original = original.or(resolved.rebased_from);
-        resolved.rebased_from = original.clone();
-        let mut may_propose = true;
-        let mut was_found = false;
-        let mut creates_ref = false;
-        let attempted = async {
-            let mut plan = plan(&arguments, resolved, &client, &signer, &in_force).await?;
-            may_propose = matches!(plan.start, Start::Freeze(..));
-            creates_ref = plan.land.old.0.is_empty();
-            check_new_name(&arguments, &plan)?;
-            if may_continue && let Some(found) = resume::open_intent(&client, &signer, &plan).await? {
-                (plan.start, was_found) = (found, true);
-            }
-            if plan.is_queued() {
-                Box::pin(through_queue(&client, (&signer, &in_force), &arguments, plan)).await
-            } else {
-                attempt(&client, &signer, &in_force, plan).await
-            }
+        let caller = Caller::new(client).await?;
+        let circumstances = Circumstances::of(&caller.client, &caller.rules).await?;
+        Ok(Attempt { started, caller, circumstances })
+    }
+
+    /// Plans the landing, chooses its route, and follows that route to the end.
+    async fn run(
+        &self,
+        target: &Target<'_>,
+        candidate: &Candidate,
+        options: AttemptOptions,
+    ) -> Result<Ending, FailedAttempt> {
+        let caller = &self.caller;
+        let plan = target.plan(caller, candidate, options).await?;
+        check_new_name(&plan)?;
+        let route = Route::choose(caller, &plan, options).await?;
+
+        let is_repeat = !plan.is_new();
+        let creates_ref = plan.creates_ref();
+        let has_found_intent = matches!(route, Route::Direct(direct::Start::Found(..)));
+        let ending = match route {
+            Route::Queued(start) => Box::pin(queued::land(caller, plan, start)).await,
+            Route::Direct(start) => direct::land(caller, plan, start).await,
         };
-        let attempted = attempted.await;
-        let wait = arguments.wait.map(|it| it.saturating_sub(started.elapsed()));
-        let failure = match attempted {
-            Ok(Attempt::Committed(answer, failure)) => {
-                return Ok((*answer, failure.map(|it| client.with_event_id(it))));
+        ending.map_err(|failure| FailedAttempt { failure, is_repeat, creates_ref, has_found_intent })
+    }
+
+    /// Returns when the next attempt may begin. Returns the failure if no attempt follows.
+    async fn retry_or_fail(&self, retry: Retry, failure: Failure) -> Result<(), Failure> {
+        let client = &self.caller.client;
+        let failure = client.with_event_id(failure);
+        match retry {
+            Retry::Never => return Err(failure),
+            Retry::AfterPause => world::sleep(RETRY_PAUSE).await,
+            Retry::WithNewIntent => self.report_retry("the earlier intent has ended"),
+            Retry::IfOrganismChanged => {
+                if !self.circumstances.allow_another_proposal(client, &failure).await {
+                    return Err(failure);
+                }
+                self.report_retry("a change to the organism came between");
             }
-            Ok(Attempt::ServiceStopped) => {
-                client.report(Progress::ProposingAgain("the git gate's service has stopped".to_owned()));
-                (arguments.wait, arguments.intent, arguments.event_id) = (wait, None, None);
-                continue;
-            }
-            Err(failure) => client.with_event_id(failure),
-        };
-        // A new branch names the head of the branch that it has left. If that one moves, the commit needs no rebase.
-        let may_follow = arguments.rebase || arguments.pull_request.is_some() || creates_ref;
-        // The first decline in a repository refuses its open landings.
-        let has_lost = may_follow && races < RACES_MAX && branch::has_lost_a_race(&failure, &mut was_drift)
-            || races == 0 && failure.refusal == Some(Refusal::WrongVariant);
-        if !may_propose || wait == Some(Duration::ZERO) {
-            return Err(failure);
-        } else if has_lost {
-            races += 1;
-            world::sleep(RETRY_PAUSE).await;
-        } else if was_found && (failure.is_caused_by_outage() || failure.refusal == Some(Refusal::Expired)) {
-            may_continue = false;
-            client.report(Progress::ProposingAgain("the earlier intent has ended".to_owned()));
-        } else if circumstances.allow_another_proposal(&client, &failure).await {
-            let cause = "a change to the organism came between";
-            client.report(Progress::ProposingAgain(cause.to_owned()));
-        } else {
-            return Err(failure);
         }
-        (arguments.wait, arguments.event_id) = (wait, None);
-        client = client.for_call().await?;
+        Ok(())
+    }
+
+    fn report_retry(&self, cause: &str) {
+        self.caller.client.report(Progress::ProposingAgain(cause.to_owned()));
     }
 }
 
 /// Refuses a new branch whose name looks like a slip. Persons have confirmed the branches of a mission.
-fn check_new_name(arguments: &Land, plan: &Plan<'_>) -> Result<(), Failure> {
-    let is_new = matches!(plan.start, Start::Freeze(..)) && plan.land.old.0.is_empty();
-    if is_new && !arguments.new_branch && arguments.mission.is_none() {
+fn check_new_name(plan: &Plan<'_>) -> Result<(), Failure> {
+    let is_confirmed = plan.arguments.new_branch || plan.arguments.mission.is_some();
+    if plan.is_new() && plan.creates_ref() && !is_confirmed {
         branch::check_new_name(&plan.git, plan.remote, plan.land.resource.reference.as_str())?;
     }
     Ok(())

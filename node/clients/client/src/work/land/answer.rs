@@ -1,11 +1,16 @@
-//! Says where a commit has landed, and how it reaches `origin` and the caller's own branch.
+//! Makes the answer of a landing: where the commit has landed, and how it reaches `origin` and the caller's branch.
 
-use super::*;
-use crate::answer::Location;
+use redlatch_base::exit::ExitCode;
+use redlatch_types::records::{GitRef, OutcomeKind};
+use redlatch_types::{Bytes, IntentDigest};
 
+use super::plan::Plan;
+use crate::answer::{Decimal, Landed, Location};
 use crate::clone::{self, without_login};
 use crate::escape::shell_word;
+use crate::failure::Failure;
 use crate::git::{Git, ObjectId};
+use crate::intent::watch::CommitLeaf;
 
 /// The addresses of the gated repository, and of the clone's `origin`.
 pub(super) struct Addresses {
@@ -24,9 +29,10 @@ pub(super) fn addresses(git: &Git, remote: &str) -> Addresses {
 }
 
 /// The location of a commit that has landed on `reference`. `is_relayed` says that the repository is on a forge.
-pub(super) fn of(
+pub(super) fn location(
     git: &Git,
-    (addresses, reference): (&Addresses, &str),
+    addresses: &Addresses,
+    reference: &str,
     commit: &ObjectId,
     is_relayed: bool,
 ) -> Location {
@@ -52,20 +58,26 @@ fn project(url: &str) -> String {
 }
 
 /// How one attempt has ended, unless it has failed.
-pub(super) enum Attempt {
+pub(super) enum Ending {
     /// The answer, and the failure that the gate reports after the push.
     Committed(Box<Landed>, Option<Failure>),
     /// The gate's service has stopped before the first intent, and the request is withdrawn.
     ServiceStopped,
 }
 
-pub(super) fn report(
-    plan: &Plan<'_>,
-    (old, commit): (&Bytes, &ObjectId),
-    (intent, commit_leaf): (IntentDigest, &CommitLeaf),
-    outcome: Option<(u64, OutcomeKind)>,
-    (addresses, is_relayed): (&location::Addresses, bool),
-) -> Attempt {
+/// The move of a ref that the journal has committed. It differs from the plan if the gate has built the commit.
+pub(super) struct RefMove<'a> {
+    pub(super) intent: IntentDigest,
+    pub(super) commit_leaf: &'a CommitLeaf,
+    pub(super) old: &'a Bytes,
+    pub(super) new: &'a ObjectId,
+    /// The position and the kind of the gate's report, if the journal has it.
+    pub(super) outcome: Option<(u64, OutcomeKind)>,
+}
+
+/// The ending of an attempt that has reached COMMIT.
+pub(super) fn committed(plan: &Plan<'_>, moved: RefMove<'_>, addresses: &Addresses) -> Ending {
+    let RefMove { intent, commit_leaf, old, new, outcome } = moved;
     let outcome_word = outcome.map_or("not_reported_yet", |(_, kind)| kind.word());
     let failure = outcome.and_then(|(_, kind)| outcome_failure(&plan.land.resource, intent, kind));
 
@@ -77,13 +89,13 @@ pub(super) fn report(
         repository: plan.land.resource.repository.to_string(),
         r#ref: plan.land.resource.reference.to_string(),
         old: hex::encode(&old.0),
-        new: commit.to_string(),
+        new: new.to_string(),
         outcome: outcome_word.to_owned(),
         outcome_position: outcome.map(|(position, _)| Decimal(position)),
         creates_protected_ref: plan.creates_protected_ref,
-        location: location::of(&plan.git, (addresses, plan.land.resource.reference.as_str()), commit, is_relayed),
+        location: location(&plan.git, addresses, plan.land.resource.reference.as_str(), new, plan.is_relayed),
     };
-    Attempt::Committed(Box::new(answer), failure)
+    Ending::Committed(Box::new(answer), failure)
 }
 
 /// The failure for an outcome other than `done`. Git accepted the push, but something else has moved the branch since.

@@ -1,12 +1,12 @@
 //! Checks the branch before an intent is frozen. The gate would refuse the same landings, but only after the decision.
 
-use redlatch_base::exit::ExitCode;
 use redlatch_gate::push::{BRANCHES, is_like_an_id};
 use redlatch_proto::v1;
 use redlatch_types::Refusal;
 use redlatch_types::records::{GitRef, TAGS, Text};
 
-use super::{Plan, rebase};
+use super::plan::Plan;
+use super::rebase;
 use crate::client::Client;
 use crate::failure::{Failure, FailureCause};
 use crate::git::{self, Git, ObjectId, USUAL_DEFAULTS};
@@ -20,14 +20,13 @@ use crate::{clone, escape};
 /// # Errors
 /// [`Failure`] if it is no valid name of a branch.
 pub(super) fn name(git: &Git, typed: &str) -> Result<Text, Failure> {
-    let usage = |what: String| {
-        Failure::new(ExitCode::Usage, format!("--ref: {what}")).hint("name a branch, such as main or refs/heads/main")
-    };
-    let name = Text::new(&git::full_ref(typed)).map_err(|error| usage(error.to_string()))?;
+    let invalid =
+        |what: String| Failure::usage(format!("--ref: {what}")).hint("name a branch, such as main or refs/heads/main");
+    let name = Text::new(&git::full_ref(typed)).map_err(|error| invalid(error.to_string()))?;
     let short = [BRANCHES, TAGS].iter().find_map(|it| name.as_str().strip_prefix(it));
     let is_branch = short.is_some_and(|it| it != "HEAD" && !it.split('/').any(is_like_an_id))
         && (is_plain(name.as_str()) || git.run(&["check-ref-format", name.as_str()]).is_ok());
-    if is_branch { Ok(name) } else { Err(usage(format!("{typed:?} is not the name of a branch"))) }
+    if is_branch { Ok(name) } else { Err(invalid(format!("{typed:?} is not the name of a branch"))) }
 }
 
 /// Whether a name has no character about which git has rules.
@@ -41,7 +40,8 @@ fn is_plain(name: &str) -> bool {
 pub(super) async fn state(
     client: &Client,
     branch: &GitRef,
-    (listed_head, is_built): (Option<Vec<u8>>, bool),
+    listed_head: Option<Vec<u8>>,
+    is_built: bool,
     read_head: impl FnOnce() -> Result<Option<ObjectId>, Failure>,
 ) -> Result<(Vec<u8>, v1::ResourceResponse), Failure> {
     let state = client.ask(async |left| client.nodes.resource(branch.id(), left).await);
@@ -102,11 +102,13 @@ fn hex_or_nothing(id: &[u8]) -> String {
 /// # Errors
 /// [`Failure`] if the commit is the head of the branch.
 pub(super) fn check_moves(plan: &Plan<'_>) -> Result<(), Failure> {
-    match plan.land.old == plan.land.new {
-        true if plan.rebased_from.is_some() => Err(already_contained()),
-        true => Err(Cause::new(Refusal::UnlandableCandidate, FailureCause::AlreadyLanded).failure()),
-        false => Ok(()),
+    if plan.land.old != plan.land.new {
+        return Ok(());
     }
+    if plan.rebased_from.is_some() {
+        return Err(already_contained());
+    }
+    Err(Cause::new(Refusal::UnlandableCandidate, FailureCause::AlreadyLanded).failure())
 }
 
 /// Refuses to create a branch whose name looks like a slip of the default branch.
@@ -174,7 +176,7 @@ pub(super) fn complete_history(plan: &Plan<'_>, reporter: &Reporter) -> Result<(
     if !plan.git.is_shallow() {
         return Ok(());
     }
-    let base = if plan.land.old.0.is_empty() {
+    let base = if plan.creates_ref() {
         clone::default_branch(&plan.git, plan.remote)?
     } else {
         Some((plan.land.resource.reference.to_string(), plan.land.old.0.clone()))
@@ -224,18 +226,11 @@ pub(super) fn check_moves_forward(plan: &Plan<'_>) -> Result<(), Failure> {
     Err(Cause::new(Refusal::StaleHead, FailureCause::BranchMoved).and(&details).failure())
 }
 
-/// Whether a landing has failed only because another one came first. `was_drift` says whether the last attempt has
-/// found a branch that differed from the journal for no reason. If that repeats, it was no race.
-pub(super) fn has_lost_a_race(failure: &Failure, was_drift: &mut bool) -> bool {
-    use FailureCause::{BranchMoved, Drift, LandingUnreported};
-    let is_drift = failure.cause == Some(Drift);
-    let is_lasting = std::mem::replace(was_drift, is_drift) && is_drift;
-    !is_lasting && matches!(failure.cause, Some(BranchMoved | LandingUnreported | Drift))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::work::land::Land;
+    use crate::work::land::retries::{FailedAttempt, Retries, Retry};
 
     #[test]
     fn a_drift_counts_as_a_race_only_once() {
@@ -246,9 +241,9 @@ mod tests {
         let (drift, unreported) = (differing(None), differing(Some(vec![2; 32])));
         let moved = Cause::new(Refusal::StaleHead, FailureCause::BranchMoved).failure();
         let landed = Cause::new(Refusal::StaleHead, FailureCause::AlreadyLanded).failure();
-        let mut was_drift = false;
+        let mut retries = Retries::new(&Land { rebase: true, ..Land::new("", "main", "HEAD") });
         let attempts = [&drift, &drift, &unreported, &unreported, &moved, &drift, &landed];
-        let races = attempts.map(|it| has_lost_a_race(it, &mut was_drift));
+        let races = attempts.map(|it| retries.after(&FailedAttempt::from(it.clone())) == Retry::AfterPause);
         assert_eq!(races, [true, false, true, true, true, true, false]);
     }
 }

@@ -13,14 +13,13 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Bytes, Canonical, Digest, Name, Refusal};
 
-use super::Plan;
+use super::COMMAND_TTL_MS;
 use super::evidence::Evidence;
+use super::plan::{Caller, Plan};
 use crate::checks::cause::{BASE_FAILS, SETUP_OUTAGE, has_finding, likely_cause};
 use crate::checks::{log_end, read_log, receipt_in};
 use crate::client::request::Request;
-use crate::client::{Client, Signer};
-use crate::failure::{Failure, FailureCause, refused, usage};
-use crate::in_force::InForce;
+use crate::failure::{Failure, FailureCause, refused};
 use crate::intent::cause::Cause;
 use crate::progress::Progress;
 
@@ -30,8 +29,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) const OUTAGE_WAIT: Duration = Duration::from_secs(30);
 /// How often a check that takes long is reported again.
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
-/// How long a request is valid, in state time.
-const COMMAND_TTL_MS: u64 = 10 * 60 * 1_000;
 
 /// The passed checks of a landing.
 #[derive(Default)]
@@ -44,8 +41,7 @@ pub(super) struct Checked {
 
 /// Gets the checks of one landing run, or reports those that a gate has requested.
 pub(super) struct Collector<'a> {
-    client: &'a Client,
-    signer: &'a Signer,
+    caller: &'a Caller,
     plan: &'a Plan<'a>,
     /// The checks without a passed receipt.
     open: Vec<(&'a CheckV1, CheckRequestV1)>,
@@ -62,15 +58,10 @@ pub(super) struct Collector<'a> {
 ///
 /// # Errors
 /// [`Failure`] with the end of the log, as soon as one check has failed.
-pub(super) async fn collect(
-    client: &Client,
-    signer: &Signer,
-    in_force: &InForce,
-    plan: &Plan<'_>,
-) -> Result<Checked, Failure> {
-    let mut collector = Collector::new(client, signer, plan);
-    collector.checked.base = checked_base(client, in_force, plan).await?;
-    let constitution = &in_force.constitution;
+pub(super) async fn collect(caller: &Caller, plan: &Plan<'_>) -> Result<Checked, Failure> {
+    let mut collector = Collector::new(caller, plan);
+    collector.checked.base = checked_base(caller, plan).await?;
+    let constitution = &caller.rules.constitution;
     let branch = &plan.land.resource;
     let started = Monotonic::now();
     collector.add(constitution.checks_of(branch));
@@ -83,18 +74,15 @@ pub(super) async fn collect(
 }
 
 /// Checks the names of the waived checks. Returns where the branch begins, if the landing creates it.
-pub(super) async fn checked_base(
-    client: &Client,
-    in_force: &InForce,
-    plan: &Plan<'_>,
-) -> Result<Option<BaseV1>, Failure> {
-    let required: Vec<&CheckV1> = in_force.constitution.possible_checks_of(&plan.land.resource).collect();
+pub(super) async fn checked_base(caller: &Caller, plan: &Plan<'_>) -> Result<Option<BaseV1>, Failure> {
+    let rules = &caller.rules;
+    let required: Vec<&CheckV1> = rules.constitution.possible_checks_of(&plan.land.resource).collect();
     if let Some(name) = plan.waived.iter().find(|name| required.iter().all(|it| it.name != **name)) {
-        return Err(usage(&format!("--waive: {} needs no check named {name}", plan.land.resource.reference))
+        return Err(Failure::usage(format!("--waive: {} needs no check named {name}", plan.land.resource.reference))
             .hint("redlatch constitution lists the checks"));
     }
-    if plan.land.old.0.is_empty() && in_force.feature_level >= CHECK_LEVEL {
-        base(client, plan, in_force, &required).await
+    if plan.creates_ref() && rules.feature_level >= CHECK_LEVEL {
+        base(caller, plan, &required).await
     } else {
         Ok(None)
     }
@@ -102,17 +90,13 @@ pub(super) async fn checked_base(
 
 /// The nearest protected branch from which a new branch may begin: the journal knows its head, and it needs the same
 /// checks.
-async fn base(
-    client: &Client,
-    plan: &Plan<'_>,
-    in_force: &InForce,
-    required: &[&CheckV1],
-) -> Result<Option<BaseV1>, Failure> {
+async fn base(caller: &Caller, plan: &Plan<'_>, required: &[&CheckV1]) -> Result<Option<BaseV1>, Failure> {
+    let Caller { client, rules, .. } = caller;
     let listed = plan.git.for_remote().line(&["ls-remote", "--heads", "--end-of-options", plan.remote])?;
     let branches = listed.lines().filter_map(|line| {
         let (head, name) = line.split_once('\t')?;
         let branch = GitRef { repository: plan.land.resource.repository.clone(), reference: Text::new(name).ok()? };
-        let counts = in_force.constitution.protects(&branch) && required.iter().all(|it| it.covers(&branch));
+        let counts = rules.constitution.protects(&branch) && required.iter().all(|it| it.covers(&branch));
         counts.then_some((head, branch))
     });
     // The clone may lack a head. Such a branch comes last.
@@ -138,22 +122,31 @@ async fn base(
 }
 
 impl<'a> Collector<'a> {
-    pub(super) fn new(client: &'a Client, signer: &'a Signer, plan: &'a Plan<'a>) -> Self {
+    pub(super) fn new(caller: &'a Caller, plan: &'a Plan<'a>) -> Self {
         let checked = Checked { is_for_persons: !plan.waived.is_empty(), ..Checked::default() };
-        let (open, reported, shown, scopes) = Default::default();
-        Collector { client, signer, plan, open, reported, shown, checked, scopes }
+        Collector {
+            caller,
+            plan,
+            open: Vec::new(),
+            reported: BTreeMap::new(),
+            shown: BTreeSet::new(),
+            checked,
+            scopes: Vec::new(),
+        }
     }
 
     async fn listed(&self, candidate: Digest) -> Result<v1::ChecksResponse, CallError> {
-        self.client.ask(async |left| self.client.nodes.checks(candidate, left).await).await
+        let client = &self.caller.client;
+        client.ask(async |left| client.nodes.checks(candidate, left).await).await
     }
 
     /// Reports the checks of a queued landing. Returns the failure for one that no runner takes.
-    pub(super) async fn observe(&mut self, in_force: &InForce, land: &LandPayload) -> Option<Failure> {
-        in_force.constitution.possible_checks_of(&land.resource).next()?;
+    pub(super) async fn observe(&mut self, land: &LandPayload) -> Option<Failure> {
+        let rules = &self.caller.rules;
+        rules.constitution.possible_checks_of(&land.resource).next()?;
         let listed = self.listed(land.candidate_digest()).await.ok()?;
         let mut unserved = None;
-        for check in in_force.constitution.possible_checks_of(&land.resource) {
+        for check in rules.constitution.possible_checks_of(&land.resource) {
             for job in listed.jobs.iter().filter(|it| it.name == check.name.as_str()) {
                 match (job.state.as_str(), receipt_in(&job.receipt)) {
                     ("passed", Some(receipt)) => self.passed(check, job, &listed, receipt),
@@ -197,7 +190,7 @@ impl<'a> Collector<'a> {
         let mut served_at = Monotonic::now();
         let candidate = self.plan.land.candidate_digest();
         while let Some((check, _)) = self.open.first().cloned() {
-            self.client.restart_deadline();
+            self.caller.client.restart_deadline();
             let listed = self.listed(candidate).await;
             let unserved = match &listed {
                 Ok(listed) => self.advance(listed).await?,
@@ -225,8 +218,8 @@ impl<'a> Collector<'a> {
 
     async fn request(&self, check: &CheckRequestV1) -> Result<(), Failure> {
         let request = Request::unrepeatable();
-        let command = |stamp: &_| self.signer.request_check(stamp, &request, check);
-        let submitted = self.client.submit_stamped(self.signer, &request, COMMAND_TTL_MS, command);
+        let command = |stamp: &_| self.caller.signer.request_check(stamp, &request, check);
+        let submitted = self.caller.client.submit_stamped(&self.caller.signer, &request, COMMAND_TTL_MS, command);
         submitted.await?.accepted().map(drop).map_err(refused_request)
     }
 
@@ -262,7 +255,7 @@ impl<'a> Collector<'a> {
     fn passed(&mut self, check: &CheckV1, job: &v1::CheckJob, listed: &v1::ChecksResponse, receipt: GateReceiptV1) {
         if self.shown.insert(job.id.clone()) {
             let result = format!("passed {}", describe(&receipt, &job.runner, listed));
-            self.client.report(Progress::Check(check.name.clone(), crate::escape::line(&result)));
+            self.caller.client.report(Progress::Check(check.name.clone(), crate::escape::line(&result)));
             self.note(check, receipt);
         }
     }
@@ -272,7 +265,7 @@ impl<'a> Collector<'a> {
         for reason in receipt.weakenings() {
             self.checked.is_for_persons = true;
             let text = crate::escape::line(&format!("persons decide: {reason}"));
-            self.client.report(Progress::Check(check.name.clone(), text));
+            self.caller.client.report(Progress::Check(check.name.clone(), text));
         }
         if let Some(checked) = receipt.check_optional {
             self.checked.is_for_persons |= checked.is_redefined;
@@ -291,7 +284,7 @@ impl<'a> Collector<'a> {
         };
         let last = self.reported.get(&check.name);
         if last.is_none_or(|(it, at)| *it != state || at.elapsed() >= REPORT_INTERVAL) {
-            self.client.report(Progress::Check(check.name.clone(), state.clone()));
+            self.caller.client.report(Progress::Check(check.name.clone(), state.clone()));
             self.reported.insert(check.name.clone(), (state, Monotonic::now()));
         }
     }

@@ -1,47 +1,69 @@
-//! Lands without the queue.
+//! The direct route: this process gets the checks run, gets an intent decided, and pushes the branch.
 
-pub(super) mod decision;
-pub(super) mod gate_claim;
-pub(super) mod push_branch;
+mod decision;
+mod gate_claim;
+mod push_branch;
 
-use super::*;
+use std::time::Duration;
+
+use redlatch_base::world::Monotonic;
+use redlatch_types::records::OutcomeKind;
+use redlatch_types::{EventId, IntentDigest};
+
+use super::answer::{self, Ending, RefMove};
+use super::checks::{self, Checked};
+use super::plan::{Caller, Plan};
+use super::send::{announce_new_ref, push_candidate, send_candidate};
+use super::{branch, relayed};
+use crate::client::Client;
+use crate::client::request::Request;
+use crate::failure::Failure;
+use crate::progress::Progress;
+use decision::Proposer;
+use push_branch::{push_branch, push_wait};
 
 /// How long to wait for the gate's report after the push.
 const REPORT_WAIT: Duration = Duration::from_secs(10);
 
+/// Where a direct landing starts.
+#[derive(Clone, Copy)]
+pub(super) enum Start {
+    /// With a new intent, on this version of the branch in the journal. If the version changes before COMMIT, the
+    /// landing is refused.
+    Freeze(Request, u64),
+    /// With the intent of an earlier command, which the caller has named.
+    Resume(IntentDigest),
+    /// With an open intent for the same landing, which the command with this event id has frozen.
+    Found(IntentDigest, EventId),
+}
+
 /// Gets one intent decided, and pushes its commit.
-pub(super) async fn attempt(
-    client: &Client,
-    signer: &Signer,
-    in_force: &InForce,
-    mut plan: Plan<'_>,
-) -> Result<Attempt, Failure> {
+pub(super) async fn land(caller: &Caller, mut plan: Plan<'_>, start: Start) -> Result<Ending, Failure> {
+    let Caller { client, signer, .. } = caller;
     branch::check_moves(&plan)?;
-    announce(client, &plan);
-    let is_new = matches!(plan.start, Start::Freeze(..));
-    send_candidate(client, signer, &plan, is_new)?;
-    let mut checked = if is_new { checks::collect(client, signer, in_force, &plan).await? } else { Checked::default() };
+    announce(client, &plan, start);
+    let is_new = matches!(start, Start::Freeze(..));
+    send_candidate(caller, &plan, is_new)?;
+    let mut checked = if is_new { checks::collect(caller, &plan).await? } else { Checked::default() };
     if !checked.evidence.is_empty() {
         // The gate may have removed a ref that nothing named during the checks.
         plan.evidence.append(&mut checked.evidence);
         push_candidate(&plan, (signer, *client.signed_status().await?.scope()))?;
     }
+
     let plan = &plan;
-    let proposer = Proposer { client, signer, in_force, plan, checked };
+    let proposer = Proposer { caller, plan, start, checked };
     let (mut watch, commit_leaf) = proposer.commit().await?;
     let intent = watch.intent();
+
     // The wait for COMMIT may have used up the deadline.
     client.restart_deadline();
     let transaction = commit_leaf.transaction;
-    let is_relayed = in_force.relayed.contains(plan.land.resource.repository.as_str());
-    let landed_at = match plan.start {
-        Start::Resume(_) | Start::Found(..) => gate_claim::landed_at(client, transaction).await,
-        Start::Freeze(..) | Start::Request(_) => None,
-    };
+    let landed_at = if is_new { None } else { gate_claim::landed_at(client, transaction).await };
     let outcome = if let Some(position) = landed_at {
         // Git refuses to push a commit again after a later landing.
         Some((position, OutcomeKind::Done))
-    } else if is_relayed {
+    } else if plan.is_relayed {
         let wait = push_wait(client, plan, &watch, &commit_leaf);
         Some(relayed::outcome(client, &watch, plan, transaction, wait).await?)
     } else {
@@ -51,10 +73,23 @@ pub(super) async fn attempt(
         client.report(Progress::Pushed);
         watch.outcome(REPORT_WAIT).await?
     };
-    let addresses = location::addresses(&plan.git, plan.remote);
-    Ok(report(plan, (&plan.land.old, &plan.commit), (intent, &commit_leaf), outcome, (&addresses, is_relayed)))
+    let moved = RefMove { intent, commit_leaf: &commit_leaf, old: &plan.land.old, new: &plan.commit, outcome };
+    Ok(answer::committed(plan, moved, &answer::addresses(&plan.git, plan.remote)))
 }
 
-pub(super) fn resume_hint(intent: IntentDigest) -> String {
+/// Reports what is about to land, and how the landing starts.
+fn announce(client: &Client, plan: &Plan<'_>, start: Start) {
+    client.report(Progress::Landing(plan.commit.to_string(), plan.land.resource.clone()));
+    if let Start::Found(intent, event_id) = start {
+        client.report(Progress::EventId(event_id));
+        client.reporter().notice(format!("continuing your open intent {intent}"));
+    } else if plan.is_reserved {
+        // Otherwise only PREPARE would show it.
+        client.report(Progress::BranchReserved);
+    }
+    announce_new_ref(client, plan);
+}
+
+fn resume_hint(intent: IntentDigest) -> String {
     format!("continue with redlatch land … --intent {intent}")
 }

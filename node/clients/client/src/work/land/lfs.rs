@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 
 use redlatch_base::exit::ExitCode;
 
-use super::Plan;
+use super::plan::Plan;
+use crate::checkout::lfs::{Pointer, next_blob};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::git::GitError;
 use crate::progress::Progress;
-use crate::services::attest::checkout::lfs::{Pointer, next_blob};
 
 /// Leaves out the blobs that are too large to be a pointer.
 const SMALL_BLOBS: &str = "--filter=blob:limit=1024";
@@ -58,7 +58,7 @@ pub(super) fn upload(client: &Client, plan: &Plan<'_>) -> Result<(), Failure> {
 
 /// A path as an absolute one. Any other address stays as it is.
 fn absolute(plan: &Plan<'_>, address: &str) -> String {
-    let path = plan.source.join(address).canonicalize();
+    let path = plan.arguments.source.join(address).canonicalize();
     path.map_or_else(|_| address.to_owned(), |it| it.display().to_string())
 }
 

@@ -1,15 +1,59 @@
-//! The plan of a landing.
+//! The two values that every step of a landing reads: who lands, and what lands.
 
-use super::*;
+use std::collections::BTreeSet;
+use std::time::Duration;
 
-/// The resolved arguments. They are checked against source repository, journal and branch before anything is sent.
+use redlatch_journal::registry::{FEATURE_LEVEL, classify};
+use redlatch_types::records::{AuthorityVariant, LandPayload, ProposalV1, PullRequestV1};
+use redlatch_types::{Digest, IntentDigest, Name, SubjectId};
+
+use super::Land;
+use super::evidence::Evidence;
+use crate::client::request::Request;
+use crate::client::{Client, Signer};
+use crate::failure::Failure;
+use crate::git::{Git, ObjectFormat, ObjectId};
+use crate::in_force::InForce;
+
+/// The subject that lands, with its client and the rules in force.
+pub(super) struct Caller {
+    pub(super) client: Client,
+    pub(super) signer: Signer,
+    pub(super) rules: InForce,
+}
+
+impl Caller {
+    /// Fetches the current rules, and finds the client's subject in them.
+    pub(super) async fn new(client: Client) -> Result<Caller, Failure> {
+        let (signer, rules) = client.signer().await?;
+        Ok(Caller { client, signer, rules })
+    }
+
+    /// Who decides the proposal. `None` if the journal refuses it.
+    pub(super) fn variant(&self, proposal: &ProposalV1) -> Option<AuthorityVariant> {
+        let mode = self.rules.epoch.active_mode;
+        let payload = &proposal.payload;
+        let clauses = &self.rules.constitution.policy_clauses;
+        let action = classify(proposal.ingress, payload, mode, FEATURE_LEVEL, clauses).ok()?;
+        Some(match proposal.applicable_grant_id {
+            None if proposal.asks_persons_optional.is_some() => AuthorityVariant::Human,
+            Some(_) => action.variant,
+            None => action.without_grant(payload.class()).variant,
+        })
+    }
+}
+
+/// What one attempt lands. It is checked against source repository, journal and branch before anything is sent.
 pub(super) struct Plan<'a> {
+    /// The caller's arguments, unchanged. The other fields have the resolved values.
+    pub(super) arguments: &'a Land,
     /// The source repository.
     pub(super) git: Git,
-    pub(super) source: &'a Path,
     pub(super) format: ObjectFormat,
     /// Path or URL of the gated repository.
     pub(super) remote: &'a str,
+    /// Whether the repository is on a forge, where a relay moves the branch.
+    pub(super) is_relayed: bool,
     pub(super) land: LandPayload,
     pub(super) creates_protected_ref: bool,
     /// Whether a prepared or committed intent has reserved the branch.
@@ -18,19 +62,17 @@ pub(super) struct Plan<'a> {
     /// The commit that the caller has named, if `commit` is a rebase of it.
     pub(super) rebased_from: Option<ObjectId>,
     pub(super) evidence: Vec<Evidence>,
-    pub(super) executor: Option<&'a SubjectId>,
-    pub(super) mission: Option<MissionNumber>,
-    pub(super) start: Start,
+    pub(super) origin: Origin,
     /// What the command asks for. A repeat with the same event id must ask for the same.
     pub(super) request_digest: Digest,
-    /// The time limit that the caller has set.
+    /// What is left of the caller's time limit.
     pub(super) wait: Option<Duration>,
-    /// Whether persons decide if no grant reaches the landing.
-    pub(super) ask: bool,
+    /// Whether a request without a time limit lives for seven days.
+    pub(super) is_durable: bool,
     /// The waived checks, ascending.
     pub(super) waived: Vec<Name>,
     pub(super) pull_request: Option<PullRequestV1>,
-    /// The gate whose service carries the landing.
+    /// The gate whose service can carry the landing.
     pub(super) carrier: Option<SubjectId>,
 }
 
@@ -40,25 +82,22 @@ impl Plan<'_> {
         Vec::from_iter(BTreeSet::from_iter(self.evidence.iter().map(|it| it.digest)))
     }
 
-    /// An earlier attempt keeps its route. A new landing uses the queue if a service carries it.
-    pub(super) fn is_queued(&self) -> bool {
-        match self.start {
-            Start::Request(_) => true,
-            Start::Resume(_) | Start::Found(..) => false,
-            Start::Freeze(..) => self.carrier.is_some(),
-        }
+    pub(super) fn is_new(&self) -> bool {
+        matches!(self.origin, Origin::New { .. })
+    }
+
+    pub(super) fn creates_ref(&self) -> bool {
+        self.land.old.0.is_empty()
     }
 }
 
-/// Where a landing starts.
-pub(super) enum Start {
-    /// With a new intent, on this version of the branch in the journal. If the version changes before COMMIT, the
-    /// landing is refused.
-    Freeze(Request, u64),
-    /// With the intent of an earlier attempt, which the caller has named.
-    Resume(IntentDigest),
-    /// With an open intent for the same landing, which the command with this event id has frozen.
-    Found(IntentDigest, EventId),
-    /// With the landing request of an earlier attempt.
+/// Whether a landing is new, or repeats an earlier command through `--intent` or `--event-id`.
+#[derive(Clone, Copy)]
+pub(super) enum Origin {
+    /// The journal does not have the command yet. `store_version` is the journal's version of the branch.
+    New { command: Request, store_version: u64 },
+    /// The earlier command has frozen this intent.
+    Intent(IntentDigest),
+    /// The earlier command has queued this landing request.
     Request(Digest),
 }

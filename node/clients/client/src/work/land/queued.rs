@@ -1,45 +1,63 @@
-//! Hands a landing to the service of its gate, as a signed request.
+//! The queued route: hands a landing to the service of its gate as a signed request, and follows that request.
+//!
+//! The service builds the commit, gets it checked and decided, and moves the branch: see [`crate::queue::Carrier`].
 
-pub(super) mod follow;
+mod follow;
 
 use std::time::Duration;
 
 use redlatch_base::exit::ExitCode;
-use redlatch_base::world::{self, Monotonic};
+use redlatch_base::world;
 use redlatch_types::event::Accepted;
 use redlatch_types::limits::{REQUEST_TTL_MS_MAX, REQUESTS_OPEN_PER_SUBJECT_MAX};
-use redlatch_types::records::{ActionPayload, AuthorityVariant, GitRef, LandingMethod, LandingRequestV1, QueueActV1};
+use redlatch_types::records::{ActionPayload, AuthorityVariant, LandingMethod, LandingRequestV1, QueueActV1};
 use redlatch_types::{Bytes, Digest, MissionNumber, Refusal, SubjectId};
 
-use super::decision::{COMMAND_TTL_MS, REVIEW_TIME, variant};
-use super::*;
-use crate::client::{Client, Signer};
-use crate::failure::{Failure, refused, unexpected_answer, usage};
+use super::answer::Ending;
+use super::plan::{Caller, Plan};
+use super::send::{announce_new_ref, send_candidate};
+use super::{COMMAND_TTL_MS, REVIEW_TIME, branch, checks, rebase};
+use crate::client::Client;
+use crate::client::request::Request;
+use crate::failure::{Failure, refused, unexpected_answer};
 use crate::git::ObjectId;
 use crate::in_force::InForce;
 use crate::intent::cause::Cause;
 use crate::intent::proposal;
 use crate::intent::request_end::{already_contained, freeze_failure};
+use crate::progress::Progress;
+use follow::Follower;
 
 /// How long a gate's service may take to call a new leader.
 pub(super) const CARRIER_WAIT: Duration = Duration::from_secs(5);
 
+/// Where a queued landing starts.
+pub(super) enum Start {
+    /// With a new request for this gate.
+    Submit(Request, SubjectId),
+    /// With the request of an earlier command.
+    Resume(Digest),
+}
+
+/// Submits the request, and follows it to its end.
+pub(super) async fn land(caller: &Caller, mut plan: Plan<'_>, start: Start) -> Result<Ending, Failure> {
+    let (id, is_new) = submit(caller, &mut plan, start).await?;
+    caller.client.report(Progress::Queued(id));
+    Follower::new(caller, &plan, id).run(is_new).await
+}
+
 /// Pushes the candidate, and submits the request. Returns its id, and whether it is new.
-pub(super) async fn submit(
-    client: &Client,
-    (signer, in_force): (&Signer, &InForce),
-    arguments: &Land,
-    plan: &mut Plan<'_>,
-) -> Result<(Digest, bool), Failure> {
-    let (command, gate) = match (&plan.start, plan.carrier.clone()) {
-        (Start::Request(id), _) => return Ok((*id, false)),
-        (Start::Freeze(command, _), Some(gate)) => (*command, gate),
-        _ => return Err(usage("this intent has no landing request").hint("continue it without --detach")),
+pub(super) async fn submit(caller: &Caller, plan: &mut Plan<'_>, start: Start) -> Result<(Digest, bool), Failure> {
+    let Caller { client, signer, rules } = caller;
+    let arguments = plan.arguments;
+    let (command, gate) = match start {
+        Start::Submit(command, gate) => (command, gate),
+        Start::Resume(id) => return Ok((id, false)),
     };
-    if arguments.method == Some(LandingMethod::Squash) && plan.land.old.0.is_empty() {
-        return Err(usage("--squash needs an existing branch").hint("leave out --squash"));
+    if arguments.method == Some(LandingMethod::Squash) && plan.creates_ref() {
+        return Err(Failure::usage("--squash needs an existing branch").hint("leave out --squash"));
     }
-    let method = if plan.land.old.0.is_empty() { LandingMethod::Exact } else { arguments.queued_method() };
+    let method = if plan.creates_ref() { LandingMethod::Exact } else { arguments.queued_method() };
     branch::check_moves(plan)?;
     if method != LandingMethod::Exact && !plan.land.resource.is_tag() {
         plan.land.old = fork_point(client, plan)?;
@@ -47,20 +65,21 @@ pub(super) async fn submit(
     if plan.land.old == plan.land.new {
         return Err(already_contained());
     }
-    announce(client, plan);
-    send_candidate(client, signer, plan, true)?;
+    client.report(Progress::Landing(plan.commit.to_string(), plan.land.resource.clone()));
+    announce_new_ref(client, plan);
+    send_candidate(caller, plan, true)?;
     let mut request = LandingRequestV1 {
         ingress: signer.ingress,
-        asks_persons: plan.ask,
-        mission_id_optional: plan.mission.map(MissionNumber::id),
+        asks_persons: arguments.ask,
+        mission_id_optional: arguments.mission.map(MissionNumber::id),
         evidence: plan.evidence_digests(),
         waived_checks: plan.waived.clone(),
-        base_optional: checks::checked_base(client, in_force, plan).await?,
+        base_optional: checks::checked_base(caller, plan).await?,
         pull_request_optional: plan.pull_request.clone(),
         ..LandingRequestV1::new(plan.land.clone(), method, gate, 0)
     };
     let listing = client.listing(plan.land.resource.repository.as_str(), false).await?;
-    let lifetime_ms = lifetime_ms(in_force, arguments, plan);
+    let lifetime_ms = lifetime_ms(rules, plan);
     let submitted = client.submit_stamped(signer, &command, COMMAND_TTL_MS, |stamp| {
         // State time lags while the journal is idle. That must not shorten the lifetime.
         let start = stamp.state_time.max(world::now_unix_ms());
@@ -89,7 +108,7 @@ fn request_failure(refusal: Refusal, plan: &Plan<'_>) -> Failure {
             "the queue is full, or has {REQUESTS_OPEN_PER_SUBJECT_MAX} requests of yours: see redlatch queue, and wait \
              or end one with redlatch queue remove"
         )),
-        _ => freeze_failure(refusal, plan.mission.is_some(), true),
+        _ => freeze_failure(refusal, plan.arguments.mission.is_some(), true),
     }
 }
 
@@ -103,13 +122,14 @@ async fn announce_repeat(client: &Client, id: Digest) {
 }
 
 /// This is no refusal, because only the checks show whether persons decide anyway.
-pub(super) fn warn_without_grant(client: &Client, (signer, in_force): (&Signer, &InForce), plan: &Plan<'_>) {
+pub(super) fn warn_without_grant(caller: &Caller, plan: &Plan<'_>) {
+    let Caller { client, signer, rules } = caller;
     let payload = ActionPayload::Land(plan.land.clone());
-    let is_for_persons = plan.ask || !plan.waived.is_empty() || in_force.constitution.reserves(&payload);
+    let is_for_persons = plan.arguments.ask || !plan.waived.is_empty() || rules.constitution.reserves(&payload);
     if !is_for_persons
-        && let Ok(proposed) = proposal(signer, in_force, payload, plan.carrier.clone(), world::now_unix_ms())
+        && let Ok(proposed) = proposal(signer, rules, payload, plan.carrier.clone(), world::now_unix_ms())
         && proposed.applicable_grant_id.is_none()
-        && variant(in_force, &proposed) != Some(AuthorityVariant::Human)
+        && caller.variant(&proposed) != Some(AuthorityVariant::Human)
     {
         client.reporter().notice(
             "warning: no grant reaches this landing. It will be refused, unless the change itself needs persons. To \
@@ -119,11 +139,11 @@ pub(super) fn warn_without_grant(client: &Client, (signer, in_force): (&Signer, 
 }
 
 /// Without `--wait`, the checks get their time limits, and persons an hour.
-fn lifetime_ms(in_force: &InForce, arguments: &Land, plan: &Plan<'_>) -> u64 {
-    let checks = in_force.constitution.possible_checks_of(&plan.land.resource);
+fn lifetime_ms(rules: &InForce, plan: &Plan<'_>) -> u64 {
+    let checks = rules.constitution.possible_checks_of(&plan.land.resource);
     let lifetime = match plan.wait {
         Some(wait) => wait.max(Duration::from_secs(1)),
-        None if arguments.is_durable => return REQUEST_TTL_MS_MAX,
+        None if plan.is_durable => return REQUEST_TTL_MS_MAX,
         None => REVIEW_TIME + Duration::from_secs(checks.map(|it| it.time_limit_seconds).sum()),
     };
     u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX)
@@ -140,16 +160,4 @@ fn fork_point(client: &Client, plan: &Plan<'_>) -> Result<Bytes, Failure> {
         let what = "the commit and the branch have no common history";
         Cause::over(Refusal::UnlandableCandidate, what).failure().hint("check --repo and --ref")
     })
-}
-
-/// Submits a request, and follows it.
-pub(super) async fn through_queue(
-    client: &Client,
-    who: (&Signer, &InForce),
-    arguments: &Land,
-    mut plan: Plan<'_>,
-) -> Result<Attempt, Failure> {
-    let (id, is_new) = request::submit(client, who, arguments, &mut plan).await?;
-    client.report(Progress::Queued(id));
-    Follower::new(client, who, &plan, id).run(arguments, is_new).await
 }

@@ -25,7 +25,8 @@ const NAMED_MAX: usize = 20;
 /// [`Failure`] that names the files in conflict, or the files whose changes a rebase would lose.
 pub(super) fn on_branch(
     git: &Git,
-    (remote, reference): (&str, &str),
+    remote: &str,
+    reference: &str,
     commit: &ObjectId,
     format: ObjectFormat,
     reporter: &Reporter,

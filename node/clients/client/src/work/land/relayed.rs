@@ -11,14 +11,15 @@ use redlatch_types::event::Event;
 use redlatch_types::records::{EffectOutcomeV1, OutcomeKind, PullRequestV1, Text};
 use redlatch_types::{Bytes, Canonical, Refusal, TransactionId};
 
-use super::{Plan, rebase};
+use super::plan::Plan;
+use super::rebase;
 use crate::client::Client;
 use crate::clone::Remote;
-use crate::failure::{Failure, refused, usage};
+use crate::failure::{Failure, refused};
 use crate::git::{Git, GitError, ObjectId};
 use crate::in_force::InForce;
-use crate::inspect::status;
 use crate::intent::watch::Watch;
+use crate::node_status;
 use crate::progress::{Progress, Reporter, Step};
 use crate::{escape, push};
 
@@ -44,7 +45,7 @@ pub(super) fn candidate(
 ) -> Result<(PullRequestV1, ObjectId), Failure> {
     if !in_force.relayed.contains(remote.name.as_str()) {
         let text = format!("--pr: {} has no relay, so it has no pull requests", remote.name);
-        return Err(usage(&text).hint("leave out --pr, or connect the forge: redlatch gate connect --help"));
+        return Err(Failure::usage(text).hint("leave out --pr, or connect the forge: redlatch gate connect --help"));
     }
     let address = remote.address.as_str();
     let format = git.format()?;
@@ -57,9 +58,9 @@ pub(super) fn candidate(
         Some(head) => Some(head),
         None => fetched(&format!("refs/merge-requests/{number}/head"))?,
     };
-    let head = head.ok_or_else(|| usage(&format!("--pr: the forge has no pull request {number}")))?;
+    let head = head.ok_or_else(|| Failure::usage(format!("--pr: the forge has no pull request {number}")))?;
     let request = PullRequestV1 { number, head: Bytes(head.bytes().to_vec()) };
-    let base = fetched(branch.as_str())?.ok_or_else(|| usage(&format!("the forge has no branch {branch}")))?;
+    let base = fetched(branch.as_str())?.ok_or_else(|| Failure::usage(format!("the forge has no branch {branch}")))?;
     rebase::deepen(git, &base, &head, reporter)?;
     if git.is_ancestor(&head, &base)? {
         let text = format!("refused: {}: pull request {number} is merged already", Refusal::UnlandableCandidate.code());
@@ -116,7 +117,7 @@ pub(super) async fn outcome(
         }
         if asked.elapsed() > TROUBLE_INTERVAL {
             asked = Monotonic::now();
-            let status = status::of_nodes(client).await;
+            let status = node_status::of_nodes(client).await;
             let drifts = status.map(|it| it.drifts).unwrap_or_default();
             let own = drifts.iter().filter(|it| it.repository == plan.land.resource.repository.as_str());
             let lines = own.map(|it| format!("the relay reports: {}", escape::line(&it.text)));

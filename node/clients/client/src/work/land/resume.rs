@@ -7,20 +7,22 @@ use redlatch_model::view::VOID_STAGE;
 use redlatch_proto::v1;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::{AuthorityVariant, GitRef, LandPayload, SovereignActionIntentV1};
-use redlatch_types::{Canonical, Digest, IntentDigest, Refusal};
+use redlatch_types::{Canonical, Digest, EventId, IntentDigest, Refusal};
 
-use super::{Land, Plan, Start};
+use super::Land;
+use super::plan::{Caller, Origin, Plan};
+use crate::client::Client;
 use crate::client::request::stored_digest;
-use crate::client::{Client, Signer};
 use crate::failure::{Failure, refused, unexpected_answer};
 use crate::git::ObjectId;
 
 /// Finds an intent that this subject has frozen for the same plan, and that can still land. A second intent would wait
-/// for the first one, and ask persons again.
+/// for the first one, and ask persons again. Also returns the event id of the command that has frozen the intent.
 ///
 /// One node lists the intents, without a proof. That is enough, because the gate checks the decision.
-pub(super) async fn open_intent(client: &Client, signer: &Signer, plan: &Plan<'_>) -> Result<Option<Start>, Failure> {
-    let mut listed = own_intents(client, signer).await;
+pub(super) async fn open_intent(caller: &Caller, plan: &Plan<'_>) -> Result<Option<(IntentDigest, EventId)>, Failure> {
+    let client = &caller.client;
+    let mut listed = own_intents(caller).await;
     let commit = plan.commit.to_string();
     listed.retain(|(_, it)| it.change.contains(&commit));
     // A committed intent has reserved the branch, so no other one can land before it.
@@ -36,7 +38,7 @@ pub(super) async fn open_intent(client: &Client, signer: &Signer, plan: &Plan<'_
             && has_terms_of(&intent, plan)
             && can_continue(&client.intent(digest).await?.state, intent.required_authority_variant)
         {
-            return Ok(Some(Start::Found(digest, intent.idempotency_key)));
+            return Ok(Some((digest, intent.idempotency_key)));
         }
     }
     Ok(None)
@@ -44,12 +46,12 @@ pub(super) async fn open_intent(client: &Client, signer: &Signer, plan: &Plan<'_
 
 /// Whether an earlier command has rebased or merged the change by itself, and its intent is open. The queue would not
 /// continue that intent.
-pub(super) async fn has_own_build(client: &Client, signer: &Signer, arguments: &Land, commit: &ObjectId) -> bool {
+pub(super) async fn has_own_build(caller: &Caller, arguments: &Land, commit: &ObjectId) -> bool {
     if !arguments.rebase && arguments.pull_request.is_none() {
         return false;
     }
-    for (digest, _) in own_intents(client, signer).await.into_iter().filter(|(_, it)| it.stage != VOID_STAGE) {
-        let leaf = client.leaf(&IndexKey::Frozen(digest)).await.map(|(_, it)| Event::from_canonical(&it));
+    for (digest, _) in own_intents(caller).await.into_iter().filter(|(_, it)| it.stage != VOID_STAGE) {
+        let leaf = caller.client.leaf(&IndexKey::Frozen(digest)).await.map(|(_, it)| Event::from_canonical(&it));
         let Ok(Ok(Event::Frozen(_, _, intent, _))) = leaf else { continue };
         let is_same = match &intent.pull_request_optional {
             Some(it) => arguments.pull_request == Some(it.number),
@@ -66,7 +68,8 @@ pub(super) async fn has_own_build(client: &Client, signer: &Signer, arguments: &
 }
 
 /// The subject's live intents, as one node lists them.
-async fn own_intents(client: &Client, signer: &Signer) -> Vec<(IntentDigest, v1::LiveIntent)> {
+async fn own_intents(caller: &Caller) -> Vec<(IntentDigest, v1::LiveIntent)> {
+    let Caller { client, signer, .. } = caller;
     let (listed, _) = client.ask(async |left| client.nodes.all_intents(left).await).await.unwrap_or_default();
     let own = listed.into_iter().filter(|it| it.proposer == signer.subject.subject_id.as_str());
     own.filter_map(|it| Some((IntentDigest(Digest(it.intent_digest[..].try_into().ok()?)), it))).collect()
@@ -87,7 +90,7 @@ fn has_terms_of(intent: &SovereignActionIntentV1, plan: &Plan<'_>) -> bool {
     intent.payload.land() == Some(&plan.land)
         && intent.waived_checks == plan.waived
         && intent.pull_request_optional == plan.pull_request
-        && plan.executor.is_none_or(|it| intent.executor_subject_id_optional.as_ref() == Some(it))
+        && plan.arguments.executor.as_ref().is_none_or(|it| intent.executor_subject_id_optional.as_ref() == Some(it))
         && plan.evidence.iter().all(|it| intent.evidence.contains(&it.digest))
 }
 
@@ -96,10 +99,11 @@ pub(super) async fn earlier(
     client: &Client,
     first: Option<Submitted>,
     named: Option<IntentDigest>,
-    (branch, commit): (&GitRef, &ObjectId),
-) -> Result<Option<(Start, LandPayload)>, Failure> {
+    branch: &GitRef,
+    commit: &ObjectId,
+) -> Result<Option<(Origin, LandPayload)>, Failure> {
     Ok(Some(match (first.map(|it| it.accepted().map_err(refused)).transpose()?, named) {
-        (Some(Accepted::Queued(id)), _) => (Start::Request(id), client.signed_request(id).await?.1.land),
+        (Some(Accepted::Queued(id)), _) => (Origin::Request(id), client.signed_request(id).await?.1.land),
         (Some(Accepted::Frozen(intent)), _) | (None, Some(intent)) => {
             frozen_landing(client, intent, branch, commit).await?
         }
@@ -117,7 +121,7 @@ async fn frozen_landing(
     intent: IntentDigest,
     branch: &GitRef,
     commit: &ObjectId,
-) -> Result<(Start, LandPayload), Failure> {
+) -> Result<(Origin, LandPayload), Failure> {
     let leaf = match client.leaf(&IndexKey::Frozen(intent)).await {
         Ok((_, leaf)) => leaf,
         Err(CallError::Absent(_)) => {
@@ -137,13 +141,13 @@ async fn frozen_landing(
     };
     let Some(land) = frozen.payload.land() else {
         let text = format!("intent {intent} lands no commit: its action is {}", frozen.action);
-        return Err(Failure::new(ExitCode::Usage, text));
+        return Err(Failure::usage(text));
     };
     let request = frozen.request_optional.as_ref();
     if land.resource == *branch
         && (land.new.0 == commit.bytes() || request.is_some_and(|it| it.head.0 == commit.bytes()))
     {
-        return Ok((request.map_or(Start::Resume(intent), |it| Start::Request(it.request_id)), land.clone()));
+        return Ok((request.map_or(Origin::Intent(intent), |it| Origin::Request(it.request_id)), land.clone()));
     }
     let GitRef { repository, reference } = &land.resource;
     let text = format!(
@@ -152,5 +156,5 @@ async fn frozen_landing(
         branch.reference,
         branch.repository
     );
-    Err(Failure::new(ExitCode::Usage, text).hint("name the commit and the branch of the intent, or leave out --intent"))
+    Err(Failure::usage(text).hint("name the commit and the branch of the intent, or leave out --intent"))
 }

@@ -4,10 +4,11 @@ use redlatch_journal::IndexKey;
 use redlatch_types::event::Event;
 use redlatch_types::{Canonical, IntentDigest};
 
-use super::{Land, no_source, rebase};
+use super::target::no_source;
+use super::{Land, rebase};
 use crate::client::Client;
 use crate::clone::Remote;
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectFormat, ObjectId};
 use crate::intent::request_end::already_contained;
 use crate::push;
@@ -33,18 +34,18 @@ impl Client {
             Ok(Event::Frozen(_, _, frozen, _)) if frozen.digest() == intent => frozen.payload.land().cloned(),
             _ => None,
         };
-        let landing = landing.ok_or_else(|| usage(&format!("intent {intent} is no landing")))?;
+        let landing = landing.ok_or_else(|| Failure::usage(format!("intent {intent} is no landing")))?;
         let reference = landing.resource.reference.as_str();
-        let ((old, format), (new, _)) = ObjectId::of_bytes(&landing.old.0)
-            .zip(ObjectId::of_bytes(&landing.new.0))
-            .ok_or_else(|| usage(&format!("intent {intent} has created {reference}, so no commit reverts it")))?;
+        let created = || Failure::usage(format!("intent {intent} has created {reference}, so no commit reverts it"));
+        let (old, format) = ObjectId::of_bytes(&landing.old.0).ok_or_else(created)?;
+        let (new, _) = ObjectId::of_bytes(&landing.new.0).ok_or_else(created)?;
 
         let git = Git::in_folder(&request.source).with_lazy_fetch();
         git.named_commit("HEAD").map_err(no_source)?;
         let repository = Some(&landing.resource.repository);
         let remote = Remote::find(client, (&signer, &in_force), &git, repository, &request.repo)?;
         let absent = || {
-            usage(&format!("{reference} does not have the commit of intent {intent}"))
+            Failure::usage(format!("{reference} does not have the commit of intent {intent}"))
                 .hint("redlatch red show names the landings whose rollback has failed")
         };
         let head = push::remote_head(&git, &remote.address, reference, format)?.ok_or_else(absent)?;

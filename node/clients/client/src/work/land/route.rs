@@ -1,57 +1,98 @@
-//! Chooses the route.
+//! Chooses who carries a landing: the service of its gate, or this process.
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
+use redlatch_types::SubjectId;
 use redlatch_types::limits::QUEUE_LEVEL;
+use redlatch_types::records::GitRef;
 
-use super::queued::CARRIER_WAIT;
+use super::plan::{Caller, Origin, Plan};
+use super::queued::{self, CARRIER_WAIT};
+use super::retries::AttemptOptions;
+use super::{Land, RETRY_PAUSE, direct, resume};
+use crate::failure::Failure;
+use crate::git::ObjectId;
 
-use super::*;
-
-/// Who carries a landing.
-#[derive(Clone, Copy, PartialEq, Eq)]
+/// Who carries one attempt, and where the attempt starts.
 pub(super) enum Route {
-    /// The gate's service if it runs, and otherwise this process.
-    Any,
-    /// Only the gate's service.
-    Queue,
-    /// Only this process.
+    /// The gate's service.
+    Queued(queued::Start),
+    /// This process.
+    Direct(direct::Start),
+}
+
+impl Route {
+    /// A repeated landing keeps its route. A new landing uses the queue if a gate's service can carry it.
+    pub(super) async fn choose(caller: &Caller, plan: &Plan<'_>, options: AttemptOptions) -> Result<Route, Failure> {
+        if options.may_find_intent
+            && let Some((intent, event_id)) = resume::open_intent(caller, plan).await?
+        {
+            return Ok(Route::Direct(direct::Start::Found(intent, event_id)));
+        }
+        Ok(match plan.origin {
+            Origin::Request(id) => Route::Queued(queued::Start::Resume(id)),
+            Origin::Intent(intent) => Route::Direct(direct::Start::Resume(intent)),
+            Origin::New { command, store_version } => match &plan.carrier {
+                Some(gate) => Route::Queued(queued::Start::Submit(command, gate.clone())),
+                None => Route::Direct(direct::Start::Freeze(command, store_version)),
+            },
+        })
+    }
+}
+
+/// The routes that an operation of the client accepts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum AllowedRoutes {
+    Both,
+    Queued,
     Direct,
 }
 
-/// The gate whose service is to carry the landing. An open request for the same commit keeps it in the queue.
+/// The gate whose service can carry the landing. An open request for the same commit keeps the landing in the queue.
 ///
 /// # Errors
 /// [`Failure`] if the landing needs the queue, and cannot use it.
 pub(super) async fn carrier(
-    client: &Client,
-    (signer, in_force): (&Signer, &InForce),
-    (arguments, route): (&Land, Route),
-    (branch, commit): (&GitRef, &ObjectId),
+    caller: &Caller,
+    arguments: &Land,
+    allowed: AllowedRoutes,
+    branch: &GitRef,
+    commit: &ObjectId,
 ) -> Result<Option<SubjectId>, Failure> {
-    let is_needed = route == Route::Queue || arguments.method.is_some();
-    let needs = |what: &str| format!("--detach, --merge and --squash need the landing queue, {what}");
-    let obstacle = if in_force.feature_level < QUEUE_LEVEL {
-        usage(&needs(&format!("which needs feature level {QUEUE_LEVEL}"))).hint("an operator runs redlatch raise-level")
-    } else if !in_force.constitution.protects(branch) {
-        usage(&needs("which has only protected refs")).hint(format!("use git push for {}", branch.reference))
-    } else if !is_needed && (route == Route::Direct || resume::has_own_build(client, signer, arguments, commit).await) {
+    let Caller { client, signer, rules } = caller;
+    let needs_queue = allowed == AllowedRoutes::Queued || arguments.method.is_some();
+    let without_queue = |obstacle: Failure| if needs_queue { Err(obstacle) } else { Ok(None) };
+    let needs = "--detach, --merge and --squash need the landing queue";
+    if rules.feature_level < QUEUE_LEVEL {
+        let obstacle = Failure::usage(format!("{needs}, which needs feature level {QUEUE_LEVEL}"));
+        return without_queue(obstacle.hint("an operator runs redlatch raise-level"));
+    }
+    if !rules.constitution.protects(branch) {
+        let obstacle = Failure::usage(format!("{needs}, which has only protected refs"));
+        return without_queue(obstacle.hint(format!("use git push for {}", branch.reference)));
+    }
+    if !needs_queue && (allowed == AllowedRoutes::Direct || resume::has_own_build(caller, arguments, commit).await) {
         return Ok(None);
-    } else {
-        let gate = arguments.executor.clone().map_or_else(|| in_force.only_gate(&branch.repository), Ok);
-        let started = Monotonic::now();
-        while let Ok(gate) = &gate {
-            let listing = client.clone().listing(branch.repository.as_str(), false).await?;
-            let mut own = listing.entries.iter().filter(|(it, _)| it.agent == signer.subject.subject_id);
-            if listing.is_carried_by(gate) || own.any(|(it, _)| it.request.land.new.0 == commit.bytes()) {
-                return Ok(Some(gate.clone()));
-            } else if !is_needed || started.elapsed() >= CARRIER_WAIT {
-                break;
-            }
-            world::sleep(RETRY_PAUSE).await;
-        }
-        gate.err().unwrap_or_else(|| {
-            Failure::new(ExitCode::Unavailable, format!("unavailable: {}", needs("but no git gate's service runs")))
-                .hint("start redlatch gate watch or redlatch gate relay, or land without these options")
-        })
+    }
+    let gate = match arguments.executor.clone().map_or_else(|| rules.only_gate(&branch.repository), Ok) {
+        Ok(gate) => gate,
+        Err(obstacle) => return without_queue(obstacle),
     };
-    if is_needed { Err(obstacle) } else { Ok(None) }
+    let started = Monotonic::now();
+    loop {
+        let listing = client.clone().listing(branch.repository.as_str(), false).await?;
+        let has_open_request = listing
+            .entries
+            .iter()
+            .any(|(entry, _)| entry.agent == signer.subject.subject_id && entry.request.land.new.0 == commit.bytes());
+        if listing.is_carried_by(&gate) || has_open_request {
+            return Ok(Some(gate));
+        }
+        if !needs_queue || started.elapsed() >= CARRIER_WAIT {
+            break;
+        }
+        world::sleep(RETRY_PAUSE).await;
+    }
+    let obstacle = Failure::new(ExitCode::Unavailable, format!("unavailable: {needs}, but no git gate's service runs"));
+    without_queue(obstacle.hint("start redlatch gate watch or redlatch gate relay, or land without these options"))
 }

@@ -1,17 +1,18 @@
-//! Sends the candidate.
+//! Sends the candidate to the gated repository. Both routes begin with this step.
 
-use super::*;
+use redlatch_gate::push::EVIDENCE;
 
-/// Reports what is about to land, and how the landing starts.
-pub(super) fn announce(client: &Client, plan: &Plan<'_>) {
-    client.report(Progress::Landing(plan.commit.to_string(), plan.land.resource.clone()));
-    if let Start::Found(intent, event_id) = plan.start {
-        client.report(Progress::EventId(event_id));
-        client.reporter().notice(format!("continuing your open intent {intent}"));
-    } else if plan.is_reserved && !plan.is_queued() {
-        // Otherwise only PREPARE would show it.
-        client.report(Progress::BranchReserved);
-    }
+use super::plan::{Caller, Plan};
+use super::{branch, lfs};
+use crate::client::Client;
+use crate::clone::Remote;
+use crate::environment::together;
+use crate::failure::Failure;
+use crate::progress::Progress;
+use crate::push::{self, Seal, Stored};
+
+/// Tells the caller if the landing creates a protected ref.
+pub(super) fn announce_new_ref(client: &Client, plan: &Plan<'_>) {
     if plan.creates_protected_ref {
         client.reporter().notice(format!(
             "{} does not exist yet: this landing creates it, and it is protected",
@@ -22,7 +23,8 @@ pub(super) fn announce(client: &Client, plan: &Plan<'_>) {
 
 /// Sends the commit, its evidence and its Git LFS content to the gated repository. A new landing must move the branch
 /// forward.
-pub(super) fn send_candidate(client: &Client, signer: &Signer, plan: &Plan<'_>, is_new: bool) -> Result<(), Failure> {
+pub(super) fn send_candidate(caller: &Caller, plan: &Plan<'_>, is_new: bool) -> Result<(), Failure> {
+    let Caller { client, signer, .. } = caller;
     let scope = client.rosters().scope();
     if is_new {
         branch::complete_history(plan, client.reporter())?;

@@ -1,138 +1,173 @@
-//! Resolves the arguments.
+//! Resolves the caller's arguments once, and makes the candidate and the plan of each attempt.
 
-use super::*;
+use std::collections::BTreeSet;
 
-/// What the clone and its remote say about a landing.
-pub(super) struct Resolved {
-    pub(super) commit: ObjectId,
-    pub(super) rebased_from: Option<ObjectId>,
-    pub(super) format: ObjectFormat,
-    pub(super) pull_request: Option<PullRequestV1>,
-    /// The head of the branch, if the search for the branch has shown it.
-    pub(super) listed_head: Option<Vec<u8>>,
-    /// The gate whose service carries the landing.
-    pub(super) carrier: Option<SubjectId>,
-    /// Whether that service builds the commit that lands.
-    pub(super) is_built: bool,
-}
+use redlatch_types::records::{GitRef, LandPayload, LandingMethod, PullRequestV1};
+use redlatch_types::{Bytes, Canonical, Digest, SubjectId};
 
-/// Fills in what the clone says, and rebases the commit if no gate does. A name such as HEAD becomes an id, because
-/// it may mean another commit later.
-pub(super) async fn complete(
-    arguments: &mut Land,
-    route: Route,
-    client: &Client,
-    signer: &Signer,
-    in_force: &InForce,
-) -> Result<Resolved, Failure> {
-    let git = Git::in_folder(&arguments.source).with_lazy_fetch();
-    let find_target = || {
-        let remote = Remote::find(client, (signer, in_force), &git, arguments.repository.as_ref(), &arguments.repo)?;
-        if !arguments.reference.is_empty() {
-            return Ok(((arguments.reference.clone(), None), remote));
-        }
-        let protection = in_force.constitution.protection_of(&remote.name);
-        let is_target = |it: &str| arguments.pull_request.is_none() && protection.covers(it);
-        Ok::<_, Failure>((clone::branch(&git, &remote.address, is_target)?, remote))
-    };
-    let (target, named) = together(find_target, || git.named_commit(&arguments.commit));
-    let (named, format) = named.map_err(no_source)?;
-    let ((reference, listed_head), remote) = target?;
-    let mut commit = named.clone();
-    arguments.reference = reference;
-    if arguments.rebase
-        && (!arguments.evidence.is_empty() || arguments.intent.is_some() || arguments.event_id.is_some())
-    {
-        return Err(usage("--rebase makes another commit, so it takes no --evidence, --intent or --event-id"));
-    }
-    let branch = GitRef { repository: remote.name.clone(), reference: branch::name(&git, &arguments.reference)? };
-    let carrier = route::carrier(client, (signer, in_force), (arguments, route), (&branch, &commit)).await?;
-    let is_built = carrier.is_some() && arguments.queued_method() != LandingMethod::Exact;
-    let mut pull_request = None;
-    if let Some(number) = arguments.pull_request {
-        let (request, merged) =
-            relayed::candidate(&git, &remote, in_force, number, &branch.reference, client.reporter())?;
-        commit = ObjectId::of_bytes(&request.head.0).filter(|_| is_built).map_or(merged, |(head, _)| head);
-        pull_request = Some(request);
-    }
-    if arguments.rebase && !is_built {
-        let branch = (remote.address.as_str(), branch.reference.as_str());
-        commit = rebase::on_branch(&git, branch, &commit, format, client.reporter())?;
-    }
-    if commit != named {
-        git.commit(&commit, format)?;
-    }
-    arguments.commit = commit.to_string();
-    (arguments.repository, arguments.repo) = (Some(remote.name), remote.address);
-    Ok(Resolved {
-        rebased_from: (arguments.rebase && commit != named).then_some(named),
-        commit,
-        format,
-        pull_request,
-        listed_head,
-        carrier,
-        is_built,
-    })
-}
+use super::plan::{Caller, Origin, Plan};
+use super::retries::AttemptOptions;
+use super::route::{self, AllowedRoutes};
+use super::{Land, branch, evidence, rebase, relayed, resume};
+use crate::client::TIME_LIMIT_MAX;
+use crate::clone::{self, Remote};
+use crate::environment::together;
+use crate::failure::Failure;
+use crate::git::{Git, GitError, ObjectFormat, ObjectId};
+use crate::push;
+use crate::work::mission;
 
-/// Checks the source repository, the journal and the branch.
-pub(super) async fn plan<'a>(
+/// The repository, branch and commit that the arguments mean. They are the same for all attempts.
+pub(super) struct Target<'a> {
     arguments: &'a Land,
-    resolved: Resolved,
-    client: &Client,
-    signer: &Signer,
-    in_force: &InForce,
-) -> Result<Plan<'a>, Failure> {
-    let Resolved { commit, format, is_built, .. } = resolved;
-    let git = Git::in_folder(&arguments.source).with_lazy_fetch();
-    let resource = GitRef {
-        repository: arguments.repository.clone().ok_or_else(|| signer.no_repository())?,
-        reference: branch::name(&git, &arguments.reference)?,
-    };
-    // A repeat is the same request if commit and branch are the same, whatever names the user gave for them.
-    let mut content = [resource.to_canonical(), commit.bytes().to_vec()].concat();
-    content.extend(arguments.mission.iter().flat_map(|it| it.0.to_be_bytes()));
-    let request_digest = Digest::of(&content);
-    let request = client.request(signer, arguments.event_id, request_digest);
-    let (request, first) = request.await?;
-    // An earlier push may have moved the branch already, so its current head does not matter.
-    let earlier = resume::earlier(client, first, arguments.intent, (&resource, &commit)).await?;
-    let (start, land, is_reserved) = if let Some((start, land)) = earlier {
-        (start, land, false)
-    } else {
-        if let Some(mission) = arguments.mission {
-            mission::check_landing(client, mission, arguments.step, resource.id()).await?;
+    /// The source repository.
+    git: Git,
+    format: ObjectFormat,
+    remote: Remote,
+    branch: GitRef,
+    /// The head of the branch, if the search for the branch has shown it.
+    listed_head: Option<Vec<u8>>,
+    /// The commit that the caller has named.
+    commit: ObjectId,
+}
+
+/// The commit that one attempt sends to the gate.
+pub(super) struct Candidate {
+    commit: ObjectId,
+    /// The commit that the caller has named, if `commit` is a rebase of it.
+    rebased_from: Option<ObjectId>,
+    pull_request: Option<PullRequestV1>,
+    /// The gate whose service can carry the landing.
+    carrier: Option<SubjectId>,
+    /// Whether that service builds the commit that lands.
+    is_built: bool,
+    /// Whether this is the first attempt. After it, the target's listed head is stale.
+    is_first: bool,
+}
+
+impl<'a> Target<'a> {
+    /// Fills in what the clone says. A name such as HEAD becomes an id, because it may mean another commit later.
+    pub(super) fn resolve(caller: &Caller, arguments: &'a Land) -> Result<Target<'a>, Failure> {
+        let Caller { client, signer, rules } = caller;
+        let git = Git::in_folder(&arguments.source).with_lazy_fetch();
+        let find_branch = || -> Result<_, Failure> {
+            let remote = Remote::find(client, (signer, rules), &git, arguments.repository.as_ref(), &arguments.repo)?;
+            if !arguments.reference.is_empty() {
+                return Ok((remote, arguments.reference.clone(), None));
+            }
+            let protection = rules.constitution.protection_of(&remote.name);
+            let is_target = |it: &str| arguments.pull_request.is_none() && protection.covers(it);
+            let (reference, listed_head) = clone::branch(&git, &remote.address, is_target)?;
+            Ok((remote, reference, listed_head))
+        };
+        let (found, named) = together(find_branch, || git.named_commit(&arguments.commit));
+        let (commit, format) = named.map_err(no_source)?;
+        let (remote, reference, listed_head) = found?;
+        let needs_exact_commit =
+            !arguments.evidence.is_empty() || arguments.intent.is_some() || arguments.event_id.is_some();
+        if arguments.rebase && needs_exact_commit {
+            return Err(Failure::usage(
+                "--rebase makes another commit, so it takes no --evidence, --intent or --event-id",
+            ));
         }
-        let listed = resolved.listed_head;
-        let read_head = || push::remote_head(&git, &arguments.repo, resource.reference.as_str(), format);
-        let (old, state) = branch::state(client, &resource, (listed, is_built), read_head).await?;
-        let land = LandPayload { resource, old: Bytes(old), new: Bytes(commit.bytes().to_vec()) };
-        (Start::Freeze(request, state.store_version), land, state.reserved_by.is_some())
-    };
-    let organism = client.genesis.organism_id();
-    let subjects = &in_force.subjects;
-    let evidence = evidence::read(&arguments.evidence, &land, organism, subjects)?;
-    Ok(Plan {
-        git,
-        source: &arguments.source,
-        format,
-        remote: &arguments.repo,
-        waived: Vec::from_iter(BTreeSet::from_iter(arguments.waive.clone())),
-        pull_request: resolved.pull_request,
-        carrier: resolved.carrier,
-        creates_protected_ref: land.old.0.is_empty() && in_force.constitution.protects(&land.resource),
-        is_reserved,
-        land,
-        commit,
-        rebased_from: resolved.rebased_from,
-        evidence,
-        executor: arguments.executor.as_ref(),
-        mission: arguments.mission,
-        start,
-        request_digest,
-        ask: arguments.ask,
-        wait: arguments.wait.map(|it| it.min(TIME_LIMIT_MAX)),
-    })
+        let branch = GitRef { repository: remote.name.clone(), reference: branch::name(&git, &reference)? };
+        Ok(Target { arguments, git, format, remote, branch, listed_head, commit })
+    }
+
+    /// Merges or rebases the commit, unless a gate's service does that. A retry begins with the previous candidate.
+    pub(super) async fn candidate(
+        &self,
+        caller: &Caller,
+        allowed: AllowedRoutes,
+        previous: Option<&Candidate>,
+    ) -> Result<Candidate, Failure> {
+        let Target { arguments, git, remote, branch, .. } = self;
+        let original = previous.map_or(&self.commit, |it| &it.commit);
+        let carrier = route::carrier(caller, arguments, allowed, branch, original).await?;
+        let is_built = carrier.is_some() && arguments.queued_method() != LandingMethod::Exact;
+
+        let reporter = caller.client.reporter();
+        let mut commit = original.clone();
+        let mut pull_request = None;
+        if let Some(number) = arguments.pull_request {
+            let (request, merged) =
+                relayed::candidate(git, remote, &caller.rules, number, &branch.reference, reporter)?;
+            commit = match ObjectId::of_bytes(&request.head.0) {
+                Some((head, _)) if is_built => head,
+                _ => merged,
+            };
+            pull_request = Some(request);
+        }
+        if arguments.rebase && !is_built {
+            commit =
+                rebase::on_branch(git, &remote.address, branch.reference.as_str(), &commit, self.format, reporter)?;
+        }
+        let mut rebased_from = previous.and_then(|it| it.rebased_from.clone());
+        if commit != *original {
+            git.commit(&commit, self.format)?;
+            rebased_from = arguments.rebase.then(|| self.commit.clone());
+        }
+        Ok(Candidate { commit, rebased_from, pull_request, carrier, is_built, is_first: previous.is_none() })
+    }
+
+    /// Checks the candidate against the journal and the branch, and reads its evidence.
+    pub(super) async fn plan(
+        &self,
+        caller: &Caller,
+        candidate: &Candidate,
+        options: AttemptOptions,
+    ) -> Result<Plan<'_>, Failure> {
+        let Caller { client, signer, rules } = caller;
+        let Target { arguments, git, remote, branch, .. } = self;
+        let commit = &candidate.commit;
+        let request_digest = self.request_digest(commit);
+        let (command, first_outcome) = client.request(signer, options.event_id, request_digest).await?;
+        let mut is_reserved = false;
+        let (origin, land) = match resume::earlier(client, first_outcome, options.intent, branch, commit).await? {
+            // An earlier push may have moved the branch already, so its current head does not matter.
+            Some(earlier) => earlier,
+            None => {
+                if let Some(mission) = arguments.mission {
+                    mission::check_landing(client, mission, arguments.step, branch.id()).await?;
+                }
+                let listed_head = if candidate.is_first { self.listed_head.clone() } else { None };
+                let read_head = || push::remote_head(git, &remote.address, branch.reference.as_str(), self.format);
+                let (old, state) = branch::state(client, branch, listed_head, candidate.is_built, read_head).await?;
+                is_reserved = state.reserved_by.is_some();
+                let land =
+                    LandPayload { resource: branch.clone(), old: Bytes(old), new: Bytes(commit.bytes().to_vec()) };
+                (Origin::New { command, store_version: state.store_version }, land)
+            }
+        };
+        let evidence = evidence::read(&arguments.evidence, &land, client.genesis.organism_id(), &rules.subjects)?;
+        Ok(Plan {
+            arguments: self.arguments,
+            git: git.clone(),
+            format: self.format,
+            remote: &remote.address,
+            is_relayed: rules.relayed.contains(land.resource.repository.as_str()),
+            creates_protected_ref: land.old.0.is_empty() && rules.constitution.protects(&land.resource),
+            land,
+            is_reserved,
+            commit: commit.clone(),
+            rebased_from: candidate.rebased_from.clone(),
+            evidence,
+            origin,
+            request_digest,
+            wait: options.wait.map(|it| it.min(TIME_LIMIT_MAX)),
+            is_durable: options.is_durable,
+            waived: Vec::from_iter(BTreeSet::from_iter(arguments.waive.clone())),
+            pull_request: candidate.pull_request.clone(),
+            carrier: candidate.carrier.clone(),
+        })
+    }
+
+    /// A repeat is the same request if branch, commit and mission are the same, whatever names the user gave for them.
+    fn request_digest(&self, commit: &ObjectId) -> Digest {
+        let mut content = [self.branch.to_canonical(), commit.bytes().to_vec()].concat();
+        content.extend(self.arguments.mission.iter().flat_map(|it| it.0.to_be_bytes()));
+        Digest::of(&content)
+    }
 }
 
 /// The failure of the first call of git in the source repository.

@@ -1,10 +1,16 @@
 //! Tests of the steps of a landing that need no organism.
 
-use redlatch_types::records::Text;
+use redlatch_base::exit::ExitCode;
+use redlatch_types::records::{GitRef, OutcomeKind, Text};
+use redlatch_types::{Digest, IntentDigest};
 use tempfile::TempDir;
 
-use super::*;
+use super::answer::{self, outcome_failure};
+use super::{branch, rebase, resume};
+use crate::failure::Failure;
+use crate::git::{Git, ObjectId};
 use crate::progress::Reporter;
+use crate::push;
 
 const MAIN: &str = "refs/heads/main";
 
@@ -31,7 +37,7 @@ impl World {
     /// Rebases HEAD of `work` on `main` of `origin`.
     fn rebase(&self) -> Result<ObjectId, Failure> {
         let (commit, format) = self.git().named_commit("HEAD")?;
-        rebase::on_branch(&self.git(), ("../origin", MAIN), &commit, format, &Reporter::default())
+        rebase::on_branch(&self.git(), "../origin", MAIN, &commit, format, &Reporter::default())
     }
 
     /// The files at the top of the rebased commit, and the number of merge commits that it adds.
@@ -178,7 +184,7 @@ fn the_printed_commands_bring_the_commit_to_origin_and_to_the_clone() {
     world.run("git -C work fetch -q '../the copy'");
     let (commit, _) = world.git().named_commit("FETCH_HEAD").expect("a commit");
     let location = |remote, is_relayed| {
-        location::of(&world.git(), (&location::addresses(&world.git(), remote), MAIN), &commit, is_relayed)
+        answer::location(&world.git(), &answer::addresses(&world.git(), remote), MAIN, &commit, is_relayed)
     };
     let copy = location("../the copy", false);
     assert!(copy.address.starts_with('/') && !copy.is_origin, "{copy:?}");

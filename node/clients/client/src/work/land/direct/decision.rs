@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_journal::registry::{FEATURE_LEVEL, classify};
 use redlatch_link::nodes::Submitted;
 use redlatch_proto::v1;
 use redlatch_proto::v1::support_request::Support;
@@ -14,25 +13,22 @@ use redlatch_types::limits::{INTENT_TTL_MS_MAX, SCOPE_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{ActionPayload, AuthorityVariant, ContentsV1, ProposalV1};
 use redlatch_types::{IntentDigest, MissionNumber, Refusal};
 
-use super::checks::Checked;
-use super::evidence::Evidence;
-use super::{Plan, RETRY_PAUSE, Start, WAIT, rebase, resume_hint};
+use super::{Start, resume_hint};
+use crate::client::Client;
 use crate::client::request::Request;
-use crate::client::{Client, Signer};
 use crate::failure::{Failure, FailureCause, refused, unexpected_answer};
 use crate::git::ObjectId;
-use crate::in_force::InForce;
 use crate::intent;
 use crate::intent::cause::{Cause, Prospect};
 use crate::intent::request_end::freeze_failure;
 use crate::intent::watch::{self, CommitLeaf, CommitWait, Watch};
 use crate::progress::Progress;
 use crate::push;
+use crate::work::land::checks::Checked;
+use crate::work::land::evidence::Evidence;
+use crate::work::land::plan::{Caller, Plan};
+use crate::work::land::{COMMAND_TTL_MS, RETRY_PAUSE, REVIEW_TIME, WAIT, rebase};
 
-/// How long the FreezeIntent command is valid, in state time.
-pub(in crate::work::land) const COMMAND_TTL_MS: u64 = 10 * 60 * 1_000;
-/// How long persons have to decide, without `--wait`.
-pub(in crate::work::land) const REVIEW_TIME: Duration = Duration::from_secs(60 * 60);
 /// How often the receipts are sent again while waiting for a decision.
 const RECEIPTS_RESEND_INTERVAL: Duration = Duration::from_secs(2);
 /// The longest time that a ballot takes. With less time left, the landing is not proposed again.
@@ -41,12 +37,11 @@ const BALLOT_TIME: Duration = Duration::from_secs(30);
 const PROPOSAL_PAUSE: Duration = Duration::from_secs(10);
 
 /// Gets one landing decided.
-pub(in crate::work::land) struct Proposer<'a> {
-    pub(in crate::work::land) client: &'a Client,
-    pub(in crate::work::land) signer: &'a Signer,
-    pub(in crate::work::land) in_force: &'a InForce,
-    pub(in crate::work::land) plan: &'a Plan<'a>,
-    pub(in crate::work::land) checked: Checked,
+pub(super) struct Proposer<'a> {
+    pub(super) caller: &'a Caller,
+    pub(super) plan: &'a Plan<'a>,
+    pub(super) start: Start,
+    pub(super) checked: Checked,
 }
 
 impl<'a> Proposer<'a> {
@@ -54,7 +49,7 @@ impl<'a> Proposer<'a> {
     ///
     /// # Errors
     /// [`Failure`] with the cause. The intent can then no longer commit, unless the failure is indeterminate.
-    pub(in crate::work::land) async fn commit(&self) -> Result<(Watch<'a>, CommitLeaf), Failure> {
+    pub(super) async fn commit(&self) -> Result<(Watch<'a>, CommitLeaf), Failure> {
         match self.propose_until_commit().await {
             Err(failure) if self.is_scope_stale(&failure).await => {
                 Err(Cause::over(Refusal::StaleScope, "persons have changed a block of the repository")
@@ -74,20 +69,19 @@ impl<'a> Proposer<'a> {
             return false;
         }
         let repository = &self.plan.land.resource.repository;
-        let seen = self.in_force.constitution.block_versions(repository);
-        self.client.restart_deadline();
-        self.client.in_force().await.is_ok_and(|it| it.constitution.block_versions(repository) > seen)
+        let seen = self.caller.rules.constitution.block_versions(repository);
+        self.caller.client.restart_deadline();
+        self.caller.client.in_force().await.is_ok_and(|it| it.constitution.block_versions(repository) > seen)
     }
 
     async fn propose_until_commit(&self) -> Result<(Watch<'a>, CommitLeaf), Failure> {
-        let mut intent = match &self.plan.start {
+        let mut intent = match &self.start {
             Start::Resume(intent) | Start::Found(intent, _) => *intent,
-            Start::Request(_) => return Err(refused(Refusal::WrongState)),
             Start::Freeze(request, store_version) => self.freeze(request, *store_version).await?,
         };
         let started = Monotonic::now();
         let mut pause = Duration::ZERO;
-        let is_found = matches!(self.plan.start, Start::Found(..));
+        let is_found = matches!(self.start, Start::Found(..));
         loop {
             let mut watch = self.follow(intent, started).await?;
             let mut until = started.plus(self.wait(&watch));
@@ -112,19 +106,20 @@ impl<'a> Proposer<'a> {
                 Ok(CommitWait::TimedOut(None)) => (self.no_commit(&watch), Prospect::Waiting),
                 Err(failure) => (failure, Prospect::Over),
             };
-            watch::withdraw(self.client, self.signer, &watch, &failure.text).await?;
-            self.client.report(Progress::Withdrawn(intent));
+            watch::withdraw(&self.caller.client, &self.caller.signer, &watch, &failure.text).await?;
+            self.caller.client.report(Progress::Withdrawn(intent));
             let has_time = until.since(Monotonic::now()) > pause + BALLOT_TIME;
             let is_repeatable = prospect == Prospect::Interrupted && has_time;
-            let (Start::Freeze(_, store_version), true) = (&self.plan.start, is_repeatable) else {
-                return Err(self.with_restart_hint(watch.objections.explain(failure)));
+            let store_version = match self.start {
+                Start::Freeze(_, store_version) if is_repeatable => store_version,
+                _ => return Err(self.with_restart_hint(watch.objections.explain(failure))),
             };
-            self.client.report(Progress::ProposingAgain(failure.text));
+            self.caller.client.report(Progress::ProposingAgain(failure.text));
             world::sleep(pause).await;
             pause = PROPOSAL_PAUSE;
             let digest = self.plan.request_digest;
-            let (request, _) = self.client.request(self.signer, None, digest).await?;
-            intent = self.freeze(&request, *store_version).await?;
+            let (request, _) = self.caller.client.request(&self.caller.signer, None, digest).await?;
+            intent = self.freeze(&request, store_version).await?;
         }
     }
 
@@ -143,8 +138,8 @@ impl<'a> Proposer<'a> {
     async fn follow(&self, intent: IntentDigest, started: Monotonic) -> Result<Watch<'a>, Failure> {
         loop {
             // Earlier slow answers must not end a command that has already frozen an intent.
-            self.client.restart_deadline();
-            let failure = match Watch::new(self.client, intent).await {
+            self.caller.client.restart_deadline();
+            let failure = match Watch::new(&self.caller.client, intent).await {
                 Ok(watch) => return Ok(watch),
                 Err(failure) => failure,
             };
@@ -159,25 +154,25 @@ impl<'a> Proposer<'a> {
     /// Waits for the commit marker. Meanwhile, sends the receipts again and again.
     async fn await_commit(&self, watch: &mut Watch<'_>, until: Monotonic) -> Result<CommitWait, Failure> {
         if let Some(reason) = watch.earlier_decline() {
-            self.client.reporter().notice(format!("persons decide: {reason}"));
+            self.caller.client.reporter().notice(format!("persons decide: {reason}"));
         }
         if watch.is_for_persons() && self.plan.wait.is_none() {
-            self.client.report(Progress::WaitingForPersons(watch.expires_at()));
+            self.caller.client.report(Progress::WaitingForPersons(watch.expires_at()));
         }
         let receipts = receipts(&self.plan.evidence, watch.intent());
         if let Some(receipts) = &receipts {
-            send_receipts(self.client, receipts.clone()).await?;
+            send_receipts(&self.caller.client, receipts.clone()).await?;
         }
         tokio::select! {
             biased;
             wait = watch.await_commit(until) => wait,
-            never = resend_receipts(self.client, receipts.as_ref()) => match never {},
+            never = resend_receipts(&self.caller.client, receipts.as_ref()) => match never {},
         }
     }
 
     /// The failure if the time is up, and nothing is known to be in the way.
     fn no_commit(&self, watch: &Watch<'_>) -> Failure {
-        if watch.has_expired() && matches!(self.plan.start, Start::Resume(_)) {
+        if watch.has_expired() && matches!(self.start, Start::Resume(_)) {
             return refused(Refusal::Expired).hint("run redlatch land again");
         }
         let (text, hint) = if watch.is_for_persons() {
@@ -197,7 +192,7 @@ impl<'a> Proposer<'a> {
 
     /// A command that continues an intent cannot be repeated as it is, once that intent has ended.
     fn with_restart_hint(&self, failure: Failure) -> Failure {
-        if !matches!(self.plan.start, Start::Resume(_)) {
+        if !matches!(self.start, Start::Resume(_)) {
             return failure;
         }
         let restart = "leave out --intent and --event-id, because this intent has ended";
@@ -210,14 +205,15 @@ impl<'a> Proposer<'a> {
 
     /// Marks the proposal for persons, unless a grant reaches it or they decide anyway.
     fn ask_persons(&self, proposal: &mut ProposalV1, now: u64) -> Result<(), Failure> {
-        let rules = self.in_force;
-        let subject = &self.signer.subject.subject_id;
+        let rules = &self.caller.rules;
+        let subject = &self.caller.signer.subject.subject_id;
         let grant = rules.grant(subject, &proposal.payload, now);
         if grant.is_some_and(|it| rules.allows_more(it, now)) {
-            self.client.reporter().notice("a grant reaches this landing, so --ask changes nothing");
-        } else if variant(rules, proposal) != Some(AuthorityVariant::Human) {
+            self.caller.client.reporter().notice("a grant reaches this landing, so --ask changes nothing");
+        } else if self.caller.variant(proposal) != Some(AuthorityVariant::Human) {
             rules.check_admission_level("--ask")?;
-            (proposal.applicable_grant_id, proposal.asks_persons_optional) = (None, Some(true));
+            proposal.applicable_grant_id = None;
+            proposal.asks_persons_optional = Some(true);
         }
         Ok(())
     }
@@ -237,7 +233,7 @@ impl<'a> Proposer<'a> {
             Some(original) => git.rebased_contents(commit, original, base.as_ref(), None)?,
             None => git.contents(commit, base.as_ref())?,
         };
-        if self.in_force.feature_level < TEAM_LEVEL {
+        if self.caller.rules.feature_level < TEAM_LEVEL {
             return Ok(contents);
         }
         // A partial clone may lack the files. Without lines, persons decide if the repository has refused work.
@@ -245,32 +241,31 @@ impl<'a> Proposer<'a> {
     }
 
     async fn freeze(&self, request: &Request, store_version: u64) -> Result<IntentDigest, Failure> {
-        let client = self.client;
-        let signer = self.signer;
+        let Caller { client, signer, rules } = self.caller;
         let plan = self.plan;
         let payload = ActionPayload::Land(plan.land.clone());
-        let executor = plan.executor.cloned();
+        let executor = plan.arguments.executor.clone();
         let now = client.signed_status().await?.record().state_time;
-        let mut proposal = intent::proposal(signer, self.in_force, payload, executor, now)?;
+        let mut proposal = intent::proposal(signer, rules, payload, executor, now)?;
         proposal.expected_store_version = store_version;
-        proposal.mission_id_optional = plan.mission.map(MissionNumber::id);
+        proposal.mission_id_optional = plan.arguments.mission.map(MissionNumber::id);
         proposal.evidence = plan.evidence_digests();
         proposal.base_optional = self.checked.base.clone();
         proposal.waived_checks = plan.waived.clone();
         proposal.pull_request_optional = plan.pull_request.clone();
-        if self.in_force.feature_level >= SCOPE_LEVEL {
+        if rules.feature_level >= SCOPE_LEVEL {
             proposal.contents_optional = Some(Box::new(self.contents()?));
         }
-        let grant = self.in_force.grant(&signer.subject.subject_id, &proposal.payload, now);
-        let pause = grant.and_then(|it| self.in_force.canary_pause(it, now));
+        let grant = rules.grant(&signer.subject.subject_id, &proposal.payload, now);
+        let pause = grant.and_then(|it| rules.canary_pause(it, now));
         if let Some(pause) = &pause {
             client.reporter().notice(format!("persons decide: {pause}"));
         }
-        if plan.ask || pause.is_some() {
+        if plan.arguments.ask || pause.is_some() {
             self.ask_persons(&mut proposal, now)?;
         }
         let variant =
-            if self.checked.is_for_persons { Some(AuthorityVariant::Human) } else { variant(self.in_force, &proposal) };
+            if self.checked.is_for_persons { Some(AuthorityVariant::Human) } else { self.caller.variant(&proposal) };
         let lacks_receipts = plan.evidence.iter().all(|it| it.receipt.is_none());
         let has_grant = proposal.applicable_grant_id.is_some();
         if variant == Some(AuthorityVariant::Policy) && has_grant && lacks_receipts {
@@ -287,22 +282,9 @@ impl<'a> Proposer<'a> {
             })
             .await?;
         let has_authority = has_grant || self.checked.is_for_persons || proposal.asks_persons_optional.is_some();
-        let explain = |refusal| freeze_failure(refusal, plan.mission.is_some(), has_authority);
+        let explain = |refusal| freeze_failure(refusal, plan.arguments.mission.is_some(), has_authority);
         accepted_intent(submitted, explain)
     }
-}
-
-/// Who decides the proposal. `None` if the journal refuses it.
-pub(in crate::work::land) fn variant(in_force: &InForce, proposal: &ProposalV1) -> Option<AuthorityVariant> {
-    let mode = in_force.epoch.active_mode;
-    let payload = &proposal.payload;
-    let clauses = &in_force.constitution.policy_clauses;
-    let action = classify(proposal.ingress, payload, mode, FEATURE_LEVEL, clauses).ok()?;
-    Some(match proposal.applicable_grant_id {
-        None if proposal.asks_persons_optional.is_some() => AuthorityVariant::Human,
-        Some(_) => action.variant,
-        None => action.without_grant(payload.class()).variant,
-    })
 }
 
 /// How long the intent lives. Persons read its expiry as their deadline, so their intent ends with the wait.
@@ -315,7 +297,7 @@ fn lifetime_ms(variant: Option<AuthorityVariant>, wait: Option<Duration>, effect
 }
 
 /// The intent that a FreezeIntent command has frozen.
-pub(in crate::work::land) fn accepted_intent(
+pub(super) fn accepted_intent(
     submitted: Submitted,
     explain: impl FnOnce(Refusal) -> Failure,
 ) -> Result<IntentDigest, Failure> {

@@ -26,7 +26,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 ///
 /// # Errors
 /// [`Failure`] if there is no claim: the branch moved without its gate.
-pub(in crate::work::land) async fn check(
+pub(super) async fn check(
     client: &Client,
     branch: &GitRef,
     transaction: TransactionId,
@@ -57,17 +57,12 @@ pub(in crate::work::land) async fn check(
 }
 
 /// Where the journal shows that the branch was moved, if no stop undoes that. `None` if no node can tell.
-pub(in crate::work::land) async fn landed_at(client: &Client, transaction: TransactionId) -> Option<u64> {
+pub(super) async fn landed_at(client: &Client, transaction: TransactionId) -> Option<u64> {
     let last = leaf(client, IndexKey::Effect(transaction)).await;
     let (position, last) = last.ok()?;
     let is_done = Event::from_canonical(&last).is_ok_and(|it| is_done(&it));
     let rollback = leaf(client, IndexKey::Rollback(transaction)).await;
     (is_done && matches!(rollback, Err(CallError::Absent(_)))).then_some(position)
-}
-
-/// Whether a stop has ordered the rollback of a landing.
-pub(in crate::work::land) async fn is_undone(client: &Client, transaction: TransactionId) -> bool {
-    leaf(client, IndexKey::Rollback(transaction)).await.is_ok()
 }
 
 async fn leaf(client: &Client, key: IndexKey) -> Result<(u64, Vec<u8>), CallError> {

@@ -6,30 +6,27 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_types::IntentDigest;
 
-use super::{Plan, RETRY_PAUSE, WAIT, resume_hint};
+use super::resume_hint;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::intent::watch::{CommitLeaf, Watch};
 use crate::progress::Progress;
 use crate::push;
+use crate::work::land::plan::Plan;
+use crate::work::land::{RETRY_PAUSE, WAIT};
 
 /// Longest pause between two pushes.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// How long an outage may delay the push. A decision of persons is worth the whole time that the gate has for it.
-pub(in crate::work::land) fn push_wait(
-    client: &Client,
-    plan: &Plan<'_>,
-    watch: &Watch<'_>,
-    leaf: &CommitLeaf,
-) -> Duration {
+pub(super) fn push_wait(client: &Client, plan: &Plan<'_>, watch: &Watch<'_>, leaf: &CommitLeaf) -> Duration {
     let default = if watch.is_for_persons() { leaf.effect_time } else { WAIT };
     let wait = plan.wait.unwrap_or(default).max(client.deadline());
     wait.min(leaf.effect_time)
 }
 
 /// Pushes the branch after COMMIT. A repeated push leads to the same claim, so the push is retried through an outage.
-pub(in crate::work::land) async fn push_branch(
+pub(super) async fn push_branch(
     client: &Client,
     plan: &Plan<'_>,
     watch: &Watch<'_>,
@@ -62,7 +59,7 @@ pub(in crate::work::land) async fn push_branch(
 }
 
 /// Says how to go on after a failed push. The decision still counts, unless the gate has refused it.
-pub(in crate::work::land) fn after_commit(failure: Failure, intent: IntentDigest) -> Failure {
+pub(super) fn after_commit(failure: Failure, intent: IntentDigest) -> Failure {
     let first = match failure.code {
         ExitCode::Refused => return failure,
         ExitCode::Unavailable | ExitCode::Indeterminate => "find the party that is down with redlatch status",

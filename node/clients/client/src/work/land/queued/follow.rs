@@ -4,26 +4,29 @@ use std::time::Duration;
 
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
+use redlatch_journal::IndexKey;
 use redlatch_journal::queue::{Entry, Step};
 use redlatch_proto::v1;
+use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{
     ActionPayload, AutonomyGrantV1, LandingMethod, NoteKind, QueueActV1, RequestEnd, RequestEndV1, Text,
 };
-use redlatch_types::{Digest, IntentDigest, Refusal};
+use redlatch_types::{Digest, IntentDigest, Refusal, TransactionId};
 
-use super::checks::{Collector, OUTAGE_WAIT};
-use super::request::CARRIER_WAIT;
-use super::{Attempt, Land, Plan, WAIT, gate_claim, location, rebase, relayed, report};
-use crate::client::{Client, Signer};
+use super::CARRIER_WAIT;
+use crate::client::Client;
 use crate::failure::{Failure, FailureCause, refused};
 use crate::git::ObjectId;
-use crate::in_force::InForce;
 use crate::intent::cause::Cause;
 use crate::intent::request_end::{conflict_hint, end_failure, freeze_failure};
 use crate::intent::watch::{CommitLeaf, CommitWait, Watch};
 use crate::progress::Progress;
 use crate::push;
+use crate::work::land::answer::{self, Addresses, Ending, RefMove};
+use crate::work::land::checks::{Collector, OUTAGE_WAIT};
+use crate::work::land::plan::{Caller, Plan};
+use crate::work::land::{WAIT, rebase, relayed};
 use crate::work::queue::Listing;
 
 /// Pause between two looks at the queue, for each other request. All their commands wake at each change.
@@ -41,15 +44,13 @@ struct Followed<'a> {
 }
 
 /// Follows one request.
-pub(in crate::work::land) struct Follower<'a> {
-    client: &'a Client,
-    signer: &'a Signer,
-    in_force: &'a InForce,
+pub(super) struct Follower<'a> {
+    caller: &'a Caller,
     plan: &'a Plan<'a>,
     id: Digest,
     checks: Collector<'a>,
     /// For the answer. Git finds them while the service begins its work.
-    addresses: location::Addresses,
+    addresses: Addresses,
     intent: Option<Followed<'a>>,
     /// The last step, and since when the request has it.
     step: Option<(Step, Monotonic)>,
@@ -62,20 +63,13 @@ pub(in crate::work::land) struct Follower<'a> {
 }
 
 impl<'a> Follower<'a> {
-    pub(in crate::work::land) fn new(
-        client: &'a Client,
-        who: (&'a Signer, &'a InForce),
-        plan: &'a Plan<'a>,
-        id: Digest,
-    ) -> Self {
+    pub(super) fn new(caller: &'a Caller, plan: &'a Plan<'a>, id: Digest) -> Self {
         Follower {
-            client,
-            signer: who.0,
-            in_force: who.1,
+            caller,
             plan,
             id,
-            checks: Collector::new(client, who.0, plan),
-            addresses: location::addresses(&plan.git, plan.remote),
+            checks: Collector::new(caller, plan),
+            addresses: answer::addresses(&plan.git, plan.remote),
             intent: None,
             step: None,
             summary: String::new(),
@@ -89,8 +83,8 @@ impl<'a> Follower<'a> {
     ///
     /// # Errors
     /// [`Failure`] with the cause. The request can then no longer land, unless the failure is indeterminate.
-    pub(in crate::work::land) async fn run(mut self, arguments: &Land, is_own: bool) -> Result<Attempt, Failure> {
-        let client = self.client;
+    pub(super) async fn run(mut self, is_own: bool) -> Result<Ending, Failure> {
+        let client = &self.caller.client;
         let started = Monotonic::now();
         let mut answered_at = started;
         let mut known = None;
@@ -102,8 +96,8 @@ impl<'a> Follower<'a> {
                 Ok(listing) if listing.find(self.id).is_some() => {
                     answered_at = Monotonic::now();
                     self.observe(&listing).await;
-                    if self.is_abandoned() && self.take_over(&listing, arguments).await? {
-                        return Ok(Attempt::ServiceStopped);
+                    if self.is_abandoned() && self.take_over(&listing).await? {
+                        return Ok(Ending::ServiceStopped);
                     }
                     pause = pause.min(Duration::from_millis(PAUSE_PER_REQUEST_MS * (listing.entries.len() as u64 - 1)));
                     known = Some(listing.version);
@@ -111,12 +105,12 @@ impl<'a> Follower<'a> {
                 // The nodes no longer answer a revoked agent, and its requests have ended.
                 Err(denied) if denied.code == ExitCode::Refused => return Err(denied),
                 listing => match client.request_end(self.id).await {
-                    Ok(Some(end)) => return self.finish(&end, arguments.is_durable).await,
+                    Ok(Some(end)) => return self.finish(&end).await,
                     _ if answered_at.elapsed() < self.plan.wait.unwrap_or(WAIT) => {}
                     _ => return Err(self.still_open(&listing.err().map_or("no node has it".to_owned(), |it| it.text))),
                 },
             }
-            if self.is_out_of_time(started, arguments.is_durable) {
+            if self.is_out_of_time(started) {
                 let failure = self.not_in_time();
                 if !is_own || self.committed_at.is_some() {
                     return Err(self.still_open(&format!("it {}", self.summary)));
@@ -140,7 +134,7 @@ impl<'a> Follower<'a> {
             || listing.error_of(self.id).is_some()
             || matches!(step, Step::Behind(_) | Step::Reserved | Step::Forge(1..));
         if is_delayed && summary != self.summary {
-            self.client.reporter().notice(format!("the request {summary}"));
+            self.caller.client.reporter().notice(format!("the request {summary}"));
         }
         self.summary = summary;
         let is_new = self.step.as_ref().is_none_or(|(it, _)| it != step);
@@ -149,7 +143,7 @@ impl<'a> Follower<'a> {
         }
         if let Some(land) = entry.landing().filter(|_| is_new || matches!(step, Step::Checks(_))) {
             let since = self.unserved.take().map_or_else(Monotonic::now, |(_, since)| since);
-            self.unserved = self.checks.observe(self.in_force, &land).await.map(|it| (it, since));
+            self.unserved = self.checks.observe(&land).await.map(|it| (it, since));
         }
         self.committed_at = matches!(step, Step::Move(_)).then(|| self.committed_at.unwrap_or_else(Monotonic::now));
         if let Step::Persons(intent, _) | Step::Decision(intent) | Step::Move(intent) = step {
@@ -162,13 +156,14 @@ impl<'a> Follower<'a> {
     }
 
     /// Does what it can for a request without a service. Returns whether it has withdrawn the request, to land by itself.
-    async fn take_over(&self, listing: &Listing, arguments: &Land) -> Result<bool, Failure> {
+    async fn take_over(&self, listing: &Listing) -> Result<bool, Failure> {
         let Some((entry, step)) = listing.find(self.id) else { return Ok(false) };
         if let Step::Move(intent) = step {
             self.push(entry, *intent);
         }
         // A request for days must outlive this command.
         let is_brief = entry.request.expires_at.saturating_sub(entry.requested_at) < DAY_MS;
+        let arguments = self.plan.arguments;
         let is_same = arguments.method.is_none()
             && [LandingMethod::Exact, arguments.queued_method()].contains(&entry.request.method);
         Ok(is_brief
@@ -180,35 +175,31 @@ impl<'a> Follower<'a> {
     /// Moves the ref in place of a service that has stopped. The journal shows whether that has worked.
     fn push(&self, entry: &Entry, intent: IntentDigest) -> Option<()> {
         let Plan { git, remote, .. } = self.plan;
-        let land = entry.landing().filter(|_| !self.is_relayed())?;
+        let land = entry.landing().filter(|_| !self.plan.is_relayed)?;
         let (commit, format) = ObjectId::of_bytes(&land.new.0)?;
         rebase::fetch(git, remote, &commit.to_string(), &commit, format).ok()?;
         push::landing(git, remote, &commit, land.resource.reference.as_str(), intent).ok()
     }
 
-    fn is_relayed(&self) -> bool {
-        self.in_force.relayed.contains(self.plan.land.resource.repository.as_str())
-    }
-
     /// Reports the next leaves of an intent. `None` during an outage.
     async fn read_intent(&mut self, intent: IntentDigest, time: Duration) -> Option<()> {
         if self.intent.as_ref().is_none_or(|it| it.watch.intent() != intent) {
-            let watch = Watch::new(self.client, intent).await.ok()?;
+            let watch = Watch::new(&self.caller.client, intent).await.ok()?;
             let land = watch.record().payload.land()?;
-            self.checks.observe(self.in_force, land).await;
+            self.checks.observe(land).await;
             if land.new.0 != self.plan.commit.bytes() {
-                self.client.report(Progress::Built(hex::encode(&land.old.0), hex::encode(&land.new.0)));
+                self.caller.client.report(Progress::Built(hex::encode(&land.old.0), hex::encode(&land.new.0)));
             }
             if watch.is_for_persons() && watch.record().approved_review().is_none() {
-                let pause = self.grant().and_then(|it| self.in_force.canary_pause(it, world::now_unix_ms()));
+                let pause = self.grant().and_then(|it| self.caller.rules.canary_pause(it, world::now_unix_ms()));
                 // The checks have reported the other notes.
                 let notes = watch.record().notes().into_iter();
                 let notes = notes.filter(|(_, it)| matches!(it.kind, NoteKind::Retried | NoteKind::TooLarge));
                 let notes = notes.map(|(name, it)| crate::escape::line(&format!("{name}: {it}")));
                 for reason in pause.into_iter().chain(watch.earlier_decline()).chain(notes) {
-                    self.client.reporter().notice(format!("persons decide: {reason}"));
+                    self.caller.client.reporter().notice(format!("persons decide: {reason}"));
                 }
-                self.client.report(Progress::WaitingForPersons(watch.expires_at()));
+                self.caller.client.report(Progress::WaitingForPersons(watch.expires_at()));
             }
             self.intent = Some(Followed { watch, read: CommitWait::TimedOut(None) });
         }
@@ -223,17 +214,17 @@ impl<'a> Follower<'a> {
         Some(())
     }
 
-    fn is_out_of_time(&self, started: Monotonic, is_durable: bool) -> bool {
+    fn is_out_of_time(&self, started: Monotonic) -> bool {
         if let Some(wait) = self.plan.wait {
             // COMMIT starts a second wait, for the gate.
             return match self.committed_at {
-                Some(since) => since.elapsed() >= wait.max(self.client.deadline()),
+                Some(since) => since.elapsed() >= wait.max(self.caller.client.deadline()),
                 None => started.elapsed() >= wait,
             };
         }
         let ballot_time = self.intent.as_ref().map_or(Duration::ZERO, |it| it.watch.ballot_time());
         match (self.committed_at, &self.step) {
-            _ if is_durable => false,
+            _ if self.plan.is_durable => false,
             (Some(since), _) => since.elapsed() >= WAIT,
             (None, Some((Step::Decision(_), since))) => since.elapsed() >= WAIT + ballot_time,
             (None, _) => self.unserved.as_ref().is_some_and(|(_, since)| since.elapsed() >= OUTAGE_WAIT),
@@ -273,7 +264,8 @@ impl<'a> Follower<'a> {
     /// Returns whether the withdrawal came first.
     async fn withdraw(&self, reason: &str) -> Result<bool, Failure> {
         let act = QueueActV1::End(self.id, RequestEnd::Withdrawn, None, vec![Text::lossy(reason)]);
-        match self.client.act_on_queue(self.signer, &act).await.map_err(|it| self.still_open(&it.text))? {
+        let Caller { client, signer, .. } = self.caller;
+        match client.act_on_queue(signer, &act).await.map_err(|it| self.still_open(&it.text))? {
             Ok(_) => Ok(true),
             Err(Refusal::UnknownIntent | Refusal::WrongState) => Ok(false),
             Err(refusal) => Err(self.still_open(&refusal.to_string())),
@@ -281,7 +273,7 @@ impl<'a> Follower<'a> {
     }
 
     /// Turns the end of the request into the answer, or into its most exact failure.
-    async fn finish(&mut self, end: &RequestEndV1, is_durable: bool) -> Result<Attempt, Failure> {
+    async fn finish(&mut self, end: &RequestEndV1) -> Result<Ending, Failure> {
         let not_in_time = self.not_in_time();
         let is_decided = matches!(end.cause, RequestEnd::Landed | RequestEnd::NotMoved);
         if let Some(intent) = end.intent_optional {
@@ -299,18 +291,19 @@ impl<'a> Follower<'a> {
         };
         let failure = match (end.cause, end.refusal_optional, cause) {
             (RequestEnd::Landed, ..) => return Err(self.unread()),
-            (RequestEnd::Expired, ..) if self.step.is_some() && !is_durable => return Err(not_in_time),
+            (RequestEnd::Expired, ..) if self.step.is_some() && !self.plan.is_durable => return Err(not_in_time),
             // An outage has used up the request's time or its intents.
             (_, Some(Refusal::Expired | Refusal::LimitExceeded), _) if not_in_time.is_caused_by_outage() => {
                 return Err(not_in_time);
             }
             (RequestEnd::CheckFailed, ..) => self.check_failure(end).await,
             (RequestEnd::Conflict, ..) => {
-                let Plan { source, remote, land, .. } = self.plan;
-                end_failure(end).hint(conflict_hint(source, remote, land.resource.reference.as_str()))
+                let Plan { arguments, remote, land, .. } = self.plan;
+                end_failure(end).hint(conflict_hint(&arguments.source, remote, land.resource.reference.as_str()))
             }
             (RequestEnd::Refused, Some(refusal), _) if end.remarks.is_empty() => {
-                freeze_failure(refusal, self.plan.mission.is_some(), self.plan.ask || self.grant().is_some())
+                let has_authority = self.plan.arguments.ask || self.grant().is_some();
+                freeze_failure(refusal, self.plan.arguments.mission.is_some(), has_authority)
             }
             (RequestEnd::Refused, _, Some(cause)) => {
                 return Err(Failure { text: end_failure(end).text, ..cause.failure() });
@@ -324,7 +317,8 @@ impl<'a> Follower<'a> {
     /// The failure of a check. Names the checked commit if the gate has built it.
     async fn check_failure(&self, end: &RequestEndV1) -> Failure {
         let mut failure = self.checks.failure_in(end).await.unwrap_or_else(|| end_failure(end));
-        if let Some(built) = self.client.failed_build(self.id, end).await.filter(|it| it.new != self.plan.land.new) {
+        let built = self.caller.client.failed_build(self.id, end).await;
+        if let Some(built) = built.filter(|it| it.new != self.plan.land.new) {
             let commit = hex::encode(built.new.0);
             let onto = hex::encode(built.old.0);
             failure.text += &format!("\nthe check ran on commit {commit}, which is your change on top of {onto}");
@@ -334,16 +328,16 @@ impl<'a> Follower<'a> {
 
     fn grant(&self) -> Option<&AutonomyGrantV1> {
         let payload = ActionPayload::Land(self.plan.land.clone());
-        self.in_force.grant(&self.signer.subject.subject_id, &payload, world::now_unix_ms())
+        self.caller.rules.grant(&self.caller.signer.subject.subject_id, &payload, world::now_unix_ms())
     }
 
-    async fn landed(&self, watch: &mut Watch<'_>, leaf: &CommitLeaf) -> Result<Attempt, Failure> {
-        let client = self.client;
+    async fn landed(&self, watch: &mut Watch<'_>, leaf: &CommitLeaf) -> Result<Ending, Failure> {
+        let client = &self.caller.client;
         let plan = self.plan;
-        if gate_claim::is_undone(client, leaf.transaction).await {
+        if is_undone(client, leaf.transaction).await {
             return Err(Cause::new(Refusal::Frozen, FailureCause::Stopped).and(": it undoes this landing").failure());
         }
-        let outcome = if self.is_relayed() {
+        let outcome = if self.plan.is_relayed {
             Some(relayed::outcome(client, watch, plan, leaf.transaction, WAIT).await?)
         } else {
             Some(watch.outcome(WAIT).await?.ok_or_else(|| self.unread())?)
@@ -354,6 +348,13 @@ impl<'a> Follower<'a> {
             // The landing is done, whether the clone gets the commit or not.
             let _ = rebase::fetch(&plan.git, plan.remote, land.resource.reference.as_str(), &commit, format);
         }
-        Ok(report(plan, (&land.old, &commit), (watch.intent(), leaf), outcome, (&self.addresses, self.is_relayed())))
+        let moved = RefMove { intent: watch.intent(), commit_leaf: leaf, old: &land.old, new: &commit, outcome };
+        Ok(answer::committed(plan, moved, &self.addresses))
     }
+}
+
+/// Whether a stop has ordered the rollback of a landing.
+async fn is_undone(client: &Client, transaction: TransactionId) -> bool {
+    let at = At::IndexKey(IndexKey::Rollback(transaction).to_bytes());
+    client.ask(async |within| client.nodes.leaf(at, within).await).await.is_ok()
 }
