@@ -12,44 +12,47 @@ mod ecosystem;
 mod gate;
 mod grow;
 mod guests;
+mod kinds;
+mod process;
+mod processes;
 mod project;
 mod record;
 mod survey;
 mod toolchains;
 pub mod trial;
 
-use std::collections::BTreeMap;
 use std::fs::File;
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::time::Duration;
 
 use clap::Args;
 use redlatch_base::build_id::build_id_of;
-use redlatch_base::config::{self, Sources};
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, FileError};
-use redlatch_base::waiting::waiting_for;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::{self, Running};
 use redlatch_client::propose::Check;
 use redlatch_client::recorded::is_configured_by_variable;
 use redlatch_client::{Failure, environment};
 use redlatch_terminal::output::{self, Format};
-use redlatch_terminal::{Common, Done, check_not_copied};
-use tokio::process::Command;
+use redlatch_terminal::{Common, Done};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::found::configs::{BRAIN_FILE, EFFECTOR_FILE, FORGE_FILE};
+use crate::found::configs::EFFECTOR_FILE;
 use crate::found::init;
-use crate::found::provider::{REVIEWER, WORKER};
-use crate::services::{binary, page};
+use crate::found::provider::WORKER;
+use crate::services::binary;
+use kinds::{BRAIN, EFFECTOR, RELAY, RUNNER};
+use process::{POLL_INTERVAL, run_tool};
+use processes::{restart_runners, start_kinds};
 
 pub use child::{Child, stop_now};
-
-/// Pause between two readiness checks.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+pub use kinds::nodes;
+pub use process::Process;
+#[cfg(feature = "host")]
+pub(crate) use processes::start_parties;
+pub use processes::{start, stop};
 
 /// How long `ready` waits for the trial of the check. A longer trial goes on afterwards.
 const TRIAL_WAIT: Duration = Duration::from_secs(20);
@@ -76,155 +79,11 @@ pub struct DevArguments {
     ready_within: u64,
 }
 
-/// A kind of process: its configuration file, made by `init --dev`, and its executable.
-struct ProcessKind {
-    role: &'static str,
-    /// Folder that contains the configuration file, or one subfolder for each process.
-    place: &'static str,
-    /// Name of the configuration file.
-    file: &'static str,
-    binary: &'static str,
-}
-
 /// How often a process is started again before the organism is ready.
 const RESTARTS_MAX: usize = 3;
 
-/// All kinds, in the order in which they are started.
-const PROCESS_KINDS: [ProcessKind; 5] = [
-    ProcessKind { role: "node", place: "nodes", file: "node.toml", binary: "redlatch-node" },
-    ProcessKind { role: "verifier", place: "verifiers", file: "verifier.toml", binary: "redlatch-verifier" },
-    ProcessKind { role: "actuator", place: "actuator", file: "actuator.toml", binary: "redlatch-actuator" },
-    ProcessKind { role: "sentinel", place: "sentinel", file: "sentinel.toml", binary: "redlatch-sentinel" },
-    RUNNER,
-];
-/// A runner, worker or reviewer.
-const RUNNER: ProcessKind =
-    ProcessKind { role: "runner", place: "clients", file: "runner.toml", binary: "redlatch-runner" };
-
-/// The relay of a gate with a forge. It starts last. Nothing waits for it, because a drift keeps it from being ready.
-const RELAY: ProcessKind = ProcessKind { role: "relay", place: "clients", file: FORGE_FILE, binary: "redlatch" };
-
-/// An effector. It starts after its admission.
-const EFFECTOR: ProcessKind =
-    ProcessKind { role: "effector", place: "clients", file: EFFECTOR_FILE, binary: "redlatch" };
-/// The brain's service. It starts after its admission.
-const BRAIN: ProcessKind = ProcessKind { role: "brain", place: "clients", file: BRAIN_FILE, binary: "redlatch-brain" };
 /// The realm of the effector that `--actions` adds.
 const EFFECTOR_REALM: &str = "ops";
-
-/// A started process.
-pub struct Process {
-    /// Its name, such as n1.
-    pub name: String,
-    role: &'static str,
-    /// Its executable.
-    binary: PathBuf,
-    /// Its configuration file.
-    pub file: PathBuf,
-    /// Listen addresses in its configuration.
-    listen: BTreeMap<String, SocketAddr>,
-    /// Whether this is a node that must wait until the roster names it.
-    awaits_roster: bool,
-    /// Whether persons have admitted this party after the founding.
-    is_admitted: bool,
-    /// The running process.
-    pub child: Child,
-}
-
-impl Process {
-    fn start(kind: &ProcessKind, name: &str, file: &Path, folder: &Path) -> Result<Self, Failure> {
-        let own = if [FORGE_FILE, EFFECTOR_FILE].contains(&kind.file) {
-            file.with_file_name("gate.toml")
-        } else {
-            file.to_owned()
-        };
-        let config: serde_json::Value = config::load(&Sources::none().file(own))?;
-        let binary = binary(kind.binary)?;
-        let is_admitted = config["tls"]["roster"].as_str().is_some_and(|it| !it.is_empty());
-        Ok(Process {
-            name: name.to_owned(),
-            role: [WORKER, REVIEWER].into_iter().find(|it| config[*it].is_object()).unwrap_or(kind.role),
-            file: file.to_owned(),
-            listen: listen(&config),
-            awaits_roster: !is_admitted && config["number"].as_u64().is_some_and(|it| it > 0),
-            is_admitted,
-            child: start_child(name, &binary, file, folder)?,
-            binary,
-        })
-    }
-
-    /// Starts the process again after it has ended.
-    pub fn restart(&mut self, folder: &Path) -> Result<(), Failure> {
-        self.child = start_child(&self.name, &self.binary, &self.file, folder)?;
-        Ok(())
-    }
-
-    /// Whether this process has ended and is not a node.
-    fn is_ended_party(&mut self) -> bool {
-        self.role != "node" && self.child.ended().is_some()
-    }
-
-    /// The address of one key in the `[listen]` section.
-    fn address(&self, key: &str) -> Result<SocketAddr, Failure> {
-        self.listen.get(key).copied().ok_or_else(|| {
-            let text = format!("`listen.{key}` is not set in the configuration of {}", self.name);
-            Failure::new(ExitCode::Usage, text)
-        })
-    }
-
-    /// Waits until the process is ready.
-    ///
-    /// # Errors
-    /// [`Failure`] if the process ends, or is not ready `within` this time.
-    pub async fn until_ready(&mut self, within: Duration) -> Result<(), Failure> {
-        let started = Monotonic::now();
-        let address = self.address("diagnostics")?;
-        let _waiting = waiting_for(format!("{}: http://{address}/readyz says why", self.name));
-        loop {
-            let (ready, page) = match page(address, "/readyz").await {
-                Ok((code, page)) => (code == 200, page),
-                Err(error) => (false, error.to_string()),
-            };
-            if ready {
-                page.lines()
-                    .filter(|it| it.contains("WITHOUT isolation"))
-                    .for_each(|it| output::note(&format!("WARNING: {it}")));
-                return Ok(());
-            }
-            if let Some(failure) = self.child.failure(&self.name) {
-                return Err(failure);
-            }
-            if started.elapsed() > within {
-                let page = page.trim().replace('\n', "; ");
-                let text = format!("{} is not ready: {page}", self.name);
-                return Err(Failure::new(ExitCode::Unavailable, text)
-                    .hint(format!("see its log: {}", self.child.log().display())));
-            }
-            world::sleep(POLL_INTERVAL).await;
-        }
-    }
-}
-
-/// Starts an executable of redlatch with its configuration file.
-fn start_child(name: &str, binary: &Path, file: &Path, folder: &Path) -> Result<Child, Failure> {
-    let file = std::path::absolute(file).map_err(|error| {
-        let text = format!("cannot find {}: {error}", file.display());
-        Failure::new(ExitCode::Error, text)
-    })?;
-    let mut command = Command::new(binary);
-    // Start in the folder of the file, so that relative paths in it mean the same files everywhere.
-    command.current_dir(file.parent().unwrap_or(folder));
-    match file.file_name().and_then(|it| it.to_str()) {
-        Some(FORGE_FILE) => command.args(["--config", "gate.toml", "gate", "relay"]),
-        Some(EFFECTOR_FILE) => command.args(["--config", "gate.toml", "effect", "serve"]),
-        Some(gate::GATE_FILE) => {
-            command.args(["--config", "gate.toml", "gate", "watch", "--repo"]).args(gate::repository(&file, folder))
-        }
-        Some(BRAIN_FILE) => command.args(["serve", "--config"]).arg(&file),
-        _ => command.arg("--config").arg(&file),
-    };
-    Child::start(name, command, folder)
-}
 
 /// Runs `redlatch dev`.
 pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
@@ -355,34 +214,6 @@ impl DevArguments {
     }
 }
 
-/// Starts the runners, workers and reviewers with these configuration files again.
-async fn restart_runners(
-    folder: &Path,
-    files: &[PathBuf],
-    processes: &mut Vec<Process>,
-    ready: Duration,
-) -> Result<(), Failure> {
-    for (name, file) in configurations(folder, &RUNNER)?.into_iter().filter(|(_, it)| files.contains(it)) {
-        stop(&mut Vec::from_iter(processes.extract_if(.., |it| it.file == file))).await;
-        let mut process = Process::start(&RUNNER, &name, &file, folder)?;
-        process.until_ready(ready).await?;
-        processes.push(process);
-    }
-    Ok(())
-}
-
-/// Runs a command of the tool on the organism. Returns its output, or its errors if it fails.
-async fn run_tool(folder: &Path, arguments: &[&str]) -> Result<Vec<u8>, Failure> {
-    let mut tool = Command::new(binary(EFFECTOR.binary)?);
-    tool.env_remove(config::ENV_FILE).arg("--dir").arg(folder).args(arguments).kill_on_drop(true);
-    let errors = match tool.output().await {
-        Ok(output) if output.status.success() => return Ok(output.stdout),
-        Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
-        Err(error) => error.to_string(),
-    };
-    Err(Failure::new(ExitCode::Error, format!("redlatch {} has failed: {errors}", arguments.join(" "))))
-}
-
 /// Admits the effector of `--actions`, unless an earlier start has done so, and links its definitions.
 async fn add_effector(folder: &Path, actions: &Path) -> Result<(), Failure> {
     let name = EFFECTOR.role;
@@ -423,68 +254,6 @@ pub(crate) fn lock(folder: &Path) -> Result<File, Failure> {
     let file = File::create(&path).map_err(|error| in_use(&error))?;
     file.try_lock().map_err(|error| in_use(&error))?;
     Ok(file)
-}
-
-/// Starts all processes of the organism in `folder`.
-pub fn start(folder: &Path) -> Result<Vec<Process>, Failure> {
-    start_kinds(folder, &PROCESS_KINDS)
-}
-
-/// Like [`start`], but starts no node.
-pub(crate) fn start_parties(folder: &Path) -> Result<Vec<Process>, Failure> {
-    start_kinds(folder, &PROCESS_KINDS[1..])
-}
-
-/// Asks processes to stop, and waits until all have ended.
-pub async fn stop(processes: &mut [Process]) {
-    child::stop(processes.iter_mut().map(|it| &mut it.child).collect()).await;
-}
-
-/// The configuration file of each node in `folder`, by name.
-///
-/// # Errors
-/// [`Failure`] if the folder has no organism.
-pub fn nodes(folder: &Path) -> Result<BTreeMap<String, PathBuf>, Failure> {
-    configurations(folder, &PROCESS_KINDS[0])
-}
-
-fn start_kinds(folder: &Path, kinds: &[ProcessKind]) -> Result<Vec<Process>, Failure> {
-    let mut processes = Vec::new();
-    for kind in kinds {
-        for (name, file) in configurations(folder, kind)? {
-            check_not_copied(folder, &file)?;
-            processes.push(Process::start(kind, &name, &file, folder)?);
-        }
-    }
-    Ok(processes)
-}
-
-/// Names and configuration files of all processes of one kind.
-fn configurations(folder: &Path, kind: &ProcessKind) -> Result<BTreeMap<String, PathBuf>, Failure> {
-    let folder_of_kind = folder.join(kind.place);
-    let only_file = folder_of_kind.join(kind.file);
-    if only_file.is_file() {
-        return Ok(BTreeMap::from([(kind.role.to_owned(), only_file)]));
-    }
-    let unreadable = |error: std::io::Error| {
-        let text = format!("{} contains no organism: {error}", folder.display());
-        Failure::new(ExitCode::Usage, text).hint("to create one, run redlatch dev with an empty or new folder")
-    };
-    let found = std::fs::read_dir(&folder_of_kind).map_err(unreadable)?.filter_map(|entry| {
-        let entry = entry.ok()?;
-        let file = entry.path().join(kind.file);
-        let name = entry.file_name().into_string().ok()?;
-        file.is_file().then_some((name, file))
-    });
-    Ok(found.collect())
-}
-
-/// Reads the `[listen]` section of a configuration file. The process itself checks the rest.
-fn listen(config: &serde_json::Value) -> BTreeMap<String, SocketAddr> {
-    let section = config["listen"].as_object().into_iter().flatten();
-    let address = |(key, value): (&String, &serde_json::Value)| Some((key.clone(), value.as_str()?.parse().ok()?));
-    let of_gate = config.as_object().and_then(|it| it.get_key_value("diagnostics"));
-    section.chain(of_gate).filter_map(address).collect()
 }
 
 /// Waits until every process is ready. Verifiers, sentinel and actuator end when they learn of an act of the root, so

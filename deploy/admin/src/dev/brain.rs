@@ -12,7 +12,10 @@ use redlatch_client::propose::{Change, ServedPaths};
 use redlatch_terminal::{Common, output};
 use redlatch_types::records::ActorKind;
 
-use super::{BRAIN, Process, ProcessKind, RUNNER, configurations, grow, restart_runners, run_tool};
+use super::grow;
+use super::kinds::{BRAIN, ProcessKind, RUNNER, configurations};
+use super::process::{Process, run_tool};
+use super::processes::restart_runners;
 use crate::found::provider::WORKER;
 
 /// Admits a brain, unless the organism has one. Lets it serve all paths of each repository that has no served paths.

@@ -15,8 +15,10 @@ use redlatch_types::records::Tier;
 use toml::{Table, Value};
 use zeroize::Zeroizing;
 
+use super::grow;
+use super::kinds::names;
+use super::process::run_tool;
 use super::toolchains::{Variables, outermost};
-use super::{grow, run_tool};
 use crate::found::init::{configs, runner};
 use crate::found::provider::{CHOICES, Provider, REVIEWER, WORKER};
 
@@ -49,12 +51,6 @@ pub(super) struct Member {
 
 fn usage(text: String) -> Failure {
     Failure::new(ExitCode::Usage, text)
-}
-
-/// The names of the services with this role, in their order.
-pub(super) fn names(role: &'static str) -> impl Iterator<Item = String> {
-    let later = (2..=RUN_PARTIES_MAX).map(move |number| format!("{role}-{number}"));
-    [role.to_owned()].into_iter().chain(later)
 }
 
 impl CrewOptions {

@@ -16,10 +16,10 @@ use redlatch_types::IntentDigest;
 use redlatch_types::records::CheckV1;
 use toml::{Table, Value};
 
+use super::kinds::{RUNNER, configurations, nodes};
 use super::project::{CHECK, Project, made_for};
 use super::survey::Survey;
 use super::toolchains::{PROJECT_VARIABLES, end_offline_use};
-use super::{RUNNER, configurations, nodes};
 use crate::approvers::{self, APPROVAL_TIMEOUT};
 use crate::found::init::Shape;
 use crate::found::init::runner::Sandbox;

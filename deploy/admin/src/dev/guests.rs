@@ -7,7 +7,8 @@ use redlatch_client::propose::{Change, ForgeRules};
 use redlatch_terminal::{Common, output};
 use redlatch_types::limits::QUEUE_LEVEL;
 
-use super::{grow, run_tool};
+use super::grow;
+use super::process::run_tool;
 
 /// The subject in whose name these accounts ask.
 const GUEST: &str = "guest";

@@ -14,9 +14,10 @@ use redlatch_terminal::output;
 use redlatch_types::limits::{RUN_PARTIES_MAX, SCOPE_LEVEL};
 use redlatch_types::records::{CheckOptions, TestProtection};
 
-use super::FORGE_FILE;
 use super::copy::copy;
+use super::kinds::names;
 use super::survey::Survey;
+use crate::found::configs::FORGE_FILE;
 use crate::found::init::verifiers::GitHost;
 use crate::found::init::{self, Shape};
 
@@ -216,7 +217,7 @@ impl Project {
     }
 
     fn runner_names(&self) -> impl Iterator<Item = String> {
-        super::crew::names("runner").take(self.runners.unwrap_or(1))
+        names("runner").take(self.runners.unwrap_or(1))
     }
 
     /// The URL of a repository on a forge, and the verifiers' login there.
@@ -302,7 +303,7 @@ impl Project {
             }
             (_, None) => {}
         }
-        let next = self.runners.and_then(|it| super::crew::names("runner").nth(it));
+        let next = self.runners.and_then(|it| names("runner").nth(it));
         if let Some(name) = next.filter(|it| !is_missing(it)) {
             return Err(usage(format!("the organism in {shown} also has {name}")).hint("start it without --runners"));
         }

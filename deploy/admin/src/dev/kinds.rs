@@ -1,0 +1,90 @@
+//! The kinds of processes of a development organism, and where its folder has their configurations.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use redlatch_base::config::{self, Sources};
+use redlatch_base::exit::ExitCode;
+use redlatch_client::Failure;
+use redlatch_types::limits::RUN_PARTIES_MAX;
+
+use crate::found::configs::{BRAIN_FILE, EFFECTOR_FILE, FORGE_FILE};
+
+/// A kind of process: its configuration file, made by `init --dev`, and its executable.
+pub(super) struct ProcessKind {
+    pub(super) role: &'static str,
+    /// Folder that contains the configuration file, or one subfolder for each process.
+    pub(super) place: &'static str,
+    /// Name of the configuration file.
+    pub(super) file: &'static str,
+    pub(super) binary: &'static str,
+}
+
+/// All kinds, in the order in which they are started.
+pub(super) const PROCESS_KINDS: [ProcessKind; 5] = [
+    ProcessKind { role: "node", place: "nodes", file: "node.toml", binary: "redlatch-node" },
+    ProcessKind { role: "verifier", place: "verifiers", file: "verifier.toml", binary: "redlatch-verifier" },
+    ProcessKind { role: "actuator", place: "actuator", file: "actuator.toml", binary: "redlatch-actuator" },
+    ProcessKind { role: "sentinel", place: "sentinel", file: "sentinel.toml", binary: "redlatch-sentinel" },
+    RUNNER,
+];
+/// A runner, worker or reviewer.
+pub(super) const RUNNER: ProcessKind =
+    ProcessKind { role: "runner", place: "clients", file: "runner.toml", binary: "redlatch-runner" };
+
+/// The relay of a gate with a forge. It starts last. Nothing waits for it, because a drift keeps it from being ready.
+pub(super) const RELAY: ProcessKind =
+    ProcessKind { role: "relay", place: "clients", file: FORGE_FILE, binary: "redlatch" };
+
+/// An effector. It starts after its admission.
+pub(super) const EFFECTOR: ProcessKind =
+    ProcessKind { role: "effector", place: "clients", file: EFFECTOR_FILE, binary: "redlatch" };
+/// The brain's service. It starts after its admission.
+pub(super) const BRAIN: ProcessKind =
+    ProcessKind { role: "brain", place: "clients", file: BRAIN_FILE, binary: "redlatch-brain" };
+
+/// The configuration of every gate.
+pub(super) const GATE_FILE: &str = "gate.toml";
+pub(super) const GATE: ProcessKind =
+    ProcessKind { role: "gate", place: "clients", file: GATE_FILE, binary: "redlatch" };
+
+/// The repository of a gate with hooks, if the organism's folder has it.
+pub(super) fn repository(file: &Path, folder: &Path) -> Option<PathBuf> {
+    let config: serde_json::Value = config::load(&Sources::none().file(file)).ok()?;
+    let path = folder.join(format!("repositories/{}.git", config["repository"].as_str()?));
+    path.canonicalize().ok().filter(|_| !file.with_file_name(FORGE_FILE).exists())
+}
+
+/// The names of the services with this role, in their order.
+pub(super) fn names(role: &'static str) -> impl Iterator<Item = String> {
+    let later = (2..=RUN_PARTIES_MAX).map(move |number| format!("{role}-{number}"));
+    [role.to_owned()].into_iter().chain(later)
+}
+
+/// The configuration file of each node in `folder`, by name.
+///
+/// # Errors
+/// [`Failure`] if the folder has no organism.
+pub fn nodes(folder: &Path) -> Result<BTreeMap<String, PathBuf>, Failure> {
+    configurations(folder, &PROCESS_KINDS[0])
+}
+
+/// Names and configuration files of all processes of one kind.
+pub(super) fn configurations(folder: &Path, kind: &ProcessKind) -> Result<BTreeMap<String, PathBuf>, Failure> {
+    let folder_of_kind = folder.join(kind.place);
+    let only_file = folder_of_kind.join(kind.file);
+    if only_file.is_file() {
+        return Ok(BTreeMap::from([(kind.role.to_owned(), only_file)]));
+    }
+    let unreadable = |error: std::io::Error| {
+        let text = format!("{} contains no organism: {error}", folder.display());
+        Failure::new(ExitCode::Usage, text).hint("to create one, run redlatch dev with an empty or new folder")
+    };
+    let found = std::fs::read_dir(&folder_of_kind).map_err(unreadable)?.filter_map(|entry| {
+        let entry = entry.ok()?;
+        let file = entry.path().join(kind.file);
+        let name = entry.file_name().into_string().ok()?;
+        file.is_file().then_some((name, file))
+    });
+    Ok(found.collect())
+}

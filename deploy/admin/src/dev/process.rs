@@ -1,0 +1,157 @@
+//! One process of a development organism: its command, its addresses and its readiness.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use redlatch_base::config::{self, Sources};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::waiting::waiting_for;
+use redlatch_base::world::{self, Monotonic};
+use redlatch_client::Failure;
+use redlatch_terminal::output;
+use tokio::process::Command;
+
+use super::child::Child;
+use super::kinds::{EFFECTOR, GATE_FILE, ProcessKind, repository};
+use crate::found::configs::{BRAIN_FILE, EFFECTOR_FILE, FORGE_FILE};
+use crate::found::provider::{REVIEWER, WORKER};
+use crate::services::{binary, page};
+
+/// Pause between two readiness checks.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A started process.
+pub struct Process {
+    /// Its name, such as n1.
+    pub name: String,
+    pub(super) role: &'static str,
+    /// Its executable.
+    binary: PathBuf,
+    /// Its configuration file.
+    pub file: PathBuf,
+    /// Listen addresses in its configuration.
+    pub(super) listen: BTreeMap<String, SocketAddr>,
+    /// Whether this is a node that must wait until the roster names it.
+    pub(super) awaits_roster: bool,
+    /// Whether persons have admitted this party after the founding.
+    pub(super) is_admitted: bool,
+    /// The running process.
+    pub child: Child,
+}
+
+impl Process {
+    pub(super) fn start(kind: &ProcessKind, name: &str, file: &Path, folder: &Path) -> Result<Self, Failure> {
+        let own = if [FORGE_FILE, EFFECTOR_FILE].contains(&kind.file) {
+            file.with_file_name("gate.toml")
+        } else {
+            file.to_owned()
+        };
+        let config: serde_json::Value = config::load(&Sources::none().file(own))?;
+        let binary = binary(kind.binary)?;
+        let is_admitted = config["tls"]["roster"].as_str().is_some_and(|it| !it.is_empty());
+        Ok(Process {
+            name: name.to_owned(),
+            role: [WORKER, REVIEWER].into_iter().find(|it| config[*it].is_object()).unwrap_or(kind.role),
+            file: file.to_owned(),
+            listen: listen(&config),
+            awaits_roster: !is_admitted && config["number"].as_u64().is_some_and(|it| it > 0),
+            is_admitted,
+            child: start_child(name, &binary, file, folder)?,
+            binary,
+        })
+    }
+
+    /// Starts the process again after it has ended.
+    pub fn restart(&mut self, folder: &Path) -> Result<(), Failure> {
+        self.child = start_child(&self.name, &self.binary, &self.file, folder)?;
+        Ok(())
+    }
+
+    /// Whether this process has ended and is not a node.
+    pub(super) fn is_ended_party(&mut self) -> bool {
+        self.role != "node" && self.child.ended().is_some()
+    }
+
+    /// The address of one key in the `[listen]` section.
+    pub(super) fn address(&self, key: &str) -> Result<SocketAddr, Failure> {
+        self.listen.get(key).copied().ok_or_else(|| {
+            let text = format!("`listen.{key}` is not set in the configuration of {}", self.name);
+            Failure::new(ExitCode::Usage, text)
+        })
+    }
+
+    /// Waits until the process is ready.
+    ///
+    /// # Errors
+    /// [`Failure`] if the process ends, or is not ready `within` this time.
+    pub async fn until_ready(&mut self, within: Duration) -> Result<(), Failure> {
+        let started = Monotonic::now();
+        let address = self.address("diagnostics")?;
+        let _waiting = waiting_for(format!("{}: http://{address}/readyz says why", self.name));
+        loop {
+            let (ready, page) = match page(address, "/readyz").await {
+                Ok((code, page)) => (code == 200, page),
+                Err(error) => (false, error.to_string()),
+            };
+            if ready {
+                page.lines()
+                    .filter(|it| it.contains("WITHOUT isolation"))
+                    .for_each(|it| output::note(&format!("WARNING: {it}")));
+                return Ok(());
+            }
+            if let Some(failure) = self.child.failure(&self.name) {
+                return Err(failure);
+            }
+            if started.elapsed() > within {
+                let page = page.trim().replace('\n', "; ");
+                let text = format!("{} is not ready: {page}", self.name);
+                return Err(Failure::new(ExitCode::Unavailable, text)
+                    .hint(format!("see its log: {}", self.child.log().display())));
+            }
+            world::sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+/// Starts an executable of redlatch with its configuration file.
+fn start_child(name: &str, binary: &Path, file: &Path, folder: &Path) -> Result<Child, Failure> {
+    let file = std::path::absolute(file).map_err(|error| {
+        let text = format!("cannot find {}: {error}", file.display());
+        Failure::new(ExitCode::Error, text)
+    })?;
+    let mut command = Command::new(binary);
+    // Start in the folder of the file, so that relative paths in it mean the same files everywhere.
+    command.current_dir(file.parent().unwrap_or(folder));
+    match file.file_name().and_then(|it| it.to_str()) {
+        Some(FORGE_FILE) => command.args(["--config", "gate.toml", "gate", "relay"]),
+        Some(EFFECTOR_FILE) => command.args(["--config", "gate.toml", "effect", "serve"]),
+        Some(GATE_FILE) => {
+            command.args(["--config", "gate.toml", "gate", "watch", "--repo"]).args(repository(&file, folder))
+        }
+        Some(BRAIN_FILE) => command.args(["serve", "--config"]).arg(&file),
+        _ => command.arg("--config").arg(&file),
+    };
+    Child::start(name, command, folder)
+}
+
+/// Reads the `[listen]` section of a configuration file. The process itself checks the rest.
+fn listen(config: &serde_json::Value) -> BTreeMap<String, SocketAddr> {
+    let section = config["listen"].as_object().into_iter().flatten();
+    let address = |(key, value): (&String, &serde_json::Value)| Some((key.clone(), value.as_str()?.parse().ok()?));
+    let of_gate = config.as_object().and_then(|it| it.get_key_value("diagnostics"));
+    section.chain(of_gate).filter_map(address).collect()
+}
+
+/// Runs a command of the tool on the organism. Returns its output, or its errors if it fails.
+pub(super) async fn run_tool(folder: &Path, arguments: &[&str]) -> Result<Vec<u8>, Failure> {
+    let mut tool = Command::new(binary(EFFECTOR.binary)?);
+    tool.env_remove(config::ENV_FILE).arg("--dir").arg(folder).args(arguments).kill_on_drop(true);
+    let errors = match tool.output().await {
+        Ok(output) if output.status.success() => return Ok(output.stdout),
+        Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
+        Err(error) => error.to_string(),
+    };
+    Err(Failure::new(ExitCode::Error, format!("redlatch {} has failed: {errors}", arguments.join(" "))))
+}
