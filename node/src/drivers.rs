@@ -195,7 +195,8 @@ async fn request_ticks<E: Engine>(context: Arc<NodeContext<E>>, tick_wanted: Arc
         // State time can stand still despite ticks, for example after the clocks were set back.
         let tick = context.raft.read(|state| state.authority.clock.tick);
         if last_tick.replace(tick) != Some(tick) {
-            (changed_at, is_wanted) = (Monotonic::now(), false);
+            changed_at = Monotonic::now();
+            is_wanted = false;
         }
         let has_paused = changed_at.elapsed() + POLL_INTERVAL >= TICK_IDLE_MAX;
         // A peer asks only once, so a justified request holds until the next tick.

@@ -63,7 +63,8 @@ impl StateTimeMonitor {
             self.skewed_since = is_skewed.then_some(self.skewed_since.unwrap_or(now));
             let is_strict = on_demand && self.skewed_since.is_none_or(|it| now.since(it) < LOSS_FORGIVEN_AFTER);
             if self.counts(now.since(self.at), wall_ms, clock.state_time, is_strict) {
-                (self.clock, self.at) = (clock, now);
+                self.clock = clock;
+                self.at = now;
             }
         }
         (now.since(self.at) >= STATE_TIME_STALL_MAX).then_some(self.clock.tick)

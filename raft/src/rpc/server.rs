@@ -287,7 +287,8 @@ impl<E: Engine> Peer for PeerService<E> {
         let mut response = self.decide_vote(sender, rpc).await?;
         let same_term = response.vote.leader_id.term == vote.leader_id.term;
         if same_term && response.last_log_id <= last_log_id && Bug::VoteGivenTwice.planted() {
-            (response.vote, response.vote_granted) = (vote, true);
+            response.vote = vote;
+            response.vote_granted = true;
         }
         self.shared.memory.promise(&response.vote, None);
         Ok(self.answer(v1::VoteResponse {

@@ -35,7 +35,8 @@ pub(crate) async fn publish(
             let gated = open().map_err(exit::Failure::from)?;
             let client = config::client(config)?.for_call().await?;
             publisher.publish(&client, &gated).await?;
-            (last_fault, pause) = (String::new(), POLL_INTERVAL);
+            last_fault = String::new();
+            pause = POLL_INTERVAL;
             let started = Monotonic::now();
             while started.elapsed() < REPAIR_INTERVAL {
                 world::sleep(POLL_INTERVAL).await;
@@ -50,7 +51,8 @@ pub(crate) async fn publish(
                 note(&format!("redlatch: {repository}: cannot publish receipts yet: {}", failure.text));
             }
             // A forge may limit the rate.
-            (last_fault, pause) = (failure.text, (pause * 2).min(REPAIR_INTERVAL));
+            last_fault = failure.text;
+            pause = (pause * 2).min(REPAIR_INTERVAL);
         }
     }
 }

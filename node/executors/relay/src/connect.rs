@@ -171,7 +171,8 @@ impl Connection<'_> {
             return Err(usage(format!("this git gate is connected to another repository, {}", self.log.config.url))
                 .hint(format!("run redlatch gate disconnect first; {IF_DELETED}")));
         }
-        (self.log.config, self.log.repository_id) = (config.clone(), repository["id"].clone());
+        self.log.config = config.clone();
+        self.log.repository_id = repository["id"].clone();
         let key = access::missing_key(config, admin).await?;
         let refs = match with_either_login(&self.loaded, admin, |it| it.refs(false)) {
             // The relay's key may get its access only later.

@@ -348,7 +348,8 @@ impl RepositoryContext {
                 self.reload();
                 certificate.show(&loaded.credentials.validity(), world::now_unix_ms());
                 if is_due || seen.fault.is_some() || previous.config != self.api.config {
-                    (seen.unknown, seen.rules_read) = (None, Some(Monotonic::now()));
+                    seen.unknown = None;
+                    seen.rules_read = Some(Monotonic::now());
                 }
             }
             if is_due || surveyed.elapsed() >= self.pace.survey_interval() {

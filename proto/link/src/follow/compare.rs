@@ -150,7 +150,9 @@ impl Follower {
             None => {
                 // Later leaves may be invented. The reader must not skip the real ones at their positions.
                 self.rewind(point.size);
-                (self.turn_began, self.turn_limit, self.doubted_from) = (None, TURN_MIN, None);
+                self.turn_began = None;
+                self.turn_limit = TURN_MIN;
+                self.doubted_from = None;
                 SyncState::CaughtUp
             }
         }

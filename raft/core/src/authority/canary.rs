@@ -59,7 +59,8 @@ impl Canary {
 
     pub(crate) fn fail(&mut self, now: u64) {
         if !self.has_ended(now) {
-            (self.actions_left, self.ends_at) = (0, None);
+            self.actions_left = 0;
+            self.ends_at = None;
         }
     }
 }

@@ -181,7 +181,8 @@ impl Cases {
             Event::Queue(it, _) => _ = self.decided(state, position, &it.sent_back()?.0)?.error.get_or_insert(position),
             Event::Authorized(it) => {
                 let action = self.decided(state, position, &it.decision.binding.intent_digest)?;
-                (action.is_approved, action.error) = (true, None);
+                action.is_approved = true;
+                action.error = None;
             }
             Event::EffectReported(id, OutcomeKind::Done, ..)
             | Event::EffectResolved(id, OutcomeKind::Done, _)

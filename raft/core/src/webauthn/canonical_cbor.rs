@@ -23,7 +23,8 @@ pub(super) fn is_map_by_name(bytes: &[u8]) -> bool {
         if key[0] >> 5 != TEXT || key <= last {
             return false;
         }
-        (last, rest) = (key, after);
+        last = key;
+        rest = after;
     }
     major == MAP && rest.is_empty()
 }

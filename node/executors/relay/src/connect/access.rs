@@ -33,7 +33,8 @@ pub(super) async fn identify(config: &mut ForgeConfig, admin: &Api) -> Result<()
     let (name, id) = name
         .zip(own["id"].as_u64())
         .ok_or_else(|| usage("the API names no account for the token").hint("check --forge and --api"))?;
-    (config.account, config.account_id) = (name.to_owned(), id);
+    config.account = name.to_owned();
+    config.account_id = id;
     if admin.get("/user").await?["id"] == id {
         return Err(usage("both tokens are of one account, so the relay could lift the protection")
             .hint("give the relay an account of its own"));

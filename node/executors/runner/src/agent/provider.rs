@@ -232,7 +232,8 @@ impl Provider {
         let mut state = self.state();
         let round = (assignment.facts.number, assignment.facts.state.last_branch);
         if state.round.replace(round) != Some(round) {
-            (state.quick_failures, state.paused_until) = (None, None);
+            state.quick_failures = None;
+            state.paused_until = None;
             state.asked.retain(|it| *it != assignment.id);
         }
     }

@@ -122,7 +122,8 @@ impl Meter {
         if reservation.is_settled {
             return Err(Denial::Journal("the program has ended".to_owned()));
         }
-        (reservation.sent, report.cost) = (Some(cost), cost);
+        reservation.sent = Some(cost);
+        report.cost = cost;
         if let Some(ledger) = &self.ledger
             && let Err(failure) = ledger(RunActV1::Reserve(report)).await
         {

@@ -16,7 +16,8 @@ async fn rejects_what_a_runner_hides_about_the_old_tests() {
         let new = world.commit(&[(path, text)], &[&old]);
         let mut check = unit_check();
         world.offer(&new);
-        (check.terms.test_paths, check.terms.old_tests_may_change) = (vec![Text::lossy("test_*")], may_change);
+        check.terms.test_paths = vec![Text::lossy("test_*")];
+        check.terms.old_tests_may_change = may_change;
         let [from, to] = [&old, &new].map(|it| hex::decode(it).expect("hex"));
         let mut signed = Some(Box::new(OldTestsV1 {
             paths_digest: check.changed_tests(&[path.to_owned()]).expect("a test path"),

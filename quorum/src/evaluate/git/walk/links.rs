@@ -98,7 +98,8 @@ impl Tree<'_> {
         let mut rest = path;
         while !rest.is_empty() {
             let (name, after) = rest.split_once('/').unwrap_or((rest, ""));
-            (at, rest) = (join(&at, name), after);
+            at = join(&at, name);
+            rest = after;
             let Some(Entry { mode, id }) = self.entry(&folder, name).await? else {
                 return Ok(FirstLink::Inside);
             };

@@ -99,7 +99,8 @@ impl Update<'_> {
 
     fn enter(&mut self, phase: RunPhase) -> Option<&mut Run> {
         let run = self.mission.work.run.as_mut()?;
-        (run.phase, run.since) = (phase, self.now);
+        run.phase = phase;
+        run.since = self.now;
         Some(run)
     }
 
@@ -144,7 +145,8 @@ impl Update<'_> {
             RunChange::AnswersClosed(_) => self.enter_stage(PanelStage::Choosing)?,
             RunChange::Chosen(verdict) => {
                 let progress = self.progress(0)?;
-                (progress.panel, progress.plan) = (None, Some(head));
+                progress.panel = None;
+                progress.plan = Some(head);
                 progress.stall = (*verdict != ReviewVerdict::Approve).then_some(Stall::Rejected);
             }
             RunChange::Reserved(service, meter) => {
@@ -170,7 +172,8 @@ impl Update<'_> {
     fn over_budget(&mut self, needed: u64) -> Option<()> {
         let head = self.event.head;
         let progress = self.progress(0)?;
-        (progress.stall, progress.needed) = (Some(Stall::OverBudget), Some(needed));
+        progress.stall = Some(Stall::OverBudget);
+        progress.needed = Some(needed);
         progress.remember(head);
         Some(())
     }
@@ -280,7 +283,10 @@ impl Update<'_> {
                 failed.restart();
             }
             let progress = self.progress(0)?;
-            (progress.runs, progress.stall, progress.panel, progress.needed) = (0, None, None, None);
+            progress.runs = 0;
+            progress.stall = None;
+            progress.panel = None;
+            progress.needed = None;
             progress.failed_tries.clear();
         }
         Some(())

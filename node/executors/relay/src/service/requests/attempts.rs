@@ -156,7 +156,8 @@ impl Attempts {
             }
             QueueChange::Dropped(_) | QueueChange::TooLarge(..) => {
                 let attempt = self.change(|it| it.is_of(id))?;
-                (attempt.intent, attempt.transaction) = (None, None);
+                attempt.intent = None;
+                attempt.transaction = None;
             }
             QueueChange::Ended(end) => self.change(|it| it.is_of(id))?.end = Some(*end),
             QueueChange::Built(..)
@@ -214,7 +215,8 @@ impl Attempts {
     /// Finds an attempt, and marks its page for an update.
     fn change(&mut self, is_meant: impl Fn(&Attempt) -> bool) -> Option<&mut Attempt> {
         let followed = self.0.values_mut().find(|it| it.attempts.iter().any(&is_meant))?;
-        (followed.is_over, followed.changed_at) = (false, Monotonic::now());
+        followed.is_over = false;
+        followed.changed_at = Monotonic::now();
         followed.attempts.iter_mut().rfind(|it| is_meant(it))
     }
 }

@@ -130,7 +130,8 @@ impl Page {
             if own.as_ref().is_none_or(|it| it.text.trim() != text) {
                 api.comment(number, own.map(|it| it.id), &text).await?;
             }
-            (self.comment, self.commented_at) = (text, Some(Monotonic::now()));
+            self.comment = text;
+            self.commented_at = Some(Monotonic::now());
         }
         Ok(())
     }
