@@ -9,7 +9,6 @@ mod child;
 mod copy;
 mod crew;
 mod ecosystem;
-mod gate;
 mod grow;
 mod guests;
 mod kinds;
@@ -45,17 +44,19 @@ use crate::found::provider::WORKER;
 use crate::services::binary;
 use kinds::{BRAIN, EFFECTOR, RELAY, RUNNER};
 use process::{POLL_INTERVAL, run_tool};
-use processes::{restart_runners, start_kinds};
 
 pub use child::{Child, stop_now};
 pub use kinds::nodes;
-pub use process::Process;
+pub use process::{Process, Program};
 #[cfg(feature = "host")]
 pub(crate) use processes::start_parties;
-pub use processes::{start, stop};
+pub use processes::{Processes, start, stop};
 
 /// How long `ready` waits for the trial of the check. A longer trial goes on afterwards.
 const TRIAL_WAIT: Duration = Duration::from_secs(20);
+
+/// How long `ready` waits for the service of a git gate.
+const GATE_WAIT: Duration = Duration::from_secs(10);
 
 /// Options of `redlatch dev`.
 #[derive(Args)]
@@ -97,12 +98,13 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     let _lock = lock(folder)?;
     crew::configure(folder, &crew)?;
     let binary = binary("redlatch-node")?;
-    let mut processes = start(folder)?;
+    let mut processes = Processes::new(folder);
+    processes.start()?;
     let ready = Duration::from_secs(arguments.ready_within);
     let mut trying = pin!(trial::try_own_check(folder, operator));
     // Has the verdict of the trial, if that has ended in time.
     let starting = async {
-        supervise_until_ready(&mut processes, folder, operator, ready).await?;
+        supervise_until_ready(&mut processes.started, folder, operator, ready).await?;
         check_builds(operator, &binary).await?;
         arguments.project.connect(folder).await?;
         if crew::is_service(folder, RUNNER.role) {
@@ -114,7 +116,7 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
             output::note("the trial goes on; its result follows here and in redlatch status");
         }
         let needs_dir = !arguments.record_in_clone();
-        print_running(folder, needs_dir, &processes, common.output).map(|_| tried)
+        print_running(folder, needs_dir, processes.all(), common.output).map(|_| tried)
     };
     let started = tokio::select! {
         biased;
@@ -124,15 +126,23 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     let mut all_ended = false;
     if let Ok(Some(tried)) = started {
         let trials = trial::finish(folder, operator, tried, trying);
-        all_ended = futures::future::select(pin!(watch(&mut processes)), pin!(trials)).await.factor_first().0;
+        let watching = watch(&mut processes.started);
+        all_ended = futures::future::select(pin!(watching), pin!(trials)).await.factor_first().0;
     }
-    output::note(&format!("stopping {} processes", processes.len()));
-    stop(&mut processes).await;
+    output::note(&format!("stopping {} processes", processes.all().len()));
+    processes.stop().await;
     output::note("stopped");
     started.map(|_| u8::from(all_ended))
 }
 
 impl DevArguments {
+    /// Creates the organism as `redlatch dev` does, but starts nothing. [`Processes`] can then run it.
+    pub fn create(&self) -> Result<(), Failure> {
+        let crew = self.crew.members(&self.folder, &environment::text)?;
+        self.make_or_check(&crew, &Common::of_folder(&self.folder))?;
+        crew::configure(&self.folder, &crew)
+    }
+
     /// Creates the organism, or refuses the options that cannot change the existing one. Returns whether it is new.
     fn make_or_check(&self, crew: &[crew::Member], operator: &Common) -> Result<bool, Failure> {
         let folder = &self.folder;
@@ -166,7 +176,7 @@ impl DevArguments {
     async fn add_services(
         &self,
         actions: Option<&Path>,
-        processes: &mut Vec<Process>,
+        processes: &mut Processes,
         operator: &Common,
     ) -> Result<(), Failure> {
         let folder = &self.folder;
@@ -179,9 +189,9 @@ impl DevArguments {
         if self.brain {
             brain::add(folder, operator).await?;
         }
-        processes.extend(start_kinds(folder, &[RELAY, EFFECTOR, BRAIN])?);
-        gate::start(folder, processes, operator).await?;
-        if let Some(process) = processes.iter_mut().find(|it| self.brain && it.role == BRAIN.role) {
+        processes.start_kinds(&[RELAY, EFFECTOR, BRAIN])?;
+        processes.start_gates(operator, GATE_WAIT).await?;
+        if let Some(process) = processes.started.iter_mut().find(|it| self.brain && it.role == BRAIN.role) {
             process.until_ready(Duration::from_secs(self.ready_within)).await?;
             brain::announce(folder, process)?;
         }
@@ -193,7 +203,7 @@ impl DevArguments {
         &self,
         is_new: bool,
         crew: &[crew::Member],
-        processes: &mut Vec<Process>,
+        processes: &mut Processes,
         operator: &Common,
     ) -> Result<(), Failure> {
         let folder = &self.folder;
@@ -206,7 +216,7 @@ impl DevArguments {
         let mut files =
             if is_new { Vec::new() } else { grow::change_sandboxes(folder, &self.project, check.as_ref())? };
         files.extend(crew::admit_new(folder, crew, operator).await?);
-        restart_runners(folder, &files, processes, ready).await?;
+        processes.restart_runners(&files, ready).await?;
         let Some(check) = check.filter(|it| it.ci.is_none()) else { return Ok(()) };
         let branch = client.default_branch(&rules, Some(&check.repository));
         crew::write_brief(folder, branch.trim_start_matches("refs/heads/"), &check.command)?;
@@ -388,10 +398,12 @@ fn print_running(
             let next = crew::next_commands(&absolute, needs_dir);
             return format!("{table}\nready; Ctrl-C stops all processes. In another terminal, in your clone:\n{next}");
         }
-        let next = match processes.iter().any(|it| it.role == "runner") {
-            true if needs_dir => format!("commit in your clone, and run `redlatch --dir {} land`", absolute.display()),
-            true => "commit in your clone, and run `redlatch land`".to_owned(),
-            false => format!("try `redlatch --dir {} status`", folder.display()),
+        let next = if processes.iter().all(|it| it.role != RUNNER.role) {
+            format!("try `redlatch --dir {} status`", folder.display())
+        } else if needs_dir {
+            format!("commit in your clone, and run `redlatch --dir {} land`", absolute.display())
+        } else {
+            "commit in your clone, and run `redlatch land`".to_owned()
         };
         format!("{table}\nready; {next}. Ctrl-C stops all processes.\n")
     })

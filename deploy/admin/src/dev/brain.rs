@@ -15,7 +15,7 @@ use redlatch_types::records::ActorKind;
 use super::grow;
 use super::kinds::{BRAIN, ProcessKind, RUNNER, configurations};
 use super::process::{Process, run_tool};
-use super::processes::restart_runners;
+use super::processes::Processes;
 use crate::found::provider::WORKER;
 
 /// Admits a brain, unless the organism has one. Lets it serve all paths of each repository that has no served paths.
@@ -47,14 +47,10 @@ pub(super) fn announce(folder: &Path, brain: &Process) -> Result<(), Failure> {
 }
 
 /// Gives the address of a running brain to each worker that names no brain, and restarts these workers.
-pub(super) async fn connect_workers(
-    folder: &Path,
-    processes: &mut Vec<Process>,
-    ready: Duration,
-) -> Result<(), Failure> {
-    let Some(brain) = processes.iter().find(|it| it.role == BRAIN.role) else { return Ok(()) };
+pub(super) async fn connect_workers(folder: &Path, processes: &mut Processes, ready: Duration) -> Result<(), Failure> {
+    let Some(brain) = processes.all().iter().find(|it| it.role == BRAIN.role) else { return Ok(()) };
     let files = write_address(folder, &RUNNER, brain.address("clients")?, is_worker)?;
-    restart_runners(folder, &files, processes, ready).await
+    processes.restart_runners(&files, ready).await
 }
 
 fn is_worker(settings: &toml::Table) -> bool {

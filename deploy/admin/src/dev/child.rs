@@ -1,4 +1,4 @@
-//! A process that `redlatch dev` or a benchmark has started, with its log and pid file.
+//! A process that `redlatch dev`, the demo, a benchmark or a chaos run has started, with its log and pid file.
 
 use std::ffi::OsString;
 use std::fs::{File, OpenOptions};
@@ -34,6 +34,7 @@ pub struct Child {
     pid_file: PathBuf,
     /// Its exit status, once it has ended.
     ended: Option<String>,
+    has_ignored_stop: bool,
 }
 
 impl Child {
@@ -66,7 +67,7 @@ impl Child {
         let pid = process.id().unwrap_or(0);
         let pid_file = folder.join("run").join(format!("{name}.pid"));
         file::replace_file(&pid_file, format!("{pid}\n").as_bytes(), Access::Public)?;
-        Ok(Child { process, pid, log, pid_file, ended: None })
+        Ok(Child { process, pid, log, pid_file, ended: None, has_ignored_stop: false })
     }
 
     /// The id of the process.
@@ -77,6 +78,11 @@ impl Child {
     /// The file that has its output.
     pub fn log(&self) -> &Path {
         &self.log
+    }
+
+    /// Whether the process was killed because it did not stop when asked.
+    pub fn has_ignored_stop(&self) -> bool {
+        self.has_ignored_stop
     }
 
     /// The exit status, or `None` while the process runs.
@@ -137,6 +143,7 @@ impl Child {
     pub async fn wait_or_kill(&mut self) {
         if world::timeout(DRAIN_TIMEOUT, self.process.wait()).await.is_err() {
             output::note(&format!("process {} did not stop when asked; killing it", self.pid));
+            self.has_ignored_stop = true;
             self.kill().await;
         }
         self.update_status();

@@ -260,10 +260,12 @@ impl Folder<'_> {
         } else {
             return None;
         };
-        match self.has("manage.py") && !self.has("pytest.ini") && at(&project, "tool.pytest").is_none() {
-            true => commands(setup, ".venv/bin/python manage.py test -v 2"),
-            false if !self.has_python_tests() => commands(setup, ""),
-            false => commands(setup, ".venv/bin/python -m pytest"),
+        if self.has("manage.py") && !self.has("pytest.ini") && at(&project, "tool.pytest").is_none() {
+            commands(setup, ".venv/bin/python manage.py test -v 2")
+        } else if self.has_python_tests() {
+            commands(setup, ".venv/bin/python -m pytest")
+        } else {
+            commands(setup, "")
         }
     }
 

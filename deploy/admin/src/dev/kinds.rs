@@ -69,6 +69,21 @@ pub fn nodes(folder: &Path) -> Result<BTreeMap<String, PathBuf>, Failure> {
     configurations(folder, &PROCESS_KINDS[0])
 }
 
+/// The kind and the configuration file of the process with this name.
+pub(super) fn find(folder: &Path, name: &str) -> Result<(ProcessKind, PathBuf), Failure> {
+    // A relay and an effector also have the file of a gate, so the gate comes last.
+    for kind in PROCESS_KINDS.into_iter().chain([RELAY, EFFECTOR, BRAIN, GATE]) {
+        if let Some(file) = configurations(folder, &kind)?.remove(name) {
+            return Ok((kind, file));
+        }
+    }
+    Err(no_process(name))
+}
+
+pub(super) fn no_process(name: &str) -> Failure {
+    Failure::new(ExitCode::Error, format!("no process is named {name}"))
+}
+
 /// Names and configuration files of all processes of one kind.
 pub(super) fn configurations(folder: &Path, kind: &ProcessKind) -> Result<BTreeMap<String, PathBuf>, Failure> {
     let folder_of_kind = folder.join(kind.place);

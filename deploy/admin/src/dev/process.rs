@@ -14,7 +14,7 @@ use redlatch_terminal::output;
 use tokio::process::Command;
 
 use super::child::Child;
-use super::kinds::{EFFECTOR, GATE_FILE, ProcessKind, repository};
+use super::kinds::{self, EFFECTOR, GATE_FILE, ProcessKind, repository};
 use crate::found::configs::{BRAIN_FILE, EFFECTOR_FILE, FORGE_FILE};
 use crate::found::provider::{REVIEWER, WORKER};
 use crate::services::{binary, page};
@@ -115,13 +115,44 @@ impl Process {
     }
 }
 
+/// How to run one process of an organism, for a caller that runs it inside another command.
+pub struct Program {
+    binary: PathBuf,
+    /// Its configuration file.
+    pub file: PathBuf,
+    folder: PathBuf,
+}
+
+impl Program {
+    /// The program of the process with this name, in the organism in `folder`.
+    ///
+    /// # Errors
+    /// [`Failure`] if the organism has no such process, or if its executable is missing.
+    pub fn find(folder: &Path, name: &str) -> Result<Program, Failure> {
+        let (kind, file) = kinds::find(folder, name)?;
+        let binary = binary(kind.binary).map_err(|it| it.hint("install all programs of redlatch into one folder"))?;
+        Ok(Program { binary, file, folder: folder.to_owned() })
+    }
+
+    /// Appends the executable and its arguments to a command such as `ip netns exec n1`.
+    pub fn append_to(&self, wrapper: &mut Command) -> Result<(), Failure> {
+        configure(wrapper.arg(&self.binary), &self.file, &self.folder)
+    }
+}
+
 /// Starts an executable of redlatch with its configuration file.
 fn start_child(name: &str, binary: &Path, file: &Path, folder: &Path) -> Result<Child, Failure> {
+    let mut command = Command::new(binary);
+    configure(&mut command, file, folder)?;
+    Child::start(name, command, folder)
+}
+
+/// Sets the arguments and the current folder of the process with this configuration file.
+fn configure(command: &mut Command, file: &Path, folder: &Path) -> Result<(), Failure> {
     let file = std::path::absolute(file).map_err(|error| {
         let text = format!("cannot find {}: {error}", file.display());
         Failure::new(ExitCode::Error, text)
     })?;
-    let mut command = Command::new(binary);
     // Start in the folder of the file, so that relative paths in it mean the same files everywhere.
     command.current_dir(file.parent().unwrap_or(folder));
     match file.file_name().and_then(|it| it.to_str()) {
@@ -133,7 +164,7 @@ fn start_child(name: &str, binary: &Path, file: &Path, folder: &Path) -> Result<
         Some(BRAIN_FILE) => command.args(["serve", "--config"]).arg(&file),
         _ => command.arg("--config").arg(&file),
     };
-    Child::start(name, command, folder)
+    Ok(())
 }
 
 /// Reads the `[listen]` section of a configuration file. The process itself checks the rest.

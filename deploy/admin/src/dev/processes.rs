@@ -1,29 +1,122 @@
-//! Starts and stops the processes of a development organism.
+//! The handle for the processes of a development organism: starts, awaits, kills, restarts and stops them by name.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
-use redlatch_terminal::check_not_copied;
+use redlatch_terminal::{Common, check_not_copied};
 
 use super::child;
-use super::kinds::{PROCESS_KINDS, ProcessKind, RUNNER, configurations};
-use super::process::Process;
+use super::kinds::{GATE, PROCESS_KINDS, ProcessKind, RUNNER, configurations, no_process, repository};
+use super::process::{POLL_INTERVAL, Process};
 
-/// Starts the runners, workers and reviewers with these configuration files again.
-pub(super) async fn restart_runners(
-    folder: &Path,
-    files: &[PathBuf],
-    processes: &mut Vec<Process>,
-    ready: Duration,
-) -> Result<(), Failure> {
-    for (name, file) in configurations(folder, &RUNNER)?.into_iter().filter(|(_, it)| files.contains(it)) {
-        stop(&mut Vec::from_iter(processes.extract_if(.., |it| it.file == file))).await;
-        let mut process = Process::start(&RUNNER, &name, &file, folder)?;
-        process.until_ready(ready).await?;
-        processes.push(process);
+/// The processes of one development organism. Dropping this value kills them.
+pub struct Processes {
+    folder: PathBuf,
+    pub(super) started: Vec<Process>,
+}
+
+impl Processes {
+    /// A handle for the organism in `folder`. Starts nothing.
+    pub fn new(folder: &Path) -> Processes {
+        Processes { folder: folder.to_owned(), started: Vec::new() }
     }
-    Ok(())
+
+    /// Starts the nodes, the verifiers, the actuator, the sentinel and the runners. Does not wait for them.
+    pub fn start(&mut self) -> Result<(), Failure> {
+        self.start_kinds(&PROCESS_KINDS)
+    }
+
+    pub(super) fn start_kinds(&mut self, kinds: &[ProcessKind]) -> Result<(), Failure> {
+        self.started.extend(start_kinds(&self.folder, kinds)?);
+        Ok(())
+    }
+
+    /// Starts the service of each git gate that has its repository in the organism's folder. Waits at most `within` for
+    /// each service to carry the landing queue. Until it does, agents land by themselves.
+    pub async fn start_gates(&mut self, operator: &Common, within: Duration) -> Result<(), Failure> {
+        for (name, file) in configurations(&self.folder, &GATE)? {
+            if repository(&file, &self.folder).is_none() {
+                continue;
+            }
+            self.started.push(Process::start(&GATE, &name, &file, &self.folder)?);
+            let client = operator.client("operator")?;
+            let begun = Monotonic::now();
+            while begun.elapsed() < within && client.queue().await.is_ok_and(|it| !it.carriers.contains(&name)) {
+                world::sleep(POLL_INTERVAL).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// All processes in the order of their start, including those that have ended.
+    pub fn all(&self) -> &[Process] {
+        &self.started
+    }
+
+    /// The process with this name.
+    pub fn get(&self, name: &str) -> Option<&Process> {
+        self.started.iter().find(|it| it.name == name)
+    }
+
+    fn index_of(&self, name: &str) -> Result<usize, Failure> {
+        self.started.iter().position(|it| it.name == name).ok_or_else(|| no_process(name))
+    }
+
+    /// Waits until every process is ready.
+    ///
+    /// # Errors
+    /// [`Failure`] if a process ends, or is not ready `within` this time.
+    pub async fn until_ready(&mut self, within: Duration) -> Result<(), Failure> {
+        for process in &mut self.started {
+            process.until_ready(within).await?;
+        }
+        Ok(())
+    }
+
+    /// Kills a process without warning, and waits until it has ended.
+    ///
+    /// # Errors
+    /// [`Failure`] if no process has this name.
+    pub async fn kill(&mut self, name: &str) -> Result<(), Failure> {
+        let index = self.index_of(name)?;
+        self.started[index].child.kill().await;
+        Ok(())
+    }
+
+    /// Starts a killed process again with its data, and waits until it is ready.
+    ///
+    /// # Errors
+    /// [`Failure`] if no process has this name, or if the process is not ready `within` this time.
+    pub async fn restart(&mut self, name: &str, within: Duration) -> Result<(), Failure> {
+        let index = self.index_of(name)?;
+        let process = &mut self.started[index];
+        process.restart(&self.folder)?;
+        process.until_ready(within).await
+    }
+
+    /// Starts the runners, workers and reviewers with these configuration files. Stops the running ones first.
+    pub(super) async fn restart_runners(&mut self, files: &[PathBuf], within: Duration) -> Result<(), Failure> {
+        for (name, file) in configurations(&self.folder, &RUNNER)?.into_iter().filter(|(_, it)| files.contains(it)) {
+            stop(&mut Vec::from_iter(self.started.extract_if(.., |it| it.file == file))).await;
+            let mut process = Process::start(&RUNNER, &name, &file, &self.folder)?;
+            process.until_ready(within).await?;
+            self.started.push(process);
+        }
+        Ok(())
+    }
+
+    /// Asks all processes to stop, and waits until they have ended. Kills those that take too long.
+    pub async fn stop(&mut self) {
+        stop(&mut self.started).await;
+    }
+
+    /// Like [`Processes::stop`], for destructors. Blocks the thread.
+    pub fn stop_now(&mut self) {
+        child::stop_now(self.started.iter_mut().map(|it| &mut it.child).collect());
+    }
 }
 
 /// Starts all processes of the organism in `folder`.
@@ -41,7 +134,7 @@ pub async fn stop(processes: &mut [Process]) {
     child::stop(processes.iter_mut().map(|it| &mut it.child).collect()).await;
 }
 
-pub(super) fn start_kinds(folder: &Path, kinds: &[ProcessKind]) -> Result<Vec<Process>, Failure> {
+fn start_kinds(folder: &Path, kinds: &[ProcessKind]) -> Result<Vec<Process>, Failure> {
     let mut processes = Vec::new();
     for kind in kinds {
         for (name, file) in configurations(folder, kind)? {

@@ -11,7 +11,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use redlatch_admin::dev::{self, Process};
+use redlatch_admin::dev::{self, Process, Processes};
 use redlatch_admin::found::init::{self, Shape};
 use redlatch_base::exit::ExitCode;
 use redlatch_base::waiting::waiting_for;
@@ -33,7 +33,7 @@ const TICKS_PER_SECOND: f64 = 100.0;
 
 /// A development organism that this command has made and started. Dropping it stops and deletes everything.
 pub(super) struct Organism {
-    processes: Vec<Process>,
+    processes: Processes,
     folder: PathBuf,
     /// Contains the organism's folder, and is deleted after the processes have stopped.
     _temporary: TempDir,
@@ -69,7 +69,8 @@ impl Organism {
         let folder = temporary.path().join("organism");
         output::note(&format!("starting an organism in {}", folder.display()));
         init::make(&folder, shape)?;
-        let mut organism = Organism { processes: dev::start(&folder)?, folder, _temporary: temporary };
+        let mut organism = Organism { processes: Processes::new(&folder), folder, _temporary: temporary };
+        organism.processes.start()?;
         organism.until_ready().await?;
         organism.until_quorum_key().await?;
         Ok(organism)
@@ -80,12 +81,8 @@ impl Organism {
     /// # Errors
     /// [`Failure`] if a process ends or takes too long.
     pub(super) async fn until_ready(&mut self) -> Result<(), Failure> {
-        for process in &mut self.processes {
-            let ready = process.until_ready(READY_TIMEOUT).await;
-            // The hint names a log, which is deleted with the folder.
-            ready.map_err(|it| Failure { hint: None, ..it })?;
-        }
-        Ok(())
+        // The hint names a log, which is deleted with the folder.
+        self.processes.until_ready(READY_TIMEOUT).await.map_err(|it| Failure { hint: None, ..it })
     }
 
     /// Waits until the verifiers have created their common key. Before that, they cannot decide.
@@ -111,7 +108,7 @@ impl Organism {
 
     /// Names of all processes: `n1`, `n2`, `n3`, `v1` to `v4`, `actuator`, `sentinel`.
     pub(super) fn names(&self) -> Vec<String> {
-        self.processes.iter().map(|it| it.name.clone()).collect()
+        self.processes.all().iter().map(|it| it.name.clone()).collect()
     }
 
     /// The organism's folder, for `--dir`.
@@ -121,8 +118,7 @@ impl Organism {
 
     /// The log of a process. Empty if it has none.
     pub(super) fn log(&self, name: &str) -> String {
-        let process = self.processes.iter().find(|it| it.name == name);
-        process.and_then(|it| std::fs::read_to_string(it.child.log()).ok()).unwrap_or_default()
+        self.processes.get(name).and_then(|it| std::fs::read_to_string(it.child.log()).ok()).unwrap_or_default()
     }
 
     /// Stops the execution of processes until [`Organism::resume`].
@@ -153,7 +149,7 @@ impl Organism {
     }
 
     fn named(&self, names: &[&str]) -> impl Iterator<Item = &Process> {
-        let processes = self.processes.iter();
+        let processes = self.processes.all().iter();
         processes.filter(move |it| names.contains(&it.name.as_str()))
     }
 
@@ -162,8 +158,7 @@ impl Organism {
     /// # Errors
     /// [`Failure`] if no process has this name.
     pub(super) async fn kill(&mut self, name: &str) -> Result<(), Failure> {
-        self.process(name)?.child.kill().await;
-        Ok(())
+        self.processes.kill(name).await
     }
 
     /// Starts a killed process again with its data. Returns the time until it is ready.
@@ -171,25 +166,17 @@ impl Organism {
     /// # Errors
     /// [`Failure`] if no process has this name, or if it does not become ready.
     pub(super) async fn restart(&mut self, name: &str) -> Result<Duration, Failure> {
-        let folder = self.folder.clone();
-        let process = self.process(name)?;
         let begun = Monotonic::now();
-        process.restart(&folder)?;
-        process.until_ready(READY_TIMEOUT).await?;
+        self.processes.restart(name, READY_TIMEOUT).await?;
         Ok(begun.elapsed())
     }
 
     /// Starts all processes again, together with those that were admitted since the start.
     pub(super) async fn restart_all(&mut self) -> Result<(), Failure> {
-        dev::stop(&mut self.processes).await;
-        self.processes = dev::start(&self.folder)?;
+        self.processes.stop().await;
+        self.processes = Processes::new(&self.folder);
+        self.processes.start()?;
         self.until_ready().await
-    }
-
-    fn process(&mut self, name: &str) -> Result<&mut Process, Failure> {
-        let mut processes = self.processes.iter_mut();
-        let found = processes.find(|it| it.name == name);
-        found.ok_or_else(|| Failure::new(ExitCode::Error, format!("no process is named {name}")))
     }
 
     /// Processor time that the processes have used since their start, in user and system mode. Includes programs that
@@ -201,23 +188,19 @@ impl Organism {
 
     /// Memory that a process has in RAM. 0 if it does not run.
     pub(super) fn resident_bytes(&self, name: &str) -> u64 {
-        let mut processes = self.processes.iter();
-        let process = processes.find(|it| it.name == name);
-        process.map_or(0, |it| resident_bytes(it.child.pid()))
+        self.processes.get(name).map_or(0, |it| resident_bytes(it.child.pid()))
     }
 
     /// Disk space that the data folder of a process takes.
     pub(super) fn disk_bytes(&self, name: &str) -> u64 {
-        let mut processes = self.processes.iter();
-        let process = processes.find(|it| it.name == name);
-        process.map_or(0, |it| disk_bytes(&it.file.with_file_name("data")))
+        self.processes.get(name).map_or(0, |it| disk_bytes(&it.file.with_file_name("data")))
     }
 }
 
 impl Drop for Organism {
     fn drop(&mut self) {
         output::note("stopping the benchmark's organism and deleting its folder");
-        dev::stop_now(self.processes.iter_mut().map(|it| &mut it.child).collect());
+        self.processes.stop_now();
     }
 }
 

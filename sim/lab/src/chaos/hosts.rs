@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use redlatch_admin::dev::Child;
+use redlatch_admin::dev::{Child, Program};
 use redlatch_admin::found::init::{self, Shape};
 use redlatch_base::file::{self, Access};
 use redlatch_base::world::{self, Monotonic};
@@ -40,9 +40,7 @@ command = """echo '{"verdict": "APPROVE", "summary": "a drill"}'"""
 pub(super) struct Hosts(Mutex<BTreeMap<String, Host>>);
 
 struct Host {
-    program: PathBuf,
-    /// Words without spaces.
-    arguments: String,
+    program: Program,
     disk: PathBuf,
     /// `None` while a fault keeps the service down.
     service: Option<Child>,
@@ -208,37 +206,10 @@ impl Hosts {
 
 impl Host {
     fn of(name: &str) -> Result<Host, Failure> {
-        let (role, place) = match name {
-            GATE | EFFECTOR => (GATE, format!("clients/{name}")),
-            RUNNER | REVIEWER => (RUNNER, format!("clients/{name}")),
-            SENTINEL | ACTUATOR => (name, name.to_owned()),
-            _ if name.starts_with('n') => ("node", format!("nodes/{name}")),
-            _ => ("verifier", format!("verifiers/{name}")),
-        };
-        let config = format!("--config {FOLDER}/{place}/{role}.toml");
-        let (program, arguments, disk) = match name {
-            GATE => ("redlatch".to_owned(), format!("{config} gate watch --repo {REPOSITORY}"), "state"),
-            EFFECTOR => ("redlatch".to_owned(), format!("{config} effect serve"), "state"),
-            RUNNER | REVIEWER => (
-                "redlatch-runner".to_owned(),
-                format!("{config} --set repositories.demo=ssh://gate{REPOSITORY}"),
-                "state",
-            ),
-            _ => (format!("redlatch-{role}"), config, "data"),
-        };
-        let program = system::sibling(&program)?;
-        if !program.is_file() {
-            let failure = failed(format!("no executable {}", program.display()));
-            return Err(failure.hint("install all programs of redlatch into one folder"));
-        }
-        Ok(Host {
-            program,
-            arguments,
-            disk: Path::new(FOLDER).join(place).join(disk),
-            service: None,
-            ended: None,
-            wrapper: String::new(),
-        })
+        let program = Program::find(Path::new(FOLDER), name)?;
+        let is_client = [GATE, EFFECTOR, RUNNER, REVIEWER].contains(&name);
+        let disk = program.file.with_file_name(if is_client { "state" } else { "data" });
+        Ok(Host { program, disk, service: None, ended: None, wrapper: String::new() })
     }
 
     fn has_ended(&mut self, name: &str) -> bool {
@@ -248,10 +219,12 @@ impl Host {
 
     fn start(&mut self, name: &str, more: &str) -> Result<(), Failure> {
         let mut command = system::command(&format!("{} {}", network::on(name), self.wrapper));
-        command.arg(&self.program).args(self.arguments.split_whitespace());
+        self.program.append_to(&mut command)?;
+        if [RUNNER, REVIEWER].contains(&name) {
+            command.arg("--set").arg(format!("repositories.demo=ssh://gate{REPOSITORY}"));
+        }
         command.args(more.split_whitespace());
         command.envs(ssh_variables());
-        command.current_dir(self.disk.parent().unwrap_or(&self.disk));
         self.service = Some(Child::start(name, command, Path::new(FOLDER))?);
         self.ended = None;
         Ok(())

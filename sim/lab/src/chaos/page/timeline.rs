@@ -36,7 +36,8 @@ pub(super) fn draw(report: &ChaosReport) -> Markup {
                 text.time x=(x(Decimal(ms))) y=(BOTTOM + 20.0) { (clock(ms)) }
             }
             @for (number, fault) in (1..).zip(&report.faults) {
-                @let (from, to) = (x(fault.begun_at_ms), x(fault.ended_at_ms));
+                @let from = x(fault.begun_at_ms);
+                @let to = x(fault.ended_at_ms);
                 rect.shade x=(from) y=(FAULTS_TOP) width=(round(to - from)) height=(BOTTOM - FAULTS_TOP) {}
                 (bar("fault", (from, to), FAULTS_TOP, &number.to_string(), &format!("{}: {}", fault.kind, fault.description)))
             }
