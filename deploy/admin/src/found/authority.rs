@@ -110,7 +110,8 @@ pub(crate) fn request(identity: &PeerIdentity, key: &KeyPair) -> Result<String, 
 
 fn set_validity(params: &mut CertificateParams, (first, last): (u64, u64)) {
     let at = |ms: u64| date_time_ymd(1970, 1, 1) + Duration::from_secs(ms / 1_000);
-    (params.not_before, params.not_after) = (at(first), at(last));
+    params.not_before = at(first);
+    params.not_after = at(last);
 }
 
 /// Like [`params_of`], with a common name. An issuer must have a name, and authorities expect one in a request.

@@ -207,7 +207,8 @@ impl Client {
         let mut client = self.clone();
         let followed = locked(&self.followed).clone();
         if let Some(Followed { at, rosters, nodes }) = followed {
-            (client.rosters, client.nodes) = (rosters, nodes);
+            client.rosters = rosters;
+            client.nodes = nodes;
             if at.elapsed() < age_max {
                 return Ok(client);
             }

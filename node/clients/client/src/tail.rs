@@ -78,7 +78,8 @@ impl Tail {
                 Some(stream) => stream,
                 None => match self.nodes.journal(self.next, self.follow, left).await {
                     Ok(stream) => {
-                        (self.last_message, silence) = (Monotonic::now(), None);
+                        self.last_message = Monotonic::now();
+                        silence = None;
                         self.stream.insert(stream)
                     }
                     Err(error @ CallError::Unavailable(_)) => {

@@ -32,8 +32,7 @@ use redlatch_types::{Bytes, Canonical, Digest, Name};
 use rustix::process::Pid;
 
 use crate::answer::Attested;
-pub(crate) use crate::checkout;
-use crate::checkout::source;
+use crate::checkout::{self, source};
 use crate::client::{Client, Signer, random};
 use crate::environment;
 use crate::failure::{Failure, Unsuccessful, failed};

@@ -124,7 +124,8 @@ impl Client {
         self.await_call(intent, wait).await.map(marked).map_err(|mut it| {
             it.answer = it.answer.map(|called| Box::new(marked(*called)));
             // A repeat without this id may be a second call.
-            (it.failure.event_id, it.failure.is_repeat) = (Some(event_id), call.event_id == Some(event_id));
+            it.failure.event_id = Some(event_id);
+            it.failure.is_repeat = call.event_id == Some(event_id);
             it
         })
     }
@@ -326,7 +327,8 @@ pub(crate) fn called(report: &IntentReport) -> Called {
         .find(|it| matches!(it.leaf.event_view, EventView::EffectReported { .. } | EventView::EffectResolved { .. }));
     match reported.map(|it| (it.proven, &it.leaf.event_view)) {
         Some((true, EventView::EffectReported { outcome, detail, exit_code, output_digest, .. })) => {
-            (called.exit_code, called.output_digest) = (*exit_code, output_digest.clone());
+            called.exit_code = *exit_code;
+            called.output_digest = output_digest.clone();
             // After a stop with a rollback, the state is about that.
             if *outcome == called.state {
                 called.detail.clone_from(detail);

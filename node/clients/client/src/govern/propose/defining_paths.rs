@@ -123,7 +123,8 @@ fn named_files(command: &str) -> Vec<String> {
                 files.push(environment.map_or(word, |it| it.0).to_owned());
             }
             let is_tool = SETTINGS.iter().any(|it| lists(it.0, program(word)));
-            (previous, tool) = (word, tool.or(is_tool.then(|| program(word))));
+            previous = word;
+            tool = tool.or(is_tool.then(|| program(word)));
         }
     }
     let changes_folder = words(command).any(|it| lists("cd pushd -C", it));

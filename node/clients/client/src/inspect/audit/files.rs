@@ -71,7 +71,8 @@ pub(super) fn verify(
             if let Some(size) = file.size {
                 // Git prints a newline before and after each content.
                 let (framed, after) = rest.split_at_checked(size + 2).ok_or(GitError::Unreadable("cat-file"))?;
-                (content, rest) = (&framed[1..=size], after);
+                content = &framed[1..=size];
+                rest = after;
             }
             each(file, checker.check(&file.path, content));
         }

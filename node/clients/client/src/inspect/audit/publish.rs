@@ -76,7 +76,8 @@ impl Publisher {
         if self.scan.source != source {
             let stored = file::read_file(&path).ok().and_then(|it| serde_json::from_slice::<Scan>(&it).ok());
             self.scan = stored.filter(|it| it.source == source).unwrap_or(Scan { source, ..Scan::default() });
-            (self.saved, self.complete) = (self.scan.next, None);
+            self.saved = self.scan.next;
+            self.complete = None;
         }
         let mut tail = Tail::until_end(&client.nodes, self.scan.next);
         loop {
@@ -147,7 +148,9 @@ impl Publisher {
             .policy(&read_policy(client.policy_file())?)
             .map_err(|it| Failure::usage(it.to_string()))?;
         if self.policy.as_ref() != Some(&policy) {
-            (self.policy, self.valid, self.complete) = (Some(policy.clone()), BTreeSet::new(), None);
+            self.policy = Some(policy.clone());
+            self.valid = BTreeSet::new();
+            self.complete = None;
         }
         // Read the ref before the journal. Otherwise the newer receipts of a second relay would look foreign.
         let mut head = read_ref(gated)?;

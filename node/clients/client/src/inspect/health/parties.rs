@@ -59,7 +59,9 @@ impl Party {
     /// Records a fault, unless the party already is down.
     fn fault(&mut self, condition: Condition, state: &str, note: &str) {
         if !self.is_down() {
-            (self.condition, self.state, self.note) = (condition, state.into(), note.into());
+            self.condition = condition;
+            self.state = state.into();
+            self.note = note.into();
         }
     }
 }

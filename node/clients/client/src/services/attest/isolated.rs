@@ -438,7 +438,8 @@ impl<'a> Workspace<'a> {
             run.log.extend(lines.bytes());
             self.all_hosts.record(&hosts.traffic());
         }
-        (found.log_digest, found.log_bytes) = (Digest::of(&run.log), run.log.len() as u64);
+        found.log_digest = Digest::of(&run.log);
+        found.log_bytes = run.log.len() as u64;
         if let Some(end) = setup_end {
             end.add_to(&mut found.findings);
         }

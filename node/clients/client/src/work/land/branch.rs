@@ -152,12 +152,14 @@ pub(super) fn is_slip<'a>(name: &str, default: &str, remotes: impl Iterator<Item
     while let ([a, typed_rest @ ..], [b, meant_rest @ ..]) = (typed, meant)
         && a == b
     {
-        (typed, meant) = (typed_rest, meant_rest);
+        typed = typed_rest;
+        meant = meant_rest;
     }
     while let ([typed_rest @ .., a], [meant_rest @ .., b]) = (typed, meant)
         && a == b
     {
-        (typed, meant) = (typed_rest, meant_rest);
+        typed = typed_rest;
+        meant = meant_rest;
     }
     let is_one_edit = match (typed, meant) {
         ([] | [_], [] | [_]) => true,

@@ -122,7 +122,8 @@ async fn next(client: &Client, given: Option<MissionNumber>) -> Result<NextStep,
     });
     let wait = waiting::fetch(client, &facts.summary, &facts.state, &rules).await;
     if answer.next == "run" && !wait.deciders.is_empty() {
-        (answer.who, answer.command) = (wait.deciders.clone(), wait.command.clone());
+        answer.who = wait.deciders.clone();
+        answer.command = wait.command.clone();
     }
     answer.waiting = Some(wait);
     Ok(answer)

@@ -181,7 +181,8 @@ impl LogCursor {
             fresh.iter().rposition(|it| *it == b'\n').map_or(0, |it| it + 1)
         };
         let gap = logs::gap(start - self.shown);
-        (self.shown, self.received) = (start.saturating_add(length as u64), total);
+        self.shown = start.saturating_add(length as u64);
+        self.received = total;
         gap + &String::from_utf8_lossy(&fresh[..length])
     }
 }

@@ -63,7 +63,8 @@ pub(super) async fn drive(client: &Client, mission: MissionNumber, request: &New
         }
         if shown != text {
             client.reporter().notice(text.clone());
-            (shown, pause) = (text, POLL_INTERVALS[0]);
+            shown = text;
+            pause = POLL_INTERVALS[0];
         }
         world::sleep(pause).await;
         pause = (pause * 5 / 4).min(POLL_INTERVALS[1]);
