@@ -131,7 +131,8 @@ pub(crate) async fn coordinate<E: Engine>(context: Arc<NodeContext<E>>, parties:
             stop_ended_ballots(&context, &mut running);
             start_due_steps(&context, &parties, (&mut running, &mut paused), &wake);
             advice.start_due(&context, &parties);
-            context.raft.read(|state| hints.take_due(&state.authority)).iter().for_each(|it| parties.prefetch(it));
+            let due_hints = context.raft.read(|state| hints.take_due(&state.authority));
+            due_hints.iter().for_each(|hint| parties.prefetch(hint));
         } else if !running.is_empty() || !paused.is_empty() || !advice.is_empty() {
             advice.stop();
             running.values().for_each(|it| it.task.abort());
@@ -252,10 +253,8 @@ fn due(authority: &Authority, support: &Support) -> BTreeMap<IntentDigest, Due> 
     let live = authority.unfinished_intents().filter(|(_, it)| !(is_refused && it.intent.action.is_external()));
     live.filter_map(|(digest, it)| {
         let due = match &it.stage {
-            IntentStage::Frozen => {
-                let alive = it.intent.expires_at > now;
-                alive.then(|| decision_step(authority, support, digest, &it.intent))?
-            }
+            IntentStage::Frozen if it.intent.expires_at <= now => None,
+            IntentStage::Frozen => decision_step(authority, support, digest, &it.intent),
             IntentStage::Authorized(_) | IntentStage::InTransaction(_) => decided_step(authority, digest),
         };
         Some((*digest, due?))
@@ -332,6 +331,7 @@ fn next(authority: &Authority, digest: &IntentDigest) -> Option<RawCommand> {
 async fn propose_next_steps<E: Engine>(context: &NodeContext<E>, digest: IntentDigest) {
     for _ in 0..COMMANDS_MAX {
         let command = context.raft.read(|state| {
+            // `next` does not check that the step is due.
             decided_step(&state.authority, &digest)?;
             next(&state.authority, &digest)
         });

@@ -146,8 +146,8 @@ impl Dispatch {
     }
 
     fn is_silent(&self, worker: &SubjectId, now: Monotonic) -> bool {
-        let mut signs = self.listens_since.iter().chain(self.heartbeats.get(worker));
-        signs.all(|it| now.since(*it) >= SILENCE_MAX)
+        let is_long_ago = |at: Monotonic| now.since(at) >= SILENCE_MAX;
+        self.listens_since.is_none_or(is_long_ago) && self.heartbeats.get(worker).copied().is_none_or(is_long_ago)
     }
 
     /// The duty of the first fallback that answers, if the mission waits for a silent worker.
@@ -174,8 +174,9 @@ impl Dispatch {
         let mut announced = Vec::from_iter(announced);
         announced.sort_by_key(|(_, it)| it.priority);
         let member = |(name, mut announcement): (&SubjectId, v1::Announcement)| {
-            let own = run.filter(|it| it.worker == *name || it.terms.reviewers.contains(name));
-            announcement.log.take_if(|log| own.is_none_or(|it| log.id != it.id.0));
+            let own_run = run.filter(|run| run.worker == *name || run.terms.reviewers.contains(name));
+            // Drop the log, unless it is about the member's own run.
+            announcement.log.take_if(|log| own_run.is_none_or(|run| log.id != run.id.0));
             v1::CrewMember { name: name.to_string(), announcement: Some(announcement) }
         };
         announced.into_iter().map(member).collect()
@@ -191,15 +192,19 @@ impl Dispatch {
         now: Monotonic,
     ) -> v1::WorkResponse {
         let key = (name.clone(), instance);
-        self.runners.retain(|it, runner| *it != key && now.since(runner.heard_at) < LEASE);
+        // Forget the silent runners, and the previous call of this one.
+        self.runners.retain(|other, runner| *other != key && now.since(runner.heard_at) < LEASE);
         let is_open = |id: &Vec<u8>| open.iter().any(|it| it.id.0[..] == id[..]);
         let (mut jobs, ended): (Vec<_>, Vec<_>) = request.running.into_iter().partition(is_open);
         let is_free = |job: &&OpenJob| {
             let taken = self.runners.values().flat_map(|it| &it.jobs);
             !taken.chain(&jobs).chain(&request.skipped).any(|id| id[..] == job.id.0)
         };
-        let free = open.iter().filter(|_| request.has_room).filter(is_free);
-        let next = free.min_by_key(|it| (self.turns.get(&it.subject), it.since));
+        let next = if request.has_room {
+            open.iter().filter(is_free).min_by_key(|job| (self.turns.get(&job.subject), job.since))
+        } else {
+            None
+        };
         if let Some(job) = next {
             self.last_turn += 1;
             self.turns.insert(job.subject.clone(), self.last_turn);

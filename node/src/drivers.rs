@@ -194,14 +194,18 @@ async fn request_ticks<E: Engine>(context: Arc<NodeContext<E>>, tick_wanted: Arc
         let is_asked = world::timeout(POLL_INTERVAL, tick_wanted.notified()).await.is_ok();
         // State time can stand still despite ticks, for example after the clocks were set back.
         let tick = context.raft.read(|state| state.authority.clock.tick);
-        if last_tick.replace(tick) != Some(tick) {
+        if last_tick != Some(tick) {
+            last_tick = Some(tick);
             changed_at = Monotonic::now();
             is_wanted = false;
         }
         let has_paused = changed_at.elapsed() + POLL_INTERVAL >= TICK_IDLE_MAX;
         // A peer asks only once, so a justified request holds until the next tick.
         is_wanted |= is_asked && (has_paused || should_propose_tick(&context));
-        if context.raft.leads() && (is_wanted || has_paused && needs_tick(&context)) {
+        if !context.raft.leads() {
+            continue;
+        }
+        if is_wanted || (has_paused && needs_tick(&context)) {
             // The leader adds a tick to every batch of client commands. So send a command that
             // changes nothing: the journal refuses to abort a transaction that does not exist.
             let no_op = RawCommand::Abort(TransactionId(Digest::ZERO), AbortReason::Expired);

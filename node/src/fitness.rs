@@ -33,7 +33,7 @@ async fn is_fit<E: Engine>(node: Weak<NodeContext<E>>) -> Option<bool> {
     let voters = verifiers.iter().map(|it| Party::Verifier(it.verifier_id.clone())).collect::<Vec<_>>();
     let probes = voters.iter().map(|it| parties.reaches(it));
     let (has_sentinel, reached) = futures::join!(parties.reaches(&Party::Sentinel), join_all(probes));
-    let reached = verifiers.iter().zip(reached).filter(|(_, it)| *it);
+    let reached = verifiers.iter().zip(reached).filter(|(_, is_reached)| *is_reached);
     let has_quorum = can_decide(reached.map(|(verifier, _)| verifier));
     let is_refused = context.raft.read(|state| builds::refuses_node(&state.authority, build_id()));
     Some(!is_refused && has_sentinel && has_quorum && context.disk.full().is_none())

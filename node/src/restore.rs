@@ -238,10 +238,11 @@ fn check_act(config: &NodeConfig, act: &Signed<RootActV1>) -> Result<(Signed<Gen
         let what = "the act of the root";
         return Err(RestoreFailure::OtherOrganism { what });
     }
-    match names(&act.record().roster, &node, &keys) {
-        Some(is_named) => Ok((genesis, is_named)),
-        None => Err(RestoreFailure::NotNamed { node: node.1 }),
-    }
+    let Some(is_named) = names(&act.record().roster, &node, &keys) else {
+        let (_, name) = node;
+        return Err(RestoreFailure::NotNamed { node: name });
+    };
+    Ok((genesis, is_named))
 }
 
 /// Reads the genesis, and number and name of this node.
@@ -349,8 +350,9 @@ fn owner_of(data: &Path) -> Option<(u32, u32)> {
 /// because only root can read the keys, and the node runs as another user.
 fn give_to(owner: (u32, u32), path: &Path) -> io::Result<()> {
     let found = fs::symlink_metadata(path)?;
-    if owner.0 != 0 && found.uid() == 0 {
-        lchown(path, Some(owner.0), Some(owner.1))?;
+    let (user, group) = owner;
+    if user != 0 && found.uid() == 0 {
+        lchown(path, Some(user), Some(group))?;
     }
     if found.is_dir() {
         for entry in fs::read_dir(path)? {

@@ -28,14 +28,14 @@ const ENDED: Table = Table("ended");
 const REVOKED_KEYS: Table = Table("revoked-keys");
 const PAST: Table = Table("past");
 const REPOSITORIES: Table = Table("repositories");
-/// Most ended keys that are read. It exceeds the number of subjects that an organism revokes.
-const ENDED_MAX: usize = 65_536;
+/// Most rows that are read from a whole table: of subjects, ended keys or revoked approval keys.
+const TABLE_ROWS_MAX: usize = 65_536;
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
 
 /// What a ballot is counted by. The value is the digest of the proposer or resource.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum BallotKey {
     Proposer(Digest),
     Resource(Digest),
@@ -132,7 +132,7 @@ pub(crate) fn with_rules<S: Store>(
     constitution: Option<&ConstitutionV1>,
 ) -> Result<Case, StorageError> {
     let frozen = Arc::clone(&case.frozen);
-    let Some((land, constitution)) = frozen.intent().payload.land().zip(constitution) else {
+    let (Some(land), Some(constitution)) = (frozen.intent().payload.land(), constitution) else {
         return Ok(case);
     };
     let protection = constitution.protection_of(&land.resource.repository);
@@ -155,7 +155,7 @@ pub(crate) fn with_rules<S: Store>(
 /// Keys of the runners that persons have admitted for this repository.
 fn admitted_runners(view: &dyn Reader, repository: &Name) -> Result<BTreeSet<PublicKey>, StorageError> {
     let mut keys = BTreeSet::new();
-    for (_, bytes) in view.range(SUBJECTS, &[], None, ENDED_MAX)? {
+    for (_, bytes) in view.range(SUBJECTS, &[], None, TABLE_ROWS_MAX)? {
         let subject = ClientIdentityV1::from_canonical(&bytes);
         let subject = subject.map_err(|_| StorageError::Unreadable("subject"))?;
         if subject.actor_kind == ActorKind::Runner
@@ -170,7 +170,7 @@ fn admitted_runners(view: &dyn Reader, repository: &Name) -> Result<BTreeSet<Pub
 
 /// Keys that were enrolled and are no longer valid.
 fn ended_keys(view: &dyn Reader) -> Result<BTreeSet<PublicKey>, StoreError> {
-    let rows = view.range(ENDED, &[], None, ENDED_MAX)?;
+    let rows = view.range(ENDED, &[], None, TABLE_ROWS_MAX)?;
     let keys = rows.into_iter().filter_map(|(key, _)| key.try_into().ok());
     Ok(keys.map(PublicKey).collect())
 }
@@ -246,7 +246,7 @@ fn count_ballots(
         return Ok(count);
     };
     let not_stored = active.iter().filter(|it| {
-        let has_same_key = BallotKey::all(it).iter().any(|other| other.since(0) == key.since(0));
+        let has_same_key = BallotKey::all(it).contains(&key);
         let is_near = it.state_time().abs_diff(frozen.state_time()) <= span_ms;
         has_same_key && is_near && !pairs.iter().any(|(row_key, _)| is_about(row_key, it))
     });
@@ -343,7 +343,7 @@ pub(crate) fn save_subjects<S: Store>(store: &S, subjects: &[ClientIdentityV1]) 
 /// The revoked subjects, each with the time of its revocation.
 pub(crate) fn revoked_subjects<S: Store>(store: &S) -> Result<Vec<(SubjectId, u64)>, StorageError> {
     let mut revoked = Vec::new();
-    for (_, bytes) in store.range(SUBJECTS, &[], None, ENDED_MAX)? {
+    for (_, bytes) in store.range(SUBJECTS, &[], None, TABLE_ROWS_MAX)? {
         let subject = ClientIdentityV1::from_canonical(&bytes);
         let subject = subject.map_err(|_| StorageError::Unreadable("subject"))?;
         if let Some(at) = subject.revoked_at_optional {
@@ -360,7 +360,7 @@ pub(crate) fn save_revoked_keys<S: Store>(store: &S, keys: &[HumanKeyId]) -> Res
 
 /// The ids of revoked approval keys.
 pub(crate) fn revoked_keys<S: Store>(store: &S) -> Result<Vec<Vec<u8>>, StoreError> {
-    let rows = store.range(REVOKED_KEYS, &[], None, ENDED_MAX)?;
+    let rows = store.range(REVOKED_KEYS, &[], None, TABLE_ROWS_MAX)?;
     Ok(rows.into_iter().map(|(id, _)| id).collect())
 }
 

@@ -187,11 +187,11 @@ impl<S: Store> CeremonyRunner<S> {
         let is_by_leader = leader.is_some_and(|it| it.vote_key == *message.key())
             && message.record().identifier == LEADER_IDENTIFIER
             && *message.scope() == self.terms.scope();
-        match (is_by_leader, self.seat.identifier == LEADER_IDENTIFIER) {
-            (true, false) => Ok(()),
-            (_, true) => Err(Refusal::AlreadySpent),
-            (false, false) => Err(Refusal::TooEarly),
+        if self.seat.identifier == LEADER_IDENTIFIER {
+            // Member 1 begins ceremonies itself, and never joins one.
+            return Err(Refusal::AlreadySpent);
         }
+        if is_by_leader { Ok(()) } else { Err(Refusal::TooEarly) }
     }
 
     /// Begins a ceremony, and drops an unfinished one.
@@ -261,7 +261,9 @@ impl<S: Store> CeremonyRunner<S> {
     }
 
     fn enqueue(&self, id: Option<CeremonyId>, to: u16, message: QueuedMessage) {
-        if let Some(id) = id.filter(|_| to != self.seat.identifier) {
+        if let Some(id) = id
+            && to != self.seat.identifier
+        {
             self.queues().entry(to).or_default().push_back((id, message));
         }
     }

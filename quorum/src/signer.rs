@@ -333,9 +333,9 @@ impl<S: Store> Signer<S> {
         let package = SigningPackageV1::from_canonical(package).map_err(|_| Refusal::NotCanonical)?;
         failpoint::reach("verifier.sign");
         let sign = |state: &mut SignerState, stored: Option<&BallotRecordV1>| {
-            let released = state.verifier.shares_released();
+            let released_before = state.verifier.shares_released();
             let effects = state.verifier.sign(&package, stored)?;
-            let released = state.verifier.shares_released() - released;
+            let released = state.verifier.shares_released() - released_before;
             self.metrics.record_shares(released);
             Ok(Some(effects))
         };

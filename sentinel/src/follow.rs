@@ -274,8 +274,8 @@ async fn compare<S: Store>(context: &Arc<SentinelContext<S>>, follower: &mut Fol
     context.check_journal_size(point.size).await?;
     let (known, at) = context.known().await?;
     let up_to = known.latches;
-    let standing = follower.compare(&point, Some(ProvenLatches { up_to, at }));
-    if standing != SyncState::CaughtUp {
+    let sync_state = follower.compare(&point, Some(ProvenLatches { up_to, at }));
+    if sync_state != SyncState::CaughtUp {
         return Ok(false);
     }
     context.compare_remembered(Memory::Journal, known.watermark).await?;

@@ -251,16 +251,21 @@ impl PartyClients {
             return false;
         };
         let answers_probe = match party {
-            Party::Sentinel => {
-                let answer = pins::meet(link, None, READ_DEADLINE).await;
-                let note = |it: pins::PartyInfo| self.reports().insert(Party::Sentinel, Probe::answered(it.report));
-                answer.map(note).is_ok()
-            }
+            Party::Sentinel => match pins::meet(link, None, READ_DEADLINE).await {
+                Ok(info) => {
+                    self.reports().insert(Party::Sentinel, Probe::answered(info.report));
+                    true
+                }
+                Err(_) => false,
+            },
             Party::Verifier(id) => {
                 let mut client = VerifierClient::with_interceptor(link.channel(), link.interceptor());
                 let call = world::timeout(READ_DEADLINE, client.key(v1::KeyRequest {})).await;
                 let answer = call.ok().and_then(Result::ok);
-                answer.map(|it| self.note_key_response(id, it.get_ref())).is_some()
+                if let Some(answer) = &answer {
+                    self.note_key_response(id, answer.get_ref());
+                }
+                answer.is_some()
             }
         };
         let answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
@@ -274,6 +279,7 @@ impl PartyClients {
         is_reached
     }
 
+    /// Locks the probes, and drops those that are too old to count.
     fn reports(&self) -> MutexGuard<'_, BTreeMap<Party, Probe>> {
         let mut reports = self.reports.lock().unwrap_or_else(PoisonError::into_inner);
         reports.retain(|_, it| it.at.elapsed() < PROBE_AGE_MAX);
@@ -313,9 +319,9 @@ impl PartyClients {
         if let Some(links) = self.verifiers().get_mut(verifier) {
             links.build_id = Some(answer.build_id.clone());
         }
-        let unready = (!answer.can_sign).then(|| "it cannot vote".to_owned());
+        let unready = if answer.can_sign { "" } else { "it cannot vote" };
         let report = v1::PartyReport {
-            unready: unready.unwrap_or_default(),
+            unready: unready.to_owned(),
             judged: answer.judged.clone(),
             ..v1::PartyReport::default()
         };
@@ -458,8 +464,10 @@ impl PartyClients {
         let asked = unopened.iter().map(|line| async move {
             let vote = self.open_late(&line.verifier_id, sheet).await?;
             // Ignore a vote that differs from the sealed one.
-            let sealed = vote.digest() == line.seal;
-            let record = VoteV1::from_canonical(&vote.body.0).ok().filter(|_| sealed)?;
+            if vote.digest() != line.seal {
+                return None;
+            }
+            let record = VoteV1::from_canonical(&vote.body.0).ok()?;
             Some((line.verifier_id.clone(), record))
         });
         join_all(asked).await.into_iter().flatten().collect()

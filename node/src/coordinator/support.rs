@@ -113,10 +113,8 @@ impl Support {
     /// The stored approvals, in ascending order of challenge.
     pub(crate) fn approvals(&self, intent: &IntentDigest) -> Vec<HumanApprovalV1> {
         let evidence = self.intents.get(intent);
-        evidence.map_or_else(Vec::new, |it| {
-            let records = it.approvals.values().map(|(_, it)| it.record().clone());
-            records.collect()
-        })
+        let approvals = evidence.into_iter().flat_map(|it| it.approvals.values());
+        approvals.map(|(_, approval)| approval.record().clone()).collect()
     }
 
     /// The stored receipts, in ascending order of digest.

@@ -64,19 +64,16 @@ pub(super) fn to_leaf(leaf: Option<&LeafAt>) -> Access {
     let Some(At::IndexKey(key)) = leaf.and_then(|it| it.at.as_ref()) else {
         return Access::Enrolled;
     };
-    let digest = key.get(1..).and_then(|it| it.try_into().ok()).map(Digest);
-    let of_action = |it| {
-        [
-            IndexKey::Frozen(IntentDigest(it)),
-            IndexKey::Authorized(IntentDigest(it)),
-            IndexKey::Committed(TransactionId(it)),
-        ]
+    // The keys of an action have one byte for their kind, and then a digest.
+    let Some(digest) = key.get(1..).and_then(|it| it.try_into().ok()).map(Digest) else {
+        return Access::Enrolled;
     };
-    if digest.into_iter().flat_map(of_action).any(|it| it.to_bytes() == *key) {
-        Access::Finishing
-    } else {
-        Access::Enrolled
-    }
+    let action_keys = [
+        IndexKey::Frozen(IntentDigest(digest)),
+        IndexKey::Authorized(IntentDigest(digest)),
+        IndexKey::Committed(TransactionId(digest)),
+    ];
+    if action_keys.into_iter().any(|it| it.to_bytes() == *key) { Access::Finishing } else { Access::Enrolled }
 }
 
 #[cfg(test)]

@@ -78,10 +78,11 @@ fn listed(authority: &Authority, dispatch: &Dispatch, job: &CheckJob) -> v1::Che
         Some(_) => "void",
     };
     let may_run = |name: &SubjectId| {
-        let runner = governance.and_then(|it| it.enrolled(name));
-        runner.is_some_and(|it| {
-            governance.zip(check).is_some_and(|(rules, check)| rules.may_check(it, check, &job.requester))
-        }) && authority.check_stopped_by(&job.request.land, name).is_none()
+        let (Some(governance), Some(check)) = (governance, check) else {
+            return false;
+        };
+        governance.enrolled(name).is_some_and(|runner| governance.may_check(runner, check, &job.requester))
+            && authority.check_stopped_by(&job.request.land, name).is_none()
     };
     let runner = job.result.as_ref().map(|it| &it.runner).or(running);
     let stop = authority.check_stopped_by(&job.request.land, &job.requester);
@@ -140,7 +141,8 @@ pub(super) async fn work<E: Engine>(
         let answer = work_now(context, caller, request.clone())?;
         let left = JOB_WAIT.saturating_sub(begun.elapsed());
         let may_wait = is_idle && answer.job.is_none() && !left.is_zero();
-        if !may_wait || !matches!(world::timeout(left, applied.changed()).await, Ok(Ok(()))) {
+        let has_changed = may_wait && matches!(world::timeout(left, applied.changed()).await, Ok(Ok(())));
+        if !has_changed {
             return Ok(answer);
         }
     }

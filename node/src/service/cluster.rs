@@ -56,9 +56,9 @@ pub(super) async fn cluster<E: Engine>(
     let state_digest = if request.state_digest { Some(state_digest(context).await) } else { None };
     let scope: Option<RedScope> = request.scope.parse().ok();
     let has_target = |scope| context.raft.read(|state| view::has_target(&state.authority, &scope));
-    let parties = match context.parties.get().filter(|_| context.raft.leads()) {
-        Some(parties) => parties.party_reports().await,
-        None => Vec::new(),
+    let parties = match context.parties.get() {
+        Some(parties) if context.raft.leads() => parties.party_reports().await,
+        _ => Vec::new(),
     };
     v1::ClusterResponse { state_digest, parties, scope_is_known: scope.map(has_target), ..describe_node(context) }
 }

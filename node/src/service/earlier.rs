@@ -18,7 +18,7 @@ use tonic::Status;
 use super::{NodeContext, checks};
 use crate::answer;
 
-/// Most intents of one commit, and most declines of one intent, that are read.
+/// Most intents of one commit that are read.
 const INTENTS_MAX: usize = 32;
 
 /// One line for each earlier intent without a decision, if persons have to decide this landing.
@@ -53,13 +53,11 @@ fn reason_of<E: Engine>(context: &NodeContext<E>, refused: &EarlierDeclineV1) ->
     };
     match refused.relation {
         DeclineRelation::Removed => {
-            let Some(Event::Queue(it, _)) = found(context, &IndexKey::RequestEnded(intent.0))? else {
+            let Some(Event::Queue(change, _)) = found(context, &IndexKey::RequestEnded(intent.0))? else {
                 return Ok(None);
             };
-            Ok(it
-                .end()
-                .and_then(|it| it.remarks.last())
-                .map(|(person, reason)| format!("removed by {person}: {reason}")))
+            let last_remark = change.end().and_then(|end| end.remarks.last());
+            Ok(last_remark.map(|(person, reason)| format!("removed by {person}: {reason}")))
         }
         DeclineRelation::Undone => Ok(reason_of_rollback(context, intent)?.map(|it| format!("undone by a stop: {it}"))),
         DeclineRelation::NotUndone => Ok(reason_of_rollback(context, intent)?.map(|it| format!("stopped: {it}"))),
@@ -170,13 +168,11 @@ fn end_of<E: Engine>(
             let reason = WithdrawalV1::from_canonical(&origin.payload.0).map(|it| it.reason.to_string());
             parts.push(format!("withdrawn; its proposer wrote: {}", reason.unwrap_or_default()));
         }
-        Some(Event::Queue(it, _)) => {
-            let remarks = it.end().into_iter().flat_map(|end| end.remarks.iter().map(|it| (end.cause, it)));
-            parts.extend(
-                remarks.map(|(cause, (author, remark))| {
-                    format!("{} by {author}: {remark}", cause.word().replace('_', " "))
-                }),
-            );
+        Some(Event::Queue(change, _)) => {
+            if let Some(end) = change.end() {
+                let cause = end.cause.word().replace('_', " ");
+                parts.extend(end.remarks.iter().map(|(author, remark)| format!("{cause} by {author}: {remark}")));
+            }
         }
         Some(_) => {}
         None => parts.push("not approved".to_owned()),

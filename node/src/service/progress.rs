@@ -140,7 +140,10 @@ async fn with_all_findings<E: Engine>(
     remembered: v1::ProgressResponse,
 ) -> v1::ProgressResponse {
     let missing: Vec<(VerifierId, Digest)> = remembered.votes.iter().filter_map(missing_findings).collect();
-    let Some(parties) = context.parties.get().filter(|_| !missing.is_empty()) else {
+    if missing.is_empty() {
+        return remembered;
+    }
+    let Some(parties) = context.parties.get() else {
         return remembered;
     };
     // Record the findings of each verifier at once, so that a silent verifier hides no others.

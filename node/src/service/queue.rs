@@ -75,16 +75,15 @@ pub(super) async fn queue<E: Engine>(
         let left = until.since(Monotonic::now());
         let length = entries.len() as u64;
         let applied = async {
-            // A long queue has many callers, and its plan takes longer.
+            // A long queue has many callers, and its plan takes longer. So pause 1 ms for each entry.
             if length > 1 {
                 world::sleep(Duration::from_millis(length)).await;
             }
             applied_positions.changed().await
         };
-        if version != request.known_version
-            || left.is_zero()
-            || !matches!(world::timeout(left, applied).await, Ok(Ok(())))
-        {
+        let may_wait = version == request.known_version && !left.is_zero();
+        let has_applied_more = may_wait && matches!(world::timeout(left, applied).await, Ok(Ok(())));
+        if !has_applied_more {
             let carriers = context.carriers.names_within(SILENCE_MAX);
             return Ok(v1::QueueResponse { entries, carriers, version, errors: context.step_errors.list() });
         }

@@ -272,7 +272,8 @@ impl Verifier {
         if !self.terms.govern(intent) || !self.is_seated() {
             return Err(Refused::StaleRoster);
         }
-        self.current_share().map(|_| ()).ok_or(Refused::StaleRoster)
+        self.current_share().ok_or(Refused::StaleRoster)?;
+        Ok(())
     }
 
     /// Whether the roster in force still has this seat with this key.

@@ -181,7 +181,8 @@ impl Panel {
         let class = case.intent().action;
         let judging = self.evaluators_of(class).iter();
         let judging: Vec<_> = judging.filter(|it| it.judges(class)).cloned().collect();
-        self.run(&judging, case, verifier_id, metrics).await.0
+        let (findings, _objections) = self.run(&judging, case, verifier_id, metrics).await;
+        findings
     }
 
     /// Finds out whether an intent lands the approved change. A fault is no finding, so an outage voids no approval.
@@ -207,7 +208,8 @@ impl Panel {
         let slots = if case.intent().action.is_operational() { &self.slots } else { &self.governance_slots };
         let _slot = slots.acquire().await;
         let is_built = case.intent().request_optional.as_ref().is_some_and(|it| it.method != LandingMethod::Exact);
-        let running = evaluators.iter().chain(self.builder.as_ref().filter(|_| is_built)).map(|it| {
+        let builder = if is_built { self.builder.as_ref() } else { None };
+        let running = evaluators.iter().chain(builder).map(|it| {
             let deadline = it.deadline().unwrap_or(self.deadline);
             let evaluation = run_evaluator(Arc::clone(it), Arc::clone(case), deadline);
             async move {
@@ -215,7 +217,7 @@ impl Panel {
                 let (report, objection) = evaluation.await;
                 metrics.record_evaluation(&it.name(), started.elapsed());
                 let finding = report.finding(it.name());
-                let objection = Some(objection).filter(|_| finding.verdict != VoteVerdict::Approve);
+                let objection = (finding.verdict != VoteVerdict::Approve).then_some(objection);
                 (finding, objection)
             }
         });

@@ -398,7 +398,8 @@ impl Attempts {
         }
         let is_current = record.attempt == *stored;
         let is_known = record.stored.as_ref() == Some(stored);
-        if is_known && (!is_current || record.stage != Stage::Derived) {
+        let awaits_this_proof = is_current && record.stage == Stage::Derived;
+        if is_known && !awaits_this_proof {
             return;
         }
         let is_own = stored.actuator_identity_key_binary_policy_digest == pin;
@@ -664,12 +665,11 @@ fn check_mandate(
         return Ok(());
     }
     let source = source.filter(|intent| red.source() == Some(intent.digest()));
-    let missing_source = red.source().filter(|_| source.is_none());
     if place == ChainPlace::Next && receipt.mandate == red.mandate(source) {
         return Ok(());
     }
-    match missing_source {
-        Some(intent) => Err(LatchRefused::SourceMissing(intent)),
-        None => Err(LatchRefused::OtherMandate),
+    match red.source() {
+        Some(intent) if source.is_none() => Err(LatchRefused::SourceMissing(intent)),
+        _ => Err(LatchRefused::OtherMandate),
     }
 }

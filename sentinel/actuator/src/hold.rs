@@ -413,6 +413,7 @@ impl Hold {
     /// The permit beat that answers a gate's nonce.
     pub fn permit_beat(&self, nonce: Digest, now: u64) -> PermitBeatV1 {
         let mut held: Vec<RedScope> = self.held.iter().map(|h| h.scope.clone()).collect();
+        // `self.held` is sorted by scope, so equal scopes are adjacent.
         held.dedup();
         PermitBeatV1 { nonce, held, sentinel: self.line(now), seen_outbox_epoch: self.state.seen.number }
     }
@@ -445,7 +446,8 @@ impl Hold {
         let early = &self.state.early;
         let has_other_root = roots.contains_key(&red.number) || early.contains_key(&red.number);
         let is_next = red.number == seen.number.next();
-        if has_other_root || is_next && previous != seen.root {
+        let has_other_predecessor = is_next && previous != seen.root;
+        if has_other_root || has_other_predecessor {
             self.hold(everything(Cause::Fork(red.number)));
         }
         if is_next {

@@ -129,13 +129,16 @@ fn stands(red: OutboxEpoch, asked: &RedScope, outbox_status: OutboxStatus<'_>) -
 pub(crate) fn merge_trips(mut trips: Vec<Trip>) -> Vec<Trip> {
     let all = trips.clone();
     for trip in &mut trips {
-        let is_one_stop = |it: &&Trip| it.reporter == trip.reporter && it.call.scope == trip.call.scope;
-        let same_stop = all.iter().filter(|_| trip.reporter.is_some()).filter(is_one_stop);
+        let is_one_stop = |other: &&Trip| {
+            trip.reporter.is_some() && other.reporter == trip.reporter && other.call.scope == trip.call.scope
+        };
+        let same_stop = all.iter().filter(is_one_stop);
         let verbs: Vec<_> = same_stop.flat_map(|it| it.call.verbs.iter().copied()).collect();
         trip.call.verbs.extend(verbs);
         trip.call.verbs.sort();
         trip.call.verbs.dedup();
     }
+    // `false` sorts first.
     trips.sort_by_key(|it| it.call.scope != RedScope::Everything);
     trips
 }

@@ -420,7 +420,7 @@ impl Quota {
         let window = self.window_ms.min(INTENT_TTL_MS_MAX);
         let start = case.window_end.saturating_sub(window);
         let all = earlier.iter().chain([&case.frozen_at]);
-        // The judged intent always counts, even if it has left the window by now.
+        // An intent that was frozen at the end of the window counts even if the window has length 0.
         let within = all.filter(|at| **at > start || **at == case.window_end);
         within.count() > self.intents_max
     }

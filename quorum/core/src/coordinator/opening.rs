@@ -52,7 +52,7 @@ impl Opening {
     pub(super) fn requests(&self) -> Vec<Step> {
         let lines = self.sheet.seals.iter();
         lines
-            .filter(|line| self.disputed.as_ref().is_none_or(|it| it == *line))
+            .filter(|line| self.disputed.as_ref().is_none_or(|disputed| disputed == *line))
             .filter(|line| !self.votes.contains_key(&line.verifier_id))
             .map(|line| Step::Open { to: line.verifier_id.clone(), sheet: self.sheet.clone() })
             .collect()
@@ -100,6 +100,7 @@ impl Opening {
 
     pub(super) fn next_timeout(&self) -> u64 {
         if self.is_complete() {
+            // That time has passed, so the timeout is due at once.
             return self.asked_at;
         }
         self.rest_deadline.unwrap_or(self.deadline)

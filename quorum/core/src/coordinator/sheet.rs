@@ -84,7 +84,10 @@ impl Coordinator {
     /// sheet with the other sender in that line, if three voters could open it. It has no new seal,
     /// so all its votes are still blind.
     pub(super) fn sheet_for_rival(&mut self, now: u64) -> Option<SealSheetV1> {
-        let opening = self.opening.as_mut().filter(|_| !self.over)?;
+        if self.over {
+            return None;
+        }
+        let opening = self.opening.as_mut()?;
         let disputed = opening.take_unopened_dispute(now)?;
         let mut sheet = opening.sheet().clone();
         self.abandoned_sheets.insert(sheet.digest());
@@ -132,8 +135,10 @@ impl Coordinator {
     /// Handles a verifier's refusal to open the current sheet, because it has opened `sheet`
     /// before.
     pub fn handle_other_sheet(&mut self, from: &VerifierId, sheet: SealSheetV1, now: u64) -> Vec<Step> {
-        let current = self.sheet().map(SealSheetV1::digest);
-        let Some(current) = current.filter(|_| !self.over && self.member(from).is_some()) else {
+        if self.over || self.member(from).is_none() {
+            return Vec::new();
+        }
+        let Some(current) = self.sheet().map(SealSheetV1::digest) else {
             return Vec::new();
         };
         if sheet.digest() == current {
@@ -154,7 +159,9 @@ impl Coordinator {
             Some(sheet) => self.begin_opening(sheet, now),
             // Stop waiting. `proceed` then ends the ballot, and derives the reason from the votes.
             None => {
-                self.opening.iter_mut().for_each(Opening::end);
+                if let Some(opening) = &mut self.opening {
+                    opening.end();
+                }
                 self.proceed(now)
             }
         }

@@ -117,8 +117,8 @@ impl Signing {
     fn exclude(&mut self, members: impl IntoIterator<Item = u16>) {
         self.excluded.extend(members);
         let excluded = &self.excluded;
-        let is_complete = |a: &Attempt| a.package.subset.members().iter().all(|m| !excluded.contains(m));
-        self.attempts.retain(is_complete);
+        let can_finish = |a: &Attempt| a.package.subset.members().iter().all(|m| !excluded.contains(m));
+        self.attempts.retain(can_finish);
     }
 
     /// Whether all three members of a subset can still sign.
@@ -161,7 +161,8 @@ impl Coordinator {
     /// to answer. If nobody else can sign, asks for fresh commitments or ends the ballot.
     pub(super) fn try_sign(&mut self, counted: &[CountedVote], now: u64) -> Vec<Step> {
         let is_waiting = !self.signing.attempts.is_empty();
-        if self.over || self.green.is_none() || is_waiting && self.signing.next_at.is_none_or(|at| now < at) {
+        let is_too_early = is_waiting && self.signing.next_at.is_none_or(|at| now < at);
+        if self.over || self.green.is_none() || is_too_early {
             return Vec::new();
         }
         while let Some(subset) = self.next_subset(counted) {

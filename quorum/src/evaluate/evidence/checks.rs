@@ -67,7 +67,10 @@ async fn redefinition(
     paths: &[String],
     base: Option<ObjectId>,
 ) -> Result<Option<String>, String> {
-    if let Some(base) = base.filter(|_| check.reads_sources() && paths.iter().any(|it| lists_dependencies(it))) {
+    if let Some(base) = base
+        && check.reads_sources()
+        && paths.iter().any(|path| lists_dependencies(path))
+    {
         let found = quarantine.compare_files(check, landing, &base).await?.redefinition;
         return Ok(found.map(|it| format!("check {} has changed: {it}", check.name)));
     }
@@ -94,16 +97,17 @@ async fn judge_tests(
     let base = match &named {
         // A proposer that names no base for a new branch must not escape the comparison.
         None if !check.terms.test_paths.is_empty() => quarantine.fork_point(case, landing.candidate).await,
-        named => named.clone().filter(|_| signed.is_some()),
+        Some(base) if signed.is_some() => Some(base.clone()),
+        _ => None,
     };
     let Some(base) = base else {
         return Ok(());
     };
     let compared = quarantine.compare_files(check, landing, &base).await?;
-    let is_unrun =
+    let lacks_second_run =
         named.is_some() && compared.needs_second_run && signed.is_some_and(|it| it.log_digest_optional.is_none());
-    let unrun = is_unrun.then(|| "the base's tests have not run".to_owned());
-    let reason = compared.weakening.or_else(|| signed?.reasons().pop()).or(unrun);
+    let missing_run = lacks_second_run.then(|| "the base's tests have not run".to_owned());
+    let reason = compared.weakening.or_else(|| signed?.reasons().pop()).or(missing_run);
     let is_declared = case.intent().has_note(name.as_str(), NoteKind::Weakened);
     match reason {
         Some(reason) if is_declared => report.seen.push(format!("the tests of check {name} are weakened: {reason}")),

@@ -28,7 +28,7 @@ pub struct HostConfig {
     pub authority: PathBuf,
 }
 
-/// Reads a prefix. A folder may count from the configuration file, and ends up as URLs name it.
+/// Reads a prefix. A folder may be relative to the configuration file. An absolute path loses its `..` parts.
 fn prefix<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     let text = config::path_or_url(deserializer)?;
     if !text.starts_with('/') {
@@ -37,10 +37,13 @@ fn prefix<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error
     let mut folder = PathBuf::new();
     for part in Path::new(&text).components() {
         match part {
-            Component::ParentDir => drop(folder.pop()),
+            Component::ParentDir => {
+                folder.pop();
+            }
             part => folder.push(part),
         }
     }
+    // Joining an empty part adds the final `/`.
     Ok(folder.join("").display().to_string())
 }
 

@@ -94,8 +94,10 @@ impl LandingRefs<'_> {
 
 /// Whether a fetch into this clone has ever succeeded.
 fn has_packs(git: &Git) -> bool {
-    let mut files = std::fs::read_dir(git.folder.join("objects/pack")).into_iter().flatten().flatten();
-    files.any(|it| it.path().extension().is_some_and(|it| it == "pack"))
+    let Ok(entries) = std::fs::read_dir(git.folder.join("objects/pack")) else {
+        return false;
+    };
+    entries.flatten().any(|entry| entry.path().extension().is_some_and(|extension| extension == "pack"))
 }
 
 fn refspecs(references: &[String]) -> Vec<String> {
@@ -203,7 +205,9 @@ impl Quarantine {
         let format = landing.candidate.format();
         let early_refs = self.fetching.lock().await;
         // A hint can add a huge commit to the refs of this landing. The ballot would then miss its deadline.
-        if early_refs.iter().all(|early| landing.all().any(|it| it == *early)) {
+        let needs_all_early_refs = early_refs.iter().all(|early| landing.all().any(|needed| needed == *early));
+        if needs_all_early_refs {
+            // Wait until the early fetch has ended.
             drop(self.early_fetch.lock().await);
         }
         let git = self.clone_of(format).await?;
@@ -261,6 +265,7 @@ impl Quarantine {
         if has_packs(git) {
             fetch.await?;
         } else {
+            // The first fetch runs in its own task, which keeps the lock even if the ballot ends.
             let task = world::spawn(async move {
                 let _first = first;
                 world::timeout(FIRST_FETCH_TIME, fetch).await

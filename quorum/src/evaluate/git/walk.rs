@@ -84,7 +84,8 @@ pub(super) async fn change(
             if !change.descends {
                 return Ok(change);
             }
-            Some(commit(objects, old).await?.0)
+            let (tree, _) = commit(objects, old).await?;
+            Some(tree)
         }
     };
     compare(objects, old_tree, new_tree, limits, &mut change).await?;
@@ -98,13 +99,16 @@ pub(super) async fn differing_paths(
     new: &ObjectId,
 ) -> Result<Vec<String>, GitFault> {
     let limits = Limits { file_bytes_max: 0, changed_bytes_max: 0, changed_files_max: PATHS_MAX, commits_max: 0 };
-    let old = match old {
-        Some(old) => Some(commit(objects, old).await?.0),
+    let old_tree = match old {
+        Some(old) => {
+            let (tree, _) = commit(objects, old).await?;
+            Some(tree)
+        }
         None => None,
     };
-    let new = commit(objects, new).await?.0;
+    let (new_tree, _) = commit(objects, new).await?;
     let mut change = Change::default();
-    compare(objects, old, new, &limits, &mut change).await?;
+    compare(objects, old_tree, new_tree, &limits, &mut change).await?;
     if change.truncated {
         Err(GitFault::TooMany { what: "changed paths", max: PATHS_MAX })
     } else {

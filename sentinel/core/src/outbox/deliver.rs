@@ -47,6 +47,7 @@ impl Outbox {
             }
             match self.pending_delivery(to) {
                 Some(delivery) => out.push(Effect::Deliver(delivery)),
+                // Keep retrying: there may be something to deliver once the token signs again.
                 None if self.waits_for_token() => {}
                 None => {
                     if let Some(lane) = self.lanes.lane_mut(to) {
@@ -60,9 +61,10 @@ impl Outbox {
     /// Signs the entries that were stored while the token failed.
     fn sign_stored(&mut self, now: u64) {
         while let Some((&number, entry)) = self.entries.iter_mut().find(|(_, it)| it.envelope.lacks_signature()) {
-            let record = record_of(&entry.envelope);
-            let Some(Ok(signed)) = record.map(|it| Envelope::try_seal(entry.envelope.scope, &self.writer.key, &it))
-            else {
+            let Some(record) = record_of(&entry.envelope) else {
+                return;
+            };
+            let Ok(signed) = Envelope::try_seal(entry.envelope.scope, &self.writer.key, &record) else {
                 return;
             };
             entry.envelope = signed;

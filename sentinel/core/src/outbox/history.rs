@@ -120,7 +120,7 @@ impl Outbox {
         let entry = self.entries.get(&red.number);
         let entry = entry.filter(|it| is_open(it.progress));
         let record = entry.and_then(|it| record_of(&it.envelope));
-        let verdict = self.verdicts.get(&red.number).filter(|_| record.is_some());
+        let verdict = if record.is_some() { self.verdicts.get(&red.number) } else { None };
         let scope = match (&red.scope, &red.proposer) {
             // The intent has ended with its stop, and the journal would stop everything for an
             // intent that it does not know. Its proposer is still stopped.

@@ -35,12 +35,8 @@ pub struct OutboxStatus<'a> {
 impl<'a> OutboxStatus<'a> {
     /// Whether a RED covers `intent`. REDs on the grounds in `named` are left out.
     pub fn covers(&self, intent: &SovereignActionIntentV1, named: &[GroundNumber]) -> bool {
-        let mut not_named = 0;
-        let covered = self.standing.iter().filter(|it| !is_on(it, named)).any(|it| {
-            not_named += 1;
-            covers(&it.scope, intent)
-        });
-        covered || not_named > STANDING_MAX
+        let not_named = || self.standing.iter().filter(|it| !is_on(it, named));
+        not_named().any(|it| covers(&it.scope, intent)) || not_named().count() > STANDING_MAX
     }
 
     /// Whether a standing RED stops everything that a RED on `asked` would stop.

@@ -78,8 +78,10 @@ pub(super) fn is_ended_with(standing: &StandingV1, call: &RedCall) -> bool {
 /// Adapts a call to the standing REDs of the same subject. `None` if the subject is frozen already.
 /// Otherwise the call freezes it.
 fn adapt_to_standing(mut call: RedCall, standing: &[StandingV1]) -> Option<RedCall> {
-    let proposer = call.proposer.clone().filter(|_| is_personal(&call.scope));
-    let Some(proposer) = proposer else {
+    if !is_personal(&call.scope) {
+        return Some(call);
+    }
+    let Some(proposer) = call.proposer.clone() else {
         return Some(call);
     };
     let is_theirs = |it: &&StandingV1| it.proposer.as_ref() == Some(&proposer);
