@@ -257,7 +257,10 @@ fn found(tree: &Path, format: ObjectFormat, mut hashed: Files) -> io::Result<Fil
                 continue;
             }
             let name = path.strip_prefix(tree).unwrap_or(&path).as_os_str().as_bytes();
-            let content = hashed.remove(name).map_or_else(|| content_of(&path, kind.is_symlink(), format), Ok)?;
+            let content = match hashed.remove(name) {
+                Some(known) => known,
+                None => content_of(&path, kind.is_symlink(), format)?,
+            };
             files.insert(name.to_vec(), content);
         }
     }

@@ -83,8 +83,16 @@ pub struct Client {
     spent: AtomicU64,
     /// Other digests that an earlier attempt of a request may have stored.
     older_digests: Vec<Digest>,
-    /// The event id under which the journal may have this call's request, and whether the caller has supplied it.
-    sent: Mutex<Option<(EventId, bool)>>,
+    /// This call's request, once the journal may have it.
+    sent: Mutex<Option<SentRequest>>,
+}
+
+/// A request that the journal may have. A failure names its event id.
+#[derive(Clone, Copy)]
+struct SentRequest {
+    event_id: EventId,
+    /// Whether the caller has supplied the event id.
+    is_repeat: bool,
 }
 
 /// The rosters that a client has proven, and when it has asked.
@@ -233,7 +241,7 @@ impl Client {
 
     /// Adds the event id of this call's request to its failure.
     pub(crate) fn with_event_id(&self, failure: Failure) -> Failure {
-        let Some((event_id, is_repeat)) = *locked(&self.sent) else {
+        let Some(SentRequest { event_id, is_repeat }) = *locked(&self.sent) else {
             return failure;
         };
         Failure { event_id: Some(event_id), is_repeat, ..failure }
@@ -364,9 +372,11 @@ impl Client {
 
     /// Whether this is a client that calls verifiers, and knows where they are.
     pub(crate) fn has_verifiers(&self) -> bool {
-        !self.config.verifiers.is_empty()
-            || self.dialer.identity().role == Role::Operator
-                && self.rosters.roster().verifiers.iter().all(|it| it.admission_optional.is_some())
+        if !self.config.verifiers.is_empty() {
+            return true;
+        }
+        self.dialer.identity().role == Role::Operator
+            && self.rosters.roster().verifiers.iter().all(|it| it.admission_optional.is_some())
     }
 
     /// A link to a verifier, not connected yet.
@@ -579,7 +589,7 @@ impl Client {
             let bytes = command(&stamp);
             let submitted = self.send(&bytes, &retry).await;
             if request.is_new && matches!(submitted, Ok(_) | Err(CallError::Indeterminate(_))) {
-                *locked(&self.sent) = Some((event, false));
+                *locked(&self.sent) = Some(SentRequest { event_id: event, is_repeat: false });
             }
             let submitted = submitted.map_err(|error| with_repeat_hint(&error, &repeat))?;
             let expired = submitted.reply == Reply::Refused(Refusal::Expired);

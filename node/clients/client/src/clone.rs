@@ -111,7 +111,9 @@ pub(crate) fn branch(
 /// The name and the head of the repository's default branch. `None` before its first commit.
 pub(crate) fn default_branch(git: &Git, address: &str) -> Result<Option<(String, Vec<u8>)>, Failure> {
     let listed = git.for_remote().line(&["ls-remote", "--symref", "--end-of-options", address, "HEAD"])?;
-    Ok(default_in(&listed).map(str::to_owned).zip(listed_refs(listed.as_bytes()).remove("HEAD")))
+    let Some(name) = default_in(&listed) else { return Ok(None) };
+    let head = listed_refs(listed.as_bytes()).remove("HEAD");
+    Ok(head.map(|head| (name.to_owned(), head)))
 }
 
 /// The ref that HEAD names, in the output of `ls-remote --symref`.

@@ -145,7 +145,7 @@ fn is_like_a_name(token: &str) -> bool {
             || token.starts_with("--")
             || token.contains(['_', '@', '=', '`'])
             || token.matches('/').count() > 1
-            || after_dots.any(|it| it.starts_with(|it: char| it.is_ascii_lowercase())))
+            || after_dots.any(|part| part.starts_with(|it: char| it.is_ascii_lowercase())))
 }
 
 /// Appends a token of prose. Escapes only what no language spells this way.
@@ -173,7 +173,8 @@ fn is_spelling(before: char, it: char) -> bool {
         '\u{a0}' | '\u{2009}' | '\u{202f}' | '\u{3000}' => !before.is_whitespace(),
         // Joiners shape the letters of Arabic and Indic scripts, and combine emoji.
         '\u{200c}' | '\u{200d}' => {
-            matches!(before, '\u{620}'..='\u{dff}' | EMOJI_FORM) || before > '\u{25ff}' && is_symbol(before)
+            let follows_emoji = before > '\u{25ff}' && is_symbol(before);
+            matches!(before, '\u{620}'..='\u{dff}' | EMOJI_FORM) || follows_emoji
         }
         EMOJI_FORM => is_symbol(before),
         _ => is_accent(it) && (before.is_alphabetic() || is_accent(before)),
@@ -195,7 +196,7 @@ fn push_word(shown: &mut String, word: &str, is_near_ascii: bool) {
             continue;
         }
         let is_escaped = if it.is_alphanumeric() {
-            !it.is_ascii() && (is_mixed || is_imitation && looks_like_ascii(it))
+            !it.is_ascii() && (is_mixed || (is_imitation && looks_like_ascii(it)))
         } else {
             is_near_ascii && looks_like_separator(it)
         };
@@ -250,7 +251,7 @@ fn mixes_scripts(word: &str) -> bool {
 /// are visible.
 fn is_hidden(it: char) -> bool {
     it.is_control()
-        || it.is_whitespace() && it != ' '
+        || (it.is_whitespace() && it != ' ')
         || matches!(it,
             // Soft hyphen, fillers, joiners, direction marks and other characters without a width.
             '\u{ad}' | '\u{34f}' | '\u{61c}' | '\u{115f}' | '\u{1160}' | '\u{17b4}' | '\u{17b5}'

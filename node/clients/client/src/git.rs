@@ -346,8 +346,9 @@ impl Git {
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let started = command.kill_on_drop(true).spawn();
         let mut child = started.map_err(|error| self.not_started(error))?;
-        let pipes = child.stdout.take().zip(child.stderr.take());
-        let (stdout, stderr) = pipes.ok_or(GitError::Unreadable("output"))?;
+        let (Some(stdout), Some(stderr)) = (child.stdout.take(), child.stderr.take()) else {
+            return Err(GitError::Unreadable("output"));
+        };
         let run = async move {
             let ((stdout, is_cut), (stderr, _)) =
                 try_join(read_at_most(stdout, bytes_max), read_at_most(stderr, MESSAGE_BYTES_MAX)).await?;
@@ -402,11 +403,14 @@ impl Git {
     /// Converts the output of a failed call into an error.
     fn failure<S: AsRef<OsStr>>(&self, arguments: &[S], output: &Output) -> GitError {
         let stderr = String::from_utf8_lossy(&output.stderr);
-        if let Some(limit) = self.time_limit.filter(|_| output.status.code().is_none()) {
+        let was_killed = output.status.code().is_none();
+        if was_killed && let Some(limit) = self.time_limit {
             return GitError::TimeLimit { command: subcommand(arguments), seconds: limit.as_secs() };
         }
         let reason = reason(&stderr);
-        if let Some(obstacle) = obstacle(&stderr).filter(|_| self.is_remote) {
+        if self.is_remote
+            && let Some(obstacle) = obstacle(&stderr)
+        {
             return GitError::Unreached { obstacle, reason };
         }
         GitError::Failed { command: subcommand(arguments), stderr: reason }
@@ -457,7 +461,7 @@ impl Git {
     /// Like [`Git::format`], [`Git::resolve`] and [`Git::commit`] together, in one call of git.
     pub fn named_commit(&self, name: &str) -> Result<(ObjectId, ObjectFormat), GitError> {
         // The tool ends a shortened id with `…`.
-        let name = name.strip_suffix('…').filter(|it| it.bytes().all(|it| it.is_ascii_hexdigit())).unwrap_or(name);
+        let name = name.strip_suffix('…').filter(|id| id.bytes().all(|it| it.is_ascii_hexdigit())).unwrap_or(name);
         let missing = || GitError::NoCommit(name.chars().take(80).collect());
         if name.contains(['\n', '\0']) {
             return Err(missing());
@@ -465,6 +469,7 @@ impl Git {
         let read =
             self.run_with_input(&["cat-file", "--batch=%(objectname)"], format!("{name}^{{commit}}\n").as_bytes());
         // Git also fails for some names, such as `@{u}` without an upstream.
+        // `resolve` reports those as missing. If it finds the commit, the first error counts.
         let found = read.or_else(|error| self.resolve(name, self.format()?).and(Err(error)))?;
         let mut parts = found.splitn(2, |byte| *byte == b'\n');
         let id = parts.next().and_then(|it| ObjectId::of_bytes(&hex::decode(it).ok()?));
@@ -494,7 +499,8 @@ impl Git {
         ])?;
         // Each change is `:MODE MODE ID ID STATUS`, and then its path.
         let mut changes = listed.split(|byte| *byte == 0).step_by(2);
-        Ok(changes.any(|it| it.get(7..).is_some_and(|it| it.starts_with(b" 160000 "))))
+        let old_mode_end = ":100644".len();
+        Ok(changes.any(|change| change.get(old_mode_end..).is_some_and(|rest| rest.starts_with(b" 160000 "))))
     }
 
     /// Whether `older` is an ancestor of `newer`, or the same commit.

@@ -158,7 +158,7 @@ impl InForce {
         // anyway: the journal's refusal then says what is wrong with it.
         let by_persons = payload.call().is_some()
             || action.clone().without_grant(payload.class()).variant == AuthorityVariant::Human;
-        let named = usable.or_else(|| reaching.next().filter(|_| !by_persons));
+        let named = if by_persons { usable } else { usable.or_else(|| reaching.next()) };
         named.map(|(grant, _)| grant)
     }
 

@@ -18,7 +18,10 @@ pub fn without_colours(log: &str) -> String {
         let is_parameter = |it| matches!(it, '0'..='9' | ';' | ':');
         // gcc and grep add `ESC [ K` to each colour, and tput adds `ESC ( B`.
         let rest = part.strip_prefix('[').and_then(|it| it.trim_start_matches(is_parameter).strip_prefix(['m', 'K']));
-        plain.extend(rest.or(part.strip_prefix("(B")).map_or(["\x1b", part], |it| ["", it]));
+        match rest.or(part.strip_prefix("(B")) {
+            Some(after_colour) => plain.push_str(after_colour),
+            None => plain.extend(["\x1b", part]),
+        }
     }
     plain
 }
@@ -46,7 +49,10 @@ pub fn steps(log: &str) -> Vec<String> {
         let is_rest = event.is_null() && line.ends_with('}') && steps.last().is_some_and(|it| it.ends_with(GAP_END));
         match sentences(&event) {
             Some(all) => steps.extend(all.iter().map(|it| one_line(it))),
-            None if is_rest || lines.peek().is_none() && is_unfinished(line.as_bytes()) => {}
+            // A gap has cut off the beginning of this event.
+            None if is_rest => {}
+            // The end of this event has not arrived.
+            None if lines.peek().is_none() && is_unfinished(line.as_bytes()) => {}
             None => steps.push(line.to_owned()),
         }
     }

@@ -40,12 +40,14 @@ impl Status {
 /// # Errors
 /// [`Failure`] if no node accepts the caller.
 pub async fn of_nodes(client: &Client) -> Result<Status, Failure> {
-    Ok(with_reports(client).await?.0)
+    let (status, _) = with_reports(client).await?;
+    Ok(status)
 }
 
 /// Like [`of_nodes`], with the leader's reports.
 pub(crate) async fn with_reports(client: &Client) -> Result<Reported, Failure> {
-    let (answers, quarantined) = ask_nodes(client, false).await;
+    let with_state_digest = false;
+    let (answers, quarantined) = ask_nodes(client, with_state_digest).await;
     Ok((report(client, &answers, &quarantined)?, reports_of_leader(&answers)))
 }
 
@@ -79,7 +81,9 @@ pub(crate) fn report(
         Err(error @ (CallError::Denied(_) | CallError::NotTrusted(_))) => Some(error.clone()),
         _ => None,
     });
-    if let (Some(error), false) = (denied, answers.iter().any(Result::is_ok)) {
+    if let Some(error) = denied
+        && answers.iter().all(Result::is_err)
+    {
         return Err(error.into());
     }
     let history = client.history();

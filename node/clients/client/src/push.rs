@@ -55,10 +55,8 @@ impl Stored {
     pub(crate) fn blob(git: &Git, folder: &str, bytes: &[u8]) -> Result<Stored, GitError> {
         let id = git.run_with_input(&["hash-object", "-w", "--no-filters", "--stdin"], bytes)?;
         let id = hex::decode(id.trim_ascii()).ok().and_then(|it| ObjectId::of_bytes(&it));
-        Ok(Stored {
-            reference: format!("{folder}{}", Digest::of(bytes)),
-            object: id.ok_or(GitError::Unreadable("hash-object"))?.0,
-        })
+        let (object, _) = id.ok_or(GitError::Unreadable("hash-object"))?;
+        Ok(Stored { reference: format!("{folder}{}", Digest::of(bytes)), object })
     }
 
     fn exists(&self, git: &Git, remote: &Remote) -> Result<bool, Failure> {
@@ -135,12 +133,12 @@ fn push(git: &Git, remote: &str, updates: &[(String, ObjectId, String)]) -> Resu
     if failure.code == ExitCode::Error {
         failure.text += &format!("; the push went to {}", clone::without_login(&clone::url(git, remote)));
     }
-    Err(match lacks_history(&messages).then(|| git.completing_command()) {
-        Some(Some(command)) => {
-            failure.hint(format!("the source repository lacks a part of its history: run {command} in it"))
-        }
-        _ => failure,
-    })
+    if lacks_history(&messages)
+        && let Some(command) = git.completing_command()
+    {
+        failure = failure.hint(format!("the source repository lacks a part of its history: run {command} in it"));
+    }
+    Err(failure)
 }
 
 /// Whether the push failed because a shallow or partial clone lacks objects.

@@ -69,9 +69,14 @@ impl Masker {
             if !is_last && forms.clone().any(|it| it.starts_with(rest)) {
                 break;
             }
-            let found = forms.filter(|it| rest.starts_with(it)).map(|it| it.len()).max();
-            shown.extend(found.map_or(&rest[..1], |_| MASK));
-            rest = &rest[found.unwrap_or(1)..];
+            let longest_match = forms.filter(|it| rest.starts_with(it)).map(|it| it.len()).max();
+            if let Some(length) = longest_match {
+                shown.extend_from_slice(MASK);
+                rest = &rest[length..];
+            } else {
+                shown.push(*byte);
+                rest = &rest[1..];
+            }
         }
         self.pending = rest.to_vec();
         shown
@@ -79,7 +84,8 @@ impl Masker {
 
     /// Masks a complete text.
     pub fn masked(&self, bytes: &[u8]) -> Vec<u8> {
-        self.clone().push(bytes, true)
+        let is_last = true;
+        self.clone().push(bytes, is_last)
     }
 }
 

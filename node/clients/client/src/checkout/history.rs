@@ -72,7 +72,8 @@ impl History {
             lock.unlock().ok()?;
         }
         lock.try_lock_shared().ok()?;
-        Some((lock, fs::read_to_string(head).ok().filter(|it| !it.is_empty())?))
+        let commit = fs::read_to_string(head).ok()?;
+        if commit.is_empty() { None } else { Some((lock, commit)) }
     }
 
     /// Fetches the default branch. Returns its head.
@@ -84,7 +85,7 @@ impl History {
     }
 }
 
-/// Links would let the account of a command own the files of the copy.
+/// Copies each file. Hard links would let the account of a command own the files of the copy.
 fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {

@@ -73,7 +73,8 @@ impl KeptFiles {
     }
 
     fn has_files(&self) -> bool {
-        fs::read_dir(&self.tree).into_iter().flatten().flatten().any(|it| it.file_name() != ".git")
+        let Ok(entries) = fs::read_dir(&self.tree) else { return false };
+        entries.flatten().any(|it| it.file_name() != ".git")
     }
 }
 
@@ -130,7 +131,9 @@ fn prune(tree: &Path, entries: &Entries, format: ObjectFormat) -> io::Result<Fil
             let mode = metadata.mode() & MODE_MASK;
             let is_plain = metadata.is_file() && metadata.nlink() == 1;
             // The size comes first, because content of Git LFS may not fit into memory.
-            match entries.get(name).filter(|it| is_plain && it.mode == mode && it.bytes == Some(metadata.len())) {
+            let similar =
+                entries.get(name).filter(|it| is_plain && it.mode == mode && it.bytes == Some(metadata.len()));
+            match similar {
                 _ if name == b".git" => {}
                 Some(Entry { content, .. }) if is_blob(&fs::read(&path)?, content, format) => {
                     kept.insert(name.to_vec(), content.clone());

@@ -124,7 +124,8 @@ impl<'a> LfsFiles<'a> {
             indexed.run_with_input(&["check-attr", "--cached", "--stdin", "-z", "filter"], &paths.concat())?;
         // Each answer is a path, the attribute and its value.
         let filters = filters.split(|it| *it == 0).skip(2).step_by(3);
-        let tracked: Vec<_> = small.iter().zip(filters).filter(|(_, it)| *it == b"lfs").map(|it| it.0).collect();
+        let tracked: Vec<_> =
+            small.iter().zip(filters).filter(|(_, filter)| *filter == b"lfs").map(|(file, _)| file).collect();
         let ids: Vec<&str> = tracked.iter().flat_map(|(id, _)| [*id, "\n"]).collect();
         let blobs = clone.run_with_input(&["cat-file", "--batch=%(objectsize)"], ids.concat().as_bytes())?;
         let mut rest = blobs.as_slice();
@@ -146,12 +147,12 @@ impl<'a> LfsFiles<'a> {
 
     /// Refuses content that exceeds `limit`, together with the `used` bytes of the other files.
     pub(crate) fn within(self, used: u64, limit: u64) -> Result<LfsFiles<'a>, LfsError> {
-        let bytes = self.files.iter().map(|it| it.1.bytes).fold(used, u64::saturating_add);
+        let bytes = self.files.iter().map(|(_, pointer)| pointer.bytes).fold(used, u64::saturating_add);
         if bytes > limit { Err(LfsError::TooLarge { bytes, limit }) } else { Ok(self) }
     }
 
     fn pointers(&self) -> BTreeSet<Pointer> {
-        self.files.iter().map(|it| it.1).collect()
+        self.files.iter().map(|(_, pointer)| *pointer).collect()
     }
 
     /// Downloads the content from `source`, and compares it with the pointers.
@@ -238,7 +239,7 @@ impl Downloaded<'_> {
             }
             self.copy(pointer, &path)?;
         }
-        let paths: Vec<&[u8]> = files.iter().flat_map(|it| [it.0.as_os_str().as_bytes(), b"\0"]).collect();
+        let paths: Vec<&[u8]> = files.iter().flat_map(|(path, _)| [path.as_os_str().as_bytes(), b"\0"]).collect();
         clone.run_with_input(&["update-index", "--assume-unchanged", "-z", "--stdin"], &paths.concat())?;
         Ok(())
     }

@@ -24,7 +24,7 @@ pub(crate) fn commit(text: &str, repo: &str, reporter: &Reporter) -> Result<(Obj
     let name = text.trim();
     let id = match pasted_id(text) {
         Some(id) => id,
-        // Anyone who can push can make an abbreviation mean another commit.
+        // Anyone who can push can make an abbreviation mean another commit. The empty id is refused below.
         None if name.bytes().all(|it| it.is_ascii_hexdigit()) => String::new(),
         None => {
             let shown = escape::value(name);

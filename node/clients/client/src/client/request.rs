@@ -21,7 +21,7 @@ use redlatch_types::event::{Event, Origination};
 use redlatch_types::records::{CausalEnvelopeV1, MissionBasis};
 use redlatch_types::{Canonical, Digest, EventId, Refusal};
 
-use super::locked;
+use super::{SentRequest, locked};
 use crate::client::{Client, Signer, random};
 use crate::failure::{Failure, refused};
 use crate::progress::Progress;
@@ -156,8 +156,8 @@ impl Client {
             return Ok((request, None));
         };
         let request = Request { event, content: digest, is_new: false };
-        // The second command of a call has an id that follows from the first one.
-        locked(&self.sent).get_or_insert((event, true));
+        // If a call sends two commands, keep the id of the first: the user repeats the call with that id.
+        locked(&self.sent).get_or_insert(SentRequest { event_id: event, is_repeat: true });
         let subject = &signer.subject.subject_id;
         let outcome = self.ask(async |left| self.nodes.outcome(subject, &event, left).await);
         let Some(reply) = outcome.await? else {
@@ -165,12 +165,14 @@ impl Client {
         };
         let key = IndexKey::Origin(subject.clone(), event);
         let (position, leaf) = self.leaf(&key).await?;
-        let first_digest = stored_digest(&leaf)?;
-        if first_digest == event {
-            // The first release stored the event id instead of a digest. The journal compares the payloads.
+        let correlation_id = stored_digest(&leaf)?;
+        if correlation_id == event {
+            // The first release stored the event id there, so this client has no digest to compare. The caller sends
+            // the command again, and the journal compares the payloads.
             return Ok((request, None));
         }
-        if first_digest.0 != digest && !self.older_digests.contains(&first_digest.0) {
+        let EventId(first_digest) = correlation_id;
+        if first_digest != digest && !self.older_digests.contains(&first_digest) {
             return Err(refused(Refusal::IdempotencyConflict));
         }
         let first = Submitted { reply, entry: None, leaves: 0..0, receipt: None };
@@ -179,7 +181,7 @@ impl Client {
     }
 }
 
-/// The request digest of the command that led to this leaf.
+/// The request digest of the command that led to this leaf. It has the type of the envelope's `correlation_id`.
 pub(crate) fn stored_digest(leaf: &[u8]) -> Result<EventId, Failure> {
     let unreadable = |what: &str| {
         let text = format!("cannot read the first outcome: {what}");

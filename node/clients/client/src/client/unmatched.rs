@@ -52,17 +52,18 @@ impl Definition {
             return Vec::new();
         }
         let mut warnings = Vec::new();
-        if self.compare(&prefixes, (git, address), &mut warnings).is_none() {
+        let is_compared = self.compare(&prefixes, git, address, &mut warnings);
+        if !is_compared {
             warnings
                 .push(format!("cannot tell what it matches today: that needs a current clone of {}", self.repository));
         }
         Vec::from_iter(warnings.iter().map(|it| format!("{}: {it}", self.name)))
     }
 
-    /// Returns `None` if git cannot list the refs or the files.
-    fn compare(&self, prefixes: &[String], (git, address): (&Git, &str), warnings: &mut Vec<String>) -> Option<()> {
+    /// Adds a warning for each prefix and pattern without a match. Returns `false` if git cannot list refs or files.
+    fn compare(&self, prefixes: &[String], git: &Git, address: &str, warnings: &mut Vec<String>) -> bool {
         let arguments = ["ls-remote", "--symref", "--end-of-options", address];
-        let listed = git.for_remote().line(&arguments).ok()?;
+        let Ok(listed) = git.for_remote().line(&arguments) else { return false };
         let refs = listed_refs(listed.as_bytes());
         let first = |prefix: &str| refs.keys().map(String::as_str).find(|it| it.starts_with(prefix));
         for prefix in prefixes.iter().filter(|it| first(it).is_none()) {
@@ -70,17 +71,18 @@ impl Definition {
             let advice = first(&tags).map(|_| format!("; {tags:?} would match a tag"));
             warnings.push(format!("no ref begins with {prefix:?} today{}", advice.unwrap_or_default()));
         }
+        if self.patterns.is_empty() {
+            return true;
+        }
         let default = listed.lines().find_map(|it| it.strip_prefix("ref: ")?.strip_suffix("\tHEAD"));
         let is_covered = |name: &&str| prefixes.iter().any(|it| name.starts_with(it));
         let own = default.filter(is_covered).or_else(|| prefixes.iter().find_map(|it| first(it)));
-        let Some(branch) = own.or(default).filter(|_| !self.patterns.is_empty()) else {
-            return Some(());
-        };
-        let head = hex::encode(refs.get(branch)?);
-        let files = git.run(&["ls-tree", "-r", "-z", "--name-only", "--full-tree", &head]).ok()?;
+        let Some(branch) = own.or(default) else { return true };
+        let Some(head) = refs.get(branch).map(hex::encode) else { return false };
+        let Ok(files) = git.run(&["ls-tree", "-r", "-z", "--name-only", "--full-tree", &head]) else { return false };
         let files = String::from_utf8_lossy(&files);
         warnings.extend(self.unmatched_patterns(&files, branch));
-        Some(())
+        true
     }
 
     /// `files` has a zero byte after each path.

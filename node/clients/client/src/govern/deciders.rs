@@ -199,7 +199,7 @@ fn proposers(rules: &InForce) -> BTreeSet<&SubjectId> {
         let mut scopes = it.scopes.iter();
         is_active(it)
             && !matches!(it.actor_kind, ActorKind::Gate | ActorKind::Brain)
-            && scopes.any(|it| it.as_str() == ORGANISM_REALM)
+            && scopes.any(|scope| scope.as_str() == ORGANISM_REALM)
     };
     rules.subjects.iter().filter(can_propose).map(ClientIdentityV1::person).collect()
 }

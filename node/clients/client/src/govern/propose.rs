@@ -132,9 +132,9 @@ impl Client {
                 in_force.check_admission_level(feature)?;
             }
             let now = client.signed_status().await?.record().state_time;
-            let action = payload(client, change, in_force, now).await?;
-            warnings::report(client, change, &action.0, in_force);
-            Ok(action)
+            let (proposed, executor) = payload(client, change, in_force, now).await?;
+            warnings::report(client, change, &proposed, in_force);
+            Ok((proposed, executor))
         };
         let answer = freeze(client, change.content(), action, evidence, terms).await;
         answer.map_err(|it| client.with_event_id(it))
@@ -203,12 +203,15 @@ async fn prepare(
     if is_measured && in_force.evidence_rule().is_some() {
         // The measurements must outlast the delay, and the delay begins after them.
         mode::delay(payload, in_force, now);
-        client.measure_for(payload, true).await?;
+        let by_persons = true;
+        client.measure_for(payload, by_persons).await?;
         now = client.signed_status().await?.record().state_time;
     }
     let delay = mode::delay(payload, in_force, now);
     mode::report_delays(client, payload, in_force).await;
-    Ok((now, ttl.saturating_add(delay).min(INTENT_TTL_MS_MAX / 1_000).max(ttl)))
+    // The limit cuts only the added delay, and never the lifetime that the caller has asked for.
+    let with_delay = ttl.saturating_add(delay).min(INTENT_TTL_MS_MAX / 1_000);
+    Ok((now, with_delay.max(ttl)))
 }
 
 /// Freezes a change to the organism, unless this subject's intent for the same change still waits. So a command that was
@@ -356,7 +359,7 @@ fn text(what: &str, value: &str) -> Result<Text, Failure> {
 
 fn promotion(it: &Promotion, in_force: &InForce, now: u64, reporter: &Reporter) -> Result<GrantPayload, Failure> {
     let (dataset_digest, rollback_digest) = it.justification.digests(in_force)?;
-    let old = it.replaces.as_ref().map(|it| grants::only(in_force, it)).transpose()?;
+    let old = it.replaces.as_ref().map(|name| grants::only(in_force, name)).transpose()?;
     Ok(GrantPayload::Promote(PromotionPayload {
         grant: promoted(it, old, in_force, now, reporter)?,
         replaces_optional: old.map(AutonomyGrantV1::id),

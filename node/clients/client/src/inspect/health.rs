@@ -206,7 +206,8 @@ fn of_stop_path(rules: Option<&InForce>, observed: &Observed) -> Vec<Problem> {
 
 /// The parties whose builds the boot policy refuses.
 fn of_boot_policy(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Problem> {
-    let refused = status.unlisted_builds.iter().filter(|_| BootPolicy::of(&rules.kernel) == BootPolicy::Refuse);
+    let refuses_unlisted = BootPolicy::of(&rules.kernel) == BootPolicy::Refuse;
+    let refused = status.unlisted_builds.iter().filter(|_| refuses_unlisted);
     let is_out = |role: &str, name: &str| {
         parties::is_down(parties, role, name) || refused.clone().any(|it| it.role == role && it.name == name)
     };

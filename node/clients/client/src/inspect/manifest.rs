@@ -201,7 +201,7 @@ fn of_rules(rules: Option<&InForce>) -> [Fact; 7] {
         }),
         fact("feature_level", |it| (it.feature_level.to_string(), it.feature_level, None)),
         fact("blocks", |it| {
-            let ratified = it.constitution.blocks.iter().filter(|it| !it.is_archived()).count();
+            let ratified = it.constitution.blocks.iter().filter(|block| !block.is_archived()).count();
             (format!("{ratified} ratified"), it.epoch.constitution_epoch.0, Some(it.epoch.constitution_digest))
         }),
     ]

@@ -48,8 +48,12 @@ impl Client {
 /// Every detail of a status, with the rules in force. Its state is still that of the nodes alone.
 async fn of_all(client: &Client) -> Result<(Reported, Option<InForce>), Failure> {
     let deadline = client.left().min(NODE_TIMEOUT);
-    let ((answers, quarantined), (parties, party_certificates), verifiers) =
-        futures::join!(ask_nodes(client, true), pins::ask(client, deadline), verifiers::ask(client, deadline),);
+    let with_state_digest = true;
+    let ((answers, quarantined), (parties, party_certificates), verifiers) = futures::join!(
+        ask_nodes(client, with_state_digest),
+        pins::ask(client, deadline),
+        verifiers::ask(client, deadline),
+    );
     let mut report = report(client, &answers, &quarantined)?;
     let own_certificate = [client.certificate()].into_iter();
     let of_nodes = answers.iter().flatten().filter_map(certificates::of_node);
@@ -80,7 +84,9 @@ fn quarantine_hint(nodes: &[Node], answers: &[Result<ClusterResponse, CallError>
 
 /// Names a worker or reviewer whose program can reach any host.
 fn network_hint(member: &v1::CrewMember) -> Option<String> {
-    member.announcement.as_ref().filter(|it| !it.is_confined)?;
+    if member.announcement.as_ref()?.is_confined {
+        return None;
+    }
     Some(format!("the program of {} has its host's whole network: to limit it, see docs/operate/proxy.md", member.name))
 }
 
@@ -115,7 +121,11 @@ async fn add_backup_and_hints(client: &Client, report: &mut Status) -> Option<In
         backed_up: backup.map(|it| it.checkpoint.origin.history),
     };
     report.hints = situation.hints();
-    report.hints.splice(..0, (answering == 0).then(|| client.config().start_hint()).flatten());
+    if answering == 0
+        && let Some(hint) = client.config().start_hint()
+    {
+        report.hints.insert(0, hint);
+    }
     if report.rollbacks.len() >= redlatch_model::view::ROLLBACKS_MAX {
         let hint = "more rollbacks may exist: redlatch red show lists all";
         report.hints.push(hint.to_owned());

@@ -128,7 +128,8 @@ impl Surroundings {
         if now >= grant.expires_at {
             return Some(Cause::new(Refusal::Expired, FailureCause::GrantEnded));
         }
-        let kind = self.rules.canary_pause(grant, now).map_or(FailureCause::GrantEnded, |_| FailureCause::CanarySpent);
+        let is_paused = self.rules.canary_pause(grant, now).is_some();
+        let kind = if is_paused { FailureCause::CanarySpent } else { FailureCause::GrantEnded };
         (!self.rules.allows_more(grant, now)).then(|| Cause::new(Refusal::BudgetExceeded, kind))
     }
 }
@@ -161,7 +162,7 @@ impl Observation<'_> {
         let by_policy = self.intent.required_authority_variant == AuthorityVariant::Policy;
         let Ok(refusal) = progress.refusal.parse::<Refusal>() else {
             let code = progress.refusal.clone();
-            let prospect = self.or(Prospect::Over);
+            let prospect = self.waiting_or(Prospect::Over);
             return (!code.is_empty()).then_some(Cause { code, kind: None, what: String::new(), prospect });
         };
         Some(match refusal {
@@ -170,16 +171,17 @@ impl Observation<'_> {
             Refusal::InsufficientQuorum | Refusal::InsufficientIndependence if progress.over => {
                 self.missing_votes(refusal)
             }
-            Refusal::StaleRoster => {
-                Cause { prospect: self.or(Prospect::Interrupted), ..Cause::new(refusal, FailureCause::RosterChanged) }
-            }
+            Refusal::StaleRoster => Cause {
+                prospect: self.waiting_or(Prospect::Interrupted),
+                ..Cause::new(refusal, FailureCause::RosterChanged)
+            },
             _ if is_permanent(refusal) => Cause::of_refusal(refusal),
-            _ => Cause { prospect: self.or(Prospect::Over), ..Cause::of_refusal(refusal) },
+            _ => Cause { prospect: self.waiting_or(Prospect::Over), ..Cause::of_refusal(refusal) },
         })
     }
 
     /// [`Prospect::Waiting`] while the leader still tries, or else `ended`.
-    fn or(&self, ended: Prospect) -> Prospect {
+    fn waiting_or(&self, ended: Prospect) -> Prospect {
         if self.progress.over { ended } else { Prospect::Waiting }
     }
 
@@ -197,7 +199,7 @@ impl Observation<'_> {
         } else {
             FailureCause::SentinelSilent
         };
-        Cause { prospect: self.or(Prospect::Interrupted), ..Cause::new(refusal, kind) }
+        Cause { prospect: self.waiting_or(Prospect::Interrupted), ..Cause::new(refusal, kind) }
     }
 
     fn missing_votes(&self, refusal: Refusal) -> Cause {

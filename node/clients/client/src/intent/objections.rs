@@ -45,16 +45,17 @@ impl Objections {
 
     /// The exceeded limit, if at least `threshold` verifiers object to nothing but the size of the change.
     pub(crate) fn only_size(&self, threshold: u64) -> Option<Text> {
-        let is_size = |it: &&v1::ProgressFinding| {
-            it.sentences.last().and_then(|it| it.split_once(": ")).is_some_and(|(word, _)| word == SIZE_FINDING)
+        let is_size = |finding: &&v1::ProgressFinding| {
+            finding.sentences.last().and_then(|it| it.split_once(": ")).is_some_and(|(word, _)| word == SIZE_FINDING)
         };
-        let is_content = |vote: &&v1::ProgressVote| {
+        let accepts_content = |vote: &&v1::ProgressVote| {
             let mut against = vote.findings.iter().filter(|it| it.verdict != VoteVerdict::Approve.word());
-            vote.verdict == VoteVerdict::Approve.word() || !vote.findings.is_empty() && against.all(|it| is_size(&it))
+            let objects_only_to_size = !vote.findings.is_empty() && against.all(|it| is_size(&it));
+            vote.verdict == VoteVerdict::Approve.word() || objects_only_to_size
         };
-        let content = Vec::from_iter(self.votes.iter().filter(is_content));
-        let limit = content.iter().flat_map(|it| &it.findings).find(is_size)?.sentences.first()?;
-        (content.len() as u64 >= threshold).then(|| Text::lossy(&escape::line(limit)))
+        let accepting = Vec::from_iter(self.votes.iter().filter(accepts_content));
+        let limit = accepting.iter().flat_map(|it| &it.findings).find(is_size)?.sentences.first()?;
+        (accepting.len() as u64 >= threshold).then(|| Text::lossy(&escape::line(limit)))
     }
 
     /// Appends one line for each objection to the failure's text.

@@ -187,7 +187,8 @@ async fn fetch_progress(client: &Client, digest: IntentDigest) -> v1::ProgressRe
 fn delay(facts: &IntentFacts, outcome: &IntentOutcome) -> Option<String> {
     let begins_at = facts.intent.payload.activates_at();
     let void = facts.surroundings.as_ref().and_then(|it| it.void_reason(&facts.intent));
-    (matches!(outcome, IntentOutcome::Committed(_)) && begins_at > facts.now).then(|| match void {
+    let is_delayed = matches!(outcome, IntentOutcome::Committed(_)) && begins_at > facts.now;
+    is_delayed.then(|| match void {
         Some(Refusal::Frozen | Refusal::EpochFenced) => {
             "committed, but another change or a stop has voided it".to_owned()
         }
@@ -253,17 +254,15 @@ fn report(facts: &IntentFacts) -> IntentReport {
 
 /// What has become of the intent so far.
 fn outcome_of(facts: &IntentFacts, cause: Option<&Cause>) -> IntentOutcome {
-    let last = facts.steps.last().map(|it| &it.event);
+    let Some(last) = facts.steps.last() else { return IntentOutcome::Undecided };
     let rollback = outcome::rollback(facts.steps.iter().map(|it| &it.event));
-    last.map_or(IntentOutcome::Undecided, |last| {
-        let final_cause = cause.filter(|it| it.prospect != Prospect::Waiting);
-        let final_refusal = final_cause.and_then(Cause::refusal);
-        match facts.claim_refusal {
-            Some(Refusal::EpochFenced) => IntentOutcome::Voided,
-            Some(_) => IntentOutcome::Withheld,
-            None => IntentOutcome::of(last, rollback, &facts.intent, final_refusal, facts.now),
-        }
-    })
+    let final_cause = cause.filter(|it| it.prospect != Prospect::Waiting);
+    let final_refusal = final_cause.and_then(Cause::refusal);
+    match facts.claim_refusal {
+        Some(Refusal::EpochFenced) => IntentOutcome::Voided,
+        Some(_) => IntentOutcome::Withheld,
+        None => IntentOutcome::of(&last.event, rollback, &facts.intent, final_refusal, facts.now),
+    }
 }
 
 /// The decision in the journal, or else its progress as a node reports it.

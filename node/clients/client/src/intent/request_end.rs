@@ -62,11 +62,11 @@ pub(crate) fn freeze_failure(refusal: Refusal, for_mission: bool, has_authority:
 /// The end in words. Each reason or comment has a line.
 pub fn describe_end(end: &RequestEndV1) -> String {
     let lines = |verb: &str| {
-        let line = |(author, remark)| match verb {
+        let remarks = end.remarks.iter().map(|(author, remark)| match verb {
             "" => format!("{remark}"),
             verb => format!("{verb} by {author}: {remark}"),
-        };
-        Vec::from_iter(end.remarks.iter().map(|(author, remark)| escape::line(&line((author, remark))))).join("\n  ")
+        });
+        Vec::from_iter(remarks.map(|line| escape::line(&line))).join("\n  ")
     };
     let receipt = end.receipt_optional.as_ref().and_then(|it| GateReceiptV1::from_canonical(&it.body.0).ok());
     match (end.cause, receipt) {

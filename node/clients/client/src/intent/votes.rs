@@ -43,7 +43,7 @@ fn of_counted(intent: &IntentDigest, vote: &CountedVote, reported: Option<&v1::P
 /// Whether the digest in the vote matches these findings.
 fn are_findings_of(intent: &IntentDigest, vote: &CountedVote, reported: &[v1::ProgressFinding]) -> bool {
     let finding = |it: &v1::ProgressFinding| {
-        let sentences = it.sentences.iter().map(|it| Text::new(it).ok());
+        let sentences = it.sentences.iter().map(|sentence| Text::new(sentence).ok());
         Some(FindingV1 {
             evaluator: it.evaluator.parse().ok()?,
             verdict: it.verdict.parse().ok()?,
@@ -122,7 +122,10 @@ pub(super) fn needed_back(floors: Option<Floors>, votes: &[Vote]) -> Vec<&str> {
     let rejections = votes.iter().filter(|it| it.verdict.is_some() && !approves(it));
     let open = votes.len().saturating_sub(rejections.count()) as u64;
     let enough = floors.is_some_and(|floors| open >= floors.threshold);
-    let offline = votes.iter().filter(|it| enough && ["silent", "not_ready"].contains(&&*it.state));
+    if !enough {
+        return Vec::new();
+    }
+    let offline = votes.iter().filter(|it| matches!(it.state.as_str(), "silent" | "not_ready"));
     offline.map(|it| it.verifier.as_str()).collect()
 }
 

@@ -134,6 +134,7 @@ pub enum Lock {
 /// [`Failure`] if the folder does not exist or cannot be locked.
 pub(crate) fn lock(path: &Path, lock: Lock, reporter: &Reporter) -> Result<File, Failure> {
     let folder = File::open(path).map_err(FileError::io("read", path))?;
+    // The first attempt only tells whether to report a wait.
     let tried = match lock {
         Lock::Read => folder.try_lock_shared(),
         Lock::Write => folder.try_lock(),

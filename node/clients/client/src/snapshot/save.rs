@@ -331,6 +331,7 @@ async fn last_head(client: &Client, nodes: &Nodes) -> Result<Note, Failure> {
         return Err(failure.into());
     }
     // The last leaf may be a stop or a freeze, whose receipt comes without witnesses.
+    // So ask for the highest head over the first leaf.
     head_over(client, nodes, 0).await
 }
 

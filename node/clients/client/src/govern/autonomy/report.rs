@@ -45,10 +45,11 @@ pub fn report(ledger: &Ledger) -> Option<Autonomy> {
         let ActionPayload::ModeActivate(it) = &live.intent.payload else {
             return None;
         };
+        let by_persons = true;
         let waits = matches!(live.stage, IntentStage::InTransaction(_))
             && live.intent.autonomy_epoch == rules.epoch.autonomy_epoch
             && state.clock.state_time < it.activates_at
-            && state.evidence_for(&live.intent.payload, true).is_ok();
+            && state.evidence_for(&live.intent.payload, by_persons).is_ok();
         waits.then(|| {
             format!(
                 "{} begins at {}, unless another change, a stop or an error comes first",
@@ -97,9 +98,9 @@ impl Context<'_> {
         let grant = row.grant.as_ref().map(|it| &it.grant);
         let counts = &row.counts;
         let mut missing = Vec::from_iter(row.missing.iter().map(ToString::to_string));
-        missing.extend(
-            grant.filter(|it| !it.delegate_subject_ids.is_empty()).map(|_| "a grant without delegates".to_owned()),
-        );
+        if grant.is_some_and(|it| !it.delegate_subject_ids.is_empty()) {
+            missing.push("a grant without delegates".to_owned());
+        }
         let proven = missing.is_empty();
         let (acts_alone, summary) = match (row.role, self.allowance(row)) {
             (CaseRole::Reviewer, _) if proven => (false, "is calibrated".to_owned()),
@@ -148,21 +149,21 @@ impl Context<'_> {
         };
         let is_stopped = self.rules.grounds.iter().any(|it| reach.meets(&it.scopes));
         let canary = stored.canary_optional.filter(|it| !it.has_ended(self.now));
-        Err(if is_stopped {
-            "a stop covers it".to_owned()
+        if is_stopped {
+            Err("a stop covers it".to_owned())
         } else if grant.mode < mode {
-            format!("it needs a grant for {mode}")
+            Err(format!("it needs a grant for {mode}"))
         } else if grant.max_tier < tier {
-            format!("it needs tier {tier}")
+            Err(format!("it needs tier {tier}"))
         } else if grant.mode != active {
-            format!("its grant is for {}", grant.mode)
+            Err(format!("its grant is for {}", grant.mode))
         } else if let Some(pause) = self.rules.canary_pause(grant, self.now) {
-            pause
+            Err(pause)
         } else if !self.rules.allows_more(grant, self.now) {
-            "its grant has expired or is used up".to_owned()
+            Err("its grant has expired or is used up".to_owned())
         } else {
-            return Ok(canary.map_or_else(String::new, |it| format!(" in its canary ({} left)", it.actions_left)));
-        })
+            Ok(canary.map_or_else(String::new, |it| format!(" in its canary ({} left)", it.actions_left)))
+        }
     }
 
     fn next(&self, row: &evidence::Standing) -> Option<String> {
@@ -176,7 +177,7 @@ impl Context<'_> {
         let (risks, resources) = match &row.grant {
             Some(it) if is_usable(it) => return self.next_of_grant(it, tier),
             Some(it) => (
-                String::from_iter(it.grant.risk_domains.iter().map(|it| format!(" --risk {it}"))),
+                String::from_iter(it.grant.risk_domains.iter().map(|risk| format!(" --risk {risk}"))),
                 parse::written(&row.resources),
             ),
             None => (" --risk low".to_owned(), format!("{}:refs/heads/", row.resources.repository)),

@@ -103,7 +103,7 @@ async fn ask_pinned(client: &Client, pins: &PinnedParty, link: Result<Link, Fail
 
 /// The parties that answer, and cannot follow the journal at this level.
 pub(super) fn behind(parties: &[PartyBuild], level: u64) -> impl Iterator<Item = &PartyBuild> {
-    parties.iter().filter(move |it| it.supported_level.is_some_and(|it| it.0 < level))
+    parties.iter().filter(move |party| party.supported_level.is_some_and(|supported| supported.0 < level))
 }
 
 fn judge(feature_level: u64, listed: &BuildsV1, parties: Vec<PartyBuild>) -> Upgrade {
@@ -169,7 +169,8 @@ fn compare(mut upgrade: Upgrade, release: ReleasedBuilds) -> Upgrade {
         found.push((format!("{} runs a build that is not in the release", party.party), installation_step(party)));
     }
     // The repair of a faulty party stays the first step.
-    if let Some((_, step)) = found.first().filter(|_| upgrade.parties.iter().all(|it| it.note.is_empty())) {
+    let has_faulty_party = upgrade.parties.iter().any(|it| !it.note.is_empty());
+    if !has_faulty_party && let Some((_, step)) = found.first() {
         upgrade.next.clone_from(step);
     }
     upgrade.obstacles.extend(found.into_iter().map(|(obstacle, _)| obstacle));

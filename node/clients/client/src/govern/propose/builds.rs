@@ -77,7 +77,7 @@ impl Builds {
 
     pub(super) fn content(&self) -> Content {
         // The proposal itself reports an unreadable file.
-        let word = |it: &Build| it.digest().map_or_else(|_| format!("{it:?}"), |it| it.to_string());
+        let word = |build: &Build| build.digest().map_or_else(|_| format!("{build:?}"), |digest| digest.to_string());
         Content::of("propose builds")
             .texts("nodes", self.nodes.iter().map(word))
             .texts("verifiers", self.verifiers.iter().map(word))

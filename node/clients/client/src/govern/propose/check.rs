@@ -153,6 +153,7 @@ impl Check {
     pub fn with_defaults(mut self, feature_level: u64) -> Check {
         if self.patterns().is_empty() || self.ci.is_some() {
             let missing = Vec::from_iter(self.usual_paths().into_iter().filter(|it| !self.paths.contains(it)));
+            // Insert after the patterns, because the options end the list.
             let end = self.patterns().len();
             self.paths.splice(end..end, missing);
         }
@@ -235,11 +236,11 @@ pub(super) fn amended(check: &Check, in_force: &InForce, now: u64) -> Result<Con
     };
     next.checks.retain(|it| (it.repository.as_str(), it.name.as_str()) != (&check.repository, &check.name));
     if check.command.is_empty() && check.ci.is_none() {
-        let is_removed = next.checks != in_force.constitution.checks;
-        let text = format!("{} has no check named {}", check.repository, check.name);
-        return is_removed
-            .then_some(next)
-            .ok_or_else(|| Failure::usage(text).hint("redlatch constitution lists the checks"));
+        if next.checks == in_force.constitution.checks {
+            let text = format!("{} has no check named {}", check.repository, check.name);
+            return Err(Failure::usage(text).hint("redlatch constitution lists the checks"));
+        }
+        return Ok(next);
     }
     next.checks.push(completed(check, in_force)?);
     check_usable(&next, in_force).map_err(Failure::usage)?;
@@ -271,7 +272,7 @@ pub(super) fn completed(mut check: Check, in_force: &InForce) -> Result<CheckV1,
 fn runners(in_force: &InForce, repository: &str) -> Vec<String> {
     let subjects =
         in_force.subjects.iter().filter(|it| it.actor_kind == ActorKind::Runner && it.revoked_at_optional.is_none());
-    let own = subjects.filter(|it| it.scopes.iter().any(|it| it.as_str() == repository));
+    let own = subjects.filter(|runner| runner.scopes.iter().any(|scope| scope.as_str() == repository));
     own.map(|it| it.subject_id.to_string()).collect()
 }
 

@@ -126,7 +126,7 @@ pub(super) fn edited(
     let invalid = |what: String| Failure::usage(format!("{}: {what}", path.display()));
     let edited: Edited = config::load(&Sources::none().file(path))?;
     let next = edited.apply(current, now).map_err(invalid)?;
-    if (&next.checks, &next.protections) != (&current.checks, &current.protections) {
+    if next.checks != current.checks || next.protections != current.protections {
         in_force.check_admission_level("a named check or a choice of protected refs")?;
     }
     for added in next.change_approvals.iter().filter(|it| !current.change_approvals.contains(it)) {
@@ -140,7 +140,8 @@ pub(super) fn edited(
         in_force.check_admission_level("a reserved resource")?;
         let prefix = scope.ref_prefix.as_str();
         let is_of_effector = in_force.effector_address(&scope.repository).is_some();
-        if prefix.starts_with("refs/") || prefix.contains('*') || is_of_effector && !prefix.starts_with(CALLS) {
+        let misses_calls = is_of_effector && !prefix.starts_with(CALLS);
+        if prefix.starts_with("refs/") || prefix.contains('*') || misses_calls {
             return Err(invalid(format!(
                 "reserved_resources: {} would reserve nothing: write a prefix such as ops:calls/npm/",
                 parse::written(scope)
@@ -164,10 +165,10 @@ pub(super) fn edited(
 
 /// Says which prefixes and patterns of a constitution match nothing.
 fn flaws(constitution: &ConstitutionV1) -> Vec<String> {
-    let reserved = &constitution.mission_refs;
+    let mission_refs = &constitution.mission_refs;
     let clauses = &constitution.policy_clauses;
-    let known = || clauses.iter().flat_map(|it| &it.resource_environment_scope).chain(reserved);
-    let of_missions = parse::flaws(reserved, &[ActionClass::Land], known());
+    let known = || clauses.iter().flat_map(|it| &it.resource_environment_scope).chain(mission_refs);
+    let of_missions = parse::flaws(mission_refs, &[ActionClass::Land], known());
     let of_missions = of_missions.iter().map(|it| format!("mission_refs: {it}"));
     let of_clauses = clauses.iter().flat_map(|clause| {
         let flaws = parse::flaws(&clause.resource_environment_scope, &clause.action_classes, known());

@@ -111,20 +111,28 @@ fn named_files(command: &str) -> Vec<String> {
             let name = word.rsplit('/').next().unwrap_or(word);
             let is_path = word.contains(['/', '.']) && !word.starts_with('-');
             let is_interpreted = lists(INTERPRETERS, program(previous)) && !is_test(name);
-            let is_script = ending(word) == "sh"
-                || word.starts_with("./") && tool.is_none() && !lists("cd python node", program(previous))
-                || is_path && (previous.is_empty() && word.contains('/') || is_interpreted);
-            let is_settings = lists(FILE_OPTIONS, previous)
-                && (lists(SETTINGS_ENDINGS, ending(word)) || tool == Some("make") && previous == "-f");
+            let is_local_program =
+                word.starts_with("./") && tool.is_none() && !lists("cd python node", program(previous));
+            let is_started_by_path = previous.is_empty() && word.contains('/');
+            let is_executed = is_path && (is_started_by_path || is_interpreted);
+            let is_script = ending(word) == "sh" || is_local_program || is_executed;
+            let is_makefile = tool == Some("make") && previous == "-f";
+            let is_settings = lists(FILE_OPTIONS, previous) && (lists(SETTINGS_ENDINGS, ending(word)) || is_makefile);
             if previous == "-m" && lists(MODULES, word) {
                 files.extend([word.to_owned(), format!("{word}.py")]);
             } else if is_script || is_settings {
-                let environment = word.split_once("/bin/").filter(|it| it.0.contains("env"));
-                files.push(environment.map_or(word, |it| it.0).to_owned());
+                // For a program of a virtual environment, the whole environment counts.
+                let path = match word.split_once("/bin/") {
+                    Some((folder, _)) if folder.contains("env") => folder,
+                    _ => word,
+                };
+                files.push(path.to_owned());
             }
-            let is_tool = SETTINGS.iter().any(|it| lists(it.0, program(word)));
+            let is_tool = SETTINGS.iter().any(|(programs, _)| lists(programs, program(word)));
             previous = word;
-            tool = tool.or(is_tool.then(|| program(word)));
+            if is_tool && tool.is_none() {
+                tool = Some(program(word));
+            }
         }
     }
     let changes_folder = words(command).any(|it| lists("cd pushd -C", it));
@@ -154,9 +162,10 @@ fn program(word: &str) -> &str {
 }
 
 fn ending(path: &str) -> &str {
-    path.rsplit_once('.').map_or("", |it| it.1)
+    path.rsplit_once('.').map_or("", |(_, extension)| extension)
 }
 
+/// Whether `list`, whose words are separated by blanks, has this word.
 fn lists(list: &str, word: &str) -> bool {
     list.split(' ').any(|it| it == word)
 }

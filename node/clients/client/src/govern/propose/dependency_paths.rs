@@ -30,18 +30,22 @@ const METADATA: &str = "README* LICEN* COPYING* NOTICE* AUTHORS* CHANGE* HISTORY
 pub(super) fn of_setup(setup: &str) -> Vec<String> {
     let words = setup.split(|it: char| it.is_whitespace() || ";&|()'\"".contains(it));
     let words = Vec::from_iter(words.filter(|it| !it.is_empty()));
-    let has =
-        |name: &str| words.iter().any(|it| it.rsplit('/').next().is_some_and(|it| it.trim_end_matches('3') == name));
+    // `.venv/bin/pip3` counts as `pip`.
+    let has = |name: &str| {
+        words.iter().filter_map(|word| word.rsplit('/').next()).any(|file| file.trim_end_matches('3') == name)
+    };
     let is_known = READ_BY.iter().any(|(programs, _)| programs.split(' ').any(has));
-    let used = READ_BY.iter().filter(|(programs, _)| !words.is_empty() && !is_known || programs.split(' ').any(has));
+    let may_start_any = !words.is_empty() && !is_known;
+    let used = READ_BY.iter().filter(|(programs, _)| may_start_any || programs.split(' ').any(has));
     let mut paths = BTreeSet::from_iter(used.flat_map(|(_, files)| files.split(' ')).map(|it| format!("**/{it}")));
-    if has("pip") && has("-e") || has("uv") || has("poetry") {
+    let installs_editable = (has("pip") && has("-e")) || has("uv") || has("poetry");
+    if installs_editable {
         paths.extend(METADATA.split(' ').map(str::to_owned));
     }
     if has("make") {
         paths.insert("Makefile".to_owned());
     }
-    let scripts = words.iter().filter(|it| it.ends_with(".sh") || it.starts_with("./") && it.len() > 2);
+    let scripts = words.iter().filter(|it| it.ends_with(".sh") || (it.starts_with("./") && it.len() > 2));
     let scripts = scripts.map(|it| it.trim_start_matches("./").to_owned());
     paths.extend(scripts.filter(|it| redlatch_link::spelling::pattern_flaw(it).is_none()));
     Vec::from_iter(paths)

@@ -153,9 +153,10 @@ pub(super) fn removal(in_force: &InForce) -> Result<ActionPayload, Failure> {
         return Err(Failure::of_refusal(Refusal::KernelFloor, text)
             .hint("only the root can lift that: redlatch root draft --require-evidence-rule false"));
     }
-    let rule = in_force.evidence_rule();
-    rule.map(|_| ActionPayload::EvidenceChange(None))
-        .ok_or_else(|| Failure::usage("the constitution has no evidence rule"))
+    if in_force.evidence_rule().is_none() {
+        return Err(Failure::usage("the constitution has no evidence rule"));
+    }
+    Ok(ActionPayload::EvidenceChange(None))
 }
 
 fn enrolled(in_force: &InForce, kind: ActorKind) -> BTreeSet<SubjectId> {
@@ -212,7 +213,9 @@ fn warnings(in_force: &InForce, rule: &EvidenceRuleV1) -> Vec<String> {
         if old == Some(spec) {
             continue;
         }
-        texts.extend(old.map(|_| format!("the cases of every {role} begin again, because their numbers change")));
+        if old.is_some() {
+            texts.push(format!("the cases of every {role} begin again, because their numbers change"));
+        }
         let fewest = CaseCountsV1 {
             cases: spec.cases_min,
             approvals: spec.approvals_min,

@@ -53,11 +53,15 @@ impl ForgeRules {
         for account in &self.accounts {
             let parts = account.split_once('=').and_then(|(id, name)| Some((id.parse().ok()?, name)));
             let (id, name) = parts.ok_or(format!("write {account:?} as ID=SUBJECT, with the number of the account"))?;
-            accounts.remove(&id);
-            accounts.extend(subject(name)?.map(|it| (id, it)));
+            match subject(name)? {
+                Some(subject_id) => accounts.insert(id, subject_id),
+                None => accounts.remove(&id),
+            };
         }
         rules.accounts = Vec::from_iter(accounts);
-        rules.others_optional = self.others.as_deref().map_or(Ok(rules.others_optional), subject)?;
+        if let Some(name) = &self.others {
+            rules.others_optional = subject(name)?;
+        }
         rules.approvals = self.approvals.unwrap_or(rules.approvals);
         if !rules.is_valid() {
             return Err(format!("the limits are {FORGE_ACCOUNTS_MAX} accounts and {FORGE_APPROVALS_MAX} approvals"));
@@ -82,12 +86,18 @@ impl ForgeRules {
 }
 
 fn subject(name: &str) -> Result<Option<SubjectId>, String> {
-    (!name.is_empty()).then(|| name.parse().map_err(|fault| format!("subject {name:?}: {fault}"))).transpose()
+    if name.is_empty() {
+        return Ok(None);
+    }
+    name.parse().map(Some).map_err(|fault| format!("subject {name:?}: {fault}"))
 }
 
 /// Refuses new rules that would have no effect.
 pub(super) fn check_new_rules(in_force: &InForce, next: &ConstitutionV1) -> Result<(), Failure> {
-    let subjects = |it: ForgeRulesV1| Vec::from_iter(it.accounts.into_iter().map(|it| it.1).chain(it.others_optional));
+    let subjects = |rules: ForgeRulesV1| {
+        let of_accounts = rules.accounts.into_iter().map(|(_, subject_id)| subject_id);
+        Vec::from_iter(of_accounts.chain(rules.others_optional))
+    };
     for rules in next.forges.iter().filter(|it| !in_force.constitution.forges.contains(it)) {
         let repository = &rules.repository;
         if in_force.feature_level < QUEUE_LEVEL {

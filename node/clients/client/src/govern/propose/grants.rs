@@ -196,6 +196,7 @@ fn named<'a>(in_force: &'a InForce, name: &str) -> Result<Vec<&'a AutonomyGrantV
         return Err(Failure::usage(format!("{name} is a subject, and also the start of a grant's id:{lines}"))
             .hint("name the grant by its whole id"));
     }
+    // Fails if the digits match several grants.
     typed.select("grant", of_digits.iter().copied().map(described))?;
     Ok(of_digits)
 }

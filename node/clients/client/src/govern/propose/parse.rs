@@ -29,6 +29,7 @@ pub fn duration_text(seconds: u64) -> String {
 pub fn percent(text: &str) -> Result<u64, String> {
     let number = text.strip_suffix('%').unwrap_or(text);
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    // One percent is 10,000 ppm, so the digits with exactly four decimals are the result.
     let ppm = format!("{whole}{fraction:0<4}").parse().ok();
     ppm.filter(|_| !whole.is_empty() && fraction.len() <= 4)
         .ok_or_else(|| "write a percentage with at most four decimals, such as 2.5".to_owned())
@@ -62,16 +63,18 @@ pub(super) fn ref_prefixes(typed: &[String]) -> Result<Vec<Text>, String> {
     typed.iter().map(read).collect()
 }
 
-/// The records of typed definitions. An unchanged one keeps its record, even if this build would refuse it as a new one.
-pub(super) fn records<'a, T: PartialEq + 'a, R: Clone>(
-    typed: impl IntoIterator<Item = &'a T>,
-    current: &[R],
-    written: fn(&R) -> T,
-    record: fn(&T) -> Result<R, String>,
-) -> Result<Vec<R>, String> {
-    let read = |it: &T| match current.iter().find(|old| written(old) == *it) {
+/// Converts definitions as people write them, such as checks, into records of the constitution.
+///
+/// An unchanged definition keeps its `current` record, even if this build would refuse it as a new one.
+pub(super) fn records<'a, Written: PartialEq + 'a, Record: Clone>(
+    typed: impl IntoIterator<Item = &'a Written>,
+    current: &[Record],
+    to_written: fn(&Record) -> Written,
+    to_record: fn(&Written) -> Result<Record, String>,
+) -> Result<Vec<Record>, String> {
+    let read = |definition: &Written| match current.iter().find(|old| to_written(old) == *definition) {
         Some(old) => Ok(old.clone()),
-        None => record(it),
+        None => to_record(definition),
     };
     typed.into_iter().map(read).collect()
 }
@@ -87,12 +90,14 @@ pub(super) fn flaws<'a>(
     actions: &[ActionClass],
     known: impl Iterator<Item = &'a ResourceScope>,
 ) -> Vec<String> {
-    let rules: Vec<String> = scopes.iter().chain(known).map(written).collect();
-    let landed_on = scopes.iter().filter(|_| actions == [ActionClass::Land]);
-    let realms = Realms::of_rules(rules.iter().map(String::as_str))
-        .with_repositories(landed_on.map(|it| it.repository.as_str()));
-    let own = rules.iter().take(scopes.len());
-    own.filter_map(|it| realms.flaw(it)).collect()
+    let own: Vec<String> = scopes.iter().map(written).collect();
+    let known: Vec<String> = known.map(written).collect();
+    let mut realms = Realms::of_rules(own.iter().chain(&known).map(String::as_str));
+    if actions == [ActionClass::Land] {
+        // A scope that is only for landings must name a repository.
+        realms = realms.with_repositories(scopes.iter().map(|it| it.repository.as_str()));
+    }
+    own.iter().filter_map(|it| realms.flaw(it)).collect()
 }
 
 #[cfg(test)]

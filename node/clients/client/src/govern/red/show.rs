@@ -34,8 +34,8 @@ impl Client {
         // If all parts fail and one of them refuses the caller, report the refusal.
         let failures = [outbox.as_ref().err(), latches.as_ref().err(), hold.as_ref().err()];
         let refused = |failure: &&Failure| failure.code == ExitCode::Refused;
-        if let Some(all) = failures.into_iter().collect::<Option<Vec<_>>>()
-            && let Some(failure) = all.into_iter().find(refused)
+        if failures.iter().all(Option::is_some)
+            && let Some(failure) = failures.into_iter().flatten().find(refused)
         {
             return Err(failure.clone());
         }
@@ -234,8 +234,8 @@ impl Latches {
             let needs_revert = outcome != OutcomeKind::Done && self.revertible.contains(id);
             rollback.revert_command = needs_revert.then(|| format!("redlatch land --revert {}", rollback.intent));
         }
-        if let Some(undone) =
-            self.closed_by_transaction.get(id).filter(|_| outcome == OutcomeKind::Done).map(ToString::to_string)
+        if outcome == OutcomeKind::Done
+            && let Some(undone) = self.closed_by_transaction.get(id).map(ToString::to_string)
         {
             let rollbacks = self.latches.values_mut().flat_map(|it| &mut it.rollbacks);
             rollbacks.filter(|it| it.intent == undone).for_each(|it| it.revert_command = None);

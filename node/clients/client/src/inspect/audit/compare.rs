@@ -92,7 +92,9 @@ impl Graph {
         let mut pending = vec![id];
         let mut found = Vec::new();
         while let Some(id) = pending.pop() {
-            if let Some(commit) = self.0.get(id).filter(|_| seen.insert(id)) {
+            if let Some(commit) = self.0.get(id)
+                && seen.insert(id)
+            {
                 found.push(AuditedCommit { commit: id.to_owned(), summary: commit.summary.clone() });
                 pending.extend(commit.parents.iter().map(String::as_str));
             }
@@ -107,7 +109,8 @@ impl Graph {
         let [parent] = &revert.parents[..] else {
             return None;
         };
-        (revert.tree == self.tree(restored)? && self.tree(parent)? == self.tree(&rollback.old)?).then_some(parent)
+        let restores_files = revert.tree == self.tree(restored)? && self.tree(parent)? == self.tree(&rollback.old)?;
+        restores_files.then_some(parent)
     }
 }
 
@@ -128,11 +131,12 @@ fn moves_since<'a>(
     let last = moves.iter().rposition(|it| it.kind != Kind::Ordered && accepted.contains(it.view.new.as_str()));
     let later = &moves[last.map_or(0, |it| it + 1)..];
     // The next landing may bring several commits, of which `since` is one.
-    let base = later.first().and_then(|it| {
-        let base = it.base()?;
+    let base = later.first().and_then(|next| {
+        let base = next.base()?;
         let mut seen = HashSet::new();
         graph.visit(base, &mut seen);
-        graph.visit(&it.view.new, &mut seen).iter().any(|it| it.commit == since).then_some(base)
+        let brought = graph.visit(&next.view.new, &mut seen);
+        brought.iter().any(|it| it.commit == since).then_some(base)
     });
     (later, base.unwrap_or(since))
 }
@@ -140,8 +144,8 @@ fn moves_since<'a>(
 /// Completes an answer that has `head`, and perhaps `since`.
 pub(super) fn compare(graph: &Graph, moves: &[Move], answer: &mut AuditedBranch) {
     // Unlike a landing, an adoption does not say how many changes came before it.
-    if answer.since.is_none() && moves.iter().find(|it| it.base().is_some()).is_some_and(|it| it.kind == Kind::Adoption)
-    {
+    let first_decided = moves.iter().find(|it| it.base().is_some());
+    if answer.since.is_none() && first_decided.is_some_and(|it| it.kind == Kind::Adoption) {
         answer.problems.push("receipts are missing before the first adoption".to_owned());
     }
     let since = answer.since.take().unwrap_or_else(|| moves.iter().find_map(Move::base).unwrap_or_default().to_owned());
@@ -166,7 +170,8 @@ pub(super) fn compare(graph: &Graph, moves: &[Move], answer: &mut AuditedBranch)
             Kind::Landing { base } => (base.as_str(), new),
             Kind::Adoption | Kind::MoveBack => (old, new),
         };
-        if from != at && !(at.is_empty() && old.is_empty()) {
+        let creates_branch = at.is_empty() && old.is_empty();
+        if from != at && !creates_branch {
             answer.problems.push(gap(at, from));
         }
         if matches!(&it.kind, Kind::Revert { restored } if new == old && graph.tree(new) != graph.tree(restored)) {

@@ -50,7 +50,8 @@ impl Leaves {
     pub(super) fn add(&mut self, position: u64, event: Event) {
         let mut add_outcome = |id, kind, head, answered| {
             // A failed rollback can succeed later.
-            if kind != OutcomeKind::OutcomeUnknown && self.outcomes.get(&id).is_none_or(|it| !it.is_done) {
+            let was_done = self.outcomes.get(&id).is_some_and(|it| it.is_done);
+            if kind != OutcomeKind::OutcomeUnknown && !was_done {
                 self.outcomes.insert(id, Outcome { position, is_done: kind == OutcomeKind::Done, head, answered });
             }
         };
@@ -97,23 +98,19 @@ impl Leaves {
         let orders = self.orders.iter().filter(|(_, it)| it.resource.git_ref() == Some(branch));
         let mut moves: BTreeMap<u64, Move> = orders.map(|(position, it)| self.rollback(*position, it)).collect();
         let rollbacks = Vec::from_iter(moves.iter().filter(|(_, it)| it.kind != Kind::Ordered).map(|(at, _)| *at));
+        // The outcomes so far, without rollbacks, and with those that are reported as missing.
         let mut counted = 0;
+        // For each undone intent, the intent that closes its rollback.
         let mut closers = BTreeMap::new();
         for (position, marker) in &self.markers {
-            let found = || {
-                let intent = self.intents.get(&marker.intent_digest)?;
-                let land = move_of(intent).filter(|it| it.resource == *branch)?;
-                Some((
-                    intent,
-                    land,
-                    self.decisions.get(&marker.intent_digest)?,
-                    self.outcomes.get(&marker.transaction_id)?,
-                ))
-            };
-            let Some((intent, land, decision, outcome)) = found() else { continue };
+            let Some(intent) = self.intents.get(&marker.intent_digest) else { continue };
+            let Some(land) = move_of(intent).filter(|it| it.resource == *branch) else { continue };
+            let Some(decision) = self.decisions.get(&marker.intent_digest) else { continue };
+            let Some(outcome) = self.outcomes.get(&marker.transaction_id) else { continue };
             if outcome.is_done {
                 let mut moved = self.decided(marker, intent, land, decision);
-                let version = counted + rollbacks.partition_point(|it| it < position) as u64;
+                let earlier_rollbacks = rollbacks.partition_point(|it| it < position) as u64;
+                let version = counted + earlier_rollbacks;
                 let missing = intent.expected_store_version.saturating_sub(version);
                 if moved.kind != Kind::Adoption && missing > 0 {
                     moved.problems.push(format!(
@@ -134,9 +131,10 @@ impl Leaves {
         moves.into_values().collect()
     }
 
+    /// The move of an order, with the position of its outcome. An order that is not done keeps its own position.
     fn rollback(&self, position: u64, order: &RollbackOrderV1) -> (u64, Move) {
         // Only the nodes sign for an order. The witnessed outcome binds the order by its digest.
-        let is_done = |it: &&Outcome| it.is_done && it.answered.is_none_or(|it| it == order.digest());
+        let is_done = |it: &&Outcome| it.is_done && it.answered.is_none_or(|answered| answered == order.digest());
         let (position, kind, head) = match self.outcomes.get(&order.transaction_id).filter(is_done) {
             None => (position, Kind::Ordered, &order.old),
             Some(it) if order.plan == RollbackPlan::Revert && it.head != order.old => {

@@ -85,7 +85,7 @@ fn unjudged(
     let cannot_vote = |name: &str| is_missing(name) || report(name).is_some_and(|it| !it.unready.is_empty());
     let cannot_judge = |name: &str| {
         let judged = report(name).and_then(|it| it.judged.as_ref());
-        cannot_vote(name) || judged.is_some_and(|it| it.repositories.iter().all(|it| it != repository.as_str()))
+        cannot_vote(name) || judged.is_some_and(|it| it.repositories.iter().all(|listed| listed != repository.as_str()))
     };
     let (text, next) = if status.quorum_key_epoch.0 == 0 {
         let text = "the verifiers have no quorum key".to_owned();

@@ -77,7 +77,8 @@ pub fn parties(status: &Status, rules: Option<&InForce>, observed: &Observed) ->
     if let Some(rules) = rules {
         parties.extend(rules.roster.verifiers.iter().map(|it| {
             let note = format!("failure domain {}", it.failure_domain);
-            service(observed, "verifier", it.verifier_id.as_str(), true, note)
+            let must_call = true;
+            service(observed, "verifier", it.verifier_id.as_str(), must_call, note)
         }));
         parties.extend(stop_path(status, rules, observed));
         let enrolled = rules.subjects.iter();
@@ -111,7 +112,8 @@ fn stop_path(status: &Status, rules: &InForce, observed: &Observed) -> [Party; 2
     let tested = age.map(|it| format!("stop path tested {} ago", span(it.0)));
     let pinned = |role, name: &str, error: Option<&str>| {
         let note = tested.clone().unwrap_or_default();
-        let mut party = service(observed, role, name, true, note);
+        let must_call = true;
+        let mut party = service(observed, role, name, must_call, note);
         if let Some(error) = error {
             party.fault(Condition::Down, "down", error);
         }
