@@ -76,8 +76,9 @@ impl Action {
         for word in definition.command.iter().chain(&definition.check).filter(|it| it.starts_with("./")) {
             let script = file::read_at_most(&folder.join(word), FILE_BYTES_MAX).map_err(to_text)?;
             let first_line = script.split(|it| *it == b'\n').next().unwrap_or_default();
-            if first_line.starts_with(b"\xef\xbb\xbf#!") || first_line.starts_with(b"#!") && first_line.ends_with(b"\r")
-            {
+            let has_byte_order_mark = first_line.starts_with(b"\xef\xbb\xbf#!");
+            let has_windows_line_end = first_line.starts_with(b"#!") && first_line.ends_with(b"\r");
+            if has_byte_order_mark || has_windows_line_end {
                 return Err(format!("{word} cannot run: save it with Unix line ends, and without a byte-order mark"));
             }
             scripts.insert(word.clone(), script);

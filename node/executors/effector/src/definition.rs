@@ -153,16 +153,16 @@ impl Argument {
 
     /// The value as a tool gets it. `None` if the argument does not accept it.
     fn read(&self, text: &str) -> Option<Value> {
-        let is_word = |it: char| it.is_ascii_alphanumeric() || WORD_SIGNS.contains(it);
+        let is_word = !text.is_empty() && text.chars().all(|it| it.is_ascii_alphanumeric() || WORD_SIGNS.contains(it));
         let is_listed = self.one_of.iter().any(|it| it == text);
         let value = match self.kind {
-            Kind::Word => (is_listed || !text.is_empty() && text.chars().all(is_word)).then(|| text.into()),
+            Kind::Word => (is_listed || is_word).then(|| text.into()),
             Kind::Text => Some(text.into()),
             Kind::Integer => text.parse::<i64>().ok().map(Value::from),
             Kind::Boolean => text.parse::<bool>().ok().map(Value::from),
             Kind::Object => json::read(text.as_bytes()).ok(),
         };
-        value.filter(|_| is_listed || self.one_of.is_empty())
+        if is_listed || self.one_of.is_empty() { value } else { None }
     }
 }
 

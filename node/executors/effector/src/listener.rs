@@ -84,9 +84,10 @@ impl Listener {
             return Err(NoAnswer::Unavailable.status("no majority of the nodes has listed the enrolled subjects"));
         };
         let found = subjects.iter().find(|subject| {
+            let acts_in_realm = || subject.scopes.contains(&self.realm) && peer.role != Role::Runner;
             subject.subject_id.as_str() == peer.name.as_str()
                 && Role::of_subject(subject.actor_kind) == peer.role
-                && (subject.scopes.contains(&self.realm) && peer.role != Role::Runner || is_guest(&subject.subject_id))
+                && (acts_in_realm() || is_guest(&subject.subject_id))
         });
         found
             .cloned()

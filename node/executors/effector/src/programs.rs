@@ -134,10 +134,12 @@ impl Workplace {
 
     /// The exit code of `check`. `None` without a check, or if it has not ended by itself.
     async fn check(&self) -> Option<i32> {
-        let words = Some(&self.definition.check).filter(|it| !it.is_empty())?;
-        let mut process = self.start(words, Streams::Output).ok()?;
+        if self.definition.check.is_empty() {
+            return None;
+        }
+        let mut process = self.start(&self.definition.check, Streams::Output).ok()?;
         let (code, reason) = process.wait(self.interruption(std::future::pending())).await;
-        code.filter(|_| reason.is_none())
+        if reason.is_none() { code } else { None }
     }
 
     async fn run_program(&self, stop: impl Future<Output = ()>) -> Result<Observed, String> {
@@ -261,7 +263,10 @@ impl Host {
     /// Keeps the output, and the file that the definition names.
     fn store(&self, job: &Job, workplace: &Workplace, observed: &Observed) -> Result<(), String> {
         self.folder.put_output(job.intent, &job.proposer, &observed.output).map_err(to_text)?;
-        match workplace.definition.keeps.as_ref().filter(|_| observed.has_succeeded) {
+        if !observed.has_succeeded {
+            return Ok(());
+        }
+        match &workplace.definition.keeps {
             Some(_) if observed.is_cut => Err("persons could not read the whole output".to_owned()),
             Some(name) => self
                 .folder
@@ -278,9 +283,12 @@ impl Programs for Host {
     async fn prepare(&self, job: &Job) -> Result<Prepared, String> {
         let workplace = self.workplace(job).await?;
         let mut members = workplace.definition.members(&job.payload.call);
-        for (name, input) in workplace.definition.inputs.iter().filter(|_| workplace.definition.tool.is_some()) {
-            let content = std::fs::read_to_string(workplace.home.join(&input.file));
-            members.insert(name.clone(), content.map_err(|_| format!("the input {name} is not UTF-8 text"))?.into());
+        if workplace.definition.tool.is_some() {
+            for (name, input) in &workplace.definition.inputs {
+                let content = std::fs::read_to_string(workplace.home.join(&input.file));
+                members
+                    .insert(name.clone(), content.map_err(|_| format!("the input {name} is not UTF-8 text"))?.into());
+            }
         }
         let tool = workplace.connect().await?.map(|(process, server)| (process, server, members));
         Ok(Prepared { job: job.clone(), workplace, tool })

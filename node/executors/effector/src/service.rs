@@ -94,7 +94,8 @@ impl Calls<'_> {
             carry_out(&mut LoadedGate::open(self.gate_config).await?.gate, &self.host, &self.state, intent).await
         };
         if let Err(fault) = carried_out.await.map_err(|it| it.to_string()) {
-            if self.faults.borrow_mut().insert(intent, fault.clone()).as_ref() != Some(&fault) {
+            let last_logged = self.faults.borrow_mut().insert(intent, fault.clone());
+            if last_logged.as_ref() != Some(&fault) {
                 note(&format!("redlatch: intent {intent}: {fault}"));
             }
             world::sleep(RETRY_PAUSE).await;

@@ -13,7 +13,8 @@
 //!
 //! An [`effector`] is the gate of a realm without refs: it starts programs.
 //!
-//! Only a [`relay`] moves a ref forward by itself. No gate lets a push through because one client or
+//! Two parts move a ref forward by themselves: a [`relay`] on a forge, and the `Mover` of the hooks'
+//! crate for a queued landing. No gate lets a push through because one client or
 //! one node says so. One node is enough to stop a push.
 
 mod ask;

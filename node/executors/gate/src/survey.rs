@@ -138,6 +138,7 @@ impl Gate {
 
     async fn replace_report(&self, last: Option<&GateReportV1>, mut report: GateReportV1) -> Result<(), GateError> {
         let known = last.cloned().unwrap_or(GateReportV1::first(report.repository.clone()));
+        // With the same link to the previous report, the comparison sees only the content.
         report.previous_digest = known.previous_digest;
         if report != known {
             report.previous_digest = last.map_or(Digest::ZERO, GateReportV1::digest);

@@ -94,7 +94,8 @@ impl Gate {
 /// Whether any of these rollbacks needs a move or a new report, judged by the current refs.
 pub fn is_due(repository: &impl Repository, open: &[OpenRollback]) -> Result<bool, GateError> {
     for rollback in open {
-        if last_reported(rollback) != Some(inspect(repository, &rollback.order)?.0) {
+        let (next, _) = inspect(repository, &rollback.order)?;
+        if last_reported(rollback) != Some(next) {
             return Ok(true);
         }
     }
@@ -161,8 +162,8 @@ pub(crate) async fn undo_all(
     let mut interrupted = BTreeSet::new();
     for rollback in open {
         let resource = rollback.order.resource.id();
-        let plan = &rollback.order.plan;
-        if busy(&rollback.order) || *plan == RollbackPlan::Revert && interrupted.contains(&resource) {
+        let must_wait = rollback.order.plan == RollbackPlan::Revert && interrupted.contains(&resource);
+        if busy(&rollback.order) || must_wait {
             left += 1;
             continue;
         }

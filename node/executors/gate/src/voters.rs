@@ -10,7 +10,7 @@ use redlatch_link::nodes::CallError;
 
 use crate::refusal::GateError;
 
-/// How long to wait for the remaining voters once a majority has answered.
+/// How long the voters beyond a majority may take. It counts from the question, and not from the majority's answers.
 const STRAGGLER_WAIT: Duration = Duration::from_millis(250);
 
 /// Fewer than a majority of the voters answered. Holds the number of answers.
@@ -25,8 +25,8 @@ impl NoMajority {
     }
 }
 
-/// Collects one answer per voter. Waits for a majority, and then up to [`STRAGGLER_WAIT`] for the
-/// others.
+/// Collects one answer per voter. Waits for a majority, and for the others until
+/// [`STRAGGLER_WAIT`] after the start.
 ///
 /// # Errors
 /// [`NoMajority`] if no majority answers `within` that time.
@@ -44,6 +44,7 @@ pub(crate) async fn answers<T>(
         let Ok(Some(answer)) = world::timeout(left, requests.next()).await else {
             break;
         };
+        // A failed call adds nothing.
         answers.extend(answer);
     }
     if answers.len() < majority {

@@ -192,7 +192,7 @@ pub(crate) fn proc_receive() -> Result<(), GateError> {
     let judge = |command: &str| match command.rsplit(' ').next() {
         // Git itself would refuse to rewrite or delete a branch of this repository.
         _ if is_free => move_free_ref(Path::new(&folder), command),
-        Some(reference) if is_passed || !is_landed(reference.as_bytes()) => Verdict::Allowed,
+        Some(reference) if is_passed || !is_branch_or_tag(reference.as_bytes()) => Verdict::Allowed,
         _ => Verdict::Refused(closed::NOT_ASKED),
     };
     let mut input = std::io::stdin().lock();
@@ -211,14 +211,14 @@ pub(crate) fn proc_receive() -> Result<(), GateError> {
 }
 
 /// Whether only a landing moves this ref, if it is protected.
-fn is_landed(reference: &[u8]) -> bool {
+fn is_branch_or_tag(reference: &[u8]) -> bool {
     [BRANCHES, TAGS].iter().any(|it| reference.starts_with(it.as_bytes()))
 }
 
 /// Whether a line of a hook's input ends with such a ref.
-fn has_landed_ref(stdin: &[u8]) -> bool {
+fn has_branch_or_tag(stdin: &[u8]) -> bool {
     let lines = stdin.split(|byte| *byte == b'\n');
-    lines.filter_map(|line| line.rsplit(|byte| *byte == b' ').next()).any(is_landed)
+    lines.filter_map(|line| line.rsplit(|byte| *byte == b' ').next()).any(is_branch_or_tag)
 }
 
 fn move_free_ref(folder: &Path, command: &str) -> Verdict {
@@ -243,7 +243,7 @@ pub(crate) async fn reference_transaction(config: &Path) -> Result<(), GateError
     let Some(push) = pusher::this_push()? else {
         return Ok(());
     };
-    if !has_landed_ref(&stdin) {
+    if !has_branch_or_tag(&stdin) {
         return Ok(());
     }
     let folder = HookEnvironment::of_process().directory.unwrap_or_else(|| ".".into());
@@ -264,7 +264,7 @@ pub(crate) async fn reference_transaction(config: &Path) -> Result<(), GateError
 /// [`GateError`]. The refs have moved anyway.
 pub(crate) async fn post_receive(config: &Path) -> Result<(), GateError> {
     let stdin = read_stdin()?;
-    if !has_landed_ref(&stdin) {
+    if !has_branch_or_tag(&stdin) {
         return Ok(());
     }
     let repository = Repository::of_hook(&HookEnvironment::of_process())?;
@@ -293,7 +293,9 @@ pub(crate) async fn reconcile_now(config: &Path, repository: &Path) -> Result<Pe
     // Nodes of an earlier build or level know nothing of drift.
     if let Ok(survey) = gate.survey(|| repository.refs()).await {
         let _ = gate.report_survey(&survey, |_| {}).await;
-        drift_text(&survey.moved).iter().for_each(|it| note(&format!("redlatch: {it}")));
+        if let Some(drift) = drift_text(&survey.moved) {
+            note(&format!("redlatch: {drift}"));
+        }
     }
     Ok(pending)
 }

@@ -96,7 +96,8 @@ impl RefMover for Mover {
             };
             move_ref(&mut configured, &repository, git, &landing, intent).await.map(|()| configured)
         };
-        *kept = Some((tokio::task::block_in_place(|| Handle::current().block_on(moved))?, digests));
+        let configured = tokio::task::block_in_place(|| Handle::current().block_on(moved))?;
+        *kept = Some((configured, digests));
         Ok(true)
     }
 }
@@ -151,8 +152,9 @@ async fn swap(mut process: Child, landing: &Landing, expiry: Expiry, within: Dur
     let change = old
         .as_ref()
         .map_or_else(|| format!("create {reference} {new}"), |old| format!("update {reference} {new} {old}"));
-    let (mut input, mut output) =
-        process.stdin.take().zip(process.stdout.take()).ok_or(GitError::Unreadable("update-ref"))?;
+    let (Some(mut input), Some(mut output)) = (process.stdin.take(), process.stdout.take()) else {
+        return Err(GitError::Unreadable("update-ref").into());
+    };
     let dialogue = async {
         let mut answer = [0; LOCKED.len()];
         let is_locked = input.write_all(format!("start\n{change}\nprepare\n").as_bytes()).await.is_ok()
@@ -166,6 +168,7 @@ async fn swap(mut process: Child, landing: &Landing, expiry: Expiry, within: Dur
             return Ok(());
         }
         let stderr = git::reason(&String::from_utf8_lossy(&ended.stderr));
+        // If the answers have expired, that error comes before git's.
         fresh.and(Err(GitError::Failed { command: "update-ref".to_owned(), stderr }.into()))
     };
     let late = |_| GateError::Indeterminate("git has not moved the ref in time".into());

@@ -142,7 +142,10 @@ impl Repository {
 
     /// The id in the file of a ref. `None` if only git can tell, as for a packed or symbolic ref.
     fn loose_head(&self, reference: &str) -> Option<ObjectId> {
-        let path = Some(self.folder.join(reference)).filter(|it| is_plain_ref(reference) && !it.is_symlink())?;
+        let path = self.folder.join(reference);
+        if !is_plain_ref(reference) || path.is_symlink() {
+            return None;
+        }
         ObjectId::parse(fs::read_to_string(path).ok()?.strip_suffix('\n')?, self.format)
     }
 
@@ -272,7 +275,7 @@ impl Repository {
         let refs = self.folder.join("refs");
         let found = fs::metadata(&refs).map_err(|source| FileError::Io { verb: "read", path: refs, source });
         let mode = found.map_err(Failure::from)?.permissions().mode();
-        Ok(0o600 | mode & 0o666)
+        Ok(0o600 | (mode & 0o666))
     }
 
     /// Checks that a landing brings only the commits, trees and lines that its intent lists.
@@ -328,6 +331,7 @@ impl redlatch_gate::Repository for Repository {
         let reason = format!("redlatch: undone for latch {}", order.latch_epoch);
         match self.update(git.reference.as_str(), &order.new.0, &order.old.0, &reason) {
             Err(error) if self.head(&git.reference)? == order.new.0 => Err(error),
+            // If another process has moved the ref, the failure is no error: the caller reads the ref again.
             Ok(()) | Err(_) => Ok(()),
         }
     }

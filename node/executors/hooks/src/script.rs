@@ -48,11 +48,13 @@ pub(super) fn script(hook: &str, program: &Path, config: &Path) -> Result<String
 
 /// Whether a hook has exactly the text of [`script`], for this program and the configuration file `config`.
 pub(super) fn is_unchanged(hook: &str, text: &str, config: &Path) -> bool {
+    // The first two texts in single quotes are the program and its configuration file.
     let mut paths = text.split('\'').skip(1).step_by(2).map(Path::new);
-    paths.next().zip(paths.next()).is_some_and(|(program, named)| {
-        let runs_this = std::env::current_exe().is_ok_and(|it| is_same(&it, program));
-        runs_this && is_same(named, config) && script(hook, program, named).is_ok_and(|it| it == text)
-    })
+    let (Some(program), Some(named)) = (paths.next(), paths.next()) else {
+        return false;
+    };
+    let runs_this = std::env::current_exe().is_ok_and(|it| is_same(&it, program));
+    runs_this && is_same(named, config) && script(hook, program, named).is_ok_and(|it| it == text)
 }
 
 /// Quotes a path for sh.

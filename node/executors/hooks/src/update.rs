@@ -103,7 +103,11 @@ pub(crate) fn requests(updates: Vec<Update>, options: &[String]) -> Result<Vec<P
         statements.into_iter().filter_map(|it| Some((object_of(it)?, it))).collect();
     let request = |update: Update| {
         let own = update.new.as_ref().and_then(|it| statements.get(it.bytes()));
-        classify(vec![update], &Vec::from_iter(own.map(|it| (*it).clone())))
+        let own_options = match own {
+            Some(&statement) => std::slice::from_ref(statement),
+            None => &[],
+        };
+        classify(vec![update], own_options)
     };
     updates.into_iter().map(request).collect()
 }

@@ -84,7 +84,7 @@ fn read_text(path: &Path) -> Result<String, Failure> {
 impl Connect {
     fn config(&self, gate: &Path) -> Result<ForgeConfig, Failure> {
         let absolute =
-            |it: &Option<PathBuf>| it.as_deref().and_then(|it| std::path::absolute(it).ok()).unwrap_or_default();
+            |path: &Option<PathBuf>| path.as_deref().and_then(|it| std::path::absolute(it).ok()).unwrap_or_default();
         let previous = ForgeConfig::beside(gate)?.unwrap_or_default();
         let config = ForgeConfig {
             token_file: absolute(&self.token_file),
@@ -174,9 +174,10 @@ impl Connection<'_> {
         self.log.config = config.clone();
         self.log.repository_id = repository["id"].clone();
         let key = access::missing_key(config, admin).await?;
+        let is_gitea_over_ssh = config.kind == Kind::Gitea && !config.url.starts_with("https:");
         let refs = match with_either_login(&self.loaded, admin, |it| it.refs(false)) {
             // The relay's key may get its access only later.
-            Err(_) if key.is_some() || config.kind == Kind::Gitea && !config.url.starts_with("https:") => None,
+            Err(_) if key.is_some() || is_gitea_over_ssh => None,
             refs => Some(refs?),
         };
         let changes = rules::changes(admin, config, &self.protection).await?;
@@ -211,17 +212,17 @@ impl Connection<'_> {
             access::add_collaborator(&self.config, &self.admin, &mut self.log).await?;
         }
         let store = open_store(&self.loaded, self.config.open()?)?;
-        broken(store.broken_storage()?)?;
+        fail_if_broken(store.broken_storage()?)?;
         self.protect().await?;
         if self.previous.is_some() {
             // A running relay would take the new rules for weakened ones.
             save(&self.config, self.gate)?;
         }
-        broken(store.broken_protection()?)?;
+        fail_if_broken(store.broken_protection()?)?;
         let is_token_used = ["https:", "file:"].iter().any(|it| self.config.url.starts_with(it));
         if is_token_used && !self.config.has_deploy_key() && store.for_api(Arc::clone(&self.admin)).try_fence().is_ok()
         {
-            broken(Some("an administrator can still push to a protected branch".to_owned()))?;
+            fail_if_broken(Some("an administrator can still push to a protected branch".to_owned()))?;
         }
         let survey = self.loaded.gate.survey(|| store.refs(true)).await?;
         let (weakness, unknown) = rules::observe(&*self.config.open()?, &survey.protection, &survey.refs).await?;
@@ -259,7 +260,7 @@ impl Connection<'_> {
             config.hides_bypass_changes = rules::hides_bypass_changes(admin).await?;
         }
         let after = rules::changes(admin, config, &self.protection).await?;
-        broken(Some(after.weakness()).filter(|it| !it.is_empty()))?;
+        fail_if_broken(Some(after.weakness()).filter(|it| !it.is_empty()))?;
         config.rules = after.holding;
         config.protected = self.protection.ref_prefixes.iter().map(Text::to_string).collect();
         Ok(())
@@ -273,9 +274,14 @@ impl Connection<'_> {
                 remove_fences(&self.loaded, &self.admin);
             }
         };
-        self.previous.iter().try_for_each(|it| save(it, self.gate))?;
+        if let Some(previous) = &self.previous {
+            save(previous, self.gate)?;
+        }
         undo::restore(&self.log.recent, &self.admin, remove_new_fences).await?;
-        if let Some(previous) = self.previous.as_mut().filter(|it| has_set_rules && it.project == self.config.project) {
+        if has_set_rules
+            && let Some(previous) = &mut self.previous
+            && previous.project == self.config.project
+        {
             // A restored rule has a new time of its last change.
             let restored = rules::changes(&self.admin, previous, &rules::connected(previous, &self.protection)).await?;
             previous.rules.extend(restored.holding);
@@ -344,9 +350,9 @@ fn save(config: &ForgeConfig, gate: &Path) -> Result<(), Failure> {
 
 /// What the command will do, for people.
 fn plan(config: &ForgeConfig, protection: &ProtectionV1, changes: &Changes, adds_key: bool) -> String {
-    let pusher = match (config.app_id, !config.has_deploy_key()) {
-        (0, true) => format!("the account {}", redlatch_client::escape::value(&config.account)),
-        (0, false) => "the relay's deploy key".to_owned(),
+    let pusher = match (config.app_id, config.has_deploy_key()) {
+        (0, false) => format!("the account {}", redlatch_client::escape::value(&config.account)),
+        (0, true) => "the relay's deploy key".to_owned(),
         (app, _) => format!("the App {app}"),
     };
     let refs: Vec<&str> = protection.ref_prefixes.iter().map(Text::as_str).collect();
@@ -383,7 +389,8 @@ fn plan(config: &ForgeConfig, protection: &ProtectionV1, changes: &Changes, adds
     lines.join("\n")
 }
 
-fn broken(reason: Option<String>) -> Result<(), Failure> {
+/// Fails if there is a reason why the repository cannot be protected.
+fn fail_if_broken(reason: Option<String>) -> Result<(), Failure> {
     let Some(reason) = reason else {
         return Ok(());
     };
@@ -403,16 +410,16 @@ pub async fn check(loaded: &LoadedGate, config: &ForgeConfig) -> Result<(), Fail
     check_observed(&weakness, &unknown)?;
     let existing = ExistingRules::read(&api, config, &survey.protection, &survey.refs).await?;
     existing.warnings().for_each(|it| note(&it));
-    broken(existing.refusal())?;
-    broken(store.broken_protection()?)?;
-    broken(store.broken_storage()?)?;
+    fail_if_broken(existing.refusal())?;
+    fail_if_broken(store.broken_protection()?)?;
+    fail_if_broken(store.broken_storage()?)?;
     note_success(&unknown);
     Ok(())
 }
 
 fn check_observed(weakness: &str, unknown: &str) -> Result<(), Failure> {
-    broken((!weakness.is_empty()).then(|| weakness.to_owned()))?;
-    broken((unknown == rules::OUTDATED).then(|| unknown.to_owned()))
+    fail_if_broken((!weakness.is_empty()).then(|| weakness.to_owned()))?;
+    fail_if_broken((unknown == rules::OUTDATED).then(|| unknown.to_owned()))
 }
 
 fn note_success(unknown: &str) {

@@ -117,7 +117,9 @@ async fn serve(find: impl Fn() -> Vec<PathBuf>) -> Result<(), Failure> {
     let mut gates =
         Gates { shell: shell.handle(), pace: Arc::default(), served: BTreeSet::new(), loops: FuturesUnordered::new() };
     let mut addresses = BTreeSet::new();
-    configs.first().ok_or_else(unconnected)?;
+    if configs.is_empty() {
+        return Err(unconnected());
+    }
     for config in &configs {
         addresses.extend(gates.add(config).await?);
     }
@@ -181,6 +183,7 @@ impl Gates {
     async fn follow(mut self, find: impl Fn() -> Vec<PathBuf>, mut addresses: BTreeSet<String>) -> Result<(), Failure> {
         let mut endpoints = Vec::new();
         let mut faults = BTreeMap::new();
+        // The timeout is the usual case. When one of the loops ends, the service ends.
         while world::timeout(POLL_INTERVAL, self.loops.next()).await.is_err() {
             let mut configs = find();
             self.pace.set_repositories(configs.len());
@@ -205,9 +208,14 @@ impl Gates {
     }
 }
 
-/// Waits until a gate is connected, or until it is not.
-async fn connection(config: PathBuf, is_wanted: bool) {
-    while forge::is_connected(&config) != is_wanted {
+async fn until_connected(config: PathBuf) {
+    while !forge::is_connected(&config) {
+        world::sleep(POLL_INTERVAL).await;
+    }
+}
+
+async fn until_disconnected(config: PathBuf) {
+    while forge::is_connected(&config) {
         world::sleep(POLL_INTERVAL).await;
     }
 }
@@ -239,8 +247,8 @@ impl RepositoryContext {
             self.store(&loaded)?.for_queue()
         };
         loop {
-            carry(config.clone(), repository.clone(), open.clone(), connection(config.clone(), false)).await;
-            connection(config.clone(), true).await;
+            carry(config.clone(), repository.clone(), open.clone(), until_disconnected(config.clone())).await;
+            until_connected(config.clone()).await;
         }
     }
 
@@ -310,7 +318,7 @@ impl RepositoryContext {
     async fn follow_pull_requests(&mut self, loaded: LoadedGate) {
         let mut requests = Requests::default();
         loop {
-            connection(self.config.clone(), true).await;
+            until_connected(self.config.clone()).await;
             self.reload();
             // The other loops report a forge that does not answer.
             if let Ok(gated) = self.store(&loaded).and_then(|it| it.for_queue()) {
@@ -337,7 +345,7 @@ impl RepositoryContext {
                 {
                     world::sleep(self.pace.survey_interval()).await;
                 }
-                connection(self.config.clone(), true).await;
+                until_connected(self.config.clone()).await;
                 seen = Observation::default();
             }
             let is_refreshed = rounds.reload(&mut loaded).await;

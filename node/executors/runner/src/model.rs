@@ -97,7 +97,9 @@ impl Model {
         let kind = if self.config.api == Api::Anthropic { ApiKind::Anthropic } else { ApiKind::OpenAi };
         if exchange.as_ref().map_or_else(HttpError::is_unsent, |it| is_free(it.status().as_u16())) {
             charge.correct(Tokens::default());
-        } else if let Some(tokens) = exchange.iter().find_map(|it| TokenReader::new(kind, false).push(it.body(), true))
+        } else if let Ok(answer) = &exchange
+            // The answer is no stream, so its body is the reader's only and last part.
+&& let Some(tokens) = TokenReader::new(kind, false).push(answer.body(), true)
         {
             charge.correct(tokens);
         }

@@ -117,12 +117,13 @@ impl Service for Runner {
             hidden.push(&ci.token_file);
         }
         hidden.extend(provider.iter().filter_map(ProviderSetup::key_file));
+        // Only checks the addresses. The sandbox makes its own dialer.
         Dialer::new(&config.sandbox.private_addresses)?;
         let isolation = Isolation::find(&config.sandbox, &hidden)?;
         // Without isolation, a coding agent could read every key of a development organism, and send it away.
         let is_required = genesis.kind == OrganismKind::Production
             || provider.iter().any(|it| it.needs_network() || it.needs_proxy());
-        if let (Isolation::None(reason), true) = (&isolation, is_required) {
+        if is_required && let Isolation::None(reason) = &isolation {
             return Err(
                 Failure::new(ExitCode::Usage, format!("checks cannot be isolated: {reason}")).hint(Isolation::remedy())
             );
@@ -158,7 +159,7 @@ impl Service for Runner {
         sandbox.network &= !files.provider.as_ref().is_some_and(ProviderSetup::needs_proxy);
         let sandbox = Bubblewrap::new(sandbox, files.isolation, &config.data)?;
         // The duties of a run follow each other.
-        let slots = files.provider.as_ref().map_or(config.slots, |_| 1);
+        let slots = if files.provider.is_some() { 1 } else { config.slots };
         let client = Client::of_files(config.client(), files.genesis, files.credentials).map_err(of_client)?;
         let build_watch = Box::pin(watch_build(client.clone(), BuildAlarm::new(&diagnostics)));
         let (worker, upkeep): (Arc<dyn Worker>, BoxFuture<'_, ()>) = match files.provider {

@@ -132,6 +132,7 @@ impl ClientWorker {
     async fn release_build(&self, order: Digest) -> Result<bool, Failure> {
         let build = self.client.proven_build(order).await?;
         let terms = &build.order.terms;
+        // `within` multiplies by `COMMANDS_MAX`, and the time for the files counts only once.
         let seconds =
             terms.time_limit_seconds + self.config.sandbox.disk_bytes_max / BYTES_PER_SECOND_MIN / COMMANDS_MAX;
         let is_built = within(seconds, build.run(&self.sandbox)).await?;
@@ -188,6 +189,7 @@ impl ClientWorker {
         // Otherwise the cache may still hold what an undone commit has left.
         let is_filled = entry.is_some() && matches!(ran, Ok(GateVerdict::Passed));
         if let Some(entry) = entry {
+            // Another job may have passed during the fill.
             entry.is_due = entry.job.job != job.job;
             entry.job.cached_commit = is_filled.then_some(head);
         }
@@ -201,6 +203,7 @@ impl ClientWorker {
     }
 }
 
+/// Runs a job with a timeout. `seconds` is the time limit of one of its commands.
 async fn within<T>(seconds: u64, job: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     let ended =
         world::timeout(Duration::from_secs(seconds.saturating_mul(COMMANDS_MAX)).saturating_add(OVERHEAD_MAX), job)

@@ -18,6 +18,7 @@ pub(super) fn keys_path(config: &ForgeConfig) -> &'static str {
     if config.kind == Kind::Gitlab { "deploy_keys" } else { "keys" }
 }
 
+/// Whether a deploy key has the type and the data of `key`. Its comment does not count.
 pub(super) fn is_key(deploy_key: &Value, key: &str) -> bool {
     deploy_key["key"].as_str().is_some_and(|it| it.split_whitespace().take(2).eq(key.split(' ')))
 }
@@ -30,9 +31,9 @@ pub(super) async fn identify(config: &mut ForgeConfig, admin: &Api) -> Result<()
     let relay = config.open()?;
     let own = relay.get("/user").await?;
     let name = own["login"].as_str().or(own["username"].as_str());
-    let (name, id) = name
-        .zip(own["id"].as_u64())
-        .ok_or_else(|| usage("the API names no account for the token").hint("check --forge and --api"))?;
+    let (Some(name), Some(id)) = (name, own["id"].as_u64()) else {
+        return Err(usage("the API names no account for the token").hint("check --forge and --api"));
+    };
     config.account = name.to_owned();
     config.account_id = id;
     if admin.get("/user").await?["id"] == id {

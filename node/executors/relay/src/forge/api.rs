@@ -181,8 +181,12 @@ impl Api {
             Token::File(path) => file::read_private(path).map_err(|it| ApiError::Settings(it.to_string()))?.to_vec(),
             Token::Command(command) => {
                 let known = self.printed().clone().filter(|(_, at)| at.elapsed() < TOKEN_AGE_MAX);
-                let printed = known.map_or_else(|| Ok((run(command)?, Monotonic::now())), Ok)?;
-                self.printed().insert(printed).0.clone().into_bytes()
+                let (output, printed_at) = match known {
+                    Some(known) => known,
+                    None => (run(command)?, Monotonic::now()),
+                };
+                *self.printed() = Some((output.clone(), printed_at));
+                output.into_bytes()
             }
         };
         let text = String::from_utf8_lossy(text::without_byte_order_mark(&bytes));
@@ -238,7 +242,9 @@ impl Api {
         }
         let cached = self.memory().cached.iter().find(|(it, _)| it == path).map(|(_, it)| it.clone());
         let mut answer = self.retry(method, path, body, cached.as_ref().and_then(|it| header(it, "etag"))).await?;
-        if let Some(mut cached) = cached.filter(|_| answer.status() == StatusCode::NOT_MODIFIED) {
+        if answer.status() == StatusCode::NOT_MODIFIED
+            && let Some(mut cached) = cached
+        {
             *cached.status_mut() = answer.status();
             cached.headers_mut().extend(answer.into_parts().0.headers);
             answer = cached;
@@ -265,6 +271,7 @@ impl Api {
                 404 if method == Method::DELETE && tries > 1 => return Ok(answer),
                 301 | 308 => return Err(ApiError::Moved),
                 300..=399 => return Err(ApiError::Unavailable(format!("redirects {call}"))),
+                // Every 401 discards a program's token. After the first try, the call is repeated with a new one.
                 401 if self.printed().take().is_some() && tries == 1 => continue,
                 401 if matches!(self.token, Token::Given(_)) => {
                     return Err(ApiError::Unauthorized("the administrator"));
@@ -291,8 +298,9 @@ impl Api {
 
     async fn send(&self, method: Method, path: &str, body: &Value, etag: Option<&str>) -> Result<Answer, ApiError> {
         let left = self.memory().limited_until.map_or(Duration::ZERO, |it| it.since(Monotonic::now()));
-        let counted = self.pace.as_ref().filter(|_| method != Method::GET && self.config.kind == Kind::Github);
-        if left > WAIT_MAX || counted.is_some_and(|it| !it.admit_write(Monotonic::now())) {
+        let is_paced = method != Method::GET && self.config.kind == Kind::Github;
+        let pace = if is_paced { self.pace.as_ref() } else { None };
+        if left > WAIT_MAX || pace.is_some_and(|it| !it.admit_write(Monotonic::now())) {
             return Err(ApiError::limited());
         }
         world::sleep(left).await;
@@ -363,7 +371,10 @@ fn rate_limit(answer: &Answer, now: u64) -> Option<Duration> {
 fn until_reset(answer: &Answer, now: u64, percent: u64) -> Option<Duration> {
     ["x-ratelimit", "ratelimit"].iter().find_map(|name| {
         let number = |part: &str| header(answer, &format!("{name}-{part}"))?.parse::<u64>().ok();
-        number("remaining").filter(|it| *it <= number("limit").unwrap_or(0).saturating_mul(percent) / 100)?;
+        let reserve = number("limit").unwrap_or(0).saturating_mul(percent) / 100;
+        if number("remaining")? > reserve {
+            return None;
+        }
         Some(Duration::from_secs(number("reset")?.saturating_sub(now)).min(LIMIT_MAX))
     })
 }

@@ -132,6 +132,7 @@ impl CiReader for Reader {
         Box::pin(async move {
             let result = match self.read(source, commit, branch).await {
                 // The forge learns of a commit with the old tests only by the runner's push.
+                // So there is no result yet, provided that the repository itself can be read.
                 Err(ApiError::Refused { status: 404 | 422, .. }) => self.0.get("").await.map(|_| None),
                 result => result,
             };

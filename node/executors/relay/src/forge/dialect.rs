@@ -101,7 +101,7 @@ impl Api {
             is_open: ["open", "opened", "locked"].contains(&text("/state")?),
             head: text(head)?.to_owned(),
             base: format!("refs/heads/{}", text(base)?),
-            branch: text(branch).ok().filter(|_| is_own).unwrap_or_default().to_owned(),
+            branch: if is_own { text(branch).unwrap_or_default().to_owned() } else { String::new() },
             version: ["updated_at", "comments", "user_notes_count", "labels"].map(|it| found[it].to_string()).concat(),
         })
     }
@@ -190,13 +190,13 @@ impl Api {
 
     /// The relay's comment. Others can write the same mark, so the author counts.
     pub(crate) async fn own_comment(&self, number: u64) -> Result<Option<Comment>, ApiError> {
-        let (pointer, own) = match self.config.app_id {
+        let (pointer, own_id) = match self.config.app_id {
             0 if self.is_gitlab() => ("/author/id", self.config.account_id),
             0 => ("/user/id", self.config.account_id),
             app => ("/performed_via_github_app/id", app),
         };
         let comments = self.list(&self.comments(number)).await?;
-        let own = comments.iter().filter(|it| it.pointer(pointer).and_then(Value::as_u64) == Some(own));
+        let own = comments.iter().filter(|it| it.pointer(pointer).and_then(Value::as_u64) == Some(own_id));
         let mut own = Vec::from_iter(own.filter_map(|comment| {
             let text = comment["body"].as_str()?.strip_prefix(MARK)?.to_owned();
             Some(Comment {

@@ -64,7 +64,8 @@ impl ExistingRules {
 
     /// Names the rules that would refuse the relay, if there are any.
     pub(crate) fn refusal(&self) -> Option<String> {
-        let names: Vec<&str> = self.0.iter().filter(|it| it.0 == Effect::Refuses).map(|it| it.1.as_str()).collect();
+        let refusing = self.0.iter().filter(|(effect, _)| *effect == Effect::Refuses);
+        let names: Vec<&str> = refusing.map(|(_, name)| name.as_str()).collect();
         (!names.is_empty()).then(|| format!("these rules of the forge would refuse the relay: {}", names.join("; ")))
     }
 
@@ -77,7 +78,8 @@ impl ExistingRules {
             Effect::MayRefuse => Some(format!("may refuse a landing: {name}")),
             Effect::StopsCounting => Some(format!("stops counting: {name}")),
         });
-        lines.chain(self.0.iter().any(|it| it.0 == Effect::StopsCounting).then(|| advice.to_owned()))
+        let needs_advice = self.0.iter().any(|(effect, _)| *effect == Effect::StopsCounting);
+        lines.chain(needs_advice.then(|| advice.to_owned()))
     }
 
     fn add(&mut self, effect: Effect, title: &str, parts: &[&str]) {
@@ -203,7 +205,8 @@ impl Context<'_> {
         let has = |patterns: &[String], name: &str| patterns.iter().any(|it| fits(it.as_bytes(), name.as_bytes()));
         let mut names =
             examples.chain(self.refs.keys().cloned()).filter(|it| it.starts_with(kind) && self.is_moved(it));
-        names.any(|it| conditions.is_null() || has(&included, &it) && !has(&excluded, &it))
+        let is_selected = |name: &str| has(&included, name) && !has(&excluded, name);
+        names.any(|name| conditions.is_null() || is_selected(&name))
     }
 
     /// Whether the relay may bypass a ruleset. `None` if neither token can tell.

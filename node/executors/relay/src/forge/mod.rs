@@ -122,7 +122,7 @@ impl ForgeConfig {
         };
         let named =
             [("github", Kind::Github), ("gitlab", Kind::Gitlab), ("gitea", Kind::Gitea), ("forgejo", Kind::Gitea)];
-        let kind = kind.or_else(|| Some(named.iter().find(|(word, _)| host.contains(word))?.1));
+        let kind = kind.or_else(|| named.iter().find(|(word, _)| host.contains(word)).map(|(_, kind)| *kind));
         let kind = kind.ok_or_else(|| {
             usage(&format!("cannot tell which forge {host} is")).hint("add --forge github, gitlab or gitea")
         })?;

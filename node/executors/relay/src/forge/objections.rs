@@ -75,7 +75,7 @@ impl Objection {
             (shown.is_draft, Objection::Draft),
             (shown.is_blocked, Objection::ChangesRequested("a reviewer".to_owned())),
         ];
-        all.into_iter().find(|it| it.0).map(|it| it.1)
+        all.into_iter().find_map(|(applies, objection)| applies.then_some(objection))
     }
 }
 
@@ -107,9 +107,8 @@ impl Api {
     /// The first objection to a landing. Too few approvals come last, because a request can wait for them.
     pub(crate) async fn objection(&self, landing: &Landing<'_>) -> Result<Option<Objection>, ApiError> {
         let Some(wanted) = landing.pull_request else {
-            return Ok(
-                (landing.demand.approvals > 0 && !landing.land.old.0.is_empty()).then_some(Objection::NoPullRequest)
-            );
+            let is_new_ref = landing.land.old.0.is_empty();
+            return Ok((landing.demand.approvals > 0 && !is_new_ref).then_some(Objection::NoPullRequest));
         };
         match self.objection_in(wanted, landing).await {
             Err(error) if error.is_hidden() => Ok(Some(Objection::Unreadable(error))),

@@ -37,15 +37,21 @@ impl Order {
         let words = Vec::from_iter(comment["body"].as_str()?.trim_start().lines().next()?.split_whitespace());
         let (first, rest) = words.split_first()?;
         let is_original = time(&comment["created_at"]) == time(&comment["updated_at"]) && comment["system"] != true;
+        if !is_original || !first.eq_ignore_ascii_case("/land") {
+            return None;
+        }
         let rest = rest.join(" ").to_lowercase();
         let verb = if CANCEL_WORDS.iter().any(|it| rest.starts_with(it)) { Verb::Cancel } else { Verb::Land(rest) };
-        Order::of(comment, verb).filter(|_| is_original && first.eq_ignore_ascii_case("/land"))
+        Order::of(comment, verb)
     }
 
     fn of_event(event: &Value) -> Option<Order> {
+        // In the words of GitHub, GitLab and Gitea.
         let is_added = event["event"] == "labeled" || event["action"] == "add" || event["body"] == "1";
-        let is_meant = event["label"]["name"].as_str()?.eq_ignore_ascii_case(LABEL);
-        Order::of(event, if is_added { Verb::Land(String::new()) } else { Verb::Cancel }).filter(|_| is_meant)
+        if !event["label"]["name"].as_str()?.eq_ignore_ascii_case(LABEL) {
+            return None;
+        }
+        Order::of(event, if is_added { Verb::Land(String::new()) } else { Verb::Cancel })
     }
 
     fn of(item: &Value, verb: Verb) -> Option<Order> {
@@ -59,7 +65,7 @@ fn orders_in(comments: &[Value], events: &[Value]) -> Vec<Order> {
         it["event"] == "base_ref_changed"
             || it["event"] == "automatic_base_change_succeeded"
             || it["type"] == "change_target_branch"
-            || it["system"] == true && it["body"].as_str().is_some_and(|it| it.contains("target branch"))
+            || (it["system"] == true && it["body"].as_str().is_some_and(|body| body.contains("target branch")))
     };
     let changed_at = comments.iter().chain(events).filter(changes_base).filter_map(|it| time(&it["created_at"])).max();
     let all = comments.iter().filter_map(Order::of_comment).chain(events.iter().filter_map(Order::of_event));

@@ -66,6 +66,7 @@ impl Rule {
     /// Whether a rule on the forge is as strict as this one.
     fn is_met_by(&self, found: &Value, config: &ForgeConfig) -> bool {
         let mut wanted = self.body.clone();
+        // The names may differ.
         wanted[key_of(self.list)] = found[key_of(self.list)].clone();
         match config.kind {
             Kind::Gitea => contains(found, &wanted),
@@ -247,7 +248,10 @@ fn contains(found: &Value, wanted: &Value) -> bool {
 fn prefixes(protection: &ProtectionV1, kind: &str) -> Vec<String> {
     let decided = protection.ref_prefixes.iter().map(Text::as_str).chain([FENCES]);
     let mut found: Vec<String> = decided.filter_map(|it| Some(it.strip_prefix(kind)?.to_owned())).collect();
-    found.extend(protection.ref_prefixes.is_empty().then(String::new));
+    if protection.ref_prefixes.is_empty() {
+        // All refs are protected, and every name begins with the empty prefix.
+        found.push(String::new());
+    }
     found.push(AMBIGUOUS.to_owned());
     if kind == TAGS {
         // Git reads the name `main` as a tag before it reads it as a branch.
@@ -261,8 +265,12 @@ fn prefixes(protection: &ProtectionV1, kind: &str) -> Vec<String> {
 
 /// The beginnings of the full names of the refs that the relay moves.
 pub(super) fn moved_prefixes(protection: &ProtectionV1) -> Vec<String> {
-    let all = [BRANCHES, TAGS].into_iter().filter(|_| protection.ref_prefixes.is_empty());
-    protection.ref_prefixes.iter().map(Text::as_str).chain(all).chain([FENCES]).map(str::to_owned).collect()
+    let mut moved: Vec<&str> = protection.ref_prefixes.iter().map(Text::as_str).collect();
+    if moved.is_empty() {
+        moved.extend([BRANCHES, TAGS]);
+    }
+    moved.push(FENCES);
+    moved.into_iter().map(str::to_owned).collect()
 }
 
 /// The relay in a bypass list.
@@ -294,7 +302,9 @@ fn wanted(config: &ForgeConfig, protection: &ProtectionV1) -> Vec<Rule> {
             let mut body = body.clone();
             body[key] = json!(format!("{prefix}{glob}"));
             // GitLab's manual says that the level "no one" also excludes a deploy key.
-            if let Some(members) = body.as_object_mut().filter(|_| config.deploy_key_id != 0) {
+            if config.deploy_key_id != 0
+                && let Some(members) = body.as_object_mut()
+            {
                 members.retain(|name, _| !["push_access_level", "create_access_level"].contains(&name.as_str()));
             }
             Rule { list, body }
@@ -378,10 +388,14 @@ impl Changes {
         let title = format!("{list} {name}");
         let is_pattern = config.kind != Kind::Github;
         // Gitea reads a name between slashes as a regular expression.
-        let fixed = name.split(['*', '?', '[', '{']).next().filter(|_| !name.starts_with('/')).unwrap_or_default();
+        let literal_start =
+            if name.starts_with('/') { "" } else { name.split(['*', '?', '[', '{']).next().unwrap_or_default() };
+        let has_wildcard = is_pattern && literal_start != name;
         let prefix = |rule: &Rule| rule.name().trim_end_matches('*').to_owned();
-        let wider = own.iter().find(|it| it.name() == name || is_pattern && fixed.starts_with(&prefix(it)));
-        let narrower = own.iter().find(|it| is_pattern && fixed != name && prefix(it).starts_with(fixed));
+        // A wanted rule that covers all refs of the found one, and a wanted rule whose refs the found one may cover.
+        let wider =
+            own.iter().find(|rule| rule.name() == name || (is_pattern && literal_start.starts_with(&prefix(rule))));
+        let narrower = own.iter().find(|rule| has_wildcard && prefix(rule).starts_with(literal_start));
         match (wider, narrower) {
             // Only a group's owners can change an inherited rule.
             (Some(rule), _) | (_, Some(rule)) if found["inherited"] == true => {
@@ -392,7 +406,9 @@ impl Changes {
                 rule.body[key] = json!(name);
                 self.set.push((rule, found.clone()));
             }
-            (Some(rule), _) if rule.name() == name => drop(self.holding.insert(title, changed_at(found))),
+            (Some(rule), _) if rule.name() == name => {
+                self.holding.insert(title, changed_at(found));
+            }
             (None, _) if config.rules.contains_key(&title) => self.stale.push((title, found.clone())),
             (None, Some(rule)) if !rule.is_met_by(found, config) => self.obstacles.push(title),
             _ => {}
@@ -427,7 +443,8 @@ pub(crate) async fn observe(api: &Api, decided: &ProtectionV1, refs: &Refs) -> R
                     "the relay may not read the deploy keys, and each one that writes can move a protected ref",
                 );
             }
-            keys => drop(keys?),
+            Err(error) => return Err(error),
+            Ok(_) => {}
         }
     }
     Ok((weakness, if set == *decided { unknown } else { OUTDATED.to_owned() }))
@@ -438,6 +455,7 @@ pub(crate) fn connected(config: &ForgeConfig, decided: &ProtectionV1) -> Protect
     ProtectionV1 { ref_prefixes: config.protected.iter().map(|it| Text::lossy(it)).collect(), ..decided.clone() }
 }
 
+/// Returns the weakness of the rules, and what stays unknown. If the rules are hidden, it asks about single branches.
 async fn observe_rules(api: &Api, protection: &ProtectionV1, refs: &Refs) -> Result<(String, String), ApiError> {
     if api.get("").await?["archived"] == true {
         return Err(ApiError::Unavailable("has archived the repository".to_owned()));
@@ -447,9 +465,10 @@ async fn observe_rules(api: &Api, protection: &ProtectionV1, refs: &Refs) -> Res
     }
     match changes(api, &api.config, protection).await {
         Err(error) if error.is_hidden() => {}
-        changes => {
-            let changes = changes?;
-            let unknown = changes.unread.as_ref().map_or("", |_| "the relay may not read the forge's rules for tags");
+        Err(error) => return Err(error),
+        Ok(changes) => {
+            let unknown =
+                if changes.unread.is_some() { "the relay may not read the forge's rules for tags" } else { "" };
             return Ok((changes.weakness(), unknown.to_owned()));
         }
     }

@@ -162,7 +162,7 @@ impl Store {
             let _fetching = store.fetching.try_lock().map_err(|_| busy())?;
             match store.commit(&id) {
                 Err(_) if !store.refs(true)?.contains_key(&format!("{CANDIDATES}{}", hex::encode(&id))) => Ok(None),
-                fetched => Ok(Some(fetched?.0)),
+                fetched => fetched.map(|(commit, _)| Some(commit)),
             }
         });
         world::timeout(FETCH_WAIT, fetch).await.map_err(|_| busy())?
@@ -187,7 +187,9 @@ impl Store {
         let parent = hex::encode(parent);
         let mut arguments =
             vec!["-c", "user.name=redlatch", "-c", "user.email=redlatch@localhost", "commit-tree", "-m", message, tree];
-        arguments.extend(["-p", &parent].into_iter().filter(|_| !parent.is_empty()));
+        if !parent.is_empty() {
+            arguments.extend(["-p", parent.as_str()]);
+        }
         Ok(hex::decode(self.git.line(&arguments)?).map_err(|_| GitError::Unreadable("commit-tree"))?)
     }
 
@@ -259,7 +261,8 @@ impl Store {
         let Some(other) = pull_request.filter(|it| it.head != *head) else {
             return Ok(None);
         };
-        Ok(if self.git.is_ancestor(&self.commit(&other.head.0)?.0, new)? {
+        let (other_head, _) = self.commit(&other.head.0)?;
+        Ok(if self.git.is_ancestor(&other_head, new)? {
             (demand.approvals > 0).then(|| "the approvals do not cover this merge: use --merge".to_owned())
         } else {
             Some(format!("pull request {} is not a part of the commit", other.number))
@@ -307,7 +310,7 @@ impl Forge for Store {
         let Some(head) = self.refs(false)?.remove(&fence_of(reference)) else {
             return Ok(Fence::default());
         };
-        let content = self.commit(&head)?.1;
+        let (_, content) = self.commit(&head)?;
         let begin = format!("Fence of {}: ", self.organism);
         let text = String::from_utf8_lossy(&content);
         let words = text.lines().find_map(|it| it.strip_prefix(&begin)?.split_once(' '));

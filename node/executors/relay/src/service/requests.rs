@@ -153,8 +153,15 @@ impl Requests {
         loop {
             self.position = Some(tail.position());
             match tail.poll(Monotonic::now().plus(LEAF_WAIT)).await? {
-                Next::Leaf(it) => _ = Event::from_canonical(&it.leaf).map(|it| self.attempts.take(it, repository)),
-                Next::Nothing => return self.journal.insert((client, tail)).0.for_call().await,
+                Next::Leaf(next) => {
+                    if let Ok(event) = Event::from_canonical(&next.leaf) {
+                        self.attempts.take(event, repository);
+                    }
+                }
+                Next::Nothing => {
+                    let (client, _) = self.journal.insert((client, tail));
+                    return client.for_call().await;
+                }
                 Next::Silence(error) => return Err(error.into()),
             }
         }

@@ -165,7 +165,9 @@ impl Execution<'_> {
             ..DebriefV1::default()
         };
         // The report about the budget has no debrief, and a founder wants to see what the money has bought.
-        if let Some(log) = debrief.log_optional.filter(|_| permit.meter.needed().is_some()) {
+        if let Some(log) = debrief.log_optional
+            && permit.meter.needed().is_some()
+        {
             let _ = self.assignment.act(&Act::Note(format!("redlatch check log {log}"))).await;
         }
         permit.settle(self.assignment).await?;

@@ -109,7 +109,8 @@ impl State {
     /// `failed_after` is how long the program has run, if the run has failed.
     fn count_run(&mut self, failed_after: Option<Duration>, now: Monotonic) {
         let before = self.quick_failures.map_or(0, |(count, _)| count);
-        self.quick_failures = failed_after.filter(|it| *it < FAILURE_PAUSE).map(|_| (before + 1, now));
+        let has_failed_quickly = failed_after.is_some_and(|it| it < FAILURE_PAUSE);
+        self.quick_failures = if has_failed_quickly { Some((before + 1, now)) } else { None };
     }
 
     /// How long the next run must still wait.
@@ -186,14 +187,16 @@ impl Provider {
     /// The log that `mission watch` shows. It goes on through all tries of one review.
     fn live_log(&self, id: Digest) -> Arc<LiveLog> {
         let log = &mut self.state().log;
-        log.take_if(|(it, _)| *it != id);
-        Arc::clone(&log.get_or_insert_with(|| (id, Arc::default())).1)
+        log.take_if(|(logged_id, _)| *logged_id != id);
+        let (_, live) = log.get_or_insert_with(|| (id, Arc::default()));
+        Arc::clone(live)
     }
 
     /// Adds a line to that log, unless it only repeats the last one.
     pub(super) fn show(&self, id: Digest, line: &str) {
         let log = self.live_log(id);
-        if !log.end().1.ends_with(line.as_bytes()) {
+        let (_, end) = log.end();
+        if !end.ends_with(line.as_bytes()) {
             log.add(line.as_bytes());
         }
     }
@@ -326,11 +329,15 @@ impl Provider {
             meter: Arc::clone(&permit.meter),
             ..Proxy::new(hosts.chain(permit.access.hosts.iter().map(Name::as_str)), self.sandbox.dialer())
         };
-        (self.sandbox.is_confined() && (self.setup.needs_proxy() || !proxy.hosts.is_empty())).then(|| Arc::new(proxy))
+        let is_wanted = self.setup.needs_proxy() || !proxy.hosts.is_empty();
+        (self.sandbox.is_confined() && is_wanted).then(|| Arc::new(proxy))
     }
 
     fn program(&self, tree: &Path, script: &str, time_limit: Duration, permit: &Permit) -> Result<Program, Failure> {
-        self.setup.upstream.iter().try_for_each(|it| it.key().map(drop)).map_err(failure)?;
+        if let Some(upstream) = &self.setup.upstream {
+            // Fails before the program starts if the proxy cannot read its key.
+            upstream.key().map_err(failure)?;
+        }
         let variables = self.setup.keys()?;
         Ok(Program {
             masker: Masker::new(variables.values().map(String::as_str)),
@@ -439,14 +446,16 @@ impl Provider {
             let (log, output) = self.run(id, tree, prompt, seconds, permit).await?;
             reply::review(&output.map_err(|Fault(_, reason)| failure(reason))?.reply, &log)?
         };
-        review.release_optional.take_if(|_| prompt.threats.is_empty());
+        if prompt.threats.is_empty() {
+            review.release_optional = None;
+        }
         Ok(review)
     }
 
     /// Refuses, before any paid call, a review that could not name its provider and model.
     pub(super) fn check_names(&self, permit: &Permit) -> Result<(), Failure> {
-        let [provider, model] = self.names(permit).map(|it| !it.as_str().trim().is_empty());
-        if provider && (model || self.setup.upstream.is_some()) {
+        let [has_provider, has_model] = self.names(permit).map(|it| !it.as_str().trim().is_empty());
+        if has_provider && (has_model || self.setup.upstream.is_some()) {
             Ok(())
         } else {
             Err(failure("this review must name its model: set `reviewer.provider` and `reviewer.model_name`"))

@@ -97,6 +97,7 @@ fn count_values(json: &[u8]) -> usize {
     let mut count = 0;
     while let Some(byte) = bytes.next() {
         match byte {
+            // Skips the escaped byte, which may be a quote.
             b'\\' => _ = bytes.next(),
             b'"' => is_text = !is_text,
             b',' | b'[' | b'{' if !is_text => count += 1,
@@ -140,8 +141,12 @@ impl RequestScan {
             }
             // Anthropic also takes the definition of one tool in a message.
             let has_tools = name == "tools" || (kind == ApiKind::Anthropic && name == "definition");
-            for tool in list(member).iter().filter(|_| has_tools) {
-                self.fetching = remote_tool(kind, tool)?.map(|it| format!("tool {it}")).or(self.fetching.take());
+            if has_tools {
+                for tool in list(member) {
+                    if let Some(remote) = remote_tool(kind, tool)? {
+                        self.fetching = Some(format!("tool {remote}"));
+                    }
+                }
             }
             if !is_data {
                 self.search(kind, member)?;
@@ -207,12 +212,12 @@ impl Call {
 
         let mut found = RequestScan::default();
         found.search(api.kind, &json)?;
-        let member = FETCHING.iter().find(|it| top.get(**it).is_some_and(|it| !list(it).is_empty()));
+        let member = FETCHING.iter().find(|name| top.get(**name).is_some_and(|value| !list(value).is_empty()));
         let searches = model.contains("search") || model.ends_with(":online");
         let fetching = found.fetching.or(member.map(|it| format!("option {it}")));
         let fetching = fetching.or(searches.then(|| format!("search in {model}")));
-        if let Some(what) = fetching.clone().filter(|_| !has_fetch_tools) {
-            return Err(Denial::Fetch(what));
+        if !has_fetch_tools && let Some(what) = &fetching {
+            return Err(Denial::Fetch(what.clone()));
         }
 
         let mut tiers = ["servicetier", "speed"].iter().filter_map(|it| Some(top.get(*it)?.as_str().unwrap_or("?")));

@@ -86,7 +86,7 @@ impl TokenReader {
         if is_last {
             self.read_pending();
         }
-        self.is_finished.then(|| self.tokens())?
+        if self.is_finished { self.tokens() } else { None }
     }
 
     fn read_pending(&mut self) {
@@ -146,7 +146,8 @@ impl TokenReader {
             ],
         };
         // A gateway that does not know the usage may report zeros.
-        let (input, output) = input.filter(|it| *it > 0).zip(output)?;
+        let input = input.filter(|it| *it > 0)?;
+        let output = output?;
         Some(Tokens { input, cache_read: cache_read.unwrap_or(0), cache_write: cache_write.unwrap_or(0), output })
     }
 }

@@ -80,9 +80,10 @@ impl Dialer {
             Err(error) => return Err(Denial::Unreached(endpoint, error.to_string())),
         };
         let (addresses, refused): (Vec<_>, Vec<_>) = found.into_iter().partition(|it| self.permits(it.ip()));
-        match refused.first().filter(|_| addresses.is_empty() || parent.is_some()) {
-            Some(address) => Err(Denial::Private(endpoint, address.ip())),
-            None => Ok(Route { endpoint, addresses, parent }),
+        match refused.first() {
+            // A company's proxy resolves the name again, and could choose the refused address.
+            Some(address) if addresses.is_empty() || parent.is_some() => Err(Denial::Private(endpoint, address.ip())),
+            _ => Ok(Route { endpoint, addresses, parent }),
         }
     }
 }
@@ -106,8 +107,10 @@ impl Route {
             if !is_tunnel {
                 return Ok(connector.oneshot(parent.uri().clone()).await?.into_inner());
             }
-            let tunnel = Tunnel::new(parent.uri().clone(), connector);
-            let tunnel = parent.basic_auth().cloned().into_iter().fold(tunnel, Tunnel::with_auth);
+            let mut tunnel = Tunnel::new(parent.uri().clone(), connector);
+            if let Some(login) = parent.basic_auth() {
+                tunnel = tunnel.with_auth(login.clone());
+            }
             let target: Uri = self.endpoint.to_string().parse()?;
             return Ok(tunnel.oneshot(target).await?.into_inner());
         }
@@ -179,14 +182,16 @@ impl Route {
     fn addressed(&self, mut request: Request<Incoming>) -> Result<Request<Incoming>, AnyError> {
         let host = self.endpoint.to_string();
         let host = host.trim_end_matches(":80");
-        let origin = self.parent.as_ref().map(|_| format!("http://{host}")).unwrap_or_default();
+        let origin = if self.parent.is_some() { format!("http://{host}") } else { String::new() };
         let path = request.uri().path_and_query().map(ToString::to_string).unwrap_or_default();
         *request.uri_mut() = format!("{origin}{path}").parse()?;
         let headers = request.headers_mut();
         headers.insert(HOST, host.parse()?);
         headers.remove(UPGRADE);
         headers.remove(PROXY_AUTHORIZATION);
-        headers.extend(self.parent.iter().filter_map(|it| Some((PROXY_AUTHORIZATION, it.basic_auth()?.clone()))));
+        if let Some(login) = self.parent.as_ref().and_then(Intercept::basic_auth) {
+            headers.insert(PROXY_AUTHORIZATION, login.clone());
+        }
         Ok(request)
     }
 }

@@ -134,11 +134,11 @@ impl Upstream {
         let api = self.config.clone();
         let target = head.uri.path_and_query().map_or("", |it| it.as_str()).to_owned();
         let call = world::blocking(move || Call::read(&api, &target, &body, has_fetch_tools)).await?;
-        let price = call.maximum.map(|_| price_of(&self.prices, &call.model)).transpose()?;
+        let price = if call.maximum.is_some() { price_of(&self.prices, &call.model)? } else { Price::default() };
         let (headers, masker) = self.headers(&head.headers).map_err(unreached)?;
 
         let host = self.endpoint.clone().into_name();
-        let mut charge = meter.admit(host, call.maximum.unwrap_or_default(), price.unwrap_or_default()).await?;
+        let mut charge = meter.admit(host, call.maximum.unwrap_or_default(), price).await?;
         meter.note_model(&call.model);
         let answer = self.service.stream(&call.path, headers, call.body).await;
         if answer.as_ref().map_or_else(HttpError::is_unsent, |it| is_free(it.status().as_u16())) {
@@ -157,6 +157,7 @@ impl Upstream {
         let is_stream =
             head.headers.get(CONTENT_TYPE).is_some_and(|it| it.as_bytes().starts_with(b"text/event-stream"));
         let mut reader = TokenReader::new(self.config.kind, is_stream);
+        // An empty last part tells the reader and the masker that the answer has ended.
         let parts = body.into_data_stream().map_ok(|it| (it, false)).chain(stream::iter([Ok((Bytes::new(), true))]));
         let frames = parts.map_ok(move |(bytes, is_last)| {
             if let Some(tokens) = reader.push(&bytes, is_last) {

@@ -26,7 +26,7 @@ impl Cgroups {
         let folder = Path::new("/sys/fs/cgroup").join(own.lines().find_map(|it| it.strip_prefix("0::/"))?);
         // Root owns every cgroup, delegated or not.
         let is_owner = !geteuid().is_root() && fs::metadata(&folder).ok()?.uid() == geteuid().as_raw();
-        is_owner.then(|| Cgroups::take(folder))?
+        if is_owner { Cgroups::take(folder) } else { None }
     }
 
     fn take(folder: PathBuf) -> Option<Cgroups> {

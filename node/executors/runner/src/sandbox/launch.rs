@@ -113,15 +113,19 @@ impl Launch {
         let files = program.artifacts.as_ref().map(|it| it.folder.as_path());
         let parent = tree.parent().ok_or(io::ErrorKind::NotFound)?;
         let own = tempfile::tempdir_in(parent)?;
-        let user = is_host_root().then(unused_account);
+        let user = is_host_root().then(random_account);
         if let Some(user) = user {
-            for folder in parent.ancestors().take(if is_isolated { 0 } else { 2 }) {
-                fs::set_permissions(folder, Permissions::from_mode(0o711))?;
+            if !is_isolated {
+                // Without mounts, the command's account must pass through the two folders above its checkout.
+                for folder in parent.ancestors().take(2) {
+                    fs::set_permissions(folder, Permissions::from_mode(0o711))?;
+                }
             }
             give_to(user, [tree, own.path()].into_iter().chain(next).chain(output).chain(files))?;
         }
         let mut launch =
             Launch { words: Vec::new(), variables: BTreeMap::new(), user, is_isolated, channel: None, own };
+        // In the order of `MOUNTS`.
         let host = [Some(tree), Some(launch.own.path()), filled, next, output, files, program.installed.as_deref()]
             .map(|it| it.map(Path::to_owned));
         let mut inside = host.clone();
@@ -133,14 +137,17 @@ impl Launch {
         }
         let [source, work, filled, next, output, files, installed] = inside.map(Option::unwrap_or_default);
         let installed = if program.is_setup { PathBuf::new() } else { installed };
-        let script = if program.is_check {
+        let mut script = if program.is_check {
             self_checking(&program.command, &work.join("pipes")).map_err(io::Error::other)?
         } else {
             program.command.clone()
         };
-        let script = program.after.as_ref().map(|it| format!("(\n{script}\n) || exit\n{it}")).unwrap_or(script);
-        let script =
-            program.finally.as_ref().map(|it| format!("(\n{script}\n); code=$?\n{it}\nexit $code")).unwrap_or(script);
+        if let Some(after) = &program.after {
+            script = format!("(\n{script}\n) || exit\n{after}");
+        }
+        if let Some(finally) = &program.finally {
+            script = format!("(\n{script}\n); code=$?\n{finally}\nexit $code");
+        }
         launch.set_variables(config, program, &work, &output, &files);
         launch.add(["/bin/sh", "-c", ENTER, "sh", &(program.before.clone() + &script)]);
         launch.add([source, work, filled, next, installed]);
@@ -195,7 +202,9 @@ impl Launch {
             "--unshare-uts",
             "--unshare-cgroup-try",
         ]);
-        self.add((!has_network).then_some("--unshare-net"));
+        if !has_network {
+            self.add(["--unshare-net"]);
+        }
         match self.user {
             // Root mounts what another account could not reach, and then gives up its rights.
             Some(_) => self.add(["--cap-drop", "ALL", "--cap-add", "CAP_SETUID", "--cap-add", "CAP_SETGID"]),
@@ -232,6 +241,7 @@ impl Launch {
         let hidden = config.hidden.iter().filter(is_inside).map(|it| (it, true));
         let paths = visible.iter().map(|it| (it, false)).chain(hidden);
         let mut made = BTreeSet::from_iter(WRITABLE.into_iter().chain(["/"]).map(Path::new));
+        // The map puts a folder before its contents. A path that is in both lists is hidden.
         for (path, is_hidden) in BTreeMap::from_iter(paths.filter(|(it, _)| it.exists())) {
             // Bubblewrap would make the folders above a mount as private as they are on the host.
             let above = BTreeSet::from_iter(path.ancestors().skip(1));
@@ -270,7 +280,9 @@ impl Launch {
                 "/next-cache" | "/output" => "--bind",
                 _ => "--ro-bind",
             };
-            self.add(host.iter().flat_map(|host| [Path::new(option), host, Path::new(inside)]));
+            if let Some(host) = host {
+                self.add([Path::new(option), host.as_path(), Path::new(inside)]);
+            }
         }
         Ok(())
     }
@@ -287,7 +299,7 @@ fn own_program() -> io::Result<PathBuf> {
     Ok(path.to_str().and_then(|it| it.strip_suffix(" (deleted)")).map(PathBuf::from).unwrap_or(path))
 }
 
-fn unused_account() -> u32 {
+fn random_account() -> u32 {
     let [high, low, ..] = random().0;
     FIRST_USER + u32::from(u16::from_be_bytes([high, low]) % 512)
 }

@@ -280,13 +280,13 @@ impl Bubblewrap {
         let (sender, ended) = oneshot::channel();
         let cancel = Arc::clone(&is_cancelled);
         let thread = thread::spawn(move || drop(sender.send(shared.run(&program, inside, &is_cancelled))));
-        let supervisor = Supervisor(cancel, Some(thread));
-        let Some((proxy, channel)) = proxy.zip(channel) else {
+        let supervisor = Supervisor { is_cancelled: cancel, thread: Some(thread) };
+        let (Some(proxy), Some(channel)) = (proxy, channel) else {
             return ended.await.map_err(io::Error::other)?;
         };
         let budget = async {
             proxy.meter.exhausted().await;
-            supervisor.0.store(true, Ordering::Relaxed);
+            supervisor.is_cancelled.store(true, Ordering::Relaxed);
             std::future::pending().await
         };
         let mut end = tokio::select! {
@@ -313,12 +313,13 @@ impl Bubblewrap {
                 .and_then(|entries| entries.map(|it| Ok(it?.path())).collect::<io::Result<Vec<_>>>());
             paths.map_err(FileError::io("read", folder))
         };
-        let folders = match self.folder().parent().filter(|_| self.0.is_isolated) {
-            Some(work) => list(work)?,
-            None => vec![self.folder().to_owned()],
+        let folders = match self.folder().parent() {
+            Some(work) if self.0.is_isolated => list(work)?,
+            _ => vec![self.folder().to_owned()],
         };
         let checkouts = folders.iter().map(|it| list(it)).collect::<Result<Vec<_>, _>>()?;
-        let has_prefix = |it: &PathBuf| it.file_name().is_some_and(|it| it.to_string_lossy().starts_with(prefix));
+        let has_prefix =
+            |path: &PathBuf| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(prefix));
         Ok(checkouts.into_iter().flatten().find(has_prefix))
     }
 }
@@ -342,7 +343,9 @@ impl Shared {
         launch.channel = channel;
         let cgroup = self.cgroups.as_ref().map(|it| it.create(&self.config)).transpose()?;
         let end = watch::run(launch, &self.config, cgroup.as_ref(), program, is_cancelled)?;
-        if let Some((key, next)) = next.filter(|_| end.status.as_ref().is_ok_and(|it| it.success())) {
+        if let Some((key, next)) = next
+            && end.status.as_ref().is_ok_and(|it| it.success())
+        {
             caches().insert(key, Arc::new(next));
         }
         Ok(end)
@@ -352,12 +355,15 @@ impl Shared {
 /// The thread of a command. Dropping this ends the command.
 ///
 /// Bubblewrap dies with the thread that has started it, so a thread of a pool will not do.
-struct Supervisor(Arc<AtomicBool>, Option<JoinHandle<()>>);
+struct Supervisor {
+    is_cancelled: Arc<AtomicBool>,
+    thread: Option<JoinHandle<()>>,
+}
 
 impl Drop for Supervisor {
     fn drop(&mut self) {
-        self.0.store(true, Ordering::Relaxed);
-        let _ = self.1.take().map(JoinHandle::join);
+        self.is_cancelled.store(true, Ordering::Relaxed);
+        let _ = self.thread.take().map(JoinHandle::join);
     }
 }
 

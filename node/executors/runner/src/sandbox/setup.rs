@@ -57,7 +57,8 @@ impl Store {
     fn fill_of(&self, key: Digest, commit: &Bytes) -> Fill {
         let mut last = self.last_fill.lock().unwrap_or_else(PoisonError::into_inner);
         last.take_if(|(last_key, last_commit, _)| *last_key != key || last_commit != commit);
-        Arc::clone(&last.get_or_insert_with(|| (key, commit.clone(), Fill::default())).2)
+        let (_, _, fill) = last.get_or_insert_with(|| (key, commit.clone(), Fill::default()));
+        Arc::clone(fill)
     }
 
     fn prefix(&self, key: &Digest) -> String {
@@ -97,7 +98,9 @@ impl Store {
         }
         file.sync_all()?;
         fs::create_dir_all(&self.folder)?;
-        self.find(key).map_or(Ok(()), |(previous, _)| fs::remove_file(previous))?;
+        if let Some((previous, _)) = self.find(key) {
+            fs::remove_file(previous)?;
+        }
         let name = format!("{}{}.{ENDING}", self.prefix(key), hex::encode(&commit.0));
         fs::rename(archive, self.folder.join(name))?;
         let mut kept = 0;
@@ -129,14 +132,17 @@ fn read_uses(result: &Path) -> io::Result<Uses> {
 
 /// Whether the environment of Python in a result can be the start of a setup for `new`.
 fn keeps_packages(result: &Path, git: &Git, old: &str, new: &str) -> bool {
-    read_uses(result).ok().zip(uses::changes(git, old, new).ok()).is_some_and(|(uses, it)| uses.keeps_packages(&it))
+    match (read_uses(result), uses::changes(git, old, new)) {
+        (Ok(uses), Ok(changes)) => uses.keeps_packages(&changes),
+        _ => false,
+    }
 }
 
 /// Why a result does not serve `new`, if it serves `old`. `None` if it does.
 fn obstacle(result: &Path, git: &Git, old: &str, new: &str) -> Option<SetupEnd> {
-    match read_uses(result).ok().zip(uses::changes(git, old, new).ok()) {
-        Some((uses, changes)) => uses.obstacle(&changes),
-        None => Some(SetupEnd::Ran),
+    match (read_uses(result), uses::changes(git, old, new)) {
+        (Ok(uses), Ok(changes)) => uses.obstacle(&changes),
+        _ => Some(SetupEnd::Ran),
     }
 }
 
@@ -191,7 +197,10 @@ impl Bubblewrap {
         let folder = tempfile::tempdir_in(self.0.folder.path()).map_err(failed)?;
         let (program, archive) = self.setup_program(task.tree, task.time_limit, setup, folder.path(), true)?;
         let end = self.run_behind_proxy(program, &setup.hosts).await?;
-        match String::from_utf8_lossy(&end.log).rsplit_once(uses::HEADING).filter(|_| has_passed(&end)) {
+        if !has_passed(&end) {
+            return Ok(());
+        }
+        match String::from_utf8_lossy(&end.log).rsplit_once(uses::HEADING) {
             Some((_, uses)) => self.0.setups.insert(&setup.key, head, &archive, uses).map_err(failed),
             None => Ok(()),
         }
@@ -217,6 +226,7 @@ impl Bubblewrap {
         let link = folder.path().join("cached");
         let cached_commit =
             cached.and_then(|(path, commit)| fs::hard_link(path, &link).ok().map(|()| hex::encode(commit.0)));
+        // Why this commit needs a setup of its own. `None` if the cached result serves.
         let own_setup = match &cached_commit {
             Some(commit) => obstacle(&link, &Git::in_folder(&check.tree), commit, "HEAD"),
             None => Some(SetupEnd::Ran),
@@ -227,6 +237,7 @@ impl Bubblewrap {
         if own_setup.is_some() {
             let (mut program, archive) =
                 self.setup_program(&check.tree, check.time_limit, setup, folder.path(), false)?;
+            // The setup gets the cached result, and the check gets the setup's new one.
             program.installed = check.installed.replace(archive);
             if keeps_packages {
                 program.before += "export keeps_packages=yes\n";

@@ -21,6 +21,7 @@ pub(super) struct Change {
 pub(super) fn changes(git: &Git, old: &str, new: &str) -> Result<Vec<Change>, GitError> {
     let listed = git.run(&["diff-tree", "-r", "-t", "-z", "--name-status", "--no-renames", old, new])?;
     let listed = String::from_utf8_lossy(&listed);
+    // Git prints a status and a path for each change.
     let fields = Vec::from_iter(listed.split('\0'));
     Ok(fields.chunks_exact(2).map(|it| Change { path: it[1].to_owned(), is_added_or_removed: it[0] != "M" }).collect())
 }
@@ -80,9 +81,13 @@ impl Uses {
         if self.read.contains(".git/objects") {
             return Some(SetupEnd::Read(".git/objects".to_owned()));
         }
-        let used = changes.iter().find(|it| self.has_used(it)).map(|it| SetupEnd::Read(it.path.clone()));
-        let unknown = changes.iter().find(|it| self.is_untraced && it.is_added_or_removed);
-        used.or_else(|| Some(SetupEnd::Untraced(unknown?.path.clone())))
+        if let Some(used) = changes.iter().find(|it| self.has_used(it)) {
+            return Some(SetupEnd::Read(used.path.clone()));
+        }
+        if !self.is_untraced {
+            return None;
+        }
+        changes.iter().find(|it| it.is_added_or_removed).map(|it| SetupEnd::Untraced(it.path.clone()))
     }
 
     /// Whether the setup would install the same packages: of what it has read, only modules of Python have changed.
@@ -102,10 +107,9 @@ impl Uses {
             || self.listed.contains(folder)
             || self.sought.contains(path)
             || endings.any(|it| self.endings.contains(it));
-        self.uses_everything
-            || self.has_escapes && is_unusual
-            || self.read.contains(path)
-            || *is_added_or_removed && is_sought
+        let may_be_escaped = self.has_escapes && is_unusual;
+        let changes_a_lookup = *is_added_or_removed && is_sought;
+        self.uses_everything || may_be_escaped || self.read.contains(path) || changes_a_lookup
     }
 }
 

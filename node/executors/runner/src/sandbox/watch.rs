@@ -101,7 +101,9 @@ fn start(launch: &mut Launch, cgroup: Option<&Cgroup>) -> io::Result<(PipeReader
     command.env_clear().envs(&launch.variables).current_dir("/").process_group(0);
     command.stdin(launch.channel.take().map_or_else(Stdio::null, |it| OwnedFd::from(it).into()));
     command.stdout(writer.try_clone()?).stderr(writer);
-    if let Some(user) = launch.user.filter(|_| !launch.is_isolated) {
+    if !launch.is_isolated
+        && let Some(user) = launch.user
+    {
         command.uid(user).gid(user);
     }
     Ok((output, Process(command.spawn()?)))

@@ -144,10 +144,14 @@ impl Attempts {
             Event::Queue(event, _) => self.take_from_queue(*event)?,
             other => return self.take_step(other),
         };
-        (new.land.resource.repository == *repository).then(|| self.add(new))
+        if new.land.resource.repository != *repository {
+            return None;
+        }
+        self.add(new);
+        Some(())
     }
 
-    /// Returns the attempt of a new request.
+    /// Applies an event of the queue. Returns an attempt only for a new request.
     fn take_from_queue(&mut self, QueueEventV1 { request_id: id, change, .. }: QueueEventV1) -> Option<Attempt> {
         match change {
             QueueChange::Requested(it) => {
@@ -171,6 +175,7 @@ impl Attempts {
         None
     }
 
+    /// Applies a COMMIT, an outcome or a rollback order to its attempt. `None` if the event changes no attempt.
     fn take_step(&mut self, event: Event) -> Option<()> {
         match event {
             Event::Committed(marker) => {
@@ -183,6 +188,7 @@ impl Attempts {
             Event::EffectReported(id, OutcomeKind::Done, ..) => {
                 self.change(|it| it.transaction == Some(id))?.is_done = true
             }
+            // Only marks the page for an update.
             Event::RollbackOrdered(order) => _ = self.change(|it| it.intent == Some(order.intent_digest))?,
             _ => return None,
         }
@@ -193,8 +199,14 @@ impl Attempts {
         let number = new.request.number;
         let mut attempts = self.0.remove(&number).map(|it| it.attempts).unwrap_or_default();
         let is_full = attempts.len() >= ATTEMPTS_MAX;
-        attempts.retain(|it| it.is_landing() && !it.is_done || it.request == new.request && !is_full);
-        attempts.retain(|it| new.queued.as_ref().is_none_or(|queued| !it.is_of(queued.id)));
+        attempts.retain(|earlier| {
+            let is_in_flight = earlier.is_landing() && !earlier.is_done;
+            let has_same_head = earlier.request == new.request;
+            is_in_flight || (has_same_head && !is_full)
+        });
+        if let Some(queued) = &new.queued {
+            attempts.retain(|earlier| !earlier.is_of(queued.id));
+        }
         attempts.push(new);
         self.0.insert(number, Followed { attempts, changed_at: Monotonic::now(), is_over: false });
         self.forget_oldest();
@@ -202,8 +214,11 @@ impl Attempts {
 
     /// Keeps the number of pull requests within its limit. One that is over goes first.
     fn forget_oldest(&mut self) {
+        if self.0.len() <= FOLLOWED_MAX {
+            return;
+        }
         let oldest = self.0.iter().min_by_key(|(_, it)| (!it.is_over, it.changed_at)).map(|(number, _)| *number);
-        if let Some(oldest) = oldest.filter(|_| self.0.len() > FOLLOWED_MAX)
+        if let Some(oldest) = oldest
             && self.0.remove(&oldest).is_some_and(|it| !it.is_over)
         {
             note(&format!(

@@ -25,8 +25,9 @@ const FOLLOWED_FOR: Duration = Duration::from_secs(24 * 60 * 60);
 pub(super) struct Page {
     comment: String,
     commented_at: Option<Monotonic>,
-    /// A commit, and the text of its status.
-    status: (String, String),
+    /// The commit whose status is `status_text`.
+    status_commit: String,
+    status_text: String,
     /// The last order, if it is denied and has no answer yet.
     denied: Option<(Order, Denial)>,
 }
@@ -34,7 +35,8 @@ pub(super) struct Page {
 impl Page {
     /// Notes the answer to an order. An account that may not write replaces no other text.
     pub(super) fn answer(&mut self, order: &Order, denial: Option<Denial>) {
-        if denial != Some(Denial::MayNotWrite) || self.denied.is_none() && self.comment.is_empty() {
+        let is_blank = self.denied.is_none() && self.comment.is_empty();
+        if denial != Some(Denial::MayNotWrite) || is_blank {
             self.denied = denial.map(|it| (order.clone(), it));
         }
     }
@@ -61,7 +63,7 @@ impl Page {
             self.denied = None;
         }
         self.read_status(round.api, &pull.head).await?;
-        if self.status.1.is_empty() || INVITATIONS.contains(&self.status.1.as_str()) {
+        if self.status_text.is_empty() || INVITATIONS.contains(&self.status_text.as_str()) {
             let invitation = story::invitation(pull, &round.rules.forge_rules_of(round.repository));
             self.set_status(round.api, &pull.head, (CommitState::Pending, invitation), None).await?;
         }
@@ -81,12 +83,13 @@ impl Page {
         }
         let repository = Some(round.repository.clone());
         let of = CheckedCommit { commit, repository, repo: String::new(), source: "/".into() };
-        let mut line =
-            round.entries.iter().filter(|(it, _)| it.request.land.resource == attempt.land.resource).zip(1..);
-        let place = line.find(|((it, _), _)| attempt.is_of(it.id)).map(|((_, it), place)| (place, it));
+        let line = round.entries.iter().filter(|(entry, _)| entry.request.land.resource == attempt.land.resource);
+        let place =
+            line.enumerate().find_map(|(index, (entry, shown))| attempt.is_of(entry.id).then_some((index + 1, shown)));
         let story = Story { attempt, report, place, tries: round.client.checks(&of).await?.tries, rules: &round.rules };
+        let (state, status_text) = story.status();
         let is_recent =
-            self.commented_at.is_some_and(|it| it.elapsed() < FAR_BACK_PAUSE) && self.status.1 == story.status().1;
+            self.commented_at.is_some_and(|it| it.elapsed() < FAR_BACK_PAUSE) && self.status_text == status_text;
         if is_recent && place.is_some_and(|(place, _)| place > FRONT_PLACES) {
             return Ok(false);
         }
@@ -95,16 +98,20 @@ impl Page {
             None => String::new(),
         };
         let head = hex::encode(&attempt.request.head.0);
+        // A failed write must not prevent the other write, or the closing.
         let written = self.set_status(api, &head, story.status(), story.link().as_deref()).await;
         let written = written.and(self.set_comment(api, number, story.comment(&log)).await);
         let is_closed = !story.has_landed() || close(api, &story, age).await?;
         written?;
-        Ok(is_closed && story.status().0 != CommitState::Pending || place.is_none() && age > FOLLOWED_FOR)
+        let is_finished = is_closed && state != CommitState::Pending;
+        let is_abandoned = place.is_none() && age > FOLLOWED_FOR;
+        Ok(is_finished || is_abandoned)
     }
 
     async fn read_status(&mut self, api: &Api, head: &str) -> Result<(), ApiError> {
-        if self.status.0 != head {
-            self.status = (head.to_owned(), api.status_text(head).await?);
+        if self.status_commit != head {
+            self.status_text = api.status_text(head).await?;
+            head.clone_into(&mut self.status_commit);
         }
         Ok(())
     }
@@ -117,9 +124,9 @@ impl Page {
         link: Option<&str>,
     ) -> Result<(), ApiError> {
         self.read_status(api, head).await?;
-        if self.status.1 != text {
+        if self.status_text != text {
             api.set_status(head, state, text, link).await?;
-            text.clone_into(&mut self.status.1);
+            text.clone_into(&mut self.status_text);
         }
         Ok(())
     }

@@ -143,7 +143,11 @@ impl Story<'_> {
 
     /// The digest of the log of the check that has ended the attempt.
     pub(super) fn failed_log(&self) -> Option<&str> {
-        self.failed_try().filter(|_| self.status().1 == CHECK_FAILED)?.log_digest.as_deref()
+        let (_, text) = self.status();
+        if text != CHECK_FAILED {
+            return None;
+        }
+        self.failed_try()?.log_digest.as_deref()
     }
 
     /// The attempt's page in the console: at the origin that persons have added last.
@@ -162,17 +166,21 @@ impl Story<'_> {
         let commit = hex::encode(&land.new.0);
         let mut lines = vec![format!("commit   {commit} for {}", land.resource.reference)];
         lines.extend(queued.iter().flat_map(|it| &it.asker).map(|it| format!("asked by {it}")));
-        lines.extend(
-            self.place
-                .filter(|_| !self.has_landed())
-                .map(|(place, it)| format!("queue    place {place}, {}", it.summary)),
-        );
+        if !self.has_landed()
+            && let Some((place, entry)) = self.place
+        {
+            lines.push(format!("queue    place {place}, {}", entry.summary));
+        }
         let cause = reason.clone().or(end.as_ref().filter(|it| it.cause != RequestEnd::Landed).map(describe_end));
         lines.extend(cause.iter().flat_map(|it| it.lines()).map(|it| format!("cause    {}", it.trim())));
         for it in &self.tries {
             lines.push(format!("check    {}, try {}: {} {}", it.check, it.number, it.state, it.findings.join("; ")));
-            let digest = it.log_digest.iter().filter(|_| it.state != "passed" && cause.is_none());
-            lines.extend(digest.map(|it| format!("         redlatch check log {it}")));
+            if it.state != "passed"
+                && cause.is_none()
+                && let Some(digest) = &it.log_digest
+            {
+                lines.push(format!("         redlatch check log {digest}"));
+            }
         }
         lines.extend(log.lines().filter(|it| !it.is_empty()).map(str::to_owned));
         lines.extend(self.report.iter().flat_map(decision));
@@ -182,7 +190,8 @@ impl Story<'_> {
             let start = if url.starts_with("http://localhost") { ", while `redlatch console` runs" } else { "" };
             format!("\n\n[Open in the console]({url}){start}")
         });
-        format!("**redlatch:** {}{landed}\n\n{}{link}", self.status().1, block(&lines))
+        let (_, headline) = self.status();
+        format!("**redlatch:** {headline}{landed}\n\n{}{link}", block(&lines))
     }
 }
 

@@ -42,7 +42,11 @@ impl Watch {
         page: &mut Page,
     ) -> Result<(), Failure> {
         let is_same = self.0.as_ref().is_some_and(|it| Some(&it.pull) == pull);
-        if let Some(look) = self.0.as_mut().filter(|it| is_same && it.is_settled && it.at.elapsed() < GAP_MAX) {
+        if is_same
+            && let Some(look) = &mut self.0
+            && look.is_settled
+            && look.at.elapsed() < GAP_MAX
+        {
             look.at = Monotonic::now();
             return Ok(());
         }
@@ -65,8 +69,8 @@ impl Watch {
     /// The orders without an answer. After a start, the relay's comment has answered all that are older than it.
     async fn new_orders(&self, round: &Round<'_>, number: u64, orders: &[Order]) -> Result<Vec<Order>, Failure> {
         let oldest = world::now_unix_ms().saturating_sub(ORDER_AGE_MS_MAX);
-        let is_new = |it: &&Order| it.at > oldest && self.0.as_ref().is_none_or(|look| !look.orders.contains(it));
-        let mut new = Vec::from_iter(orders.iter().filter(is_new).cloned());
+        let was_seen = |order: &Order| self.0.as_ref().is_some_and(|look| look.orders.contains(order));
+        let mut new = Vec::from_iter(orders.iter().filter(|order| order.at > oldest && !was_seen(order)).cloned());
         if self.0.is_none()
             && !new.is_empty()
             && let Some(own) = round.api.own_comment(number).await?
@@ -76,6 +80,7 @@ impl Watch {
         Ok(new)
     }
 
+    /// Asks for the ordered landing. A [`Denial`] answers the order; after a [`Failure`] a later round retries.
     async fn carry_out(&self, round: &Round<'_>, number: u64, order: &Order) -> Result<Result<(), Denial>, Failure> {
         let Verb::Land(named) = &order.verb else {
             return Ok(Ok(()));
@@ -119,8 +124,10 @@ impl Round<'_> {
     /// Ends the requests for a pull request to which the forge objects. Returns whether one stays open.
     async fn end_objected(&self, number: u64) -> Result<bool, Failure> {
         let mut is_queued = false;
-        for (entry, _) in self.entries.iter().filter(|(it, _)| it.pull_request().is_some_and(|it| it.number == number))
-        {
+        for (entry, _) in &self.entries {
+            if entry.pull_request().is_none_or(|pull| pull.number != number) {
+                continue;
+            }
             // A request can wait for approvals, so they are counted before its freeze.
             is_queued |= match self.api.objection_to(entry, &Demand::default()).await? {
                 Some(objection) => !self.client.end_as_gate(&objection.end_of(entry.id)).await?,
@@ -131,11 +138,13 @@ impl Round<'_> {
     }
 }
 
-/// Whether an order means the present head and base. `before` is a recent look from before the order. The id of a commit
-/// must be whole, because the author can make another commit with the same first digits.
+/// Whether an order means the present head and base. `before` is a recent look from before the order. Unless that look
+/// shows the same head, the id must be whole: the author can make another commit with the same first digits.
 fn is_meant(named: &str, before: Option<&PullRequest>, now: &PullRequest) -> bool {
     let is_unchanged = before.is_some_and(|it| it.head == now.head);
-    before.is_none_or(|it| it.base == now.base) && (named == now.head || is_unchanged && now.head.starts_with(named))
+    let has_same_base = before.is_none_or(|it| it.base == now.base);
+    let names_head = named == now.head || (is_unchanged && now.head.starts_with(named));
+    has_same_base && names_head
 }
 
 #[cfg(test)]

@@ -38,6 +38,7 @@ for id in $(git diff-index --cached -p --text "$REDLATCH_BASE" -- | sed -nE 's/^
     done
 done
 git diff-index --cached --binary "$REDLATCH_BASE" --"#;
+// The script's `head -c` takes one byte more than a reply may have.
 const _: () = assert!(REPLY_BYTES_MAX + 1 == 65537);
 
 /// The parts of the script's output.
@@ -54,8 +55,9 @@ pub(super) fn split(output: &[u8]) -> Option<Parts<'_>> {
     let mut rest = parts.next().unwrap_or_default();
     let mut lfs_contents = Vec::new();
     while rest.first().is_some_and(u8::is_ascii_digit) {
-        let (size, after) = rest.split_at(rest.iter().position(|it| *it == b'\n')?);
-        let (content, after) = after.get(1..)?.split_at_checked(str::from_utf8(size).ok()?.parse().ok()?)?;
+        let line_end = rest.iter().position(|it| *it == b'\n')?;
+        let size: usize = str::from_utf8(&rest[..line_end]).ok()?.parse().ok()?;
+        let (content, after) = rest[line_end + 1..].split_at_checked(size)?;
         lfs_contents.push(content.to_vec());
         rest = after;
     }

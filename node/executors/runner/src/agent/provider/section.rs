@@ -69,6 +69,7 @@ impl ProviderSetup {
             return usage(&format!("`{section}.brain_seconds` must be at most {BRAIN_SECONDS_MAX}"));
         }
         let setup = ProviderSetup { role, config, model, upstream };
+        // A missing price or an unreadable key fails now, and not in the first run.
         setup.model_price()?;
         setup.keys()?;
         Ok(Some(setup))
@@ -123,8 +124,10 @@ fn upstream(section: &str, config: &mut ProviderConfig) -> Result<Option<Arc<Ups
         return Err(invalid("key_files", "it would give the key of `api` to the program, so remove that entry"));
     }
     config.proxy |= config.api.is_some();
-    for host in config.hosts.iter_mut().filter(|_| config.proxy) {
-        *host = host.parse::<Endpoint>().map_err(|it| invalid("hosts", &it.to_string()))?.into_name().to_string();
+    if config.proxy {
+        for host in &mut config.hosts {
+            *host = host.parse::<Endpoint>().map_err(|it| invalid("hosts", &it.to_string()))?.into_name().to_string();
+        }
     }
     let upstream = config.api.as_ref().map(|it| Upstream::new(it, &config.prices)).transpose();
     let upstream = upstream.map_err(|bad| invalid(&format!("api.{}", bad.key), &bad.what))?;
