@@ -99,7 +99,7 @@ impl Model {
             charge.correct(Tokens::default());
         } else if let Ok(answer) = &exchange
             // The answer is no stream, so its body is the reader's only and last part.
-&& let Some(tokens) = TokenReader::new(kind, false).push(answer.body(), true)
+            && let Some(tokens) = TokenReader::new(kind, false).push(answer.body(), true)
         {
             charge.correct(tokens);
         }
