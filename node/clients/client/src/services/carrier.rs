@@ -99,7 +99,9 @@ impl GatedRepository {
 
     fn commit(&self, id: &Bytes) -> Result<Option<ObjectId>, GitError> {
         let id = ObjectId::of_bytes(&id.0).map(|(it, _)| it);
-        id.iter().try_for_each(|it| self.fetch(&it.to_string()))?;
+        if let Some(id) = &id {
+            self.fetch(&id.to_string())?;
+        }
         Ok(id)
     }
 
@@ -221,11 +223,13 @@ impl Carrier {
     }
 }
 
+/// Keeps telling the leader that this service runs.
 async fn show_life(client: Client, repository: Name) {
+    let is_carrying = true;
     loop {
         world::sleep(RETRY_PAUSE).await;
         // The rounds report an outage.
-        let _ = client.clone().listing(repository.as_str(), true).await;
+        let _ = client.clone().listing(repository.as_str(), is_carrying).await;
     }
 }
 
@@ -249,11 +253,13 @@ impl Carried<'_> {
         match &tries.step {
             Step::Forge(_) => Ok(None),
             Step::List(above) => self.list(above.as_ref()).map(Some),
-            Step::Build(_, true) if !self.journal_has_head().await? => Ok(None),
+            Step::Build(_, is_ahead) if *is_ahead && !self.journal_has_head().await? => Ok(None),
             Step::Build(onto, _) => self.build(onto.clone(), None).await.map(Some),
             Step::BuildChild(onto, _, parent) => self.build(onto.clone(), Some(parent)).await.map(Some),
             Step::Decision(intent) => self.follow_decision(*intent, tries.since.elapsed()).await,
             Step::Move(intent) => self.move_ref(*intent).map(|()| None),
+            // `RequestCheck`, `Freeze`, `Drop` and `End` need no git: the journal makes them when the gate asks.
+            // `round` skips the steps that only wait.
             _ => Ok(Some(QueueActV1::Advance(self.entry.id))),
         }
     }
@@ -280,8 +286,11 @@ impl Carried<'_> {
             tries.reported.clone_from(&failure.text);
             self.client.reporter().notice(format!("request {id} waits: {}", failure.text));
         }
-        tries.failures += u32::from(!push::is_temporary(&failure));
-        if tries.failures >= if self.gated.forge.is_some() { FORGE_FAILURES_MAX } else { FAILURES_MAX } {
+        if !push::is_temporary(&failure) {
+            tries.failures += 1;
+        }
+        let failures_max = if self.gated.forge.is_some() { FORGE_FAILURES_MAX } else { FAILURES_MAX };
+        if tries.failures >= failures_max {
             // A refusal means that the request has moved on.
             let _ = self.client.act_on_queue(self.signer, &self.end(&failure)).await?;
         }
@@ -331,8 +340,9 @@ impl Carried<'_> {
             None => self.gated.commit(&onto)?,
         };
         // The request of a new branch or tag is not listed.
-        if let Some(base) =
-            base.as_ref().filter(|_| request.land.old.0.is_empty() && self.rules.feature_level >= TEAM_LEVEL)
+        if request.land.old.0.is_empty()
+            && self.rules.feature_level >= TEAM_LEVEL
+            && let Some(base) = &base
             && let Some(end) = self.end_if_huge(&Bytes(base.bytes().to_vec()))?
         {
             return Ok(end);
@@ -426,6 +436,7 @@ impl Carried<'_> {
         }
         let receipts = Support::Receipts(v1::GateReceipts { intent_digest: watch.intent().0.0.to_vec(), receipts });
         match self.client.nodes.support(receipts, self.client.left()).await?.refusal.parse() {
+            // An answer without a refusal has no code to parse.
             Ok(Refusal::UnknownIntent) | Err(_) => Ok(()),
             Ok(refusal) => Err(refused(refusal)),
         }
@@ -433,9 +444,10 @@ impl Carried<'_> {
 
     /// A relay moves refs in its own loop.
     fn move_ref(&self, intent: IntentDigest) -> Result<(), Failure> {
-        let Some(land) = self.entry.landing().filter(|_| self.gated.forge.is_none()) else {
+        if self.gated.forge.is_some() {
             return Ok(());
-        };
+        }
+        let Some(land) = self.entry.landing() else { return Ok(()) };
         let reference = land.resource.reference.as_str();
         if let Some(mover) = &self.gated.mover
             && mover.land(&self.gated.git, &land, intent).map_err(|it| push::gate_failure(it, reference))?

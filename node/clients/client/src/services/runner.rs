@@ -218,6 +218,7 @@ impl ProvenJob {
         receipt.check_optional = Some(CheckedV1 {
             definition_digest: check.digest(),
             base_commit: request.base_commit().clone(),
+            // `judged.add_to` sets the real value below.
             is_redefined: true,
             request_id: self.request_id,
             blocks,
@@ -373,6 +374,7 @@ impl Client {
     /// The base of a job with a setup, if a landing has made it the head of a protected branch. A job of the queue gets
     /// that head also if its own base has not landed.
     async fn protected_base(&self, proven: &ProvenJob) -> Option<Bytes> {
+        // Only the cache of a setup needs the head.
         proven.job.check.terms.setup_optional.as_ref()?;
         let client = self.for_call().await.ok()?;
         let head = client.protected_head(&proven.base_branch()).await.ok()?;

@@ -133,7 +133,7 @@ fn protection_text(check: &CheckV1, report: &Report) -> String {
 fn path_warnings(check: &CheckV1, listing: &str) -> Vec<String> {
     let paths = Vec::from_iter(listing.split_terminator('\0').filter_map(|it| Some(it.split_once('\t')?.1)));
     let is_test = path_matcher(&check.terms.test_paths);
-    let can_have_tests = |path: &&str| is_test(path) || check.reads_sources() && path.ends_with(".rs");
+    let can_have_tests = |path: &&str| is_test(path) || (check.reads_sources() && path.ends_with(".rs"));
     let mut warnings = Vec::new();
     if !check.terms.test_paths.is_empty() && !paths.iter().any(can_have_tests) {
         warnings.push(format!(
@@ -143,7 +143,10 @@ fn path_warnings(check: &CheckV1, listing: &str) -> Vec<String> {
     }
     // The defaults for settings, such as conftest.py, are meant to match in the folders of tests.
     let mut named = check.defining_patterns();
-    named.retain(|it| !it.as_str().starts_with("**/") || check.command.as_str().contains(&it.as_str()[3..]));
+    named.retain(|pattern| match pattern.as_str().strip_prefix("**/") {
+        Some(name) => check.command.as_str().contains(name),
+        None => true,
+    });
     let is_named = path_matcher(&named);
     warnings.extend(paths.iter().find(|it| is_test(it) && is_named(it)).map(|it| {
         format!(
@@ -176,9 +179,10 @@ fn failure_text(head: &str, receipt: &GateReceiptV1, log: &[u8]) -> String {
 /// The entries of `git ls-tree -r -z` that are source files: mode and path. Tests and defining paths are none.
 fn sources<'a>(check: &CheckV1, listing: &'a str) -> Vec<(&'a str, &'a str)> {
     let is_kept = path_matcher(&[&check.defining_patterns()[..], &check.terms.test_paths].concat());
+    // Each entry is `MODE TYPE ID\tPATH`, and a mode has six digits.
     let entries = listing.split_terminator('\0').filter_map(|it| Some((it.get(..6)?, it.split_once('\t')?.1)));
     let has_ending = |path: &str| path.rsplit_once('.').is_some_and(|(_, it)| SOURCE_ENDINGS.contains(&it));
-    let is_source = |mode, path| mode == "100755" || mode == "100644" && has_ending(path);
+    let is_source = |mode, path| mode == "100755" || (mode == "100644" && has_ending(path));
     // The script that a command names is the check, whatever its name.
     let is_named = |path| check.command.as_str().split_whitespace().any(|it| it == path);
     entries.filter(|(mode, path)| is_source(*mode, path) && !is_kept(path) && !is_named(*path)).collect()

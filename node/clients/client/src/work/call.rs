@@ -196,7 +196,9 @@ async fn actions(client: &Client, rules: &InForce, realms: &[Name]) -> Actions {
                 arguments: by_name(it.arguments),
                 inputs: by_name(it.inputs),
             })),
-            Err(failure) => drop(all.unanswered.insert(realm.to_string(), failure.text)),
+            Err(failure) => {
+                all.unanswered.insert(realm.to_string(), failure.text);
+            }
         }
     }
     all
@@ -205,7 +207,9 @@ async fn actions(client: &Client, rules: &InForce, realms: &[Name]) -> Actions {
 /// The realm that the caller means. An effector that does not answer may have the action too.
 async fn realm_of(client: &Client, (signer, rules): (&Signer, &InForce), call: &Call) -> Result<Name, Failure> {
     let mut realms = realms(signer, rules);
-    realms.retain(|it| call.realm.as_ref().is_none_or(|named| named == it));
+    if let Some(named) = &call.realm {
+        realms.retain(|it| it == named);
+    }
     if realms.len() > 1 {
         let listed = actions(client, rules, &realms).await;
         let has_it = |realm: &str| {
@@ -336,8 +340,8 @@ pub(crate) fn called(report: &IntentReport) -> Called {
         }
         Some((true, _)) | None => {}
         Some((false, _)) => {
-            (called.state, called.detail) =
-                ("claimed".to_owned(), "a node shows an outcome without its proof".to_owned())
+            called.state = "claimed".to_owned();
+            called.detail = "a node shows an outcome without its proof".to_owned();
         }
     }
     called

@@ -13,7 +13,8 @@
 //! A landing takes these steps:
 //!
 //! 1. `target` resolves repository, branch and commit, once. For each attempt, it makes a candidate and a `plan`.
-//! 2. `route` chooses who carries the plan.
+//!    `route::carrier` looks for a gate's service first, because that service rebases or merges the commit itself.
+//! 2. `Route::choose` gives a new landing to that service, if there is one. A repeated landing keeps its route.
 //! 3. `queued` hands the plan to the gate's service, which makes all steps after the diagram's first line
 //!    (see [`crate::queue::Carrier`]). Without that service, `direct` makes those steps in this process.
 //! 4. `answer` describes the moved branch. After a failure, `retries` decides whether another attempt follows.
@@ -145,8 +146,11 @@ impl Land {
 }
 
 impl Client {
-    /// Proposes a landing, waits for its decision, and pushes the commit through the gate. If the subject has an open
-    /// intent for the same landing, the call continues that intent.
+    /// Lands a commit, and waits until its branch has moved.
+    ///
+    /// If the gate's service can carry the landing, the call puts a request into the landing queue, and follows it.
+    /// Otherwise the call proposes the landing, waits for its decision, and pushes the commit through the gate. If the
+    /// subject has an open request or intent for the same landing, the call continues it.
     ///
     /// # Errors
     /// A refusal, an outage, or an unknown outcome. The error also has the answer if git has accepted the push, and the

@@ -126,7 +126,7 @@ impl Client {
     /// # Errors
     /// [`Failure`] if no leader answers.
     pub async fn queue(&self) -> Result<Queue, Failure> {
-        let listing = self.for_call().await?.listing("", false).await?;
+        let listing = self.for_call().await?.whole_listing().await?;
         Ok(Queue {
             entries: listing.entries.iter().map(|it| listing.describe(it)).collect(),
             carriers: listing.carriers,
@@ -139,7 +139,7 @@ impl Client {
     /// [`Failure`] if no leader answers, or if the journal has no such request.
     pub async fn landing_request(&self, id: Digest) -> Result<QueueEntry, Failure> {
         let client = self.for_call().await?;
-        let listing = client.listing("", false).await?;
+        let listing = client.whole_listing().await?;
         if let Some(open) = listing.find(id) {
             return Ok(listing.describe(open));
         }
@@ -155,8 +155,9 @@ impl Client {
     /// # Errors
     /// [`Failure`] if the request has ended or is committed, or if it belongs to another agent.
     pub async fn remove_request(&self, id: Digest, reason: &str) -> Result<QueueEntry, Failure> {
-        let is_own = self.landing_request(id).await?.agent
-            == self.for_call().await?.signer().await?.0.subject.subject_id.as_str();
+        let agent = self.landing_request(id).await?.agent;
+        let (signer, _) = self.for_call().await?.signer().await?;
+        let is_own = agent == signer.subject.subject_id.as_str();
         let remarks = [reason.to_owned()];
         if is_own {
             return self.end_request(id, RequestEnd::Withdrawn, &remarks).await;
@@ -174,7 +175,7 @@ impl Client {
     /// refused work only by the listed lines.
     async fn wait_until_listed(&self, id: Digest) -> Result<bool, Failure> {
         let started = Monotonic::now();
-        let mut listing = self.listing("", false).await?;
+        let mut listing = self.whole_listing().await?;
         while let Some((_, Step::List(_))) = listing.find(id) {
             if started.elapsed() > LINES_WAIT {
                 return Ok(false);
@@ -252,6 +253,11 @@ impl Client {
         Err(Failure::of_refusal(refusal, format!("refused: {}: {what}", refusal.code())).hint(hint))
     }
 
+    /// The requests of all repositories, for a caller that is no gate's service.
+    async fn whole_listing(&self) -> Result<Listing, Failure> {
+        self.listing_after(None, v1::QueueRequest::default()).await
+    }
+
     /// The requests of one repository, or of all if the name is empty.
     pub(crate) async fn listing(&self, repository: &str, is_carrying: bool) -> Result<Listing, Failure> {
         let request = v1::QueueRequest { repository: repository.to_owned(), is_carrying, ..Default::default() };
@@ -264,6 +270,7 @@ impl Client {
         known: Option<Vec<u8>>,
         request: v1::QueueRequest,
     ) -> Result<Listing, Failure> {
+        // A node that sends no version cannot wait for a change.
         if known.as_ref().is_some_and(Vec::is_empty) {
             world::sleep(POLL_INTERVAL).await;
         }
@@ -286,7 +293,7 @@ impl Client {
 
     /// Whether an open request has this intent, and is not about to drop it.
     pub(crate) async fn is_used_by_open_request(&self, intent: IntentDigest) -> bool {
-        let listing = self.listing("", false).await.unwrap_or_default();
+        let listing = self.whole_listing().await.unwrap_or_default();
         listing
             .entries
             .iter()
@@ -298,8 +305,9 @@ impl Client {
         if let Some(end) = self.request_end(id).await.ok()? {
             return end.intent_optional;
         }
-        match self.listing("", false).await.ok()?.find(id) {
+        match self.whole_listing().await.ok()?.find(id) {
             Some((entry, _)) => entry.intents().next(),
+            // The request may have ended between the two questions.
             None => self.request_end(id).await.ok()??.intent_optional,
         }
     }

@@ -193,6 +193,7 @@ impl<'a> Workspace<'a> {
         )
         .err();
         if unfetched.is_some() {
+            // Tells an outage from a missing commit: this call fails if the repository does not answer.
             source::refs(&attest.repo, &["HEAD".to_owned()])?;
         }
         Ok(Workspace {
@@ -258,8 +259,13 @@ impl<'a> Workspace<'a> {
         checkout::fetch(self.git.folder(), repo, head, &Reporter::default())?;
         let head = Bytes(self.git.resolve(head, *format)?.bytes().to_vec());
         let commit = Bytes(id.bytes().to_vec());
-        Ok(self.git.has_landed(&commit, &head)?
-            && journal_head.map_or(Ok(true), |it| self.git.has_landed(&commit, it))?)
+        if !self.git.has_landed(&commit, &head)? {
+            return Ok(false);
+        }
+        match journal_head {
+            Some(journal_head) => Ok(self.git.has_landed(&commit, journal_head)?),
+            None => Ok(true),
+        }
     }
 
     /// Whether what a check has left on one commit may serve at a later head of its branch.
@@ -275,7 +281,7 @@ impl<'a> Workspace<'a> {
         if blocks.is_empty() {
             return Ok(Vec::new());
         }
-        let listing = self.list(&["ls-tree", "-r", "-z", &self.commit.0.to_string()]).await?;
+        let listing = self.list(&["ls-tree", "-r", "-z", &self.commit().to_string()]).await?;
         Ok(blocks.iter().map(|it| it.resolve(changed, &listing)).collect())
     }
 
@@ -283,17 +289,20 @@ impl<'a> Workspace<'a> {
         if let Some(reason) = &self.unfetched {
             return Err(Failure::usage(reason));
         }
-        match self.git.run_limited(arguments, LIST_BYTES_MAX, LIST_TIMEOUT).await? {
-            (_, true) => Err(Failure::usage("the commit has too many files")),
-            (listed, false) => Ok(String::from_utf8_lossy(&listed).into_owned()),
+        let (listed, is_cut) = self.git.run_limited(arguments, LIST_BYTES_MAX, LIST_TIMEOUT).await?;
+        if is_cut {
+            return Err(Failure::usage("the commit has too many files"));
         }
+        Ok(String::from_utf8_lossy(&listed).into_owned())
     }
 
     /// Checks out a commit in place of the previous one, if it contains `landed` and is not too large. The gate of a
     /// release gets the same files as its build. Returns a note if tags are left out.
     async fn check_out(&self, id: &ObjectId, landed: Option<&Bytes>) -> Result<Option<String>, Failure> {
         let listed = self.list(&["ls-tree", "-r", "-z", "-l", &id.to_string()]).await?;
-        lacks(&self.git, id, landed).map_or(Ok(()), |it| Err(Failure::usage(it)))?;
+        if let Some(reason) = lacks(&self.git, id, landed) {
+            return Err(Failure::usage(reason));
+        }
         let sizes = listed.split('\0').filter_map(|it| it.split_whitespace().nth(3)?.parse::<u64>().ok());
         let bytes = sizes.fold(0, u64::saturating_add);
         let limit = self.sandbox.disk_bytes_max();
@@ -302,10 +311,11 @@ impl<'a> Workspace<'a> {
                 "the files of the commit have {bytes} bytes, but the limit is {limit}"
             )));
         }
+        let (_, format) = self.commit;
         // Kept files only save time, so their failure says nothing about the commit.
-        if !self.files.take().unwrap_or(false) || kept::update(&self.git, id, self.commit.1).is_err() {
+        if !self.files.take().unwrap_or(false) || kept::update(&self.git, id, format).is_err() {
             empty(self.git.folder()).map_err(|error| failed("empty the checkout", &error))?;
-            checkout::check_out(&self.git, id, self.commit.1)?;
+            checkout::check_out(&self.git, id, format)?;
         }
         let git = &self.git;
         let source = &self.attest.repo;
@@ -398,8 +408,11 @@ impl<'a> Workspace<'a> {
         let has_obstacle = obstacle.is_some();
         let candidate = candidate_digest(&self.remote.name, &Bytes(id.bytes().to_vec()));
         let command = Text::lossy(&attest.command);
-        if let Some(ci) = self.ci.as_deref().zip(self.terms.ci_optional.as_deref()).filter(|_| !has_obstacle) {
-            let run = match ci::run(ci, &self.git, attest, id).await {
+        if !has_obstacle
+            && let Some(reader) = self.ci.as_deref()
+            && let Some(terms) = self.terms.ci_optional.as_deref()
+        {
+            let run = match ci::run((reader, terms), &self.git, attest, id).await {
                 Err(failure) if failure.code != ExitCode::Unavailable => Run::prevented(failure.text),
                 run => run?,
             };
@@ -413,7 +426,10 @@ impl<'a> Workspace<'a> {
         let hosts = Hosts::new(&self.terms.hosts);
         let setup_hosts = Hosts::new(&self.terms.setup_hosts);
         let prepared = async {
-            obstacle.map_or(Ok(()), Err)?;
+            if let Some(obstacle) = obstacle {
+                return Err(obstacle);
+            }
+            // Only refuses a command whose pipes cannot be watched. The script is not used here.
             super::pipes::self_checking(&attest.command, Path::new(""))?;
             if self.test_protection != TestProtection::Paths && self.sandbox.observer().is_none() {
                 return Err(Failure::usage("this sandbox observes no check"));
@@ -434,7 +450,9 @@ impl<'a> Workspace<'a> {
         // The verdict comes first, because these lines are no output of the command.
         for (hosts, part, option) in [(setup_hosts, "setup", "--setup-host"), (hosts, "check", "--host")] {
             let lines = hosts.log_lines(part, option, found.verdict == GateVerdict::Failed);
-            run.log.extend((!lines.is_empty() && !run.log.ends_with(b"\n")).then_some(b'\n'));
+            if !lines.is_empty() && !run.log.ends_with(b"\n") {
+                run.log.push(b'\n');
+            }
             run.log.extend(lines.bytes());
             self.all_hosts.record(&hosts.traffic());
         }

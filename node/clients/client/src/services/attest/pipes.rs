@@ -54,7 +54,7 @@ impl Script {
                     at_end += &format!("redlatch_record $? {};", writers.len());
                     writers.push(line[stage.clone()].to_owned());
                 }
-                if pipe[..index].last().is_some_and(|it| !is_endless(it)) {
+                if index > 0 && !is_endless(&pipe[index - 1]) {
                     at_end += "redlatch_drain";
                 }
                 if !at_end.is_empty() {
@@ -135,6 +135,7 @@ fn passes_a_pipe_on(words: &[&str]) -> bool {
     let has_pipe = |word: &&&str| {
         let quoted = |quote| word.strip_prefix(quote)?.strip_suffix(quote);
         let text = quoted('\'').or_else(|| quoted('"'));
+        // A quoted text that `pipes` refuses counts as a pipe.
         text.map_or(word.contains('|'), |it| pipes(it) != Ok(Vec::new()))
     };
     texts.iter().any(has_pipe) && !words.iter().any(|it| it.contains("pipefail"))

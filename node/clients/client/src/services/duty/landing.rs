@@ -68,8 +68,8 @@ impl Assignment {
         request.intent = positions.find_map(|it| it.landing);
         let mut landed = self.client.land(&request).await.map_err(Failure::from);
         // The intent of an earlier process may have ended for any reason. But persons who have declined are not asked again.
-        if request.intent.take().is_some() && landed.as_ref().is_err_and(|it| it.cause != Some(FailureCause::Declined))
-        {
+        if request.intent.is_some() && landed.as_ref().is_err_and(|it| it.cause != Some(FailureCause::Declined)) {
+            request.intent = None;
             landed = self.client.land(&request).await.map_err(Failure::from);
         }
         match landed {

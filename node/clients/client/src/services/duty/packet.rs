@@ -111,11 +111,14 @@ impl Assignment {
             match event.change {
                 MissionChange::Run(id, RunChange::Delivered(commit)) => delivered = Some((id, commit)),
                 MissionChange::Run(id, RunChange::Ended(end, _)) => {
-                    previous = delivered.take_if(|(run, _)| *run == id).map(|(_, commit)| (commit, end)).or(previous);
+                    if let Some((_, commit)) = delivered.take_if(|(run, _)| *run == id) {
+                        previous = Some((commit, end));
+                    }
                 }
                 _ => {}
             }
         }
+        let is_panel = packet.base.0.is_empty();
         let work = contract.terms.work_optional.iter();
         Ok(Packet {
             goal: self.facts.brief.goal.to_string(),
@@ -131,7 +134,7 @@ impl Assignment {
             digest: packet.digest(),
             base: packet.base.clone(),
             previous,
-            seat: self.seat(&contract.terms, packet.base.0.is_empty()),
+            seat: self.seat(&contract.terms, is_panel),
         })
     }
 
@@ -148,11 +151,16 @@ impl Assignment {
         } else {
             SeatRole::Reviewer
         };
-        let own = terms.seats.iter().filter(|it| it.role == role && it.member_optional.iter().all(|it| it == subject));
+        let of_role = terms.seats.iter().filter(|seat| seat.role == role);
+        // A seat that names no member applies to every service in its role.
+        let own = of_role.filter(|seat| seat.member_optional.as_ref().is_none_or(|member| member == subject));
         SeatOrders {
             instruction: Vec::from_iter(own.clone().map(|it| it.instruction.as_str())).join("\n").trim().to_owned(),
             capabilities: own.flat_map(|it| it.capabilities.clone()).collect(),
-            setup: terms.setup_optional.iter().filter(|_| role == SeatRole::Worker).map(Text::as_str).collect(),
+            setup: match &terms.setup_optional {
+                Some(setup) if role == SeatRole::Worker => setup.as_str().to_owned(),
+                _ => String::new(),
+            },
         }
     }
 

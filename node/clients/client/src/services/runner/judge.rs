@@ -65,12 +65,18 @@ impl ProvenJob {
         if let Some(restored) = &compared.restored {
             judged.second_run = Some(workspace.run_other(restored, cache).await?);
         }
-        if let Some(base) = base.filter(|_| check.reads_sources()) {
+        if let Some(base) = base
+            && check.reads_sources()
+        {
             // The journal gives a mission's check this much more time.
             let limit = Duration::from_secs(2 * check.time_limit_seconds);
             let observed = self.judge_runs(workspace, &ran.seen, (&base, changed, cache), &mut judged);
-            if world::timeout(limit, Box::pin(observed)).await.ok().transpose()?.is_none() {
-                judged.weakenings.insert(0, "no time was left to compare the run with that of the base".to_owned());
+            let in_time = world::timeout(limit, Box::pin(observed)).await;
+            match in_time {
+                Ok(result) => result?,
+                Err(_) => {
+                    judged.weakenings.insert(0, "no time was left to compare the run with that of the base".to_owned())
+                }
             }
         }
         Ok(judged)
@@ -93,6 +99,7 @@ impl ProvenJob {
                 Err(why) => Err(format!("the report cannot be read: {why}")),
             };
             let sentences = lost.map_or_else(|why| vec![why], |it| unnamed_losses(it, &judged.weakenings));
+            // Lost tests go to the front.
             judged.weakenings.splice(..0, sentences);
         }
         if judged.redefinition.is_some() {

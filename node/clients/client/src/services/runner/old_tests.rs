@@ -66,10 +66,11 @@ async fn compare_files(
 ) -> Result<Compared, Failure> {
     let mut listings = Vec::new();
     for id in [base, commit].map(ToString::to_string) {
-        match git.run_limited(&["ls-tree", "-r", "-z", &id], LIST_BYTES_MAX, READ_TIMEOUT).await? {
-            (_, true) => return Err(Failure::usage("the commit has too many files")),
-            (listing, false) => listings.push(listing),
+        let (listing, is_cut) = git.run_limited(&["ls-tree", "-r", "-z", &id], LIST_BYTES_MAX, READ_TIMEOUT).await?;
+        if is_cut {
+            return Err(Failure::usage("the commit has too many files"));
         }
+        listings.push(listing);
     }
     let is_test = path_matcher(&check.terms.test_paths);
     let mut files = TestFiles::new(&listings[0], &listings[1], &is_test).ok_or(GitError::Unreadable("ls-tree"))?;
@@ -81,7 +82,8 @@ async fn compare_files(
     }
     while let Some(id) = files.next_blob() {
         let arguments = ["cat-file", "blob", id];
-        if let (content, false) = git.run_limited(&arguments, FILE_BYTES_MAX + 1, READ_TIMEOUT).await? {
+        let (content, is_cut) = git.run_limited(&arguments, FILE_BYTES_MAX + 1, READ_TIMEOUT).await?;
+        if !is_cut {
             files.supply(id, &content);
         }
     }
@@ -111,9 +113,9 @@ fn failed_tests(log: &[u8]) -> Option<String> {
     let log = crate::logs::without_colours(&String::from_utf8_lossy(log));
     let names_a_test = |line: &&str| {
         let is_total = ["FAILED (", "✖ failing", "BUILD ", "● Console"].iter().any(|it| line.starts_with(it));
-        !is_total
-            && (FAILURE_STARTS.iter().any(|it| line.starts_with(it))
-                || FAILURE_ENDS.iter().any(|it| line.ends_with(it)))
+        let is_failure =
+            FAILURE_STARTS.iter().any(|it| line.starts_with(it)) || FAILURE_ENDS.iter().any(|it| line.ends_with(it));
+        is_failure && !is_total
     };
     let mut lines = Vec::from_iter(log.lines().map(str::trim).filter(names_a_test).take(NAMED_MAX));
     lines.dedup();

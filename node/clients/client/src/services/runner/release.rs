@@ -113,16 +113,19 @@ impl ProvenRelease {
         let mut workspace = Workspace::fetch(sandbox, &attest)?;
         workspace.protection = Some(self.protection.clone());
         workspace.terms = self.client.repository_terms(&branch.repository, &self.signer.subject.subject_id).await?;
+        // An `Err` in `artifacts` fails the gate, with a receipt. A returned error leaves the gate without a result.
         let artifacts = match self.client.for_call().await?.protected_head(branch).await {
             Ok(head) if workspace.is_on(branch.reference.as_str(), head.as_ref())? => {
                 self.fetch_files(workspace.folder.path()).await?
             }
             Ok(_) => Err(not_landed(&commit, branch)),
+            // The branch is not protected.
             Err(failure) if failure.code == ExitCode::Usage => Err(failure),
             Err(failure) => return Err(failure),
         };
         workspace.artifacts = artifacts.as_ref().ok().cloned();
-        let (mut receipt, log) = workspace.run(None, artifacts.err(), Cache::None).await?;
+        let obstacle = artifacts.err();
+        let (mut receipt, log) = workspace.run(None, obstacle, Cache::None).await?;
         receipt.release_candidate_digest = manifest.digest();
         if workspace.artifacts.is_some() {
             receipt.artifact_digests = manifest.file_digests();
@@ -209,6 +212,7 @@ fn measure(metric: &GateMetricV1, log: &[u8], found: &mut GateFindingsV1) {
     let skipped = log.len().saturating_sub(METRIC_BYTES_MAX);
     let log = String::from_utf8_lossy(&log[skipped..]);
     let start = format!("{}=", metric.name);
+    // The cut may have split the first line.
     let whole_lines = log.lines().skip(usize::from(skipped > 0));
     found.metric_optional =
         whole_lines.filter_map(|it| it.strip_prefix(&start)).last().map(|it| Text::lossy(it.trim()));

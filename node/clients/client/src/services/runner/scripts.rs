@@ -43,6 +43,7 @@ fn is_program(modes: &Modes, path: &str) -> bool {
     modes.get(path).is_some_and(|mode| mode == "100755" || has_ending(path, &SHELL_ENDINGS))
 }
 
+/// If the sandbox cannot tell, every file counts as read.
 fn has_read(reads: Reads<'_>, path: &str) -> bool {
     reads.is_none_or(|it| it.contains_key(path))
 }
@@ -62,7 +63,10 @@ impl Scripts<'_> {
         let is_test = path_matcher(&self.check.terms.test_paths);
         let old = self.modes(base).await?;
         let first_test = self.first_test(reads).unwrap_or(f64::INFINITY);
-        let is_early = |path: &str| reads.is_none_or(|it| it.get(path).is_some_and(|at| *at <= first_test));
+        let is_early = |path: &str| match reads {
+            Some(reads) => reads.get(path).is_some_and(|read_at| *read_at <= first_test),
+            None => true,
+        };
         let scripts = Vec::from_iter(changed.iter().filter(|it| !is_test(it) && is_program(&old, it) && is_early(it)));
         if scripts.len() > RUNS_MAX {
             return Ok(Some(scripts[0]));
@@ -95,6 +99,7 @@ impl Scripts<'_> {
         let changed = Vec::from_iter(changed.iter().filter(|it| !is_test(it)));
         let old = self.modes(base).await?;
         let new = self.modes(self.workspace.commit()).await?;
+        // A script that is deleted, or has another mode, may no longer run. The base's run shows whether it ran before.
         let is_gone = |path: &str| is_program(&old, path) && old.get(path) != new.get(path) && !has_read(reads, path);
         if changed.iter().any(|it| is_gone(it)) {
             let of_base = self.workspace.run_other(base, self.cache).await?.seen.reads;
@@ -104,8 +109,10 @@ impl Scripts<'_> {
         }
         let read = Vec::from_iter(changed.into_iter().filter(|it| new.contains_key(*it) && has_read(reads, it)));
         let first_test = self.first_test(reads);
-        let is_early =
-            |path: &str| reads.and_then(|it| it.get(path)).zip(first_test).is_some_and(|(at, test)| *at < test);
+        let is_early = |path: &str| match (reads, first_test) {
+            (Some(reads), Some(first_test)) => reads.get(path).is_some_and(|read_at| *read_at < first_test),
+            _ => false,
+        };
         if let Some(script) = read.iter().find(|it| is_program(&new, it) && is_early(it)) {
             return Ok(Some(script));
         }
@@ -140,6 +147,7 @@ impl Scripts<'_> {
 
     async fn modes(&self, commit: &ObjectId) -> Result<Modes, Failure> {
         let listing = self.workspace.list(&["ls-tree", "-r", "-z", &commit.to_string()]).await?;
+        // Each entry is `MODE TYPE ID\tPATH`, and a mode has six digits.
         let entries = listing.split_terminator('\0').filter_map(|it| Some((it.split_once('\t')?.1, it.get(..6)?)));
         Ok(entries.map(|(path, mode)| (path.to_owned(), mode.to_owned())).collect())
     }

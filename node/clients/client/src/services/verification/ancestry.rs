@@ -63,8 +63,10 @@ pub(super) fn objection(
     let default = listed.iter().find(|(name, _)| name == "HEAD").map(|(_, id)| id);
     let protected = listed.iter().filter(|(name, _)| name.starts_with("refs/heads/") && protection.covers(name));
     let mut heads = Vec::from_iter(protected.map(|(_, id)| id));
+    // The default branch comes first.
     heads.sort_by_key(|id| Some(*id) != default);
     for head in &heads {
+        // The clone may only lack the head: fetch it, and ask again.
         if !shares_history(&git, commit, head)? {
             checkout::fetch(git.folder(), address, head, &Reporter::default())?;
         }
@@ -94,6 +96,7 @@ async fn meets_journal_head(
 ) -> Result<bool, Failure> {
     let listed =
         git.line(&["for-each-ref", "--sort=-committerdate", "--format=%(refname)", "refs/heads/", "refs/remotes/"])?;
+    // Each line is `refs/heads/NAME` or `refs/remotes/REMOTE/NAME`.
     let names = listed.lines().filter_map(|it| it.strip_prefix("refs/heads/").or_else(|| it.splitn(4, '/').nth(3)));
     let names = BTreeSet::from_iter(names.take(BRANCHES_MAX).chain(["main", "master"]));
     let references = names.iter().map(|it| format!("refs/heads/{it}"));

@@ -24,6 +24,7 @@ pub(super) fn addresses(git: &Git, remote: &str) -> Addresses {
         near.canonicalize().map_or_else(|_| without_login(&url), |it| it.display().to_string())
     };
     let gated = resolved(clone::url(git, remote));
+    // Without such a remote, `clone::url` returns the name itself.
     let origin = Some(clone::url(git, "origin")).filter(|it| it != "origin").map(resolved);
     Addresses { gated, origin }
 }
@@ -38,7 +39,8 @@ pub(super) fn location(
 ) -> Location {
     let address = addresses.gated.clone();
     let origin = &addresses.origin;
-    let is_origin = origin.as_ref().is_some_and(|it| *it == address || is_relayed && project(it) == project(&address));
+    let is_same_project = |url: &str| is_relayed && project(url) == project(&address);
+    let is_origin = origin.as_ref().is_some_and(|url| *url == address || is_same_project(url));
     let word = shell_word(reference);
     let lacks_commit = git.run(&["rev-list", "-1", &commit.to_string(), "^HEAD", "--"]).is_ok_and(|it| !it.is_empty());
     let source = if is_origin { "origin" } else { &address };
@@ -52,8 +54,8 @@ pub(super) fn location(
 
 /// The host and the path in a URL of a forge. They are the same for https and ssh.
 fn project(url: &str) -> String {
-    let rest = url.split_once("://").map_or(url, |it| it.1);
-    let rest = rest.split_once('@').map_or(rest, |it| it.1);
+    let rest = url.split_once("://").map_or(url, |(_scheme, rest)| rest);
+    let rest = rest.split_once('@').map_or(rest, |(_login, rest)| rest);
     rest.trim_end_matches('/').trim_end_matches(".git").replacen(':', "/", 1)
 }
 

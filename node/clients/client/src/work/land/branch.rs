@@ -147,6 +147,7 @@ pub(super) fn is_slip<'a>(name: &str, default: &str, remotes: impl Iterator<Item
     if name == "head" || [&name, &default].iter().all(|it| USUAL_DEFAULTS.contains(&it.as_str())) {
         return true;
     }
+    // Strip the common start and the common end. One edit leaves at most one letter of each name, or two swapped ones.
     let mut typed = name.as_bytes();
     let mut meant = default.as_bytes();
     while let ([a, typed_rest @ ..], [b, meant_rest @ ..]) = (typed, meant)
@@ -211,6 +212,7 @@ pub(super) fn check_moves_forward(plan: &Plan<'_>) -> Result<(), Failure> {
             .hint("choose another name"));
     }
     let is_based = git.is_ancestor(&head, commit);
+    // That question fails if the clone lacks the head. Only another failure is an error.
     let has_head = is_based.is_ok() || git.resolve(&head.to_string(), plan.format).is_ok();
     if has_head && is_based? {
         return Ok(());

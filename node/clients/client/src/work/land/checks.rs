@@ -143,6 +143,7 @@ impl<'a> Collector<'a> {
     /// Reports the checks of a queued landing. Returns the failure for one that no runner takes.
     pub(super) async fn observe(&mut self, land: &LandPayload) -> Option<Failure> {
         let rules = &self.caller.rules;
+        // A ref without checks needs no question to the nodes.
         rules.constitution.possible_checks_of(&land.resource).next()?;
         let listed = self.listed(land.candidate_digest()).await.ok()?;
         let mut unserved = None;
@@ -151,7 +152,9 @@ impl<'a> Collector<'a> {
                 match (job.state.as_str(), receipt_in(&job.receipt)) {
                     ("passed", Some(receipt)) => self.passed(check, job, &listed, receipt),
                     ("waiting" | "running", _) => {
-                        unserved = unserved.or((!job.has_runner).then(|| no_runner(check)));
+                        if !job.has_runner && unserved.is_none() {
+                            unserved = Some(no_runner(check));
+                        }
                         self.report(check, job);
                     }
                     _ => {}
@@ -202,6 +205,7 @@ impl<'a> Collector<'a> {
             match unserved {
                 None => served_at = Monotonic::now(),
                 Some(check) if served_at.elapsed() >= self.plan.wait.unwrap_or(OUTAGE_WAIT) => {
+                    // If no node answers, report that outage, and not a missing runner.
                     listed?;
                     return Err(no_runner(check));
                 }
@@ -238,7 +242,9 @@ impl<'a> Collector<'a> {
                 return Err(refused_request(stop));
             }
             let Some(receipt) = receipt_in(&job.receipt) else {
-                unserved = unserved.or((!job.has_runner).then_some(check));
+                if !job.has_runner && unserved.is_none() {
+                    unserved = Some(check);
+                }
                 self.report(check, job);
                 self.open.push((check, request));
                 continue;
@@ -283,7 +289,7 @@ impl<'a> Collector<'a> {
             }
         };
         let last = self.reported.get(&check.name);
-        if last.is_none_or(|(it, at)| *it != state || at.elapsed() >= REPORT_INTERVAL) {
+        if last.is_none_or(|(reported, at)| *reported != state || at.elapsed() >= REPORT_INTERVAL) {
             self.caller.client.report(Progress::Check(check.name.clone(), state.clone()));
             self.reported.insert(check.name.clone(), (state, Monotonic::now()));
         }

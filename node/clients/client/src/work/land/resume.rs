@@ -102,8 +102,12 @@ pub(super) async fn earlier(
     branch: &GitRef,
     commit: &ObjectId,
 ) -> Result<Option<(Origin, LandPayload)>, Failure> {
-    Ok(Some(match (first.map(|it| it.accepted().map_err(refused)).transpose()?, named) {
-        (Some(Accepted::Queued(id)), _) => (Origin::Request(id), client.signed_request(id).await?.1.land),
+    let accepted = first.map(|it| it.accepted().map_err(refused)).transpose()?;
+    Ok(Some(match (accepted, named) {
+        (Some(Accepted::Queued(id)), _) => {
+            let (_, request) = client.signed_request(id).await?;
+            (Origin::Request(id), request.land)
+        }
         (Some(Accepted::Frozen(intent)), _) | (None, Some(intent)) => {
             frozen_landing(client, intent, branch, commit).await?
         }
@@ -144,9 +148,8 @@ async fn frozen_landing(
         return Err(Failure::usage(text));
     };
     let request = frozen.request_optional.as_ref();
-    if land.resource == *branch
-        && (land.new.0 == commit.bytes() || request.is_some_and(|it| it.head.0 == commit.bytes()))
-    {
+    let is_same_commit = land.new.0 == commit.bytes() || request.is_some_and(|it| it.head.0 == commit.bytes());
+    if land.resource == *branch && is_same_commit {
         return Ok((request.map_or(Origin::Intent(intent), |it| Origin::Request(it.request_id)), land.clone()));
     }
     let GitRef { repository, reference } = &land.resource;

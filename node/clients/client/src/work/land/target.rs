@@ -104,6 +104,7 @@ impl<'a> Target<'a> {
         }
         let mut rebased_from = previous.and_then(|it| it.rebased_from.clone());
         if commit != *original {
+            // Fails unless the clone has the new commit.
             git.commit(&commit, self.format)?;
             rebased_from = arguments.rebase.then(|| self.commit.clone());
         }

@@ -39,7 +39,9 @@ impl StepFile {
             Defaults::Announced(..) | Defaults::Proposed(_) => {}
         }
         // Equal shares for the attempts would leave nothing for measured calls.
-        if let Some(work) = terms.work_optional.as_mut().filter(|_| !terms.access.priced.is_empty()) {
+        if !terms.access.priced.is_empty()
+            && let Some(work) = &mut terms.work_optional
+        {
             work.cost = self.cost.unwrap_or(0);
         }
         Ok(())
@@ -51,6 +53,7 @@ fn services(terms: &StepTermsV1) -> BTreeSet<&SubjectId> {
     of_work.chain(terms.panel_optional.iter().flat_map(|it| it.members.iter().chain([&it.chair]))).collect()
 }
 
+/// The services of a step for whose announcement `holds` is true.
 fn announcing(terms: &StepTermsV1, crew: &[v1::CrewMember], holds: fn(&v1::Announcement) -> bool) -> Vec<SubjectId> {
     let members = crew.iter().filter(|it| it.announcement.as_ref().is_some_and(holds));
     services(terms).into_iter().filter(|id| members.clone().any(|it| it.name == id.as_str())).cloned().collect()

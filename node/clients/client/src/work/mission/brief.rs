@@ -343,9 +343,10 @@ fn key(method: ProofMethod) -> &'static str {
 
 /// The default acceptance: a person judges whether the goal is reached.
 fn acceptance(goal: &LongText, steps: &[ContractV1]) -> Option<ContractV1> {
-    let has_one = steps.iter().any(|it| it.phase == StepPhase::Acceptance);
-    let work = steps.iter().find(|it| it.phase == StepPhase::Work);
-    let place = work.filter(|_| !has_one)?.place.clone();
+    if steps.iter().any(|it| it.phase == StepPhase::Acceptance) {
+        return None;
+    }
+    let place = steps.iter().find(|it| it.phase == StepPhase::Work)?.place.clone();
     Some(ContractV1 {
         phase: StepPhase::Acceptance,
         claim: Text::new(goal.as_str()).unwrap_or_else(|_| Text::lossy("the goal is reached")),

@@ -54,7 +54,7 @@ pub struct MissionFacts {
 pub(crate) async fn candidates(client: &Client) -> Result<Vec<Candidate>, Failure> {
     let request = v1::EvidenceRequest { with_candidates: true, ..Default::default() };
     let answer = client.ask(async |left| client.nodes.evidence(request, left).await).await?;
-    answer.candidates.iter().map(|it| Candidate::from_canonical(it).map_err(|it| unreadable(&it))).collect()
+    answer.candidates.iter().map(|it| Candidate::from_canonical(it).map_err(|fault| unreadable(&fault))).collect()
 }
 
 /// The live missions, or only this one, and how many missions have ended.
@@ -215,14 +215,17 @@ impl MissionFacts {
     pub(crate) fn claimed_commit(&self, contract: &ContractV1) -> Option<String> {
         let value = self.state.path.last()?.claim.as_ref()?.value;
         let landed = self.state.delivery.landed.get(&contract.place).map(|it| hex::encode(&it.0));
-        let landed = landed.filter(|it| commit_value(contract, it).is_ok_and(|it| it == value));
+        let landed = landed.filter(|commit| commit_value(contract, commit).is_ok_and(|digest| digest == value));
         landed.or_else(|| Some(claimed_commit(&self.claim()?, contract)?.to_owned()))
     }
 
     /// Whether persons have confirmed the current contract: it is a step, and a receipt proves that the mission is open.
     pub(crate) async fn is_confirmed(&self, client: &Client) -> Result<bool, Failure> {
         let is_step = self.state.path.last().is_some_and(|it| it.branch.is_none());
-        let opened = self.events.iter().find(|it| is_step && it.change == MissionChange::Opened);
+        if !is_step {
+            return Ok(false);
+        }
+        let opened = self.events.iter().find(|it| it.change == MissionChange::Opened);
         let Some(MissionEventV1 { head, .. }) = opened else {
             return Ok(false);
         };
@@ -339,8 +342,8 @@ pub(super) async fn fetch_received(
     events: &[MissionEventV1],
 ) -> Result<Option<String>, Failure> {
     let in_packet = events.iter().find_map(|event| match &event.change {
-        MissionChange::Run(_, RunChange::Started(it) | RunChange::PanelOpened(it)) => {
-            it.sources.iter().copied().find(|it| it.0 != event.mission)
+        MissionChange::Run(_, RunChange::Started(packet) | RunChange::PanelOpened(packet)) => {
+            packet.sources.iter().copied().find(|(mission, _)| *mission != event.mission)
         }
         _ => None,
     });

@@ -78,10 +78,10 @@ fn url_fault(contract: &ContractV1, host: &str) -> Option<String> {
 
 fn ref_fault(reference: &str, expected: &str) -> Option<String> {
     // A server may hide other refs, and a misspelt namespace is always empty.
-    let is_listed = [BRANCHES, "refs/tags/"].map(|it| reference.starts_with(it));
+    let is_listed = reference.starts_with(BRANCHES) || reference.starts_with("refs/tags/");
     let hint = if !is_ref(reference) || reference.contains(['$', '{']) {
         "name one ref, such as refs/heads/main, and no pattern or folder of refs"
-    } else if expected == ABSENT && !is_listed.contains(&true) {
+    } else if expected == ABSENT && !is_listed {
         "only a ref below refs/heads/ or refs/tags/ can be proven absent"
     } else if expected != ABSENT && pasted_id(expected).is_none() {
         "a ref gives the full id of its commit: expect that id, or absent"
@@ -94,7 +94,7 @@ fn ref_fault(reference: &str, expected: &str) -> Option<String> {
 fn file_fault(path: &str, must_be_absent: bool) -> Option<&'static str> {
     let is_expanded = path.starts_with('~') || path.contains(['$', '*', '?']);
     let is_pattern = must_be_absent && path.contains(['[', '{', '\\', '`']);
-    let is_folder = path == "." || path.ends_with('/') && !must_be_absent;
+    let is_folder = path == "." || (path.ends_with('/') && !must_be_absent);
     if is_expanded || is_pattern || is_folder || path.contains(":/") {
         return Some("name an http or https URL, a ref, or the plain path of one file");
     }
@@ -103,7 +103,8 @@ fn file_fault(path: &str, must_be_absent: bool) -> Option<&'static str> {
     }
     let is_explicit = path.starts_with("./") || path.starts_with('/');
     let is_plain = path.chars().all(|it| it.is_alphanumeric() || "._-+/".contains(it));
-    (must_be_absent && !is_explicit && (!is_plain || is_like_an_address(path)))
+    let is_ambiguous = !is_plain || is_like_an_address(path);
+    (must_be_absent && !is_explicit && is_ambiguous)
         .then_some("begin a URL with https:// and a ref with refs/; if this is the name of a file, begin it with ./")
 }
 
@@ -114,7 +115,10 @@ fn is_like_an_address(path: &str) -> bool {
         .rsplit_once('.')
         .is_some_and(|(name, top)| !name.is_empty() && top.len() > 1 && top.chars().all(char::is_alphabetic));
     let is_known = ["localhost", "origin", "heads", "tags"].contains(&first);
-    first.starts_with("www.") || first.parse::<Ipv4Addr>().is_ok() || !rest.is_empty() && (is_domain || is_known)
+    if first.starts_with("www.") || first.parse::<Ipv4Addr>().is_ok() {
+        return true;
+    }
+    !rest.is_empty() && (is_domain || is_known)
 }
 
 #[cfg(test)]

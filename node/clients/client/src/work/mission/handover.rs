@@ -24,7 +24,10 @@ pub(super) fn delegation(state: &Mission, asked: &Delegation) -> Result<BranchV1
             .hint("redlatch mission next says what the mission waits for")
     })?;
     let mut fallbacks = whole.fallbacks_of(&state.agent);
-    let worker = fallbacks.find(|it| asked.to.as_ref().is_none_or(|to| to == *it));
+    let worker = match &asked.to {
+        Some(named) => fallbacks.find(|it| *it == named),
+        None => fallbacks.next(),
+    };
     let worker = worker.ok_or_else(|| {
         Failure::usage(format!("a delegation needs another confirmed worker than {}", state.agent))
             .hint(format!("the confirmed workers are: {}", join(&whole.workers)))

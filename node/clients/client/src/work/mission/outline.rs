@@ -53,7 +53,7 @@ impl Client {
     /// [`Failure`] if no node proves its events.
     pub async fn ended_outline(&self, end_number: u64) -> Result<Outline, Failure> {
         let events = fetch_ended(self, end_number).await?;
-        let changes = [events.first(), events.last()].map(|it| it.map(|it| (it.mission, &it.change)));
+        let changes = [events.first(), events.last()].map(|event| event.map(|it| (it.mission, &it.change)));
         let [Some((number, MissionChange::Drafted(scope))), Some((_, MissionChange::Closed(packet)))] = changes else {
             return Err(refused(redlatch_types::Refusal::UnknownMission));
         };
@@ -89,10 +89,13 @@ pub fn approved_carry_forward(events: &[MissionEventV1]) -> Option<(Name, String
     };
     let later = Vec::from_iter(events[opened + 1..].iter().filter(|it| !keeps_position(it)));
     let is_distrust = |it: &&MissionEventV1| matches!(it.change, MissionChange::Distrusted(_));
-    // A stop voids the answer just before its event.
-    let next = later.chunks(2).find(|it| !it.iter().any(is_distrust))?.first()?;
+    // A stop voids the answer just before its event. So skip each pair of an answer and its `Distrusted`.
+    let next = later.chunks(2).find(|pair| !pair.iter().any(is_distrust))?.first()?;
     let is_approved = matches!((&next.change, &next.basis), (MissionChange::Proven(_), MissionBasis::Answer(_)));
-    match act(&events[opened]).filter(|_| is_approved)? {
+    if !is_approved {
+        return None;
+    }
+    match act(&events[opened])? {
         MissionActV1::Branch(it) => Some((it.contract.place, it.contract.task_optional?.to_string())),
         _ => None,
     }

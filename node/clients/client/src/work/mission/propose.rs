@@ -76,7 +76,8 @@ impl Client {
             None => it.hint("repeat this command"),
             Some(_) => it,
         });
-        Ok(accepted(drafted?)?.0)
+        let (mission, _) = accepted(drafted?)?;
+        Ok(mission)
     }
 
     /// Stores the default readiness for a release, after its event `head`.
@@ -239,6 +240,7 @@ async fn renew(
     let ready = |now| ready(readiness, now);
     let submitted = attempt.send(&attempt.request, mission, state.head, ready);
     let submitted = submitted.await?;
+    // This copy only selects the hint of a refusal, so its time does not matter.
     let act = ready(0);
     attempt.unless_refused(submitted, mission, &act).await
 }
@@ -283,6 +285,7 @@ fn check_readiness(readiness: &ReadinessV1, budget: u64) -> Result<(), Failure> 
         let cost = readiness.cost;
         return Err(Failure::usage(format!("readiness.cost is {cost}, but the budget is only {budget}")));
     }
+    // The largest numbers give the longest encoding.
     limits::check_command(&MissionCommandV1 {
         mission: MissionNumber(u64::MAX),
         head: u64::MAX,
@@ -376,7 +379,8 @@ fn check_independence(brief: &BriefV1, rules: &InForce) -> Result<(), Failure> {
     if founders.all(|it| works(&it.subject_id)) {
         return refuse("no founder may answer about the result: the agent or a worker acts for each founder");
     }
-    if let Some(step) = brief.steps.iter().position(|it| it.method.needs_runner() && it.verifiers.iter().all(works)) {
+    let proves_own_work = |step: &ContractV1| step.method.needs_runner() && step.verifiers.iter().all(works);
+    if let Some(step) = brief.steps.iter().position(proves_own_work) {
         return refuse(&format!("step {}: every verifier would prove its own work", step + 1));
     }
     for terms in work() {

@@ -161,7 +161,9 @@ impl Reading {
         facts.push(("asked at", mission.state.question_head().to_string()));
         // While programs run, their findings grow, and a person can only end the mission or unblock a branch.
         if mission.summary.next != "judge" {
-            texts.retain(|(name, _)| name != EARLIER_FINDINGS && !(name.contains(" by ") && name.ends_with(", note")));
+            // `push_findings` makes these names.
+            let is_finding = |name: &str| name.contains(" by ") && name.ends_with(", note");
+            texts.retain(|(name, _)| name != EARLIER_FINDINGS && !is_finding(name));
         }
         Reading { facts, texts, authors: String::new() }.to_text()
     }
@@ -198,7 +200,7 @@ impl Reading {
     fn push_contract(&mut self, name: &str, contract: &ContractV1) {
         let ContractV1 { phase, claim, method, place, target, expected, verifiers, task_optional, terms } = contract;
         self.push_text(&format!("{name}, {phase}"), claim.to_string());
-        let method = contract.channel().map_or(method.word(), |_| "promotion");
+        let method = if contract.channel().is_some() { "promotion" } else { method.word() };
         let proof = format!("{method} of {target} in {place} must give: {expected}");
         self.push_text(&format!("{name}, proof"), proof);
         if !verifiers.is_empty() {
@@ -334,7 +336,11 @@ pub async fn result(
         MissionDecision::Approve => runs::stall(&mission.state) == Some(Stall::GiveUp),
         _ => false,
     };
-    if may_wait { closing::result(client, mission.number, head).await } else { Ok(words(decision).1) }
+    if may_wait {
+        return closing::result(client, mission.number, head).await;
+    }
+    let (_, result) = words(decision);
+    Ok(result)
 }
 
 /// Submits a signed answer. Returns the number of its event.

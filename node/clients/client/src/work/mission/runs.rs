@@ -49,7 +49,9 @@ pub(super) fn terms(terms: &StepTermsV1) -> Vec<(&'static str, String)> {
     }
     rows.extend(super::seats::rows(terms));
     // The records of missions from before feature level 10 keep their rows.
-    rows.extend(super::access::rows(terms).filter(|_| !terms.access.is_empty()));
+    if !terms.access.is_empty() {
+        rows.extend(super::access::rows(terms));
+    }
     rows.extend(terms.deadline_seconds_optional.map(|it| ("deadline", seconds(it))));
     for (_, value) in rows.iter_mut().filter(|(_, it)| it.is_empty()) {
         value.push_str("(none)");
@@ -109,12 +111,19 @@ pub fn stall_words(stall: Stall) -> (&'static str, &'static str) {
 
 /// What a yes in the current branch adds to the budget. `None` if it adds nothing.
 pub(super) fn asked_amount(state: &Mission) -> Option<u64> {
-    Some(state.branches.get(&state.path.last()?.branch?)?.amount).filter(|it| *it > 0)
+    let branch = state.path.last()?.branch?;
+    let amount = state.branches.get(&branch)?.amount;
+    (amount > 0).then_some(amount)
 }
 
 /// The progress at the current or the stalled position.
 fn progress(state: &Mission) -> Option<&Progress> {
-    let position = state.path.iter().nth_back(stall(state).is_some().into())?;
+    let mut positions = state.path.iter().rev();
+    if stall(state).is_some() {
+        // Skip the branch that the journal has opened for the stall.
+        positions.next();
+    }
+    let position = positions.next()?;
     let step = state.current_step().map(|it| PositionId::Step(it as u64));
     state.work.progress.get(&position.branch.map(PositionId::Branch).or(step)?)
 }
@@ -149,7 +158,9 @@ pub(super) fn finding_heads(state: &Mission, events: &[MissionEventV1]) -> Vec<u
 /// The last run of a live mission, or the panel that precedes the next one.
 pub(super) fn current(state: &Mission) -> Option<MissionRun> {
     let panel = state.current_progress().and_then(|it| it.panel.as_ref());
-    if let Some(panel) = panel.filter(|_| state.current_work().is_some()) {
+    if let Some(panel) = panel
+        && state.current_work().is_some()
+    {
         return Some(MissionRun {
             phase: RunPhase::Judging.to_string(),
             attempt: Decimal(state.path.last()?.attempt),
@@ -215,7 +226,7 @@ pub(crate) fn note(event: &MissionEventV1) -> Option<String> {
 pub(super) fn log(event: &MissionEventV1) -> Option<Digest> {
     match (&event.change, run_act(event)) {
         (_, Some(RunActV1::Deliver(_, it) | RunActV1::Fail(_, it))) => it.log_optional,
-        (MissionChange::Run(_, change), _) => Some(failed_check(change)?.1.log_digest),
+        (MissionChange::Run(_, change), _) => failed_check(change).map(|(_, found)| found.log_digest),
         _ => None,
     }
 }
@@ -269,7 +280,7 @@ fn words(change: &RunChange, act: Option<&RunActV1>) -> String {
 fn debrief(it: &DebriefV1) -> String {
     let lists = [("deviation", &it.deviations), ("note", &it.notes), ("for later", &it.carry_forward)];
     let lists = lists.map(|(label, texts)| labelled(label, texts)).concat();
-    let log = it.log_optional.map(|it| format!("; redlatch check log {it}"));
+    let log = it.log_optional.map(|digest| format!("; redlatch check log {digest}"));
     format!("{}{lists}{}", it.outcome, log.unwrap_or_default())
 }
 

@@ -78,7 +78,8 @@ impl StepFile {
                 SeatRole::Worker | SeatRole::Reviewer => ("work", self.work.is_some()),
                 SeatRole::Member | SeatRole::Chair => ("panel", self.panel.is_some()),
             };
-            if exists || self.needs.of(*role).is_empty() && self.instructions.of(*role).is_empty() {
+            let is_unused = self.needs.of(*role).is_empty() && self.instructions.of(*role).is_empty();
+            if exists || is_unused {
                 return Ok(());
             }
             Err(Failure::usage(format!("needs and instructions of a {role} are only for a step with {key}"))
@@ -94,6 +95,7 @@ impl StepFile {
         proposed: Option<&ContractV1>,
     ) -> Result<(), Failure> {
         for &role in SeatRole::ALL {
+            // The terms of the work already have the worker's capabilities.
             let capabilities = if role == SeatRole::Worker { Vec::new() } else { self.needs_of(role)? };
             let instruction = text("instructions", self.instructions.of(role))?;
             terms.seats.push(SeatTermsV1 { role, member_optional: None, capabilities, instruction });
@@ -119,7 +121,7 @@ impl StepFile {
             Defaults::Announced(..) => false,
             Defaults::Proposed(_) => proposed.is_some_and(|it| !it.terms.required_workers.is_empty()),
         };
-        if let Some(work) = terms.work_optional.as_ref().filter(|_| must_prove) {
+        if must_prove && let Some(work) = &terms.work_optional {
             terms.required_workers.clone_from(&work.workers);
         }
         Ok(())

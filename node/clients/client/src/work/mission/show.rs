@@ -42,10 +42,11 @@ impl Client {
         let mut live = fetch_live(self, None).await?.missions;
         live.sort_by_key(|it| !it.has_slot);
         let mut own = Vec::new();
-        for it in live {
-            let number = MissionNumber(it.mission);
+        for summary in live {
+            let number = MissionNumber(summary.mission);
             let is_principal = |(_, state): (_, Mission)| state.work.principal.as_ref() == Some(agent);
-            if it.agent == agent.as_str() || it.has_slot && fetch_state(self, number).await?.is_some_and(is_principal) {
+            let is_agent = summary.agent == agent.as_str();
+            if is_agent || (summary.has_slot && fetch_state(self, number).await?.is_some_and(is_principal)) {
                 own.push(number);
             }
         }
@@ -221,7 +222,10 @@ fn command(next: &str, facts: &MissionFacts, contract: Option<&ContractV1>, rule
     let id = facts.number.id();
     let mission = format!("redlatch mission {next} {id}");
     let watch = format!("redlatch mission watch {id}");
-    if let (Some(manifest), "ready" | "land", None) = (facts.brief.manifest(), next, current_branch(facts)) {
+    if let Some(manifest) = facts.brief.manifest()
+        && matches!(next, "ready" | "land")
+        && current_branch(facts).is_none()
+    {
         let commit = hex::encode(&manifest.commit.0);
         return Some(format!("redlatch release new {} --commit {commit}", manifest.version));
     }
@@ -282,13 +286,14 @@ fn repair(facts: &MissionFacts, contract: &ContractV1) -> Option<String> {
     let has_failed = state.path.last()?.failure.is_some() && facts.claimed_commit(contract)? == landed;
     let mut steps = facts.brief.steps.iter();
     let step = steps.rfind(|it| it.method == ProofMethod::Landing && it.place == contract.place)?;
-    (is_last && has_failed).then(|| {
-        // No branch may land where the mission needs a review.
-        if facts.brief.steps.iter().any(|it| it.terms.work_optional.is_some() && it.landing() == step.landing()) {
-            return format!("redlatch mission give-up {} --reason TEXT", facts.number.id());
-        }
-        format!("redlatch mission branch {} --cause repair --land {}", facts.number.id(), step.target)
-    })
+    if !is_last || !has_failed {
+        return None;
+    }
+    // No branch may land where the mission needs a review.
+    if facts.brief.steps.iter().any(|it| it.terms.work_optional.is_some() && it.landing() == step.landing()) {
+        return Some(format!("redlatch mission give-up {} --reason TEXT", facts.number.id()));
+    }
+    Some(format!("redlatch mission branch {} --cause repair --land {}", facts.number.id(), step.target))
 }
 
 /// What a runner must name to verify the contract, unless its configuration has it.
@@ -416,9 +421,11 @@ pub(super) async fn fetch_report(
     }
     let brief = fetch_brief(client, number).await?;
     let rules = client.in_force().await?;
-    let received = fetch_received(client, live.as_ref().map(|it| &it.1), &events).await?;
+    let received = fetch_received(client, live.as_ref().map(|(_, state)| state), &events).await?;
     let mut answer = report(number, &brief, &events, live.as_ref(), recorded, received, &rules);
-    if let Some((summary, state)) = live.filter(|_| answer.ended_at.is_none()) {
+    if let Some((summary, state)) = live
+        && answer.ended_at.is_none()
+    {
         answer.waiting = Some(waiting::fetch(client, &summary, &state, &rules).await);
     }
     Ok((answer, brief, events))
@@ -462,7 +469,7 @@ pub(super) fn report(
     MissionReport {
         mission: number.id().to_string(),
         goal: brief.goal.to_string(),
-        state: state_word(live.map(|it| &it.0), closed.map(|it| it.disposition.word())).to_owned(),
+        state: state_word(live.map(|(summary, _)| summary), closed.map(|it| it.disposition.word())).to_owned(),
         ended_at: closed.map(|it| rfc3339(it.ended_at)),
         record: record.map(str::to_owned),
         agent: assigned.unwrap_or(&brief.agent).to_string(),
@@ -616,14 +623,11 @@ pub fn contract_rows(answer: &MissionReport, chars_max: usize) -> Vec<Vec<String
     let contracts = answer.steps.iter().chain(&answer.branches);
     let row = |it: &MissionContract| {
         // A branch belongs to the work, so its kind and cause say more than its phase.
-        let about = it.kind.as_ref().zip(it.cause.as_ref());
-        vec![
-            position(it),
-            about.map_or(it.phase.clone(), |(kind, cause)| format!("{kind}: {cause}")),
-            it.state.clone(),
-            shorten(it.claim.clone(), chars_max),
-            shorten(proof(it), chars_max),
-        ]
+        let about = match (&it.kind, &it.cause) {
+            (Some(kind), Some(cause)) => format!("{kind}: {cause}"),
+            _ => it.phase.clone(),
+        };
+        vec![position(it), about, it.state.clone(), shorten(it.claim.clone(), chars_max), shorten(proof(it), chars_max)]
     };
     contracts.map(row).collect()
 }

@@ -69,22 +69,28 @@ impl StepFile {
         contract.task_optional = self.task(&contract)?;
         let work = self.work.as_ref().map(|_| self.named_work(&contract, cost));
         let mut work = work.transpose()?;
-        let members = self.panel.iter().flatten().map(|it| it.name.as_deref().map(|it| name("panel", it)).transpose());
+        let members =
+            self.panel.iter().flatten().map(|seat| seat.name.as_deref().map(|it| name("panel", it)).transpose());
         let members: Vec<Option<SubjectId>> = members.collect::<Result<_, _>>()?;
         let chair: Option<SubjectId> = self.chair.as_deref().map(|it| name("chair", it)).transpose()?;
         let repository = &contract.place;
         let panel = match defaults {
             Defaults::Announced(rules, announced) => {
                 let crew = Crew { rules, members: announced, repository };
-                work.iter_mut().try_for_each(|it| crew.staff(it, &self.needs_of(SeatRole::Reviewer)?))?;
+                if let Some(work) = &mut work {
+                    crew.staff(work, &self.needs_of(SeatRole::Reviewer)?)?;
+                }
                 self.panel.as_ref().map(|_| crew.panel(self, &members, chair.as_slice())).transpose()?
             }
             Defaults::Proposed(_) => {
                 let proposed = self.same_terms(defaults.proposed(contract.phase, earlier))?;
-                work = work.zip(proposed.work_optional).map(|(named, it)| staffed_like(named, *it));
-                proposed.panel_optional.map(|it| {
-                    let members = members.into_iter().zip(it.members).map(|(named, it)| named.unwrap_or(it));
-                    (members.collect(), chair.unwrap_or(it.chair), it.hosts)
+                work = match (work, proposed.work_optional) {
+                    (Some(named), Some(proposed)) => Some(staffed_like(named, *proposed)),
+                    _ => None,
+                };
+                proposed.panel_optional.map(|panel| {
+                    let members = members.into_iter().zip(panel.members).map(|(named, seated)| named.unwrap_or(seated));
+                    (members.collect(), chair.unwrap_or(panel.chair), panel.hosts)
                 })
             }
         };
@@ -130,6 +136,7 @@ impl StepFile {
     fn check_keys(&self, method: ProofMethod) -> Result<(), Failure> {
         let work = self.work.is_some();
         let panel = self.panel.is_some();
+        // The key, whether the file has it, what it needs, and whether the step has that.
         let keys = [
             ("work", work, "land, or no method", method == ProofMethod::Landing),
             ("workers", !self.workers.is_empty(), "work", work),
@@ -259,9 +266,12 @@ impl Crew<'_> {
         let named = Vec::from_iter(members.iter().flatten().cloned());
         let needs = step.needs_of(SeatRole::Chair)?;
         let mut chairs = self.choose("chair", chair, |id| self.own_work(id, &named).or_else(|| misfit(id, &needs)))?;
+        // Reviewers come before workers.
         chairs.sort_by_key(|it| self.misfit(it, &[REVIEWER], &[]).is_some());
         let seated = chairs.into_iter().find_map(|chair| {
-            Some((seats::assign(&candidates(std::slice::from_ref(&chair)).ok()?, Vec::new())?, chair))
+            let candidates = candidates(std::slice::from_ref(&chair)).ok()?;
+            let members = seats::assign(&candidates, Vec::new())?;
+            Some((members, chair))
         });
         let (members, chair) = seated.ok_or_else(|| {
             Failure::usage("too few services fit the panel: each seat and the chair need a different one")
@@ -294,7 +304,7 @@ impl Crew<'_> {
             }
         }
         chosen.truncate(RUN_PARTIES_MAX);
-        Some(chosen).filter(|it| !it.is_empty()).ok_or_else(|| refuse(text))
+        if chosen.is_empty() { Err(refuse(text)) } else { Ok(chosen) }
     }
 
     /// Why a subject cannot serve in one of these roles.
@@ -317,6 +327,7 @@ impl Crew<'_> {
         (!missing.is_empty()).then(|| format!("lacks the capability {missing}"))
     }
 
+    /// Why `judge` is not independent of the authors. `None` if it is.
     fn own_work(&self, judge: &SubjectId, authors: &[SubjectId]) -> Option<String> {
         let person = person_of(self.rules, judge);
         let author = authors.iter().find(|it| person_of(self.rules, it) == person)?;

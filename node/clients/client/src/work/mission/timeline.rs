@@ -130,7 +130,7 @@ fn commit_of(
             (_, Some(Evidence::Landing(_, intent))) => Some(hex::encode(&intent.payload.land()?.new.0)),
             _ => None,
         });
-    commits.find(|it| commit_value(contract, it).is_ok_and(|it| it == candidate))
+    commits.find(|commit| commit_value(contract, commit).is_ok_and(|digest| digest == candidate))
 }
 
 fn step(event: &MissionEventV1, brief: &BriefV1, proofs: &[Option<Digest>]) -> Option<usize> {
@@ -142,5 +142,8 @@ fn step(event: &MissionEventV1, brief: &BriefV1, proofs: &[Option<Digest>]) -> O
     };
     let mut equal = (1..).zip(&brief.steps).filter(|(_, it)| **it == reading.contract);
     // A reading does not tell two equal steps apart.
-    equal.next().filter(|_| equal.next().is_none()).map(|(number, _)| number)
+    match (equal.next(), equal.next()) {
+        (Some((number, _)), None) => Some(number),
+        _ => None,
+    }
 }

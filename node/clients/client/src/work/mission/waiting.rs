@@ -119,6 +119,7 @@ impl Situation<'_> {
         MissionWait { text: format!("{id} waits for {text}{}", end.unwrap_or_default()), reasons, deciders, command }
     }
 
+    /// Which persons must confirm or judge what.
     fn question(&self) -> String {
         let state = self.state;
         let next = self.summary.next.as_str();
@@ -134,6 +135,7 @@ impl Situation<'_> {
         }
     }
 
+    /// The persons who may decide the intent, and have not answered yet.
     fn deciders(&self, intent: &LiveIntent) -> Vec<String> {
         let proposer = self.rules.subjects.iter().find(|it| it.subject_id.as_str() == intent.proposer);
         let keys = self.rules.human_keys.iter().filter(|key| {
@@ -197,7 +199,7 @@ impl Situation<'_> {
     }
 
     fn effect(&self) -> &'static str {
-        self.state.manifest().map_or("landing", |_| "promotion")
+        if self.state.manifest().is_some() { "promotion" } else { "landing" }
     }
 
     /// The workers or reviewers that must act.

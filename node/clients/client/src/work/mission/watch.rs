@@ -148,7 +148,8 @@ impl Watch {
             return Ok(());
         }
         let wait = waiting::fetch(client, &summary, &state, &client.in_force().await?).await;
-        if self.wait.replace((wait.clone(), Monotonic::now(), summary)).is_none_or(|(last, ..)| last != wait) {
+        let previous = self.wait.replace((wait.clone(), Monotonic::now(), summary));
+        if previous.is_none_or(|(last, ..)| last != wait) {
             self.push(|it| it.waiting = Some(wait.clone()));
         }
         if wait.command.is_some() {

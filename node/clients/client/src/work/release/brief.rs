@@ -100,7 +100,8 @@ pub fn gates_of(brief: &Path) -> Result<Vec<ReleaseGateV1>, Failure> {
 
 impl Gate {
     fn metric(&self) -> Result<Option<GateMetricV1>, Failure> {
-        let [min_optional, max_optional] = [self.at_least, self.at_most].map(|it| Some(Text::lossy(&it?.to_string())));
+        let min_optional = self.at_least.map(|it| Text::lossy(&it.to_string()));
+        let max_optional = self.at_most.map(|it| Text::lossy(&it.to_string()));
         match &self.metric {
             Some(metric) => Ok(Some(GateMetricV1 { name: name("metric", metric)?, min_optional, max_optional })),
             None if self.at_least.or(self.at_most).is_some() => {
@@ -126,7 +127,9 @@ impl Gate {
 /// The name in the file, or else the only one of `known`.
 fn chosen(key: &str, given: Option<&str>, mut known: Vec<&Name>) -> Result<Name, Failure> {
     let all = Vec::from_iter(known.iter().map(|it| it.as_str())).join(", ");
-    known.retain(|it| given.is_none_or(|given| given.trim() == it.as_str()));
+    if let Some(given) = given {
+        known.retain(|it| it.as_str() == given.trim());
+    }
     match known[..] {
         [only] => Ok(only.clone()),
         _ if all.is_empty() => Err(Failure::usage(format!("the organism has no {key} for a release"))
@@ -159,7 +162,9 @@ impl Brief {
             other => other.into(),
         })?;
         // The shell would go on after a line that fails.
-        brief.build.as_deref().map(|it| one_line("build", it)).transpose()?;
+        if let Some(build) = &brief.build {
+            one_line("build", build)?;
+        }
         let required = [
             ("name", brief.name.is_empty()),
             ("artifacts", brief.artifacts.is_empty()),
@@ -297,6 +302,7 @@ impl Brief {
     ) -> Result<ReleaseTermsV1, Failure> {
         let terms = match &rules.constitution.evidence_optional {
             Some(rule) => self.ratified(&rule.releases)?,
+            // Runners build only what persons have ratified, so this always refuses.
             None if self.builders.is_some() => self.ratified(&[])?,
             None => self.terms(client, rules).await?,
         };

@@ -64,7 +64,8 @@ pub(super) async fn candidate(
     // Finds a missing action before the build.
     let definition_digest = store.promoter(&terms.name).await?;
     let source = request.source.as_path();
-    let id = Bytes(commit.0.bytes().to_vec());
+    let (commit_id, format) = &commit;
+    let id = Bytes(commit_id.bytes().to_vec());
     let mut order =
         BuildOrderV1 { terms: terms.clone(), version, commit: id, definition_digest, created_at: world::now_unix_ms() };
 
@@ -73,6 +74,7 @@ pub(super) async fn candidate(
     let remote = Remote::find(client, (&signer, &rules), &clone, repository, "")?;
     let work = tempfile::tempdir().map_err(GitError::Start)?;
     let url = clone::url(&clone, &remote.address);
+    // Refuses a branch that is not protected.
     client.protected_head(&terms.branch).await?;
     let fresh = fetch_landed(work.path(), &url, &terms.branch, &commit, reporter)?;
     if terms.build_optional.is_some() {
@@ -80,17 +82,18 @@ pub(super) async fn candidate(
     }
     let root = match &brief.build {
         Some(command) => {
-            reporter.notice(format!("building commit {}", commit.0));
+            reporter.notice(format!("building commit {commit_id}"));
             let protection = rules.constitution.protection_of(&remote.name);
-            if let Some(note) = tags::add(&fresh, &url, &commit.0, |it| protection.covers(it))? {
+            if let Some(note) = tags::add(&fresh, &url, commit_id, |it| protection.covers(it))? {
                 reporter.notice(note);
             }
-            checkout::check_out_for_build(&fresh, &url, &commit.0, commit.1)?;
+            checkout::check_out_for_build(&fresh, &url, commit_id, *format)?;
             run(command, fresh.folder(), work.path(), &order.version, reporter).await?;
             fresh.folder()
         }
         None => source,
     };
+    // The effector's action may have changed during the build.
     order.definition_digest = store.promoter(&terms.name).await?;
     let builder = Builder { id: builder_id(client, agent), is_isolated: false };
     let (manifest, files) = blocking(|| manifest_of(order, brief, root, work.path(), &builder))?;
@@ -122,7 +125,7 @@ pub(super) fn manifest_of(
         terms,
         version,
         commit,
-        artifacts: files.iter().map(|it| it.0.clone()).collect(),
+        artifacts: files.iter().map(|(file, _)| file.clone()).collect(),
         sbom: sbom.0.clone(),
         provenance: provenance.0.clone(),
         rollback_plan: rollback_plan.0.clone(),
@@ -195,7 +198,9 @@ pub(super) fn collect(brief: &Brief, root: &Path) -> Result<(Vec<Found>, [Found;
     };
     let sbom = one("sbom", &brief.sbom)?;
     let plan = one("rollback_plan", &brief.rollback_plan)?;
-    let content = String::from_utf8_lossy(&file::read_at_most(&sbom.1, SBOM_BYTES_MAX)?).to_ascii_lowercase();
+    let (_, sbom_path) = &sbom;
+    let (_, plan_path) = &plan;
+    let content = String::from_utf8_lossy(&file::read_at_most(sbom_path, SBOM_BYTES_MAX)?).to_ascii_lowercase();
     if !["cyclonedx", "spdx"].iter().any(|it| content.contains(it)) {
         return Err(Failure::usage(format!("sbom: {} is no CycloneDX or SPDX document in UTF-8", brief.sbom)));
     }
@@ -205,7 +210,7 @@ pub(super) fn collect(brief: &Brief, root: &Path) -> Result<(Vec<Found>, [Found;
     }
     paths.sort();
     paths.dedup();
-    paths.retain(|it| *it != sbom.1 && *it != plan.1);
+    paths.retain(|it| it != sbom_path && it != plan_path);
     Ok((paths.into_iter().map(described).collect::<Result<_, _>>()?, [sbom, plan]))
 }
 

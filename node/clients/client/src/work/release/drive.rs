@@ -116,7 +116,9 @@ impl Driver<'_> {
                 }
                 self.watched = Some(self.promote(client, channel).await?);
             }
-            Stage::Complete => drop(silent(client).act_on_mission(mission, &Act::Complete(Vec::new()), None).await?),
+            Stage::Complete => {
+                silent(client).act_on_mission(mission, &Act::Complete(Vec::new()), None).await?;
+            }
             Stage::Failed(reason) => {
                 let text =
                     give_up(client, mission, &reason).await? + &self.failed_log(client).await.unwrap_or_default();
@@ -126,13 +128,11 @@ impl Driver<'_> {
             Stage::Blocked(failure) => return Err(failure),
             Stage::Ended => {
                 let (record, state) = record::fetch(client, mission, self.manifest.clone()).await?;
+                if record.candidate.promoted.contains_key(&to) {
+                    return Ok(Turn::Done);
+                }
                 let text = format!("{} has ended as {state}, and the candidate is not in {to}", mission.id());
-                return record
-                    .candidate
-                    .promoted
-                    .get(&to)
-                    .map(|_| Turn::Done)
-                    .ok_or(Failure::new(ExitCode::Refused, text));
+                return Err(Failure::new(ExitCode::Refused, text));
             }
         }
         Ok(Turn::Acted)

@@ -45,15 +45,19 @@ pub(super) fn entries(folder: &Path) -> Vec<PathBuf> {
 
 fn receipts(folder: &Path) -> Vec<PathBuf> {
     let mut paths = entries(&folder.join(RECEIPTS));
-    paths.retain(|it| it.is_file() && it.extension().is_some_and(|it| it == RECEIPT_ENDING));
+    paths.retain(|path| path.is_file() && path.extension().is_some_and(|ending| ending == RECEIPT_ENDING));
     paths
 }
 
 /// Whether the folder's `manifest.json` describes this manifest.
 fn describes(folder: &Path, manifest: &ManifestV1) -> bool {
-    let path = Some(folder.join(MANIFEST)).filter(|it| it.is_file());
-    let read = |path: PathBuf| json::read::<Value>(text::decode(&file::read_file(&path).ok()?).ok()?.as_bytes()).ok();
-    path.and_then(read) == Some(serde_json::json!(shown(manifest)))
+    let path = folder.join(MANIFEST);
+    let read = || {
+        let bytes = file::read_file(&path).ok()?;
+        let content = text::decode(&bytes).ok()?;
+        json::read::<Value>(content.as_bytes()).ok()
+    };
+    path.is_file() && read() == Some(serde_json::json!(shown(manifest)))
 }
 
 /// The folder's `files`, if these are exactly the manifest's.
@@ -139,8 +143,9 @@ fn judge(folder: &Path, policy: &Policy, channel: ReleaseChannel) -> Result<Veri
         leaves.insert(verified.index, (name, event));
     }
     let drafted = leaves.values().find_map(|(_, event)| match event {
-        Event::Mission(it) => {
-            Some((it.mission, brief_in(it).ok()?.manifest()?.clone())).filter(|(_, it)| describes(folder, it))
+        Event::Mission(event) => {
+            let manifest = brief_in(event).ok()?.manifest()?.clone();
+            describes(folder, &manifest).then_some((event.mission, manifest))
         }
         _ => None,
     });

@@ -122,7 +122,7 @@ impl Record {
             state: self.candidate.gate(&gate.name).word().to_owned(),
             is_required: gate.command_optional.is_some(),
             about: gate.about.to_string(),
-            by: self.candidate.gates.get(&gate.name).map(|it| it.0.to_string()),
+            by: self.candidate.gates.get(&gate.name).map(|(runner, _)| runner.to_string()),
             findings: found.iter().flat_map(|it| &it.findings).map(Text::to_string).collect(),
             log_digest: found.map(|it| it.log_digest.to_string()),
             value: found.and_then(|it| it.metric_optional.as_ref()).map(Text::to_string),
@@ -136,7 +136,7 @@ impl Record {
         let review = self.reviews.iter().min_by_key(|(_, it)| it.verdict == ReviewVerdict::Approve);
         let stated = review.and_then(|(_, it)| it.release_optional.clone()).unwrap_or_default();
         let [provider, model] =
-            [&stated.provider, &stated.model].map(|it| Some(it.to_string()).filter(|it| !it.is_empty()));
+            [&stated.provider, &stated.model].map(|text| Some(text.to_string()).filter(|it| !it.is_empty()));
         let mut findings = Vec::from_iter(review.iter().flat_map(|(_, it)| &it.findings).map(Text::to_string));
         let answers = self.candidate.manifest.terms.threats.iter().zip(&stated.answers);
         findings.extend(answers.map(|(threat, answer)| format!("threat \"{threat}\": {answer}")));
@@ -178,11 +178,16 @@ pub(super) fn shown(manifest: &ManifestV1) -> ReleaseManifest {
 /// The keys of the results. While the state keeps the candidate, it says which of them a stop of their signer has voided.
 fn result_keys(mission: MissionNumber, manifest: &ManifestV1, kept: Option<&Candidate>) -> Vec<IndexKey> {
     let terms = &manifest.terms;
-    let gates = terms.required().filter(|(name, _)| kept.is_none_or(|it| it.gates.contains_key(*name)));
-    let reviewers = terms.reviewers.iter().filter(|name| kept.is_none_or(|it| it.reviews.contains_key(*name)));
+    let has_gate = |name: &Name| kept.is_none_or(|candidate| candidate.gates.contains_key(name));
+    let has_review = |name: &SubjectId| kept.is_none_or(|candidate| candidate.reviews.contains_key(name));
+    let has_built = |name: &SubjectId| match kept {
+        Some(candidate) => candidate.builders.contains(name),
+        None => terms.builders() > 0,
+    };
+    let gates = terms.required().filter(|(name, _)| has_gate(name));
+    let reviewers = terms.reviewers.iter().filter(|name| has_review(name));
     let gates = gates.map(|(it, _)| IndexKey::ReleaseGate(mission, it.clone()));
-    let builders =
-        terms.runners.iter().filter(|name| kept.map_or(terms.builders() > 0, |it| it.builders.contains(name)));
+    let builders = terms.runners.iter().filter(|name| has_built(name));
     let builds = builders.map(|it| IndexKey::ReleaseBuild(manifest.digest(), it.clone()));
     builds.chain(gates).chain(reviewers.map(|it| IndexKey::ReleaseReview(mission, it.clone()))).collect()
 }

@@ -68,7 +68,8 @@ impl Client {
             acts.push((key, EvidenceActV1::Build(Box::new(first.clone()))));
         }
         for (key, act) in acts {
-            if !matches!(client.proven(At::IndexKey(key.to_bytes())).await?.0, Event::Evidence(it, _) if *it == act) {
+            let (event, _) = client.proven(At::IndexKey(key.to_bytes())).await?;
+            if !matches!(event, Event::Evidence(it, _) if *it == act) {
                 return Err(unproven("the order to build, or its first build"));
             }
         }
@@ -105,6 +106,7 @@ impl ProvenBuild {
         let obstacle = match client.for_call().await?.protected_head(branch).await {
             Ok(head) if workspace.is_on(branch.reference.as_str(), head.as_ref())? => None,
             Ok(_) => Some(not_landed(&commit, branch)),
+            // The branch is not protected.
             Err(failure) if failure.code == ExitCode::Usage => Some(failure),
             Err(failure) => return Err(failure),
         };
@@ -222,10 +224,13 @@ done >"$REDLATCH_OUTPUT" && echo 'redlatch: the command has passed'"#
     )
 }
 
+/// Reads a path or a size, which ends with a zero byte.
 fn field(packed: &mut impl BufRead) -> io::Result<String> {
     let mut bytes = Vec::new();
     packed.take(FIELD_BYTES_MAX).read_until(0, &mut bytes)?;
-    bytes.pop().filter(|it| *it == 0).ok_or(io::ErrorKind::InvalidData)?;
+    if bytes.pop() != Some(0) {
+        return Err(io::ErrorKind::InvalidData.into());
+    }
     String::from_utf8(bytes).map_err(io::Error::other)
 }
 

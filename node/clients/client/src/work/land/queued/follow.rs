@@ -141,7 +141,9 @@ impl<'a> Follower<'a> {
         if is_new {
             self.step = Some((step.clone(), Monotonic::now()));
         }
-        if let Some(land) = entry.landing().filter(|_| is_new || matches!(step, Step::Checks(_))) {
+        if let Some(land) = entry.landing()
+            && (is_new || matches!(step, Step::Checks(_)))
+        {
             let since = self.unserved.take().map_or_else(Monotonic::now, |(_, since)| since);
             self.unserved = self.checks.observe(&land).await.map(|it| (it, since));
         }
@@ -162,30 +164,34 @@ impl<'a> Follower<'a> {
             self.push(entry, *intent);
         }
         // A request for days must outlive this command.
-        let is_brief = entry.request.expires_at.saturating_sub(entry.requested_at) < DAY_MS;
+        let is_short_lived = entry.request.expires_at.saturating_sub(entry.requested_at) < DAY_MS;
         let arguments = self.plan.arguments;
-        let is_same = arguments.method.is_none()
+        let can_land_directly = arguments.method.is_none()
             && [LandingMethod::Exact, arguments.queued_method()].contains(&entry.request.method);
-        Ok(is_brief
-            && is_same
-            && entry.intents().next().is_none()
-            && self.withdraw("the gate's service has stopped").await?)
+        if !is_short_lived || !can_land_directly || entry.intents().next().is_some() {
+            return Ok(false);
+        }
+        self.withdraw("the gate's service has stopped").await
     }
 
     /// Moves the ref in place of a service that has stopped. The journal shows whether that has worked.
-    fn push(&self, entry: &Entry, intent: IntentDigest) -> Option<()> {
+    fn push(&self, entry: &Entry, intent: IntentDigest) {
         let Plan { git, remote, .. } = self.plan;
-        let land = entry.landing().filter(|_| !self.plan.is_relayed)?;
-        let (commit, format) = ObjectId::of_bytes(&land.new.0)?;
-        rebase::fetch(git, remote, &commit.to_string(), &commit, format).ok()?;
-        push::landing(git, remote, &commit, land.resource.reference.as_str(), intent).ok()
+        if self.plan.is_relayed {
+            return;
+        }
+        let Some(land) = entry.landing() else { return };
+        let Some((commit, format)) = ObjectId::of_bytes(&land.new.0) else { return };
+        if rebase::fetch(git, remote, &commit.to_string(), &commit, format).is_ok() {
+            let _ = push::landing(git, remote, &commit, land.resource.reference.as_str(), intent);
+        }
     }
 
-    /// Reports the next leaves of an intent. `None` during an outage.
-    async fn read_intent(&mut self, intent: IntentDigest, time: Duration) -> Option<()> {
+    /// Reports the next leaves of an intent. During an outage it returns early.
+    async fn read_intent(&mut self, intent: IntentDigest, time: Duration) {
         if self.intent.as_ref().is_none_or(|it| it.watch.intent() != intent) {
-            let watch = Watch::new(&self.caller.client, intent).await.ok()?;
-            let land = watch.record().payload.land()?;
+            let Ok(watch) = Watch::new(&self.caller.client, intent).await else { return };
+            let Some(land) = watch.record().payload.land() else { return };
             self.checks.observe(land).await;
             if land.new.0 != self.plan.commit.bytes() {
                 self.caller.client.report(Progress::Built(hex::encode(&land.old.0), hex::encode(&land.new.0)));
@@ -203,15 +209,15 @@ impl<'a> Follower<'a> {
             }
             self.intent = Some(Followed { watch, read: CommitWait::TimedOut(None) });
         }
-        let Followed { watch, read } = self.intent.as_mut()?;
+        let Some(Followed { watch, read }) = &mut self.intent else { return };
         if matches!(read, CommitWait::TimedOut(_)) {
-            match watch.await_commit(Monotonic::now().plus(time)).await.ok()? {
+            let Ok(result) = watch.await_commit(Monotonic::now().plus(time)).await else { return };
+            match result {
                 // Only a leaf ends the reading, because a new leader can still get the intent decided.
                 CommitWait::Rejected(cause) => *read = CommitWait::TimedOut(Some(cause)),
                 other => *read = other,
             }
         }
-        Some(())
     }
 
     fn is_out_of_time(&self, started: Monotonic) -> bool {
@@ -247,7 +253,10 @@ impl<'a> Follower<'a> {
                 "see redlatch status and redlatch queue, then land again with a longer --wait, or with --detach",
             ),
         };
-        self.intent.iter().fold(failure, |failure, it| it.watch.objections.explain(failure))
+        match &self.intent {
+            Some(followed) => followed.watch.objections.explain(failure),
+            None => failure,
+        }
     }
 
     fn still_open(&self, cause: &str) -> Failure {
@@ -286,7 +295,7 @@ impl<'a> Follower<'a> {
             {
                 return self.landed(watch, leaf).await;
             }
-            Some(it) => it.watch.fetch_cause().await.filter(|it| it.refusal() == end.refusal_optional),
+            Some(followed) => followed.watch.fetch_cause().await.filter(|it| it.refusal() == end.refusal_optional),
             None => None,
         };
         let failure = match (end.cause, end.refusal_optional, cause) {
@@ -311,7 +320,10 @@ impl<'a> Follower<'a> {
             (RequestEnd::Refused, ..) => return Err(end_failure(end)),
             _ => end_failure(end),
         };
-        Err(followed.iter().fold(failure, |failure, it| it.watch.objections.explain_findings(failure)))
+        Err(match &followed {
+            Some(followed) => followed.watch.objections.explain_findings(failure),
+            None => failure,
+        })
     }
 
     /// The failure of a check. Names the checked commit if the gate has built it.

@@ -58,12 +58,15 @@ fn plain(mut text: &str) -> String {
     while let Some(first) = text.chars().next() {
         let url = leading_url(text);
         if url.is_empty() {
-            shown.extend(SPECIAL.contains(first).then_some('\\'));
+            if SPECIAL.contains(first) {
+                shown.push('\\');
+            }
             shown.push(first);
+            text = &text[first.len_utf8()..];
         } else {
             shown += &format!("`{}`", escape::value(url));
+            text = &text[url.len()..];
         }
-        text = &text[url.len().max(first.len_utf8())..];
     }
     shown
 }
