@@ -477,6 +477,7 @@ impl Authority {
     pub fn unfinished_intents(&self) -> impl Iterator<Item = (&IntentDigest, &Intent)> {
         let intents = &self.intents;
         let unfinished = self.intent_index.unfinished(intents);
+        // One half of the chain is empty: the index gives the intents, or else all of them count.
         let all = unfinished.is_none().then_some(intents);
         let unfinished = unfinished.into_iter().flatten();
         unfinished.filter_map(move |digest| intents.get_key_value(digest)).chain(all.into_iter().flatten())

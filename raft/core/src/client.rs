@@ -76,7 +76,7 @@ fn check_envelope_fields(
 ) -> Result<(), Refusal> {
     let incomparable = envelope.capability_id_optional.is_some()
         || envelope.mission_head_id_optional.is_some()
-        || envelope.block_id_optional.is_some() && governance.constitution.blocks.is_empty()
+        || (envelope.block_id_optional.is_some() && governance.constitution.blocks.is_empty())
         || envelope.receipt_id_optional.is_some()
         || envelope.presence_id_optional.is_some();
     if incomparable {

@@ -7,6 +7,8 @@
 //! From [`TEAM_LEVEL`] on, a person's removal from the queue and a stop's rollback are such a "no" too. The state also
 //! keeps the changed lines, so it recognises the work under other ids. After a failed rollback, persons decide every
 //! landing on the branch, until they have approved one: the revert, or another one with which they keep the work.
+//!
+//! Functions return `Option<()>` only to leave early with `?`. `None` is no error.
 
 use redlatch_types::event::Origination;
 use redlatch_types::limits::{SCOPE_LEVEL, TEAM_LEVEL};
@@ -66,7 +68,9 @@ pub(crate) fn check_proposal(state: &Authority, proposal: &ProposalV1) -> Result
     let Some(land) = proposal.payload.land() else {
         return ensure(contents.is_none(), Refusal::NotSupported).map(|()| None);
     };
-    contents.map_or(Ok(()), |it| check_contents(state, it, &land.new))?;
+    if let Some(contents) = contents {
+        check_contents(state, contents, &land.new)?;
+    }
     Ok(earlier_decline(state, land, contents, proposal.mission_id_optional.as_ref()))
 }
 
@@ -76,6 +80,7 @@ pub(crate) fn check_contents(state: &Authority, contents: &ContentsV1, commit: &
     let has_lines = state.feature_level() >= TEAM_LEVEL && contents.lines().is_some();
     let ancestors = if has_lines { contents.ancestor_ids() } else { contents.ancestors_optional.as_deref() };
     let ancestors = ancestors.unwrap_or_default();
+    // Each ancestor has two ids: its commit and its tree.
     ensure(ancestors.len() <= 2 * ContentsV1::ANCESTORS_MAX, Refusal::LimitExceeded)?;
     let mut ids = ancestors.iter().chain([&contents.tree]).chain(&contents.rebased_from_optional);
     ensure(ids.all(|it| it.0.len() == commit.0.len()), Refusal::UnlandableCandidate)

@@ -446,8 +446,10 @@ fn answer_recorded(
 fn use_up_approvals(state: &mut Authority, intent: &IntentDigest, approvals: &[HumanApprovalV1]) {
     release_challenges(state, intent);
     // The counters of recorded approvals moved when the approvals arrived.
-    let moves_counters = !state.records_approvals();
-    let Some(governance) = state.governance.as_mut().filter(|_| moves_counters) else {
+    if state.records_approvals() {
+        return;
+    }
+    let Some(governance) = &mut state.governance else {
         return;
     };
     for approval in approvals {

@@ -76,8 +76,8 @@ fn check_stops(state: &Authority, act: Act<'_>, level: u64) -> Result<(), Refusa
     let frozen = if let Some(ActionPayload::ResetFrozen(reset)) = intent.map(|it| &it.payload) {
         !names_every_ground(grounds, reset)
     } else {
-        governance(state)?.epoch.issuance_frozen && !is_consent
-            || grounds.any(|it| changes_organism || reach.meets(it.scopes.iter().filter(counts)))
+        let is_issuance_frozen = governance(state)?.epoch.issuance_frozen && !is_consent;
+        is_issuance_frozen || grounds.any(|it| changes_organism || reach.meets(it.scopes.iter().filter(counts)))
     };
     require(!frozen, Refusal::Frozen, Bug::FreezeUnseen)
 }

@@ -46,8 +46,9 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReportV1>) -> Decisi
     Ok((vec![Event::GateReported(Box::new(report.clone()), signed.envelope().clone())], accepted))
 }
 
+/// Whether the id is SHA-1, SHA-256, or empty for a ref that does not exist.
 fn is_head(id: &Bytes) -> bool {
-    [0, 20, 32].contains(&id.0.len())
+    matches!(id.0.len(), 0 | 20 | 32)
 }
 
 /// Refuses a landing that moves a tag or a fence, and a plan that the gate cannot carry out.

@@ -2,6 +2,8 @@
 //!
 //! Anyone can push to a free ref. So from [`SCOPE_LEVEL`] on the journal keeps no head for it. The decision to protect a
 //! ref accepts the commit that the ref has at that time.
+//!
+//! Functions return `Option<()>` only to leave early with `?`. `None` is no error.
 
 use redlatch_types::limits::SCOPE_LEVEL;
 use redlatch_types::records::{GitRef, ResourceRef, RollbackOrderV1};
@@ -86,7 +88,7 @@ pub(crate) fn rollback_ordered(state: &mut Authority, order: &RollbackOrderV1) {
     for candidate in state.evidence.candidates.values_mut() {
         let commit = &candidate.manifest.commit;
         let is_open = open == Some(candidate.mission) && !candidate.is_released();
-        let is_suspect = *commit == order.new || is_open && *commit != order.old;
+        let is_suspect = *commit == order.new || (is_open && *commit != order.old);
         candidate.is_undone |= candidate.manifest.terms.branch == *branch && is_suspect;
     }
 }

@@ -26,13 +26,14 @@ impl Canary {
     pub(crate) fn of(governance: &Governance, old: Option<&Grant>, new: &AutonomyGrantV1) -> Option<Canary> {
         let rule = governance.evidence_rule().filter(|_| new.max_tier >= Tier::A3 && !Bug::CanarySkipped.planted())?;
         let (tier, kept) = old.map_or((Tier::A0, None), |it| (it.grant.max_tier, it.canary_optional));
-        let begins = tier < new.max_tier || tier == new.max_tier && kept.is_some_and(|it| it.has_failed());
+        let is_raised = tier < new.max_tier;
+        let is_renewed_after_error = tier == new.max_tier && kept.is_some_and(|it| it.has_failed());
         let first = Canary {
             actions_left: rule.canary_actions,
             wait_ms: rule.canary_seconds.saturating_mul(1_000),
             ends_at: None,
         };
-        begins.then_some(first).or(kept)
+        if is_raised || is_renewed_after_error { Some(first) } else { kept }
     }
 
     /// Whether it no longer limits its grant.

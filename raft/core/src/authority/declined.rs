@@ -139,7 +139,7 @@ impl Declined {
         let recent = self
             .recent
             .iter()
-            .rfind(|it| it.repository == *repository && it.objects.iter().any(|it| objects.contains(it)));
+            .rfind(|it| it.repository == *repository && it.objects.iter().any(|id| objects.contains(id)));
         let is_set = |(index, mask): (usize, u8)| self.filter.0.get(index).is_some_and(|it| it & mask != 0);
         let is_in_filter = |object| bits(repository, object).into_iter().all(is_set);
         (recent.is_some() || objects.iter().any(is_in_filter))
@@ -170,7 +170,8 @@ impl Declined {
     pub(crate) fn taken_back_by(&self, mut lines: ChangedLinesV1) -> Vec<IntentDigest> {
         lines.files.iter_mut().for_each(|it| std::mem::swap(&mut it.added, &mut it.removed));
         let inverse = LineIndex::of(&lines);
-        let matching = self.recent.iter().filter(|it| it.lines.as_ref().is_some_and(|it| inverse.repeats(it)));
+        let matching =
+            self.recent.iter().filter(|it| it.lines.as_ref().is_some_and(|refused| inverse.repeats(refused)));
         matching.map(|it| it.decliner.intent_digest).collect()
     }
 

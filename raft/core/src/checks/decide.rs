@@ -33,11 +33,14 @@ pub(crate) fn request(state: &Authority, command: &ClientCommand<CheckRequestV1>
     let land = &request.land;
     let caller = &subject.subject_id;
     ensure(subject.scopes.contains(&land.resource.repository), Refusal::Unauthorized)?;
+    // Both ids are SHA-1, or both are SHA-256. A new ref has an empty old id.
     let are_ids = matches!((land.old.0.len(), land.new.0.len()), (0 | 20, 20) | (0 | 32, 32));
     let fits = request.pull_request_optional.iter().all(|it| it.head.0.len() == land.new.0.len());
     ensure(are_ids && fits, Refusal::UnlandableCandidate)?;
     let job = job(governance, request, None)?;
-    state.check_stopped_by(land, caller).map_or(Ok(()), Err)?;
+    if let Some(stop) = state.check_stopped_by(land, caller) {
+        return Err(stop);
+    }
     ensure(state.knows_base(land, request.base_optional.as_ref()), Refusal::StaleHead)?;
 
     let accepted = Accepted::CheckRequested(request.job_id());
@@ -81,7 +84,8 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReceiptV1>) -> Decis
     let added_bytes = scopes * BLOCK_SCOPE_BYTES_MAX + traffic_bytes + notes_bytes;
     ensure(envelope.body.0.len() <= CHECK_RECEIPT_BYTES_MAX + added_bytes, Refusal::LimitExceeded)?;
     let runner = governance.subject_by_key(signed.key()).ok_or(Refusal::Unauthorized)?;
-    let (id, checked) = receipt.job_id().zip(receipt.check_optional.as_ref()).ok_or(Refusal::CandidateMismatch)?;
+    let id = receipt.job_id().ok_or(Refusal::CandidateMismatch)?;
+    let checked = receipt.check_optional.as_ref().ok_or(Refusal::CandidateMismatch)?;
     let job = state.checks.get(&id).ok_or(Refusal::Expired)?;
     if let Some(first) = &job.result {
         ensure(first.receipt == *envelope, Refusal::AlreadySpent)?;
@@ -140,14 +144,15 @@ pub(crate) fn check_landing(
     ensure(waived.is_sorted_by(|a, b| a < b), Refusal::NotCanonical)?;
     let are_required = waived.iter().all(|name| required().any(|it| it.name == *name));
     ensure(are_required, Refusal::StaleScope)?;
-    let is_known = base.is_none() && required().next().is_none() || state.knows_base(land, base);
+    let is_base_irrelevant = base.is_none() && required().next().is_none();
+    let is_known = is_base_irrelevant || state.knows_base(land, base);
     require(is_known || may_be_review, Refusal::StaleHead, Bug::AnyBaseCounts)?;
 
     let mut checked = Checked::default();
-    checked.demand(state, caller, (proposal, land), constitution.checks_of(branch))?;
+    checked.demand(state, caller, proposal, land, constitution.checks_of(branch))?;
     for block in constitution.touched_blocks(branch, &checked.signed) {
         let required = block.checks_of(branch).filter(|_| !Bug::BlockUnchecked.planted());
-        let checks = checked.demand(state, caller, (proposal, land), required)?;
+        let checks = checked.demand(state, caller, proposal, land, required)?;
         let scope = block.scope_in(&checked.signed);
         checked.blocks.push(BlockReceiptV1 { scope, checks });
     }
@@ -160,7 +165,8 @@ impl Checked {
         &mut self,
         state: &Authority,
         caller: &ClientIdentityV1,
-        (proposal, land): (&ProposalV1, &LandPayload),
+        proposal: &ProposalV1,
+        land: &LandPayload,
         checks: impl Iterator<Item = &'a CheckV1>,
     ) -> Result<Vec<(Name, Digest)>, Refusal> {
         let mut receipts = Vec::new();
@@ -169,6 +175,7 @@ impl Checked {
             let passed = job.and_then(|it| state.passed_check(it, &caller.subject_id));
             let passed = passed.filter(|it| proposal.evidence.contains(&it.receipt.evidence_digest()));
             require(passed.is_some(), Refusal::CheckMissing, Bug::LandsUnchecked)?;
+            // Only the planted bug gets here without a result.
             let Some(passed) = passed else { continue };
             if passed.is_redefined && !Bug::RedefinedCheckCounts.planted() {
                 self.redefined.push(check.name.clone());

@@ -68,10 +68,11 @@ impl Authority {
             governance.feature_level < TEAM_LEVEL || self.queue.iter().any(|it| it.request.land.new == request.land.new)
         };
         let is_own_commit = job.queued.as_ref().is_none_or(|(_, it)| it.head == request.land.new && is_wanted());
+        let is_usable_later = || is_own_commit && self.knows_base(&request.land, request.base_optional.as_ref());
         let is_open = job.result.is_none()
             && governance.enrolled(&job.requester).is_some()
-            && (self.is_queued(job) || is_own_commit && self.knows_base(&request.land, request.base_optional.as_ref()));
-        is_open.then(|| governance.requested_check(request))?
+            && (self.is_queued(job) || is_usable_later());
+        if is_open { governance.requested_check(request) } else { None }
     }
 
     /// Whether a job is about the last build of an open landing request.
@@ -101,16 +102,16 @@ impl Authority {
     /// checks.
     pub fn knows_base(&self, land: &LandPayload, base: Option<&BaseV1>) -> bool {
         let is_current = self.head_of(&land.resource).is_none_or(|it| *it == land.old);
-        let Some((base, governance)) = base.zip(self.governance.as_ref()) else {
+        let (Some(base), Some(governance)) = (base, &self.governance) else {
             return is_current;
         };
-        let left = GitRef { repository: land.resource.repository.clone(), reference: base.reference.clone() };
+        let base_branch = GitRef { repository: land.resource.repository.clone(), reference: base.reference.clone() };
         let mut required = governance.constitution.possible_checks_of(&land.resource);
         is_current
             && land.old.0.is_empty()
             && !base.head.0.is_empty()
-            && self.head_of(&left) == Some(&base.head)
-            && required.all(|it| it.covers(&left))
+            && self.head_of(&base_branch) == Some(&base.head)
+            && required.all(|it| it.covers(&base_branch))
     }
 }
 
@@ -124,7 +125,9 @@ pub(crate) fn requested(state: &mut Authority, asked: &CheckJobV1, origin: &Orig
     let own = || state.checks.iter().filter(|(_, it)| it.requester == requester);
     let ended = own().filter(|(_, it)| state.open_check(it).is_none() && !state.is_queued(it));
     let oldest = ended.min_by_key(|(_, it)| it.requested_at).map(|(id, _)| *id);
-    if let Some(oldest) = oldest.filter(|_| own().count() >= CHECKS_KEPT_PER_SUBJECT_MAX) {
+    if let Some(oldest) = oldest
+        && own().count() >= CHECKS_KEPT_PER_SUBJECT_MAX
+    {
         state.checks.remove(&oldest);
     }
     let job = CheckJob {
@@ -151,9 +154,8 @@ fn mission_of(state: &Authority, asked: &CheckJobV1) -> Option<MissionNumber> {
 
 /// Stores a result, and adds its hosts to the privacy receipt of its mission.
 pub(crate) fn reported(state: &mut Authority, runner: &SubjectId, receipt: &GateReceiptV1, envelope: &Envelope) {
-    let Some((id, job)) = receipt.job_id().and_then(|id| Some((id, state.checks.get(&id)?.clone()))) else {
-        return;
-    };
+    let Some(id) = receipt.job_id() else { return };
+    let Some(job) = state.checks.get(&id).cloned() else { return };
     if let Some(traffic) = receipt.check_optional.as_ref().and_then(|it| it.traffic_optional.as_ref())
         && let Some(mission) = state.missions.as_mut().and_then(|it| it.live.get_mut(&job.mission?))
     {

@@ -13,7 +13,7 @@ use redlatch_types::event::{Accepted, Event, Ground};
 use redlatch_types::limits::{ADMISSION_LEVEL, KEY_ROTATION_WAIT_MS};
 use redlatch_types::records::{
     ActionPayload, AuthorityVariant, AutonomyActivationReceiptV1, AutonomyEpochV1, AutonomyGrantV1, ClientIdentityV1,
-    CommitMarkerV1, ConstitutionV1, GrantPayload, HumanKeyV1, KeyPayload, RedScope, ResetPayload, RestoredGrant,
+    CommitMarkerV1, ConstitutionV1, GrantPayload, HumanKeyV1, KeyPayload, Mode, RedScope, ResetPayload, RestoredGrant,
     SafetyState, SovereignActionIntentV1, SubjectPayload, Tier, grants_digest,
 };
 use redlatch_types::{Canonical, Digest, GrantId, IntentDigest, KeyEpoch, Refusal, TransactionId};
@@ -119,7 +119,7 @@ fn activation_events(
         governance.epoch.active_mode
     };
     let grants = grants_digest(next.grants.values().map(|stored| &stored.grant));
-    let receipt = receipt(state, governance, next, live, transaction, (mode, grants));
+    let receipt = receipt(state, governance, next, live, transaction, mode, grants);
     let epoch = AutonomyEpochV1 {
         autonomy_epoch: receipt.activated_autonomy_epoch,
         active_mode: mode,
@@ -163,7 +163,8 @@ fn receipt(
     after: &Governance,
     live: &Intent,
     transaction: &Transaction,
-    (mode, grants): (redlatch_types::records::Mode, Digest),
+    mode: Mode,
+    grants: Digest,
 ) -> AutonomyActivationReceiptV1 {
     let intent = &live.intent;
     let (gates, rollback) = if let ActionPayload::ModeActivate(mode) = &intent.payload {

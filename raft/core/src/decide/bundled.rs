@@ -145,7 +145,8 @@ pub(super) fn check_renewal(
         && stored.committed.checked_add(renewal.budget).is_some()
         && renewal.daily_budget_optional != Some(0)
         && renewal.expires_at > state.clock.state_time
-        && ![renewal.dataset_digest, renewal.rollback_digest].contains(&Digest::ZERO);
+        && renewal.dataset_digest != Digest::ZERO
+        && renewal.rollback_digest != Digest::ZERO;
     ensure(is_valid, Refusal::KernelFloor)
 }
 
@@ -158,12 +159,14 @@ pub(super) fn check_restoration(
     let grants = &restoration.grants;
     for it in grants {
         let grant = &grant_of_another(governance, proposer, &it.grant_id, &it.subject_id)?.grant;
-        let was_as_high = grant.max_tier < it.tier && Some(it.tier) <= grant.restorable_tier_optional;
+        let was_as_high =
+            grant.max_tier < it.tier && grant.restorable_tier_optional.is_some_and(|highest| it.tier <= highest);
         require(was_as_high, Refusal::KernelFloor, Bug::RestoredTooHigh)?;
     }
     let is_valid = !grants.is_empty()
         && grants.windows(2).all(|it| it[0].grant_id < it[1].grant_id)
-        && ![restoration.dataset_digest, restoration.rollback_digest].contains(&Digest::ZERO);
+        && restoration.dataset_digest != Digest::ZERO
+        && restoration.rollback_digest != Digest::ZERO;
     ensure(is_valid, Refusal::KernelFloor)
 }
 

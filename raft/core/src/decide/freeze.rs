@@ -169,7 +169,7 @@ fn applicable_grant<'a>(
     let Some(id) = &proposal.applicable_grant_id else {
         let human =
             classified.variant == AuthorityVariant::Human && proposal.delegation_grant_digest_optional.is_none();
-        return human.then_some(None).ok_or(Refusal::Unauthorized);
+        return if human { Ok(None) } else { Err(Refusal::Unauthorized) };
     };
     let grant = &governance.grants.get(id).ok_or(Refusal::Unauthorized)?.grant;
     // A subject that uses another subject's grant must be named in the grant, and the
@@ -178,9 +178,8 @@ fn applicable_grant<'a>(
         None => grant.subject_id == caller.subject_id,
         Some(digest) => *digest == id.0 && grant.delegate_subject_ids.contains(&caller.subject_id),
     };
-    (may_use_grant && covers(governance, grant, &proposal.payload, classified))
-        .then_some(Some(grant))
-        .ok_or(Refusal::Unauthorized)
+    ensure(may_use_grant && covers(governance, grant, &proposal.payload, classified), Refusal::Unauthorized)?;
+    Ok(Some(grant))
 }
 
 /// Checks the roles. The executor of an external effect is an enrolled gate of the realm, and not
@@ -211,9 +210,9 @@ fn check_roles(governance: &Governance, caller: &ClientIdentityV1, proposal: &Pr
         return Err(Refusal::SelfAuthorization);
     }
     let executor = governance.enrolled(name).ok_or(Refusal::Unauthorized)?;
-    let realm = proposal.payload.resource();
-    let is_gate_of_realm =
-        executor.actor_kind == ActorKind::Gate && executor.scopes.iter().any(|scope| scope.as_str() == realm.realm());
+    let resource = proposal.payload.resource();
+    let is_gate_of_realm = executor.actor_kind == ActorKind::Gate
+        && executor.scopes.iter().any(|scope| scope.as_str() == resource.realm());
     ensure(is_gate_of_realm, Refusal::Unauthorized)
 }
 

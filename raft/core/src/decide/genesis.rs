@@ -32,7 +32,9 @@ pub(super) fn bootstrap(state: &Authority, genesis: &Signed<GenesisV1>) -> Decis
     if !signed_by_its_root {
         return Err(Refusal::Unauthorized);
     }
-    check(record).ok_or(Refusal::BadGenesis)?;
+    if !is_sound(record) {
+        return Err(Refusal::BadGenesis);
+    }
     let event = Event::Bootstrapped(Box::new(record.clone()), genesis.envelope().clone());
     let mut after_genesis = state.clone();
     evolve(&mut after_genesis, &event);
@@ -41,9 +43,9 @@ pub(super) fn bootstrap(state: &Authority, genesis: &Signed<GenesisV1>) -> Decis
     Ok((vec![event], Accepted::Bootstrapped))
 }
 
-/// `None` if the genesis contradicts itself or the kernel's floors. The numbers of subjects, grants
+/// Whether the genesis is consistent and keeps the kernel's floors. The numbers of subjects, grants
 /// and keys are not checked: a command is too small to hold more of them than the state allows.
-fn check(genesis: &GenesisV1) -> Option<()> {
+fn is_sound(genesis: &GenesisV1) -> bool {
     let rules = [
         terms::floors_hold(&genesis.kernel, genesis.kind),
         terms::pins_match(&genesis.kernel, &genesis.roster),
@@ -59,7 +61,7 @@ fn check(genesis: &GenesisV1) -> Option<()> {
         constitution_is_sound(genesis),
         activations_chain(genesis),
     ];
-    rules.into_iter().all(|holds| holds).then_some(())
+    rules.into_iter().all(|holds| holds)
 }
 
 fn roster_is_sound(roster: &RosterV1) -> bool {
@@ -143,7 +145,7 @@ fn constitution_is_sound(genesis: &GenesisV1) -> bool {
 /// genesis may have a second activation, and grants. In production, autonomy always starts with a
 /// decision.
 fn activations_chain(genesis: &GenesisV1) -> bool {
-    let expected = match genesis.kind {
+    let activations_max = match genesis.kind {
         OrganismKind::Production => 1,
         OrganismKind::Development => 2,
     };
@@ -173,7 +175,7 @@ fn activations_chain(genesis: &GenesisV1) -> bool {
     let first_is_human = genesis.activations.first().is_some_and(|r| r.activated_mode == Mode::HumanGated);
     let last_names_grants =
         genesis.activations.last().is_some_and(|r| r.grants_digest == grants_digest(genesis.grants.iter()));
-    grants_allowed && first_is_human && last_names_grants && genesis.activations.len() <= expected
+    grants_allowed && first_is_human && last_names_grants && genesis.activations.len() <= activations_max
 }
 
 /// Activates a key of the quorum. All four verifiers of the roster must confirm the same

@@ -133,7 +133,7 @@ fn is_of_check_level(command: &Command) -> bool {
     }
     matches!(command, Command::Mission(it) if matches!(it.payload.act, MissionActV1::GiveUp(_)))
         || matches!(command, Command::AuthorizePolicy(it)
-            if it.receipts.iter().any(|it| it.record().check_optional.is_some()))
+            if it.receipts.iter().any(|receipt| receipt.record().check_optional.is_some()))
 }
 
 /// Whether a command of an earlier kind has the terms of a check, the contents of a landing, approvals of changes, or a
@@ -148,7 +148,7 @@ fn is_of_scope_level(command: &Command) -> bool {
         || matches!(payload, ActionPayload::ConstitutionAmend(it) if has_queue_rules(&it.constitution))
         || matches!(payload, ActionPayload::ConstitutionAmend(it) if it.constitution.all_checks().any(has_check_terms))
         || matches!(payload, ActionPayload::BlockChange(it)
-            if matches!(&**it, BlockPayload::Ratify(it) if it.checks.iter().any(has_check_terms)))
+            if matches!(&**it, BlockPayload::Ratify(block) if block.checks.iter().any(has_check_terms)))
 }
 
 /// Whether a command is about a runner's build, or has a rule or a review with a field of [`RELEASE_BUILD_LEVEL`].
@@ -197,15 +197,16 @@ fn has_queue_rules(constitution: &ConstitutionV1) -> bool {
 
 /// Whether a receipt in the command says what has become of the old tests, or names hosts or a metric.
 fn has_later_result(command: &Command) -> bool {
-    let has = |it: &GateReceiptV1| {
-        it.check_optional.iter().any(|it| it.old_tests_optional.is_some() || it.traffic_optional.is_some())
-            || it.verdict_and_findings.metric_optional.is_some()
+    let is_later = |receipt: &GateReceiptV1| {
+        receipt.check_optional.iter().any(|it| it.old_tests_optional.is_some() || it.traffic_optional.is_some())
+            || receipt.verdict_and_findings.metric_optional.is_some()
     };
-    matches!(command, Command::ReportCheck(it) if has(it.record()))
-        || matches!(command, Command::AuthorizePolicy(it) if it.receipts.iter().any(|it| has(it.record())))
-        || matches!(command, Command::Evidence(it) if matches!(&it.payload, EvidenceActV1::Gate(_, it) if has(it)))
-        || matches!(command, Command::VerifyMission(it)
-            if matches!(&it.statement, RunnerStatement::Receipt(it) if has(it.record())))
+    matches!(command, Command::ReportCheck(receipt) if is_later(receipt.record()))
+        || matches!(command, Command::AuthorizePolicy(policy) if policy.receipts.iter().any(|it| is_later(it.record())))
+        || matches!(command, Command::Evidence(act)
+            if matches!(&act.payload, EvidenceActV1::Gate(_, receipt) if is_later(receipt)))
+        || matches!(command, Command::VerifyMission(reading)
+            if matches!(&reading.statement, RunnerStatement::Receipt(receipt) if is_later(receipt.record())))
 }
 
 fn has_check_terms(check: &CheckV1) -> bool {
@@ -218,7 +219,7 @@ fn is_of_brain_level(command: &Command) -> bool {
         let payload = &it.payload.payload;
         if matches!(payload, ActionPayload::ConstitutionAmend(it) if !it.constitution.served_paths.is_empty())
             || matches!(payload, ActionPayload::SubjectChange(it)
-                if matches!(&**it, SubjectPayload::Enrol(it) | SubjectPayload::Rotate(it) if is_brain(it)))
+                if matches!(&**it, SubjectPayload::Enrol(new) | SubjectPayload::Rotate(new) if is_brain(new)))
         {
             return true;
         }

@@ -342,17 +342,17 @@ fn live_key<'a>(governance: &'a Governance, id: &HumanKeyId) -> Result<&'a Human
 /// Whether a key may be enrolled: it is new, well formed, of an allowed kind, and belongs to an
 /// enrolled person. There is room for it.
 pub(super) fn key_can_be_enrolled(governance: &Governance, key: &HumanKeyV1) -> bool {
-    let person = governance
+    let is_of_person = governance
         .enrolled(&key.subject_id)
         .filter(|subject| can_hold_keys(subject, governance.feature_level))
         .is_some_and(|subject| subject.actor_kind == ActorKind::Human || Bug::AgentHoldsKeys.planted());
-    let new = governance
+    let is_new = governance
         .human_keys
         .values()
         .all(|stored| stored.key.credential_id != key.credential_id && stored.key.public_key != key.public_key);
     governance.human_keys.len() < HUMAN_KEYS_MAX
-        && person
-        && new
+        && is_of_person
+        && is_new
         && key.revoked_at_optional.is_none()
         && key.rotated_at_optional.is_none()
         && key_is_well_formed(key, governance.feature_level)

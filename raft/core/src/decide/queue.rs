@@ -49,7 +49,7 @@ pub(super) fn act(state: &Authority, command: &ClientCommand<QueueActV1>) -> Dec
         QueueActV1::Forge(id, seen) => call.note_forge(id, seen),
         QueueActV1::Retry(id, intent) => call.retry(id, *intent),
         QueueActV1::TooLarge(id, intent, limit) => call.ask_persons(id, *intent, limit),
-        QueueActV1::End(id, cause, refusal, remarks) => call.end(id, (*cause, *refusal), remarks),
+        QueueActV1::End(id, cause, refusal, remarks) => call.end(id, *cause, *refusal, remarks),
     }
 }
 
@@ -58,11 +58,11 @@ pub(super) fn ended_with(
     state: &Authority,
     intent: IntentDigest,
     cause: RequestEnd,
-    remark: (&SubjectId, &Text),
+    (author, remark): (&SubjectId, &Text),
 ) -> Option<Event> {
-    let entry = state.queue.iter().find(|it| it.intents().any(|it| it == intent))?;
+    let entry = state.queue.iter().find(|entry| entry.intents().any(|it| it == intent))?;
     let mut end = queue::end(entry, cause, None);
-    end.remarks.push((remark.0.clone(), remark.1.clone()));
+    end.remarks.push((author.clone(), remark.clone()));
     let mut event = queue::ended(state, entry, end);
     event.ended_intents.retain(|it| *it != intent);
     Some(Event::Queue(Box::new(event), None))
@@ -168,7 +168,9 @@ impl<'a> Call<'a> {
         };
         let land = &entry.request.land;
         ensure(onto.is_none_or(|it| it == build.onto), Refusal::StaleHead)?;
-        ensure([0, land.new.0.len()].contains(&build.onto.0.len()), Refusal::UnlandableCandidate)?;
+        // A new ref has an empty base.
+        let is_base_well_formed = build.onto.0.is_empty() || build.onto.0.len() == land.new.0.len();
+        ensure(is_base_well_formed, Refusal::UnlandableCandidate)?;
         if let BuildResult::Commit(commit, contents, _) = &build.result {
             let is_requested = if entry.request.method != LandingMethod::Exact {
                 !build.onto.0.is_empty() && commit.0.len() == land.new.0.len()
@@ -223,13 +225,16 @@ impl<'a> Call<'a> {
                 return self.record(queue::ended(state, entry, queue::end(entry, RequestEnd::Refused, Some(it))));
             }
         };
-        let review = intent.approved_review().map(|it| it.intent_digest);
-        match review
-            .filter(|it| state.intents.get(it).is_none_or(|it| queue::warns_of_more(state, &intent, &it.intent)))
-        {
-            Some(review) => self.record(queue::dropped(state, entry, review)),
-            None => freeze::record(state, intent, self.origin),
+        if let Some(review) = intent.approved_review().map(|it| it.intent_digest) {
+            let needs_new_review = state
+                .intents
+                .get(&review)
+                .is_none_or(|reviewed| queue::warns_of_more(state, &intent, &reviewed.intent));
+            if needs_new_review {
+                return self.record(queue::dropped(state, entry, review));
+            }
         }
+        freeze::record(state, intent, self.origin)
     }
 
     fn retry(self, id: &Digest, intent: IntentDigest) -> Decision {
@@ -254,26 +259,29 @@ impl<'a> Call<'a> {
         Ok(queue::dropped(state, entry, intent))
     }
 
-    fn end(self, id: &Digest, (cause, refusal): (RequestEnd, Option<Refusal>), remarks: &[Text]) -> Decision {
+    fn end(self, id: &Digest, cause: RequestEnd, refusal: Option<Refusal>, remarks: &[Text]) -> Decision {
         let state = self.state;
         let caller = self.caller;
         let entry = state.request(id).ok_or(Refusal::UnknownIntent)?;
         let is_person = self.is_person();
+        let is_withdrawal = cause == RequestEnd::Withdrawn;
         // A relay passes on that a pull request has withdrawn its landing.
-        let is_gate = caller.subject_id == entry.request.executor_subject_id
-            && (cause == RequestEnd::Refused || cause == RequestEnd::Withdrawn && entry.pull_request().is_some());
-        let may_end = is_gate
-            || cause == RequestEnd::Withdrawn && caller.subject_id == entry.agent
-            || cause == RequestEnd::Withdrawn && is_person && state.feature_level() >= TEAM_LEVEL
-            || [RequestEnd::Removed, RequestEnd::SentBack].contains(&cause) && is_person;
-        ensure(may_end && (is_gate || refusal.is_none()), Refusal::Unauthorized)?;
+        let gate_may_end = cause == RequestEnd::Refused || (is_withdrawal && entry.pull_request().is_some());
+        let person_may_end = matches!(cause, RequestEnd::Removed | RequestEnd::SentBack)
+            || (is_withdrawal && state.feature_level() >= TEAM_LEVEL);
+        let ends_as_gate = gate_may_end && caller.subject_id == entry.request.executor_subject_id;
+        let ends_as_agent = is_withdrawal && caller.subject_id == entry.agent;
+        let ends_as_person = person_may_end && is_person;
+        ensure(ends_as_gate || ends_as_agent || ends_as_person, Refusal::Unauthorized)?;
+        // Only the gate can name a refusal.
+        ensure(ends_as_gate || refusal.is_none(), Refusal::Unauthorized)?;
         ensure((1..=REQUEST_REMARKS_MAX).contains(&remarks.len()), Refusal::LimitExceeded)?;
         // The journal remembers declined work by its intent.
         let has_intent = entry.intents().next().is_some_and(|it| state.intents.contains_key(&it));
         ensure(cause != RequestEnd::SentBack || has_intent, Refusal::TooEarly)?;
         // After COMMIT only the gate can say that it will not move the ref.
         let is_unclaimed = matches!(entry.intent.and_then(|it| state.effect_of(it)), Some((EffectStage::Unclaimed, _)));
-        ensure(!state.is_committed(entry) || is_gate && is_unclaimed, Refusal::WrongState)?;
+        ensure(!state.is_committed(entry) || (ends_as_gate && is_unclaimed), Refusal::WrongState)?;
         let mut end = queue::end(entry, cause, refusal);
         let author = if is_person { caller.person() } else { &caller.subject_id };
         end.remarks.extend(remarks.iter().map(|it| (author.clone(), it.clone())));
@@ -285,8 +293,10 @@ fn check_form(request: &LandingRequestV1) -> Result<(), Refusal> {
     let land = &request.land;
     let length = request.land.new.0.len();
     let is_exact = request.method == LandingMethod::Exact;
-    let are_ids = [20, 32].contains(&length)
-        && (land.old.0.len() == length || is_exact && land.old.0.is_empty())
+    let creates_ref = is_exact && land.old.0.is_empty();
+    // All ids are SHA-1, or all are SHA-256.
+    let are_ids = matches!(length, 20 | 32)
+        && (land.old.0.len() == length || creates_ref)
         && request.base_optional.iter().all(|it| it.head.0.len() == length)
         && request.pull_request_optional.iter().all(|it| it.head.0.len() == length);
     ensure(are_ids && land.old != land.new, Refusal::UnlandableCandidate)?;

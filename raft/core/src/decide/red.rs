@@ -97,8 +97,8 @@ fn latch_one(
     }
 }
 
-fn with_number(latch_event: (Event, LatchNumber)) -> (Option<Event>, Option<LatchNumber>) {
-    (Some(latch_event.0), Some(latch_event.1))
+fn with_number((event, number): (Event, LatchNumber)) -> (Option<Event>, Option<LatchNumber>) {
+    (Some(event), Some(number))
 }
 
 /// Where an entry belongs in the sentinel's chain.
@@ -127,6 +127,7 @@ fn chain_position(state: &Authority, entry: &SentinelRedOutboxV1) -> ChainPositi
     let outbox = &state.outbox;
     let number = entry.outbox_epoch;
     let early = outbox.early.get(&number);
+    // `next` saturates, so the highest number would otherwise follow itself.
     if number == outbox.number.next() && number != outbox.number {
         let follows = entry.previous_outbox_root_digest == outbox.root.unwrap_or(Digest::ZERO);
         return match early {

@@ -22,13 +22,20 @@ pub(super) fn after(governance: &Governance, change: &RosterPayload) -> Option<R
                 && roster.nodes.len() < NODES_MAX
                 && node_is_new(governance, node)
                 && node.joining_optional.is_none_or(|it| can_complete(roster, it));
-            next.nodes.push(can_join.then(|| node.clone())?);
+            if !can_join {
+                return None;
+            }
+            next.nodes.push(node.clone());
             next.nodes.sort_by_key(|n| n.node_id);
         }
         RosterPayload::Promote(id) => {
             let node = next.nodes.iter_mut().find(|n| n.node_id == *id)?;
             let can_be_promoted = node.seat == Seat::Learner && roster.voters().count() < VOTERS_MAX;
-            node.seat = can_be_promoted.then_some(Seat::Voter)?;
+            if !can_be_promoted {
+                return None;
+            }
+            node.seat = Seat::Voter;
+            // The join is complete, unless the node must still replace another one.
             node.joining_optional.take_if(|it| it.replaces_optional.is_none());
         }
         RosterPayload::Remove(id) => {
@@ -41,7 +48,10 @@ pub(super) fn after(governance: &Governance, change: &RosterPayload) -> Option<R
             next.nodes.iter_mut().for_each(|node| forget_replaced(node, *id));
         }
         RosterPayload::Builds(builds) => {
-            next.builds = (builds.is_valid() && *builds != roster.builds).then(|| builds.clone())?;
+            if !builds.is_valid() || *builds == roster.builds {
+                return None;
+            }
+            next.builds = builds.clone();
         }
         RosterPayload::Readmit(id, admission) => {
             let node = next.nodes.iter_mut().find(|n| n.node_id == *id)?;

@@ -114,11 +114,12 @@ fn overtakes(state: &Authority, intent: &SovereignActionIntentV1, holder: &Trans
     let governance =
         state.governance.as_ref().filter(|it| it.evidence_rule().is_some() && !intent.action.is_external());
     let held = state.transactions.get(holder).and_then(|it| state.intents.get(&it.transaction.binding.intent_digest));
-    governance.zip(held).is_some_and(|(governance, held)| {
-        let is_urgent = governance.is_lowered_by(&intent.payload)
-            && (held.intent.measured_optional.is_some() || held.intent.payload.activates_at() > state.clock.state_time);
-        is_urgent && !Bug::LoweringWaits.planted() || evidence_rules::check_intent(state, &held.intent).is_err()
-    })
+    let (Some(governance), Some(held)) = (governance, held) else {
+        return false;
+    };
+    let is_urgent = governance.is_lowered_by(&intent.payload)
+        && (held.intent.measured_optional.is_some() || held.intent.payload.activates_at() > state.clock.state_time);
+    (is_urgent && !Bug::LoweringWaits.planted()) || evidence_rules::check_intent(state, &held.intent).is_err()
 }
 
 /// Whether a transaction still holds its resource and its share of the budget.

@@ -54,6 +54,13 @@ struct Action {
     verdicts: BTreeMap<SubjectId, Option<ReviewVerdict>>,
 }
 
+impl Action {
+    /// Records an error, unless the action has an earlier one.
+    fn record_error(&mut self, position: u64) {
+        self.error.get_or_insert(position);
+    }
+}
+
 /// The numbers of one subject for one action on one set of resources.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Standing {
@@ -157,8 +164,8 @@ impl Cases {
         let position = before.log.frontier.size();
         if let Event::ConstitutionAmended(next) = event {
             for role in CaseRole::ALL {
-                let [old, new] =
-                    [state.evidence_rule(), next.evidence_optional.as_deref()].map(|it| Some(it?.spec(*role)));
+                let old = state.evidence_rule().map(|rule| rule.spec(*role));
+                let new = next.evidence_optional.as_deref().map(|rule| rule.spec(*role));
                 if old != new && !Bug::SpecFollowsCases.planted() {
                     self.ratified.insert(*role, position);
                 }
@@ -172,13 +179,15 @@ impl Cases {
         }
     }
 
+    /// Records the decision, effect or error of an action. `None` is only an early return, and no error.
     fn follow_action(&mut self, state: &Authority, position: u64, event: &Event) -> Option<()> {
         match event {
             // One decline counts until persons approve, so an agent cannot hide it by a withdrawal.
-            Event::DeclineRecorded(intent, ..) => {
-                _ = self.decided(state, position, intent)?.error.get_or_insert(position)
+            Event::DeclineRecorded(intent, ..) => self.decided(state, position, intent)?.record_error(position),
+            Event::Queue(it, _) => {
+                let (intent, _) = it.sent_back()?;
+                self.decided(state, position, &intent)?.record_error(position);
             }
-            Event::Queue(it, _) => _ = self.decided(state, position, &it.sent_back()?.0)?.error.get_or_insert(position),
             Event::Authorized(it) => {
                 let action = self.decided(state, position, &it.decision.binding.intent_digest)?;
                 action.is_approved = true;
@@ -190,7 +199,7 @@ impl Cases {
                 let intent = &state.transactions.get(id)?.transaction.binding.intent_digest;
                 self.action(intent)?.done_at = Some(state.clock.state_time);
             }
-            Event::RollbackOrdered(order) => _ = self.action(&order.intent_digest)?.error.get_or_insert(position),
+            Event::RollbackOrdered(order) => self.action(&order.intent_digest)?.record_error(position),
             Event::Mission(event) => {
                 if let MissionBasis::Command(origin) = &event.basis
                     && let MissionActV1::Run(_, act) = MissionCommandV1::from_canonical(&origin.payload.0).ok()?.act
@@ -213,6 +222,7 @@ impl Cases {
         Some(())
     }
 
+    /// Records what a client has signed about evidence. `None` is only an early return, and no error.
     fn follow_act(&mut self, before: &State, act: &EvidenceActV1, origin: &Origination) -> Option<()> {
         let state = &before.authority;
         let position = before.log.frontier.size();
@@ -239,7 +249,7 @@ impl Cases {
                 }
             }
             EvidenceActV1::MarkWrong(intent, agent, _) => {
-                _ = self.action(intent).filter(|it| it.agent == *agent)?.error.get_or_insert(position)
+                self.action(intent).filter(|it| it.agent == *agent)?.record_error(position)
             }
             EvidenceActV1::Seal(intent, _) => {
                 let commit = state.intents.get(intent)?.intent.payload.land()?.new.clone();
@@ -276,8 +286,10 @@ impl Cases {
             self.by_intent.insert(*digest, *self.by_intent.get(&review)?);
             return self.action(digest);
         }
-        let requested = intent.payload.land().zip(intent.request_optional.as_ref());
-        let head = requested.map(|(land, it)| candidate_digest(&land.resource.repository, &it.head));
+        let head = match (intent.payload.land(), &intent.request_optional) {
+            (Some(land), Some(request)) => Some(candidate_digest(&land.resource.repository, &request.head)),
+            _ => None,
+        };
         let mut blocks = intent
             .blocks
             .iter()
@@ -315,6 +327,7 @@ impl Cases {
         self.answers.get(cohort).filter(|it| it.request_id == request)
     }
 
+    /// The position from which cases count: the ratification of the spec, or a later demotion of the agent.
     fn first_leaf(&self, cohort: &CohortV1) -> u64 {
         let demoted = self.demoted.get(&cohort.subject_id).filter(|_| cohort.role == CaseRole::Agent);
         self.ratified.get(&cohort.role).max(demoted).copied().unwrap_or(0)
@@ -338,7 +351,7 @@ impl Cases {
             CaseRole::Agent => self.demoted.get(&cohort.subject_id).copied().unwrap_or(0),
             CaseRole::Reviewer => first_leaf,
         };
-        let is_error = |it: &Action| it.error >= Some(first_leaf) && it.position >= oldest;
+        let is_error = |it: &Action| it.error.is_some_and(|at| at >= first_leaf) && it.position >= oldest;
         let mut distinct: BTreeMap<Digest, &Action> = BTreeMap::new();
         for it in &self.actions {
             let is_covered =
@@ -368,7 +381,7 @@ impl Cases {
 
     /// The numbers of every grant, agent and reviewer, by subject. Empty without an evidence rule.
     pub fn standings(&self, state: &Authority) -> Vec<Standing> {
-        let Some((governance, rule)) = state.governance.as_ref().zip(state.evidence_rule()) else {
+        let (Some(governance), Some(rule)) = (&state.governance, state.evidence_rule()) else {
             return Vec::new();
         };
         let grants = || governance.grants.values();
@@ -427,8 +440,11 @@ fn count(mut actions: Vec<&Action>, first_leaf: u64, cohort: &CohortV1, spec: &M
             // A verdict that stays sealed counts only against its reviewer.
             None => (is_error && !Bug::UnopenedSealFlatters.planted()).then_some(true),
         };
-        match is_approval.filter(|_| is_error || has_stood) {
-            _ if !it.is_by_persons || it.position < first_leaf => {}
+        if !it.is_by_persons || it.position < first_leaf {
+            continue;
+        }
+        let is_settled = is_error || has_stood;
+        match is_approval.filter(|_| is_settled) {
             None => counts.pending += 1,
             Some(is_approval) => {
                 counts.cases += 1;

@@ -78,7 +78,10 @@ impl Authority {
         let (job, kind, listed) = if let Missing::GateNotRun(gate) = missing {
             (EvidenceJob::Gate(mission, gate), ActorKind::Runner, &terms.runners)
         } else if missing == Missing::ReviewNotRun {
-            self.mission(mission).filter(|it| it.has_tries(&subject.subject_id) && !it.waits_for_founder())?;
+            let live = self.mission(mission)?;
+            if !live.has_tries(&subject.subject_id) || live.waits_for_founder() {
+                return None;
+            }
             (EvidenceJob::Review(mission), ActorKind::Agent, &terms.reviewers)
         } else {
             return None;

@@ -36,6 +36,7 @@ pub(super) fn check_order(state: &Authority, agent: &ClientIdentityV1, order: &B
     ensure(may_release, Refusal::Unauthorized)?;
     ensure(order.validate().is_ok() && terms.build_optional.is_some(), Refusal::Incomplete)?;
     ensure(governance.evidence_rule().is_some(), Refusal::NotMeasured)?;
+    // The agent is both authors: it will propose the mission, and work on it.
     check_release_terms(governance, terms, [name, name])?;
     let runners = terms.runners.iter().filter_map(|it| governance.enrolled(it)).filter(|it| is_listed(it, terms));
     let persons = BTreeSet::from_iter(runners.map(|it| it.person()).filter(|it| *it != agent.person()));
@@ -76,7 +77,10 @@ pub(super) fn check_answer(
     let build = state.evidence.builds.get(order).ok_or(Refusal::Expired)?;
     check_builder(state, runner, build)?;
     ensure(built.is_none_or(|it| it.validate().is_ok()), Refusal::Incomplete)?;
-    ensure(build.manifest.as_ref().zip(built).is_none_or(|(first, own)| first == own), Refusal::CandidateMismatch)
+    if let (Some(first), Some(own)) = (&build.manifest, built) {
+        ensure(first == own, Refusal::CandidateMismatch)?;
+    }
+    Ok(())
 }
 
 /// The complete build of exactly this manifest.
@@ -86,6 +90,7 @@ pub(super) fn build_of<'a>(state: &'a Authority, manifest: &ManifestV1) -> Optio
 
 /// Refuses the mission of a candidate that runners must build, unless they have built it for these authors.
 pub(crate) fn check_built(state: &Authority, manifest: &ManifestV1, authors: [&SubjectId; 2]) -> Result<(), Refusal> {
-    let is_built = || build_of(state, manifest).is_some_and(|it| authors == [&it.agent; 2]);
+    let is_built =
+        || build_of(state, manifest).is_some_and(|build| authors.into_iter().all(|author| *author == build.agent));
     ensure(manifest.terms.build_optional.is_none() || is_built(), Refusal::NotProven)
 }

@@ -38,7 +38,7 @@ pub(crate) fn with_rule(governance: &Governance, rule: Option<&EvidenceRuleV1>) 
 
 fn check_parties(governance: &Governance, runners: &[SubjectId], reviewers: &[SubjectId]) -> Result<(), Refusal> {
     let are = |names: &[SubjectId], kind| {
-        names.iter().all(|it| governance.enrolled(it).is_some_and(|it| it.actor_kind == kind))
+        names.iter().all(|name| governance.enrolled(name).is_some_and(|it| it.actor_kind == kind))
     };
     ensure(are(runners, ActorKind::Runner) && are(reviewers, ActorKind::Agent), Refusal::Unauthorized)
 }
@@ -122,9 +122,10 @@ fn check_not_stopped(state: &Authority, signer: &ClientIdentityV1) -> Result<(),
 fn check_request(state: &Authority, caller: &ClientIdentityV1, cohort: &CohortV1) -> Result<(), Refusal> {
     rule(state)?;
     let release = state.open_candidate().and_then(|it| state.mission(it.mission));
-    let may_ask = caller.scopes.iter().any(|it| it.as_str() == ORGANISM_REALM)
-        || cohort.role == CaseRole::Reviewer && release.is_some_and(|it| it.agent == caller.subject_id);
-    ensure(may_ask, Refusal::Unauthorized)?;
+    let governs = caller.scopes.iter().any(|it| it.as_str() == ORGANISM_REALM);
+    let is_for_own_release =
+        cohort.role == CaseRole::Reviewer && release.is_some_and(|it| it.agent == caller.subject_id);
+    ensure(governs || is_for_own_release, Refusal::Unauthorized)?;
     let governance = governance(state)?;
     let is_known = match cohort.role {
         CaseRole::Agent => governance.grants.values().any(|it| CohortV1::of_grant(&it.grant) == *cohort),
@@ -201,7 +202,8 @@ pub(crate) fn check_sealer(
     let seals = &state.evidence.seals;
     ensure(!seals.contains_key(&(name.clone(), *digest)), Refusal::AlreadySpent)?;
     ensure(seals.keys().filter(|(it, _)| it == name).count() < SEALS_PER_REVIEWER_MAX, Refusal::LimitExceeded)?;
-    [name, &intent.caller_subject_id].into_iter().find_map(|it| state.check_stopped_by(land, it)).map_or(Ok(()), Err)
+    let stop = state.check_stopped_by(land, name).or_else(|| state.check_stopped_by(land, &intent.caller_subject_id));
+    stop.map_or(Ok(()), Err)
 }
 
 /// Checks that a runner or reviewer is independent of the release's authors.

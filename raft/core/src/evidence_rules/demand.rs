@@ -105,7 +105,8 @@ type Demand = (Vec<CohortV1>, Missing);
 
 fn demand_of(grant: &AutonomyGrantV1) -> Demand {
     let is_own = grant.delegate_subject_ids.is_empty() || Bug::DelegatesUnmeasured.planted();
-    (Vec::from_iter(is_own.then(|| CohortV1::of_grant(grant))), Missing::Delegates(grant.subject_id.clone()))
+    let cohorts = if is_own { vec![CohortV1::of_grant(grant)] } else { Vec::new() };
+    (cohorts, Missing::Delegates(grant.subject_id.clone()))
 }
 
 impl Governance {
@@ -147,7 +148,7 @@ impl Governance {
                 && it.max_tier >= Tier::A2
                 && now < it.expires_at
                 && it.action_classes.contains(&ActionClass::Land)
-                && it.resource_environment_scope.iter().any(|it| resource.covered_by(it))
+                && it.resource_environment_scope.iter().any(|scope| resource.covered_by(scope))
         };
         self.evidence_rule().is_none()
             || mode == Mode::HumanGated
@@ -166,7 +167,9 @@ impl Governance {
                 vec![demand_of(&it.grant)]
             }
             GrantPayload::Renew(it) => Vec::from_iter(kept(&it.grant_id, None)),
-            GrantPayload::Restore(it) => it.grants.iter().filter_map(|it| kept(&it.grant_id, Some(it.tier))).collect(),
+            GrantPayload::Restore(restoration) => {
+                restoration.grants.iter().filter_map(|it| kept(&it.grant_id, Some(it.tier))).collect()
+            }
             GrantPayload::Promote(_) | GrantPayload::Demote(..) | GrantPayload::Revoke(_) => Vec::new(),
         }
     }
@@ -204,7 +207,7 @@ impl Authority {
             let mut cohorts = governance.reviewer_cohorts();
             cohorts.retain(|it| {
                 candidate.reviews.contains_key(&it.subject_id)
-                    && it.resources.iter().all(|it| it.repository == *repository)
+                    && it.resources.iter().all(|scope| scope.repository == *repository)
             });
             vec![(cohorts, Missing::Reviewer)]
         } else {
@@ -227,8 +230,9 @@ impl Authority {
         let agreed = measuring
             .and_then(|it| it.agreed.as_ref())
             .filter(|it| self.clock.state_time < it.expires_at || Bug::MeasurementNeverEnds.planted());
-        let (measurement, rule) =
-            agreed.zip(self.evidence_rule()).ok_or_else(|| Missing::Measurement(cohort.subject_id.clone()))?;
+        let (Some(measurement), Some(rule)) = (agreed, self.evidence_rule()) else {
+            return Err(Missing::Measurement(cohort.subject_id.clone()));
+        };
         for ((action, scope), counts) in cohort.parts().zip(&measurement.counts) {
             if let Some(first) = shortfall(rule.spec(cohort.role), cohort.role, counts).first()
                 && !Bug::AnyCountsPass.planted()
@@ -249,14 +253,17 @@ impl Authority {
         let (ActionPayload::ReleasePromote(swap), Some((candidate, channel))) = (payload, open) else {
             let is_release =
                 payload.class() == ActionClass::ReleasePromote || resource.path.as_str().starts_with(RELEASES);
-            let is_guarded = open.is_some() || is_release && self.evidence_rule().is_some();
-            return (!is_guarded || Bug::ReleaseWithoutManifest.planted()).then_some(None).ok_or(Missing::Release);
+            let is_guarded = open.is_some() || (is_release && self.evidence_rule().is_some());
+            if is_guarded && !Bug::ReleaseWithoutManifest.planted() {
+                return Err(Missing::Release);
+            }
+            return Ok(None);
         };
         if swap.new != candidate.manifest.head() && !Bug::OtherBytesPromoted.planted() {
             return Err(Missing::Manifest);
         }
         let is_due = channel == ReleaseChannel::Canary || candidate.promoted.contains_key(&ReleaseChannel::Canary);
-        (is_due || Bug::StableBeforeCanary.planted()).then_some(Some(candidate)).ok_or(Missing::Canary)
+        if is_due || Bug::StableBeforeCanary.planted() { Ok(Some(candidate)) } else { Err(Missing::Canary) }
     }
 
     /// The candidate on which a higher mode rests. If the kernel requires the rule, FULL_AUTONOMY always needs one, and a
@@ -277,6 +284,7 @@ impl Authority {
                 && (it.is_released() || open == Some(it.mission))
                 && !it.is_distrusted
         });
+        // Prefer a candidate that has passed, and then the latest one.
         usable.max_by_key(|it| (it.check_passed().is_ok(), it.mission)).map(Some).ok_or(Missing::TestedRelease)
     }
 
@@ -305,16 +313,18 @@ impl Authority {
         }
         let mut measurements = Vec::new();
         for (cohorts, missing) in self.demands(payload, by_persons) {
+            // The first measurement that passes, or else the error of the last cohort.
             let passed = cohorts.iter().map(|it| self.passed_measurement(it)).reduce(Result::or);
             measurements.push(passed.unwrap_or(Err(missing))?.clone());
         }
         let gives_grant = matches!(payload, ActionPayload::SubjectChange(it)
-            if matches!(&**it, SubjectPayload::Admit(it) if it.grant_optional.is_some()));
+            if matches!(&**it, SubjectPayload::Admit(admit) if admit.grant_optional.is_some()));
         let is_measurable = matches!(
             payload.class(),
             ActionClass::GrantChange | ActionClass::ModeActivate | ActionClass::ReleasePromote
         );
-        Ok((gives_grant || is_measurable && !governance.is_lowered_by(payload)).then(|| MeasuredV1 {
+        let records_evidence = gives_grant || (is_measurable && !governance.is_lowered_by(payload));
+        Ok(records_evidence.then(|| MeasuredV1 {
             has_rule: rule.is_some(),
             measurements,
             manifest_optional: candidate.map(|it| it.manifest.clone()),

@@ -1,4 +1,6 @@
 //! Applies acts about evidence, and voids the evidence that other events make stale.
+//!
+//! Functions return `Option<()>` only to leave early with `?`. `None` is no error.
 
 use redlatch_types::event::{Accepted, Event, Origination};
 use redlatch_types::limits::{FOUNDED_RULE_LEVEL, RELEASES_MAX, SEAL_TTL_MS};
@@ -35,7 +37,9 @@ pub(crate) fn recorded(state: &mut Authority, act: &EvidenceActV1, origin: &Orig
             let measuring = state.evidence.measurings.get_mut(&it.cohort.digest())?;
             let is_same = |(_, first): &(SubjectId, Digest)| *first == origin.payload_digest;
             let agrees = measuring.reports.first().map(is_same);
-            if let Some(agrees) = Bug::OneRunnerSuffices.planted().then_some(true).or(agrees) {
+            // The first report alone decides nothing. A second one agrees with it, or voids the measurement.
+            let agrees = if Bug::OneRunnerSuffices.planted() { Some(true) } else { agrees };
+            if let Some(agrees) = agrees {
                 measuring.agreed = agrees.then(|| (**it).clone());
             }
             measuring.reports.push((signer, origin.payload_digest));
@@ -152,7 +156,9 @@ fn rule_changed(state: &mut Authority, rule: Option<&EvidenceRuleV1>) -> Option<
 
 /// Counts a stop as a drill when an executor reports its last rollback, of an effect that had really happened.
 fn count_drill(state: &mut Authority, id: &TransactionId) -> Option<()> {
-    state.governance.as_ref().filter(|it| it.kernel.evidence_rule_required)?;
+    if !state.governance.as_ref()?.kernel.evidence_rule_required {
+        return None;
+    }
     let order = &state.rollbacks.get(id)?.order;
     let stage = &state.transactions.get(&order.compensates)?.stage;
     let mut others =

@@ -64,6 +64,7 @@ impl Candidate {
         check_target((*mission, receipt.release_candidate_digest))?;
         require(terms.runners.contains(signer), Refusal::Unauthorized, Bug::AnybodyAttests)?;
         ensure(terms.required().any(|it| it == (&receipt.gate_id, &receipt.command)), Refusal::StaleScope)?;
+        // Only a receipt that has passed must name the candidate's files and meet the metric.
         let has_files = receipt.artifact_digests == self.manifest.file_digests();
         require(has_files || receipt.check(&digest).is_err(), Refusal::CandidateMismatch, Bug::OtherBytesTested)?;
         let value = receipt.verdict_and_findings.metric_optional.as_ref();
@@ -92,7 +93,13 @@ impl Candidate {
 
     /// The state of the review. One objection outweighs all approvals.
     pub fn review(&self) -> GateState {
-        GateState::of(self.reviews.values().map(|it| *it == ReviewVerdict::Approve).min())
+        if self.reviews.is_empty() {
+            GateState::NotRun
+        } else if self.reviews.values().all(|it| *it == ReviewVerdict::Approve) {
+            GateState::Passed
+        } else {
+            GateState::Failed
+        }
     }
 
     /// Checks that the build, the required gates and the review have passed.

@@ -11,6 +11,7 @@ use super::PassedStep;
 use crate::authority::Authority;
 
 /// Updates the delivery of a mission, before the event changes anything else.
+/// `None` is only an early return, and no error.
 pub(super) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
     if state.governance.as_ref()?.feature_level < CHECK_LEVEL {
         return None;
@@ -31,7 +32,11 @@ pub(super) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()
     if let MissionChange::ProofVoided(intent) = &event.change {
         let land = landing(intent)?;
         let landed = &mut mission.delivery.landed;
-        landed.retain(|repository, it| *repository != land.resource.repository || *it != land.new);
+        // The delivery goes back to the old head of the undone landing, unless it records another landing.
+        if landed.get(&land.resource.repository) == Some(&land.new) {
+            landed.remove(&land.resource.repository);
+        }
+        // A new ref has no old head.
         if !land.old.0.is_empty() {
             landed.entry(land.resource.repository.clone()).or_insert(land.old.clone());
         }

@@ -145,7 +145,7 @@ fn next_step(state: &Authority, mission: &Mission) -> Option<MissionChange> {
     // The outcome of a landing that is on its way still belongs to the interrupted attempt.
     let interrupted = mission.path.iter().rev().nth(1);
     let restarts = interrupted.is_some_and(|it| {
-        let lands = it.landing.is_some_and(|it| is_in_flight(state, &it));
+        let lands = it.landing.is_some_and(|intent| is_in_flight(state, &intent));
         it.proof.is_none() && !lands && it.heads != Some(heads(state, mission))
     });
     Some(MissionChange::Advanced(restarts && !Bug::MovedHeadUnseen.planted()))

@@ -1,4 +1,6 @@
 //! Applies the events of the queue, and keeps its order.
+//!
+//! Functions return `Option<()>` only to leave early with `?`. `None` is no error.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +20,9 @@ use crate::updates::{end_intent, store_first_outcome};
 /// Applies a change of a request.
 pub(crate) fn changed(state: &mut Authority, event: &QueueEventV1, origin: Option<&Origination>) -> Option<()> {
     let id = event.request_id;
-    origin.iter().for_each(|it| store_first_outcome(state, it, Accepted::Queued(id)));
+    if let Some(origin) = origin {
+        store_first_outcome(state, origin, Accepted::Queued(id));
+    }
     match &event.change {
         QueueChange::Requested(request) => join(state, entry(state, id, origin?, request)),
         QueueChange::Repeated(expires_at) => entry_mut(state, id)?.request.expires_at = *expires_at,
@@ -79,7 +83,10 @@ pub(crate) fn intent_frozen(state: &mut Authority, digest: IntentDigest, it: &So
 /// Moves a request to the end when persons answer its review, so that the builds of the others stay valid. Call this
 /// before the answer is recorded.
 pub(crate) fn answered(state: &mut Authority, intent: IntentDigest) -> Option<()> {
-    let review = Some(&state.intents.get(&intent)?.intent).filter(|it| it.is_review() && !state.is_approved(intent))?;
+    let review = &state.intents.get(&intent)?.intent;
+    if !review.is_review() || state.is_approved(intent) {
+        return None;
+    }
     let entry = take(state, review.request_optional.as_ref()?.request_id)?;
     state.queue.push(entry);
     Some(())
@@ -125,10 +132,12 @@ fn is_for_persons(state: &Authority, intent: IntentDigest) -> bool {
     state.intents.get(&intent).is_some_and(|it| it.intent.required_authority_variant == AuthorityVariant::Human)
 }
 
-/// Inserts an agent's nth entry for a ref before the first entry that is a later one of another agent.
+/// Lets the agents of a ref take turns. An agent's nth entry goes behind its own entries, and before the first entry
+/// there that has a later turn than n. Entries that persons decide do not count.
 fn join(state: &mut Authority, new: Entry) {
     let counts = |it: &Entry| {
-        it.request.land.resource == new.request.land.resource && !it.intents().any(|it| is_for_persons(state, it))
+        it.request.land.resource == new.request.land.resource
+            && !it.intents().any(|intent| is_for_persons(state, intent))
     };
     let is_own = |it: &Entry| counts(it) && it.agent == new.agent;
     let turn = state.queue.iter().filter(|it| is_own(it)).count() + 1;
@@ -137,7 +146,7 @@ fn join(state: &mut Authority, new: Entry) {
     let later = state.queue.iter().enumerate().filter(|(_, it)| counts(it)).find(|(index, it)| {
         let own_turn = turns.entry(&it.agent).or_default();
         *own_turn += 1;
-        *own_turn > turn && Some(*index) > last_own
+        *own_turn > turn && last_own.is_none_or(|last| *index > last)
     });
     state.queue.insert(later.map_or(state.queue.len(), |(index, _)| index), new);
 }
@@ -147,7 +156,9 @@ fn drop_intent(state: &mut Authority, id: Digest, intent: IntentDigest) -> Optio
     let has_failed = matches!(state.effect_of(intent), Some((EffectStage::Failed(_), _)));
     let entry = entry_mut(state, id)?;
     entry.push_retries += u32::from(has_failed);
-    if entry.intent.take_if(|it| *it == intent).is_none() {
+    if entry.intent == Some(intent) {
+        entry.intent = None;
+    } else {
         entry.earlier_review = entry.review.take();
     }
     if was_outside {

@@ -47,8 +47,8 @@ impl Authority {
 
     /// Whether an intent is live and from the epoch in force.
     fn is_current(&self, intent: IntentDigest) -> bool {
-        let live = self.intents.get(&intent).zip(self.governance.as_ref());
-        live.is_some_and(|(live, governance)| live.intent.autonomy_epoch == governance.epoch.autonomy_epoch)
+        let Some(governance) = &self.governance else { return false };
+        self.intents.get(&intent).is_some_and(|live| live.intent.autonomy_epoch == governance.epoch.autonomy_epoch)
     }
 
     fn is_uncommitted(&self, intent: &IntentDigest) -> bool {
@@ -77,8 +77,9 @@ pub(crate) fn end(entry: &Entry, cause: RequestEnd, refusal: Option<Refusal>) ->
 pub(crate) fn ended(state: &Authority, entry: &Entry, end: RequestEndV1) -> QueueEventV1 {
     let spent = spent_review(state, entry);
     // A gate that refuses a committed landing must not claim it afterwards, with another service.
-    let is_refused = (matches!(end.cause, RequestEnd::Refused | RequestEnd::Withdrawn)
-        || end.cause == RequestEnd::Stopped && escapes_stop(state, entry))
+    let forbids_claim = matches!(end.cause, RequestEnd::Refused | RequestEnd::Withdrawn)
+        || (end.cause == RequestEnd::Stopped && escapes_stop(state, entry));
+    let is_refused = forbids_claim
         && matches!(entry.intent.and_then(|it| state.effect_of(it)), None | Some((EffectStage::Unclaimed, _)));
     QueueEventV1 {
         request_id: entry.id,
@@ -100,7 +101,7 @@ fn escapes_stop(state: &Authority, entry: &Entry) -> bool {
 /// The event after which a request goes on without one of its intents.
 pub(crate) fn dropped(state: &Authority, entry: &Entry, intent: IntentDigest) -> QueueEventV1 {
     let spent = spent_review(state, entry).filter(|_| state.feature_level() < TEAM_LEVEL);
-    let ended_intents = Vec::from_iter(Some(intent).filter(|it| state.is_uncommitted(it)).or(spent));
+    let ended_intents = if state.is_uncommitted(&intent) { vec![intent] } else { Vec::from_iter(spent) };
     QueueEventV1 { request_id: entry.id, change: QueueChange::Dropped(intent), ended_intents }
 }
 
@@ -163,6 +164,7 @@ fn cause_of_end(state: &Authority, entry: &Entry) -> Option<(RequestEnd, Option<
         Some((EffectStage::Withheld(_), _)) | None => None,
     };
     let intents = entry.intents().filter_map(|it| Some(&state.intents.get(&it)?.intent));
+    // A stop can cover the request through one of its intents, or without any.
     let mut acts = intents.map(Some).chain([None]).map(|it| Act::Request(&entry.agent, request, it));
     if let Some(stop) = acts.find_map(|it| state.stop_of(it)).filter(|_| !Bug::RequestOutlivesStop.planted()) {
         return Some((RequestEnd::Stopped, Some(stop)));
@@ -171,8 +173,11 @@ fn cause_of_end(state: &Authority, entry: &Entry) -> Option<(RequestEnd, Option<
     if !are_enrolled || governance.subject_by_key(&entry.key).is_none() || !has_decided_asker(governance, request) {
         return Some((RequestEnd::Revoked, Some(Refusal::Unauthorized)));
     }
-    let mission = request.mission_id_optional.as_ref().map(|it| state.mission(it.number()?));
-    if claimable_until.is_none() && mission.is_some_and(|it| it.is_none_or(|it| it.closing.is_some())) {
+    let has_mission_ended = request.mission_id_optional.as_ref().is_some_and(|id| {
+        let mission = id.number().and_then(|number| state.mission(number));
+        mission.is_none_or(|it| it.closing.is_some())
+    });
+    if claimable_until.is_none() && has_mission_ended {
         return Some((RequestEnd::Refused, Some(Refusal::UnknownMission)));
     }
     match claimable_until {

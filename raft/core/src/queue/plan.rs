@@ -26,6 +26,8 @@ use crate::scope::Act;
 use crate::{declined, mission, persons};
 
 /// What a request needs next.
+///
+/// The usual order is `List` → `Build` → `RequestCheck` → `Checks` → `Freeze` → `Decision` → `Move`.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Step {
     /// The gate builds it on this commit, or else on the head that the repository has. The flag is set if that commit
@@ -50,7 +52,7 @@ pub enum Step {
     /// These persons can answer this intent.
     #[n(7)]
     Persons(#[n(0)] IntentDigest, #[n(1)] Vec<SubjectId>),
-    /// The nodes get this intent decided and committed.
+    /// The leader's coordinator gets this intent decided and committed.
     #[n(8)]
     Decision(#[n(0)] IntentDigest),
     /// The gate moves the ref for this intent.
@@ -93,8 +95,13 @@ impl Authority {
         });
         let mut plan = Vec::new();
         for (entry, step) in planned {
-            let first = matches!(step, Step::RequestCheck(_)).then(|| user_of_same_jobs(&plan, entry)).flatten();
-            plan.push((entry, first.map_or(step, Step::Behind)));
+            if matches!(step, Step::RequestCheck(_))
+                && let Some(earlier) = user_of_same_jobs(&plan, entry)
+            {
+                plan.push((entry, Step::Behind(earlier)));
+            } else {
+                plan.push((entry, step));
+            }
         }
         plan
     }
@@ -128,8 +135,15 @@ struct Line {
 }
 
 impl Line {
-    fn push(&mut self, entry: &Entry, is_built: bool) {
-        self.last = Some((entry.id, entry.landing().map(|it| it.new).filter(|_| is_built)));
+    /// Adds an entry with its commit, on which the next entry can be built.
+    fn push_built(&mut self, entry: &Entry) {
+        self.last = Some((entry.id, entry.landing().map(|it| it.new)));
+        self.length += 1;
+    }
+
+    /// Adds an entry without a usable commit, for which the next entry must wait.
+    fn push_unbuilt(&mut self, entry: &Entry) {
+        self.last = Some((entry.id, None));
         self.length += 1;
     }
 
@@ -149,6 +163,15 @@ struct Checks {
     blocks: Vec<BlockScopeV1>,
 }
 
+/// What a build is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    /// The built commit itself lands.
+    Landing,
+    /// Persons approve the change, and not one commit.
+    Review,
+}
+
 /// Plans one entry.
 struct Planner<'a> {
     state: &'a Authority,
@@ -163,8 +186,10 @@ impl Planner<'_> {
         let request = &self.entry.request;
         if let Some(intent) = entry.intent {
             let step = self.step_of_intent(intent);
-            if !matches!(step, Step::Persons(..)) {
-                line.push(entry, !matches!(step, Step::Drop(_)));
+            if matches!(step, Step::Drop(_)) {
+                line.push_unbuilt(entry);
+            } else if !matches!(step, Step::Persons(..)) {
+                line.push_built(entry);
             }
             return step;
         }
@@ -181,11 +206,12 @@ impl Planner<'_> {
             _ if self.governance.is_free(&request.land.resource) => self.refuse(Refusal::NotSupported),
             _ if entry.intents_frozen >= REQUEST_INTENTS_MAX => self.refuse(Refusal::LimitExceeded),
             _ if let Some(step) = self.step_on_forge() => step,
-            _ if self.lacks_runner() => self.step_in(&mut Line::default(), false),
+            _ if self.lacks_runner() => self.step_outside_line(Purpose::Landing),
             None if !decider(state, self.governance, entry).is_autonomous => {
-                self.step_in(&mut Line::default(), approves_change(self.governance, entry))
+                let purpose = if approves_change(self.governance, entry) { Purpose::Review } else { Purpose::Landing };
+                self.step_outside_line(purpose)
             }
-            Some(_) | None => self.step_in(line, false),
+            Some(_) | None => self.step_in(line, Purpose::Landing),
         }
     }
 
@@ -261,8 +287,13 @@ impl Planner<'_> {
         Step::Persons(digest, silent.cloned().collect())
     }
 
+    /// The step of an entry that is built on the head, and that holds up no other entry.
+    fn step_outside_line(&self, purpose: Purpose) -> Step {
+        self.step_in(&mut Line::default(), purpose)
+    }
+
     /// The step behind a line. A build for a review stays valid when the head moves, so a busy ref cannot starve it.
-    fn step_in(&self, line: &mut Line, is_for_review: bool) -> Step {
+    fn step_in(&self, line: &mut Line, purpose: Purpose) -> Step {
         let land = &self.entry.request.land;
         let onto = match &line.last {
             Some((_, Some(commit))) if line.length < QUEUE_AHEAD_MAX && (!self.is_exact() || *commit == land.old) => {
@@ -271,13 +302,14 @@ impl Planner<'_> {
             Some((id, _)) => return Step::Behind(*id),
             None => self.state.head_of(&land.resource).cloned(),
         };
+        let accepts_any_head = onto.is_none() || purpose == Purpose::Review;
         let fits = |it: &&Built| {
-            let is_on_base = Some(&it.build.onto) == onto.as_ref() || !it.is_ahead && (onto.is_none() || is_for_review);
+            let is_on_base = Some(&it.build.onto) == onto.as_ref() || (accepts_any_head && !it.is_ahead);
             is_on_base && it.epoch == self.governance.epoch.autonomy_epoch
         };
         let Some(built) = self.entry.built.as_ref().filter(fits) else {
             let is_ahead = line.last.is_some();
-            line.push(self.entry, false);
+            line.push_unbuilt(self.entry);
             return match self.state.parent_of(&self.entry.id).filter(|_| !self.is_exact()) {
                 Some(parent) => Step::BuildChild(onto, is_ahead, parent.clone()),
                 None => Step::Build(onto, is_ahead),
@@ -320,7 +352,7 @@ impl Planner<'_> {
             None if Bug::UnlandedBaseCounts.planted() => Step::Freeze(checks.passed),
             None => line.wait_or(if is_reserved { Step::Reserved } else { Step::Freeze(checks.passed) }),
         };
-        line.push(self.entry, true);
+        line.push_built(self.entry);
         step
     }
 

@@ -87,10 +87,12 @@ pub(super) fn decider(state: &Authority, governance: &Governance, entry: &Entry)
     let payload = ActionPayload::Land(request.land.clone());
     let mode = governance.epoch.active_mode;
     let classified = classify(request.ingress, &payload, mode, governance.feature_level, &rules.policy_clauses);
-    let Some(classified) = classified.ok().filter(|_| !rules.reserves(&payload) && !request.is_of_unmapped_account())
-    else {
+    let Ok(classified) = classified else {
         return Decider::default();
     };
+    if rules.reserves(&payload) || request.is_of_unmapped_account() {
+        return Decider::default();
+    }
     let own = governance.grants.iter().filter(|(_, it)| it.grant.subject_id == entry.agent);
     let mut reaching = own.filter(|(_, it)| covers(governance, &it.grant, &payload, &classified));
     if let Some((id, _)) = reaching.clone().find(|(_, it)| now < it.grant.expires_at && it.left(now) > 0) {

@@ -16,8 +16,9 @@ impl Authority {
     /// Whether a review from an earlier epoch holds in the epoch in force.
     pub fn keeps_review(&self, review: &SovereignActionIntentV1) -> bool {
         let facts = review.request_optional.as_ref().and_then(|it| self.request_facts.get(&it.request_id));
-        let kept = facts.and_then(|it| it.kept_review).zip(self.governance.as_ref());
-        kept.is_some_and(|(kept, governance)| kept == (review.digest(), governance.epoch.autonomy_epoch))
+        let Some(governance) = &self.governance else { return false };
+        let kept = facts.and_then(|it| it.kept_review);
+        kept.is_some_and(|kept| kept == (review.digest(), governance.epoch.autonomy_epoch))
     }
 
     /// Whether a review is live, and holds in the epoch in force.
@@ -27,7 +28,7 @@ impl Authority {
 
     /// Whether a committed landing uses this review, and can still move its ref. An answer would come too late.
     pub(crate) fn is_in_use(&self, review: IntentDigest) -> bool {
-        let entry = self.queue.iter().find(|it| it.review.as_ref().is_some_and(|it| it.intent_digest == review));
+        let entry = self.queue.iter().find(|entry| entry.review.as_ref().is_some_and(|it| it.intent_digest == review));
         entry.is_some_and(|it| self.is_committed(it)) && !Bug::CommittedReviewIsAnswered.planted()
     }
 
@@ -52,7 +53,8 @@ fn is_harmless(change: &ActionPayload) -> bool {
     if let ActionPayload::GrantChange(it) = change {
         return matches!(**it, GrantPayload::Promote(_) | GrantPayload::Renew(_));
     }
-    matches!(change, ActionPayload::SubjectChange(it) if match &**it {
+    let ActionPayload::SubjectChange(change) = change else { return false };
+    match &**change {
         SubjectPayload::Enrol(subject) => subject.actor_kind == ActorKind::Agent,
         SubjectPayload::Admit(it) => it.subject.actor_kind == ActorKind::Agent && it.human_keys.is_empty(),
         SubjectPayload::Rotate(_)
@@ -60,7 +62,7 @@ fn is_harmless(change: &ActionPayload) -> bool {
         | SubjectPayload::Readmit(..)
         | SubjectPayload::AddRepository(_)
         | SubjectPayload::Revoke(_) => false,
-    })
+    }
 }
 
 /// The approved reviews that survive a change of the organism, each with the event that carries it into the next epoch.
@@ -69,7 +71,7 @@ pub(crate) fn kept_reviews(
     change: &ActionPayload,
     next: AutonomyEpoch,
 ) -> Vec<(IntentDigest, Event)> {
-    if state.feature_level() < TEAM_LEVEL || !is_harmless(change) && !Bug::AnyChangeIsHarmless.planted() {
+    if state.feature_level() < TEAM_LEVEL || (!is_harmless(change) && !Bug::AnyChangeIsHarmless.planted()) {
         return Vec::new();
     }
     let kept = |entry: &Entry| {
@@ -87,11 +89,12 @@ pub(crate) fn warns_of_more(
     intent: &SovereignActionIntentV1,
     review: &SovereignActionIntentV1,
 ) -> bool {
-    let decliner = |it: &SovereignActionIntentV1| it.declined_optional.as_ref().map(|it| it.decliner_optional.clone());
+    let decliner =
+        |it: &SovereignActionIntentV1| it.declined_optional.as_ref().map(|decline| decline.decliner_optional.clone());
     // The approval of a landing ends these warnings for all later ones.
     let ended_warning = |it: &SovereignActionIntentV1| {
-        let relation = it.declined_optional.as_ref().map(|it| it.relation);
-        relation.filter(|it| matches!(it, DeclineRelation::Forgotten | DeclineRelation::NotUndone))
+        let relation = it.declined_optional.as_ref().map(|decline| decline.relation);
+        relation.filter(|relation| matches!(relation, DeclineRelation::Forgotten | DeclineRelation::NotUndone))
     };
     decliner(intent).is_some_and(|it| Some(it) != decliner(review))
         || ended_warning(intent).is_some_and(|it| Some(it) != ended_warning(review))
@@ -109,6 +112,7 @@ fn has_read_notes(state: &Authority, intent: &SovereignActionIntentV1, review: &
     // The digest of the change covers the files that redefine a check.
     let mut warnings =
         intent.notes().into_iter().filter(|(_, it)| it.kind.is_warning() && it.kind != NoteKind::Redefined);
-    warnings
-        .all(|(check, note)| read.iter().any(|(name, it)| (*name, it.kind, &it.text) == (check, note.kind, &note.text)))
+    warnings.all(|(check, note)| {
+        read.iter().any(|(name, it)| *name == check && it.kind == note.kind && it.text == note.text)
+    })
 }

@@ -24,6 +24,7 @@ pub const REWRITTEN_COMMITS_MAX: usize = 4_096;
 
 /// The listed commits below a head, the newest first.
 fn commits_in(contents: &ContentsV1) -> impl Iterator<Item = &Bytes> {
+    // The list has each commit and then its tree.
     contents.ancestor_ids().unwrap_or_default().iter().step_by(2)
 }
 
@@ -72,13 +73,14 @@ impl Authority {
         let commits = Vec::from_iter([&land.new].into_iter().chain(commits_in(contents)));
         let depths = BTreeMap::from_iter(commits.iter().enumerate().map(|(depth, it)| (*it, depth)));
         let landed = self.rewritten.iter().rev().filter(|it| it.branch == land.resource).filter_map(|it| {
-            let depth = it.commits.iter().filter_map(|it| depths.get(it)).min()?;
+            let depth = it.commits.iter().filter_map(|commit| depths.get(commit)).min()?;
             Some((*depth, it.request_id, Some(&it.landed_as)))
         });
         let others = self.queue.iter().filter(|it| it.request.land.resource == land.resource);
         let open = others.filter(|it| !self.descends_from(it.id, entry.id)).filter_map(|it| {
             // A request that contains this whole change is no parent.
-            let depth = self.own_commits(it).filter_map(|it| depths.get(it)).min().filter(|it| **it > 0)?;
+            let depth =
+                self.own_commits(it).filter_map(|commit| depths.get(commit)).min().filter(|depth| **depth > 0)?;
             Some((*depth, it.id, None))
         });
         let (depth, request_id, landed_as) = landed.chain(open).min_by_key(|(depth, ..)| *depth)?;
@@ -87,6 +89,7 @@ impl Authority {
 }
 
 /// Tells the other requests about the end of one. Call this while the request is in the queue.
+/// `None` is only an early return, and no error.
 pub(super) fn ending(state: &mut Authority, id: Digest, cause: RequestEnd) -> Option<()> {
     if state.feature_level() < TEAM_LEVEL {
         return None;
@@ -102,7 +105,8 @@ pub(super) fn ending(state: &mut Authority, id: Digest, cause: RequestEnd) -> Op
     for other in state.queue.iter().filter(|it| it.request.land.resource == entry.request.land.resource) {
         let is_child = state.parent_of(&other.id).is_some_and(|it| it.request_id == id);
         let shares_commits = || state.own_commits(other).any(|it| commits.contains(it));
-        if is_child && cause == RequestEnd::Empty || !is_child && is_rewritten && shares_commits() {
+        let is_list_stale = if is_child { cause == RequestEnd::Empty } else { is_rewritten && shares_commits() };
+        if is_list_stale {
             to_list_again.push(other.id);
         }
     }

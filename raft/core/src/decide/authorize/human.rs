@@ -150,7 +150,7 @@ pub(super) fn decide(
         check_submitted(state, governance, live, submitted)?
     };
     let challenge_ids = approvals.iter().map(|(_, a)| a.challenge_id).collect();
-    approvals.sort_by(|a, b| a.0.cmp(&b.0));
+    approvals.sort_by_key(|(person, _)| person.clone());
     let persons: BTreeSet<&SubjectId> = approvals.iter().map(|(person, _)| person).collect();
     let counted = if Bug::PersonCountsTwice.planted() { approvals.len() } else { persons.len() };
     if (counted as u64) < approvals_required(governance, &live.intent) {
@@ -185,12 +185,12 @@ fn check_submitted<'a>(
     if !ascend {
         return Err(Refusal::NotCanonical);
     }
-    let check = |approval: &'a SignedApproval| {
+    let with_person = |approval: &'a SignedApproval| {
         let digest = submitted.intent_digest;
         let person = check(state, governance, live, digest, approval, None)?;
         Ok((person, approval.record()))
     };
-    submitted.approvals.iter().map(check).collect()
+    submitted.approvals.iter().map(with_person).collect()
 }
 
 /// Checks whether an approval would count now. Returns its intent and its person. The command that

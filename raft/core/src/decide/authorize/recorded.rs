@@ -80,7 +80,7 @@ fn check_new(
     if let Some((intent, recorded)) = recorded_answer(state, governance, record) {
         let is_repeat = recorded.assertion == *record && recorded.decline_reason.as_ref() == decline_reason;
         // A challenge counts once.
-        return is_repeat.then_some((intent, None)).ok_or(Refusal::AlreadySpent);
+        return if is_repeat { Ok((intent, None)) } else { Err(Refusal::AlreadySpent) };
     }
     let (intent, person) = check_answer(state, assertion, decline_reason)?;
     if !has_room(state, intent, &person, decline_reason.is_some()) {

@@ -19,6 +19,7 @@ use crate::planted::Bug;
 /// Records a person's answer, if the question is still the same.
 pub(crate) fn answer(state: &Authority, answer: &SignedMissionAnswer) -> Decision {
     let record = &answer.record;
+    // An answer may name an earlier head, if no event since then has changed the question.
     let unchanged = state.mission(record.mission).filter(|it| (it.question_head()..it.head).contains(&record.head));
     let head = unchanged.map_or(record.head, |it| it.head);
     let live = LiveMission::at(state, record.mission, head)?;

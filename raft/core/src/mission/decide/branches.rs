@@ -51,11 +51,10 @@ fn check(live: &LiveMission<'_>, branch: &BranchV1) -> Result<(), Refusal> {
         BranchKind::Undone | BranchKind::Stalled => return Err(Refusal::Unauthorized),
     };
     let is_judged = contract.method == ProofMethod::Judgement;
-    let fits = contract.phase == StepPhase::Work
-        && (!asks_a_person || is_judged)
-        && !(branch.kind == BranchKind::ToolGap && is_judged)
-        && (branch.kind == BranchKind::Spending) == (branch.amount > 0);
-    ensure(fits, Refusal::Incomplete)?;
+    ensure(contract.phase == StepPhase::Work, Refusal::Incomplete)?;
+    let method_fits = if is_judged { branch.kind != BranchKind::ToolGap } else { !asks_a_person };
+    let amount_fits = if branch.kind == BranchKind::Spending { branch.amount > 0 } else { branch.amount == 0 };
+    ensure(method_fits && amount_fits, Refusal::Incomplete)?;
     runs::check_branch(live, branch)
 }
 

@@ -69,7 +69,7 @@ pub(in crate::mission) fn end_after_cleanup(state: &Authority, number: MissionNu
     let live = LiveMission::at(state, number, mission.head).ok()?;
     let is_free = check_no_red(&live).is_ok() || Bug::ClosingIgnoresRed.planted();
     let is_clean = mission.branches.is_empty() && mission.open_cleanup().is_none();
-    (is_free && is_clean).then(|| closed(&live, disposition, &[]).ok())?
+    if is_free && is_clean { closed(&live, disposition, &[]).ok() } else { None }
 }
 
 fn open_cleanup(live: &LiveMission<'_>) -> Option<CleanupV1> {
@@ -121,7 +121,7 @@ fn intents_to_end(live: &LiveMission<'_>, disposition: MissionDisposition) -> Re
             }
         };
         let intent = state.intents.get(&it.order.intent_digest);
-        !has_ended && intent.is_some_and(|it| is_own(&it.intent))
+        !has_ended && intent.is_some_and(|undone| is_own(&undone.intent))
     });
     ensure(!prevents_end, Refusal::WrongState)?;
     let mut ended = Vec::new();

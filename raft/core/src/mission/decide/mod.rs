@@ -71,7 +71,10 @@ impl<'a> LiveMission<'a> {
         let is_stalled = self.mission.current_progress().is_some_and(|it| it.stall.is_some());
         let position = self.mission.path.last().filter(|_| !is_stalled);
         let position = position.filter(|it| it.proof.is_none() && self.mission.awaited_panel().is_none());
-        position.zip(self.mission.current_contract()).ok_or(Refusal::WrongState)
+        match (position, self.mission.current_contract()) {
+            (Some(position), Some(contract)) => Ok((position, contract)),
+            _ => Err(Refusal::WrongState),
+        }
     }
 
     /// Refuses a repository, host or exporter that the scope does not list.
@@ -129,6 +132,7 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<MissionCommandV
         MissionActV1::GiveUp(reason) => close::give_up(&live()?, reason)?,
         MissionActV1::Note(_) => live().map(|_| MissionChange::Noted)?,
         MissionActV1::Run(id, act) => {
+            // The id names the run or panel, so the command names no head and applies at the current one.
             ensure(request.head == 0, Refusal::NotCanonical)?;
             let head = state.mission(request.mission).map_or(0, |it| it.head);
             let live = LiveMission::at(state, request.mission, head)?;

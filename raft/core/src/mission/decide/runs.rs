@@ -35,7 +35,7 @@ pub(super) fn act(
         RunActV1::Start(base) => start(live, own_run()?, base)?,
         RunActV1::Deliver(commit, _) => deliver(own_run()?, commit)?,
         RunActV1::Fail(end, _) => fail(live, own_run()?, *end)?,
-        RunActV1::Review(commit, packet, answer) => review(live, run()?, caller, (commit, packet), answer)?,
+        RunActV1::Review(commit, packet, answer) => review(live, run()?, caller, commit, packet, answer)?,
         RunActV1::TakeOver(silent) => return take_over(live, run()?, caller, silent),
         RunActV1::Clean => {
             let worker = live.mission.work.uncleaned.get(id).ok_or(Refusal::WrongState)?;
@@ -50,9 +50,13 @@ pub(super) fn act(
         RunActV1::Settle(meter) => programs::settle(live, caller, meter)?,
         RunActV1::OverBudget(needed) => programs::over_budget(live, caller, id, *needed)?,
         RunActV1::NoVerdict(_) => programs::no_verdict(live, caller, id)?,
-        RunActV1::Ready => programs::check_prepares(live, caller, id).and(Ok(RunChange::Ready(caller.clone())))?,
+        RunActV1::Ready => {
+            programs::check_prepares(live, caller, id)?;
+            RunChange::Ready(caller.clone())
+        }
         RunActV1::Unready(_) => {
-            programs::check_prepares(live, caller, id).and(Ok(RunChange::Unready(caller.clone())))?
+            programs::check_prepares(live, caller, id)?;
+            RunChange::Unready(caller.clone())
         }
     };
     Ok(MissionChange::Run(*id, change))
@@ -108,7 +112,8 @@ fn review(
     live: &LiveMission<'_>,
     run: &Run,
     reviewer: &SubjectId,
-    (commit, packet): (&Bytes, &Digest),
+    commit: &Bytes,
+    packet: &Digest,
     answer: &ReviewV1,
 ) -> Result<RunChange, Refusal> {
     let works = run.terms.workers.iter().any(|it| live.person_of(it) == live.person_of(reviewer));
@@ -210,7 +215,7 @@ pub(super) fn check_landing(mission: &Mission, land: &LandPayload, waived: &[Nam
     if mission.current_work().is_none() {
         return Ok(());
     }
-    let is_current = |it: &&Run| mission.depth_of(it).is_some_and(|it| it + 1 == mission.path.len());
+    let is_current = |run: &&Run| mission.depth_of(run).is_some_and(|depth| depth + 1 == mission.path.len());
     let run = mission.open_run().filter(|it| it.phase == RunPhase::MergeWait).filter(is_current);
     require(run.is_some(), Refusal::NotProven, Bug::LandsUnreviewed)?;
     let is_same = run.and_then(Run::landing).as_ref() == Some(land);

@@ -66,7 +66,9 @@ impl Authority {
             deadlines.extend(context.step_deadlines());
             deadlines.extend(mission.open_run().map(|it| context.phase_deadline(it)));
             deadlines.extend(context.cleanup_deadline().filter(|_| !mission.work.uncleaned.is_empty()));
-            deadlines.extend(panel.zip(mission.awaited_panel()).map(|(panel, terms)| panel_deadline(panel, terms)));
+            if let (Some(panel), Some(terms)) = (panel, mission.awaited_panel()) {
+                deadlines.push(panel_deadline(panel, terms));
+            }
         }
         deadlines
     }
@@ -83,17 +85,13 @@ fn panel_deadline(panel: &Panel, terms: &PanelTermsV1) -> u64 {
 impl<'a> Context<'a> {
     /// `None` for a mission without terms and without a question of the journal, as always below feature level 9.
     fn of(state: &'a Authority, number: MissionNumber) -> Option<Context<'a>> {
-        let is_stalled = |it: &Mission| {
-            state.feature_level() >= CLOSING_LEVEL && it.branches.values().any(|it| it.kind == BranchKind::Stalled)
+        let governance = state.governance.as_ref()?;
+        let mission = state.mission(number)?;
+        let is_stalled = || {
+            state.feature_level() >= CLOSING_LEVEL && mission.branches.values().any(|it| it.kind == BranchKind::Stalled)
         };
-        Some(Context {
-            state,
-            governance: state.governance.as_ref()?,
-            number,
-            mission: state
-                .mission(number)
-                .filter(|it| !it.work.is_empty() || it.closing.is_some() || is_stalled(it))?,
-        })
+        let is_relevant = !mission.work.is_empty() || mission.closing.is_some() || is_stalled();
+        is_relevant.then_some(Context { state, governance, number, mission })
     }
 
     /// Each deadline must be among [`Authority::mission_deadlines`], so that a tick comes for it.
@@ -221,7 +219,9 @@ impl<'a> Context<'a> {
             Some(Stall::FailedStep)
         } else if self.state.mission_next_act(self.number) == Some(NextAct::Clean) {
             self.has_passed(self.cleanup_deadline()?).then_some(Stall::Cleanup)
-        } else if mission.manifest().is_some_and(|it| it.terms.reviewers.iter().any(|it| !mission.has_tries(it))) {
+        } else if let Some(manifest) = mission.manifest()
+            && manifest.terms.reviewers.iter().any(|it| !mission.has_tries(it))
+        {
             // The review of a release has no timeout, so the journal does not wait for another reviewer.
             Some(Stall::NoVerdict)
         } else {
@@ -275,7 +275,7 @@ impl<'a> Context<'a> {
             return Some(MissionChange::Run(self.next_id(), RunChange::PanelOpened(packet)));
         };
         let is_late = self.has_passed(panel_deadline(panel, terms));
-        let are_enough = |count: usize, all: usize| count == all || is_late && count > 1;
+        let are_enough = |count: usize, all: usize| count == all || (is_late && count > 1);
         let can_answer = |it: &&SubjectId| self.mission.has_tries(it) || panel.seals.contains_key(*it);
         let members = terms.members.iter().filter(can_answer).count();
         if members < 2 || !self.mission.has_tries(&terms.chair) {
@@ -287,7 +287,7 @@ impl<'a> Context<'a> {
                 RunChange::AnswersClosed(panel.answers.values().copied().collect())
             }
             PanelStage::Sealing | PanelStage::Revealing | PanelStage::Choosing => {
-                return is_late.then(|| self.call_founder(Stall::Unanswered))?;
+                return if is_late { self.call_founder(Stall::Unanswered) } else { None };
             }
         };
         Some(MissionChange::Run(panel.id, change))
@@ -315,6 +315,7 @@ impl<'a> Context<'a> {
             return self.call_founder(Stall::Budget);
         }
         let is_free = |it: &&SubjectId| !self.is_stopped(&terms.branch.repository, it);
+        // The dispatch waits while stops cover all reviewers or all workers.
         reviewers.find(is_free)?;
         let worker = workers.find(is_free)?.clone();
         let now = self.state.clock.state_time;
@@ -333,7 +334,7 @@ impl<'a> Context<'a> {
         let principal = self.mission.work.principal.as_ref().filter(|it| self.is_enrolled(it))?;
         let next = self.state.mission_next_act(self.number)?;
         let needs_runner = self.mission.current_contract().is_some_and(|it| it.method.needs_runner());
-        let is_manual = matches!(next, NextAct::Land | NextAct::Resolve) || next == NextAct::Claim && !needs_runner;
+        let is_manual = matches!(next, NextAct::Land | NextAct::Resolve) || (next == NextAct::Claim && !needs_runner);
         (is_manual || !self.is_enrolled(&self.mission.agent)).then(|| MissionChange::Assigned(principal.clone()))
     }
 }

@@ -1,4 +1,6 @@
 //! Applies the events of a mission to its runs and panels. Checks nothing and cannot fail.
+//!
+//! Functions return `Option<()>` only to leave early with `?`. `None` is no error.
 
 use std::collections::BTreeMap;
 
@@ -71,7 +73,7 @@ pub(in crate::mission) fn follow(state: &mut Authority, event: &MissionEventV1) 
 /// Starts the deadline of each position with terms that the work has reached.
 pub(in crate::mission) fn start_clocks(state: &mut Authority, number: MissionNumber) -> Option<()> {
     let mission = state.missions.as_mut()?.live.get_mut(&number).filter(|it| !it.waits_for_founder())?;
-    let has_terms = |it: &&Position| mission.contract_at(it).is_some_and(|it| !it.terms.is_empty());
+    let has_terms = |position: &&Position| mission.contract_at(position).is_some_and(|it| !it.terms.is_empty());
     let reached: Vec<_> = mission.path.iter().filter(has_terms).filter_map(|it| mission.id_of(it)).collect();
     for id in reached {
         mission.work.progress.entry(id).or_default().since.get_or_insert(state.clock.state_time);
@@ -87,14 +89,19 @@ impl Progress {
 }
 
 impl Update<'_> {
-    /// The progress at the current position, or at one that this many branches interrupt.
-    fn progress(&mut self, below: usize) -> Option<&mut Progress> {
-        let id = self.mission.id_of(self.mission.path.iter().nth_back(below)?)?;
+    fn current_progress(&mut self) -> Option<&mut Progress> {
+        let id = self.mission.current_id()?;
+        self.mission.work.progress.get_mut(&id)
+    }
+
+    /// The progress at the position that the current branch interrupts.
+    fn interrupted_progress(&mut self) -> Option<&mut Progress> {
+        let id = self.mission.id_of(self.mission.path.iter().nth_back(1)?)?;
         self.mission.work.progress.get_mut(&id)
     }
 
     fn panel(&mut self) -> Option<&mut Panel> {
-        self.progress(0)?.panel.as_mut()
+        self.current_progress()?.panel.as_mut()
     }
 
     fn enter(&mut self, phase: RunPhase) -> Option<&mut Run> {
@@ -106,7 +113,10 @@ impl Update<'_> {
 
     fn enter_stage(&mut self, stage: PanelStage) -> Option<()> {
         let now = self.now;
-        self.panel().map(|it| (it.stage, it.since) = (stage, now))
+        let panel = self.panel()?;
+        panel.stage = stage;
+        panel.since = now;
+        Some(())
     }
 
     fn run_changed(&mut self, id: &Digest, change: &RunChange) -> Option<()> {
@@ -123,11 +133,11 @@ impl Update<'_> {
             }
             RunChange::Delivered(commit) => {
                 self.enter(RunPhase::Gate)?.commit = Some(commit.clone());
-                self.progress(0)?.remember(head);
+                self.current_progress()?.remember(head);
             }
             RunChange::Checked(_) => {
                 self.enter(RunPhase::Review);
-                self.progress(0)?.failures = 0;
+                self.current_progress()?.failures = 0;
             }
             RunChange::Approved(reviewer) => self.enter(RunPhase::MergeWait)?.approver = Some(reviewer.clone()),
             RunChange::Ended(end, _) => self.ended(*end)?,
@@ -144,7 +154,7 @@ impl Update<'_> {
             }
             RunChange::AnswersClosed(_) => self.enter_stage(PanelStage::Choosing)?,
             RunChange::Chosen(verdict) => {
-                let progress = self.progress(0)?;
+                let progress = self.current_progress()?;
                 progress.panel = None;
                 progress.plan = Some(head);
                 progress.stall = (*verdict != ReviewVerdict::Approve).then_some(Stall::Rejected);
@@ -171,7 +181,7 @@ impl Update<'_> {
 
     fn over_budget(&mut self, needed: u64) -> Option<()> {
         let head = self.event.head;
-        let progress = self.progress(0)?;
+        let progress = self.current_progress()?;
         progress.stall = Some(Stall::OverBudget);
         progress.needed = Some(needed);
         progress.remember(head);
@@ -181,9 +191,9 @@ impl Update<'_> {
     /// The reason of the last try joins the findings, which a founder reads.
     fn failed_try(&mut self, service: &SubjectId) -> Option<()> {
         let head = self.event.head;
-        *self.progress(0)?.failed_tries.entry(service.clone()).or_default() += 1;
+        *self.current_progress()?.failed_tries.entry(service.clone()).or_default() += 1;
         if !self.mission.has_tries(service) {
-            self.progress(0)?.remember(head);
+            self.current_progress()?.remember(head);
         }
         Some(())
     }
@@ -199,7 +209,8 @@ impl Update<'_> {
             answers: BTreeMap::new(),
             epoch: self.epoch,
         };
-        self.progress(0).map(|it| it.panel = Some(panel))
+        self.current_progress()?.panel = Some(panel);
+        Some(())
     }
 
     fn dispatched(&mut self, id: &Digest, dispatch: &DispatchV1) -> Option<()> {
@@ -217,7 +228,7 @@ impl Update<'_> {
             commit: None,
             approver: None,
         });
-        let progress = self.progress(0)?;
+        let progress = self.current_progress()?;
         progress.runs += 1;
         progress.failed_tries.clear();
         progress.worker = Some(dispatch.worker.clone());
@@ -270,7 +281,8 @@ impl Update<'_> {
         } else if !workers.contains(previous) {
             self.mission.work.principal = Some(previous.clone());
         }
-        self.progress(0).map(|it| it.worker = Some(agent.clone()))
+        self.current_progress()?.worker = Some(agent.clone());
+        Some(())
     }
 
     /// After a founder's answer the position has all its attempts and its whole time again, unless the agent has asked.
@@ -282,7 +294,7 @@ impl Update<'_> {
             if let Some(failed) = self.mission.path.last_mut().filter(|it| it.failure.is_some()) {
                 failed.restart();
             }
-            let progress = self.progress(0)?;
+            let progress = self.current_progress()?;
             progress.runs = 0;
             progress.stall = None;
             progress.panel = None;
@@ -298,7 +310,8 @@ impl Update<'_> {
         let work = &mut self.mission.work;
         let head = self.event.head;
         if branch.kind == BranchKind::CarryForward {
-            work.carry_forward.as_mut()?.1 = is_approved;
+            let (proposed_at, _) = work.carry_forward?;
+            work.carry_forward = Some((proposed_at, is_approved));
         } else if branch.kind == BranchKind::Stalled {
             if is_approved && branch.cause.as_str() == Stall::Cleanup.word() {
                 work.uncleaned.clear();
@@ -306,7 +319,7 @@ impl Update<'_> {
             if work.run.as_ref().is_some_and(|it| matches!(it.phase, RunPhase::Revising | RunPhase::Failed)) {
                 self.enter(RunPhase::Archived);
             }
-            self.progress(1)?.remember(head);
+            self.interrupted_progress()?.remember(head);
         }
         Some(())
     }
@@ -315,6 +328,7 @@ impl Update<'_> {
     fn advanced(&mut self) -> Option<()> {
         let id = self.mission.current_id()?;
         let debrief = self.mission.work.progress.remove(&id)?.findings.pop()?;
-        self.progress(1).map(|it| it.remember(debrief))
+        self.interrupted_progress()?.remember(debrief);
+        Some(())
     }
 }

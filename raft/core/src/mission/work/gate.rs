@@ -24,10 +24,12 @@ pub(super) fn time_limit_seconds(governance: &Governance, run: &Run) -> u64 {
     let checks = governance.constitution.all_checks();
     let own = checks.filter(|it| it.repository == run.terms.branch.repository);
     let runs = |it: &CheckV1| match it.terms.setup_optional {
-        Some(_) => 6,
-        None => 1 + u64::from(!it.terms.is_empty()),
+        Some(_) => 6_u64,
+        None if it.terms.is_empty() => 1,
+        None => 2,
     };
-    own.map(|it| (runs(it) + 2 * u64::from(it.reads_sources())) * it.time_limit_seconds).sum()
+    let base_runs = |it: &CheckV1| -> u64 { if it.reads_sources() { 2 } else { 0 } };
+    own.map(|it| (runs(it) + base_runs(it)) * it.time_limit_seconds).sum()
 }
 
 /// The end of the phase. `None` while a result is missing, and none has failed.
