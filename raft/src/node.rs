@@ -638,11 +638,9 @@ async fn watch_consensus<E: Engine>(shared: Arc<Shared<E>>, raft: Raft<E>) {
         let mut published = None;
         loop {
             let (role, running_state) = {
-                let it = metrics.borrow_and_update();
-                (
-                    (it.state, it.current_term, it.current_leader, *it.membership_config.log_id()),
-                    it.running_state.clone(),
-                )
+                let now = metrics.borrow_and_update();
+                let role = (now.state, now.current_term, now.current_leader, *now.membership_config.log_id());
+                (role, now.running_state.clone())
             };
             shared.role_changes.send_if_modified(|()| published.replace(role) != Some(role));
             match running_state {
@@ -667,6 +665,7 @@ async fn watch_consensus<E: Engine>(shared: Arc<Shared<E>>, raft: Raft<E>) {
             let _ = raft.shutdown().await;
         }
     }
+    // Wake the waiting tasks, so that they notice the stop.
     shared.role_changes.send_replace(());
 }
 

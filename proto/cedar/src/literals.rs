@@ -122,7 +122,11 @@ fn check_comparison(operator: BinaryOp, left: &Expr, right: &Expr) -> Option<Imp
             | BinaryOp::ContainsAll
             | BinaryOp::ContainsAny
     );
-    let with = |value: &Expr, literals: &Expr, needs_all: bool| {
+    if !compares_values {
+        return None;
+    }
+    // With `needs_all`, one impossible literal makes the comparison false.
+    let check = |value: &Expr, literals: &Expr, needs_all: bool| {
         let attribute = Attribute::of(value);
         let all = literals_in(literals);
         let never = all.iter().filter_map(|it| match it {
@@ -130,13 +134,13 @@ fn check_comparison(operator: BinaryOp, left: &Expr, right: &Expr) -> Option<Imp
             other => attribute.as_ref()?.check_literal(other),
         });
         let never: Vec<String> = never.collect();
-        let holds = operator == BinaryOp::NotEq || (never.len() < all.len() && !needs_all);
+        let can_hold = operator == BinaryOp::NotEq || (never.len() < all.len() && !needs_all);
         let text = never.into_iter().next()?;
-        Some(ImpossibleLiteral { is_never: !holds, text })
+        Some(ImpossibleLiteral { is_never: !can_hold, text })
     };
     let is_set = |it: &Expr| operator == BinaryOp::Eq && matches!(it, Expr::Set(_));
     let needs_all = operator == BinaryOp::ContainsAll || is_set(right);
-    compares_values.then(|| with(left, right, needs_all).or_else(|| with(right, left, is_set(left)))).flatten()
+    check(left, right, needs_all).or_else(|| check(right, left, is_set(left)))
 }
 
 /// Checks a `like` pattern. Returns a fault if no value of the attribute matches.
@@ -245,7 +249,7 @@ impl Values {
 
     fn any_matches(&self, pattern: &[PatternElem]) -> bool {
         match self {
-            Values::Words(words) => words.iter().any(|word| match_pattern(word, pattern).is_some()),
+            Values::Words(words) => words.iter().any(|word| matches_pattern(word, pattern)),
             Values::Characters(all) => pattern.iter().all(|it| match it {
                 PatternElem::Char(character) => all.contains(*character),
                 PatternElem::Wildcard => true,
@@ -273,8 +277,8 @@ fn nearest<'a>(text: &str, words: &[&'a str]) -> Option<&'a str> {
     (edits(&near) <= near.len() / 3).then_some(near)
 }
 
-/// Whether the word matches the pattern: `Some` if so. The parts between the wildcards must occur in this order.
-fn match_pattern(word: &str, pattern: &[PatternElem]) -> Option<()> {
+/// Whether the word matches the pattern. The parts between the wildcards must occur in this order.
+fn matches_pattern(word: &str, pattern: &[PatternElem]) -> bool {
     let character = |it: &PatternElem| match it {
         PatternElem::Char(character) => Some(*character),
         PatternElem::Wildcard => None,
@@ -283,13 +287,14 @@ fn match_pattern(word: &str, pattern: &[PatternElem]) -> Option<()> {
     let between: Vec<String> = between.map(|part| part.iter().filter_map(character).collect()).collect();
     match &between[..] {
         [first, middle @ .., last] => {
-            let word = word.strip_prefix(first.as_str())?;
-            let mut rest = word.strip_suffix(last.as_str())?;
+            let Some(word) = word.strip_prefix(first.as_str()) else { return false };
+            let Some(mut rest) = word.strip_suffix(last.as_str()) else { return false };
             for part in middle {
-                (_, rest) = rest.split_once(part.as_str())?;
+                let Some((_, after)) = rest.split_once(part.as_str()) else { return false };
+                rest = after;
             }
-            Some(())
+            true
         }
-        all => (all.concat() == word).then_some(()),
+        all => all.concat() == word,
     }
 }

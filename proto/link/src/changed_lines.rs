@@ -16,6 +16,8 @@ const FILE_BYTES_MAX: u64 = 4 << 20;
 const READ_BYTES_MAX: u64 = 64 << 20;
 /// The mode of a submodule's entry. Its commit is in another repository.
 const SUBMODULE: &str = "160000";
+/// The mode of a path that a version lacks.
+const NO_FILE: &str = "000000";
 
 /// One changed path, as `git diff-tree --raw` prints it.
 struct Change<'a> {
@@ -34,7 +36,7 @@ impl<'a> Change<'a> {
         let [old_mode, new_mode, old, new, _] = words[..] else {
             return None;
         };
-        let blob = |mode: &str, id: &'a str| Some(id).filter(|_| mode != SUBMODULE && mode != "000000");
+        let blob = |mode: &str, id: &'a str| if mode == SUBMODULE || mode == NO_FILE { None } else { Some(id) };
         Some(Change { path, new_mode, old: blob(old_mode, old), new: blob(new_mode, new), new_id: new })
     }
 }
@@ -48,6 +50,7 @@ pub async fn between(objects: &dyn Objects, old: &Bytes, new: &Bytes) -> Result<
     let diff = ["diff-tree", "-r", "-z", "--raw", "--no-renames", "--ignore-submodules=none", &old, &new];
     let listed = run(objects, &diff, b"").await?;
     let fields = Vec::from_iter(listed.split(|it| *it == 0));
+    // Each change has two fields: its header and its path.
     if fields.len() / 2 > CHANGED_FILES_MAX {
         return Ok(None);
     }
@@ -113,12 +116,14 @@ async fn read_texts<'a>(
 
 /// The changed lines of one path. Blanks around a line do not count, and neither do lines of punctuation, such as `}`.
 fn compare(change: &Change<'_>, texts: &BTreeMap<&str, Vec<u8>>) -> FileLinesV1 {
+    // For each line, how much more often the new version has it than the old one.
     let mut surplus: BTreeMap<&[u8], i64> = BTreeMap::new();
     for (blob, sign) in [(change.new, 1), (change.old, -1)] {
         let Some(blob) = blob else { continue };
+        // A binary or large file counts as one line: its id.
         let text = texts.get(blob).map_or(blob.as_bytes(), Vec::as_slice);
         let lines = text.split(|it| *it == b'\n').map(<[u8]>::trim_ascii);
-        for line in lines.filter(|it| it.iter().any(|it| it.is_ascii_alphanumeric() || !it.is_ascii())) {
+        for line in lines.filter(|line| line.iter().any(|byte| byte.is_ascii_alphanumeric() || !byte.is_ascii())) {
             *surplus.entry(line).or_default() += sign;
         }
     }

@@ -51,9 +51,10 @@ impl<'a> Realms<'a> {
     pub fn flaw(&self, rule: &str) -> Option<String> {
         let (realm, prefix) = rule.split_once(':')?;
         // The realm `*` includes effectors. In a named repository, `releases/` probably means branches.
-        let is_of_effector = prefix.starts_with(CALLS) || realm == "*" && prefix.starts_with(RELEASES);
+        let is_of_effector = prefix.starts_with(CALLS) || (realm == "*" && prefix.starts_with(RELEASES));
         let is_git =
             |realm: &str| !is_of_effector && (self.repositories.contains(realm) || prefix.starts_with("refs/"));
+        // `text` is the typed rule, or a correction of it. Only the typed prefix may be empty.
         explain(rule, |text| {
             let (realm, own) = text.split_once(':')?;
             if let Some(all) = self.all.as_ref().filter(|it| !it.contains(&realm)) {
@@ -82,8 +83,10 @@ fn remedy(spelling: Option<impl Into<String>>) -> Remedy {
 }
 
 fn path_fault(prefix: &str) -> Option<Fault> {
-    let empty = prefix.is_empty().then_some(("it is empty", Remedy::Advice(NO_ADVICE)));
-    empty.or_else(|| prefix_fault(prefix))
+    if prefix.is_empty() {
+        return Some(("it is empty", Remedy::Advice(NO_ADVICE)));
+    }
+    prefix_fault(prefix)
 }
 
 fn part_fault(prefix: &str) -> Option<Fault> {

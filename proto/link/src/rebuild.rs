@@ -175,9 +175,9 @@ impl<'a> Rebuild<'a> {
             (merged, _) if has_merges => return self.merge(merged?).await,
             (Ok(_), Ok(_)) => return Err(ambiguous()),
             // The merge alone conflicts if later commits change a commit that has landed under another id.
-            (_, rebased) => rebased?.0,
+            (_, picked) => picked.map(|(commit, _)| commit)?,
         };
-        Some(rebased).filter(|it| *it != self.onto).ok_or(BuildError::Empty)
+        if rebased == self.onto { Err(BuildError::Empty) } else { Ok(rebased) }
     }
 
     async fn has_merges(&self, below: &str) -> Result<bool, BuildError> {
@@ -194,6 +194,7 @@ impl<'a> Rebuild<'a> {
             // A sibling with the present files makes the parent the base of the merge. Git 2.38 has no option for that.
             let sibling = self.write(&self.own(tree.clone(), ""), &[&parent]).await?;
             let picked = self.merged_tree(&sibling, &id).await?;
+            // Drop a commit that has become empty, but keep one that was empty before.
             if picked != tree || commit.tree == self.read(&parent).await?.tree {
                 tree.clone_from(&picked);
                 last = self.write(&Commit { tree: picked, ..commit }, &[&last]).await?;
@@ -292,13 +293,18 @@ impl<'a> Rebuild<'a> {
     }
 
     async fn contains(&self, newer: &str, older: &str) -> Result<bool, BuildError> {
-        Ok(newer == older || self.ask(&["merge-base", "--is-ancestor", older, newer], b"").await?.0)
+        if newer == older {
+            return Ok(true);
+        }
+        let (is_ancestor, _) = self.ask(&["merge-base", "--is-ancestor", older, newer], b"").await?;
+        Ok(is_ancestor)
     }
 
     fn date(&self) -> String {
         format!(" {} +0000", self.request.requested_at / 1_000)
     }
 
+    /// A commit with redlatch as its author and committer.
     fn own(&self, tree: String, message: &str) -> Commit {
         let author = format!("{OWN_IDENTITY}{}", self.date()).into();
         Commit { tree, parent: None, author, committer: OWN_IDENTITY.into(), encoding: None, message: message.into() }

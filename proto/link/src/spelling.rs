@@ -143,10 +143,8 @@ fn has_class(pattern: &str) -> bool {
         };
         let is_range = |it: &[u8]| matches!(it, [from, b'-', to] if from < to);
         let is_both_cases = matches!(set.as_bytes(), [a, b] if a != b && a.eq_ignore_ascii_case(b));
-        !set.is_empty() && set.as_bytes().chunks(3).all(is_range)
-            || is_both_cases
-            || set.starts_with(['!', '^'])
-            || pattern[..at].ends_with("*.")
+        let has_only_ranges = !set.is_empty() && set.as_bytes().chunks(3).all(is_range);
+        has_only_ranges || is_both_cases || set.starts_with(['!', '^']) || pattern[..at].ends_with("*.")
     })
 }
 
@@ -196,7 +194,7 @@ pub(crate) fn ref_fault(prefix: &str) -> Option<Fault> {
 }
 
 fn beginning_fault(prefix: &str) -> Option<Fault> {
-    // Benchmarks use the last.
+    // Benchmarks use `refs/bench/`.
     if [BRANCHES, TAGS, "refs/bench/"].iter().any(|it| prefix.starts_with(it)) {
         return None;
     }
@@ -204,7 +202,7 @@ fn beginning_fault(prefix: &str) -> Option<Fault> {
         return Some(("HEAD is no branch", Remedy::Advice("name the branch, such as main")));
     }
     let of_remote = prefix.trim_start_matches("refs/").strip_prefix("remotes/");
-    let of_remote = of_remote.and_then(|it| Some(it.split_once('/')?.1));
+    let of_remote = of_remote.and_then(|it| it.split_once('/')).map(|(_remote, name)| name);
     if let Some(name) = of_remote.or(prefix.strip_prefix("origin/")) {
         return Some(("only a clone has the name of a remote before a branch", Remedy::write(name)));
     }

@@ -8,8 +8,10 @@ pub(crate) fn asserts(statement: &[Node<'_>]) -> bool {
     let is_assertion = |token: &&str| {
         let word = token.to_lowercase();
         let starts = ["expect", "require", "verify", "should", "raises", "error", "fatal"];
-        word.contains("assert") && !word.starts_with(['"', '\'', '`']) || starts.iter().any(|it| word.starts_with(it))
+        let is_string = word.starts_with(['"', '\'', '`']);
+        (word.contains("assert") && !is_string) || starts.iter().any(|it| word.starts_with(it))
     };
+    // A call on the test's handle, such as `t.Fail()` or `t.is(a, b)`, counts too.
     statement.first().is_some_and(|it| it.text == "t") || flat(statement, None).iter().any(is_assertion)
 }
 

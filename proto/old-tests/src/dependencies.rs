@@ -30,14 +30,19 @@ impl TestFiles<'_> {
     /// How one changed file redefines the check.
     fn causes_in(&self, path: &str, is_defining: Matcher<'_>) -> Vec<String> {
         let (folder, name) = paths::split(path);
-        let texts = self.text(&self.old, path).ok().zip(self.text(&self.new, path).ok());
+        let texts = match (self.text(&self.old, path), self.text(&self.new, path)) {
+            (Ok(old), Ok(new)) => Some((old, new)),
+            _ => None,
+        };
         if is_defining(path) {
             let is_update = |(old, new)| {
-                is_among(name, manifests::NAMES) && manifests::is_update(name, old, new)
-                    || descriptions::is_known(name) && descriptions::is_update(name, old, new)
+                (is_among(name, manifests::NAMES) && manifests::is_update(name, old, new))
+                    || (descriptions::is_known(name) && descriptions::is_update(name, old, new))
             };
-            let cause = format!("{path} defines this check and has changed");
-            return Vec::from_iter((!texts.is_some_and(is_update)).then_some(cause));
+            if texts.is_some_and(is_update) {
+                return Vec::new();
+            }
+            return vec![format!("{path} defines this check and has changed")];
         }
         if !locks::manifest_of(name).is_some_and(|it| is_defining(&format!("{folder}{it}"))) {
             return Vec::new();

@@ -33,8 +33,8 @@ pub(crate) fn test_body<'n, 'a>(nodes: &'n [Node<'a>], language: Language) -> Op
         Rust => (head.contains(&"fn") && head.iter().any(|it| is_among(it, "test rstest"))).then_some(last),
         JavaScript => last.inner.last().filter(|_| is_among(nodes[0].text, "it test specify")),
     };
-    let must_fail =
-        head.iter().any(|it| is_among(it, FAILING_MARKS)) || language == Java && follows("expected", |it| it == "=");
+    let expects_exception = language == Java && follows("expected", |it| it == "=");
+    let must_fail = expects_exception || head.iter().any(|it| is_among(it, FAILING_MARKS));
     body.filter(|it| matches!(it.text, "{" | BLOCK) && !must_fail)
 }
 
@@ -97,7 +97,10 @@ impl<'a> Growth<'a> {
         let mut old = statements(&old.inner, self.language);
         let mut new = statements(&new.inner, self.language);
         let is_result = |it: &mut &[Node]| self.language == Rust && flat(it, None) == OK_UNIT;
-        if old.pop_if(is_result).is_some() != new.pop_if(is_result).is_some() || new.len() < old.len() {
+        // New assertions come before a final `Ok(())`.
+        let old_has_result = old.pop_if(is_result).is_some();
+        let new_has_result = new.pop_if(is_result).is_some();
+        if old_has_result != new_has_result || new.len() < old.len() {
             return false;
         }
         let is_kept =
@@ -108,12 +111,14 @@ impl<'a> Growth<'a> {
             && added.last().is_none_or(|it| asserts(it))
     }
 
+    /// Whether an appended statement can neither affect the lines above it nor end a test.
     fn stays_local(&self, statement: &[Node<'_>]) -> bool {
         let first = &statement[0];
-        let is_item = is_among(first.text, REACHING_BACK) || self.language == Rust && is_among(first.text, "const pub");
+        let is_rust_item = self.language == Rust && is_among(first.text, "const pub");
+        let reaches_back = is_rust_item || is_among(first.text, REACHING_BACK);
         let all = flat(statement, None);
         let ends_tests = all.iter().any(|it| is_among(it, ENDING_WORDS)) || switch_in(&all, self.language).is_some();
-        first.is_word() && !is_item && !ends_tests
+        first.is_word() && !reaches_back && !ends_tests
     }
 }
 

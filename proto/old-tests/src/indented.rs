@@ -20,26 +20,31 @@ const TEST_MARKS: &str = "Fact Theory Test TestCase TestCaseSource TestMethod Da
 const COMPANIONS: [&str; 3] = ["RUN_TEST(", "#include <", "using System"];
 
 pub(crate) fn is_known(path: &str) -> bool {
-    is_among(paths::stem(path).1, ENDINGS) && !paths::is_data(path)
+    let (_, ending) = paths::stem(path);
+    is_among(ending, ENDINGS) && !paths::is_data(path)
 }
 
 /// Whether `new` has exactly the lines of `old`, and further tests.
 pub(crate) fn only_adds_tests(path: &str, old: &[&str], new: &[&str]) -> bool {
+    let (_, ending) = paths::stem(path);
     let old = after_copyright(old);
     let known = BTreeSet::from_iter(old.iter().map(|it| identity(it)));
     let is_new = |line: &str| !known.contains(identity(line));
-    let mut kept = Vec::new();
+    let mut kept: Vec<&&str> = Vec::new();
     let mut rest = after_copyright(new);
     while !rest.is_empty() {
         let (above, from_header) = rest.split_at(rest.iter().take_while(|it| is_annotation(it)).count());
         let Some(header) = from_header.first() else { break };
-        let is_test = starts_test(paths::stem(path).1, header.trim()) || above.iter().any(|it| is_test_mark(it));
+        let is_test = starts_test(ending, header.trim()) || above.iter().any(|it| is_test_mark(it));
         if is_test && !header.ends_with(';') && is_new(header) {
             rest = &from_header[block_length(from_header)..];
             continue;
         }
         let is_companion = is_new(header) && COMPANIONS.iter().any(|it| header.trim().starts_with(it));
-        kept.extend(above.iter().chain(Some(header).filter(|_| !is_companion)));
+        kept.extend(above);
+        if !is_companion {
+            kept.push(header);
+        }
         rest = &from_header[1..];
     }
     kept.into_iter().chain(rest).eq(old)
@@ -66,10 +71,10 @@ fn starts_test(ending: &str, line: &str) -> bool {
     let is_function = |start: &str| line.strip_prefix(start).is_some_and(|it| split_word(it).1.starts_with('('));
     let is_assignment = split_word(line).1.trim_start_matches(['|', '&', '+', '-']).starts_with('=');
     match ending {
-        "rb" => is_call(&RUBY_STARTS) && !is_assignment || line.starts_with("def test_"),
+        "rb" => (is_call(&RUBY_STARTS) && !is_assignment) || line.starts_with("def test_"),
         "php" => is_call(&PHP_STARTS) || is_function("public function test"),
         "cs" => false,
-        _ => is_call(&C_STARTS) && !is_assignment || C_FUNCTIONS.into_iter().any(is_function),
+        _ => (is_call(&C_STARTS) && !is_assignment) || C_FUNCTIONS.into_iter().any(is_function),
     }
 }
 

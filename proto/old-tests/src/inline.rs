@@ -23,6 +23,7 @@ impl<'a> InlineTests<'a> {
         Some(tests)
     }
 
+    /// Records the tests among the nodes, and in their modules. `is_nested` says whether the nodes are in a module.
     fn collect(&mut self, nodes: &[Node<'_>], is_nested: bool) {
         for item in statements(nodes, Rust) {
             let last = &item[item.len() - 1];
@@ -89,8 +90,8 @@ impl<'a> InlineTests<'a> {
 /// Whether an item has an attribute such as `#[cfg(test)]`, `#[test]` or `#[tokio::test]`.
 fn is_test(item: &[Node<'_>]) -> bool {
     let mut attributes = item.chunks_exact(2).take_while(|it| it[0].text == "#" && it[1].text == "[");
-    attributes.any(|it| {
-        let words = flat(&it[1].inner, None);
+    attributes.any(|attribute| {
+        let words = flat(&attribute[1].inner, None);
         match words.split_first() {
             Some((&"cfg", rest)) => rest.contains(&"test") && !rest.iter().any(|it| is_among(it, "not any")),
             _ => words.iter().take_while(|it| **it != "(").last().is_some_and(|it| is_among(it, "test rstest")),

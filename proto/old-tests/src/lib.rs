@@ -54,6 +54,7 @@ struct File<'a> {
 /// Files by path.
 type Tree<'a> = BTreeMap<String, File<'a>>;
 
+/// Parses entries of the form `MODE TYPE ID\tPATH\0`.
 fn tree(listing: &[u8]) -> Option<Tree<'_>> {
     let entries = listing.split(|it| *it == 0).filter(|it| !it.is_empty());
     let files = entries.map(|entry| {
@@ -133,7 +134,7 @@ impl<'a> TestFiles<'a> {
 
     /// Whether the check must also run with the base's tests. Ask after the last blob.
     pub fn needs_second_run(&self) -> bool {
-        self.has_old_tests() && !self.changed.is_empty() || self.has_changed_inline_tests()
+        (self.has_old_tests() && !self.changed.is_empty()) || self.has_changed_inline_tests()
     }
 
     /// Input for `git update-index -z --index-info` that gives the candidate exactly the base's test files.
@@ -203,7 +204,7 @@ impl<'a> TestFiles<'a> {
 
     /// How the candidate's file at `to` is weaker than the base's file at `from`.
     fn compare(&self, from: &str, to: &str) -> Vec<Finding> {
-        let Some((old, new)) = self.old.get(from).zip(self.new.get(to)) else {
+        let (Some(old), Some(new)) = (self.old.get(from), self.new.get(to)) else {
             return Vec::new();
         };
         if old.mode != new.mode {
@@ -219,7 +220,9 @@ impl<'a> TestFiles<'a> {
         match paths::language(from) {
             // A class has the name of its file.
             Some(Language::Java) => {
-                let renamed = old.replace(paths::stem(from).0, paths::stem(to).0);
+                let (old_class, _) = paths::stem(from);
+                let (new_class, _) = paths::stem(to);
+                let renamed = old.replace(old_class, new_class);
                 self.comparison(Language::Java, from != to).weakened(&renamed, new)
             }
             Some(language) => self.comparison(language, from != to).weakened(old, new),
@@ -242,11 +245,10 @@ impl<'a> TestFiles<'a> {
     fn take_move(&self, from: &str, added: &mut Vec<&String>) -> Vec<Finding> {
         let id = |tree: &Tree<'a>, path: &str| tree.get(path).map(|it| it.id);
         let distance = |to: &str| {
-            (
-                id(&self.old, from) != id(&self.new, to),
-                paths::split(from).1 != paths::split(to).1,
-                !paths::keeps_marks(from, to),
-            )
+            let has_other_content = id(&self.old, from) != id(&self.new, to);
+            let has_other_name = paths::split(from).1 != paths::split(to).1;
+            let loses_marks = !paths::keeps_marks(from, to);
+            (has_other_content, has_other_name, loses_marks)
         };
         let mut nearest = Vec::from_iter(added.iter().enumerate().map(|(at, to)| (distance(to), at)));
         nearest.sort_unstable();
@@ -291,19 +293,18 @@ impl<'a> TestFiles<'a> {
             }
             Some(Language::JavaScript) => {
                 let is_of_mocha = matches!(root.rsplit('/').nth(1), Some("test" | "spec"));
-                (name.contains(".test.") || name.contains(".spec.")) && !is_of_mocha
-                    || root.ends_with("__tests__/")
-                    || has_peer()
+                let is_named_test = name.contains(".test.") || name.contains(".spec.");
+                (is_named_test && !is_of_mocha) || root.ends_with("__tests__/") || has_peer()
             }
             Some(Language::Rust) => folder == root || has_peer(),
             Some(Language::Go | Language::Java) => true,
             None => old_folder.rsplit('/').nth(1) == folder.rsplit('/').nth(1),
         };
         let is_same_root = old_root == root || language == Some(Language::Go);
-        paths::keeps_marks(from, to)
-            && (old_folder == folder
-                || is_root_renamed && self.is_root_found(from, to)
-                || is_same_root && is_searched())
+        if !paths::keeps_marks(from, to) {
+            return false;
+        }
+        old_folder == folder || (is_root_renamed && self.is_root_found(from, to)) || (is_same_root && is_searched())
     }
 
     /// Whether tools find a folder of tests at its new place. Some look only for a fixed name beside their manifest.
@@ -340,6 +341,7 @@ impl<'a> TestFiles<'a> {
                 .then(|| Finding::change("is new, and can switch off old tests"));
         }
         let language = paths::language(path).filter(|_| matches!(name, "conftest.py" | "__init__.py"))?;
+        // Without old tests in its folder, the file affects none.
         self.old_tests_in(folder).next()?;
         match self.text(&self.new, path) {
             Ok(text) => self.comparison(language, false).weakened("", text).into_iter().next(),
@@ -358,7 +360,10 @@ impl<'a> TestFiles<'a> {
             _ => paths::language(it) == Some(language),
         };
         let comparison = self.comparison(language, false);
-        let found = self.text(&self.new, path).map_or_else(Some, |it| comparison.switches_off(it))?;
+        let found = match self.text(&self.new, path) {
+            Ok(text) => comparison.switches_off(text)?,
+            Err(why) => why,
+        };
         self.old_tests_in("").any(is_affected).then_some(found)
     }
 }

@@ -31,7 +31,7 @@ pub(crate) fn manifest_of(name: &str) -> Option<&'static str> {
 
 /// Why persons must see the change, each as the end of a sentence about the file.
 pub(crate) fn objections(name: &str, old: &str, new: &str) -> Vec<String> {
-    let Some((old, new)) = packages(name, old).zip(packages(name, new)) else {
+    let (Some(old), Some(new)) = (packages(name, old), packages(name, new)) else {
         return vec!["has changed, and its format is not understood".to_owned()];
     };
     let names = BTreeSet::from_iter(old.iter().map(|it| &it.name));
@@ -93,8 +93,10 @@ fn of_yarn(text: &str) -> BTreeSet<Package> {
         let value = value.trim_matches('"');
         match all.last_mut() {
             _ if !line.starts_with(' ') => {
-                all.push(Package { name: split_name(line.trim_start_matches('"')).0.to_owned(), ..Package::default() });
+                let (name, _) = split_name(line.trim_start_matches('"'));
+                all.push(Package { name: name.to_owned(), ..Package::default() });
             }
+            // A deeper line is in a nested table, such as `dependencies`.
             Some(_) if line.starts_with("   ") => {}
             Some(last) if key.trim_end_matches(':') == "version" => last.version = value.to_owned(),
             Some(last) if key == "resolved" => last.source = without_file(value).to_owned(),
@@ -117,7 +119,7 @@ fn of_pnpm(text: &str) -> BTreeSet<Package> {
             let without_peers = version.split('(').next().filter(|_| !version.contains("patch_hash"));
             let version = without_peers.unwrap_or(version);
             all.push(Package { name: name.to_owned(), source: source.to_owned(), version: version.to_owned() });
-        } else if let Some((last, at)) = all.last_mut().zip(line.find("tarball:").or(line.find("repo:"))) {
+        } else if let (Some(last), Some(at)) = (all.last_mut(), line.find("tarball:").or(line.find("repo:"))) {
             last.source.push_str(without_file(&line[at..]));
         }
     }

@@ -40,9 +40,11 @@ pub(crate) fn is_update(name: &str, old: &str, new: &str) -> bool {
     if name == "go.mod" {
         return is_update_of_modules(old, new);
     }
-    document(name, old).zip(document(name, new)).is_some_and(|(old, new)| is_kept(&[], Some(&old), Some(&new)))
+    let (Some(old), Some(new)) = (document(name, old), document(name, new)) else { return false };
+    is_kept(&[], Some(&old), Some(&new))
 }
 
+/// Whether the value under these keys is unchanged, except for descriptions, archive lists and higher versions.
 fn is_kept(keys: &[&str], old: Option<&Value>, new: Option<&Value>) -> bool {
     let own_key = keys.split_last().filter(|(_, table)| OWN_TABLES.contains(table)).map(|(key, _)| *key);
     match (old, new) {
@@ -73,11 +75,10 @@ fn is_raised(keys: &[&str], old: &str, new: &str) -> bool {
     let is_table = |key: &str| key.to_lowercase().ends_with("dependencies");
     match keys {
         ["packageManager"] => {
-            let both = old.split_once('.').zip(new.split_once('.'));
+            let Some((old_major, old_rest)) = old.split_once('.') else { return false };
+            let Some((new_major, new_rest)) = new.split_once('.') else { return false };
             // Another major version can leave out scripts such as `posttest`. Bun also runs the tests.
-            both.is_some_and(|((major, old), (same, new))| {
-                major == same && !major.starts_with("bun") && is_higher(old, new)
-            })
+            old_major == new_major && !old_major.starts_with("bun") && is_higher(old_rest, new_rest)
         }
         // No lock file shows what a newer build tool brings. A lower bound alone does not choose another version.
         ["build-system", "requires"] if !new.contains(">=") || new.contains(',') => false,
@@ -110,9 +111,9 @@ fn is_higher(old: &str, new: &str) -> bool {
     let operators = |text: &str| String::from_iter(text.matches(is_operator));
     let versions = |text: &str| -> Option<Vec<Vec<u64>>> {
         let parts = text.split(is_operator).filter(|it| !it.is_empty());
-        parts.map(|it| it.split('.').map(|it| it.parse().ok()).collect()).collect()
+        parts.map(|version| version.split('.').map(|number| number.parse().ok()).collect()).collect()
     };
-    let Some((lower, higher)) = versions(old).zip(versions(new)) else {
+    let (Some(lower), Some(higher)) = (versions(old), versions(new)) else {
         return false;
     };
     operators(old) == operators(new)
@@ -130,13 +131,15 @@ fn is_update_of_modules(old: &str, new: &str) -> bool {
     let mut block = "";
     for (old, new) in old.iter().zip(&new) {
         let is_raised = match (block, &old[..], &new[..]) {
-            ("require", [name, old], [same, new]) | ("", ["require", name, old], ["require", same, new]) => {
-                name == same && !is_test_tool(name) && is_higher(old, new)
+            ("require", [name, old], [new_name, new]) | ("", ["require", name, old], ["require", new_name, new]) => {
+                name == new_name && !is_test_tool(name) && is_higher(old, new)
             }
             _ => false,
         };
+        if old != new && !is_raised {
+            return false;
+        }
         match old[..] {
-            _ if old != new && !is_raised => return false,
             [directive, "("] => block = directive,
             [")"] => block = "",
             _ => {}

@@ -31,7 +31,7 @@ pub(crate) fn language(path: &str) -> Option<Language> {
         (_, "py") => Python,
         (_, "rs") => Rust,
         (_, "go") => Go,
-        (_, "java") => return Some(Java).filter(|_| !path.contains("/resources/")),
+        (_, "java") => return if path.contains("/resources/") { None } else { Some(Java) },
         (name, "snap") if is_script(stem(name).1) => JavaScript,
         (_, end) if is_script(end) => JavaScript,
         _ => return None,
@@ -39,7 +39,7 @@ pub(crate) fn language(path: &str) -> Option<Language> {
     // A package can have the name `data` too.
     let (name, _) = stem(path);
     let is_named_test = name.starts_with("test_") || ["_test", ".test", ".spec"].iter().any(|it| name.ends_with(it));
-    let is_data = path.split('/').any(|it| it == "testdata" || !is_named_test && is_among(it, DATA));
+    let is_data = path.split('/').any(|it| it == "testdata" || (!is_named_test && is_among(it, DATA)));
     (!is_data).then_some(language)
 }
 
@@ -57,6 +57,7 @@ pub(crate) fn root(path: &str) -> &str {
 
 /// Whether the new name has all that made tools collect the old one, and nothing that makes them ignore it.
 pub(crate) fn keeps_marks(old: &str, new: &str) -> bool {
+    // For each naming convention of tests, whether the path follows it.
     let collecting = |path| {
         let (name, _) = stem(path);
         let starts = ["test", "test_", "test-", "Test"].map(|it| name.starts_with(it));
@@ -64,9 +65,10 @@ pub(crate) fn keeps_marks(old: &str, new: &str) -> bool {
         let exact = ["conftest", "__init__", "mod", "main", "tests"].map(|it| name == it);
         [&starts[..], &ends, &exact].concat()
     };
+    // The parts of the path that can make a tool ignore the file.
     let hiding = |path: &str| {
         let (name, end) = stem(path);
-        let is_hidden = |it: &str| it.starts_with(['.', '_']) && !it.ends_with("__") || is_among(it, IGNORED);
+        let is_hidden = |it: &str| (it.starts_with(['.', '_']) && !it.ends_with("__")) || is_among(it, IGNORED);
         let is_platform = |it: &str| end == "go" && is_among(it, PLATFORMS);
         let parts = path.split('/').filter(|it| is_hidden(it));
         let parts = parts.chain(name.split('_').skip(1).filter(|it| is_platform(it)));
@@ -74,7 +76,7 @@ pub(crate) fn keeps_marks(old: &str, new: &str) -> bool {
         Vec::from_iter(marks.map(str::to_owned))
     };
     (stem(old).1, language(old)) == (stem(new).1, language(new))
-        && collecting(old).iter().zip(collecting(new)).all(|(old, new)| !old || new)
+        && collecting(old).iter().zip(collecting(new)).all(|(had_mark, has_mark)| !had_mark || has_mark)
         && hiding(new).iter().all(|it| hiding(old).contains(it))
 }
 

@@ -65,10 +65,10 @@ impl Comparison {
         let unified = |text: &str| if self.is_lenient { quotes::unified(text, self.language) } else { text.to_owned() };
         let old = unified(old);
         let new = unified(new);
-        match parse(&old, self.language).zip(parse(&new, self.language)) {
-            Some((old, new)) if flat(&old, None) == flat(&new, None) => Vec::new(),
-            Some((old, new)) => self.scope(&old, &new, &[], &Growth::of(&old, self.language)),
-            None => vec![Finding::change("has changed, and its syntax is not understood")],
+        match (parse(&old, self.language), parse(&new, self.language)) {
+            (Some(old), Some(new)) if flat(&old, None) == flat(&new, None) => Vec::new(),
+            (Some(old), Some(new)) => self.scope(&old, &new, &[], &Growth::of(&old, self.language)),
+            _ => vec![Finding::change("has changed, and its syntax is not understood")],
         }
     }
 
@@ -109,8 +109,11 @@ impl Comparison {
                 continue;
             };
             kept.push(item);
+            // Only tests may change their order, and only in a lenient comparison.
             if !self.is_lenient || test_body(item.nodes, self.language).is_none() {
-                found.extend((at < next).then(|| Finding::change(format!("moves {}", item.title()))));
+                if at < next {
+                    found.push(Finding::change(format!("moves {}", item.title())));
+                }
                 next = at + 1;
             }
             found.extend(self.bodies(item, &new[at], &old, growth));
@@ -126,7 +129,8 @@ impl Comparison {
                 None => found.push(Finding::change(format!("removes or changes {}", item.title()))),
             }
         }
-        if let count @ 1.. = remaining.len() {
+        let count = remaining.len();
+        if count > 0 {
             found.push(Finding::change(format!("has many changes, and {count} more statements were not compared")));
             return found;
         }
@@ -140,7 +144,7 @@ impl Comparison {
 
     /// Compares the bodies of two versions of a class, a module or a suite. Its base classes are among `siblings`.
     fn bodies(self, old: &Item, new: &Item, siblings: &[Item], growth: &Growth<'_>) -> Vec<Finding> {
-        let Some((before, after)) = old.body.zip(new.body) else { return Vec::new() };
+        let (Some(before), Some(after)) = (old.body, new.body) else { return Vec::new() };
         let is_base = |it: &&Item| it.name.is_some_and(|name| old.tokens.contains(&name));
         let bases = siblings.iter().filter(|it| it.body.is_some() && self.language != JavaScript).filter(is_base);
         let names = Vec::from_iter(bases.flat_map(|it| used_names(it.nodes)));
@@ -161,6 +165,7 @@ impl Comparison {
     }
 
     fn changed_import(self, old: &BTreeSet<Import>, new: &BTreeSet<Import>, used: &BTreeSet<&str>) -> Option<String> {
+        // In Java, `import a.*` can replace `import a.B`.
         let is_widened = |it: &Import| {
             let path = [&it.path[..it.path.len() - 1], &["*"]].concat();
             self.language == Java && new.contains(&Import { source: Vec::new(), path })
@@ -180,6 +185,7 @@ impl Comparison {
         Some(format!("imports {}, which can replace what old tests use", hiding?))
     }
 
+    /// Splits a block into its imports and its other statements.
     fn read<'n, 'a>(self, nodes: &'n [Node<'a>]) -> (BTreeSet<Import<'a>>, Vec<Item<'n, 'a>>) {
         let mut imports = BTreeSet::new();
         let mut items = Vec::new();
@@ -199,18 +205,19 @@ impl Comparison {
         let is_for_tests = self.is_lenient && nodes.len() > 2 && flat(&nodes[..2], None) == CFG_TEST;
         let nodes = if is_for_tests { &nodes[2..] } else { nodes };
         let find = |word: &str| nodes.iter().position(|it| it.text == word);
-        let (prefix, names, source) = match (self.language, nodes[0].text) {
+        let (names_start, names_end, source_start) = match (self.language, nodes[0].text) {
             (Python, "from" | "import") if find(";").is_none() => (find("import")? + 1, nodes.len(), nodes.len()),
             (Rust, "use") | (Go | Java, "import") => (1, nodes.len(), nodes.len()),
             (JavaScript, "import") if nodes.len() > 2 => (1, find("from")?, find("from")? + 1),
             (JavaScript, "const" | "let" | "var") if nodes.len() == 5 && nodes[3].text == "require" => (1, 2, 4),
             _ => return None,
         };
-        let mut source = flat(&nodes[source..], None);
+        let mut source = flat(&nodes[source_start..], None);
+        // In a moved file, `'../a'` and `'./a'` count as the same module.
         for text in source.iter_mut().filter(|it| self.is_moved && it.get(1..2) == Some(".")) {
             *text = text[1..].trim_start_matches(['.', '/']);
         }
-        let paths = self.expand(&flat(&nodes[..prefix], None), &nodes[prefix..names]);
+        let paths = self.expand(&flat(&nodes[..names_start], None), &nodes[names_start..names_end]);
         Some(paths.into_iter().map(|path| Import { source: source.clone(), path }).collect())
     }
 
@@ -230,6 +237,7 @@ impl Comparison {
         paths.collect()
     }
 
+    /// The block of a statement that groups others, such as a class, a module or a suite.
     fn body<'n, 'a>(self, nodes: &'n [Node<'a>]) -> Option<&'n Node<'a>> {
         let last = nodes.last()?;
         let block = match self.language {
@@ -270,6 +278,7 @@ impl Comparison {
         let first = nodes[0].text;
         let has_word = |list: &str| nodes.iter().any(|it| is_among(it.text, list));
         let mut names = Vec::from_iter(name);
+        // A statement can assign further names, such as the `b` of `a = 1, b = 2`.
         let further = nodes.windows(4).filter(|it| is_among(it[0].text, ", = ;") && it[1].is_word());
         names.extend(further.filter(|it| it[2].text == "=" && !is_among(it[3].text, "= >")).map(|it| it[1].text));
         let is_harmless = match self.language {
@@ -298,7 +307,9 @@ impl Comparison {
         let is_harmless =
             is_harmless && !names.iter().any(|it| self.is_hook(it)) && switch_in(&all, self.language).is_none();
         // A method of Go hides no other name.
-        names.retain(|_| !(self.language == Go && all.starts_with(&["func", "("])));
+        if self.language == Go && all.starts_with(&["func", "("]) {
+            names.clear();
+        }
         is_harmless.then_some(names)
     }
 
@@ -335,8 +346,9 @@ fn after<'a>(nodes: &[Node<'a>], keywords: &str) -> Option<&'a str> {
 
 /// The tokens, without the members of other objects and modules.
 fn used_names<'a>(nodes: &[Node<'a>]) -> Vec<&'a str> {
+    // The padding gives each token two predecessors.
     let all = [vec!["", ""], flat(nodes, None)].concat();
-    let is_member = |it: &[&str]| it[1] == "." && !is_among(it[0], "self this cls .") || it[..2] == [":", ":"];
+    let is_member = |it: &[&str]| (it[1] == "." && !is_among(it[0], "self this cls .")) || it[..2] == [":", ":"];
     all.windows(3).filter(|it| !is_member(it)).map(|it| it[2]).collect()
 }
 
@@ -351,9 +363,9 @@ fn is_test_call(nodes: &[Node<'_>]) -> bool {
     let known = "it test specify xit xtest xdescribe t tap Deno QUnit each for skip skipIf runIf todo concurrent serial failing";
     let mut words = nodes.iter().filter(|it| it.is_word());
     let has_title = nodes.last().and_then(|it| it.inner.first()).is_some_and(Node::is_string);
-    is_among(nodes[0].text, "assert expect")
-        || words.all(|it| is_among(it.text, known) || is_among(it.text, SUITES))
-            && (has_title || nodes.iter().all(|it| it.text != "skip"))
+    let defines_test = words.all(|it| is_among(it.text, known) || is_among(it.text, SUITES));
+    let skips_neighbours = !has_title && nodes.iter().any(|it| it.text == "skip");
+    is_among(nodes[0].text, "assert expect") || (defines_test && !skips_neighbours)
 }
 
 /// Whether an annotation makes a member of a Java class run around its tests, or replace an inherited one.

@@ -62,11 +62,13 @@ impl<'a> TestFiles<'a> {
     ) -> Option<&'p str> {
         let outer = old.outer();
         let has_same_name = |to: &str| module_name(to) == module_name(from);
+        // Files with the same tests come first, and then files with the same name.
         added.sort_by_cached_key(|(to, tests)| (*tests != outer, !has_same_name(to)));
         let mut nearest = added.iter().take(MOVES_TRIED_MAX);
         let kept = nearest.position(|(to, _)| self.compare_inline(old, from, to).is_empty());
         let at = kept.or_else(|| added.iter().position(|(to, _)| has_same_name(to)))?;
-        Some(added.remove(at).0)
+        let (to, _) = added.remove(at);
+        Some(to)
     }
 
     pub(crate) fn weakened_sources(&self) -> Vec<Finding> {
@@ -91,7 +93,8 @@ impl<'a> TestFiles<'a> {
     pub fn restored_sources(&self) -> Vec<RestoredSource<'a>> {
         let old_tests = self.sources_with_tests();
         let restored = |path: &String| {
-            let (file, new) = self.new.get(path).zip(self.inline_tests(&self.new, path))?;
+            let file = self.new.get(path)?;
+            let new = self.inline_tests(&self.new, path)?;
             let old = old_tests.iter().find(|(.., to)| to == path).map(|(_, it, _)| it.outer()).unwrap_or_default();
             (new.outer() != old).then(|| RestoredSource {
                 mode: file.mode,
@@ -105,5 +108,6 @@ impl<'a> TestFiles<'a> {
 
 /// `foo` for both `src/foo.rs` and `src/foo/mod.rs`.
 fn module_name(path: &str) -> &str {
-    paths::split(path.strip_suffix("/mod.rs").unwrap_or(path)).1.trim_end_matches(".rs")
+    let (_, name) = paths::split(path.strip_suffix("/mod.rs").unwrap_or(path));
+    name.trim_end_matches(".rs")
 }

@@ -98,6 +98,7 @@ pub(crate) fn tokens(text: &str, language: Language) -> Option<Vec<Node<'_>>> {
                 if language == Go && last == "func" && nodes.last().is_some_and(|it| it.indent == Some(0)) {
                     in_example = text.starts_with("Example");
                 }
+                // A line break directly after `return` ends the statement.
                 if last == "return" && indent.is_some() && matches!(language, JavaScript | Go) && text != "}" {
                     nodes.push(Node::of(BREAK));
                 }
@@ -132,6 +133,7 @@ fn is_directive(comment: &str, line: usize, language: Language) -> bool {
 /// Bytes of the token with which `rest` begins. `last` is the previous token.
 fn length(rest: &str, last: &str, language: Language, depth: usize) -> Option<usize> {
     let first = rest.chars().next()?;
+    // A raw string of Rust, after its `r`.
     let raw = rest.trim_start_matches(['b', 'c']).strip_prefix('r').filter(|_| language == Rust);
     let raw = raw.filter(|it| it.trim_start_matches('#').starts_with('"'));
     let until = |from: usize, end: &str| Some(from + rest.get(from..)?.find(end)? + end.len());
@@ -173,7 +175,7 @@ fn block_comment(rest: &str, language: Language) -> Option<usize> {
     Some(at)
 }
 
-/// Bytes of a string. A template has the depth at which it lies in other templates.
+/// Bytes of a string, which may span lines if `has_lines`. For a template, `template` is its depth in other templates.
 fn quoted(rest: &str, quote: &str, has_lines: bool, template: Option<usize>) -> Option<usize> {
     let mut at = quote.len();
     loop {
@@ -191,7 +193,9 @@ fn quoted(rest: &str, quote: &str, has_lines: bool, template: Option<usize>) -> 
                 while open > 0 {
                     let text = rest.get(at..at + length(rest.get(at..)?, last, JavaScript, depth + 1)?)?;
                     open = open + usize::from(text == "{") - usize::from(text == "}");
-                    last = if text.trim().is_empty() { last } else { text };
+                    if !text.trim().is_empty() {
+                        last = text;
+                    }
                     at += text.len();
                 }
             }
@@ -200,6 +204,7 @@ fn quoted(rest: &str, quote: &str, has_lines: bool, template: Option<usize>) -> 
     }
 }
 
+/// Bytes of a regular expression of JavaScript. `None` unless it ends in its line, within 1,000 bytes.
 fn regular_expression(rest: &str) -> Option<usize> {
     let mut at = 1;
     let mut in_class = false;
@@ -225,7 +230,8 @@ pub(crate) fn parse(text: &str, language: Language) -> Option<Vec<Node<'_>>> {
             let mut group = open.pop().filter(|it| is_among(&[it.text, node.text].concat(), "() [] {}"))?;
             // Formatters add a comma when they break a line. In Python a single comma makes a tuple.
             let commas = group.inner.iter().filter(|it| it.text == ",").count();
-            group.inner.pop_if(|it| it.text == "," && (language != Python || commas > 1 || group.text != "("));
+            let comma_makes_tuple = language == Python && commas <= 1 && group.text == "(";
+            group.inner.pop_if(|it| it.text == "," && !comma_makes_tuple);
             group.close = Some(node.text);
             open.last_mut()?.inner.push(group);
         } else {
@@ -241,7 +247,9 @@ pub(crate) fn parse(text: &str, language: Language) -> Option<Vec<Node<'_>>> {
 
 /// Puts each indented block into a node, and ends every other line with [`BREAK`].
 fn indented(nodes: Vec<Node<'_>>) -> Option<Vec<Node<'_>>> {
+    // The open blocks, each with its indentation.
     let mut open = vec![(0, Node::default())];
+    // An empty node in column 0 closes all blocks.
     let end = Node { indent: Some(0), ..Node::default() };
     for node in nodes.into_iter().chain([end]) {
         let (level, block) = open.last_mut()?;
@@ -251,7 +259,8 @@ fn indented(nodes: Vec<Node<'_>>) -> Option<Vec<Node<'_>>> {
                 block.inner.push(Node::of(BREAK));
                 while indent < open.last()?.0 {
                     let (_, block) = open.pop()?;
-                    open.last_mut().filter(|(level, _)| *level >= indent)?.1.inner.push(block);
+                    let (_, parent) = open.last_mut().filter(|(level, _)| *level >= indent)?;
+                    parent.inner.push(block);
                 }
             }
             _ => {}
@@ -259,9 +268,13 @@ fn indented(nodes: Vec<Node<'_>>) -> Option<Vec<Node<'_>>> {
         if open.len() >= DEPTH_MAX {
             return None;
         }
-        open.last_mut()?.1.inner.extend(Some(node).filter(|it| !it.text.is_empty()));
+        let (_, innermost) = open.last_mut()?;
+        if !node.text.is_empty() {
+            innermost.inner.push(node);
+        }
     }
-    Some(open.pop()?.1.inner)
+    let (_, file) = open.pop()?;
+    Some(file.inner)
 }
 
 /// The statements of a file or of a block, each with its decorators, and without its final `;` or [`BREAK`].
@@ -271,13 +284,16 @@ pub(crate) fn statements<'n, 'a>(nodes: &'n [Node<'a>], language: Language) -> V
     let mut is_decorator = false;
     let terminator = if language == Python { BREAK } else { ";" };
     for (at, node) in nodes.iter().enumerate() {
-        is_decorator = if node.indent.is_some() { node.text == "@" } else { is_decorator };
+        if node.begins_line() {
+            is_decorator = node.text == "@";
+        }
         let is_end = nodes.get(at + 1).is_none_or(|next| match language {
             Python => node.text == BLOCK || node.text == BREAK && !is_decorator,
             _ => node.text == ";" || ends_before(&nodes[start..=at], next, language),
         });
         if is_end {
-            all.push(&nodes[start..at + usize::from(node.text != terminator)]);
+            let end = if node.text == terminator { at } else { at + 1 };
+            all.push(&nodes[start..end]);
             start = at + 1;
         }
     }
@@ -296,8 +312,9 @@ fn ends_before(statement: &[Node<'_>], next: &Node<'_>, language: Language) -> b
     }
     match language {
         Rust | Java => {
-            matches!(statement, [hash, bang, _] if (hash.text, bang.text) == ("#", "!"))
-                || last.text == "{" && !is_among(next.text, "; . , ?")
+            let is_inner_attribute = matches!(statement, [hash, bang, _] if hash.text == "#" && bang.text == "!");
+            let ends_with_block = last.text == "{" && !is_among(next.text, "; . , ?");
+            is_inner_attribute || ends_with_block
         }
         _ if next.indent.is_none() => last.text == "{" && next.is_word(),
         _ => (is_operand(last) || last.is_group()) && is_operand(next) && !next.text.starts_with('`'),

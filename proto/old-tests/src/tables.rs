@@ -23,6 +23,7 @@ impl<'a> Tables<'a> {
     pub(crate) fn of(old: &[Node<'a>], language: Language) -> Tables<'a> {
         let mut tables = Tables { language, places: BTreeSet::new(), names: BTreeSet::new() };
         tables.collect(old);
+        // A list that is also searched, as in `a in KNOWN`, allows more results when it grows.
         let all = flat(old, None);
         for name in (0..all.len()).filter_map(|at| searched_name(&all[at..])) {
             if !tables.places.contains(&name.as_ptr()) {
@@ -60,7 +61,8 @@ impl<'a> Tables<'a> {
         let keywords = if self.language == Java { ":" } else { "in of range" };
         let list = &head[head.iter().position(|it| is_among(it.text, keywords))? + 1..];
         // In Go, only a function that gets `t` can fail the test.
-        (asserts(body) || self.language == Go && flat(body, None).contains(&"t")).then_some(list)
+        let passes_t = self.language == Go && flat(body, None).contains(&"t");
+        (asserts(body) || passes_t).then_some(list)
     }
 
     /// Records an expression that is a whole list, such as `[1, 2]` or `cases`, but not `cfg.Servers` or `range(9)`.
@@ -70,7 +72,9 @@ impl<'a> Tables<'a> {
                 self.names.insert(name.text);
                 self.places.insert(name.text.as_ptr());
             }
-            [list] if self.is_list(list) => self.places.extend([list.text.as_ptr()]),
+            [list] if self.is_list(list) => {
+                self.places.insert(list.text.as_ptr());
+            }
             [kind, .., list] if self.language == Go && is_go_collection(kind) && self.is_list(list) => {
                 self.places.insert(list.text.as_ptr());
             }
@@ -84,8 +88,10 @@ impl<'a> Tables<'a> {
 
     /// Whether the old node at this place is a table.
     pub(crate) fn contains(&self, nodes: &[&Node<'_>], at: usize) -> bool {
-        self.places.contains(&nodes[at].text.as_ptr())
-            || self.is_list(nodes[at]) && ends_statement(nodes, at) && self.assigns_to_table(head_of(nodes, at))
+        if self.places.contains(&nodes[at].text.as_ptr()) {
+            return true;
+        }
+        self.is_list(nodes[at]) && ends_statement(nodes, at) && self.assigns_to_table(head_of(nodes, at))
     }
 
     /// Whether a bracket can enclose a list: `[1, 2]`, Python's `(1, 2)`, or `{1, 2}` in Go and Java.
@@ -117,7 +123,8 @@ fn is_go_collection(first: &Node<'_>) -> bool {
 
 /// Whether the statement ends at this place, as in `a = [1]` but not in `a = [1][0]`.
 fn ends_statement(nodes: &[&Node<'_>], at: usize) -> bool {
-    nodes.get(at + 1).is_none_or(|it| matches!(it.text, ";" | BREAK) || it.begins_line() && it.text != ".")
+    let Some(next) = nodes.get(at + 1) else { return true };
+    matches!(next.text, ";" | BREAK) || (next.begins_line() && next.text != ".")
 }
 
 /// The nodes of the statement before this place: `a =` in `a = [1]`.

@@ -95,6 +95,7 @@ impl<'a> Stops<'a> {
         }
     }
 
+    /// Whether the stops forbid an act with this cover.
     fn cover(&self, cover: &Cover) -> bool {
         let frozen = || self.frozen.values().copied().flatten();
         match cover {
@@ -102,9 +103,9 @@ impl<'a> Stops<'a> {
             Cover::AnyStop => !self.frozen.is_empty(),
             Cover::Reset(grounds) => !self.pending.is_empty() || self.leaves_scope_frozen(grounds),
             Cover::ResetApproval(person, required, able) => {
-                let is_free = |it: &&SubjectId| {
-                    let named = RedScope::Subject((*it).clone());
-                    frozen().all(|it| *it != named)
+                let is_free = |subject: &&SubjectId| {
+                    let named = RedScope::Subject((*subject).clone());
+                    frozen().all(|scope| *scope != named)
                 };
                 !is_free(&person) && able.iter().filter(is_free).count() as u64 >= *required
             }

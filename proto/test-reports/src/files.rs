@@ -28,6 +28,7 @@ fn attribute(tag: &BytesStart<'_>, name: &str) -> String {
 fn read_junit(text: &str, report: &mut Report) -> Result<(), String> {
     let mut reader = Reader::from_str(text);
     reader.config_mut().expand_empty_elements = true;
+    // Outcome, group and name of the test case that is being read.
     let mut open: Option<(Outcome, String, String)> = None;
     let mut depth = 0_usize;
     loop {
@@ -44,6 +45,7 @@ fn read_junit(text: &str, report: &mut Report) -> Result<(), String> {
                         open = Some((outcome, attribute(&tag, "classname"), attribute(&tag, "name")));
                     }
                     ("failure" | "error", Some((outcome, ..))) => *outcome = Failed,
+                    // `Failed` is the lowest outcome, so a failure stays.
                     ("skipped", Some((outcome, ..))) => *outcome = Skipped.min(*outcome),
                     _ => {}
                 }
@@ -114,7 +116,9 @@ fn read_json(text: &str, report: &mut Report) -> Result<(), serde_json::Error> {
         let group = file.name.split_once("/tree/").map_or(file.name.as_str(), |(_, inner)| inner);
         file.cases.iter().for_each(|it| report.add(it.outcome(), group, &it.name, 1));
         let is_broken = file.status == "failed" && file.cases.iter().all(|it| it.outcome() != Failed);
-        report.add(Failed, group, "", is_broken.into());
+        if is_broken {
+            report.add(Failed, group, "", 1);
+        }
     }
     results.examples.iter().for_each(|it| report.add(it.outcome(), &it.file_path, &it.name, 1));
     report.add(Failed, "code outside the examples", "", results.summary.errors_outside_of_examples_count);

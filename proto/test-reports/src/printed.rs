@@ -112,6 +112,7 @@ fn outcome_of(word: &str) -> Option<Outcome> {
     } else if begins("skip|ignored|pending|omissions|expected|todo|not run|-|﹣|⚠") {
         Some(Skipped)
     } else {
+        // Mocha numbers its failures: `1)`.
         (begins("fail|error|time|exception|exec|unexpected|✖|✘") || word.ends_with(')')).then_some(Failed)
     }
 }
@@ -123,7 +124,7 @@ fn counts(pattern: &Regex, text: &str) -> [Option<u64>; 3] {
         let number = found.get(1).or(found.get(4));
         let word = found.get(2).or(found.get(3));
         let word = word.map(|it| it.as_str()).filter(|it| *it != "leaky");
-        if let Some((number, outcome)) = number.zip(word.and_then(outcome_of)) {
+        if let (Some(number), Some(outcome)) = (number, word.and_then(outcome_of)) {
             let count = counts[outcome as usize].get_or_insert(0);
             *count = count.saturating_add(number.as_str().parse().unwrap_or(u64::MAX));
         }
@@ -186,10 +187,11 @@ impl Format {
                 let name = part(&found, "name");
                 let group = part(&found, "group").trim_end_matches(&format!(".{name}"));
                 let name = if name.is_empty() { "the module's example" } else { name };
+                let Some(outcome) = outcome_of(part(&found, "outcome")) else { continue };
                 // Node's runner ends a suite with a line like that of a test.
-                let Some(outcome) = outcome_of(part(&found, "outcome")).filter(|_| !suites.remove(cut(name))) else {
+                if suites.remove(cut(name)) {
                     continue;
-                };
+                }
                 let is_only_compiled = outcome == Passed && found.name("compiled").is_some();
                 pending.only_compiled += u64::from(is_only_compiled);
                 let outcome = if is_only_compiled || found.name("excuse").is_some() { Skipped } else { outcome };
@@ -253,7 +255,8 @@ impl<'a> Pending<'a> {
     /// Adds the tests of a package of Go, or of a run of CTest. If that has passed, a test has only printed the failures.
     fn close_package(&mut self, outcome: Outcome, package: &str, report: &mut Report) {
         let tests = take(&mut self.tests);
-        report.add(Failed, package, "", u64::from(outcome == Failed && tests[Failed as usize].is_empty()));
+        let has_unnamed_failure = outcome == Failed && tests[Failed as usize].is_empty();
+        report.add(Failed, package, "", u64::from(has_unnamed_failure));
         for own in [Failed, Skipped, Passed].into_iter().filter(|it| *it != Failed || outcome == Failed) {
             tests[own as usize].iter().for_each(|it| report.add(own, package, it.name, 1));
         }
@@ -275,6 +278,9 @@ struct GoEvent {
 
 fn read_go_event(line: &str, report: &mut Report) {
     let event: GoEvent = serde_json::from_str(line).unwrap_or_default();
-    let outcome = outcome_of(&event.action).filter(|it| *it == Failed || !event.test.is_empty());
-    outcome.into_iter().for_each(|it| report.add(it, &event.package, &event.test, 1));
+    let Some(outcome) = outcome_of(&event.action) else { return };
+    // An event without a test is about the package, and counts only as a failure.
+    if outcome == Failed || !event.test.is_empty() {
+        report.add(outcome, &event.package, &event.test, 1);
+    }
 }

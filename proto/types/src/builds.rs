@@ -165,9 +165,14 @@ impl RosterV1 {
     }
 }
 
+/// Pins the later text. Returns `None` if the earlier text is not `latest`, or if `pins` is full.
 fn add(pins: &mut Vec<Digest>, latest: Digest, added: &AddedPinV1) -> Option<()> {
     let follows = latest == Digest::of(&added.earlier.0);
-    (follows && pins.len() < ADDED_PINS_MAX).then(|| pins.push(Digest::of(&added.later.0)))
+    if !follows || pins.len() >= ADDED_PINS_MAX {
+        return None;
+    }
+    pins.push(Digest::of(&added.later.0));
+    Some(())
 }
 
 #[cfg(test)]

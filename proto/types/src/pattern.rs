@@ -111,7 +111,8 @@ impl Pattern {
                 Part::One => (false, !slash),
                 Part::Byte(own) => (false, *own == byte),
             };
-            let was_active = std::mem::replace(is_active, is_reached || (*is_active && may_continue));
+            let was_active = *is_active;
+            *is_active = is_reached || (was_active && may_continue);
             is_reached = (was_active && may_end) || (is_reached && part.may_be_empty());
         }
         if let Some(has_matched) = active.last_mut() {

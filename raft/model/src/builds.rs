@@ -15,16 +15,15 @@ pub fn unlisted(
     (node, node_build): (NodeId, &str),
     verifiers: &BTreeMap<VerifierId, String>,
 ) -> Vec<v1::UnlistedBuild> {
-    let governance = authority
-        .governance
-        .as_ref()
-        .filter(|it| it.feature_level >= EVIDENCE_LEVEL || BootPolicy::of(&it.kernel) == BootPolicy::Refuse);
-    let Some((roster, policy)) = governance.map(|it| (&it.roster, BootPolicy::of(&it.kernel))) else {
+    let Some(governance) = authority.governance.as_ref() else { return Vec::new() };
+    let policy = BootPolicy::of(&governance.kernel);
+    if governance.feature_level < EVIDENCE_LEVEL && policy != BootPolicy::Refuse {
         return Vec::new();
-    };
+    }
+    let roster = &governance.roster;
     let own = roster
         .node(node)
-        .and_then(|it| compare(policy, "node", it.name.as_str(), node_build, |it| roster.builds.of_node(it)));
+        .and_then(|seat| compare(policy, "node", seat.name.as_str(), node_build, |it| roster.builds.of_node(it)));
     let others = roster.verifiers.iter().filter_map(|seat| {
         let id = &seat.verifier_id;
         compare(policy, "verifier", id.as_str(), verifiers.get(id)?, |it| roster.builds.of_verifier(seat, it))

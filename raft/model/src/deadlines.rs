@@ -29,6 +29,7 @@ pub fn is_tick_due(authority: &Authority, now_ms: u64) -> bool {
     };
     let mut deadlines =
         of_actions(authority).chain(of_work(authority)).chain(of_stop_path(authority)).chain(of_rules(governance));
+    // These two values of a grant also change with time alone.
     let budget = |it: &Grant, now| (it.committed_today(now), it.grant.is_running_out(it.committed, now));
     awaits_commit(authority)
         || deadlines.any(|it| state_time < it && it <= now_ms)

@@ -24,8 +24,10 @@ pub fn work(authority: &Authority, repository: &Name, request: &v1::GateWorkRequ
             .filter(|(it, ..)| is_wanted(it) && it.payload.resource().realm() == repository.as_str());
         let mut effects: Vec<_> = of_realm.collect();
         // What a stop has left unclaimed must not keep later effects out of the list.
-        effects
-            .sort_by_key(|(it, marker, is_claimed)| (!is_claimed && Some(it.autonomy_epoch) != epoch, marker.marker));
+        effects.sort_by_key(|(intent, marker, is_claimed)| {
+            let is_left_over = !is_claimed && Some(intent.autonomy_epoch) != epoch;
+            (is_left_over, marker.marker)
+        });
         let listed = effects.into_iter().take(LISTED_MAX);
         listed
             .map(|(_, marker, is_claimed)| v1::OpenLanding {
@@ -37,7 +39,8 @@ pub fn work(authority: &Authority, repository: &Name, request: &v1::GateWorkRequ
     let (heads, next_heads) =
         if request.with_heads { heads(authority, repository, &request.heads_after) } else { Default::default() };
     let needed = if request.stored.is_empty() { BTreeSet::new() } else { needed(authority, repository) };
-    let is_unneeded = |it: &&Vec<u8>| <[u8; 32]>::try_from(&it[..]).is_ok_and(|it| !needed.contains(&Digest(it)));
+    let is_unneeded =
+        |stored: &&Vec<u8>| <[u8; 32]>::try_from(&stored[..]).is_ok_and(|bytes| !needed.contains(&Digest(bytes)));
     let protection = authority
         .governance
         .as_ref()
@@ -87,12 +90,12 @@ fn heads(authority: &Authority, repository: &Name, after: &[u8]) -> (Vec<v1::Ref
     let after = after.try_into().map(|it| ResourceId(Digest(it)));
     let start = after.map_or(Bound::Unbounded, Bound::Excluded);
     let resources = authority.resources.range((start, Bound::Unbounded));
-    let heads = resources.filter_map(|(id, it)| {
-        let branch = it.resource.git_ref().filter(|it| it.repository == *repository && !authority.is_moving(it))?;
+    let heads = resources.filter_map(|(id, state)| {
+        let branch = state.resource.git_ref().filter(|it| it.repository == *repository && !authority.is_moving(it))?;
         let head = v1::RefHead {
             reference: branch.reference.to_string(),
-            head: it.head.clone()?.0,
-            store_version: it.store_version,
+            head: state.head.clone()?.0,
+            store_version: state.store_version,
         };
         Some((id, head))
     });
@@ -202,6 +205,7 @@ pub fn drifts(authority: &Authority) -> Vec<v1::Drift> {
             .collect::<Vec<_>>()
     };
     let mut drifts: Vec<_> = authority.gates.values().flat_map(of_gate).collect();
+    // Unknown ones come last.
     drifts.sort_by_key(|it| it.kind == "unknown");
     drifts
 }

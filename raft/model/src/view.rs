@@ -273,9 +273,9 @@ pub fn is_void(authority: &Authority, live: &Intent) -> bool {
     let resource = authority.resources.get(&live.intent.payload.resource().id());
     let version = resource.map_or(0, |it| it.store_version);
     let is_kept = authority.keeps_review(&live.intent);
-    let reason = |it: &Governance| {
-        let reason = void_reason(&live.intent, &it.epoch, authority.grounds.values(), version);
-        reason.filter(|it| !(is_kept && *it == Refusal::EpochFenced))
+    let reason = |governance: &Governance| {
+        let reason = void_reason(&live.intent, &governance.epoch, authority.grounds.values(), version);
+        if is_kept && reason == Some(Refusal::EpochFenced) { None } else { reason }
     };
     let is_stopped = || live.intent.action.is_operational() && authority.stop_of(Act::Intent(live)).is_some();
     !matches!(live.stage, IntentStage::InTransaction(_))
@@ -309,7 +309,7 @@ pub fn intents_page(
     kept_approvers: impl Fn(&IntentDigest) -> BTreeSet<SubjectId>,
 ) -> v1::IntentsResponse {
     let mut latest: Vec<(&IntentDigest, &Intent)> = authority.intents.iter().collect();
-    latest.retain(|it| !is_finished(authority, it.1) && freeze_order(it)[..] > *after);
+    latest.retain(|&(digest, live)| !is_finished(authority, live) && freeze_order(&(digest, live))[..] > *after);
     // There may be many thousands, so sort only those that are shown.
     if latest.len() > INTENTS_MAX {
         latest.select_nth_unstable_by_key(INTENTS_MAX, freeze_order);
@@ -336,6 +336,7 @@ fn persons<'a>(persons: impl IntoIterator<Item = &'a SubjectId>) -> Vec<String> 
 /// A key that sorts the latest freeze first.
 fn freeze_order((digest, live): &(&IntentDigest, &Intent)) -> [u8; 40] {
     let mut key = [0; 40];
+    // Inverted bits reverse the order.
     key[..8].copy_from_slice(&(!live.frozen_at).to_be_bytes());
     key[8..].copy_from_slice(&digest.0.0);
     key
@@ -418,8 +419,8 @@ pub fn in_force(authority: &Authority) -> Option<v1::GovernanceResponse> {
                 committed: it.committed,
                 canary: it
                     .canary_optional
-                    .filter(|it| !it.has_ended(authority.clock.state_time))
-                    .map(|it| it.to_canonical()),
+                    .filter(|canary| !canary.has_ended(authority.clock.state_time))
+                    .map(|canary| canary.to_canonical()),
                 committed_today: it.committed_today(authority.clock.state_time),
             })
             .collect(),

@@ -135,7 +135,7 @@ impl<E: Engine> StateMachine<E> {
         let engine = log_store.engine().clone();
         let mut rebuilt = RebuiltState::start(&engine, &cosigner, &mut beginning)?;
         let first = beginning.trust;
-        let snapshot_size = rebuilt.last.map_or(0, |_| rebuilt.state.log.frontier.size());
+        let snapshot_size = if rebuilt.last.is_some() { rebuilt.state.log.frontier.size() } else { 0 };
         if !Bug::StartFromSnapshot.planted() {
             rebuilt.catch_up(&engine, log_store).await?;
         }
@@ -179,7 +179,7 @@ impl<E: Engine> StateMachine<E> {
         Ok(machine)
     }
 
-    /// Signs the last head again, for peers that have not received it.
+    /// Signs the last head again, for peers that have not received it. Only a node with a vote passes a `head`.
     async fn sign_again(&self, size: u64, head: Option<UnsignedHead>) -> Result<(), StorageFault> {
         let signed = head.and_then(|head| self.inner.cosigner.try_sign(head, true));
         if let Some((_, record)) = &signed {

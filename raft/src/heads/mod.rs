@@ -476,7 +476,7 @@ impl HeadCollector {
     fn own_root(&self, size: u64, tree: &impl OwnTree) -> Option<Digest> {
         let known = self.own_roots.get(&size).copied();
         let is_reached = size <= tree.size();
-        known.or_else(|| is_reached.then(|| tree.root_at(size)).flatten())
+        known.or_else(|| if is_reached { tree.root_at(size) } else { None })
     }
 
     /// If there are heads of too many sizes, drops those of the lowest size.
@@ -526,9 +526,9 @@ impl HeadCollector {
                 self.unsearched.remove(&size);
             }
         }
-        let signatures = |head: &CosignedHead| (head.size, head.note.signatures().len());
-        let before = self.cosigned.as_ref().map(signatures);
-        let Some(head) = best.filter(|head| before.is_none_or(|it| signatures(head) > it)) else {
+        let rank = |head: &CosignedHead| (head.size, head.note.signatures().len());
+        let before = self.cosigned.as_ref().map(rank);
+        let Some(head) = best.filter(|head| before.is_none_or(|before| rank(head) > before)) else {
             return Ok(false);
         };
         // Lower heads are not needed for receipts any more. Heads of this size still get

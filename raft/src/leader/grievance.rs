@@ -2,8 +2,8 @@
 //! and carries out the returned effects.
 //!
 //! ```text
-//!   a command is missing ─▶ Offer ─▶ 4 election timeouts ─▶ StopAnswering, Tell ─▶ a majority does ─▶ Campaign
-//!                             └─ journaled, or another leader: start again                 └─ else: answer again
+//!   missing command ─▶ Offer ─▶ 4 election timeouts ─▶ StopAnswering, SendComplaint ─▶ a majority does ─▶ Campaign
+//!                        └─ journaled, or another leader: start again                    └─ else: answer again
 //! ```
 //!
 //! A leader is deposed only for a command that it leaves out of the journal, and only by a
@@ -268,16 +268,18 @@ impl LeaderWatchdog {
         let Some(last_complaint) = self.last_complaint else {
             return false;
         };
-        let own_id = (last_complaint.log, self.own_id);
+        let own_rank = (last_complaint.log, self.own_id);
         let peer_complaints = self.peer_complaints.iter().map(|(peer, it)| (*peer, *it));
         let complaints = peer_complaints
             .chain([(self.own_id, last_complaint)])
             .filter(|(node, it)| voters.contains(node) && it.leader_term == leader_term && self.is_active(it, now));
         let mut since = Vec::new();
-        let mut turn = 0;
+        let mut turn: u32 = 0;
         for (node, complaint) in complaints {
             since.push(complaint.at);
-            turn += u32::from((complaint.log, node) > own_id);
+            if (complaint.log, node) > own_rank {
+                turn += 1;
+            }
         }
         since.sort();
         let Some(majority_since) = since.get(voters.len() / 2) else {

@@ -249,9 +249,10 @@ impl Queues {
         let waiting = WaitingCommand { command, reply, claimed: Arc::clone(&claimed) };
         inner.queue(class).push_back(waiting);
         // The proposer acts only on the first client command, and on the last one of a group.
-        let is_news = class != Class::Client || [1, inner.group].contains(&inner.client.len());
+        let queued = inner.client.len();
+        let wakes_proposer = class != Class::Client || queued == 1 || queued == inner.group;
         drop(inner);
-        if is_news {
+        if wakes_proposer {
             self.filled.notify_one();
         }
         Ok(Ticket { answer, claimed })
@@ -299,6 +300,7 @@ impl Queues {
         if ended == 0 {
             return false;
         }
+        // The estimate of busy clients rises at once, but falls here only by one for each entry.
         let earlier = inner.busy_clients.saturating_sub(1);
         let busy = earlier.max(ended + inner.client.len());
         inner.busy_clients = busy.min(2 * CLIENT_COMMANDS_MAX);

@@ -74,6 +74,7 @@ impl StateTimeMonitor {
     fn counts(&self, elapsed: Duration, wall_ms: u64, state_time: u64, is_strict: bool) -> bool {
         let is_near = wall_ms.saturating_sub(state_time) <= CLOCK_SKEW_MS_MAX;
         let progress = Duration::from_millis(state_time.saturating_sub(self.clock.state_time));
+        // State time may lose at most what it has moved, so it must move at least half as far as this node's clock.
         let loss_max = if is_strict { progress.min(STATE_TIME_STALL_MAX) } else { progress };
         is_near || progress + loss_max >= elapsed || Bug::AnyTickCounts.planted()
     }

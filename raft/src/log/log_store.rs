@@ -331,7 +331,8 @@ impl<E: Engine> LogStore<E> {
                 if !entries.is_empty() && index != next {
                     return Err(self.engine().record_fault(missing_entry(next)));
                 }
-                bytes += row.1.len();
+                let (_, value) = row;
+                bytes += value.len();
                 next = index.saturating_add(1);
                 entries.push(entry);
                 if bytes >= bytes_max {
@@ -471,9 +472,10 @@ fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
 }
 
 fn decode_entry(row: &Row) -> Result<Entry, StorageFault> {
+    let (key, value) = row;
     let corrupt = |detail: String| StorageFault::Corrupt { what: "raft log entry".into(), detail };
-    let entry = entry::decode(unframed("raft log entry", &row.1)?).map_err(|error| corrupt(error.to_string()))?;
-    if row.0 == log_key(entry.log_id.index) {
+    let entry = entry::decode(unframed("raft log entry", value)?).map_err(|error| corrupt(error.to_string()))?;
+    if *key == log_key(entry.log_id.index) {
         Ok(entry)
     } else {
         Err(corrupt(format!("entry {} is under another key", entry.log_id)))

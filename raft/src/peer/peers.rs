@@ -174,6 +174,7 @@ pub struct NotAPeerTable(&'static str);
 /// Most rows of a table. A roster has far fewer nodes.
 pub const ROWS_MAX: usize = 64;
 
+/// Bytes of node, incarnation, vote (term, optional candidate, committed) and optional log id.
 const ROW_LEN: usize = 8 + 8 + (8 + 9 + 1) + 17;
 
 impl PeerTable {
@@ -249,6 +250,7 @@ impl PeerTable {
     }
 }
 
+/// Reads one row. The offsets follow the order in [`PeerTable::to_bytes`].
 fn row_from(bytes: &[u8]) -> Option<PeerRow> {
     let number =
         |at: usize| -> Option<u64> { bytes.get(at..)?.first_chunk::<8>().map(|chunk| u64::from_be_bytes(*chunk)) };

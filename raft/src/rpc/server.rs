@@ -208,6 +208,7 @@ impl<E: Engine> PeerService<E> {
         raft.vote(rpc).await.map_err(consensus_stopped)
     }
 
+    /// The end of a candidate's log, as the candidate claims it. Only the planted bug raises it.
     fn log_end_of_candidate(&self, claimed: Option<v1::RaftLogId>) -> Option<LogId> {
         let applied = self.shared.machine.applied_position().entry.filter(|_| Bug::ShortLogElected.planted());
         claimed.map(wire::log_id_in).max(applied.map(|it| LogId::new_term_index(it.term, u64::MAX)))
@@ -334,8 +335,9 @@ impl<E: Engine> Peer for PeerService<E> {
         self.shared.check_own_leader(sender)?;
         let raft = self.shared.raft()?.clone();
         let lease = self.shared.lease();
+        let with_pre_vote = true;
         // openraft ignores this if it hears from a leader meanwhile.
-        world::spawn(world::sleep(lease).then(|()| async move { raft.trigger().elect(true).await }));
+        world::spawn(world::sleep(lease).then(move |()| async move { raft.trigger().elect(with_pre_vote).await }));
         Ok(self.answer(v1::TakeOverResponse {}))
     }
 

@@ -120,7 +120,10 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
             let stalled_tick = self.state_time_monitor.missing_tick(now, wall_ms, &state.authority);
             (stalled_tick, (self.unlatched)(state))
         });
-        let (reds, latch_command) = unlatched.map_or_else(Default::default, |it| (it.reds, Some(it.command)));
+        let (reds, latch_command) = match unlatched {
+            Some(Unlatched { reds, command }) => (reds, Some(command)),
+            None => (BTreeSet::new(), None),
+        };
         self.latch_command = latch_command;
         let tick = stalled_tick.map(GrievanceCause::TimeKept);
         reds.into_iter().map(GrievanceCause::RedKept).chain(tick).collect()
@@ -139,8 +142,9 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
                 let LeaderTerm { leader, term } = leader_term;
                 tracing::warn!(leader, term, why = %cause, "a majority complains: deposing the leader");
                 self.shared.complaints.allow_campaign();
+                let with_pre_vote = false;
                 // An error means that openraft has stopped. Another task ends the process then.
-                let _ = self.raft.trigger().elect(false).await;
+                let _ = self.raft.trigger().elect(with_pre_vote).await;
             }
         }
     }
@@ -151,11 +155,14 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
             causes.into_iter().partition(|it| matches!(it, GrievanceCause::RedKept(_)));
         // REDs go first, because clock readings may wait for tokens.
         for (causes, is_tick) in [(reds, false), (tick, true)] {
-            if is_tick && !causes.is_empty() {
+            if causes.is_empty() {
+                continue;
+            }
+            if is_tick {
                 self.tick_command = propose::try_collect_tick(&self.shared).await;
             }
             let command = if is_tick { &self.tick_command } else { &self.latch_command };
-            let Some(command) = command.clone().filter(|_| !causes.is_empty()) else {
+            let Some(command) = command.clone() else {
                 continue;
             };
             if let Err(status) = send_offer(&self.shared, leader_term.leader, command).await {

@@ -38,9 +38,10 @@ pub(crate) async fn when_unfit<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) {
         if !leads() || shared.is_fit().await || Bug::UnfitLeaderStays.planted() {
             continue;
         }
-        let Some((successor, true)) = best_follower(shared, raft).await else {
+        let Some((successor, is_fit)) = best_follower(shared, raft).await else { continue };
+        if !is_fit {
             continue;
-        };
+        }
         // An outage may have ended between the two probes.
         if !shared.is_fit().await && leads() {
             tracing::warn!(successor, "this leader cannot do its work: handing over");

@@ -399,8 +399,8 @@ pub(crate) async fn try_collect_tick<E: Engine>(shared: &Shared<E>) -> Option<Ve
 /// Whether the readings differ by at most as much as a correct clock may differ from state time.
 fn clocks_agree(readings: &[Signed<ClockReadingV1>]) -> bool {
     let clocks = || readings.iter().map(|it| it.record().clock_ms);
-    let extremes = clocks().max().zip(clocks().min());
-    extremes.is_none_or(|(latest, earliest)| latest - earliest <= CLOCK_SKEW_MS_MAX)
+    let (Some(latest), Some(earliest)) = (clocks().max(), clocks().min()) else { return true };
+    latest - earliest <= CLOCK_SKEW_MS_MAX
 }
 
 fn epoch_and_tick(state: &State) -> Option<(RosterEpoch, TickNumber)> {

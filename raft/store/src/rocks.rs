@@ -598,7 +598,7 @@ fn family_options(name: &str, cache: &Cache) -> Options {
     blocks.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
     blocks.set_partition_filters(true);
     let mut options = Options::default();
-    if [Family::Nodes.name(), Family::Index.name()].contains(&name) {
+    if name == Family::Nodes.name() || name == Family::Index.name() {
         // Reads of single keys, which often do not exist.
         blocks.set_bloom_filter(10.0, false);
         // New keys are spread over the whole family, so each compaction rewrites most of it.

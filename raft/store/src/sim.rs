@@ -331,11 +331,12 @@ impl SimDisk {
     pub(super) fn append_batch(&self, boot: u64, batch: WriteBatch) -> Result<(), StorageFault> {
         let mut disk = self.lock();
         disk.check_boot(boot, "writing")?;
-        let failing = disk.write_failures.0 > 0;
+        let (failures, left) = &mut disk.write_failures;
+        let failing = *failures > 0;
         if failing {
-            disk.write_failures.0 -= 1;
+            *failures -= 1;
         }
-        if !failing || disk.write_failures.1 == FailedWrite::Present {
+        if !failing || *left == FailedWrite::Present {
             disk.check_budget(&batch)?;
             disk.visible.apply(&batch);
             disk.pending.push_back(batch);

@@ -92,20 +92,21 @@ impl Verifier {
         let directory = self.credentials.directory();
         let is_known = |it: &Leaf| {
             directory.admitted_until(it).is_some()
-                || material.pins.knows(&it.identity) && material.pins.check(&it.identity, &it.spki).is_ok()
+                || (material.pins.knows(&it.identity) && material.pins.check(&it.identity, &it.spki).is_ok())
         };
-        let admitted = leaf.as_ref().ok().filter(|it| directory.admits(it) || self.key_suffices && is_known(it));
-        let chain = admitted.map_or_else(chain, |it| check_dates(it, now));
+        let admitted = leaf.as_ref().ok().filter(|it| directory.admits(it) || (self.key_suffices && is_known(it)));
+        let chain = match admitted {
+            Some(admitted) => check_dates(admitted, now),
+            None => chain(),
+        };
         let is_admitted = admitted.is_some();
         if chain.is_err() && leaf.as_ref().is_ok_and(|it| it.identity.role == Role::Node) {
             directory.note_unknown_node();
         }
         let out_of_validity = match chain {
             Err(error) if self.pin_suffices.is_some() && is_out_of_validity(&error) => Some(error),
-            chain => {
-                chain.map_err(as_unknown_issuer)?;
-                None
-            }
+            Err(error) => return Err(as_unknown_issuer(error)),
+            Ok(()) => None,
         };
         let leaf = leaf.map_err(refusal)?;
         let identity = if is_admitted {

@@ -51,8 +51,10 @@ pub fn set_clock(process: NodeId, ahead_ms: i64, percent: u32) {
 fn own() -> Option<Clock> {
     CLOCKS.with_borrow(|clocks| {
         // Ask for the calling process only if some clock is wrong: the question fails outside a task.
-        let any = !clocks.is_empty();
-        any.then(|| clocks.get(&madsim::plugin::node()).copied()).flatten()
+        if clocks.is_empty() {
+            return None;
+        }
+        clocks.get(&madsim::plugin::node()).copied()
     })
 }
 

@@ -81,7 +81,9 @@ impl Trust {
             history_start: None,
         });
         let origin = Origin { history: stored.history(), ..*configured.origin() };
-        stored.is_ahead &= configured.origin().history >= origin.history;
+        if configured.origin().history < origin.history {
+            stored.is_ahead = false;
+        }
         let roster = &stored.in_force.roster;
         // The configured policy may demand more than a majority. It is outdated once another roster is in force, or
         // another history.

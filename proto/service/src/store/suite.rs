@@ -196,7 +196,7 @@ fn a_full_disk_is_final(medium: &impl Medium) -> Verdict {
         return Ok(());
     }
     let large = vec![7; 64 << 10];
-    let written = (0u8..100).find_map(|at| store.put(SEALS, &[at], &large).err().map(|_| at));
+    let written = (0u8..100).find(|&at| store.put(SEALS, &[at], &large).is_err());
     let Some(written) = written else {
         return ensure("a full disk is reported", false);
     };
@@ -231,8 +231,8 @@ impl Medium for SimDisk {
     }
 
     fn tear_next_sync(&self, seed: u64) -> bool {
-        let how = [SyncFailure::Lost, SyncFailure::Written];
-        SimDisk::fail_next_sync(self, how[usize::from(seed % 2 == 1)]);
+        let how = if seed % 2 == 1 { SyncFailure::Written } else { SyncFailure::Lost };
+        SimDisk::fail_next_sync(self, how);
         true
     }
 

@@ -177,7 +177,7 @@ impl ConstitutionV1 {
 
     /// The blocks that can add a check to a landing on this ref.
     pub fn blocks_of<'a>(&'a self, branch: &'a GitRef) -> impl Iterator<Item = &'a BlockV1> {
-        self.blocks.iter().filter(|it| it.checks.iter().any(|it| it.covers(branch)))
+        self.blocks.iter().filter(|block| block.checks.iter().any(|check| check.covers(branch)))
     }
 
     /// The blocks whose checks a landing needs. `signed` is from the receipts of the checks that every landing needs.

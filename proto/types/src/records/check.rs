@@ -224,7 +224,10 @@ pub fn path_matcher(patterns: &[Text]) -> impl Fn(&str) -> bool + use<> {
     let patterns: Vec<_> = texts.map(|it| Pattern::new(&it)).collect();
     move |path| {
         let path = path.to_lowercase();
-        patterns.iter().any(|it| it.as_ref().map_or(true, |it| it.matches(&path)))
+        patterns.iter().any(|parsed| match parsed {
+            Ok(pattern) => pattern.matches(&path),
+            Err(_) => true,
+        })
     }
 }
 
@@ -334,8 +337,8 @@ pub struct CheckedV1 {
 impl GateReceiptV1 {
     /// Id of the job that the receipt answers. `None` unless it is about a named check.
     pub fn job_id(&self) -> Option<Digest> {
-        let it = self.check_optional.as_ref()?;
-        Some(job_id(&self.release_candidate_digest, &it.base_commit, &it.definition_digest))
+        let checked = self.check_optional.as_ref()?;
+        Some(job_id(&self.release_candidate_digest, &checked.base_commit, &checked.definition_digest))
     }
 }
 

@@ -32,14 +32,16 @@ impl ForgeRulesV1 {
     /// Whether the rules are within their limits, and name each account once.
     pub fn is_valid(&self) -> bool {
         self.accounts.len() <= FORGE_ACCOUNTS_MAX
-            && self.accounts.is_sorted_by(|a, b| a.0 < b.0)
+            && self.accounts.is_sorted_by(|(id, _), (next_id, _)| id < next_id)
             && self.approvals <= FORGE_APPROVALS_MAX
     }
 
     /// The subject as which an account asks, and whether the rules name that account.
     pub fn subject_of(&self, account_id: u64) -> Option<(&SubjectId, bool)> {
-        let named = self.accounts.iter().find(|it| it.0 == account_id).map(|it| (&it.1, true));
-        named.or(self.others_optional.as_ref().map(|it| (it, false)))
+        match self.accounts.iter().find(|(id, _)| *id == account_id) {
+            Some((_, subject)) => Some((subject, true)),
+            None => self.others_optional.as_ref().map(|subject| (subject, false)),
+        }
     }
 }
 

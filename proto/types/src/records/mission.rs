@@ -188,6 +188,7 @@ impl ContractV1 {
     pub fn check(&self, places: &[Name]) -> Result<(), MissingField> {
         let is_empty = |text: &Text| text.as_str().trim().is_empty();
         let fixed = self.method.fixed_result();
+        let has_verifiers = !self.verifiers.is_empty();
         if is_empty(&self.claim) {
             Err(MissingField::Claim)
         } else if is_empty(&self.target) {
@@ -196,7 +197,7 @@ impl ContractV1 {
             Err(MissingField::Place)
         } else if is_empty(&self.expected) || fixed.is_some_and(|it| it != self.expected.as_str()) {
             Err(MissingField::Expected)
-        } else if self.method.needs_runner() == self.verifiers.is_empty() || !is_list(&self.verifiers) {
+        } else if has_verifiers != self.method.needs_runner() || !is_list(&self.verifiers) {
             Err(MissingField::Verifiers)
         } else if self.phase == StepPhase::Reset && self.method != ProofMethod::Readback {
             Err(MissingField::Reset)

@@ -49,7 +49,7 @@ impl CheckV1 {
     pub fn changed_tests(&self, changed: &[String]) -> Option<Digest> {
         let is_test_path = path_matcher(&self.terms.test_paths);
         let reads_sources = self.reads_sources() && !self.terms.test_paths.is_empty();
-        let is_test = |path: &str| is_test_path(path) || reads_sources && path.ends_with(".rs");
+        let is_test = |path: &str| is_test_path(path) || (reads_sources && path.ends_with(".rs"));
         let mut digests = Vec::from_iter(changed.iter().filter(|it| is_test(it)).map(|it| Digest::of(it.as_bytes())));
         digests.sort();
         (!digests.is_empty()).then(|| Digest::of(&digests.to_canonical()))

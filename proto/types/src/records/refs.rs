@@ -48,9 +48,11 @@ impl ProtectionV1 {
         };
         // With a branch `release`, git cannot create `release/1`.
         let blocks = |prefix: &str| prefix.to_lowercase().starts_with(&format!("{reference}/"));
+        let is_known_kind = ["refs/heads/", TAGS, "refs/notes/"].into_iter().any(begins);
+        let is_reserved = [FENCES.trim_end_matches('/'), "refs/heads/refs/", "refs/tags/refs/"].into_iter().any(begins);
         self.ref_prefixes.is_empty()
-            || !["refs/heads/", TAGS, "refs/notes/"].into_iter().any(begins)
-            || [FENCES.trim_end_matches('/'), "refs/heads/refs/", "refs/tags/refs/"].into_iter().any(begins)
+            || !is_known_kind
+            || is_reserved
             || self.ref_prefixes.iter().any(|it| begins(it.as_str()) || hides(it.as_str()) || blocks(it.as_str()))
     }
 }

@@ -284,11 +284,15 @@ fn number(text: &Text) -> Option<i128> {
 impl GateMetricV1 {
     /// Whether a value is a number within the thresholds.
     pub fn is_met_by(&self, value: &Text) -> bool {
-        let is_ordered = |low: &Text, high: &Text| number(low).zip(number(high)).is_some_and(|(low, high)| low <= high);
+        let is_ordered = |low: &Text, high: &Text| match (number(low), number(high)) {
+            (Some(low), Some(high)) => low <= high,
+            _ => false,
+        };
         self.min_optional.iter().all(|it| is_ordered(it, value))
             && self.max_optional.iter().all(|it| is_ordered(value, it))
     }
 
+    /// Whether there is a threshold, and a number can pass. If any number can, the threshold itself does.
     fn is_valid(&self) -> bool {
         self.min_optional.iter().chain(&self.max_optional).any(|it| self.is_met_by(it))
     }
@@ -497,6 +501,7 @@ impl BriefV1 {
             return Ok(());
         };
         manifest.validate()?;
+        // One item for each step with a manifest: its channel, or `None` if it does not promote this manifest.
         let channels = self.steps.iter().filter_map(|step| {
             let is_same = step.terms.release_optional.as_deref()? == manifest;
             Some(step.channel().filter(|_| is_same).and_then(|it| manifest.terms.channel_of(&it)))

@@ -69,7 +69,9 @@ impl Inner {
     /// Removes a head and all earlier ones. Returns `false` if the node may no longer publish the head.
     fn take_deferred(&mut self, head: UnsignedHead) -> bool {
         let is_signable = self.signable().any(|it| it == head);
-        self.deferred.heads.retain(|(it, _)| !is_signable || it.size > head.size);
+        if is_signable {
+            self.deferred.heads.retain(|(it, _)| it.size > head.size);
+        }
         is_signable
     }
 }

@@ -27,8 +27,8 @@ pub(super) fn next_step<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) -> Step {
     let replication = metrics.replication.iter().flatten();
     let is_near_end = |at: u64| at.saturating_add(CAUGHT_UP_ENTRIES) >= last;
     let log_ends: BTreeMap<u64, u64> = replication.filter_map(|(node, at)| Some((*node, at.as_ref()?.index))).collect();
-    let nodes_with = |log_end: &dyn Fn(u64) -> bool| -> BTreeSet<u64> {
-        let nodes = log_ends.iter().filter(|(_, at)| log_end(**at));
+    let nodes_with = |is_far_enough: &dyn Fn(u64) -> bool| -> BTreeSet<u64> {
+        let nodes = log_ends.iter().filter(|(_, at)| is_far_enough(**at));
         nodes.map(|(node, _)| *node).collect()
     };
     let seats = shared.seats();

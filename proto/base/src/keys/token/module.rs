@@ -100,6 +100,7 @@ impl Module {
 
     /// Signs, and verifies the signature. A faulty signature can reveal the key, so it never leaves this function.
     pub(super) fn sign(&mut self, key: &KeyReference, message: &[u8]) -> Result<Signature, TokenFault> {
+        // The session returns to `keys` only if the token signs. After an error, the next call opens a new one.
         let (session, object) = match self.keys.remove(&key.id) {
             Some(open) => open,
             None => self.open(key)?,
@@ -128,7 +129,10 @@ impl Module {
     }
 
     fn initialized(&mut self) -> Result<Pkcs11, Error> {
-        let library = self.library.clone().map_or_else(|| Pkcs11::new(&self.path), Ok)?;
+        let library = match &self.library {
+            Some(loaded) => loaded.clone(),
+            None => Pkcs11::new(&self.path)?,
+        };
         self.library = Some(library.clone());
         match library.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK)) {
             Ok(()) | Err(Error::Pkcs11(RvError::CryptokiAlreadyInitialized, _)) => Ok(library),
@@ -192,7 +196,10 @@ fn find_token(library: &Pkcs11, selector: &Selector) -> Result<(Slot, TokenInfo)
             && fits(&selector.model, it.model())
     });
     let first = tokens.next().ok_or(TokenFault::Absent)?;
-    tokens.next().map_or(Ok(first), |_| Err(TokenFault::Ambiguous))
+    if tokens.next().is_some() {
+        return Err(TokenFault::Ambiguous);
+    }
+    Ok(first)
 }
 
 fn read_pin(path: &Path) -> Result<zeroize::Zeroizing<Vec<u8>>, FileError> {
