@@ -86,7 +86,7 @@ pub(crate) fn release_lines(release: &ReleasedBuilds) -> Vec<(&'static str, Stri
 
 fn upgrade_text(upgrade: &Upgrade) -> String {
     let rows = upgrade.parties.iter().map(|it| {
-        let level = match it.supported_level.map(|it| it.0) {
+        let level = match it.supported_level.map(|level| level.0) {
             None => "-".to_owned(),
             Some(0) => "below 9".to_owned(),
             Some(level) => level.to_string(),
@@ -139,8 +139,10 @@ fn text(rules: &Governed) -> String {
     let note = |revoked: bool| if revoked { "revoked" } else { "" }.to_owned();
     let subjects = rules.subjects.iter().map(|it| {
         let name = it.subject.clone();
-        let until = it.admitted_until.as_ref().filter(|_| !it.revoked);
-        let note = until.map_or(note(it.revoked), |it| format!("admitted until {it}"));
+        let note = match &it.admitted_until {
+            Some(until) if !it.revoked => format!("admitted until {until}"),
+            _ => note(it.revoked),
+        };
         vec![name, it.kind.clone(), it.scopes.join(" "), note]
     });
     part(&["SUBJECT", "KIND", "SCOPES", "NOTE"], subjects.collect());
@@ -160,9 +162,9 @@ fn text(rules: &Governed) -> String {
 }
 
 fn grant_row(it: &GovernedGrant) -> Vec<String> {
-    let daily = it.daily_budget.map(|it| format!(", {it} a day"));
+    let daily = it.daily_budget.map(|budget| format!(", {budget} a day"));
     let used = format!("{} of {}{}", it.committed, it.budget, daily.unwrap_or_default());
-    let was = it.restorable_tier.as_ref().map(|it| format!(" (was {it})"));
+    let was = it.restorable_tier.as_ref().map(|tier| format!(" (was {tier})"));
     let tier = format!("{}{}", it.tier, was.unwrap_or_default());
     vec![
         it.grant.clone(),

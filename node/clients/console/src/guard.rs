@@ -244,7 +244,11 @@ fn has_password(headers: &HeaderMap, password: &str) -> bool {
         let (scheme, value) = only(headers, "authorization")?.split_once(' ')?;
         match scheme.to_ascii_lowercase().as_str() {
             "bearer" => Some(value.to_owned()),
-            "basic" => Some(String::from_utf8(BASE64_STANDARD.decode(value).ok()?).ok()?.split_once(':')?.1.to_owned()),
+            "basic" => {
+                let decoded = String::from_utf8(BASE64_STANDARD.decode(value).ok()?).ok()?;
+                let (_name, secret) = decoded.split_once(':')?;
+                Some(secret.to_owned())
+            }
             _ => None,
         }
     };

@@ -165,7 +165,9 @@ impl ConsoleContext {
 /// The folder for the index and the clones. It is a temporary one if the client has no state folder to write to.
 fn cache_folder(state: &Path) -> Result<(PathBuf, Option<TempDir>), FileError> {
     let kept = std::path::absolute(state).map(|it| it.join("console"));
-    if let Some(kept) = kept.ok().filter(|it| file::create_private_folder(it).is_ok()) {
+    if let Ok(kept) = kept
+        && file::create_private_folder(&kept).is_ok()
+    {
         return Ok((kept, None));
     }
     let temporary = tempfile::tempdir().map_err(FileError::io("create a folder in", &std::env::temp_dir()))?;
@@ -229,6 +231,7 @@ async fn run_own(port: u16, repositories: Vec<(String, String)>, mut notify: Not
     let background = async {
         let reading = live::follow(common.clone(), views);
         let warning = warn_unlisted_origin(live.clone(), &context.origin);
+        // `reading` never ends, so this block has its type, `Infallible`.
         futures::join!(reading, notify::run(notify, live.clone()), warning).0
     };
     tokio::select! {

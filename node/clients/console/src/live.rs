@@ -353,7 +353,8 @@ async fn read_waiting(client: &Client, view: &mut LiveView) {
     let digests = || view.intents.iter().filter(|it| waits_for_people(it)).map(|it| &it.intent_digest);
     view.waiting.retain(|known, _| digests().any(|it| it == known));
     let missing = digests().filter(|it| !view.waiting.contains_key(*it));
-    let keys = missing.filter_map(|it| Some(IndexKey::Frozen(IntentDigest(Digest(it[..].try_into().ok()?)))));
+    let missing = missing.filter_map(|bytes| bytes[..].try_into().ok().map(Digest));
+    let keys = missing.map(|digest| IndexKey::Frozen(IntentDigest(digest)));
     for leaf in join_all(keys.take(FETCHES_MAX).map(|it| read_leaf(client, it))).await {
         if let Some((position, Event::Frozen(digest, at, intent, _))) = leaf {
             view.waiting.insert(digest.0.0.to_vec(), Action::new(digest, at, &intent, position));

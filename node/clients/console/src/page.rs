@@ -95,8 +95,8 @@ pub(super) fn update(context: &ConsoleContext, live: &str, parts: Markup) -> Res
 }
 
 fn questions(context: &ConsoleContext, view: &LiveView) -> Markup {
-    let count = Some(view.questions()).filter(|it| *it > 0 && !context.shows_only);
-    html! { span #questions { @if let Some(count) = count { (count) } } }
+    let count = view.questions();
+    html! { span #questions { @if count > 0 && !context.shows_only { (count) } } }
 }
 
 /// The state of the organism, its mode, and the age of both. A missing answer is never shown as running.

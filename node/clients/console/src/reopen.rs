@@ -108,6 +108,7 @@ fn restoration(form: &Form, rules: &InForce, reset: IntentDigest) -> Result<Acti
 /// [`Failure`] until the history has the end of every stop.
 pub(crate) fn last_reset(context: &ConsoleContext) -> Result<IntentDigest, Failure> {
     let history = context.history.read();
+    // A stop without a reset counts as the latest, so the call fails while one is in force.
     let last = history.index.stops.iter().max_by_key(|it| it.reset.map_or(u64::MAX, |(_, at)| at));
     let reset = last.and_then(|it| it.reset).filter(|_| history.is_caught_up);
     reset.map(|(intent, _)| intent).ok_or_else(|| {

@@ -68,7 +68,8 @@ impl Attach {
     fn keep_hook_out_of_commits(&self, edits: &mut Edits) -> Result<(), Failure> {
         let git = Git::in_folder(&edits.root);
         let hooks = self.host.layout().hooks;
-        let has_hook = edit::has_hook(self.host, &edits.read(hooks)?.1);
+        let (_, hooks_text) = edits.read(hooks)?;
+        let has_hook = edit::has_hook(self.host, &hooks_text);
         if has_hook && !git.line(&["ls-files", hooks])?.is_empty() {
             output::note(&format!(
                 "warning: git tracks {hooks}. Do not commit the hook: it blocks every call elsewhere"
@@ -96,11 +97,11 @@ impl Attach {
         }
         // Hosts can share one file of instructions, also through a link.
         let own = edits.real_path(layout.instructions)?;
-        let is_shared = Host::value_variants().iter().any(|other| {
+        let is_needed = Host::value_variants().iter().any(|other| {
             let is_attached = edits.read(other.layout().servers).is_ok_and(|(_, text)| edit::has_server(*other, &text));
             is_attached && edits.real_path(other.layout().instructions).is_ok_and(|it| it == own)
         });
-        edits.change(layout.instructions, |text| edit::instruction(text, is_shared))
+        edits.change(layout.instructions, |text| edit::instruction(text, is_needed))
     }
 }
 
@@ -128,8 +129,9 @@ async fn command(common: &Common) -> Result<Vec<String>, Failure> {
             return Err(usage("the host needs a configuration file").hint("pass --config or --dir"));
         }
     }
-    let text =
-        |it: PathBuf| it.into_os_string().into_string().map_err(|it| usage(format!("the path {it:?} is not UTF-8")));
+    let text = |word: PathBuf| {
+        word.into_os_string().into_string().map_err(|it| usage(format!("the path {it:?} is not UTF-8")))
+    };
     words.into_iter().map(text).collect()
 }
 
@@ -170,7 +172,8 @@ impl Edits {
             usage(format!("cannot edit {name}: {why}"))
                 .hint("correct that file, and run this command again; no file has changed")
         })?;
-        self.files.entry(path).or_insert((text, String::new())).1 = edited;
+        let (_before, after) = self.files.entry(path).or_insert((text, String::new()));
+        *after = edited;
         Ok(())
     }
 
@@ -181,8 +184,10 @@ impl Edits {
             let folder = path.parent().unwrap_or(&self.root);
             if text.is_empty() {
                 std::fs::remove_file(path).map_err(FileError::io("remove", path))?;
-                // This fails unless the folder is empty.
-                let _ = (folder != self.root).then(|| std::fs::remove_dir(folder));
+                if folder != self.root {
+                    // This fails unless the folder is empty.
+                    let _ = std::fs::remove_dir(folder);
+                }
             } else {
                 std::fs::create_dir_all(folder).map_err(FileError::io("create", folder))?;
                 file::replace_file(path, text.as_bytes(), Access::Public)?;

@@ -209,11 +209,14 @@ pub(crate) fn find(name: &str) -> Option<&'static Operation> {
 
 /// A schema without references, because many hosts do not follow them.
 fn schema_of<T: JsonSchema>() -> Arguments {
-    let settings = SchemaSettings::draft2020_12().with(|it| (it.inline_subschemas, it.meta_schema) = (true, None));
+    let settings = SchemaSettings::draft2020_12().with(|it| {
+        it.inline_subschemas = true;
+        it.meta_schema = None;
+    });
     // Hosts warn about formats that they do not know, such as `uint16`.
     let without_formats = RecursiveTransform(|it: &mut Schema| {
         // Without its format, only a maximum says which numbers the type refuses.
-        if it.remove("format").is_some_and(|it| it == "uint32") && it.get("maximum").is_none() {
+        if it.remove("format").is_some_and(|format| format == "uint32") && it.get("maximum").is_none() {
             it.insert("maximum".to_owned(), u32::MAX.into());
         }
     });
@@ -281,6 +284,7 @@ impl Operation {
         door: &Arc<Door>,
         mut arguments: Arguments,
     ) -> Result<Reply<Value>, Failure> {
+        // A known argument that is `null` counts as absent.
         arguments.retain(|name, it| !it.is_null() || self.input["properties"].get(name).is_none());
         if matches!(self.effect, Effect::Records | Effect::Calls) && !arguments.contains_key("key") {
             arguments.insert("key".to_owned(), Key::generate().0.into());
@@ -330,7 +334,10 @@ impl Operation {
         let may_be_stop = reply.code.as_deref().is_some_and(|it| CODES_OF_STOPS.contains(&it));
         if may_be_stop && !matches!(self.effect, Effect::Asks | Effect::Stores) {
             match door.client.own_stop().await {
-                Ok(Some(OwnStop::Covers(_))) => (reply.state, reply.next) = (State::Stopped, Next::stopped()),
+                Ok(Some(OwnStop::Covers(_))) => {
+                    reply.state = State::Stopped;
+                    reply.next = Next::stopped();
+                }
                 Ok(Some(OwnStop::Pending)) => reply.next = Next::pending(),
                 _ => {}
             }

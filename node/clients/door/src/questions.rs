@@ -36,7 +36,7 @@ struct Question {
 
 impl Question {
     fn ended(&self) -> Option<Monotonic> {
-        self.ending.borrow().as_ref().map(|it| it.0)
+        self.ending.borrow().as_ref().map(|(at, _)| *at)
     }
 
     fn is_write(&self) -> bool {
@@ -53,7 +53,7 @@ impl Question {
     }
 
     fn job(&self) -> Job {
-        let is_ok = self.ending.borrow().as_ref().map(|it| it.1.is_ok());
+        let is_ok = self.ending.borrow().as_ref().map(|(_, outcome)| outcome.is_ok());
         let state = match is_ok {
             _ if self.is_cancelled => "cancelled",
             Some(true) => "done",
@@ -98,7 +98,8 @@ impl Questions {
         self.open().retain(|it| !it.ending.same_channel(&ending));
         let ended = ending.borrow().clone();
         let lost = || Failure::new(ExitCode::Indeterminate, "the request has ended abnormally");
-        let mut answer = ended.ok_or_else(lost)?.1?;
+        let (_, outcome) = ended.ok_or_else(lost)?;
+        let mut answer = outcome?;
         // A second run could be as slow as the first, so the agent would never get an answer.
         if is_repeat {
             answer.limits.insert(0, Limit { kind: LimitKind::Lag, text: MAY_BE_STALE.to_owned() });

@@ -45,20 +45,20 @@ word!(
     /// The caller's name for a request.
     Key,
     "^[A-Za-z0-9._:-]{1,128}$",
-    |it| consists_of(it, 128, |it| it.is_ascii_alphanumeric() || "._:-".contains(it))
+    |text| consists_of(text, 128, |it| it.is_ascii_alphanumeric() || "._:-".contains(it))
 );
 word!(
     /// The digest of an intent or a log.
     Id,
     "^[0-9a-f]{64}$",
-    |it| it.len() == 64 && consists_of(it, 64, |it| matches!(it, '0'..='9' | 'a'..='f'))
+    |text| text.len() == 64 && consists_of(text, 64, |it| matches!(it, '0'..='9' | 'a'..='f'))
 );
 word!(
     /// The digest of an intent or a log, or its first digits.
     Digits,
     "^[0-9a-f]{4,64}…?$",
-    |it| {
-        let digits = it.strip_suffix('…').unwrap_or(it);
+    |text| {
+        let digits = text.strip_suffix('…').unwrap_or(text);
         digits.len() >= 4 && consists_of(digits, 64, |it| matches!(it, '0'..='9' | 'a'..='f'))
     }
 );
@@ -78,7 +78,7 @@ word!(
     /// A name that git cannot take for an option.
     GitName,
     "^[^\\x00-\\x20-][^\\x00-\\x20]{0,254}$",
-    |it| !it.starts_with('-') && consists_of(it, 255, |it| it > ' ')
+    |text| !text.starts_with('-') && consists_of(text, 255, |it| it > ' ')
 );
 
 fn consists_of(text: &str, chars_max: usize, is_allowed: fn(char) -> bool) -> bool {

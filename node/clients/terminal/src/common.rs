@@ -174,10 +174,13 @@ impl Common {
         let hint = failure.hint.as_ref().map(|it| self.repeat_dir(it));
         let failure = Failure { hint, ..failure.clone() };
 
-        match (failure.code == ExitCode::Unavailable && self.dir.is_some()).then(|| self.client_config("operator")) {
-            Some(Ok(config)) => config.with_start_hint(failure),
-            _ => failure,
+        if failure.code == ExitCode::Unavailable
+            && self.dir.is_some()
+            && let Ok(config) = self.client_config("operator")
+        {
+            return config.with_start_hint(failure);
         }
+        failure
     }
 
     /// Repeats `--dir` in the commands that a text suggests about missions, landings and calls, because the reader has several shells. The

@@ -120,8 +120,13 @@ impl NamedCheck {
     /// The typed check, or else the one in force with the typed options.
     pub(super) async fn check(self, common: &Common) -> Result<Check, Failure> {
         let is_whole = self.command.is_some() || self.remove || self.by_ci.ci.is_some();
-        let protection =
-            self.report.then_some(TestProtection::Report).or(self.no_report.then_some(TestProtection::Scripts));
+        let protection = if self.report {
+            Some(TestProtection::Report)
+        } else if self.no_report {
+            Some(TestProtection::Scripts)
+        } else {
+            None
+        };
         let tries = self.tries;
         let mut check = Check::from(self);
         if !is_whole {
@@ -153,7 +158,7 @@ impl From<NamedCheck> for Check {
         Check {
             repository: it.repository.map(|it| it.to_string()).unwrap_or_default(),
             name: it.name.to_string(),
-            command: ci.as_ref().map_or(it.command.unwrap_or_default(), |_| ForgeCiV1::COMMAND.to_owned()),
+            command: if ci.is_some() { ForgeCiV1::COMMAND.to_owned() } else { it.command.unwrap_or_default() },
             refs: it.refs,
             time_limit: it.time_limit,
             runners: it.runners,

@@ -56,7 +56,7 @@ fn question(
     range: &Range,
 ) -> Result<impl Future<Output = Result<Answer, Failure>> + use<>, Failure> {
     let (new, format) = ObjectId::of_bytes(&range.new.0).ok_or_else(|| invalid("new"))?;
-    let old = ObjectId::of_bytes(&range.old.0).map(|it| it.0);
+    let old = ObjectId::of_bytes(&range.old.0).map(|(id, _)| id);
     let repository = Repository::of(context, &range.branch.repository, format)?;
     let request =
         Request::Impact(Impact { target: format!("{}..{new}", hex::encode(&range.old.0)), limit: Some(FILES_MAX) });
@@ -98,7 +98,7 @@ fn show<'a>(answer: &Answer, blocks: impl Iterator<Item = &'a BlockV1>) -> Marku
         details {
             summary {
                 (headline(answer))
-                @if !blocks.is_empty() { " · in " (counted(blocks.len(), "block")) ": " strong { (list(blocks.iter().map(|it| &it.0.name))) } }
+                @if !blocks.is_empty() { " · in " (counted(blocks.len(), "block")) ": " strong { (list(blocks.iter().map(|(block, _)| &block.name))) } }
                 " " span.quiet { "unsigned advice" } " " span.link { "reasons" }
             }
             @if !rows.is_empty() { (table(["Name", "Kind", "Reason"], rows)) }

@@ -76,8 +76,11 @@ pub(super) fn source(context: &ConsoleContext, name: &Name) -> Result<String, Fa
         let path = context.common.dir.as_ref()?.join(format!("repositories/{name}.git"));
         path.is_dir().then(|| path.display().to_string())
     };
-    let added =
-        || Some(context.live().rules.as_ref()?.repositories.iter().find(|it| it.name == *name)?.url.to_string());
+    let added = || {
+        let view = context.live();
+        let repository = view.rules.as_ref()?.repositories.iter().find(|it| it.name == *name)?;
+        Some(repository.url.to_string())
+    };
     let named = context.clones.named.get(name.as_str()).cloned();
     let source = named.or_else(configured).or_else(of_development).or_else(added).ok_or_else(|| {
         Failure::new(ExitCode::Usage, format!("the console does not know where the repository {name} is")).hint(format!(
@@ -87,7 +90,8 @@ pub(super) fn source(context: &ConsoleContext, name: &Name) -> Result<String, Fa
     Ok(Path::new(&source).canonicalize().map_or(source, |it| it.display().to_string()))
 }
 
-/// The first lines of the messages of those commits that are here, by id. Begins to fetch the others that are `wanted`.
+/// The first lines of the messages of those commits that are here, by id. Each of `commits` is an id, and whether to
+/// begin a fetch if the commit is missing.
 pub(crate) async fn subjects(
     context: &ConsoleContext,
     name: &str,
@@ -212,6 +216,7 @@ impl Repository {
             .ok_or_else(|| Failure::new(ExitCode::Error, format!("the content of {name} does not match its digest")))
     }
 
+    /// Creates the clone, unless it exists. The empty file is written last, so it marks a complete clone.
     async fn create(&self) -> Result<(), Failure> {
         if self.list(&["cat-file", "-e", &self.empty_file()]).await.is_ok() {
             return Ok(());

@@ -115,7 +115,8 @@ impl Range {
         for id in [&self.new, &self.old].into_iter().filter(|it| !it.0.is_empty()) {
             let id = ObjectId::parse(&hex::encode(&id.0), format).ok_or_else(no_commit)?;
             repository.obtain(&id).await?;
-            if let (_, true) = repository.read(&["cat-file", "commit", &id.to_string()], COMMIT_BYTES_MAX).await? {
+            let (_, is_cut) = repository.read(&["cat-file", "commit", &id.to_string()], COMMIT_BYTES_MAX).await?;
+            if is_cut {
                 let text = format!("the description of commit {id} is too long to show it here");
                 return Err(Failure::new(ExitCode::Refused, text));
             }
@@ -128,7 +129,7 @@ impl Range {
 
     /// Both ids. Without an old commit, the first is the tree without files, which git knows without an object.
     fn trees(&self) -> [String; 2] {
-        let empty = || ObjectId::of_bytes(&self.new.0)?.1.id_of("tree", b"");
+        let empty = || ObjectId::of_bytes(&self.new.0).and_then(|(_, format)| format.id_of("tree", b""));
         let old = if self.old.0.is_empty() { empty().unwrap_or_default() } else { self.old.0.clone() };
         [hex::encode(old), hex::encode(&self.new.0)]
     }
@@ -147,6 +148,7 @@ impl Range {
 }
 
 impl Comparison {
+    /// The range as git's `OLD..NEW` or `OLD...NEW`. Without an old commit, it is the whole history.
     fn span(&self, dots: &str) -> String {
         if self.range.old.0.is_empty() { hex::encode(&self.range.new.0) } else { self.range.trees().join(dots) }
     }
@@ -156,7 +158,7 @@ impl Comparison {
         let counted = self.repository.list(&["rev-list", "--count", "--left-right", &self.span("...")]).await?;
         let counted = String::from_utf8_lossy(&counted);
         let counts =
-            counted.trim().split_once('\t').and_then(|(lost, gained)| lost.parse().ok().zip(gained.parse().ok()));
+            counted.trim().split_once('\t').and_then(|(lost, gained)| Some((lost.parse().ok()?, gained.parse().ok()?)));
         Ok(counts.ok_or(GitError::Unreadable("rev-list"))?)
     }
 

@@ -86,7 +86,7 @@ pub(super) struct FileChange {
 
 impl FileChange {
     pub(super) fn is_submodule(&self) -> bool {
-        [self.old_kind, self.new_kind].contains(&Kind::Submodule)
+        self.old_kind == Kind::Submodule || self.new_kind == Kind::Submodule
     }
 
     /// The ids of the content before and after. `None` where the repository has none.
@@ -142,6 +142,7 @@ fn kind(mode: &str) -> Option<Kind> {
 }
 
 /// Reads `ADDED REMOVED NAME` with tabs between them. For a rename the name is empty, and two names follow.
+/// `None` if the list does not match `files`.
 fn add_counts(files: &mut [FileChange], counts: &[u8]) -> Option<()> {
     let number = |text: &[u8]| -> Option<u64> { std::str::from_utf8(text).ok()?.parse().ok() };
     let mut words = counts.split(|byte| *byte == 0);
@@ -172,13 +173,14 @@ pub(super) fn patch(text: &[u8], is_cut: bool, skip: usize) -> Option<Patch> {
     let lines = text.split_inclusive(|it| *it == b'\n').filter_map(|it| it.strip_suffix(b"\n"));
     let mut lines = lines.skip_while(|it| !it.starts_with(b"@@ ")).peekable();
     let mut patch = Patch { hunks: Vec::new(), rest: if is_cut { Rest::Cut } else { Rest::Nothing } };
+    // The line numbers that remain in the current hunk.
     let mut old = 0..0;
     let mut new = 0..0;
     let mut rows = 0_usize;
     let mut bytes = 0;
     let mut begins_hunk = true;
     while let Some(line) = lines.next() {
-        let (sign, numbers) = match line.first()? {
+        let (sign, (old_number, new_number)) = match line.first()? {
             b' ' => (Sign::Same, (Some(old.next()?), Some(new.next()?))),
             b'+' => (Sign::Added, (None, Some(new.next()?))),
             b'-' => (Sign::Removed, (Some(old.next()?), None)),
@@ -191,6 +193,7 @@ pub(super) fn patch(text: &[u8], is_cut: bool, skip: usize) -> Option<Patch> {
         };
         // "\ No newline at end of file" is about the line before it.
         let has_line_feed = lines.next_if(|it| it.starts_with(b"\\")).is_none();
+        // The text follows the sign. An empty line gets one row too.
         for start in (1..line.len().max(2)).step_by(ROW_BYTES_MAX) {
             rows += 1;
             if rows <= skip {
@@ -206,14 +209,15 @@ pub(super) fn patch(text: &[u8], is_cut: bool, skip: usize) -> Option<Patch> {
             bytes += end - start;
             patch.hunks.last_mut()?.push(Line {
                 sign,
-                old: numbers.0,
-                new: numbers.1,
+                old: old_number,
+                new: new_number,
                 text: line[start..end].to_vec(),
                 has_line_feed: has_line_feed || end < line.len(),
             });
         }
     }
-    (is_cut || old.is_empty() && new.is_empty()).then_some(patch)
+    let is_hunk_complete = old.is_empty() && new.is_empty();
+    (is_cut || is_hunk_complete).then_some(patch)
 }
 
 /// Reads `@@ -OLD,COUNT +NEW,COUNT @@`. A count of 1 is left out.

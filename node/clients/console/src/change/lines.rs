@@ -47,6 +47,7 @@ fn row(line: &Line, looks: &[Look]) -> Markup {
 /// For each byte of each line, whether it is in a changed word. Compares removed lines with the added ones that follow.
 fn changed_words(hunk: &[Line]) -> Vec<Vec<bool>> {
     let mut changed = vec![Vec::new(); hunk.len()];
+    // The latest removed lines that are not paired with an added line yet.
     let mut removed = 0..0;
     for (at, line) in hunk.iter().enumerate() {
         match line.sign {

@@ -72,11 +72,13 @@ impl Change {
                 concerns.push(html! { "Its commits add " (counted(transient.len(), "file")) " that the diff does not show, such as " code { (name(first)) } });
             }
         }
+        let says_more_than_subject = listed.iter().any(|it| gained > 1 || it.message != it.subject());
+        let shows_commits = gained > COMMITS_MAX || (gained <= 5 && says_more_than_subject);
         Ok(Change {
             size: html! { (counted(gained, "commit")) ", " (counted(changed.len(), "file")) ", " (size(&changed)) },
             concerns,
             body: html! {
-                details.commits open[gained > COMMITS_MAX || gained <= 5 && listed.iter().any(|it| gained > 1 || it.message != it.subject())] {
+                details.commits open[shows_commits] {
                     summary { (counted(gained, "commit")) }
                     (commits(range, &listed, 0))
                 }
@@ -111,12 +113,13 @@ fn concerns(comparison: &Comparison, files: &[FileChange], judged: &[Text]) -> V
 
 fn defines_check(comparison: &Comparison, file: &FileChange) -> bool {
     let paths = [&file.old_path, &file.path].map(|it| String::from_utf8_lossy(it));
-    comparison.checks.iter().any(|it| it.first_defining(paths.iter().map(|it| &**it)).is_some())
+    comparison.checks.iter().any(|check| check.first_defining(paths.iter().map(|path| &**path)).is_some())
 }
 
 /// Judges only by the path: `tests/a.rs`, `a_test.go`, `a.spec.ts` and `ParserTest.java` are tests.
 fn is_test(file: &FileChange) -> bool {
-    let words = [&file.old_path, &file.path].into_iter().flat_map(|it| it.split(|it| !it.is_ascii_alphanumeric()));
+    let words =
+        [&file.old_path, &file.path].into_iter().flat_map(|path| path.split(|byte| !byte.is_ascii_alphanumeric()));
     words
         .map(String::from_utf8_lossy)
         .any(|it| TEST_WORDS.contains(&&*it.to_lowercase()) || it.trim_end_matches('s').ends_with("Test"))
@@ -128,7 +131,9 @@ fn anchor(comparison: &Comparison, number: usize) -> String {
 
 fn size(files: &[FileChange]) -> Markup {
     let counts = || files.iter().filter_map(|it| it.counts);
-    html! { span.size { span.good { "+" (counts().map(|it| it.0).sum::<u64>()) } " " span.bad { "−" (counts().map(|it| it.1).sum::<u64>()) } } }
+    let added: u64 = counts().map(|(added, _)| added).sum();
+    let removed: u64 = counts().map(|(_, removed)| removed).sum();
+    html! { span.size { span.good { "+" (added) } " " span.bad { "−" (removed) } } }
 }
 
 /// The commits that follow the first `skip`.

@@ -449,11 +449,13 @@ impl Index {
     }
 
     /// From feature level 11 on, a review outlasts a harmless change of the organism, and a landing that has not happened.
-    fn reopen_review(&mut self, event: &QueueEventV1) -> Option<()> {
+    fn reopen_review(&mut self, event: &QueueEventV1) {
         if !matches!(event.change, QueueChange::ReviewKept(_) | QueueChange::Dropped(_)) {
-            return None;
+            return;
         }
-        let review = self.actions.iter_mut().rfind(|it| it.review_of.is_some_and(|(id, _)| id == event.request_id))?;
+        let review = self.actions.iter_mut().rfind(|it| it.review_of.is_some_and(|(id, _)| id == event.request_id));
+        let Some(review) = review else { return };
+        let Some((_, expires_at)) = review.review_of else { return };
         let goes_on = match event.change {
             QueueChange::Dropped(landing) => review.spent_by == Some(landing),
             _ => review.outcome == Outcome::Voided,
@@ -461,17 +463,18 @@ impl Index {
         if goes_on && !event.ended_intents.contains(&review.intent) {
             review.outcome = Outcome::Open;
             review.spent_by = None;
-            self.deadlines.insert(review.intent, review.review_of?.1);
+            self.deadlines.insert(review.intent, expires_at);
         }
-        Some(())
     }
 
-    /// COMMIT ends the review of a landing without another leaf. `None` if the intent has no review.
-    fn spend_review(&mut self, position: u64, intent: IntentDigest) -> Option<()> {
-        let review = self.end(self.action(&intent)?.approved_in?, Outcome::Spent, "")?;
-        review.spent_by = Some(intent);
-        review.receipt = position;
-        Some(())
+    /// COMMIT ends the review of a landing without another leaf.
+    fn spend_review(&mut self, position: u64, intent: IntentDigest) {
+        if let Some(approved_in) = self.action(&intent).and_then(|it| it.approved_in)
+            && let Some(review) = self.end(approved_in, Outcome::Spent, "")
+        {
+            review.spent_by = Some(intent);
+            review.receipt = position;
+        }
     }
 
     fn action_mut(&mut self, intent: &IntentDigest) -> Option<&mut Action> {
@@ -575,6 +578,7 @@ impl Index {
         Some(())
     }
 
+    /// Records the outcome of an effect or of its rollback. `None` if the transaction is not known.
     fn report(&mut self, id: &TransactionId, kind: OutcomeKind, detail: &str) -> Option<()> {
         let intent = *self.transactions.get(id)?;
         let is_rollback = matches!(self.action(&intent)?.outcome, Outcome::BeingUndone | Outcome::NotUndone);

@@ -51,7 +51,7 @@ impl ListedMission {
     }
 
     fn is_incomplete(&self) -> bool {
-        self.goal.is_empty() || self.waits_for_persons() && self.persons.is_empty()
+        self.goal.is_empty() || (self.waits_for_persons() && self.persons.is_empty())
     }
 
     /// Fetches what is missing. If no node answers in time, it stays missing until the next reading.
@@ -97,9 +97,10 @@ pub(super) async fn read(
             summary,
         };
         // Services fail and landings are decided without an event of the mission.
-        let is_at_work = mission.summary.has_slot && !mission.waits_for_persons()
+        let is_at_work = (mission.summary.has_slot && !mission.waits_for_persons())
             || matches!(&*mission.summary.next, "prepare" | "unready");
-        if is_at_work || (mission.is_incomplete() || mission.waiting.is_none()) && fetches < FETCHES_MAX {
+        let lacks_details = mission.is_incomplete() || mission.waiting.is_none();
+        if is_at_work || (lacks_details && fetches < FETCHES_MAX) {
             fetches += 1;
             mission.complete(client, rules).await;
         }

@@ -47,7 +47,7 @@ async fn parts(context: &ConsoleContext) -> Markup {
     let mut intents = Vec::from_iter(view.intents.iter().filter(|it| is_listed(context, it)));
     intents.sort_by_key(|it| it.expires_at_ms);
     for it in intents {
-        let is_mine = view.waits_for_me(it) || context.shows_only && waits_for_people(it);
+        let is_mine = view.waits_for_me(it) || (context.shows_only && waits_for_people(it));
         let group = if is_mine {
             &mut mine
         } else if waits_for_people(it) {
@@ -86,9 +86,10 @@ async fn parts(context: &ConsoleContext) -> Markup {
 
 /// An approved review is only on the page of the queue.
 fn is_listed(context: &ConsoleContext, intent: &v1::LiveIntent) -> bool {
-    let is_review = |it| context.history.read().index.action(&IntentDigest(Digest(it))).is_some_and(|it| it.is_review);
-    intent.stage != VOID_STAGE
-        && !(is_approved_landing(intent) && intent.intent_digest[..].try_into().is_ok_and(is_review))
+    let is_review =
+        |digest| context.history.read().index.action(&IntentDigest(Digest(digest))).is_some_and(|it| it.is_review);
+    let is_approved_review = || is_approved_landing(intent) && intent.intent_digest[..].try_into().is_ok_and(is_review);
+    intent.stage != VOID_STAGE && !is_approved_review()
 }
 
 fn nothing_waits(context: &ConsoleContext, view: &LiveView) -> &'static str {

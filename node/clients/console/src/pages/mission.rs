@@ -41,19 +41,21 @@ pub(super) async fn live(State(context): Context, Path(id): Path<String>, uri: U
         // The result of a gate is no event of the mission.
         let candidate = candidate(&context, number, Query::of(&uri).require("release")?).await;
         let logs = html! { (logs) (release::results(candidate.as_ref())) };
-        if !view.missions.iter().flatten().any(|it| it.summary.mission == number.0 && it.summary.head <= head) {
-            let it = context.common.client("approver")?.mission_timeline(number).await?;
-            if it.entries.len() as u64 > head {
+        let is_page_current =
+            view.missions.iter().flatten().any(|it| it.summary.mission == number.0 && it.summary.head <= head);
+        if !is_page_current {
+            let latest = context.common.client("approver")?.mission_timeline(number).await?;
+            if latest.entries.len() as u64 > head {
                 let state = fetch_state(&context.common.client("approver")?, number).await?;
                 let is_over =
-                    state.is_none_or(|(_, now)| now.question_head() > head || now.head < it.entries.len() as u64);
+                    state.is_none_or(|(_, now)| now.question_head() > head || now.head < latest.entries.len() as u64);
                 let parts = html! {
-                    (run::waiting(it.report.waiting.as_ref())) (run::usage(it.report.usage.as_ref()))
-                    (byline(&it.report)) (timeline::steps(&it)) (timeline::events(&context, number, &it))
-                    (run::summary(it.report.run.as_ref())) (logs)
-                    @if is_over { div #prospect data-over { p { "The mission has moved on. " @if it.report.next.as_deref() == Some("judge") { strong { "A person must decide. " } } a href={ "/missions/" (id) } { "Load the page again" } } } }
+                    (run::waiting(latest.report.waiting.as_ref())) (run::usage(latest.report.usage.as_ref()))
+                    (byline(&latest.report)) (timeline::steps(&latest)) (timeline::events(&context, number, &latest))
+                    (run::summary(latest.report.run.as_ref())) (logs)
+                    @if is_over { div #prospect data-over { p { "The mission has moved on. " @if latest.report.next.as_deref() == Some("judge") { strong { "A person must decide. " } } a href={ "/missions/" (id) } { "Load the page again" } } } }
                 };
-                return Ok(update(&context, &live_address(&it.report, it.entries.len() as u64), parts));
+                return Ok(update(&context, &live_address(&latest.report, latest.entries.len() as u64), parts));
             }
         }
         let listed =
@@ -74,8 +76,11 @@ async fn candidate(
     number: MissionNumber,
     names_channel: bool,
 ) -> Option<Result<ReleaseReport, Failure>> {
+    if !names_channel {
+        return None;
+    }
     let fetching = async { context.common.client("approver")?.release(Some(number)).await };
-    match names_channel.then_some(fetching)?.await {
+    match fetching.await {
         Err(failure) if failure.code == ExitCode::Usage => None,
         answer => Some(answer),
     }
@@ -95,7 +100,7 @@ async fn page_of(context: &ConsoleContext, id: &str) -> Result<Response, Failure
     let facts = MissionFacts::fetch(&client, number).await;
     let timeline = client.mission_timeline(number).await?;
     let report = &timeline.report;
-    let facts = report.ended_at.is_none().then_some(facts).transpose()?;
+    let facts = if report.ended_at.is_none() { Some(facts?) } else { None };
     let rules = client.in_force().await?;
     let next = facts.as_ref().map(|it| next_step(it, &rules)).transpose()?;
     let reading = facts.as_ref().map(read).transpose()?;
@@ -126,7 +131,11 @@ async fn page_of(context: &ConsoleContext, id: &str) -> Result<Response, Failure
         }
         @if let (Some(facts), Some(next), Some(reading)) = (&facts, &next, &reading) {
             @let branch = current_branch(facts).and_then(|it| facts.state.branches.get(&it));
-            (bar::bar(&reading.binding_text(facts), prospect(next, branch.map_or(0, |it| it.amount), runs::stall(&facts.state), candidate.is_some()), buttons(&next.next, branch.is_some_and(|it| it.is_blocking), runs::stall(&facts.state), facts.state.closing.is_some())))
+            @let stall = runs::stall(&facts.state);
+            @let amount = branch.map_or(0, |it| it.amount);
+            @let is_blocked = branch.is_some_and(|it| it.is_blocking);
+            @let answers = buttons(&next.next, is_blocked, stall, facts.state.closing.is_some());
+            (bar::bar(&reading.binding_text(facts), prospect(next, amount, stall, candidate.is_some()), answers))
         }
         (run::summary(report.run.as_ref())) (logs) (run::usage(report.usage.as_ref()))
         (release::results(candidate.as_ref()))
@@ -203,10 +212,9 @@ async fn delivery(
         });
     }
     let history = context.history.read();
-    let uncounted = history.index.actions.iter().filter(|it| it.mission == Some(number) && it.may_have_landed());
-    for action in
-        uncounted.filter(|action| timeline.entries.iter().all(|it| it.change != MissionChange::Landed(action.intent)))
-    {
+    let landings = history.index.actions.iter().filter(|it| it.mission == Some(number) && it.may_have_landed());
+    let is_in_timeline = |intent| timeline.entries.iter().any(|it| it.change == MissionChange::Landed(intent));
+    for action in landings.filter(|it| !is_in_timeline(it.intent)) {
         let link = html! { a href={ "/intents/" (action.intent) } { "A landing" } };
         concerns.push(html! { span data-unread { (link) " proves no step, and is not in the diff below: " (state(action.outcome.word())) } });
     }

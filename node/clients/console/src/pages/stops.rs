@@ -92,7 +92,7 @@ fn is_pending(line: &str) -> bool {
 }
 
 /// The completion of a stop voids all proposals, so a reset must wait for it.
-fn are_complete(view: &LiveView, rules: &InForce) -> bool {
+fn are_stops_complete(view: &LiveView, rules: &InForce) -> bool {
     let lines = &view.status.stops;
     let is_listed = |number| lines.iter().any(|it| it.starts_with(&format!("freeze {number} ")));
     rules.grounds.iter().all(|it| is_listed(it.number)) && !lines.iter().any(|it| is_pending(it))
@@ -114,8 +114,9 @@ pub(super) fn open_rollbacks(view: &LiveView) -> impl Iterator<Item = Markup> {
 
 fn author(view: &LiveView, stop: &Stop) -> Markup {
     let mut subjects = view.rules.iter().flat_map(|it| &it.subjects).map(|it| &it.subject_id);
+    let officer = stop.red.as_ref().and_then(|red| subjects.find(|subject| red.is_ordered_by(subject)));
     html! {
-        @match (stop.red.as_ref().and_then(|red| subjects.find(|it| red.is_ordered_by(it))), &stop.ground.cause) {
+        @match (officer, &stop.ground.cause) {
             (Some(officer), _) => strong { (plain(officer)) },
             (None, GroundCause::RootAct(_)) => "the holder of the root key",
             (None, _) => "the sentinel, which names no person",
@@ -126,6 +127,7 @@ fn author(view: &LiveView, stop: &Stop) -> Markup {
 /// Everything about one stop.
 pub(super) fn card(context: &ConsoleContext, view: &LiveView, index: &Index, stop: &Stop) -> Markup {
     let mut hit = Vec::from_iter(index.actions.iter().rev().filter(|it| it.ground == Some(stop.ground.number.0)));
+    // The actions that the stop has only prevented come last.
     hit.sort_by_key(|it| it.outcome == Outcome::Stopped);
     let listed = Vec::from_iter(hit.iter().copied().take(ACTIONS_MAX).cloned());
     let measures = stop.verbs.iter().map(|it| match it {
@@ -235,7 +237,7 @@ fn submit(view: &LiveView, rules: &InForce, class: ActionClass, text: &str) -> M
         @for it in view.intents.iter().filter(|it| waits_for_people(it) && it.action == class.word()) {
             p.warning { a href={ "/intents/" (hex::encode(&it.intent_digest)) } { "A proposal by " (plain(&it.proposer)) } " waits already." }
         }
-        @if !are_complete(view, rules) {
+        @if !are_stops_complete(view, rules) {
             p.warning { "A stop is not complete yet. If that lasts, see whether the " a href="/organism" { "actuator" } " runs." }
         } @else if (others.len() as u64) < required {
             p.warning { "Too few other persons could approve your proposal. Let an operator run " code { "redlatch propose " (command) } ", and approve that." }

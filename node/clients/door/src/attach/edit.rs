@@ -144,11 +144,11 @@ fn edit_json(text: &str, edit: impl FnOnce(&CstObject) -> Result<bool, String>) 
     let edited = document.to_string();
     let bare: String = edited.split_whitespace().collect();
     let is_bare = matches!(bare.as_str(), "{}" | r#"{"version":1}"#);
-    Ok(match before {
-        _ if is_bare && has_removed => String::new(),
-        before if is_bare || before == document.to_serde_value() => text.to_owned(),
-        _ => edited,
-    })
+    if is_bare && has_removed {
+        return Ok(String::new());
+    }
+    let is_unchanged = is_bare || before == document.to_serde_value();
+    Ok(if is_unchanged { text.to_owned() } else { edited })
 }
 
 /// The object with this name. Creates it if it is missing.
@@ -187,7 +187,9 @@ fn input(value: &Value) -> CstInputValue {
         Value::Number(it) => CstInputValue::Number(it.to_string()),
         Value::String(it) => CstInputValue::String(it.clone()),
         Value::Array(it) => CstInputValue::Array(it.iter().map(input).collect()),
-        Value::Object(it) => CstInputValue::Object(it.iter().map(|(name, it)| (name.clone(), input(it))).collect()),
+        Value::Object(members) => {
+            CstInputValue::Object(members.iter().map(|(name, it)| (name.clone(), input(it))).collect())
+        }
     }
 }
 

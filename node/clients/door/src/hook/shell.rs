@@ -49,12 +49,13 @@ pub(super) fn git_commands(script: &str, depth: usize) -> Result<Vec<Vec<String>
     let commands = parser.commands;
     let mut found = Vec::new();
     let run = commands.iter().flat_map(|it| it.scripts().unwrap_or_default().iter().chain(it.words.first()));
-    let run = Vec::from_iter(run.map(|it| file_name(it)));
+    let executed_files = Vec::from_iter(run.map(|it| file_name(it)));
     for command in &commands {
         // A shell gets the command's text, directly or in a file that this script runs.
         let mut consumers = std::iter::successors(Some(command), |it| commands.get(it.consumer?));
-        let is_code =
-            consumers.any(|it| it.scripts().is_some() || it.files.iter().any(|it| run.contains(&file_name(it))));
+        let is_code = consumers.any(|consumer| {
+            consumer.scripts().is_some() || consumer.files.iter().any(|file| executed_files.contains(&file_name(file)))
+        });
         let git = command.words.iter().position(|it| file_name(it) == "git");
         if let Some(at) = git.filter(|at| is_code || command.starts(*at)) {
             found.push(command.words[at + 1..].to_vec());
@@ -98,8 +99,13 @@ impl Command {
 }
 
 impl<'a> Parser<'a> {
+    /// Consumes `text` if it comes next, and returns whether it did.
     fn skip(&mut self, text: &str) -> bool {
-        self.rest.strip_prefix(text).map(|rest| self.rest = rest).is_some()
+        let Some(rest) = self.rest.strip_prefix(text) else {
+            return false;
+        };
+        self.rest = rest;
+        true
     }
 
     fn take(&mut self) -> Option<char> {
@@ -131,7 +137,8 @@ impl<'a> Parser<'a> {
         loop {
             while self.skip(" ") || self.skip("\t") || self.skip("\r") || self.skip("\\\n") {}
             let operator = self.rest.trim_start_matches(|it: char| it.is_ascii_digit());
-            if self.rest.is_empty() || outer.is_some() && open_cases <= 0 && self.skip(")") {
+            let may_close = outer.is_some() && open_cases <= 0;
+            if self.rest.is_empty() || (may_close && self.skip(")")) {
                 self.depth -= 1;
                 return Ok(());
             } else if self.rest.starts_with(['#', '\n']) {
@@ -171,6 +178,7 @@ impl<'a> Parser<'a> {
         self.rest = self.rest.trim_start_matches(['<', '>', '&', '|']).trim_start_matches([' ', '\t']);
         let length = self.rest.len();
         let word = self.word(command)?;
+        // A word with quotes or escapes is shorter than its source. Such a delimiter turns substitutions off.
         let is_literal = length - self.rest.len() != word.len();
         match operator {
             Some("<<<") => self.commands[command].inputs.push(word),

@@ -20,8 +20,9 @@ pub(super) fn shorten(data: &mut Value) {
             // Each anchor of the brain repeats its commit.
             let is_anchor = members.contains_key("lines");
             for (name, value) in members {
+                let may_shorten = MEMBERS.split(' ').any(|it| it == name) || (is_anchor && name == "commit");
                 match value {
-                    Value::String(text) if MEMBERS.split(' ').any(|it| it == name) || is_anchor && name == "commit" => {
+                    Value::String(text) if may_shorten => {
                         if text.len() >= 40 && text.bytes().all(|it| it.is_ascii_hexdigit()) {
                             text.truncate(DIGITS);
                         }

@@ -75,8 +75,9 @@ pub(crate) async fn call(door: Arc<Door>, request: Call) -> Result<Reply<Called>
 /// Refuses a file outside the clone. A caller over REST must not send the server's other files, such as its key.
 fn file_in(clone: &Path, path: &str) -> Result<PathBuf, Failure> {
     let clone = clone.canonicalize().map_err(FileError::io("find", clone))?;
-    let is_inside =
-        |it: &PathBuf| it.strip_prefix(&clone).is_ok_and(|it| it.iter().all(|part| !part.eq_ignore_ascii_case(".git")));
+    let is_inside = |file: &PathBuf| {
+        file.strip_prefix(&clone).is_ok_and(|relative| relative.iter().all(|part| !part.eq_ignore_ascii_case(".git")))
+    };
     let found = clone.join(path).canonicalize().ok().filter(|it| it.is_file() && is_inside(it));
     found.ok_or_else(|| usage(format!("{path:?} is not a file in the clone: copy the input there")))
 }
@@ -99,7 +100,10 @@ pub(super) async fn wait(door: &Door, intent: IntentDigest, begun: Monotonic) ->
             let is_stopped = matches!(failure.refusal, Some(Refusal::Frozen | Refusal::RedLatched));
             let mut reply = Reply { untrusted_data: answer.map(|it| *it), ..failure.into() };
             match (&reply.untrusted_data, reply.state) {
-                _ if is_stopped => (reply.state, reply.next) = (State::Stopped, Next::stopped()),
+                _ if is_stopped => {
+                    reply.state = State::Stopped;
+                    reply.next = Next::stopped();
+                }
                 (Some(_), State::Unknown) => {
                     let text = "The call may have changed something. Do not ask for it again. Tell your user.";
                     reply.next = Next::call(text, "status", Value::Null);
@@ -112,10 +116,8 @@ pub(super) async fn wait(door: &Door, intent: IntentDigest, begun: Monotonic) ->
             reply
         }
     };
-    reply.map(|it| Called {
-        output: it.output.as_deref().map(|it| shortened(&redlatch_client::logs::without_colours(it), OUTPUT_CHARS_MAX)),
-        ..it
-    })
+    let readable = |output: &str| shortened(&redlatch_client::logs::without_colours(output), OUTPUT_CHARS_MAX);
+    reply.map(|called| Called { output: called.output.as_deref().map(readable), ..called })
 }
 
 #[cfg(test)]

@@ -41,9 +41,8 @@ pub(crate) async fn status(door: Arc<Door>, _: Nothing) -> Result<Reply<Manifest
     let manifest = manifest?;
     let scopes = signer.map(|(it, _)| it.subject.scopes).unwrap_or_default();
     let is_own = |it: &Problem| it.repository.is_empty() || scopes.iter().any(|own| own.as_str() == it.repository);
-    let mut problems = manifest.problems.iter();
-    let has_open_red = problems.clone().any(Problem::is_open_red);
-    let has_outage = problems.any(|it| it.effect == Effect::Unavailable && is_own(it));
+    let has_open_red = manifest.problems.iter().any(Problem::is_open_red);
+    let has_outage = manifest.problems.iter().any(|it| it.effect == Effect::Unavailable && is_own(it));
     let (state, next) = match (stop, mission) {
         (Ok(Some(OwnStop::Covers(_))), _) => (State::Stopped, Next::stopped()),
         (Ok(Some(OwnStop::Pending)), _) => (State::Waiting, Next::pending()),

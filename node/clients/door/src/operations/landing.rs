@@ -240,13 +240,13 @@ fn start(door: &Arc<Door>, slot: &Slot, lock: File, record: Record) -> Result<()
     slot.write(&record)?;
     let slot = slot.clone();
     let record = Mutex::new(record);
-    let change = Arc::new(move |change: &dyn Fn(&mut Record)| {
+    let update_record = Arc::new(move |change: &dyn Fn(&mut Record)| {
         let mut record = record.lock().unwrap_or_else(PoisonError::into_inner);
         change(&mut record);
         // If the end is lost, the next call starts a task, and reports why it cannot write.
         let _ = slot.write(&*record);
     });
-    let note = Arc::clone(&change);
+    let note = Arc::clone(&update_record);
     let client = door.client.with_reporter(Reporter::new(move |progress| note(&|it| it.note(&progress))));
     let door = Arc::clone(door);
     world::spawn(async move {
@@ -255,11 +255,13 @@ fn start(door: &Arc<Door>, slot: &Slot, lock: File, record: Record) -> Result<()
             Ok::<_, Failure>(client.land(&request).await?)
         };
         let landed = landed.await;
-        change(&|it| {
-            it.landing.intent = landed.as_ref().ok().map(|it| it.intent.to_string()).or(it.landing.intent.take());
-            it.end = Some(match &landed {
-                Ok(answer) => it.landed(answer),
-                Err(failure) => it.failed(failure),
+        update_record(&|record| {
+            if let Ok(answer) = &landed {
+                record.landing.intent = Some(answer.intent.to_string());
+            }
+            record.end = Some(match &landed {
+                Ok(answer) => record.landed(answer),
+                Err(failure) => record.failed(failure),
             });
         });
         drop((lock, permit));
@@ -308,7 +310,10 @@ impl Record {
             Progress::Queued(id) => self.landing.request = Some(id.to_string()),
             Progress::WaitingForPersons(_) => self.waits_for_persons = true,
             Progress::Step(_, Step::Authorized(_)) => self.waits_for_persons = false,
-            Progress::Withdrawn(_) => return self.event_id = None,
+            Progress::Withdrawn(_) => {
+                self.event_id = None;
+                return;
+            }
             Progress::ProposingAgain(_) => self.forget_intent(),
             _ => {}
         }
@@ -343,7 +348,7 @@ impl Record {
             (location.push_command.is_some(), "Origin is not updated: tell your user about location.push_command."),
             (location.pull_command.is_some(), "Update your branch with location.pull_command."),
         ];
-        let text = Vec::from_iter(sentences.iter().filter(|it| it.0).map(|it| it.1)).join(" ");
+        let text = Vec::from_iter(sentences.iter().filter(|(applies, _)| *applies).map(|(_, text)| *text)).join(" ");
         let next = match &self.request.mission {
             Some(mission) => Next::call(&text, "mission_next", json!({ "mission": mission })),
             None => Next::say(&text),

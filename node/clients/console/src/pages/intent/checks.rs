@@ -87,7 +87,10 @@ pub(super) async fn content(
         return Content::default();
     };
     let listed = client.nodes.checks(land.candidate_digest(), client.deadline()).await;
-    let is_complete = listed.as_ref().map_or(rules.constitution.checks.is_empty(), |it| !it.is_cut);
+    let is_complete = match &listed {
+        Ok(listed) => !listed.is_cut,
+        Err(_) => rules.constitution.checks.is_empty(),
+    };
     let mut files = Vec::from_iter(listed.unwrap_or_default().results.into_iter().map(|it| it.receipt));
     let others = intent.evidence.iter().filter(|digest| files.iter().all(|it| Digest::of(it) != **digest));
     let others = join_all(others.filter_map(|it| Some(comparison?.repository.stored(EVIDENCE, it)))).await;
@@ -132,6 +135,7 @@ fn notes(intent: &SovereignActionIntentV1) -> Vec<Markup> {
 
 fn of_files(intent: &SovereignActionIntentV1, land: &LandPayload, rules: &InForce, files: &[Vec<u8>]) -> Content {
     let runs = files.iter().filter_map(|it| Run::read(it, land, rules));
+    // The intent names the bound runs as its evidence.
     let (bound, others): (Vec<_>, Vec<_>) = runs.partition(|it| intent.evidence.contains(&it.digest));
     let failed = bound.iter().chain(&others).filter(|it| !it.has_passed()).count();
     let waived = intent.waived_checks.iter().map(|it| html! { "The check " strong { (plain(it)) } " is waived." });

@@ -73,7 +73,7 @@ pub(super) fn concerns(old: Option<&EvidenceRuleV1>, new: Option<&EvidenceRuleV1
 
 fn weakenings(old: &EvidenceRuleV1, new: &EvidenceRuleV1) -> Vec<String> {
     let mode_release = &old.mode_release_optional;
-    let general = those([
+    let general = texts_that_apply([
         (new.canary_actions > old.canary_actions, "a canary allows more actions"),
         (new.canary_seconds < old.canary_seconds, "a canary ends sooner"),
         (new.mode_delay_seconds < old.mode_delay_seconds, "a higher mode begins sooner"),
@@ -81,7 +81,7 @@ fn weakenings(old: &EvidenceRuleV1, new: &EvidenceRuleV1) -> Vec<String> {
             mode_release.is_some() && *mode_release != new.mode_release_optional,
             "a higher mode no longer needs its release",
         ),
-        (has_more(&old.runners, &new.runners), "other runners may measure"),
+        (adds_subject(&old.runners, &new.runners), "other runners may measure"),
         (new.runners.is_empty() && !old.runners.is_empty(), "no runner reports errors to the sentinel"),
     ]);
     let mut found = Vec::from_iter(general.map(str::to_owned));
@@ -96,7 +96,7 @@ fn weakenings(old: &EvidenceRuleV1, new: &EvidenceRuleV1) -> Vec<String> {
 }
 
 fn of_spec(old: &MetricSpecV1, new: &MetricSpecV1) -> impl Iterator<Item = &'static str> {
-    those([
+    texts_that_apply([
         (new.cases_min < old.cases_min, "fewer cases are enough"),
         (new.approvals_min < old.approvals_min, "fewer approvals are enough"),
         (new.high_risk_min < old.high_risk_min, "fewer cases of high risk are enough"),
@@ -107,29 +107,28 @@ fn of_spec(old: &MetricSpecV1, new: &MetricSpecV1) -> impl Iterator<Item = &'sta
 }
 
 fn of_release(old: &ReleaseTermsV1, new: &ReleaseTermsV1) -> impl Iterator<Item = &'static str> {
+    let changes_metric = old
+        .gates
+        .iter()
+        .any(|gate| gate.metric_optional.is_some() && gate.metric_optional.as_ref() != new.metric_of(&gate.name));
     let keeps_gates = old.required().all(|gate| new.required().any(|it| it == gate));
-    those([
+    texts_that_apply([
         (!keeps_gates, "a required release gate is dropped or changed"),
-        (
-            old.gates
-                .iter()
-                .any(|it| it.metric_optional.is_some() && it.metric_optional.as_ref() != new.metric_of(&it.name)),
-            "a metric is dropped or changed",
-        ),
+        (changes_metric, "a metric is dropped or changed"),
         (new.builders() < old.builders(), "fewer runners must build it"),
         (old.threats.iter().any(|it| !new.threats.contains(it)), "a threat is dropped or changed"),
         (old.branch != new.branch, "another branch counts"),
-        (has_more(&old.runners, &new.runners), "other runners count"),
-        (has_more(&old.reviewers, &new.reviewers), "other reviewers count"),
+        (adds_subject(&old.runners, &new.runners), "other runners count"),
+        (adds_subject(&old.reviewers, &new.reviewers), "other reviewers count"),
     ])
 }
 
-fn has_more(old: &[SubjectId], new: &[SubjectId]) -> bool {
+fn adds_subject(old: &[SubjectId], new: &[SubjectId]) -> bool {
     new.iter().any(|it| !old.contains(it))
 }
 
 /// The texts whose conditions hold.
-fn those<const N: usize>(all: [(bool, &'static str); N]) -> impl Iterator<Item = &'static str> {
+fn texts_that_apply<const N: usize>(all: [(bool, &'static str); N]) -> impl Iterator<Item = &'static str> {
     all.into_iter().filter_map(|(holds, it)| holds.then_some(it))
 }
 

@@ -20,6 +20,7 @@ use crate::{ConsoleContext, reopen};
 /// Terms that differ in every amendment, and say nothing about it. The signed text below the table has them.
 const CHAINING: [&str; 2] = ["follows", "approved before"];
 
+/// The name and the value of each term.
 type Terms = Vec<(String, String)>;
 
 pub(super) fn content(context: &ConsoleContext, intent: &SovereignActionIntentV1, rules: &InForce) -> Content {
@@ -99,7 +100,8 @@ fn changed<'a>(before: &'a Terms, after: &'a Terms) -> Vec<(&'a str, Option<&'a 
     for step in capture_diff_slices(Algorithm::Myers, before, after).iter().filter(|it| it.tag() != DiffTag::Equal) {
         let mut added = Vec::from_iter(&after[step.new_range()]);
         for (name, old) in &before[step.old_range()] {
-            let new = added.iter().position(|it| it.0 == *name).map(|at| &*added.remove(at).1);
+            let namesake = added.iter().position(|(added_name, _)| added_name == name);
+            let new = namesake.map(|at| added.remove(at)).map(|(_, value)| value.as_str());
             rows.push((&**name, Some(&**old), new));
         }
         rows.extend(added.into_iter().map(|(name, new)| (&**name, None, Some(&**new))));
@@ -219,7 +221,9 @@ fn grant_sides(change: &GrantPayload, rules: &InForce) -> (Terms, Terms) {
             vec![(it.replaces_optional.as_ref().and_then(find), Some(AutonomyGrantV1 { budget, ..it.grant.clone() }))]
         }
         GrantPayload::Demote(id, tier) => vec![with_tier(id, *tier)],
-        GrantPayload::Restore(it) => it.grants.iter().map(|it| with_tier(&it.grant_id, it.tier)).collect(),
+        GrantPayload::Restore(restoration) => {
+            restoration.grants.iter().map(|it| with_tier(&it.grant_id, it.tier)).collect()
+        }
         GrantPayload::Revoke(id) => vec![(find(id), None)],
         GrantPayload::Renew(it) => {
             let renewed = |old| AutonomyGrantV1 {
@@ -232,7 +236,9 @@ fn grant_sides(change: &GrantPayload, rules: &InForce) -> (Terms, Terms) {
         }
     };
     let (before, after): (Vec<_>, Vec<_>) = pairs.into_iter().unzip();
-    [before, after].map(|it| it.iter().flatten().flat_map(grant_terms).collect()).into()
+    let terms_of_all =
+        |grants: &[Option<AutonomyGrantV1>]| -> Terms { grants.iter().flatten().flat_map(grant_terms).collect() };
+    (terms_of_all(&before), terms_of_all(&after))
 }
 
 fn grant_terms(it: &AutonomyGrantV1) -> Terms {
@@ -243,7 +249,9 @@ fn grant_terms(it: &AutonomyGrantV1) -> Terms {
         ("risks", list(&it.risk_domains)),
         (
             "resources",
-            list(it.resource_environment_scope.iter().map(|it| format!("{}:{}", it.repository, it.ref_prefix))),
+            list(
+                it.resource_environment_scope.iter().map(|scope| format!("{}:{}", scope.repository, scope.ref_prefix)),
+            ),
         ),
         ("actions left", it.budget.to_string()),
         ("actions a day", list(it.daily_budget_optional)),

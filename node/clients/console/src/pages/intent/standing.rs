@@ -47,9 +47,26 @@ pub(super) struct Standing<'a> {
 /// The vote or the advice of one verifier.
 struct Opinion<'a> {
     verifier: &'a str,
-    /// Why there is none, as the error.
-    verdict: Result<&'a str, &'a str>,
+    verdict: Verdict<'a>,
     findings: &'a [Finding],
+}
+
+#[derive(Clone, Copy)]
+enum Verdict<'a> {
+    Approves,
+    Rejects,
+    /// The verifier has given no verdict, for this reason.
+    Missing(&'a str),
+}
+
+impl Verdict<'_> {
+    fn of_word(word: &str) -> Self {
+        if word == APPROVE { Verdict::Approves } else { Verdict::Rejects }
+    }
+
+    fn is_missing(self) -> bool {
+        matches!(self, Verdict::Missing(_))
+    }
 }
 
 impl<'a> Standing<'a> {
@@ -101,11 +118,13 @@ impl<'a> Standing<'a> {
         self.waits_for_persons() && !self.context.live().is_mine(&self.report.proposer)
     }
 
+    /// The address that the page polls: its own while the intent may change, or else only that of the strip.
     pub(super) fn live_address(&self, has_concerns: bool) -> String {
         let history = self.context.history.read();
         let action = history.index.action(&self.intent.digest());
         // The history may lag, and a reviewer shows its verdict after the decision.
-        let is_incomplete = !history.is_caught_up || action.is_none_or(|it| it.verdicts.values().any(Option::is_none));
+        let has_all_verdicts = action.is_some_and(|it| it.verdicts.values().all(Option::is_some));
+        let is_incomplete = !history.is_caught_up || !has_all_verdicts;
         let may_be_spent = self.spent_by.is_none()
             && action.is_some_and(|it| it.is_review && matches!(it.outcome, Outcome::Open | Outcome::Spent));
         if is_incomplete || may_be_spent || MOVING.contains(&&*self.report.state) {
@@ -123,16 +142,19 @@ impl<'a> Standing<'a> {
         let votes = self.report.decision.votes.iter();
         let votes = votes.map(|it| Opinion {
             verifier: &it.verifier,
-            verdict: it.verdict.as_deref().ok_or(&*it.state),
+            verdict: it.verdict.as_deref().map_or(Verdict::Missing(&it.state), Verdict::of_word),
             findings: &it.findings,
         });
         let advice = self.report.advice.iter();
-        let advice =
-            advice.map(|it| Opinion { verifier: &it.verifier, verdict: Ok(&it.verdict), findings: &it.findings });
+        let advice = advice.map(|it| Opinion {
+            verifier: &it.verifier,
+            verdict: Verdict::of_word(&it.verdict),
+            findings: &it.findings,
+        });
         let mut opinions = Vec::from_iter(votes.chain(advice));
         for verifier in &self.seats {
             if self.expects_advice() && opinions.iter().all(|it| it.verifier != verifier) {
-                opinions.push(Opinion { verifier, verdict: Err("no advice yet"), findings: &[] });
+                opinions.push(Opinion { verifier, verdict: Verdict::Missing("no advice yet"), findings: &[] });
             }
         }
         opinions.sort_by_key(|it| it.verifier);
@@ -146,13 +168,30 @@ impl<'a> Standing<'a> {
     /// The heading of all that speaks against the intent, and what other parties say against it.
     pub(super) fn objections(&self, has_concerns: bool) -> Markup {
         let opinions = self.opinions();
+        let items = self.objection_items(&opinions);
+        let has_items = !items.0.is_empty();
+        let judged = opinions.iter().filter(|it| !it.verdict.is_missing()).count();
+        html! {
+            div #objections {
+                @if has_concerns || has_items { h2 { "What speaks against it" } }
+                @else if self.is_undecided() && judged < self.seats.len() {
+                    p.quiet { @if opinions.is_empty() { "No" } @else { "Not every" } " verifier has judged this so far." }
+                }
+                @else if self.is_undecided() { p.good { "No check, verifier or person has objected." } }
+                @if has_items { ul { (items) } }
+            }
+        }
+    }
+
+    /// One list item for each objection, and for each answer that is missing.
+    fn objection_items(&self, opinions: &[Opinion<'_>]) -> Markup {
         let sentinel = &self.report.decision.sentinel;
-        let rejecting = Vec::from_iter(opinions.iter().filter(|it| it.verdict.is_ok_and(|it| it != APPROVE)));
-        let silent = Vec::from_iter(opinions.iter().filter(|it| it.verdict.is_err() && self.expects_advice()));
+        let rejecting = Vec::from_iter(opinions.iter().filter(|it| matches!(it.verdict, Verdict::Rejects)));
+        let silent = Vec::from_iter(opinions.iter().filter(|it| it.verdict.is_missing() && self.expects_advice()));
         let history = self.context.history.read();
         let action = history.index.action(&self.intent.digest());
-        let items = html! {
-            @for (verifiers, findings) in grouped(rejecting, |it| it.verdict != APPROVE) { li { strong { "Rejected by " (list(verifiers)) } (findings) } }
+        html! {
+            @for (verifiers, findings) in grouped(rejecting, |finding| finding.verdict != APPROVE) { li { strong { "Rejected by " (list(verifiers)) } (findings) } }
             @if let Some((by, reason)) = action.and_then(|it| it.mark.as_ref()) { li { strong { "Marked as wrong by " (plain(by)) } ": " (quoted(reason)) } }
             @if !silent.is_empty() { li { "No advice yet from " (list(silent.iter().map(|it| it.verifier))) "." } }
             @if sentinel.verdict.as_ref().is_some_and(|it| it != "GREEN") { li { "The sentinel withholds its GREEN: " (quoted(&sentinel.reason)) } }
@@ -163,16 +202,6 @@ impl<'a> Standing<'a> {
             @if self.waits_for_persons() && self.live.is_none() { li { "No node has told how other persons have answered." } }
             @if self.is_undecided() && self.report.decision.refusal.is_some() { li { (quoted(&self.report.summary)) } }
             @for end in &self.report.earlier { li { "Earlier: " (quoted(end)) } }
-        };
-        html! {
-            div #objections {
-                @if has_concerns || !items.0.is_empty() { h2 { "What speaks against it" } }
-                @else if self.is_undecided() && opinions.iter().filter(|it| it.verdict.is_ok()).count() < self.seats.len() {
-                    p.quiet { @if opinions.is_empty() { "No" } @else { "Not every" } " verifier has judged this so far." }
-                }
-                @else if self.is_undecided() { p.good { "No check, verifier or person has objected." } }
-                @if !items.0.is_empty() { ul { (items) } }
-            }
         }
     }
 
@@ -192,9 +221,9 @@ impl<'a> Standing<'a> {
                         summary {
                             @for it in &opinions {
                                 @match it.verdict {
-                                    Ok(APPROVE) => (badge(Tone::Good, &format!("{} approves", it.verifier))),
-                                    Ok(_) => (badge(Tone::Bad, &format!("{} rejects", it.verifier))),
-                                    Err(why) => (badge(Tone::Plain, &format!("{}: {why}", it.verifier))),
+                                    Verdict::Approves => (badge(Tone::Good, &format!("{} approves", it.verifier))),
+                                    Verdict::Rejects => (badge(Tone::Bad, &format!("{} rejects", it.verifier))),
+                                    Verdict::Missing(why) => (badge(Tone::Plain, &format!("{}: {why}", it.verifier))),
                                 } " "
                             }
                             span.quiet { (proof) } " " span.link { "findings" }
@@ -215,18 +244,23 @@ impl<'a> Standing<'a> {
         let rule = view.rules.as_ref().and_then(|it| it.constitution.evidence_optional.as_ref());
         let is_unanswered = self.live.as_ref().is_some_and(|it| it.approvers.is_empty() && it.decliners.is_empty());
         let can_seal = self.expects_advice() && is_unanswered && intent.mission_id_optional.is_none();
-        let subjects = view.rules.iter().flat_map(|it| &it.subjects);
-        let expected = subjects.filter(|it| {
-            can_seal
-                && rule.is_some_and(|rule| rule.hides_verdicts && rule.reviewers.contains(&it.subject_id))
-                && intent.payload.land().is_some_and(|land| it.scopes.contains(&land.resource.repository))
-        });
-        let expected = Vec::from_iter(expected.map(|it| &it.subject_id));
+        let mut expected_reviewers = Vec::new();
+        if can_seal
+            && let Some(rule) = rule
+            && rule.hides_verdicts
+            && let Some(land) = intent.payload.land()
+        {
+            for subject in view.rules.iter().flat_map(|it| &it.subjects) {
+                if rule.reviewers.contains(&subject.subject_id) && subject.scopes.contains(&land.resource.repository) {
+                    expected_reviewers.push(&subject.subject_id);
+                }
+            }
+        }
         let can_mark = rule.is_some() && intent.action.is_external() && self.report.state == "done";
         html! {
             dl #case {
                 @if let Some(action) = history.index.action(&intent.digest()) {
-                    (case::verdicts(action, &expected, self.is_undecided()))
+                    (case::verdicts(action, &expected_reviewers, self.is_undecided()))
                     @if can_mark && action.mark.is_none() { (case::form(action, intent.measured_subject())) }
                 }
             }
@@ -310,8 +344,8 @@ fn examined(opinions: &[Opinion<'_>]) -> Markup {
             evaluators.entry(&finding.evaluator).or_default().insert(opinion.verifier);
         }
     }
-    let rule = |name: &str| RULE_EVALUATORS.iter().find(|it| it.0 == name).map(|it| it.1);
-    let is_complete = opinions.iter().all(|it| it.verdict.is_err() || !it.findings.is_empty());
+    let rule = |name: &str| RULE_EVALUATORS.iter().find(|(known, _)| *known == name).map(|(_, subject)| *subject);
+    let is_complete = opinions.iter().all(|it| it.verdict.is_missing() || !it.findings.is_empty());
     html! {
         span.about {
             @for (index, (name, verifiers)) in evaluators.iter().enumerate() {
@@ -362,7 +396,7 @@ mod tests {
             let finding =
                 |name: &&str| Finding { evaluator: name.to_string(), verdict: APPROVE.into(), sentences: Vec::new() };
             let findings = [&["git"][..], second].map(|it| Vec::from_iter(it.iter().map(finding)));
-            let opinion = |verifier, findings| Opinion { verifier, verdict: Ok(APPROVE), findings };
+            let opinion = |verifier, findings| Opinion { verifier, verdict: Verdict::Approves, findings };
             examined(&[opinion("v1", &findings[0][..]), opinion("v2", &findings[1][..])]).0
         };
         assert!(shown(&["git"]).contains("approved: paths, sizes and history. This is no review of the code."));

@@ -14,13 +14,22 @@ use crate::pages::actions::{branch, state};
 /// Steps and branches. A step shows its latest evidence.
 pub(super) fn steps(timeline: &Timeline) -> Markup {
     let report = &timeline.report;
-    let rows = (1..).zip(report.steps.iter().chain(&report.branches)).map(|(number, it)| {
-        let latest = timeline.entries.iter().rfind(|it| it.step == Some(number));
-        [
-            html! { (quoted(&it.claim)) @if let Some(task) = &it.task { " " (quoted_title(task)) } span.about { (position(it)) " · " (plain(it.kind.as_ref().unwrap_or(&it.phase))) } },
-            state(&it.state),
-            latest.and_then(|it| it.evidence.as_ref()).map_or_else(|| html! { @if it.method == "landing" && it.target.starts_with(RELEASES) { "promotion to " } @else { (it.method) " of " } code { (plain(&it.target)) } }, evidence),
-        ]
+    let rows = (1..).zip(report.steps.iter().chain(&report.branches)).map(|(number, step)| {
+        let latest = timeline.entries.iter().rfind(|entry| entry.step == Some(number));
+        let claim = html! {
+            (quoted(&step.claim))
+            @if let Some(task) = &step.task { " " (quoted_title(task)) }
+            span.about { (position(step)) " · " (plain(step.kind.as_ref().unwrap_or(&step.phase))) }
+        };
+        let is_promotion = step.method == "landing" && step.target.starts_with(RELEASES);
+        let proof = match latest.and_then(|entry| entry.evidence.as_ref()) {
+            Some(found) => evidence(found),
+            None => html! {
+                @if is_promotion { "promotion to " } @else { (step.method) " of " }
+                code { (plain(&step.target)) }
+            },
+        };
+        [claim, state(&step.state), proof]
     });
     html! {
         section #steps {
@@ -34,12 +43,13 @@ pub(super) fn events(context: &ConsoleContext, number: MissionNumber, timeline: 
     let history = context.history.read();
     let times = history.index.missions.get(&number.0).map_or(&[][..], |it| &it.times);
     let events = timeline.entries.iter().zip(&timeline.report.events).enumerate();
-    let events = events.filter(|(_, (_, it))| !it.is_reservation());
+    let events = events.filter(|(_, (_, event))| !event.is_reservation());
+    let events = events.filter(|(_, (entry, _))| !matches!(entry.change, MissionChange::Advanced(_)));
     html! {
         section #timeline {
             h2 { "Timeline" }
             ol.timeline {
-                @for (index, (entry, event)) in events.filter(|(_, (it, _))| !matches!(it.change, MissionChange::Advanced(_))) {
+                @for (index, (entry, event)) in events {
                     li {
                         span.quiet { @if let Some(at) = times.get(index) { (time(*at)) } }
                         div {
@@ -111,10 +121,10 @@ pub(super) fn landings(timeline: &Timeline) -> impl Iterator<Item = (Range, bool
 pub(super) fn ranges(landings: impl Iterator<Item = (Range, bool)>) -> Vec<(Range, bool)> {
     let mut ranges: Vec<(Range, bool)> = Vec::new();
     for (next, is_voided) in landings {
-        match ranges
-            .iter_mut()
-            .rfind(|(it, was_voided)| (&it.branch, &it.new, *was_voided) == (&next.branch, &next.old, is_voided))
-        {
+        let preceding = ranges.iter_mut().rfind(|(range, was_voided)| {
+            range.branch == next.branch && range.new == next.old && *was_voided == is_voided
+        });
+        match preceding {
             Some((earlier, _)) => earlier.new = next.new,
             None => ranges.push((next, is_voided)),
         }
