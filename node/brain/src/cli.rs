@@ -176,7 +176,9 @@ fn run(source: &Source, common: &Common, command: Command) -> Done {
         Command::Documents(documents) => documents.request(),
         Command::Blocks(blocks) => blocks.request(),
         Command::Garden => Request::Garden(Survey {}),
-        Command::Jobs(it) => return common.print(&Printed(ask(source, common, it.request())?), |it| jobs::text(&it.0)),
+        Command::Jobs(options) => {
+            return common.print(&Printed(ask(source, common, options.request())?), |it| jobs::text(&it.0));
+        }
         Command::Ask => read_request()?,
         Command::Ingest { all } => {
             let parsers = parsers();
@@ -253,7 +255,7 @@ fn ask_from_folder(
     let folder = Folder::new(&clone, &source.repo);
     folder.resolve(&mut request, is_program);
     let mut answer = caller::with_revisions(&folder, request, |it| ask(source, common, it))?;
-    if let (Some(Request::Context(next)), false) = (&mut answer.next, is_program) {
+    if !is_program && let Some(Request::Context(next)) = &mut answer.next {
         next.anchors = next.anchors.iter().map(|it| folder.typed(it)).collect();
     }
     Ok(answer)

@@ -75,7 +75,7 @@ impl Facts {
     pub fn may_ask(&self, caller: &PeerIdentity, repository: &str) -> bool {
         self.repositories.contains_key(repository)
             && enrolled(&self.subjects, caller.role, &caller.name)
-                .is_some_and(|it| it.scopes.iter().any(|it| it.as_str() == repository))
+                .is_some_and(|subject| subject.scopes.iter().any(|scope| scope.as_str() == repository))
     }
 
     /// The facts for the brain of one repository. Maintainers are the enrolled persons.

@@ -64,7 +64,7 @@ pub(crate) struct Outline {
 impl Outline {
     /// Begins a section. Level 1 is the highest.
     pub(crate) fn begin(&mut self, level: u8, name: &str, line: u32) {
-        while let Some((_, at)) = self.open.pop_if(|it| it.0 >= level) {
+        while let Some((_, at)) = self.open.pop_if(|(open_level, _)| *open_level >= level) {
             let lines = &mut self.sections[at].lines;
             lines.last = line.saturating_sub(1).max(lines.first);
         }

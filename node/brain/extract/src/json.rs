@@ -35,7 +35,9 @@ fn keys(text: &str) -> Vec<Symbol> {
                 let key = serde_json::from_str::<String>(text.get(std::mem::take(&mut string)).unwrap_or_default());
                 let key = key.ok().map(|it| section(&it, line, line)).filter(|it| !it.name.is_empty());
                 is_in_value = key.is_some();
-                key.into_iter().for_each(|it| bounds::push(&mut sections, it));
+                if let Some(key) = key {
+                    bounds::push(&mut sections, key);
+                }
             }
             _ => {}
         }

@@ -43,9 +43,11 @@ impl fmt::Display for Protection {
 /// Restricts the calling thread for good, and returns what is missing. The thread may still execute `program`.
 pub(crate) fn enter(program: Option<&Path>) -> Vec<Protection> {
     let limits = [(Resource::Core, 0), (Resource::Fsize, 0), (Resource::Nproc, 0), (Resource::As, MEMORY_BYTES_MAX)];
-    let is_limited = limits.map(|(resource, limit)| lower(resource, limit)) == [true; 4];
+    let lowered = limits.map(|(resource, limit)| lower(resource, limit));
     let mut missing = restrict(program);
-    missing.extend((!is_limited).then_some(Protection::Limits));
+    if lowered.contains(&false) {
+        missing.push(Protection::Limits);
+    }
     missing
 }
 
@@ -64,7 +66,7 @@ pub(crate) fn restrict(program: Option<&Path>) -> Vec<Protection> {
         // Last, because the filter refuses the calls above.
         (Protection::SystemCalls, linux::restrict_calls(program.is_some()).is_ok()),
     ];
-    applied.into_iter().filter(|it| !it.1).map(|it| it.0).collect()
+    applied.into_iter().filter(|&(_, is_applied)| !is_applied).map(|(protection, _)| protection).collect()
 }
 
 #[cfg(not(target_os = "linux"))]

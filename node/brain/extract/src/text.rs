@@ -34,6 +34,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<Cow<'_, str>> {
         _ if head(bytes).contains(&0) => return None,
         [0xef, 0xbb, 0xbf, rest @ ..] | rest => str::from_utf8(rest).map_or_else(|_| latin1(rest), Cow::Borrowed),
     };
+    // A converted text counts as binary if more than 2 % of its head are control characters.
     if matches!(text, Cow::Owned(_)) {
         let head = head(text.as_bytes());
         let controls = head.iter().filter(|it| it.is_ascii_control() && !it.is_ascii_whitespace());

@@ -56,12 +56,13 @@ impl Cache {
         if let Some(cached) = self.find(repository, plan) {
             return Ok(cached);
         }
-        let previous = self.list().first().and_then(|it| Snapshot::open(&it.2).ok());
+        let previous = self.list().first().and_then(|(_, _, path)| Snapshot::open(path).ok());
         let built = match ingest(repository, &Plan { previous: previous.as_ref(), ..*plan }) {
             Err(Error::Corrupt) => ingest(repository, &Plan { previous: None, ..*plan }),
             other => other,
         };
-        self.publish(built?.0, &lock)
+        let (snapshot, _) = built?;
+        self.publish(snapshot, &lock)
     }
 
     /// Like [`Cache::get`], but trusts no stored snapshot. Call it after a query has met [`Error::Corrupt`].
@@ -71,7 +72,8 @@ impl Cache {
             return self.on_top(base, None, repository, plan);
         }
         let lock = self.lock();
-        self.publish(ingest(repository, &Plan { previous: None, ..*plan })?.0, &lock)
+        let (snapshot, _) = ingest(repository, &Plan { previous: None, ..*plan })?;
+        self.publish(snapshot, &lock)
     }
 
     /// The snapshot of a work tree. `base` is that of its `HEAD`.
@@ -86,7 +88,7 @@ impl Cache {
         if let Some(snapshot) = stored {
             return Ok(Cached { snapshot, generation, unsaved: None });
         }
-        let snapshot = ingest(repository, &Plan { previous: base.as_ref().map(|it| &it.snapshot), ..*plan })?.0;
+        let (snapshot, _) = ingest(repository, &Plan { previous: base.as_ref().map(|it| &it.snapshot), ..*plan })?;
         let bytes = snapshot.bytes()?;
         let unsaved = self.lock().and_then(|_lock| self.save(&bytes, UNCOMMITTED)).err();
         Ok(Cached { snapshot, generation, unsaved })
@@ -105,7 +107,7 @@ impl Cache {
     }
 
     fn find(&self, repository: &Repository, plan: &Plan<'_>) -> Option<Cached> {
-        let (generation, _, path) = self.list().into_iter().find(|it| it.1 == plan.commit)?;
+        let (generation, _, path) = self.list().into_iter().find(|(_, commit, _)| *commit == plan.commit)?;
         Some(Cached { snapshot: open_current(&path, repository, plan)?, generation, unsaved: None })
     }
 
@@ -118,13 +120,15 @@ impl Cache {
 
     fn publish(&self, snapshot: Snapshot, lock: &io::Result<fs::File>) -> Result<Cached, Error> {
         let older = self.list();
-        let generation = older.first().map_or(1, |it| it.0.saturating_add(1));
+        let generation = older.first().map_or(1, |(latest, ..)| latest.saturating_add(1));
         let unsaved = match lock {
             Ok(_) => self.save(&snapshot.bytes()?, &format!("{generation}-{}", snapshot.commit())).err(),
             Err(error) => Some(io::Error::new(error.kind(), error.to_string())),
         };
         if unsaved.is_none() {
-            older.iter().skip(SNAPSHOTS_KEPT - 1).for_each(|it| drop(fs::remove_file(&it.2)));
+            for (_, _, path) in older.iter().skip(SNAPSHOTS_KEPT - 1) {
+                let _ = fs::remove_file(path);
+            }
         }
         Ok(Cached { snapshot, generation, unsaved })
     }

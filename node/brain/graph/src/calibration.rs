@@ -54,14 +54,14 @@ impl Thresholds {
 
     /// Fits the thresholds to earlier tasks. Each comes with whether one of its best files was right.
     fn fit(trials: &[(Odds, bool)]) -> Thresholds {
-        let mut supports: Vec<i64> = trials.iter().map(|it| it.0.support).collect();
+        let mut supports: Vec<i64> = trials.iter().map(|(odds, _)| odds.support).collect();
         supports.sort_unstable();
         let support = supports.get(trials.len() * ABSTAINED_PERCENT / 100).copied().unwrap_or_default();
         let support = support.clamp(*SUPPORT.start(), *SUPPORT.end());
         let with = |confidence| Thresholds { support, confidence: Some(confidence) };
         let is_reliable = |thresholds: &Thresholds| {
-            let acts = trials.iter().filter(|it| thresholds.verdict(it.0) == Verdict::Act);
-            100 * acts.clone().filter(|it| !it.1).count() < WRONG_ACTS_PERCENT * acts.count()
+            let acts = trials.iter().filter(|(odds, _)| thresholds.verdict(*odds) == Verdict::Act);
+            100 * acts.clone().filter(|(_, is_hit)| !is_hit).count() < WRONG_ACTS_PERCENT * acts.count()
         };
         CONFIDENCE.step_by(100).map(with).find(is_reliable).unwrap_or(with(*CONFIDENCE.end()))
     }
@@ -115,8 +115,8 @@ impl Calibration {
         }
         let thresholds = Thresholds::fit(trials);
         let [act, verify, abstain] = [Verdict::Act, Verdict::Verify, Verdict::Abstain].map(|verdict| {
-            let given = trials.iter().filter(|it| thresholds.verdict(it.0) == verdict);
-            given.fold((0, 0), |(answers, hits), it| (answers + 1, hits + u32::from(it.1)))
+            let given = trials.iter().filter(|(odds, _)| thresholds.verdict(*odds) == verdict);
+            given.fold((0, 0), |(answers, hits), &(_, is_hit)| (answers + 1, hits + u32::from(is_hit)))
         });
         Calibration::Measured(Measurement { thresholds, act, verify, abstain })
     }

@@ -41,7 +41,7 @@ impl View<'_> {
             }
         }
         let symbols = citing.iter().flat_map(|(_, citations)| citations).filter(|it| it.kind == CitationKind::Symbol);
-        let names = symbols.map(|it| check::name_of(&it.text).1).collect();
+        let names = symbols.map(|it| check::name_of(&it.text)).map(|(_, name)| name).collect();
         let past = Past::read(*self, citing.iter().map(|(document, _)| self.path(*document)), names)?;
         let mut checker = Checker::new(*self, past);
         for (document, citations) in &citing {

@@ -270,6 +270,7 @@ impl Repository {
         let mut all: Vec<Vec<Difference>> = Vec::new();
         let mut records = output.split(|it| *it == 0).filter(|it| !it.is_empty());
         while let Some(record) = records.next() {
+            // Git prints the commit's id, and then `:MODE MODE OLD NEW STATUS` and a path for each difference.
             let (Some(head), Some(commit)) = (record.strip_prefix(b":"), all.last_mut()) else {
                 all.push(Vec::new());
                 continue;
@@ -357,8 +358,8 @@ impl BlobReader {
     fn start(mut git: Command) -> io::Result<BlobReader> {
         git.args(["cat-file", "--batch"]).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         let mut child = git.spawn()?;
-        let pipes = child.stdin.take().zip(child.stdout.take());
-        let (input, output) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
+        let input = child.stdin.take().ok_or(io::ErrorKind::BrokenPipe)?;
+        let output = child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
         Ok(BlobReader { child, input, output: BufReader::new(output) })
     }
 
@@ -367,12 +368,13 @@ impl BlobReader {
         let mut header = String::new();
         self.output.read_line(&mut header)?;
         // Git says "missing", or ends without a word if it may not fetch the blob of a partial clone.
-        let Some(size) = header.trim_end().split_once(" blob ").and_then(|it| it.1.parse::<usize>().ok()) else {
+        let Some(size) = header.trim_end().split_once(" blob ").and_then(|(_, size)| size.parse::<usize>().ok()) else {
             return Ok(Blob::Missing);
         };
         if size as u64 > FILE_BYTES_MAX {
             return Ok(Blob::TooLarge);
         }
+        // A line feed follows the content.
         let mut bytes = vec![0; size + 1];
         self.output.read_exact(&mut bytes)?;
         bytes.pop();

@@ -113,6 +113,7 @@ pub fn threads() -> usize {
 /// [`Error::Cancelled`], [`Error::Corrupt`] for a damaged previous snapshot, and failures of git or the extractor.
 pub fn ingest(repository: &Repository, plan: &Plan<'_>) -> Result<(Snapshot, Timing), Error> {
     let (snapshot, mut timing) = build(repository, plan)?;
+    // Measure a calibration only if the history has a base commit, and `build` could not inherit one.
     let Some(base) = snapshot.head.base.filter(|_| inherited(plan, snapshot.head.base).is_none()) else {
         return Ok((snapshot, timing));
     };
@@ -267,6 +268,6 @@ fn in_parallel<T: Send>(
         }
         Ok::<_, Error>(all)
     })?;
-    all.sort_unstable_by_key(|it| it.0);
-    Ok(all.into_iter().map(|it| it.1).collect())
+    all.sort_unstable_by_key(|(at, _)| *at);
+    Ok(all.into_iter().map(|(_, result)| result).collect())
 }

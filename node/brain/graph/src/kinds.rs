@@ -134,18 +134,18 @@ fn is_test_folder(name: &str) -> bool {
 
 /// The folder of a path. It is empty at the top.
 pub fn folder(path: &str) -> &str {
-    path.rsplit_once('/').map_or("", |it| it.0)
+    path.rsplit_once('/').map_or("", |(folder, _)| folder)
 }
 
 /// The last part of a path.
 pub fn file_name(path: &str) -> &str {
-    path.rsplit_once('/').map_or(path, |it| it.1)
+    path.rsplit_once('/').map_or(path, |(_, name)| name)
 }
 
 /// The file's name without its extension.
 pub(crate) fn stem(path: &str) -> &str {
     let name = file_name(path);
-    name.rsplit_once('.').map_or(name, |it| it.0)
+    name.rsplit_once('.').map_or(name, |(stem, _)| stem)
 }
 
 /// The stem without the mark of a test: `app` for `test_app.py`, `app_test.go` and `app.c`.
@@ -157,7 +157,7 @@ pub(crate) fn tested_stem(path: &str) -> &str {
 
 /// The extension in lower case.
 pub(crate) fn extension(path: &str) -> String {
-    file_name(path).rsplit_once('.').map_or(String::new(), |it| it.1.to_ascii_lowercase())
+    file_name(path).rsplit_once('.').map_or(String::new(), |(_, extension)| extension.to_ascii_lowercase())
 }
 
 /// Joins a relative path to a folder. `None` if the result is outside the repository.

@@ -120,6 +120,7 @@ pub(crate) fn log2(number: u64) -> u64 {
     let whole = rest.ilog2() - 32;
     rest >>= whole;
     let mut result = u64::from(whole);
+    // `rest` is between 1 and 2, with 32 bits of fraction. Each squaring gives one more bit of its logarithm.
     for _ in 0..10 {
         rest = (rest * rest) >> 32;
         let bit = rest >> 33 != 0;
@@ -287,7 +288,7 @@ impl Evidence {
                 rarity: weight,
                 files: having,
                 is_in_path: !in_paths.is_empty(),
-                named: in_paths.iter().chain(in_names).map(|it| it.0).collect(),
+                named: in_paths.iter().chain(in_names).map(|&(file, _)| file).collect(),
                 recent_commits: 0,
             });
         }
@@ -308,8 +309,10 @@ impl Evidence {
     fn add_names(&mut self, postings: &Postings, words: &[String]) {
         for word in words {
             let is_certain = words::is_compound(word) || words.len() == 1;
-            let definitions = Vec::from_iter(postings[&(Field::Defines, words::fold(word))].iter().map(|it| it.0));
-            let share = if is_certain { 2 * ONE } else { ONE / 2 } / (definitions.len() as u64 + 1);
+            let definitions =
+                Vec::from_iter(postings[&(Field::Defines, words::fold(word))].iter().map(|&(file, _)| file));
+            let weight = if is_certain { 2 * ONE } else { ONE / 2 };
+            let share = weight / (definitions.len() as u64 + 1);
             for file in &definitions {
                 self.signals[*file].defines = (self.signals[*file].defines + share).min(ONE);
             }
@@ -366,7 +369,7 @@ impl Evidence {
         let test = if asks_for(&["test"]) { ONE } else { test };
         let document = if asks_for(&["doc", "document", "readm", "guid", "manual"]) { ONE } else { document };
         let mut ranked = Vec::new();
-        for (file, signals) in self.signals.iter().enumerate().filter(|it| it.1.words + it.1.history > 0) {
+        for (file, signals) in self.signals.iter().enumerate().filter(|(_, it)| it.words + it.history > 0) {
             let factor = match snapshot.files()[file].role {
                 Role::Code => ONE,
                 Role::Test => test,
@@ -381,8 +384,8 @@ impl Evidence {
 }
 
 pub(crate) fn best_first(mut ranked: Vec<(FileId, u32)>) -> Vec<(FileId, u32)> {
-    ranked.retain(|it| it.1 > 0);
-    ranked.sort_unstable_by_key(|it| (Reverse(it.1), it.0));
+    ranked.retain(|&(_, score)| score > 0);
+    ranked.sort_unstable_by_key(|&(file, score)| (Reverse(score), file));
     ranked
 }
 

@@ -92,9 +92,13 @@ impl<'a> Folder<'a> {
 
     /// The second commit of `OLD..NEW`. A file such as `[...slug].ts` has none.
     pub fn last_commit<'t>(repository: &Repository, target: &'t str) -> Option<&'t str> {
-        let new = commits_of(target)?.1.trim_start_matches('.');
+        let (_, new) = commits_of(target)?;
+        let new = new.trim_start_matches('.');
         let top = Folder { repository, prefix: String::new() };
-        top.metadata(target).is_none_or(|it| it.is_dir()).then_some(if new.is_empty() { "HEAD" } else { new })
+        if top.metadata(target).is_some_and(|it| !it.is_dir()) {
+            return None;
+        }
+        Some(if new.is_empty() { "HEAD" } else { new })
     }
 
     /// The change of one commit as `OLD..NEW`, if `target` names a commit or the work tree, and no path.
@@ -105,10 +109,12 @@ impl<'a> Folder<'a> {
         if target == WORK_TREE {
             return Some(format!("HEAD..{WORK_TREE}"));
         }
-        (is_head(target) || self.repository.resolve(target).is_ok()).then(|| {
-            let parent = Some(format!("{target}~")).filter(|it| self.repository.resolve(it).is_ok());
-            format!("{}..{target}", parent.unwrap_or_default())
-        })
+        if !is_head(target) && self.repository.resolve(target).is_err() {
+            return None;
+        }
+        let parent = format!("{target}~");
+        let old = if self.repository.resolve(&parent).is_ok() { parent.as_str() } else { "" };
+        Some(format!("{old}..{target}"))
     }
 }
 

@@ -241,7 +241,7 @@ impl View<'_> {
             return Ok(files.into_iter().map(Place::whole).collect());
         }
         let in_file = spec.split_once(':').map(|(path, part)| (self.files_named(path), part.trim_start_matches(':')));
-        let (files, part) = match in_file.filter(|it| !it.0.is_empty()) {
+        let (files, part) = match in_file.filter(|(files, _)| !files.is_empty()) {
             Some(named) => named,
             None => (self.snapshot.definitions(words::identifiers(spec).last().unwrap_or_default())?, spec),
         };
@@ -301,8 +301,11 @@ impl View<'_> {
         let parts: Vec<&str> = words::identifiers(name).collect();
         let whole = words::fold(name);
         let last = parts.last().filter(|_| !name.contains([' ', '/'])).map(|it| words::fold(it));
-        let mut found: Vec<&Symbol> =
-            symbols.iter().filter(|it| [Some(&whole), last.as_ref()].contains(&Some(&words::fold(&it.name)))).collect();
+        let has_name = |symbol: &&Symbol| {
+            let folded = words::fold(&symbol.name);
+            folded == whole || last.as_ref() == Some(&folded)
+        };
+        let mut found: Vec<&Symbol> = symbols.iter().filter(has_name).collect();
         let outer = parts.iter().rev().nth(1);
         let is_inside = |it: &&Symbol| {
             symbols.iter().any(|other| Some(&other.name.as_str()) == outer && other.lines.contains(it.lines.first))

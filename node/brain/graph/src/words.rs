@@ -28,7 +28,8 @@ fn pieces(mut rest: &str) -> impl Iterator<Item = &str> {
             _ => runs(rest).next()?,
         };
         let goes_on = rest[piece.len()..].starts_with(is_unspaced);
-        rest = &rest[piece.strip_suffix(is_unspaced).filter(|_| goes_on).unwrap_or(piece).len()..];
+        let consumed = if goes_on { piece.strip_suffix(is_unspaced).unwrap_or(piece) } else { piece };
+        rest = &rest[consumed.len()..];
         Some(piece)
     })
 }
@@ -71,7 +72,9 @@ fn parts(name: &str) -> Vec<&str> {
         let mut start = 0;
         let mut previous = None::<char>;
         for (at, letter) in word.char_indices() {
-            if let (Some(previous), true) = (previous, letter.is_uppercase()) {
+            if let Some(previous) = previous
+                && letter.is_uppercase()
+            {
                 let rest = &word[at + letter.len_utf8()..];
                 // The `s` of `URLs` begins no word.
                 let begins_word = rest != "s" && rest.starts_with(char::is_lowercase);

@@ -52,7 +52,9 @@ impl WorkTree {
     /// After a failure it has the files of `HEAD`, and [`WorkTree::qualify`] says so.
     pub fn read(clone: &Repository, own_folder: &Path) -> WorkTree {
         let mut tree = WorkTree { repository: clone.reopen(), gap: None, conflicts: Vec::new() };
-        if let Some(Err(error)) = clone.work_tree().map(|top| tree.add_changes(clone, top, own_folder)) {
+        if let Some(top) = clone.work_tree()
+            && let Err(error) = tree.add_changes(clone, top, own_folder)
+        {
             tree.gap = Some(format!("uncommitted changes are not read: {error}"));
         }
         tree
@@ -193,6 +195,9 @@ impl Scanner<'_> {
         let arguments = ["status", "--porcelain=v2", "-z", "-uall", "--no-renames", "--ignore-submodules=dirty"];
         let mut status = Status::default();
         for record in self.run(None, &arguments, &[])?.split(|it| *it == 0) {
+            // changed:   1 XY submodule mode-HEAD mode-index mode-file blob-HEAD blob-index path
+            // unmerged:  u XY submodule mode-1 mode-2 mode-3 mode-file blob-1 blob-2 blob-3 path
+            // untracked: ? path
             let count = match record.first() {
                 Some(b'1') => 9,
                 Some(b'u') => 11,
@@ -203,6 +208,7 @@ impl Scanner<'_> {
                 status.conflicts.push(path_text(path));
             }
             match fields[..] {
+                // The file is as in the index, or it is deleted. So nothing is read from the disk.
                 [b"1", [_, b'.'], _, _, mode, _, _, blob, path]
                 | [b"1", _, _, _, _, mode @ b"000000", _, blob, path]
                 | [b"u", _, _, _, _, _, mode @ b"000000", _, _, blob, path] => {
@@ -258,6 +264,7 @@ impl Scanner<'_> {
             let end = path.iter().position(|it| *it == b'/');
             folders.entry(end.map_or_else(|| "./".to_owned(), |end| path_text(&path[..=end]))).or_default().push(path);
         }
+        // `append` empties an admitted folder, so only the folders that are left out remain.
         folders.retain(|_, paths| {
             let sizes = paths.iter().filter_map(|it| self.file(it).symlink_metadata().ok()).map(|it| it.len());
             if paths.len() <= UNTRACKED_FILES_MAX

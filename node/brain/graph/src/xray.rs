@@ -46,7 +46,7 @@ impl View<'_> {
             let own: BTreeSet<FileId> = (0..files.len()).filter(|it| covers(block, self.path(*it))).collect();
             let users = own.iter().rev().filter(|it| files[**it].role == Role::Code);
             let used = users.flat_map(|user| uses[*user].iter().map(|file| (*file, *user)));
-            Members { block, used: used.filter(|it| !own.contains(&it.0)).collect(), files: own }
+            Members { block, used: used.filter(|(file, _)| !own.contains(file)).collect(), files: own }
         };
         let blocks: Vec<Members<'_>> = ratified.iter().map(members).collect();
         let is_unowned = |file: &FileId| {
@@ -91,9 +91,8 @@ impl View<'_> {
             for Members { block, used, .. } in
                 blocks.iter().filter(|it| !it.files.contains(&file) && covers(it.block, &old))
             {
-                if (used.contains_key(&file) || blocks.iter().all(|it| !it.files.contains(&file)))
-                    && seen.insert((&block.name, file))
-                {
+                let is_drift = used.contains_key(&file) || blocks.iter().all(|it| !it.files.contains(&file));
+                if is_drift && seen.insert((&block.name, file)) {
                     let reason = format!("it has moved out of the block, from {old}");
                     drift.push(Drift {
                         kind: DriftKind::MovedMember,
@@ -133,7 +132,7 @@ impl View<'_> {
             folders.entry(kinds::folder(path)).or_default().push(kinds::file_name(path));
         }
         let mut folders = Vec::from_iter(folders);
-        folders.sort_by_key(|it| std::cmp::Reverse(it.1.len()));
+        folders.sort_by_key(|(_, names)| std::cmp::Reverse(names.len()));
         let drift = |(folder, names): (&str, Vec<&str>)| Drift {
             kind: DriftKind::Unowned,
             block: None,
@@ -149,7 +148,7 @@ impl View<'_> {
         let mut drift = Vec::new();
         for Members { block, used, .. } in blocks {
             for other in blocks {
-                let mut shared = used.iter().filter(|it| other.files.contains(it.0));
+                let mut shared = used.iter().filter(|&(file, _)| other.files.contains(file));
                 let Some((file, user)) = shared.next() else {
                     continue;
                 };

@@ -86,7 +86,8 @@ impl Brain<'_> {
                 let matchers = RefCell::new(BTreeMap::new());
                 let covers = |block: &Block, path: &str| {
                     let mut matchers = matchers.borrow_mut();
-                    matchers.entry(block.paths.clone()).or_insert_with(|| members(block))(path)
+                    let is_member = matchers.entry(block.paths.clone()).or_insert_with(|| members(block));
+                    is_member(path)
                 };
                 Ok(self.view.xray(it, &self.organism.blocks, &covers)?)
             }

@@ -112,13 +112,13 @@ impl Body {
             (kind != Lock || (!self.paths.is_empty() && self.minutes.is_some()), "needs files or folders"),
             (kind == Lock || (self.paths.is_empty() && self.minutes.is_none()), "has no minutes"),
             ((kind == Perspective) == self.query.is_some(), "has no query"),
-            (self.query.iter().all(|it| ObjectId::parse(&it.1).is_some()), "needs the id of a commit"),
+            (self.query.iter().all(|(_, commit)| ObjectId::parse(commit).is_some()), "needs the id of a commit"),
             (self.of.is_some() || !(kind == Reply || self.is_audit()), "needs the id of the record that it is about"),
             (self.note.is_some() == self.is_audit(), "has no note inside"),
             (self.pins.is_empty() || !(kind == Lock || self.is_audit()), "has no anchors"),
             (self.mission.is_none() || matches!(kind, Note | Trail | Perspective | Lock), "belongs to no mission"),
         ];
-        match rules.iter().find(|it| !it.0) {
+        match rules.iter().find(|(holds, _)| !holds) {
             Some((_, rule)) => Err(Error::Invalid(format!("a {} {rule}", kind.word()))),
             None => Ok(()),
         }
@@ -238,8 +238,11 @@ pub fn sign(asked: &Remember, answer: &Answer, subject: &str, key: &SigningKey) 
     let is_as_asked = |body: &Body| {
         let is_of =
             |id: &String| id.parse::<ShortId>().is_ok_and(|id| body.of.as_ref().is_some_and(|it| id.matches(it)));
-        (body.kind, body.author.as_str(), body.minutes) == (asked.kind, subject, minutes_of(asked))
-            && (&body.text, &body.evidence) == (&plain_text(&asked.text), &asked.evidence)
+        body.kind == asked.kind
+            && body.author == subject
+            && body.minutes == minutes_of(asked)
+            && body.text == plain_text(&asked.text)
+            && body.evidence == asked.evidence
             && asked.of.as_ref().map_or(body.of.is_none() || body.kind == Kind::Soul, is_of)
             && (asked.on.is_empty() || asked.on.len() == body.pins.len() + body.paths.len())
     };

@@ -155,6 +155,7 @@ impl<'a> Patched<'a> {
         let mut records = records(&output);
         let mut differences = Vec::new();
         while let (Some(head), Some(path)) = (records.next(), records.next()) {
+            // `:OLD_MODE NEW_MODE OLD_BLOB NEW_BLOB STATUS`, where `A` is added and `D` is deleted.
             let head = String::from_utf8_lossy(head);
             let old = head.split(' ').nth(2).filter(|_| !head.ends_with('A')).map(str::to_owned);
             differences.push(Difference { path: permitted(paths, path)?, old, is_deleted: head.ends_with('D') });

@@ -93,7 +93,8 @@ impl Pin {
         let mut files = vec![self.anchor.path.as_str()];
         files.extend(blobs.get(&self.blob).filter(|_| own.is_none()));
         let is_unchanged = own.is_some_and(|it| view.snapshot.files()[it].blob.to_string() == self.blob);
-        if let (Extent::Symbol(name), false) = (&self.extent, is_unchanged)
+        if let Extent::Symbol(name) = &self.extent
+            && !is_unchanged
             && let Ok([only]) = view.snapshot.definitions(name).as_deref()
         {
             files.push(view.path(*only));

@@ -184,7 +184,8 @@ impl Store {
             quota::check(entry, entries, self.quota_bytes)?;
             Ok(vec![entry.clone()])
         };
-        Ok(self.with(|open| open.extend(choose))?.1)
+        let (_, revision) = self.with(|open| open.extend(choose))?;
+        Ok(revision)
     }
 
     /// Stores a record durably, and returns the revision. It checks the signature, but not what the author may write.

@@ -330,7 +330,7 @@ impl Schedule {
         let verdict = brain.judge(job, outcome, now_ms);
         brain.is_abandoned = false;
         brain.tickets.end(Ticket::is_running, verdict, now_ms);
-        if (job.kind, verdict) == (Kind::Load, Verdict::Failed) {
+        if job.kind == Kind::Load && verdict == Verdict::Failed {
             brain.tickets.end(Ticket::is_waiting, verdict, now_ms);
         }
         let has_failed = matches!(verdict, Verdict::Failed | Verdict::Late);
@@ -358,7 +358,8 @@ impl Schedule {
             let Some(job) = &brain.job else { continue };
             brain.is_late = now_ms >= job.deadline_ms;
             let is_useless = brain.is_late || brain.is_abandoned || job.expected_revision != brain.revision;
-            if is_useless && !std::mem::replace(&mut brain.is_cancelled, true) {
+            if is_useless && !brain.is_cancelled {
+                brain.is_cancelled = true;
                 actions.push(Action::Cancel(name.clone()));
             }
         }
@@ -370,7 +371,7 @@ impl Schedule {
     }
 
     fn evict(&mut self, actions: &mut Vec<Action>, now_ms: u64) {
-        let mut loaded = Vec::from_iter(self.brains.iter_mut().filter(|it| it.1.is_loaded));
+        let mut loaded = Vec::from_iter(self.brains.iter_mut().filter(|(_, brain)| brain.is_loaded));
         loaded.sort_by_key(|(_, it)| Reverse((it.is_served, it.last_call)));
         for (rank, (name, brain)) in loaded.into_iter().enumerate() {
             if (rank >= self.limits.loaded_max || !brain.is_served) && brain.may_be_evicted() {
@@ -389,11 +390,15 @@ impl Schedule {
     fn start(&mut self, now_ms: u64) -> Option<Job> {
         let waiting = self.brains.iter_mut();
         let waiting = waiting.filter_map(|(name, it)| Some((it.next_job(now_ms)?, name, it)));
-        let (kind, name, brain) = waiting.min_by_key(|it| it.2.last_job)?;
+        let (kind, name, brain) = waiting.min_by_key(|(_, _, brain)| brain.last_job)?;
         self.counter += 1;
         brain.last_job = self.counter;
-        brain.is_due &= kind != Kind::Ingest;
-        let ticket = if kind == Kind::Ingest { brain.tickets.start(now_ms) } else { None };
+        let ticket = if kind == Kind::Ingest {
+            brain.is_due = false;
+            brain.tickets.start(now_ms)
+        } else {
+            None
+        };
         brain.job = Some(Job {
             id: ticket.unwrap_or(self.counter),
             brain: name.clone(),

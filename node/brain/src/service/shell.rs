@@ -109,7 +109,7 @@ impl Service for BrainService {
             ("job_seconds", config.job_seconds, 86_400),
             ("quota_bytes", config.quota_bytes, BACKUP_BYTES_MAX),
         ];
-        if let Some((key, _, most)) = numbers.into_iter().find(|it| !(1..=it.2).contains(&it.1)) {
+        if let Some((key, _, most)) = numbers.into_iter().find(|&(_, value, most)| !(1..=most).contains(&value)) {
             return usage(format!("`{key}` must be 1 to {most}"));
         }
         let genesis = setup::read_genesis(&config.genesis)?.record().clone();

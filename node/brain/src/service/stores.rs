@@ -32,7 +32,7 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 fn entries(folder: &Path) -> Result<Vec<PathBuf>, FileError> {
-    let listed = fs::read_dir(folder).and_then(|it| it.map(|it| Ok(it?.path())).collect());
+    let listed = fs::read_dir(folder).and_then(|listing| listing.map(|entry| Ok(entry?.path())).collect());
     let mut paths: Vec<PathBuf> = listed.map_err(FileError::io("list", folder))?;
     paths.sort();
     Ok(paths)
@@ -74,14 +74,17 @@ impl Stores {
             return Ok(Arc::clone(store));
         }
         let folder = StoreFolder::lock(&self.folder.join(key))?;
-        Ok(Arc::clone(&slot.insert((Arc::new(folder.open()?.with_quota(self.quota_bytes)), folder)).0))
+        let store = Arc::new(folder.open()?.with_quota(self.quota_bytes));
+        *slot = Some((Arc::clone(&store), folder));
+        Ok(store)
     }
 
     /// Copies each store that has changed. Returns the first failure, after it has tried all stores.
     pub(super) fn back_up(&self, backup: &Path) -> Result<(), Failure> {
         let folders = entries(&self.folder)?;
         let keys = folders.iter().filter(|it| it.is_dir()).filter_map(|it| it.file_name()?.to_str());
-        Vec::from_iter(keys.map(|key| self.copy(key, &backup.join(key)))).into_iter().collect()
+        let outcomes = Vec::from_iter(keys.map(|key| self.copy(key, &backup.join(key))));
+        outcomes.into_iter().collect()
     }
 
     /// Removes only a copy that this process has written. So a service that has lost its data destroys no backup.
@@ -89,14 +92,16 @@ impl Stores {
         let store = self.get(key)?;
         let mut copies = locked(&self.copies);
         let revision = store.revision()?;
-        if revision == 0 || copies.get(key).is_some_and(|it| it.0 == revision && it.1.exists()) {
+        if revision == 0 || copies.get(key).is_some_and(|(copied, path)| *copied == revision && path.exists()) {
             return Ok(());
         }
         let bytes = store.backup()?;
         let path = folder.join(Digest::of(&bytes).to_string());
         file::create_private_folder(folder).and_then(|()| file::sync_folder(folder))?;
         file::replace_file(&path, &bytes, Access::Private)?;
-        if let Some((_, earlier)) = copies.insert(key.to_owned(), (revision, path.clone())).filter(|it| it.1 != path) {
+        if let Some((_, earlier)) = copies.insert(key.to_owned(), (revision, path.clone()))
+            && earlier != path
+        {
             drop(fs::remove_file(earlier));
         }
         Ok(())

@@ -474,7 +474,10 @@ fn table(grammar: &tree_sitter::Language, rules: &Rules) -> Vec<Kind> {
     // An unknown name gets the number 0, which no node has.
     let number = |name| usize::from(grammar.id_for_node_kind(name, true));
     for (role, place) in entries(rules.places) {
-        let (parent, field) = place.split_once('.').map_or((place, None), |it| (it.0, grammar.field_id_for_name(it.1)));
+        let (parent, field) = match place.split_once('.') {
+            Some((parent, field)) => (parent, grammar.field_id_for_name(field)),
+            None => (place, None),
+        };
         kinds[number(parent)].places.push((field, role));
     }
     let outside = OUTSIDE_PATTERN.iter().filter_map(|it| grammar.field_id_for_name(it));

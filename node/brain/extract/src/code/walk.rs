@@ -43,7 +43,7 @@ impl<'t> Scope<'t> {
     /// Ends the scope, and returns the names that are not its variables.
     fn end(&mut self) -> impl Iterator<Item = (&'t str, u32)> + use<'t> {
         let Scope { variables, pending } = std::mem::take(self);
-        pending.into_iter().filter(move |it| !variables.contains_key(it.0))
+        pending.into_iter().filter(move |&(name, _)| !variables.contains_key(name))
     }
 }
 
@@ -76,7 +76,7 @@ pub(super) fn read(language: Language, tree: &Tree, text: &str, hidden: &[(&str,
         modules: Vec::new(),
         function: Scope::default(),
         file: Scope::default(),
-        uses: hidden.iter().map(|it| (it.0, line_after(it.1))).collect(),
+        uses: hidden.iter().map(|&(name, row)| (name, line_after(row))).collect(),
         attributes: Vec::new(),
         read: Extraction::empty(Outcome::Ingested, "parsed"),
     };
@@ -120,7 +120,7 @@ impl<'t> Walk<'t> {
     fn role(&self, cursor: &TreeCursor<'t>) -> Option<(Role, Node<'t>)> {
         let parent = self.path.last().filter(|it| !it.kind.places.is_empty())?;
         let field = cursor.field_id();
-        match parent.kind.places.iter().find(|it| it.0 == field) {
+        match parent.kind.places.iter().find(|(place, _)| *place == field) {
             Some((_, role)) => Some((*role, parent.node)),
             None => (parent.kind.class == Class::Pattern).then_some((parent.role, parent.owner)),
         }
@@ -244,7 +244,7 @@ impl<'t> Walk<'t> {
             (Role::Assigned, _) if self.assigns_function(owner) => self.define(node, SymbolKind::Function, owner),
             (Role::Attribute, _) => {
                 self.uses.push(used);
-                self.attributes.push((format!("{name}Attribute"), used.1));
+                self.attributes.push((format!("{name}Attribute"), line(node)));
             }
             (Role::Used, _) | (_, Class::TypeName) => self.uses.push(used),
             // A pattern of Rust names constants and variants too.
@@ -263,7 +263,9 @@ impl<'t> Walk<'t> {
             // In `let a = a()` the call comes before the variable.
             _ if is_call => {
                 let is_local = self.function.variables.get(name).is_some_and(|end| *end <= node.start_byte());
-                self.uses.extend((!is_local).then_some(used));
+                if !is_local {
+                    self.uses.push(used);
+                }
             }
             _ => self.scope().pending.push(used),
         }
@@ -351,7 +353,7 @@ impl<'t> Walk<'t> {
         let mut names: BTreeMap<&str, Vec<u32>> = BTreeMap::new();
         self.uses.extend(self.file.end());
         let mut uses: Vec<(&str, u32)> = self.uses;
-        uses.extend(self.attributes.iter().map(|it| (it.0.as_str(), it.1)));
+        uses.extend(self.attributes.iter().map(|(name, line)| (name.as_str(), *line)));
         for (name, line) in uses {
             names.entry(name).or_default().push(line);
         }

@@ -105,7 +105,7 @@ impl Bench<'_> {
         let mut asked = BTreeSet::new();
         for (done, task) in tasks.iter().enumerate() {
             (self.progress)(done, tasks.len());
-            let snapshot = self.ingest(task.parent, &Paths::all(), previous.as_ref())?.0;
+            let (snapshot, _) = self.ingest(task.parent, &Paths::all(), previous.as_ref())?;
             ripgrep.copy(self.repository, snapshot.files().iter().filter(|it| is_source(&it.path)))?;
             let view =
                 View { repository: self.repository, snapshot: &snapshot, generation: 1, extractor: self.extractor };
@@ -134,7 +134,7 @@ struct Exam<'a> {
 
 impl Exam<'_> {
     fn first_sources(&self, ranking: Vec<(FileId, u32)>, count: usize) -> Vec<String> {
-        let paths = ranking.into_iter().map(|it| self.view.path(it.0));
+        let paths = ranking.into_iter().map(|(file, _)| self.view.path(file));
         paths.filter(|it| is_source(it)).take(count).map(str::to_owned).collect()
     }
 
@@ -216,7 +216,7 @@ impl Exam<'_> {
         let sources = self.view.snapshot.files().iter().filter(|it| is_source(&it.path)).count();
         // A test reaches next to nothing, and would flatter the median.
         let is_test = self.view.snapshot.files()[file].role == Role::Test;
-        let reached = (!is_test).then(|| self.view.reached_sources(file)).transpose()?;
+        let reached = if is_test { None } else { Some(self.view.reached_sources(file)?) };
         Ok(Some(Sample {
             question: Question::Impact,
             printed_rate: None,
@@ -238,7 +238,7 @@ impl Exam<'_> {
     fn deleted(&self, previous: &Snapshot, asked: &mut BTreeSet<String>) -> Result<Vec<Sample>, Error> {
         let snapshot = self.view.snapshot;
         let mut samples = Vec::new();
-        for (id, file) in previous.files().iter().enumerate().filter(|it| is_source(&it.1.path)) {
+        for (id, file) in previous.files().iter().enumerate().filter(|(_, file)| is_source(&file.path)) {
             let kept = match snapshot.find(&file.path) {
                 Some(now) if snapshot.files()[now].blob == file.blob => continue,
                 Some(now) => snapshot.extraction(now)?.symbols,

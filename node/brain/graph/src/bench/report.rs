@@ -160,8 +160,9 @@ impl Report {
         let rows = MEASURES.map(row).into();
 
         // Sums of fractions are not exact.
-        let at_least = |it: Option<Estimate>, bound: f64| it.map(|it| (it.to_string(), it.value >= bound - 1e-9));
-        let at_most = |it: Option<Estimate>, bound: f64| it.map(|it| (it.to_string(), it.value <= bound));
+        let at_least =
+            |estimate: Option<Estimate>, bound: f64| estimate.map(|it| (it.to_string(), it.value >= bound - 1e-9));
+        let at_most = |estimate: Option<Estimate>, bound: f64| estimate.map(|it| (it.to_string(), it.value <= bound));
         let abstained = |question| share(asked(&all, question).map(abstains));
         let wrongly = abstained(Question::Subject).map(|it| (it.to_string(), it.value < 7.0));
         let hits = share(asked(&all, Question::Subject).map(is_hit));
@@ -200,11 +201,11 @@ fn regressions(all: &Samples<'_>, earlier: &[Run]) -> Vec<Gate> {
     };
     let seeks = [Question::Subject, Question::Deleted, Question::Unrelated];
     vec![
-        gate("seek", &seeks[..1], |it| it.score),
+        gate("seek", &[Question::Subject], |it| it.score),
         gate("impact", &[Question::Impact], |it| it.score),
-        gate("abstention", &seeks[1..], |it| it.score),
+        gate("abstention", &[Question::Deleted, Question::Unrelated], |it| it.score),
         gate("no wrong act", &seeks, |it| f64::from(!is_wrong_act(it))),
-        gate("acts", &seeks[..1], |it| f64::from(it.verdict == Verdict::Act)),
+        gate("acts", &[Question::Subject], |it| f64::from(it.verdict == Verdict::Act)),
     ]
 }
 
@@ -215,7 +216,7 @@ impl fmt::Display for Report {
         if self.runs.len() > 1 {
             headings.push("pooled".to_owned());
         }
-        let cell = |it: &Option<Estimate>| it.map_or(String::new(), |it| format!("{it}, n={}", it.samples));
+        let cell = |estimate: &Option<Estimate>| estimate.map_or(String::new(), |it| format!("{it}, n={}", it.samples));
         let row = |it: &Row| [it.measure.to_owned()].into_iter().chain(it.estimates.iter().map(cell)).collect();
         writeln!(f, "Every system ranks the source files of the task's parent, with their tests.\n")?;
         write_table(f, &Vec::from_iter(headings.iter().map(String::as_str)), self.rows.iter().map(row).collect())?;

@@ -119,7 +119,7 @@ impl Bench<'_> {
         let tasks = tasks::newest(self.repository, self.head, count)?;
         let failed = Error::io("run the brain");
         // This ingest also brings git's files into memory for those that are measured.
-        let snapshot = self.ingest(self.head, &Paths::all(), None)?.0;
+        let (snapshot, _) = self.ingest(self.head, &Paths::all(), None)?;
         let mut ripgrep = Ripgrep::new()?;
         ripgrep.copy(self.repository, snapshot.files().iter().filter(|it| it.outcome.is_read()))?;
         let mut speed = Speed {
@@ -163,7 +163,11 @@ impl Bench<'_> {
                 parse(path, bytes);
             }
         };
-        std::thread::scope(|scope| (0..threads()).for_each(|_| drop(scope.spawn(work))));
+        std::thread::scope(|scope| {
+            for _ in 0..threads() {
+                scope.spawn(work);
+            }
+        });
         Ok(millis(began.elapsed()))
     }
 

@@ -53,7 +53,7 @@ pub fn newest(repository: &Repository, head: ObjectId, count: usize) -> Result<V
         if tasks.len() >= count {
             break;
         }
-        let pairs: Vec<_> = batch.iter().map(|it| (it.0, it.1)).collect();
+        let pairs: Vec<_> = batch.iter().map(|&(parent, commit, _)| (parent, commit)).collect();
         for (&(parent, commit, subject), differences) in batch.iter().zip(repository.differences(&pairs)?) {
             let sources = differences.iter().filter(|it| is_source(&it.path));
             let modified: Vec<String> =

@@ -110,7 +110,7 @@ impl<'a> Checker<'a> {
         let is_of_site = target.starts_with(['/', '@'])
             || target.contains('{')
             || matches!(kinds::extension(&path).as_str(), "" | "html");
-        let is_below_file = path.match_indices('/').any(|it| snapshot.find(&path[..it.0]).is_some());
+        let is_below_file = path.match_indices('/').any(|(slash, _)| snapshot.find(&path[..slash]).is_some());
         let is_dead = self.past.is_whole() && !is_of_site;
         let is_missing = !is_below_file && (is_dead || self.past.had(document, &path)?);
         Ok(if is_missing { self.missing(&path) } else { Judgement::Unchecked })
@@ -139,7 +139,7 @@ impl<'a> Checker<'a> {
             return self.part(document, file, &section.name);
         }
         let explicit = [format!("=\"{fragment}\""), format!("='{fragment}'"), format!("{{#{fragment}}}")];
-        let is_line = fragment.strip_prefix('L').is_some_and(|it| it.starts_with(|it: char| it.is_ascii_digit()));
+        let is_line = fragment.strip_prefix('L').is_some_and(|rest| rest.starts_with(|it: char| it.is_ascii_digit()));
         Ok(match fragment {
             _ if explicit.iter().any(|it| now.text.contains(it)) => Judgement::Fresh,
             _ if is_line || matches!(fragment, "top" | "readme") => Judgement::Unchecked,
@@ -219,6 +219,7 @@ impl<'a> Checker<'a> {
                 symbols.iter().any(|it| it.name == outer)
                     || words::identifiers(self.path_of(file)).any(|it| it == outer)
             };
+            // `None` if no symbol has exactly this name. Otherwise, whether one of them is a type.
             let is_type = symbols.iter().filter(|it| it.name == name).map(|it| it.kind == SymbolKind::Type).max();
             if let Some(is_type) = is_type
                 && outer.is_none_or(is_of)

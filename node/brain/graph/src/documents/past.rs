@@ -93,7 +93,7 @@ impl<'a> Past<'a> {
     /// A source file that has defined `name` at the document's last or first change, and differs now.
     pub(super) fn definer(&mut self, document: &str, name: &str) -> Result<Option<String>, Error> {
         for commit in [self.last.get(document).copied(), self.first.get(document).copied()].into_iter().flatten() {
-            for (path, blob) in self.differences(commit)?.iter().filter(|it| Language::of(it.0).is_some()) {
+            for (path, blob) in self.differences(commit)?.iter().filter(|(path, _)| Language::of(path).is_some()) {
                 let Some(blob) = *blob else { continue };
                 if self.mentions(blob, name)?
                     && self.version(path, blob)?.is_some_and(|old| old.symbols.iter().any(|it| it.name == name))
@@ -133,7 +133,8 @@ impl<'a> Past<'a> {
 
 fn has_path<T>(files: &BTreeMap<String, T>, path: &str) -> bool {
     let folder = format!("{path}/");
-    files.contains_key(path) || files.range(folder.clone()..).next().is_some_and(|it| it.0.starts_with(&folder))
+    files.contains_key(path)
+        || files.range(folder.clone()..).next().is_some_and(|(first, _)| first.starts_with(&folder))
 }
 
 /// Follows first parents, so a document has changed when its branch was merged.
@@ -142,6 +143,7 @@ fn last_changes<'a>(view: View<'_>, mut pending: BTreeSet<&'a str>) -> Result<BT
     let head = view.snapshot.commit();
     let list = view.repository.run(&["rev-list", "--first-parent", &most, &head.to_string()], &[])?;
     let line: Vec<ObjectId> = list.split(|it| *it == b'\n').filter_map(ObjectId::parse).collect();
+    // Each pair is a parent and its child.
     let pairs: Vec<_> = line.windows(2).map(|it| (it[1], it[0])).collect();
     let mut last = BTreeMap::new();
     let mut rest = pairs.as_slice();

@@ -120,7 +120,7 @@ pub(super) fn segment<'a>(
         }
     }
     let mut postings: Vec<_> = postings.into_iter().collect();
-    postings.sort_unstable_by_key(|it| it.0);
+    postings.sort_unstable_by_key(|&(key, _)| key);
     let mut buckets = vec![Vec::new(); BUCKETS];
     for (key, files) in postings {
         let mut encoder = Encoder::new(&mut buckets[slot(key, BUCKETS)]);

@@ -134,7 +134,7 @@ pub(super) fn read(repository: &Repository, plan: &Plan<'_>, files: &[File]) -> 
         _ => Commit { has_one_parent: false, ..commit(listed, &[]) },
     });
     let commits: Vec<Commit> = newer.chain(older).take(COMMITS).collect();
-    let is_shallow = lacks_trees || repository.is_shallow() && listed.iter().any(|it| it.parents.is_empty());
+    let is_shallow = lacks_trees || (repository.is_shallow() && listed.iter().any(|it| it.parents.is_empty()));
     let changes = changes(&commits, files);
     let window = &changes[..Calibration::window(changes.len())];
     let base_position = window.iter().map(|change| change.position).min_by_key(|at| commits[*at].id);
@@ -153,8 +153,8 @@ fn commit(listed: &Listed, differences: &[Difference]) -> Commit {
     let mut moves = pairs(differences, |it| it.old.or(it.new));
     moves.extend(pairs(differences, |it| file_name(&it.path)));
     // The sort is stable, so a move with the same blob stays.
-    moves.sort_by(|a, b| a.0.cmp(&b.0));
-    moves.dedup_by(|a, b| a.0 == b.0);
+    moves.sort_by(|(old, _), (other_old, _)| old.cmp(other_old));
+    moves.dedup_by(|(old, _), (other_old, _)| old == other_old);
     Commit {
         id: listed.id,
         has_one_parent: listed.parents.len() == 1,

@@ -120,7 +120,7 @@ fn quoting_documents(snapshot: &Snapshot, postings: &Postings) -> BTreeSet<FileI
 fn rewind(postings: &mut Postings, file: FileId, old: &str) {
     let old = words::fold(old);
     for ((_, term), files) in postings.iter_mut().filter(|((field, _), _)| *field != Field::Path) {
-        if let Ok(at) = files.binary_search_by_key(&file, |it| it.0) {
+        if let Ok(at) = files.binary_search_by_key(&file, |&(id, _)| id) {
             // A stem is the beginning of its word, except that `retry` becomes `retri`.
             let found = old.matches(term.strip_suffix('i').unwrap_or(term));
             let (_, count) = &mut files[at];

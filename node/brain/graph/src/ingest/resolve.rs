@@ -54,12 +54,12 @@ pub(super) fn links(files: &[File], contents: &[Content<'_>]) -> Vec<Links> {
 
 /// `a/b/c`, `b/c` and `c`.
 fn endings(path: &str) -> impl Iterator<Item = &str> {
-    std::iter::successors(Some(path), |it| Some(it.split_once('/')?.1))
+    std::iter::successors(Some(path), |it| it.split_once('/').map(|(_, rest)| rest))
 }
 
 /// `a/b/c`, `a/b` and `a`.
 fn beginnings(path: &str) -> impl Iterator<Item = &str> {
-    std::iter::successors(Some(path), |it| Some(it.rsplit_once('/')?.0))
+    std::iter::successors(Some(path), |it| it.rsplit_once('/').map(|(parent, _)| parent))
 }
 
 fn module(path: &str, language: Option<Language>) -> &str {
@@ -68,7 +68,7 @@ fn module(path: &str, language: Option<Language>) -> &str {
         Some(Language::Rust | Language::Python | Language::Script) if FOLDER_FILES.contains(&kinds::stem(path)) => {
             folder(path)
         }
-        Some(_) => path.rsplit_once('.').map_or(path, |it| it.0),
+        Some(_) => path.rsplit_once('.').map_or(path, |(stem, _)| stem),
     }
 }
 
@@ -78,7 +78,7 @@ fn namespaces<'a>(path: &'a str, language: Option<Language>, content: &Content<'
     match language {
         _ if !declared.is_empty() => declared,
         Some(Language::CSharp | Language::Php) => vec![""],
-        Some(Language::Java) => Vec::from_iter(folder(path).split_once("/java/").map(|it| it.1)),
+        Some(Language::Java) => Vec::from_iter(folder(path).split_once("/java/").map(|(_, package)| package)),
         _ => Vec::new(),
     }
 }
@@ -291,8 +291,11 @@ impl<'a> Resolver<'a> {
     /// Whether `name`, with which the module of `file` ends, can mean that module. `json` does not mean `flask/json`.
     fn is_importable(&self, user: FileId, file: FileId, name: &str, is_anchored: bool) -> bool {
         let root = self.modules[file].strip_suffix(name).unwrap_or_default().trim_end_matches('/');
-        if is_anchored || root.is_empty() {
-            return root.is_empty();
+        if root.is_empty() {
+            return true;
+        }
+        if is_anchored {
+            return false;
         }
         name.contains('/')
             || self.languages[user] == Some(Language::C)
@@ -324,6 +327,7 @@ fn common<'a>(one: &'a [FileId], other: &'a [FileId]) -> impl Iterator<Item = Fi
     short.iter().copied().filter(move |it| long.binary_search(it).is_ok())
 }
 
+/// The weight of a link to one of several definitions.
 fn share(definitions: usize) -> u32 {
     u32::try_from(definitions).map_or(1, |it| (UNIT / it).max(1))
 }

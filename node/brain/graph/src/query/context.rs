@@ -120,9 +120,10 @@ impl View<'_> {
     /// Definitions that a place uses, its users, and its tests. Each has its signature. Also counts those left out.
     fn neighbours(&self, place: &Place) -> Result<(Vec<Hit>, usize), Error> {
         let references = self.snapshot.extraction(place.file)?.references;
-        let used = references
-            .iter()
-            .filter(|it| place.lines.is_none_or(|lines| it.lines.iter().any(|line| lines.contains(*line))));
+        let used = references.iter().filter(|reference| match place.lines {
+            Some(lines) => reference.lines.iter().any(|line| lines.contains(*line)),
+            None => true,
+        });
         let used: BTreeSet<&str> = used.map(|it| it.name.as_str()).collect();
         let mut links = self.snapshot.dependencies(place.file)?;
         links.sort_by_key(|it| (!it.is_certain, Reverse(it.weight)));

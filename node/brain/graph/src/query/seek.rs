@@ -132,7 +132,7 @@ fn by_words<'a>(evidence: &Evidence, symbols: &'a [Symbol], text: &str) -> Optio
         return None;
     }
     let lower = text.to_ascii_lowercase();
-    let line_ends: Vec<usize> = lower.match_indices('\n').map(|it| it.0).take(SEARCHED_LINES_MAX).collect();
+    let line_ends: Vec<usize> = lower.match_indices('\n').map(|(offset, _)| offset).take(SEARCHED_LINES_MAX).collect();
     let searched =
         if line_ends.len() == SEARCHED_LINES_MAX { &lower[..line_ends[SEARCHED_LINES_MAX - 1]] } else { &lower };
     // A stem is the beginning of its word, except that `retry` becomes `retri`.
@@ -151,6 +151,7 @@ fn by_words<'a>(evidence: &Evidence, symbols: &'a [Symbol], text: &str) -> Optio
         };
         stems.iter().zip(&lines).map(weight).sum::<u64>() * ONE / (200 + last.saturating_sub(first) as u64)
     };
+    // In reverse, because `max_by_key` returns the last of equal symbols.
     let scored = symbols.iter().rev().map(|symbol| (score(symbol), symbol));
     let (best_score, best) = scored.max_by_key(|&(score, _)| score)?;
     (best_score > 0).then_some(best)

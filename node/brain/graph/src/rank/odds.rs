@@ -48,7 +48,7 @@ impl Evidence {
         let Some(&(first, score)) = ranked.first().filter(|_| !is_removed) else {
             return Odds { support: i64::MIN, confidence: i64::MIN, is_unique: false };
         };
-        let best: Vec<FileId> = ranked.iter().take(BEST_FILES as usize).map(|it| it.0).collect();
+        let best: Vec<FileId> = ranked.iter().take(BEST_FILES as usize).map(|&(file, _)| file).collect();
         let coverage = best.iter().map(|it| self.signals[*it].coverage).max().unwrap_or(0);
         let is_unique = self.unique_name(first).is_some() && !self.names.iter().any(|it| self.is_unknown(it));
         let score = u64::from(score) / 100;
@@ -99,6 +99,7 @@ impl Evidence {
         let in_paths: u64 = self.terms.iter().filter(|it| it.is_in_path).map(|it| it.rarity).sum();
         let in_paths = (in_paths * ONE / rarity(1, self.signals.len()).max(1)).min(3 * ONE);
         let support = 27 * coverage + 14 * self.shared_terms() + 24 * ONE * u64::from(is_defined) + 8 * in_paths;
-        is_named && 2 * unknown <= self.terms.len() as u64 || support >= (18 + 10 * unknown.min(3)) * ONE
+        let knows_half = 2 * unknown <= self.terms.len() as u64;
+        (is_named && knows_half) || support >= (18 + 10 * unknown.min(3)) * ONE
     }
 }

@@ -151,7 +151,10 @@ fn patterns(view: View<'_>, group: &Group<'_>, homes: &[&str]) -> Vec<String> {
         match folders_above(path).find(|it| it.len() >= homes[*file].len() && !shared.contains(it)) {
             Some(own) => own.to_owned(),
             None if shared_kinds.contains(&kind) => path.to_owned(),
-            None => kinds::join(kind.0, &format!("*.{}", kind.1)).unwrap_or_default(),
+            None => {
+                let (parent, extension) = kind;
+                kinds::join(parent, &format!("*.{extension}")).unwrap_or_default()
+            }
         }
     };
     Vec::from_iter(group.files.iter().map(pattern).collect::<BTreeSet<_>>())
@@ -166,7 +169,7 @@ fn free_name(folder: &str, taken: &mut BTreeSet<String>) -> String {
         name.truncate(NAME_BYTES_MAX);
         if name.is_empty() { "top".to_owned() } else { name }
     };
-    let endings = folder.rmatch_indices('/').map(|it| &folder[it.0..]).chain([folder]).map(spelled);
+    let endings = folder.rmatch_indices('/').map(|(slash, _)| &folder[slash..]).chain([folder]).map(spelled);
     let numbered = (2..).map(|number| format!("{}-{number}", spelled(folder)));
     endings.chain(numbered).find(|it| taken.insert(it.clone())).unwrap_or_default()
 }

@@ -139,8 +139,10 @@ impl Call<'_> {
             words::terms(interest.words).into_iter().filter(|it| !fillers.contains(it)).collect();
         // Half of a short question must match, and three terms of a long one.
         let needed = asked.len().div_ceil(2).clamp(1, 3);
+        // Only a mission's carry-forward has no signature.
         let last_carried = notes.iter().find(|it| it.sealed.is_none()).map(|it| &it.body.author);
         let view = &self.brain.view;
+        // In reverse, so that a repeated file keeps its first position.
         let files: BTreeMap<&str, usize> =
             interest.files.iter().enumerate().rev().map(|(at, it)| (it.as_str(), at)).collect();
         let blob_of = |path: &&str| {

@@ -126,7 +126,7 @@ impl Call<'_> {
     /// The address in a commit. On the caller's own clone it is git's.
     fn email(&self) -> String {
         let configured =
-            (!self.caller.is_remote).then(|| crate::patch::setting(self.brain.view.repository, "user.email"));
-        configured.flatten().unwrap_or_else(|| format!("{}@redlatch.invalid", self.caller.subject))
+            if self.caller.is_remote { None } else { crate::patch::setting(self.brain.view.repository, "user.email") };
+        configured.unwrap_or_else(|| format!("{}@redlatch.invalid", self.caller.subject))
     }
 }

@@ -217,12 +217,12 @@ impl Memory<'_> {
     fn standing(&self, entry: &Entry) -> State {
         let body = &entry.body;
         let call = &self.call;
-        let has_successor = self.successors.get(&entry.id).map(|it| it.body.kind);
+        let successor_kind = self.successors.get(&entry.id).map(|it| it.body.kind);
         let audit = self.audits.get(&entry.note.as_deref().unwrap_or(entry).id);
         let has_ended = body.mission.as_ref().is_some_and(|it| !call.brain.organism.is_open(it));
         match body.kind {
-            Kind::Report if has_successor == Some(Kind::Reply) => State::Settled,
-            _ if has_successor.is_some() => State::Superseded,
+            Kind::Report if successor_kind == Some(Kind::Reply) => State::Settled,
+            _ if successor_kind.is_some() => State::Superseded,
             Kind::Report => State::Open,
             Kind::Promotion | Kind::Rejection if audit.is_some_and(|it| it.id != entry.id) => State::Superseded,
             Kind::Note if self.is_foreign(entry) => match audit.map(|it| it.body.kind) {
@@ -262,11 +262,15 @@ impl Memory<'_> {
             changed.extend(cause.map(|it| format!("{} {it} since {:.12}", pin.spec(), pin.anchor.commit)));
             anchors.push(pin.anchor.clone());
         }
-        let state = match self.standing(entry) {
-            // A later step continues a trail, and replaces nothing.
-            state if state != State::Fresh && (state, body.kind) != (State::Superseded, Kind::Trail) => state,
-            _ if changed.is_empty() => State::Fresh,
-            _ => State::Stale,
+        let standing = self.standing(entry);
+        // A later step continues a trail, and replaces nothing.
+        let is_continued_trail = standing == State::Superseded && body.kind == Kind::Trail;
+        let state = if standing != State::Fresh && !is_continued_trail {
+            standing
+        } else if changed.is_empty() {
+            State::Fresh
+        } else {
+            State::Stale
         };
         let is_shared = |it: &&Arc<Entry>| it.body.kind == Kind::Promotion || self.is_foreign(entry);
         let audit =

@@ -97,36 +97,33 @@ impl Call<'_> {
         refuse_unless(body.repository == self.brain.name, "the record is for another repository")?;
         let store = if body.is_audit() { self.brain.shared } else { self.brain.store };
         // A repeat of a stored record succeeds, even if these checks fail by now.
-        let is_allowed = refuse_unless(
-            body.time_ms.abs_diff(self.now_ms) <= DRAFT_MS,
-            "the draft is over ten minutes old: write the record again",
-        )
-        .and_then(|()| {
-            refuse_unless(
-                body.mission == self.mission_for(body.kind),
-                "your mission has changed since the draft: write the record again",
-            )
-        })
-        .and_then(|()| self.check(body, &self.memory()?));
+        let is_allowed = self.check_signed_draft(body);
         let revision = store.insert(&entry, |entries| is_allowed.and_then(|()| self.check_revision(body, entries)))?;
         let records = vec![self.memory()?.show(&entry)?];
         let reason = format!("the {} is stored", body.kind.word());
         Ok(Answer { records, revision: Some(revision), ..self.brain.view.answer(Verdict::Act, reason) })
     }
 
+    /// Checks that the draft is recent, and that the caller may still write it.
+    fn check_signed_draft(&self, body: &Body) -> Result<(), Error> {
+        let is_recent = body.time_ms.abs_diff(self.now_ms) <= DRAFT_MS;
+        refuse_unless(is_recent, "the draft is over ten minutes old: write the record again")?;
+        let has_same_mission = body.mission == self.mission_for(body.kind);
+        refuse_unless(has_same_mission, "your mission has changed since the draft: write the record again")?;
+        self.check(body, &self.memory()?)
+    }
+
     /// Refuses an update of a revision that another record has already replaced.
     fn check_revision(&self, body: &Body, entries: &[Arc<Entry>]) -> Result<(), Error> {
-        let rivals = || entries.iter().filter(|it| it.body.is_audit() == body.is_audit() && self.reaches(&it.body));
-        let mut latest = body.of.as_ref();
-        for entry in rivals().filter(|_| body.of.is_some()) {
-            if entry.body.of.as_ref() == latest {
-                latest = Some(&entry.id);
+        let Some(updated) = &body.of else { return Ok(()) };
+        let rivals = entries.iter().filter(|it| it.body.is_audit() == body.is_audit() && self.reaches(&it.body));
+        let mut latest = updated;
+        for entry in rivals {
+            if entry.body.of.as_ref() == Some(latest) {
+                latest = &entry.id;
             }
         }
-        match latest.filter(|it| Some(*it) != body.of.as_ref()) {
-            Some(latest) => Err(Error::Conflict { latest: latest.clone() }),
-            None => Ok(()),
-        }
+        if latest == updated { Ok(()) } else { Err(Error::Conflict { latest: latest.clone() }) }
     }
 
     /// Checks that the caller may write this record.

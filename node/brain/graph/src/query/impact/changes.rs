@@ -46,13 +46,19 @@ impl Version {
         };
         // `//go:build` and its like are orders to the compiler.
         let is_comment = |line: &str| line.is_empty() || (line.starts_with(comment) && !line.starts_with("//go:"));
-        (1..).zip(self.text.lines()).filter(is_outside).map(|it| it.1).filter(|it| !is_comment(it.trim())).collect()
+        (1..)
+            .zip(self.text.lines())
+            .filter(is_outside)
+            .map(|(_, line)| line)
+            .filter(|it| !is_comment(it.trim()))
+            .collect()
     }
 }
 
 /// The change of `old..new`. Adds a hit for each changed file to `answer`.
 pub(super) fn between<'a>(view: &View<'a>, old: &str, new: &str, answer: &mut Answer) -> Result<Change<'a>, Error> {
     let commit = view.snapshot.commit();
+    // The third dot of `OLD...NEW` is at the start of `new`.
     let is_from_fork = new.starts_with('.');
     let new = new.trim_start_matches('.');
     if !new.is_empty() && view.repository.resolve(new)? != commit {
@@ -121,7 +127,7 @@ fn compare<'a>(
         change.walk.start_removed(&difference.path, &old.text, &old.extraction, &gone)?;
         removed.append(&mut gone);
         let names: BTreeSet<String> =
-            old.symbols().symmetric_difference(&new.symbols()).map(|it| it.0.to_owned()).collect();
+            old.symbols().symmetric_difference(&new.symbols()).map(|&(name, _)| name.to_owned()).collect();
         let comment = if Language::of(&difference.path) == Some(Language::Python) { "#" } else { "//" };
         let is_parsed = [&old, &new].iter().all(|it| it.extraction.outcome == Outcome::Ingested)
             && view.snapshot.files()[file].role != Role::Document;

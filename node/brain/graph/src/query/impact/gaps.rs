@@ -73,7 +73,9 @@ impl Gaps {
         if Language::of(path).is_some() {
             let has_structure = !(read.symbols.is_empty() && read.references.is_empty() && read.imports.is_empty());
             let files = if has_structure { &mut self.partial } else { &mut self.code };
-            files.extend((read.outcome != Outcome::Ingested).then(|| format!("{path} ({language}: {})", read.reason)));
+            if read.outcome != Outcome::Ingested {
+                files.insert(format!("{path} ({language}: {})", read.reason));
+            }
         } else if is_script || Role::of(kinds::file_name(path), "") != Role::Document {
             let files = if is_data(path) && !is_script { &mut self.data } else { &mut self.code };
             files.insert(format!("{path} ({language})"));

@@ -49,7 +49,7 @@ impl<'a> Walk<'a> {
 
     fn read(&mut self, path: &str, text: &str, extraction: Extraction) -> Result<Rc<Source>, Error> {
         let snapshot = self.view.snapshot;
-        let mut folders = path.rmatch_indices('/').map(|it| &path[..=it.0]).chain([""]);
+        let mut folders = path.rmatch_indices('/').map(|(slash, _)| &path[..=slash]).chain([""]);
         let manifest = folders.find_map(|it| snapshot.find(&format!("{it}Cargo.toml")));
         if let Some(manifest) = manifest.filter(|it| !self.crates.contains_key(it)) {
             self.crates.insert(manifest, crate_name(&self.view.text(manifest)?).unwrap_or_default());
@@ -76,7 +76,8 @@ impl<'a> Walk<'a> {
     ) -> Result<(), Error> {
         let source = self.source(file)?;
         let changed = source.symbols().iter().enumerate().filter(|(_, it)| is_whole || is_changed(it));
-        self.follow(file, changed.map(|it| it.0).collect(), if is_whole { Extent::WholeFile } else { Extent::Changed })
+        let extent = if is_whole { Extent::WholeFile } else { Extent::Changed };
+        self.follow(file, changed.map(|(at, _)| at).collect(), extent)
     }
 
     /// Starts at the symbols with these names in the old version of a file.
@@ -105,6 +106,7 @@ impl<'a> Walk<'a> {
             if !source.is_namespace(at) && self.followed.insert((file, at)) {
                 symbols.insert(at);
                 if extent != Extent::WholeFile {
+                    // A file counts as linked to itself.
                     pending.extend(source.uses(&source, at, true).into_iter().filter_map(|it| source.around(it)));
                 }
             }
@@ -118,7 +120,10 @@ impl<'a> Walk<'a> {
     /// The source files that may use the affected symbols.
     fn candidates(&self, affected: &AffectedSymbols) -> Result<Vec<Link>, Error> {
         let snapshot = self.view.snapshot;
-        let mut links = affected.source.file.map(|it| snapshot.dependants(it)).transpose()?.unwrap_or_default();
+        let mut links = match affected.source.file {
+            Some(file) => snapshot.dependants(file)?,
+            None => Vec::new(),
+        };
         if affected.extent == Extent::Removed {
             for at in &affected.symbols {
                 let users = snapshot.users(&affected.source.symbols()[*at].name)?;

@@ -91,7 +91,7 @@ impl Signals {
             (self.kinship > 0, "uses the same files as a target"),
             (self.activity + self.heat > ONE / 2, "has changed lately"),
         ];
-        reasons.into_iter().find(|it| it.0).map(|it| it.1)
+        reasons.into_iter().find(|(applies, _)| *applies).map(|(_, reason)| reason)
     }
 }
 

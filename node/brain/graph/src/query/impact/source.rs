@@ -195,16 +195,17 @@ impl Source {
             let last = module.rsplit(['/', ':']).next();
             let is_around = |folder: String| folder.is_empty() || other.path.starts_with(&format!("{folder}/"));
             let is_local = matches!(first, "." | ".." | "crate" | "super" | "self");
-            last.is_some_and(|it| other.modules.contains(&fold(it)))
-                || (named.is_some() && (is_local || other.modules.contains(&fold(first))))
-                || matches!(module, "crate" | "super")
-                || (is_local && kinds::join(kinds::folder(&self.path), module).is_some_and(is_around))
+            let is_its_module = |part: &str| other.modules.contains(&fold(part));
+            let imports_name = || named.is_some() && (is_local || is_its_module(first));
+            let imports_folder = || is_local && kinds::join(kinds::folder(&self.path), module).is_some_and(is_around);
+            last.is_some_and(is_its_module) || imports_name() || matches!(module, "crate" | "super") || imports_folder()
         };
         let is_test = |it: &Source| Role::of(&it.path, "") == Role::Test;
         // These languages have one global namespace, but a program does not load its tests.
-        (matches!(self.language, Some(Language::Ruby | Language::C)) && (is_test(self) || !is_test(other)))
-            || (self.has_packages() && kinds::folder(&self.path) == kinds::folder(&other.path))
-            || self.extraction.imports.iter().any(|it| imports_package(&it.target))
+        let is_global =
+            matches!(self.language, Some(Language::Ruby | Language::C)) && (is_test(self) || !is_test(other));
+        let shares_package = self.has_packages() && kinds::folder(&self.path) == kinds::folder(&other.path);
+        is_global || shares_package || self.extraction.imports.iter().any(|it| imports_package(&it.target))
     }
 
     /// Whether the files of one package see each other without an import.
@@ -232,7 +233,9 @@ impl Source {
             Sight::None
         };
         // In C, a file declares what another one defines.
-        let hides = |(it, own): (&Symbol, &Option<String>)| it.name == name && own.is_some() == owner.is_some();
+        let hides = |(local, local_owner): (&Symbol, &Option<String>)| {
+            local.name == name && local_owner.is_some() == owner.is_some()
+        };
         let is_hidden =
             !is_same && self.language != Some(Language::C) && self.symbols().iter().zip(&self.owners).any(hides);
         let knows_owner = owner.is_some_and(|it| self.knows(other, it, sight));
