@@ -72,7 +72,10 @@ impl Callers {
     /// `None` if the party has no firewall.
     pub(crate) fn read(folder: &Path) -> Result<Option<Callers>, Failure> {
         let path = folder.join(CALLERS);
-        (!matches!(path.try_exists(), Ok(false))).then(|| read_toml(&path)).transpose()
+        match path.try_exists() {
+            Ok(false) => Ok(None),
+            Ok(true) | Err(_) => read_toml(&path).map(Some),
+        }
     }
 }
 
@@ -109,8 +112,8 @@ impl Wanted {
         let new_rosters = follow(folder, &config, &mut chain).await;
         let openings = openings(&config, &callers, &chain);
         let known = file::read_if_exists(&folder.join(NAMES))?.map(|it| serde_json::from_slice(&it)).transpose();
-        let names =
-            resolve(&openings, &known.map_err(|it| unusable(&folder.join(NAMES), it))?.unwrap_or_default()).await;
+        let known: Option<Names> = known.map_err(|it| unusable(&folder.join(NAMES), it))?;
+        let names = resolve(&openings, &known.unwrap_or_default()).await;
         let needs = host::needs(Path::new("/"), &folder.join(FOLDER), &callers.ssh_ports)?;
         let rules = rules::render(&openings, &names, &needs);
         Ok(Wanted { folder: folder.to_owned(), callers, genesis, chain, new_rosters, names, rules })
@@ -159,7 +162,7 @@ impl Wanted {
             files.push((CALLERS, toml::to_string(&self.callers).map_err(|it| unusable(Path::new(CALLERS), it))?));
         }
         let mut written = Vec::new();
-        if self.new_rosters > Some(0) {
+        if self.new_rosters.is_some_and(|count| count > 0) {
             rosters::keep(&self.folder.join(FOLDER), &self.genesis, &self.chain)?;
             written.push(format!("{FOLDER}/rosters"));
         }

@@ -211,11 +211,11 @@ fn check_options(newcomer: &Newcomer, options: &Options) -> Result<(), Failure> 
     let has_url = places.iter().any(|(_, url)| url.is_some());
     let mut passkeys = newcomer.passkeys.iter();
     let mut urls = places.iter().filter_map(|(_, url)| url.as_ref());
-    let is_more = !places.is_empty() || options.replaces.is_some() || options.dataset.is_some();
+    let has_other_changes = !places.is_empty() || options.replaces.is_some() || options.dataset.is_some();
     let mistakes = [
         (urls.any(|it| is_unfit_url(it.as_str())), UNFIT_URL),
         (!(1..DAYS_LIMIT).contains(&options.days), "--days must be at least 1, and less than ten years"),
-        (options.renew && is_more, "--renew changes nothing but the end"),
+        (options.renew && has_other_changes, "--renew changes nothing but the end"),
         (
             options.dataset.is_some() != options.rollback_plan.is_some(),
             "a first grant needs --dataset and --rollback-plan",
@@ -334,7 +334,8 @@ impl Change<'_> {
         seat.verifier_id = genesis::name(party)?;
         seat.failure_domain =
             party.domain.parse().map_err(|error| Failure::usage(format!("the failure domain {error}")))?;
-        (seat.vote_key, seat.witness_key) = (genesis::key(party, "vote")?, genesis::key(party, "witness")?);
+        seat.vote_key = genesis::key(party, "vote")?;
+        seat.witness_key = genesis::key(party, "witness")?;
         seat.admission_optional = Some(self.admission);
         Ok(ActionPayload::VerifierSetChange(seats))
     }
@@ -401,19 +402,22 @@ impl Change<'_> {
             }
         }
         let mut scopes: BTreeSet<Name> = named.iter().map(|(name, _)| name.clone()).collect();
-        if scopes.is_empty() || governs(kind) && self.options.repositories.is_empty() {
+        if scopes.is_empty() || (governs(kind) && self.options.repositories.is_empty()) {
             // An agent gets the realm of an effector only by name.
             let usual = if governs(kind) {
                 Vec::from_iter(known.iter().cloned())
             } else {
                 self.rules.repositories_among(&known)
             };
-            if kind == ActorKind::Gate || usual.len() > 1 && !governs(kind) {
+            let is_ambiguous = usual.len() > 1 && !governs(kind);
+            if kind == ActorKind::Gate || is_ambiguous {
                 return Err(Failure::usage("--repository is missing").hint(format!("name one of {}; a git gate with --repository NAME=URL adds a new one, and an effector with --realm NAME=HOST:PORT", listed())));
             }
             scopes.extend(usual);
         }
-        scopes.extend(Name::new(ORGANISM_REALM).ok().filter(|_| governs(kind)));
+        if governs(kind) {
+            scopes.extend(Name::new(ORGANISM_REALM).ok());
+        }
         Ok(scopes.into_iter().collect())
     }
 

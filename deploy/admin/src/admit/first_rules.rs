@@ -83,7 +83,7 @@ impl FirstRules {
             return Ok(None);
         };
         let mut runners = Vec::from_iter(users.iter().map(ToString::to_string));
-        runners.retain(|it| enrolled(rules, it).is_some_and(|it| it.actor_kind == ActorKind::Runner));
+        runners.retain(|name| enrolled(rules, name).is_some_and(|it| it.actor_kind == ActorKind::Runner));
         runners.sort();
         runners.dedup();
         if runners.is_empty() {

@@ -32,6 +32,10 @@ pub(super) fn of(
         Some(gate) => (gate.scopes.clone(), gates.filter(|it| it.created_at < gate.created_at).count() as u64),
         None => (rules.repositories_among(&change::repositories(rules)), node.map_or(0, |it| it.node_id.0)),
     };
+    let effector_port = repositories.first().and_then(|realm| {
+        let (_, port) = rules.effector_address(realm)?.rsplit_once(':')?;
+        port.parse().ok()
+    });
     let links = client.rosters().links().iter();
     AdmissionFile::of(AdmissionFileV1 {
         genesis: setup::read_genesis(&config.genesis)?.envelope().clone(),
@@ -42,7 +46,7 @@ pub(super) fn of(
         pins,
         repositories: repositories.iter().map(ToString::to_string).collect(),
         number,
-        effector_port: repositories.first().and_then(|it| rules.effector_address(it)?.rsplit_once(':')?.1.parse().ok()),
+        effector_port,
     })
 }
 

@@ -70,6 +70,7 @@ impl Local {
         let usual = USUAL_DEFAULTS
             .into_iter()
             .filter(|it| self.has(&format!("refs/heads/{it}")) || self.has(&format!("{TRACKING}{it}")));
+        // Prefer the current branch: `false` sorts first.
         let name = usual.min_by_key(|it| *it != current)?;
         Some((name.to_owned(), "by its name, because the clone has no origin/HEAD"))
     }
@@ -88,7 +89,7 @@ fn copy_repository(repo: &str, gated: &Path) -> Result<Vec<String>, Failure> {
     let source = local.as_ref().map_or(repo, |it| &it.top);
     let origin = local.as_ref().and_then(Local::origin);
     // A gate needs the whole history. The origin of a shallow or partial clone has it.
-    let is_incomplete = local.iter().any(|it| it.git.is_shallow() || it.git.promisor().is_some());
+    let is_incomplete = local.as_ref().is_some_and(|it| it.git.is_shallow() || it.git.promisor().is_some());
     let history = origin.as_deref().filter(|_| is_incomplete);
     let copy = clone(source, history, gated)?;
     let mut notes = Vec::from_iter(
@@ -160,6 +161,7 @@ fn shallow(source: &str) -> Failure {
 /// Fetches the Git LFS content of a branch that the copy still lacks. Returns a warning if that fails.
 fn fetch_lfs(copy: &Git, branch: &str, from: &str) -> Option<String> {
     let search = ["grep", "-q", "-F", "filter=lfs", branch, "--", "*.gitattributes"];
+    // The search fails if the branch does not use Git LFS.
     copy.clone().with("GIT_LITERAL_PATHSPECS", "0").run(&search).ok()?;
     let setting = format!("remote.source.url={from}");
     let error = copy.run(&["-c", &setting, "lfs", "fetch", "source", branch]).err()?;

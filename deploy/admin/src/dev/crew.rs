@@ -19,7 +19,8 @@ use super::grow;
 use super::kinds::names;
 use super::process::run_tool;
 use super::toolchains::{Variables, outermost};
-use crate::found::init::{configs, runner};
+use crate::found::configs::runner;
+use crate::found::init::configs;
 use crate::found::provider::{CHOICES, Provider, REVIEWER, WORKER};
 
 /// The brief that the user fills in.
@@ -203,6 +204,7 @@ impl Member {
         let grants = client.for_call().await?.in_force().await?.grants;
         let reached =
             grants.iter().filter(|(it, _)| it.subject_id.as_str() == self.name).map(|(it, _)| it.max_tier).max();
+        // One promotion for each tier that the worker still lacks.
         for _ in [Tier::A2, Tier::A3].into_iter().filter(|it| reached < Some(*it)) {
             let promote =
                 [&["-o", "json", "propose", "grant", "promote", "--replaces", &self.name], &files[..]].concat();

@@ -104,7 +104,7 @@ impl Files<'_> {
         let folders = folders.filter(|it| {
             it.matches('/').count() <= DEPTH_MAX && it.chars().all(is_plain) && !it.starts_with(['.', '-'])
         });
-        let has_target = (self.read)("Makefile").lines().any(|it| it.starts_with("test:"));
+        let has_test_target = (self.read)("Makefile").lines().any(|it| it.starts_with("test:"));
         let mut found = Vec::<(&str, Commands)>::new();
         let mut left_out = BTreeSet::new();
         for prefix in BTreeSet::from_iter(folders) {
@@ -127,13 +127,14 @@ impl Files<'_> {
                 None => command(it).clone(),
             });
             // A longer line is no valid command.
-            Some(Vec::from_iter(lines).join(" && ")).filter(|it| Text::new(it).is_ok()).unwrap_or_default()
+            let line = Vec::from_iter(lines).join(" && ");
+            if Text::new(&line).is_ok() { line } else { String::new() }
         };
         let is_top_tested = found.iter().any(|(prefix, it)| prefix.is_empty() && !it.check.is_empty());
         let setup = joined(|it| &it.setup);
-        let check = if has_target && !is_top_tested { "make test".to_owned() } else { joined(|it| &it.check) };
+        let check = if has_test_target && !is_top_tested { "make test".to_owned() } else { joined(|it| &it.check) };
         let files = BUILD_FILES.into_iter().filter(|(file, _)| self.paths.contains(*file));
-        let files = files.chain(has_target.then_some(("Makefile", "make test")));
+        let files = files.chain(has_test_target.then_some(("Makefile", "make test")));
         let passed_over =
             files.filter(|(_, word)| !setup.contains(word) && !check.contains(word)).map(|(file, _)| file);
         Commands { passed_over: passed_over.collect(), left_out: Vec::from_iter(left_out), setup, check }
@@ -247,12 +248,12 @@ impl Folder<'_> {
             )
         } else if let Some(found) = self.tox().or_else(|| self.nox()).filter(|_| !names_test_needs) {
             return Some(found);
-        } else if is_package || !listed.is_empty() && self.has_python_tests() {
+        } else if is_package || (!listed.is_empty() && self.has_python_tests()) {
             // For an extra that the project lacks, pip only warns.
             let extras = extra.map_or_else(|| TEST_NAMES.join(","), str::to_owned);
             let own = if is_package { format!(" -e '.[{extras}]'") } else { String::new() };
             let files = String::from_iter(listed.iter().map(|it| format!(" -r {it}")));
-            let upgrade = group.map_or("", |_| " && .venv/bin/pip install -q -U pip");
+            let upgrade = if group.is_some() { " && .venv/bin/pip install -q -U pip" } else { "" };
             format!(
                 "python3 -m venv .venv{upgrade} && .venv/bin/pip install -q pytest{own}{files}{}",
                 option("group", group)
@@ -274,7 +275,7 @@ impl Folder<'_> {
         let run = ".venv/bin/tox -e py --develop";
         let setup = format!("python3 -m venv .venv && .venv/bin/pip install -q tox && {run} --notest");
         let is_used = self.text("tox.ini").contains("[testenv]") || self.has("tox.toml");
-        is_used.then(|| commands(setup, format!("{run} --skip-pkg-install")))?
+        if is_used { commands(setup, format!("{run} --skip-pkg-install")) } else { None }
     }
 
     /// The same for nox.
@@ -297,7 +298,7 @@ impl Folder<'_> {
         let package = self.package();
         let script = package["scripts"]["test"].as_str().filter(|it| !it.contains("no test specified"));
         let pinned = package["packageManager"].as_str().unwrap_or_default();
-        let uses = |name, lock| pinned.starts_with(name) || pinned.is_empty() && self.has(lock);
+        let uses = |name, lock| pinned.starts_with(name) || (pinned.is_empty() && self.has(lock));
         let is_bun = uses("bun", "bun.lock") || uses("bun", "bun.lockb");
         if script.is_none() && !is_bun {
             return None;
@@ -316,7 +317,7 @@ impl Folder<'_> {
         let version = pinned
             .split(['@', '+'])
             .nth(1)
-            .filter(|it| it.chars().all(|it| it.is_ascii_alphanumeric() || ".-".contains(it)));
+            .filter(|version| version.chars().all(|c| c.is_ascii_alphanumeric() || ".-".contains(c)));
         let get = match version {
             Some(version) if name == "yarn" && !version.starts_with("1.") => {
                 format!("{INSTALL_PROGRAM} @yarnpkg/cli-dist@{version} && ")
@@ -331,19 +332,22 @@ impl Folder<'_> {
     }
 
     fn cargo(&self) -> Option<Commands> {
-        self.has("Cargo.toml").then(|| commands("cargo fetch", "cargo test --workspace --offline"))?
+        if self.has("Cargo.toml") { commands("cargo fetch", "cargo test --workspace --offline") } else { None }
     }
 
     fn go(&self) -> Option<Commands> {
-        self.has("go.mod").then(|| commands("go mod download", "go test ./..."))?
+        if self.has("go.mod") { commands("go mod download", "go test ./...") } else { None }
     }
 
     /// Maven downloads a part of its test plugin only when tests start. So the setup starts them, and selects no method.
     fn maven(&self) -> Option<Commands> {
         let program = if self.has("mvnw") { "./mvnw" } else { "mvn" };
         let none = "-Dtest='*#none' -DfailIfNoTests=false -Dsurefire.failIfNoSpecifiedTests=false";
-        self.has("pom.xml")
-            .then(|| commands(format!("{program} -B -q test {none}"), format!("{program} -B -o test")))?
+        if self.has("pom.xml") {
+            commands(format!("{program} -B -q test {none}"), format!("{program} -B -o test"))
+        } else {
+            None
+        }
     }
 
     fn gradle(&self) -> Option<Commands> {
@@ -354,7 +358,7 @@ impl Folder<'_> {
         // The configuration cache, which new projects switch on, forbids a task to read its project.
         let options = "-q -Dorg.gradle.configuration-cache=false -I /tmp/fetch";
         let setup = format!("echo '{GRADLE_FETCH}' >/tmp/fetch && {program} {options} fetchAll");
-        is_used.then(|| commands(setup, format!("{program} --offline test")))?
+        if is_used { commands(setup, format!("{program} --offline test")) } else { None }
     }
 
     /// Whether the folder has a file below one of these folders.
@@ -369,7 +373,11 @@ impl Folder<'_> {
             (false, true) => "bundle exec rake test",
             (false, false) => return None,
         };
-        self.has("Gemfile").then(|| commands("bundle config set --global path ~/gems && bundle install", check))?
+        if self.has("Gemfile") {
+            commands("bundle config set --global path ~/gems && bundle install", check)
+        } else {
+            None
+        }
     }
 
     fn cmake(&self) -> Option<Commands> {
@@ -377,13 +385,13 @@ impl Folder<'_> {
         let check =
             "cmake -B build && cmake --build build -j 4 && ctest --test-dir build --output-on-failure --no-tests=error";
         let setup = if text.contains("fetchcontent") { "cmake -B build" } else { "" };
-        (text.contains("enable_testing") || text.contains("ctest")).then(|| commands(setup, check))?
+        if text.contains("enable_testing") || text.contains("ctest") { commands(setup, check) } else { None }
     }
 
     fn meson(&self) -> Option<Commands> {
         let setup = if self.has_folder(&["subprojects"]) { "meson subprojects download" } else { "" };
         let is_used = self.text("meson.build").contains("project(");
-        is_used.then(|| commands(setup, "meson setup build && meson test -C build --print-errorlogs"))?
+        if is_used { commands(setup, "meson setup build && meson test -C build --print-errorlogs") } else { None }
     }
 }
 

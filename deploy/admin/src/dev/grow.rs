@@ -21,8 +21,8 @@ use super::project::{CHECK, Project, made_for};
 use super::survey::Survey;
 use super::toolchains::{PROJECT_VARIABLES, end_offline_use};
 use crate::approvers::{self, APPROVAL_TIMEOUT};
+use crate::found::configs::runner::Sandbox;
 use crate::found::init::Shape;
-use crate::found::init::runner::Sandbox;
 
 /// Refuses the options that only a new organism can take, unless the organism is as they say.
 pub(super) fn check_shape(folder: &Path, shape: &Shape, operator: &Common) -> Result<(), Failure> {
@@ -138,15 +138,15 @@ pub(super) fn change_sandboxes(
     check: Option<&Check>,
 ) -> Result<Vec<PathBuf>, Failure> {
     let absolute = std::path::absolute(folder).map_err(FileError::io("find", folder))?;
-    let repo =
-        project.repo.clone().or(made_for(folder).filter(|_| project.defines_check() || project.network().is_some()));
+    let changes_check = project.defines_check() || project.network().is_some();
+    let repo = project.repo.clone().or(made_for(folder).filter(|_| changes_check));
     let survey = repo.as_deref().map(Survey::of);
     let mut changed = Vec::new();
     for file in configurations(folder, &RUNNER)?.into_values() {
         let (mut settings, old) = read_service(&file)?;
         let mut sandbox: Sandbox = old.clone().try_into().unwrap_or_default();
         sandbox.network = project.network().unwrap_or(sandbox.network);
-        if let Some((survey, check)) = survey.as_ref().zip(check) {
+        if let (Some(survey), Some(check)) = (&survey, check) {
             let host = survey.host(&absolute);
             let new = host.sandbox(&check.command, &check.setup, sandbox.network || !check.hosts.is_empty());
             let is_kept = |it: &PathBuf| it.exists() && host.may_show(it) && !new.toolchains.contains(it);
@@ -158,8 +158,8 @@ pub(super) fn change_sandboxes(
             sandbox.environment.extend(new.environment);
             sandbox.cache |= new.cache;
         }
-        // Earlier versions have not written this key.
         let has_setup = check.is_some_and(|it| !it.setup.is_empty());
+        // Earlier versions have not written this key.
         let lacks_key = !old.contains_key("setup_network");
         sandbox.setup_network |= lacks_key;
         if sandbox.network || has_setup {
@@ -167,8 +167,9 @@ pub(super) fn change_sandboxes(
         }
         let mut new = old.clone();
         new.extend(Table::try_from(sandbox).unwrap_or_default());
-        let is_asked = survey.is_some() || project.network().is_some() || has_setup && lacks_key;
-        if is_asked && new != old || old.get("environment").is_some_and(|it| Some(it) != new.get("environment")) {
+        let is_asked = survey.is_some() || project.network().is_some() || (has_setup && lacks_key);
+        let environment_differs = old.get("environment").is_some_and(|it| Some(it) != new.get("environment"));
+        if (is_asked && new != old) || environment_differs {
             settings.insert("sandbox".to_owned(), new.into());
             file::replace_file(&file, config::print(&settings)?.as_bytes(), Access::Private)?;
             changed.push(file);

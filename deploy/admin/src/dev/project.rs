@@ -18,7 +18,7 @@ use super::copy::copy;
 use super::kinds::names;
 use super::survey::Survey;
 use crate::found::configs::FORGE_FILE;
-use crate::found::init::verifiers::GitHost;
+use crate::found::configs::verifiers::GitHost;
 use crate::found::init::{self, Shape};
 
 use crate::services::binary;
@@ -176,7 +176,8 @@ impl Project {
                 *hosts = typed.iter().filter(|it| !it.is_empty()).cloned().collect();
             }
         }
-        if !self.paths.is_empty() || has_usual_paths && (&check.command, &check.setup) != (&old.command, &old.setup) {
+        let commands_differ = check.command != old.command || check.setup != old.setup;
+        if !self.paths.is_empty() || (has_usual_paths && commands_differ) {
             check.paths.clone_from(&self.paths);
         }
         check.with_options(options)
@@ -227,11 +228,11 @@ impl Project {
         };
         let has_login =
             url.strip_prefix("https://").and_then(|it| it.split('/').next()).is_some_and(|it| it.contains('@'));
-        let prefix = url.trim_end_matches('/').rfind('/').filter(|_| url.contains(':') && !has_login);
-        let prefix =
-            prefix.ok_or_else(|| usage("with --relay, --repo must be the URL that git clones, without a login"))?;
+        let last_slash = url.trim_end_matches('/').rfind('/').filter(|_| url.contains(':') && !has_login);
+        let last_slash =
+            last_slash.ok_or_else(|| usage("with --relay, --repo must be the URL that git clones, without a login"))?;
         let host = GitHost {
-            prefix: url[..=prefix].to_owned(),
+            prefix: url[..=last_slash].to_owned(),
             token_file: absolute(&self.token_file)?,
             authority: absolute(&self.authority)?,
             ..GitHost::default()
@@ -241,7 +242,10 @@ impl Project {
         {
             return Err(usage(format!("the verifiers need {option} too")).hint("put it before the --"));
         }
-        self.token_file.iter().try_for_each(|it| file::read_private(it).map(drop))?;
+        if let Some(path) = &self.token_file {
+            // Only checks that the file is readable and private.
+            file::read_private(path)?;
+        }
         Ok((url.to_owned(), host))
     }
 

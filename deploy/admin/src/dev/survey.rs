@@ -10,7 +10,7 @@ use redlatch_terminal::output;
 
 use super::ecosystem::{Commands, Files, Names};
 use super::toolchains::Host;
-use crate::found::init::runner::Sandbox;
+use crate::found::configs::runner::Sandbox;
 
 /// The default branch of a project. A repository that cannot be read gives an empty survey.
 #[derive(Default)]

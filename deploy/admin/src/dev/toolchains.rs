@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::ecosystem::Names;
-use crate::found::init::runner::Sandbox;
+use crate::found::configs::runner::Sandbox;
 
 /// Reads a variable of the user.
 pub(super) type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
@@ -114,7 +114,7 @@ impl Host<'_> {
         found.extend(linked);
         // A folder that contains the project is covered there, so a toolchain in the project needs its own entry.
         let (inner, outer) = found.into_iter().partition(|it| self.trees.iter().any(|tree| it.starts_with(tree)));
-        let toolchains = [outer, inner].map(|it| outermost(it, |it| self.may_show(it))).concat();
+        let toolchains = [outer, inner].map(|folders| outermost(folders, |it| self.may_show(it))).concat();
         Sandbox { toolchains, hidden, network, setup_network: true, cache: is_cargo || is_go || network, environment }
     }
 
@@ -150,7 +150,7 @@ impl Host<'_> {
                 copies.extend(modules.iter().flat_map(|it| [site.join(it), site.join(format!("{it}.py"))]));
             }
             let is_for_programs =
-                folder.ends_with(".cargo/bin") || folder.ends_with("go/bin") && !folder.join("go").exists();
+                folder.ends_with(".cargo/bin") || (folder.ends_with("go/bin") && !folder.join("go").exists());
             let packages = packages
                 .iter()
                 .map(|it| if is_for_programs { folder.join(it) } else { folder.join("lib/node_modules").join(it) });
@@ -174,7 +174,7 @@ fn entries(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
 
 /// The folders in which an installation has packages of Python.
 fn site_packages(installation: &Path) -> Vec<PathBuf> {
-    let is_python = |it: &PathBuf| it.file_name().is_some_and(|it| it.to_string_lossy().starts_with("python"));
+    let is_python = |path: &PathBuf| path.file_name().is_some_and(|it| it.to_string_lossy().starts_with("python"));
     let versions = entries(&installation.join("lib")).filter(is_python);
     versions.flat_map(|it| [it.join("site-packages"), it.join("dist-packages")]).filter(|it| it.is_dir()).collect()
 }
@@ -215,7 +215,7 @@ fn link_targets(folder: &Path, home: &Path) -> Vec<PathBuf> {
 /// Whether the folder above some programs has what they need. Any other one may have credentials, or be a project.
 fn is_installation(folder: &Path) -> bool {
     let has = |name: &str| folder.join(name).exists();
-    ["pyvenv.cfg", "libexec", "versions"].into_iter().any(has) || has("lib") && !has(".git")
+    ["pyvenv.cfg", "libexec", "versions"].into_iter().any(has) || (has("lib") && !has(".git"))
 }
 
 /// Whether every sandbox shows this path.

@@ -38,7 +38,7 @@ pub async fn try_check(client: &Client, check: &CheckV1, folder: Option<&Path>) 
     let added = rules.repositories.iter().find(|it| it.name == check.repository);
     let known = client.config().address_of(name).or(added.map(|it| it.url.as_str()));
     let sandbox = match folder.map(|it| it.join(RUNNER_FILE)).filter(|it| it.exists()) {
-        Some(file) => read_service(&file)?.1,
+        Some(file) => read_service(&file).map(|(_, sandbox)| sandbox)?,
         None => Table::try_from(Survey::of(".").sandbox(work.path(), &Check::of(check), false)).unwrap_or_default(),
     };
     let request = Request {
@@ -119,15 +119,15 @@ pub(super) async fn try_own_check(folder: &Path, operator: &Common) -> Option<Tr
     Some(trial.verdict)
 }
 
-/// Waits for the trial, unless it `has_ended`. Then tries the check again after each move of the default branch, until the
-/// head passes it. Never returns.
+/// Waits for the trial, unless `result` is given. Then tries the check again after each move of the default branch,
+/// until the head passes it. Never returns.
 pub(super) async fn finish<T>(
     folder: &Path,
     operator: &Common,
-    has_ended: Option<Option<TrialVerdict>>,
+    result: Option<Option<TrialVerdict>>,
     trial: impl Future<Output = Option<TrialVerdict>>,
 ) -> T {
-    let mut verdict = match has_ended {
+    let mut verdict = match result {
         Some(verdict) => verdict,
         None => trial.await,
     };

@@ -65,7 +65,8 @@ pub(super) async fn troubles(configuration: &Configuration, account: &Account) -
     let subjects = [files].into_iter().chain(remotes.iter().map(|it| (it.url.as_str(), next)));
     let results = [of_files].into_iter().chain(of_remotes).zip(subjects);
     let judged = results.filter_map(|(result, (subject, next))| match result {
-        Ok(failed) => Some(trouble(Severity::Broken, format!("cannot {}", failed?), next)),
+        Ok(None) => None,
+        Ok(Some(failed)) => Some(trouble(Severity::Broken, format!("cannot {failed}"), next)),
         Err(error) => {
             let what = format!("could not try {subject}: {error}");
             Some(trouble(Severity::Unknown, what, "check this host and its network, then repeat this command"))

@@ -65,7 +65,7 @@ impl Account {
         let genesis = configuration.file("genesis").and_then(|it| setup::read_genesis(&it).ok());
         // `redlatch dev` runs every process as its caller, also on a host with the packages.
         let is_development = genesis.is_some_and(|it| it.record().kind != OrganismKind::Production);
-        if !geteuid().is_root() || is_development && !configuration.path.starts_with("/etc/redlatch") {
+        if !geteuid().is_root() || (is_development && !configuration.path.starts_with("/etc/redlatch")) {
             return Account::Caller;
         }
         Unit::of(configuration).await.map_or(Account::Caller, Account::Service)
@@ -115,7 +115,7 @@ impl Account {
             Account::Caller => geteuid().as_raw(),
             Account::Service(unit) => unit.user,
         };
-        fs::metadata(path).is_ok_and(|it| ![0, user].contains(&it.uid()))
+        fs::metadata(path).is_ok_and(|it| it.uid() != 0 && it.uid() != user)
     }
 
     /// Whether this account may run a command that a file names. A caller runs only its own commands.
@@ -153,7 +153,9 @@ impl Unit {
         let configured = property("Environment=").filter_map(|it| it.split_once('=').map(pair));
         let binds = property("BindReadOnlyPaths=").filter_map(|it| {
             let mut parts = it.trim_start_matches('-').split(':');
-            parts.next().zip(parts.next()).map(pair)
+            let source = parts.next()?;
+            let target = parts.next()?;
+            Some((source.to_owned(), target.to_owned()))
         });
         Some(Unit {
             user: user.parse().ok()?,
@@ -168,7 +170,7 @@ impl Unit {
 
 /// Whether root owns a file and every folder above it. Another owner could choose which file root copies.
 fn belongs_to_root(file: &Path) -> bool {
-    file.ancestors().all(|it| fs::metadata(it).is_ok_and(|it| it.uid() == 0))
+    file.ancestors().all(|path| fs::metadata(path).is_ok_and(|it| it.uid() == 0))
 }
 
 /// Splits a property of systemd. A word with special characters is in double quotes.
@@ -201,7 +203,9 @@ pub(super) async fn run(command: &mut Command, timeout: Duration) -> io::Result<
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true).spawn()?;
     let group = child.id().and_then(|it| Pid::from_raw(it.cast_signed()));
     world::timeout(timeout, child.wait_with_output()).await.unwrap_or_else(|late| {
-        let _ = group.map(|it| kill_process_group(it, Signal::KILL));
+        if let Some(group) = group {
+            let _ = kill_process_group(group, Signal::KILL);
+        }
         Err(io::Error::new(io::ErrorKind::TimedOut, late.to_string()))
     })
 }

@@ -219,7 +219,7 @@ impl Configuration {
         let own =
             rules.subjects.iter().find(|it| it.subject_id.as_str() == client.credentials().identity().name.as_str());
         let added = rules.repositories.iter().filter(|it| it.effector_address().is_none());
-        let usable = added.filter(|it| own.is_none_or(|own| own.scopes.contains(&it.name)));
+        let usable = added.filter(|repository| own.is_none_or(|subject| subject.scopes.contains(&repository.name)));
         Some(usable.map(|it| (it.name.to_string(), it.url.to_string())).collect())
     }
 

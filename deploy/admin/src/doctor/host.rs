@@ -66,14 +66,16 @@ fn is_denied(error: &(dyn Error + 'static)) -> bool {
 
 /// Checks that the signing keys and the passphrase exist, and that only their owner can read them.
 fn secrets(configuration: &Configuration) -> Vec<FailedCheck> {
-    let check = |(key, path): (String, PathBuf)| match key.as_str() {
+    let check = |key: String, path: PathBuf| match key.as_str() {
         "share_passphrase" => file::read_private(&path).err().map(failure),
         "signing_key" => keys::load_key(&path).err().map(failure),
         // Never sign here: that would load a library which the file's owner names. The service reports its token.
         _ => keys::open_key(&path, keys::COMMAND_TIMEOUT).err().map(failure),
     };
     let secrets = configuration.secrets().into_iter();
-    secrets.filter_map(|it| file::sealed::compare(&it.1).err().map(failure).or_else(|| check(it))).collect()
+    secrets
+        .filter_map(|(key, path)| file::sealed::compare(&path).err().map(failure).or_else(|| check(key, path)))
+        .collect()
 }
 
 fn wrong_role(configuration: &Configuration, credentials: &Credentials) -> Option<FailedCheck> {
@@ -146,13 +148,14 @@ fn data_facts(path: &Path, service: Option<&'static str>) -> DataFacts {
 }
 
 /// Whether an account may create files in a folder. Both are given as user and group.
-fn may_write(owner: (u32, u32), mode: u32, account: (u32, u32)) -> bool {
+fn may_write((owner, owner_group): (u32, u32), mode: u32, account: (u32, u32)) -> bool {
     let shift = match account {
         (0, _) => return true,
-        (user, _) if user == owner.0 => 6,
-        (_, group) if group == owner.1 => 3,
+        (user, _) if user == owner => 6,
+        (_, group) if group == owner_group => 3,
         _ => 0,
     };
+    // Creating a file needs the write bit and the search bit.
     (mode >> shift) & 0o3 == 0o3
 }
 
@@ -165,7 +168,7 @@ fn file_system(mounts: &str, path: &Path) -> Option<String> {
         path.starts_with(&place).then_some((place.len(), name))
     });
     // A later mount hides an earlier one at the same place.
-    mounts.max_by_key(|(length, _)| *length).map(|it| it.1)
+    mounts.max_by_key(|(length, _)| *length).map(|(_, name)| name)
 }
 
 fn listeners(configuration: &Configuration) -> Vec<Listener> {

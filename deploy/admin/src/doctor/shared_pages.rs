@@ -20,7 +20,10 @@ pub(super) fn warnings() -> Vec<String> {
 fn judge(words: &[String]) -> Option<Vec<String>> {
     let is_tool = Path::new(words.first()?).file_name()? == "redlatch";
     let mut options = words.iter().skip_while(|it| *it != "console");
-    options.find(|it| is_tool && *it == "watch")?;
+    if !is_tool || !options.any(|it| it == "watch") {
+        return None;
+    }
+    // `options` now has the words after `watch`.
     let value = |name: &str| options.clone().flat_map(|it| it.splitn(2, '=')).skip_while(|it| *it != name).nth(1);
     let listen = value("--listen")?.parse().ok()?;
     Some(missing_protections(listen, value("--token-file").is_some(), value("--tls-key").is_some()))

@@ -26,12 +26,14 @@ pub(super) fn needs(root: &Path, folder: &Path, seen_ssh_ports: &BTreeSet<u16>) 
     let passwd = std::fs::read_to_string(root.join("etc/passwd")).unwrap_or_default();
     let servers = |hosts: &[String], accounts: &[&str]| Servers {
         addresses: hosts.iter().filter_map(|it| Network::parse(it.split('%').next()?)).collect(),
-        accounts: accounts.iter().filter_map(|it| Some(ids_of(&passwd, it)?.0)).collect(),
+        accounts: accounts.iter().filter_map(|it| ids_of(&passwd, it)).map(|(uid, _)| uid).collect(),
     };
     let clocks = settings(root, TIME_FILES, &["ntp", "fallbackntp", "server", "pool", "peer"]);
     let mut time_servers = servers(&clocks, &TIME_ACCOUNTS);
     // Any name may be a pool, which gives each caller other addresses. Some daemons open their sockets as root.
-    time_servers.accounts.extend(clocks.iter().any(|it| Network::parse(it).is_none()).then_some(0));
+    if clocks.iter().any(|it| Network::parse(it).is_none()) {
+        time_servers.accounts.insert(0);
+    }
     let ssh = settings(root, SSH_FILES, &["port", "listenaddress", "listenstream"]);
     let own = |name: &str| -> Result<String, Failure> {
         check_owner(&folder.join(name))?;
@@ -76,14 +78,15 @@ pub(crate) fn ssh_ports_in_use() -> Vec<u16> {
     let servers = sockets.lines().filter(|it| it.contains("\"sshd\"") || it.contains("\"dropbear\""));
     // Any account can give a process such a name, but `ss` then shows its uid.
     let of_root = servers.filter(|it| !it.contains(" uid:"));
+    // The fourth word has the local port, in a line of `ss` and in `SSH_CONNECTION`.
     of_root.chain([&*session]).filter_map(|it| port(it.split_whitespace().nth(3)?)).collect()
 }
 
 /// Refuses a file or folder through which another account could change the rules.
 pub(super) fn check_owner(path: &Path) -> Result<(), Failure> {
     let trusted = [0, rustix::process::geteuid().as_raw()];
-    let others = |gid| if gid == 0 { 0o002 } else { 0o022 };
-    if path.metadata().is_ok_and(|it| !trusted.contains(&it.uid()) || it.mode() & others(it.gid()) != 0) {
+    let foreign_write_bits = |gid| if gid == 0 { 0o002 } else { 0o022 };
+    if path.metadata().is_ok_and(|it| !trusted.contains(&it.uid()) || it.mode() & foreign_write_bits(it.gid()) != 0) {
         Err(unusable(path, "an account other than root can write it"))
     } else {
         Ok(())

@@ -23,14 +23,16 @@ impl Network {
         let (address, length) = text.split_once('/').map_or((text, None), |(address, it)| (address, Some(it)));
         let address = address.trim_matches(['[', ']']).parse::<IpAddr>().ok()?.to_canonical();
         let length = length.map(str::parse::<u8>).transpose().ok()?;
-        (length <= Some(if address.is_ipv4() { 32 } else { 128 })).then_some(Network(address, length))
+        let length_max = if address.is_ipv4() { 32 } else { 128 };
+        length.is_none_or(|it| it <= length_max).then_some(Network(address, length))
     }
 
     /// A rule that accepts `traffic` if this network is its `saddr` or `daddr`.
     fn accept(self, side: &str, traffic: &str) -> String {
-        let family = if self.0.is_ipv4() { "ip" } else { "ip6" };
-        let length = self.1.map(|it| format!("/{it}")).unwrap_or_default();
-        format!("{family} {side} {}{length} {traffic} accept\n", self.0)
+        let Network(address, length) = self;
+        let family = if address.is_ipv4() { "ip" } else { "ip6" };
+        let length = length.map(|it| format!("/{it}")).unwrap_or_default();
+        format!("{family} {side} {address}{length} {traffic} accept\n")
     }
 }
 
@@ -72,7 +74,9 @@ pub(super) fn render(openings: &[Opening], names: &Names, needs: &Needs) -> Stri
         let networks = BTreeSet::from_iter(hosts.iter().filter_map(|it| Network::parse(it)).chain(resolved));
         let (chain, side) = if *line == Line::Outgoing { (&mut output, "daddr") } else { (&mut input, "saddr") };
         chain.extend(networks.iter().map(|it| it.accept(side, &format!("tcp dport {port}"))));
-        chain.extend((*line == Line::Red).then(|| format!("tcp dport {port} drop\n")));
+        if *line == Line::Red {
+            chain.push_str(&format!("tcp dport {port} drop\n"));
+        }
     }
     for (servers, traffic) in [(&needs.resolvers, DNS), (&needs.time_servers, TIME)] {
         output.extend(servers.addresses.iter().map(|it| it.accept("daddr", traffic)));

@@ -99,7 +99,8 @@ fn evidence_problems(plan: &Plan) -> Vec<String> {
     let unknown = rule.runners.iter().filter(|name| plan.of_role(PartyRole::Runner).all(|it| it.name != **name));
     let mut problems =
         Vec::from_iter(unknown.map(|it| format!("the evidence rule lists {it}, which is no runner of the plan")));
-    if rule.runners.len() > BTreeSet::from_iter(&rule.runners).len().min(RUN_PARTIES_MAX) {
+    let has_duplicate = BTreeSet::from_iter(&rule.runners).len() < rule.runners.len();
+    if has_duplicate || rule.runners.len() > RUN_PARTIES_MAX {
         problems.push(format!(
             "the evidence rule can list {RUN_PARTIES_MAX} runners, each once: choose them with --runner"
         ));
@@ -219,7 +220,9 @@ fn sentinel_problems(plan: &Plan) -> Vec<String> {
         problems.extend(realms.flaw(rule).map(|it| format!("the sentinel's rule {it}")));
         let parts = rule.split_once(':');
         let is_for_added = rule.starts_with(EVERY_ADDED) && !forbidden.contains(rule);
-        if !parts.is_some_and(|(realm, prefix)| (is_for_added || Name::new(realm).is_ok()) && !prefix.is_empty()) {
+        let is_readable =
+            parts.is_some_and(|(realm, prefix)| (is_for_added || Name::new(realm).is_ok()) && !prefix.is_empty());
+        if !is_readable {
             problems.push(format!(
                 "the sentinel cannot read the rule {rule:?}: write REPOSITORY:PREFIX, for example demo:refs/heads/"
             ));

@@ -1,4 +1,4 @@
-//! `redlatch enrol`: draws the keys of one party on the host that uses them.
+//! `redlatch enrol`: generates the keys of one party on the host that uses them.
 //!
 //! ```text
 //!   keys/party ─▶ keys/*.key ─▶ tls/tls.key ─▶ NAME.enrol (public) ─▶ redlatch found plan
@@ -106,7 +106,8 @@ pub(crate) fn enrol_locally(role: PartyRole, name: &str, folder: &Path, host: Ip
         program: None,
         request: None,
     };
-    Ok(create(&arguments, None)?.0)
+    let (enrolment, _) = create(&arguments, None)?;
+    Ok(enrolment)
 }
 
 /// Creates what is missing. Returns the enrolment and its file.

@@ -207,6 +207,7 @@ fn is_unedited(path: &Path, next: &Plan) -> Result<bool, Failure> {
     let Some(keys) = keys else {
         return Ok(false);
     };
+    // The next plan may replace the default runners, but must not drop the rule or change chosen runners.
     if let Some(rule) = &old.evidence_rule
         && !next.evidence_rule.as_ref().is_some_and(|it| it == rule || rule.runners == first_runners(&old))
     {

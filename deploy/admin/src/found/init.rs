@@ -34,7 +34,6 @@ use redlatch_journal::development::{genesis_for_benchmarks, genesis_with};
 use redlatch_types::Canonical;
 use redlatch_types::records::{GenesisV1, grants_digest};
 
-pub(crate) use super::configs::{runner, verifiers};
 use super::genesis;
 pub use super::genesis::origin;
 use super::provider::REVIEWER;

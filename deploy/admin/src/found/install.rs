@@ -87,6 +87,7 @@ pub fn install(
         let answer = &mut installed.party.answer;
         answer.written.extend(party.answer.written.iter().map(below));
         answer.kept.extend(party.answer.kept.iter().map(below));
+        // `false` is the minimum, so a failed check of either party counts.
         answer.checked = answer.checked.into_iter().chain(party.answer.checked).min();
         installed.party.advice.extend(party.advice);
         installed.problem = installed.problem.or(problem);
@@ -101,8 +102,10 @@ fn requests(system: &System, request: &Install, public: &PublicFile) -> (Install
     if request.folder != settings {
         return (request, None);
     }
-    let role =
-        |folder: &Path| own_party(folder, true).ok().filter(|it| public.check_party(it).is_ok()).map(|it| it.role);
+    let is_installed = true;
+    let role = |folder: &Path| {
+        own_party(folder, is_installed).ok().filter(|it| public.check_party(it).is_ok()).map(|it| it.role)
+    };
     let has_source = !request.repository.is_empty() || !request.fetch_from.is_empty();
     match role(&settings) {
         Some(PartyRole::Node) if has_source && role(&settings.join(BESIDE)) == Some(PartyRole::Verifier) => {
@@ -127,7 +130,7 @@ fn default_data(system: &System, role: PartyRole, folder: &Path) -> PathBuf {
         let config: toml::Table = std::fs::read_to_string(folder.join(format!("{role}.toml"))).ok()?.parse().ok()?;
         Some(folder.join(config.get("data").or(config.get("state"))?.as_str()?))
     };
-    installed().or_else(|| Some(system.unit_folders(role, folder)?.1)).unwrap_or_else(|| DATA.into())
+    installed().or_else(|| system.unit_folders(role, folder).map(|(_, data)| data)).unwrap_or_else(|| DATA.into())
 }
 
 /// One party on its host, and the file that it installs.
@@ -314,7 +317,7 @@ impl<'a> Installation<'a> {
         if self.party.role == PartyRole::Brain || self.public.is_for_effector() {
             return Ok(Ipv4Addr::UNSPECIFIED.into());
         }
-        if !self.party.role.has_seat() || self.is_renewal && !self.arguments.has_settings() {
+        if !self.party.role.has_seat() || (self.is_renewal && !self.arguments.has_settings()) {
             return Ok(Ipv4Addr::LOCALHOST.into());
         }
         let addresses = (host, 0).to_socket_addrs().into_iter().flatten();
@@ -383,7 +386,7 @@ impl<'a> Installation<'a> {
             "tls/roster.cbor" | "admission" => true,
             _ => is_config && self.arguments.has_settings(),
         };
-        Ok(if existing == bytes || self.is_renewal && !is_wanted {
+        Ok(if existing == bytes || (self.is_renewal && !is_wanted) {
             None
         } else if is_config && configs::is_edited(&existing) {
             Some(format!("{name}{NEW_VERSION}"))

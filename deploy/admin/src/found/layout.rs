@@ -11,15 +11,21 @@ use super::plan::Plan;
 /// The numbers of nodes and of verifiers in each failure domain that has any.
 fn domains(plan: &Plan) -> BTreeMap<&str, (usize, usize)> {
     let mut domains: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
-    plan.of_role(PartyRole::Node).for_each(|it| domains.entry(&it.domain).or_default().0 += 1);
-    plan.of_role(PartyRole::Verifier).for_each(|it| domains.entry(&it.domain).or_default().1 += 1);
+    for node in plan.of_role(PartyRole::Node) {
+        let (nodes, _) = domains.entry(&node.domain).or_default();
+        *nodes += 1;
+    }
+    for verifier in plan.of_role(PartyRole::Verifier) {
+        let (_, verifiers) = domains.entry(&verifier.domain).or_default();
+        *verifiers += 1;
+    }
     domains
 }
 
 /// The layout of a plan without problems, as labelled sentences.
 pub(super) fn summary(plan: &Plan) -> Vec<(&'static str, String)> {
     let domains = domains(plan);
-    let nodes = plan.of_role(PartyRole::Node).count();
+    let all_nodes = plan.of_role(PartyRole::Node).count();
     let names = |test: &dyn Fn((usize, usize)) -> bool| {
         Vec::from_iter(domains.iter().filter(|(_, it)| test(**it)).map(|(name, _)| *name)).join(", ")
     };
@@ -29,13 +35,17 @@ pub(super) fn summary(plan: &Plan) -> Vec<(&'static str, String)> {
         domains.len()
     );
     let sentences = [
-        ("survives", "the journal goes on without any one of the domains", names(&|it| 2 * it.0 < nodes)),
+        ("survives", "the journal goes on without any one of the domains", names(&|(nodes, _)| 2 * nodes < all_nodes)),
         (
             "survives",
             "decisions go on without any one of the domains",
             tolerances(plan).domains.may_be_missing.join(", "),
         ),
-        ("gives up", "a node and a verifier can fail or be taken over together in", names(&|it| it.0 > 0 && it.1 > 0)),
+        (
+            "gives up",
+            "a node and a verifier can fail or be taken over together in",
+            names(&|(nodes, verifiers)| nodes > 0 && verifiers > 0),
+        ),
     ];
     let true_ones = sentences.into_iter().filter(|(_, _, names)| !names.is_empty());
     [("servers", servers)]

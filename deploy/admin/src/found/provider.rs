@@ -86,7 +86,10 @@ impl Provider {
         let files = self.section.get("key_files").and_then(Value::as_table);
         let of_program = files.into_iter().flatten().map(|(variable, file)| (variable.as_str(), file));
         let api = self.section.get("api").and_then(Value::as_table);
-        let of_proxy = api.and_then(|it| Some((variable_names(it)?.1, it.get("key_file")?)));
+        let of_proxy = api.and_then(|api| {
+            let (_, key_variable) = variable_names(api)?;
+            Some((key_variable, api.get("key_file")?))
+        });
         of_program.chain(of_proxy).filter_map(|(variable, file)| {
             let file = file.as_str().filter(|it| !it.is_empty())?;
             Some((variable, Path::new(file.trim_start_matches("./"))))

@@ -114,6 +114,7 @@ pub fn unseal(place: &Place) -> Result<Vec<PathBuf>, Failure> {
     let Secrets { files, drop_in } = place.secrets()?;
     files.iter().filter(|(_, plain)| sealed::opens(plain)).try_for_each(|(_, plain)| sealed::compare(plain))?;
     for (_, plain) in &files {
+        // This unseals the key: `read_private` opens the sealed file if that has replaced the plain one.
         file::replace_file(plain, &file::read_private(plain)?, Access::Private)?;
     }
     remove(&drop_in)?;

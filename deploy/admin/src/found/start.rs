@@ -107,7 +107,9 @@ pub async fn agree(client: &Client, request: &Agree) -> Result<FoundingAnswer, F
             first_error.get_or_insert(text);
         }
     }
-    if let (Some(text), false) = (first_error, said.iter().any(Result::is_ok)) {
+    if let Some(text) = first_error
+        && said.iter().all(Result::is_err)
+    {
         return Err(Failure::new(ExitCode::Unavailable, text)
             .hint("run the same command again when the nodes run: a repeat is safe"));
     }
@@ -128,7 +130,7 @@ pub async fn start(client: &Client, request: &Start) -> Result<FoundingAnswer, F
     begin(&bundle, &client.founding_nodes()?, until, reporter).await?;
     reporter.notice("the journal has begun; waiting for a leader and the verifiers' key");
     wait_until_ready(&client.clone(), until).await?;
-    let party = client.certificate().0;
+    let (party, _) = client.certificate();
     Ok(answer(&bundle, party, true, Vec::new()))
 }
 
@@ -208,7 +210,8 @@ fn missing(bundle: &Bundle, answers: &Answers) -> BTreeMap<String, String> {
     let answers = || answers.values().flatten();
     let parties = parties(&bundle.genesis).into_iter();
     let missing = parties.filter_map(|party| {
-        let reasons = answers().map(|it| it.missing.iter().find(|it| it.party == party.name));
+        let reasons = answers().map(|answer| answer.missing.iter().find(|it| it.party == party.name));
+        // `None` if any node has the party's word.
         let reasons: Option<Vec<_>> = reasons.collect();
         let reason = reasons?.first()?.reason.clone();
         Some((party.name, reason))

@@ -115,7 +115,7 @@ impl Account {
 
     /// Refuses a folder of another service.
     pub(super) fn check_free(&self, folder: &Path) -> Result<(), Failure> {
-        if folder.metadata().is_ok_and(|it| ![self.uid, own_uid()].contains(&it.uid())) {
+        if folder.metadata().is_ok_and(|it| it.uid() != self.uid && it.uid() != own_uid()) {
             let text = format!("{} belongs to the account of another service", folder.display());
             return Err(Failure::new(ExitCode::Refused, text)
                 .hint("use another host; if that service is gone for good, give the folder to root with chown"));
@@ -136,7 +136,7 @@ impl Account {
     /// Gives this account a missing or empty folder, unless another account controls its path. Returns whether it did.
     pub(super) fn take_empty(&self, folder: &Path) -> Result<bool, Failure> {
         let mut existing = folder.ancestors().filter_map(|it| it.symlink_metadata().ok());
-        let is_free = existing.all(|it| it.is_dir() && [0, own_uid()].contains(&it.uid()));
+        let is_free = existing.all(|it| it.is_dir() && (it.uid() == 0 || it.uid() == own_uid()));
         if !is_free || self.owns(folder) || folder.read_dir().is_ok_and(|mut it| it.next().is_some()) {
             return Ok(false);
         }
@@ -165,7 +165,11 @@ impl Account {
         let git = |verb: &[&str]| {
             run(self.command("git").args(["config", "--global"]).args(verb).arg("include.path").arg(path), b"")
         };
-        git(&["--fixed-value", "--get"]).map(|()| false).or_else(|_| git(&["--add"]).map(|()| true))
+        if git(&["--fixed-value", "--get"]).is_ok() {
+            return Ok(false);
+        }
+        git(&["--add"])?;
+        Ok(true)
     }
 }
 

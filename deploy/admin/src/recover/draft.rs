@@ -136,8 +136,10 @@ pub(super) fn draft(
     let sentinel_after = act.roster.sentinel.key;
     // A lost act may have replaced the sentinel already.
     let old_sentinel = if sentinel_after == sentinel { kept.roster.sentinel.key } else { sentinel };
-    act.old_outbox_root_optional =
-        (sentinel_after != kept.roster.sentinel.key).then(|| outbox(state, kept, findings, &old_sentinel).1);
+    act.old_outbox_root_optional = (sentinel_after != kept.roster.sentinel.key).then(|| {
+        let (_, root) = outbox(state, kept, findings, &old_sentinel);
+        root
+    });
     let mut recovery = recovery(kept, findings, &acts, last);
     recovery.history = history.unwrap_or(recovery.history);
     (recovery.outbox_epoch, recovery.outbox_root) = outbox(state, kept, findings, &sentinel_after);

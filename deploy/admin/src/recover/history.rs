@@ -51,7 +51,8 @@ pub(super) fn recovery(
             let has_other_terms = kept.feature_level >= ADMISSION_LEVEL
                 && (subject.scopes != known.scopes || subject.admission_optional != known.admission_optional);
             let differs = subject.public_key != known.public_key || has_other_terms;
-            subject.revoked_at_optional.is_some() || differs && subject.created_at >= known.created_at
+            let is_later_change = differs && subject.created_at >= known.created_at;
+            subject.revoked_at_optional.is_some() || is_later_change
         })
     };
     let subjects = findings.subjects.iter().filter(changes_something);

@@ -159,11 +159,11 @@ pub(super) fn add_revocations(
         return;
     };
     let persons = lost_persons(findings);
-    let is_kept = |name: &SubjectId| {
+    let is_already_revoked = |name: &SubjectId| {
         let subject = governance.subjects.get(name);
         subject.is_some_and(|it| it.revoked_at_optional.is_some())
     };
-    for (name, (at, verifier)) in remembered.iter().filter(|(name, _)| !is_kept(name)) {
+    for (name, (at, verifier)) in remembered.iter().filter(|(name, _)| !is_already_revoked(name)) {
         // After an earlier recovery, people may have enrolled a lost name again.
         let subject = revoked(governance, &persons, name, *at).ok();
         if let Some(subject) = subject.filter(|it| it.created_at <= *at) {

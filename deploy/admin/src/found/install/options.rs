@@ -125,6 +125,7 @@ impl Install {
         let listens = role.has_seat() || role == Brain || is_effector;
         let count = self.repository.len();
         let asks_brain = !role.has_seat() && !matches!(role, Gate | Brain);
+        // Each row: the option, whether it is given, whether it has an effect, and which party it is for.
         let shared = [
             ("--listen", self.listen.is_some(), listens, "a party that accepts calls"),
             ("--repository", count > 0, fetches || !role.has_seat(), "a party that uses a repository"),
@@ -133,7 +134,7 @@ impl Install {
             (
                 "--fetch-from",
                 !self.fetch_from.is_empty(),
-                role == Verifier || fetches && has_login,
+                role == Verifier || (fetches && has_login),
                 "a verifier or a service's login",
             ),
             ("--token-file", self.token_file.is_some(), https, HTTPS),

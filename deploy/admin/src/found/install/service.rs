@@ -66,7 +66,10 @@ impl Service {
         let data = arguments.data.as_deref().map(absolute).transpose()?;
         let outside_data = data.filter(|data| account.as_ref().is_some_and(|it| !data.starts_with(&it.home)));
         let is_client = !is_gate && !role.has_seat();
-        let account = account.or_else(|| Account::own(system.unit_folders(role, &folder).filter(|_| is_client)?.0));
+        let account = account.or_else(|| {
+            let (home, _) = system.unit_folders(role, &folder)?;
+            if is_client { Account::own(home) } else { None }
+        });
         let mut service = Service { account, folder, outside_data, is_gate, ..Service::default() };
         service.add_login(arguments, role)?;
         service.add_connection(&arguments.connect_options)?;
@@ -156,11 +159,13 @@ impl Service {
         let mut words = options.iter().map(String::as_str);
         while let Some(word) = words.next() {
             let (option, value) = word.split_once('=').map_or((word, None), |(option, it)| (option, Some(it)));
-            let name = match self.account.as_ref().map(|_| option) {
-                Some("--token-file") => Some("git.token"),
-                Some("--ssh-key") => Some("git-ssh.key"),
-                Some("--authority") => Some("git-ca.pem"),
-                Some(ADMIN_TOKEN) => Some(""),
+            let name = match option {
+                _ if self.account.is_none() => None,
+                "--token-file" => Some("git.token"),
+                "--ssh-key" => Some("git-ssh.key"),
+                "--authority" => Some("git-ca.pem"),
+                // The party's folder gets no copy of this token, so it needs no file name.
+                ADMIN_TOKEN => Some(""),
                 _ => None,
             };
             match name.and_then(|name| Some((name, value.or_else(|| words.next())?))) {
@@ -225,7 +230,9 @@ impl Service {
         let mut written = Vec::new();
         if let Some(account) = &self.account {
             for folder in [&account.home].into_iter().chain(self.is_gate.then_some(&self.folder)) {
-                written.extend((!account.owns(folder)).then(|| folder.clone()));
+                if !account.owns(folder) {
+                    written.push(folder.clone());
+                }
                 file::create_private_folder(folder)?;
                 account.take(folder)?;
             }
@@ -243,9 +250,13 @@ impl Service {
             if let Some(account) = account.filter(|it| it.owns(&self.folder) || path.starts_with(&it.home)) {
                 account.store(path, bytes)?;
             } else {
-                path.parent().map(file::create_private_folder).transpose()?;
+                if let Some(parent) = path.parent() {
+                    file::create_private_folder(parent)?;
+                }
                 file::replace_file(path, bytes, Access::Private)?;
-                account.map(|it| it.take(path)).transpose()?;
+                if let Some(account) = account {
+                    account.take(path)?;
+                }
             }
             written.push(path.clone());
         }
