@@ -95,13 +95,10 @@ pub(super) async fn run(arguments: &Growth, common: &Common) -> Done {
         points.push(measuring.measure(actions).await?);
     }
     let report = GrowthReport { clients: FEW_CLIENTS, points };
-    match picture {
-        None => output::print(common.output, &report, text)?,
-        Some(picture) => {
-            picture.write(draw(&report).as_bytes(), Access::Public)?;
-            output::print(common.output, &report, text)?
-        }
-    };
+    if let Some(picture) = picture {
+        picture.write(draw(&report).as_bytes(), Access::Public)?;
+    }
+    output::print(common.output, &report, text)?;
     Ok(0)
 }
 
@@ -220,14 +217,14 @@ fn text(report: &GrowthReport) -> String {
         .points
         .iter()
         .map(|it| {
-            let size = it.snapshot_bytes.map(|it| format!("{:.0} KiB", kib(it)));
+            let size = it.snapshot_bytes.map(|bytes| format!("{:.0} KiB", kib(bytes)));
             vec![
                 it.actions.to_string(),
                 format!("{:.1} ms", it.p99_ms),
                 format!("{:.0} MiB", kib(it.memory_bytes) / 1024.0),
                 format!("{:.0} ms", it.restart_ms),
                 optional(size),
-                optional(it.snapshot_ms.map(|it| format!("{it:.1} ms"))),
+                optional(it.snapshot_ms.map(|ms| format!("{ms:.1} ms"))),
                 format!("{:.2} ms", it.proof_ms),
                 format!("{} bytes", it.disk_bytes_per_action),
                 it.verified_leaves.to_string(),

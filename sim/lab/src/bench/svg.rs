@@ -85,9 +85,10 @@ pub(super) fn throughput_and_latency(marks: &[String], both: &[Series; 2]) -> St
         chart += &text("value", "start", (legend_x, TITLE_Y), series.name);
         chart += "</g>\n";
     }
-    for ((mark, own), other) in marks.iter().zip(&both[0].points).zip(&both[1].points) {
+    for ((mark, &(own_rate, own_ms)), &(other_rate, other_ms)) in marks.iter().zip(&both[0].points).zip(&both[1].points)
+    {
         // The lines rise to the right, so there is room above and to the left of both points.
-        let (x, y) = scale.place((own.0.min(other.0), own.1.max(other.1)));
+        let (x, y) = scale.place((own_rate.min(other_rate), own_ms.max(other_ms)));
         chart += &text("value", "end", (x - BASELINE, y - VALUE_GAP), mark);
     }
     picture(CHART_HEIGHT, &chart)
@@ -103,14 +104,14 @@ struct Scale {
 
 impl Scale {
     fn of(both: &[Series; 2]) -> Scale {
-        let all = || both.iter().flat_map(|it| it.points.iter().chain(&it.samples)).filter(|it| it.1 > 0.0);
-        let rate = all().map(|it| it.0).fold(1.0, f64::max);
+        let all = || both.iter().flat_map(|it| it.points.iter().chain(&it.samples)).filter(|(_, ms)| *ms > 0.0);
+        let rate = all().map(|(rate, _)| *rate).fold(1.0, f64::max);
         let rate_step = 10_f64.powf(rate.log10().floor());
         Scale {
             rate_step,
             rate_max: rate * 1.05,
-            ms_min: all().map(|it| it.1).fold(1.0, f64::min) / 1.5,
-            ms_max: all().map(|it| it.1).fold(10.0, f64::max) * 1.5,
+            ms_min: all().map(|(_, ms)| *ms).fold(1.0, f64::min) / 1.5,
+            ms_max: all().map(|(_, ms)| *ms).fold(10.0, f64::max) * 1.5,
         }
     }
 

@@ -152,15 +152,16 @@ fn moves_have_markers(record: &Record, journal: &Journal) -> Checked {
 
 fn statuses_fresh(record: &Record, _: &Journal) -> Checked {
     let shown = record.leaves.iter().map(|(position, (at, _))| (*at, *position));
-    let told = record.attempts.iter().filter_map(|it| Some((it.ended, it.told.as_ref().ok()?.1)));
+    let told = record.attempts.iter().filter_map(|it| it.told.as_ref().ok().map(|(_, position)| (it.ended, *position)));
     let answered = record.approvals.iter().chain(&record.backups).map(|it| (it.at, it.position));
     let mut known: Vec<(u64, u64)> = shown.chain(told).chain(answered).collect();
     known.sort_unstable();
     // Each entry gets the highest position that was acknowledged until then.
-    known.iter_mut().fold(0, |highest, (_, position)| {
-        *position = highest.max(*position);
-        *position
-    });
+    let mut highest = 0_u64;
+    for (_, position) in &mut known {
+        highest = highest.max(*position);
+        *position = highest;
+    }
     let stale = record.statuses.iter().filter_map(|status| {
         let (_, position) = known[..known.partition_point(|(at, _)| *at < status.asked)].last()?;
         let at = clock(status.asked);

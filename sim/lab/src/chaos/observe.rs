@@ -135,7 +135,7 @@ fn agents(observed: &Observed, common: &Common, folder: &Path) -> Result<Vec<Age
 async fn play(log: &Log, agents: &[Agent], time: Duration, race: Option<Race<'_>>) -> Result<(), Failure> {
     let attempt = async |agent: &Agent| {
         agent.attempt(log, &[]).await;
-        let last = log.read(|it| it.attempts.iter().rfind(|it| it.branch == agent.branch).cloned());
+        let last = log.read(|record| record.attempts.iter().rfind(|it| it.branch == agent.branch).cloned());
         if let Some(last) = last {
             let took = page::span(Some((last.ended - last.begun).into()));
             let result = last.told.map_or_else(|why| why, |_| "landed".to_owned());
@@ -151,7 +151,10 @@ async fn play(log: &Log, agents: &[Agent], time: Duration, race: Option<Race<'_>
     };
     join_all(agents.iter().map(land)).await;
     match race {
-        Some(race) => tokio::join!(race.run(log), attempt(&agents[0])).0,
+        Some(race) => {
+            let (raced, ()) = tokio::join!(race.run(log), attempt(&agents[0]));
+            raced
+        }
         None => Ok(()),
     }
 }

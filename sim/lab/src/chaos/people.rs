@@ -166,19 +166,18 @@ impl People {
         }
         let learner = in_force.roster.nodes.iter().find(|it| it.seat == Seat::Learner && it.joining_optional.is_none());
         let is_lowered = in_force.grants.iter().any(|(it, _)| it.restorable_tier_optional.is_some());
-        let proposed = match (in_force.grounds.is_empty(), learner, is_lowered) {
-            (false, ..) => {
-                let cause = "a drill of redlatch chaos".to_owned();
-                let grounds = Vec::new();
-                operator.propose(&Change::Reset { cause, grounds }, TERMS).await?
-            }
-            (_, Some(node), _) => {
-                let payload = ActionPayload::RosterChange(Box::new(RosterPayload::Promote(node.node_id)));
-                let content = Content::of("node promote").text("node", &node.name);
-                propose_action(operator, content, async |_: &InForce| Ok((payload, None)), TERMS).await?
-            }
-            (_, _, true) => operator.propose(&self.restoration(), TERMS).await?,
-            (true, None, false) => return Ok(None),
+        let proposed = if !in_force.grounds.is_empty() {
+            let cause = "a drill of redlatch chaos".to_owned();
+            let grounds = Vec::new();
+            operator.propose(&Change::Reset { cause, grounds }, TERMS).await?
+        } else if let Some(node) = learner {
+            let payload = ActionPayload::RosterChange(Box::new(RosterPayload::Promote(node.node_id)));
+            let content = Content::of("node promote").text("node", &node.name);
+            propose_action(operator, content, async |_: &InForce| Ok((payload, None)), TERMS).await?
+        } else if is_lowered {
+            operator.propose(&self.restoration(), TERMS).await?
+        } else {
+            return Ok(None);
         };
         Ok(Some(proposed.answer.intent))
     }

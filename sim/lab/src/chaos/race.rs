@@ -120,7 +120,8 @@ impl Race<'_> {
                 120
             }
             Gap::Commit => {
-                step(&|it| matches!(it, Event::Authorized(it) if it.decision.binding.intent_digest == intent)).await;
+                step(&|event| matches!(event, Event::Authorized(it) if it.decision.binding.intent_digest == intent))
+                    .await;
                 120
             }
             Gap::Claim => {
@@ -134,7 +135,8 @@ impl Race<'_> {
                 20
             }
         };
-        world::sleep(Duration::from_millis(u64::from(random().0[0]) * spread_ms / 256)).await;
+        let random_byte = random().0[0];
+        world::sleep(Duration::from_millis(u64::from(random_byte) * spread_ms / 256)).await;
     }
 
     /// Waits until the leader has three open votes. It then collects their shares, and proposes AUTHORIZE.

@@ -238,7 +238,8 @@ impl Run {
         effects::start_effector(&self.injector.hosts).await?;
         for round in 0.. {
             // A third of the rounds has no fault.
-            match (round % 3 != 1).then(|| schedule.next()).flatten() {
+            let fault = if round % 3 == 1 { None } else { schedule.next() };
+            match fault {
                 Some(fault) => self.round_with(fault, round).await?,
                 None => self.round_without_fault(SCOPES[round / 3 % SCOPES.len()]).await?,
             }
@@ -273,7 +274,8 @@ impl Run {
         let from = self.log.now();
         self.agents.iter().for_each(|it| it.wake.notify_one());
         for Agent { branch, .. } in &self.agents {
-            let has_landed = |it: &Record| it.landed().any(|it| it.branch == *branch && it.ended > from).then_some(());
+            let has_landed =
+                |record: &Record| record.landed().any(|it| it.branch == *branch && it.ended > from).then_some(());
             if self.log.until(LANDING_TIMEOUT, has_landed).await.is_none() {
                 self.log.write(|record| record.stall = Some(format!("nothing lands on {branch} any more")));
             }
@@ -284,8 +286,9 @@ impl Run {
     async fn await_requests(&self) {
         let from = self.log.read(Record::size);
         for id in self.log.read(|it| Journal::so_far(it).open_requests()) {
-            let is_end = |it: &Event| matches!(it, Event::Queue(it, _) if it.request_id == id && it.end().is_some());
-            self.log.until(LANDING_TIMEOUT, |it| it.find(from, |it| is_end(it).then_some(()))).await;
+            let is_end =
+                |event: &Event| matches!(event, Event::Queue(it, _) if it.request_id == id && it.end().is_some());
+            self.log.until(LANDING_TIMEOUT, |record| record.find(from, |it| is_end(it).then_some(()))).await;
         }
         self.log.write(|record| record.queue_wait = from..record.size());
     }
@@ -340,7 +343,7 @@ impl Run {
         };
         let request = async {
             let result = effect.request(&caller, &self.agents[0].branch).await;
-            match log.read(|it| it.find(from, |it| race.frozen(it))) {
+            match log.read(|record| record.find(from, |it| race.frozen(it))) {
                 None if result.is_err() => result,
                 _ => pending().await,
             }
@@ -388,7 +391,8 @@ impl Run {
             race.await?;
             self.endure(&mut injection, effective).await?
         } else {
-            tokio::try_join!(race, self.endure(&mut injection, effective))?.1
+            let ((), times) = tokio::try_join!(race, self.endure(&mut injection, effective))?;
+            times
         };
         let description = injection.description();
         let title = format!("{}: {description}", fault.kind.word());
@@ -416,7 +420,7 @@ impl Run {
             world::sleep(FAULT_TIME).await;
         }
         if fault.expected() == Expected::GoesOn {
-            log.until(LANDING_TIMEOUT, |it| it.landed().any(|it| it.begun > effective).then_some(())).await;
+            log.until(LANDING_TIMEOUT, |record| record.landed().any(|it| it.begun > effective).then_some(())).await;
         }
         self.injector.end(injection).await?;
         let ended = log.now();

@@ -125,7 +125,9 @@ fn gap(gap: Gap, record: &Record, journal: &Journal) -> ChaosGap {
 }
 
 fn race_of(red: &Red, record: &Record, journal: &Journal) -> Option<(Option<Gap>, bool)> {
-    journal.race(record, red.aim?.0, latch_of(red, record)?.0)
+    let (intent, _) = red.aim?;
+    let (position, _) = latch_of(red, record)?;
+    journal.race(record, intent, position)
 }
 
 /// Position and time of a RED's latch.

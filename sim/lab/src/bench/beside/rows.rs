@@ -155,7 +155,8 @@ fn compared(
     value: fn(&ComparedRun) -> f64,
     target: Target,
 ) -> ComparedRow {
-    let of = |system| mean(runs, system, false, clients, value);
+    let all_awake = false;
+    let of = |system| mean(runs, system, all_awake, clients, value);
     row(measure, unit, of(REDLATCH), (of(ETCD), ETCD), target)
 }
 

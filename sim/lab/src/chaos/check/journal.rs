@@ -83,7 +83,12 @@ impl<'a> Journal<'a> {
             Fact::Activated(transaction) => Some(self.transactions.get(transaction).copied()),
             _ => step.map(|it| it.intent),
         };
-        let is_earlier = intent.is_some_and(|it| it.is_none_or(|it| !self.intents.contains(&it)));
+        let is_earlier = match intent {
+            Some(Some(digest)) => !self.intents.contains(&digest),
+            // A step whose intent is unknown.
+            Some(None) => true,
+            None => false,
+        };
         if is_earlier && !self.events.contains_key(&0) {
             return;
         }
@@ -112,7 +117,7 @@ impl<'a> Journal<'a> {
                 self.landings.insert(*digest, landing);
             }
             (Event::Queue(event, _), _) => self.follow_request(position, event),
-            (Event::EffectReported(id, OutcomeKind::Failed, ..), _) => _ = self.forget_claim(id),
+            (Event::EffectReported(id, OutcomeKind::Failed, ..), _) => self.forget_claim(id),
             (Event::RollbackOrdered(order), _) => {
                 self.transactions.insert(order.transaction_id, order.intent_digest);
                 let undone = self.landings.get(&order.intent_digest);
@@ -147,10 +152,13 @@ impl<'a> Journal<'a> {
         }
     }
 
-    fn forget_claim(&mut self, transaction: &TransactionId) -> Option<u64> {
-        let landing = self.landings.get(self.transactions.get(transaction)?)?;
-        let request = self.requests.get_mut(&landing.request?).filter(|it| it.ends.is_empty())?;
-        request.claims.pop_if(|it| Some(*it) == landing.claimed)
+    fn forget_claim(&mut self, transaction: &TransactionId) {
+        if let Some(landing) = self.transactions.get(transaction).and_then(|it| self.landings.get(it))
+            && let Some(request) = landing.request.and_then(|it| self.requests.get_mut(&it))
+            && request.ends.is_empty()
+        {
+            request.claims.pop_if(|it| Some(*it) == landing.claimed);
+        }
     }
 
     fn follow_request(&mut self, position: u64, event: &QueueEventV1) {
