@@ -61,8 +61,8 @@ impl<'a> Tables<'a> {
         let keywords = if self.language == Java { ":" } else { "in of range" };
         let list = &head[head.iter().position(|it| is_among(it.text, keywords))? + 1..];
         // In Go, only a function that gets `t` can fail the test.
-        let passes_t = self.language == Go && flat(body, None).contains(&"t");
-        (asserts(body) || passes_t).then_some(list)
+        let passes_t = || self.language == Go && flat(body, None).contains(&"t");
+        (asserts(body) || passes_t()).then_some(list)
     }
 
     /// Records an expression that is a whole list, such as `[1, 2]` or `cases`, but not `cfg.Servers` or `range(9)`.

@@ -150,7 +150,7 @@ pub(super) fn decide(
         check_submitted(state, governance, live, submitted)?
     };
     let challenge_ids = approvals.iter().map(|(_, a)| a.challenge_id).collect();
-    approvals.sort_by_key(|(person, _)| person.clone());
+    approvals.sort_by(|(a, _), (b, _)| a.cmp(b));
     let persons: BTreeSet<&SubjectId> = approvals.iter().map(|(person, _)| person).collect();
     let counted = if Bug::PersonCountsTwice.planted() { approvals.len() } else { persons.len() };
     if (counted as u64) < approvals_required(governance, &live.intent) {
