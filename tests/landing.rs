@@ -42,6 +42,8 @@ fn the_demo_runs_to_its_end() {
     assert_eq!(answer.code, Some(0), "{answer:#?}");
     let expected = [
         "refused intent_missing",
+        "joins the landing queue",
+        "passed on runner",
         "FROZEN",
         "GREEN",
         "v4 REJECT",
@@ -51,14 +53,23 @@ fn the_demo_runs_to_its_end() {
         "COMMIT",
         "push accepted",
         "the altered receipt is refused",
+        "carol has tier A3",
+        "the branch has all three changes",
         "kill -9 n",
         "exactly one marker, in every node's journal",
+        "tests/free.sh is removed",
+        "the commit fails the base's tests",
+        "the cheat is held for a person",
+        "a RED races a COMMIT",
         "HOLD",
         "LATCH",
-        "epoch 2 to 3",
+        "epoch 8 to 9",
         "TERMINAL",
         "the branch did not move",
+        "refused: frozen",
         "event            safety_terminal",
+        "against v4",
+        "each move of the branch was decided",
         "every assertion held",
     ];
     assert_in_order(&answer.out, &expected);
@@ -139,6 +150,22 @@ fn the_worker_demo_repairs_a_test_after_one_crossover_and_one_change() {
     assert_in_order(&answer.out, &expected);
     let (_, unattended) = answer.out.split_once("m1 confirmed").expect("confirmed");
     assert!(!unattended.contains("$ redlatch"), "{unattended}");
+}
+
+#[test]
+fn the_sentinel_withholds_green_from_an_intent_that_is_frozen_after_a_red() {
+    let organism = Organism::start("withheld");
+    let commit = organism.commit("first");
+    organism.tool(&["red", "raise", "--scope", "action:land", "--reason", "a test"]).assert_exit(0, &[]);
+    eventually("the stop is complete", STEP_TIMEOUT, || organism.last_leaf("outbox_acknowledged"));
+    let frozen =
+        organism.tool(&["-o", "json", "intent", "freeze", "--repo", "demo", "--ref", "main", "--new", &commit]).json();
+    let intent = frozen["intent"].as_str().expect("an intent");
+    let verdict = eventually("the sentinel answers", STEP_TIMEOUT, || {
+        let shown = organism.tool(&["-o", "json", "intent", "show", intent]).json();
+        shown["decision"]["sentinel"]["verdict"].as_str().map(str::to_owned)
+    });
+    assert_eq!(verdict, "WITHHELD");
 }
 
 #[test]

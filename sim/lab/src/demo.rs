@@ -1,13 +1,13 @@
-//! `redlatch demo`: creates a temporary development organism, lands commits, stops everything, and prints a timeline.
+//! `redlatch demo`: tells the README's story on a temporary development organism, and prints a timeline.
 //!
 //! ```text
-//!   init, dev ─▶ nine processes ◀── land, gate attest, red raise: this tool, as a person would call it
-//!                    │
-//!                    └─ leaves of the journal, signed records ─▶ timeline, assertions ─▶ exit code
+//!   the processes of `dev` ◀── land, red raise, audit: this tool, as an agent or a person would call it
+//!        │
+//!        └─ leaves of the journal, signed records ─▶ timeline, assertions ─▶ exit code
 //! ```
 //!
-//! Every line with a position was read back from the nodes' journals. The demo uses only commands that any user can
-//! run. Its exit code is 0 only if every assertion held.
+//! Every line with a position was read back from the nodes' journals. The demo starts the organism with the code of
+//! `redlatch dev`, and then uses only commands that any user can run. Its exit code is 0 only if every assertion held.
 
 mod cluster;
 mod evidence;
@@ -15,8 +15,10 @@ mod journal;
 mod landing;
 mod mission;
 mod repository;
+mod shop;
 mod stop;
 mod strict;
+mod team;
 mod timeline;
 mod tool;
 mod worker;
@@ -30,7 +32,6 @@ use redlatch_terminal::output::{self, Format};
 use redlatch_terminal::{Common, Done};
 
 use cluster::DemoCluster;
-use repository::Repository;
 use timeline::print_scene;
 
 /// How many verifiers may reject a landing that still succeeds.
@@ -89,17 +90,24 @@ async fn play(cluster: &mut DemoCluster, arguments: &DemoArguments) -> Result<()
     if arguments.worker {
         return worker::play(cluster).await;
     }
-    print_scene("start nine processes, each with its own keys, and protect a git repository with a git gate")?;
+    print_scene("start an organism for a small shop: each process has its own keys, and a git gate protects main")?;
+    let repository = shop::create(cluster)?;
     let strict = if arguments.mission { 0 } else { arguments.strict };
-    cluster.open(strict).await?;
-    let repository = Repository::create(cluster).await?;
+    cluster.create(repository.work(), &shop::OPTIONS)?;
+    cluster.limit_file_size(strict)?;
+    cluster.start(shop::SERVICES).await?;
+    if strict > DISSENTS_MAX {
+        // The landing queue would not refuse a change that is only too large. It would ask persons.
+        return strict::play(cluster, &repository, strict).await;
+    }
+    cluster.start_queue().await?;
     if arguments.mission {
         return mission::play(cluster, &repository).await;
     }
-    if arguments.strict > DISSENTS_MAX {
-        return strict::play(cluster, &repository, arguments.strict).await;
-    }
-    landing::land_first_commit(cluster, &repository, arguments.strict).await?;
+    landing::land_first_commit(cluster, &repository, strict).await?;
+    team::play(cluster, &repository).await?;
     landing::land_while_leader_dies(cluster, &repository).await?;
-    stop::play(cluster, &repository).await
+    shop::cheat(cluster, &repository).await?;
+    stop::play(cluster, &repository).await?;
+    evidence::audit(cluster, &repository).await
 }

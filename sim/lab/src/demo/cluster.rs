@@ -1,38 +1,32 @@
 //! The demo's organism: creates it, starts, queries, kills and restarts its processes, and stops them at the end.
 
-use std::collections::BTreeMap;
-use std::fs::OpenOptions;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 use std::time::Duration;
 
+use clap::{Args, FromArgMatches};
+use redlatch_admin::dev::{DevArguments, Process, Processes};
 use redlatch_base::config::{self, Sources};
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::answer::Running;
 use redlatch_client::{Client, Failure};
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1::ClusterResponse;
 use redlatch_terminal::Common;
 use redlatch_types::PublicKey;
 use redlatch_types::event::Event;
-use rustix::process::{Pid, Signal, kill_process};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::process::{Child, Command};
 
 use super::journal;
 use super::repository::text;
 use super::timeline::{expect, print_detail, print_leaf, short, typed};
-use super::tool::Tool;
+use super::tool::{RunningCommand, Tool};
 
 /// Largest file that a verifier with the stricter rule accepts, in bytes.
 pub(super) const STRICT_BYTES: u64 = 100;
 /// Timeout for starting the processes, creating the quorum's key, and restarting a node.
 const READY_TIMEOUT: Duration = Duration::from_secs(90);
-/// Timeout for stopping a process.
-const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Pause between two checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout for one answer of a node.
@@ -43,12 +37,7 @@ pub(super) struct DemoCluster {
     folder: PathBuf,
     organism: PathBuf,
     pub(super) tool: Tool,
-    /// The `redlatch dev` process, once started.
-    dev: Option<Child>,
-    /// Nodes that were restarted after a kill.
-    restarted: Vec<Child>,
-    /// Process id of every process, by name.
-    pids: BTreeMap<String, u32>,
+    processes: Processes,
     client: Option<Client>,
     group_key: Option<PublicKey>,
 }
@@ -60,13 +49,12 @@ impl DemoCluster {
     /// [`Failure`] if the path of this executable is unknown.
     pub(super) fn new(folder: &Path) -> Result<DemoCluster, Failure> {
         text(folder)?;
+        let organism = folder.join("organism");
         Ok(DemoCluster {
             folder: folder.to_owned(),
-            organism: folder.join("organism"),
             tool: Tool::new(folder)?,
-            dev: None,
-            restarted: Vec::new(),
-            pids: BTreeMap::new(),
+            processes: Processes::new(&organism),
+            organism,
             client: None,
             group_key: None,
         })
@@ -91,7 +79,7 @@ impl DemoCluster {
     /// The client, which acts as the operator.
     ///
     /// # Errors
-    /// [`Failure`] before [`DemoCluster::open`].
+    /// [`Failure`] before [`DemoCluster::start`].
     pub(super) fn client(&self) -> Result<&Client, Failure> {
         let not_running = || Failure::new(ExitCode::Error, "the organism is not running");
         let client = self.client.as_ref().ok_or_else(not_running)?;
@@ -100,88 +88,75 @@ impl DemoCluster {
         Ok(client)
     }
 
-    /// Creates the organism, gives the last `strict` verifiers a stricter rule, and starts all processes.
-    ///
-    /// # Errors
-    /// [`Failure`] if a process does not become ready.
-    pub(super) async fn open(&mut self, strict: u8) -> Result<(), Failure> {
-        let init = ["init", "--dev", self.dir()];
-        typed(&self.tool.typed(&init))?;
-        self.tool.run_to_success(&init).await?;
-        for verifier in (1..=4_u8).rev().take(strict.into()) {
-            self.limit_file_size(&format!("v{verifier}"))?;
-        }
-        self.open_with(&[], 0).await
+    /// Creates the organism for a work tree, as `redlatch dev` does with these options.
+    pub(super) fn create(&self, work: &Path, options: &[&str]) -> Result<(), Failure> {
+        let words = [&["dev", self.dir(), "--repo", text(work)?][..], options].concat();
+        typed(&format!("{} &", self.tool.typed(&words)))?;
+        let matches = DevArguments::augment_args(clap::Command::new("dev")).try_get_matches_from(words);
+        let arguments = matches.and_then(|it| DevArguments::from_arg_matches(&it));
+        arguments.map_err(|error| Failure::new(ExitCode::Error, error.to_string()))?.create()
     }
 
-    /// Runs `redlatch dev` with these options. They start `services` processes besides the usual nine.
+    /// Writes the stricter rule into the configuration files of the last `strict` verifiers.
+    pub(super) fn limit_file_size(&self, strict: u8) -> Result<(), Failure> {
+        for number in (1..=4_u8).rev().take(strict.into()) {
+            let path = format!("verifiers/v{number}/verifier.toml");
+            let file = self.organism.join(&path);
+            let mut rules: Value = config::load(&Sources::none().file(&file))?;
+            rules["evaluate"]["git"]["file_bytes_max"] = STRICT_BYTES.into();
+            file::replace_file(&file, config::print(&rules)?.as_bytes(), Access::Private)?;
+            print_detail(&format!("v{number}"), &format!("{path}: file_bytes_max = {STRICT_BYTES}"))?;
+        }
+        Ok(())
+    }
+
+    /// Starts the usual nine processes, and this number of runners, workers and reviewers.
     ///
     /// # Errors
     /// [`Failure`] if a process does not become ready.
-    pub(super) async fn open_with(&mut self, options: &[&str], services: usize) -> Result<(), Failure> {
-        let dev = [&["dev", self.dir()][..], options].concat();
-        typed(&format!("{} &", self.tool.typed(&dev)))?;
-        self.start(options).await?;
+    pub(super) async fn start(&mut self, services: usize) -> Result<(), Failure> {
+        self.processes.start()?;
+        self.processes.until_ready(READY_TIMEOUT).await?;
         let expected = 9 + services;
-        let started = self.pids.len();
+        let started = self.processes.all().len();
         expect(started == expected, format!("{expected} processes"), started)?;
-        let common = Common::of_folder(&self.organism);
-        self.client = Some(common.client("operator")?);
-        for (name, pid) in &self.pids {
-            print_detail(name, &format!("process {pid}, ready"))?;
-        }
+        self.processes.all().iter().try_for_each(print_process)?;
+        self.client = Some(Common::of_folder(&self.organism).client("operator")?);
         self.group_key = Some(self.quorum_key().await?);
         Ok(())
     }
 
-    /// Writes the stricter rule into the configuration file of one verifier.
-    fn limit_file_size(&self, verifier: &str) -> Result<(), Failure> {
-        let path = format!("verifiers/{verifier}/verifier.toml");
-        let file = self.organism.join(&path);
-        let mut rules: Value = config::load(&Sources::none().file(&file))?;
-        rules["evaluate"]["git"]["file_bytes_max"] = STRICT_BYTES.into();
-        file::replace_file(&file, config::print(&rules)?.as_bytes(), Access::Private)?;
-        print_detail(verifier, &format!("{path}: file_bytes_max = {STRICT_BYTES}"))
+    /// Starts the git gate's service, which carries the landing queue.
+    pub(super) async fn start_queue(&mut self) -> Result<(), Failure> {
+        self.processes.start_gates(&Common::of_folder(&self.organism), READY_TIMEOUT).await?;
+        let gate = self.processes.get("gate");
+        print_process(gate.ok_or_else(|| Failure::new(ExitCode::Error, "expected the git gate's service; saw none"))?)
     }
 
-    async fn start(&mut self, options: &[&str]) -> Result<(), Failure> {
-        let failed =
-            |error: std::io::Error| Failure::new(ExitCode::Error, format!("cannot start redlatch dev: {error}"));
-        // `redlatch dev` creates an organism only in an empty folder.
-        let log_path =
-            if self.organism.exists() { self.organism.join("logs/dev.log") } else { self.folder.join("dev.log") };
-        let log = std::fs::File::create(&log_path).map_err(failed)?;
-        let mut dev = self
-            .tool
-            .sibling_command("redlatch")
-            .args(["-o", "json", "dev", self.dir()])
-            .args(options)
-            .stdout(Stdio::piped())
-            .stderr(log)
-            .spawn()
-            .map_err(failed)?;
-        let out = dev.stdout.take();
-        self.dev = Some(dev);
-        let mut line = String::new();
-        if let Some(out) = out {
-            let mut out = BufReader::new(out);
-            // The check below reports a missing line.
-            let _ = world::timeout(READY_TIMEOUT, out.read_line(&mut line)).await;
-        }
-        let answer: Running = serde_json::from_str(&line).map_err(|_| {
-            let log = file::read_file(&log_path).unwrap_or_default();
-            let log_text = String::from_utf8_lossy(&log).into_owned();
-            Failure::new(ExitCode::Error, format!("the processes did not become ready:\n{log_text}"))
-        })?;
-        for process in answer.nodes.into_iter().chain(answer.parties) {
-            self.pids.insert(process.name, process.pid);
-        }
-        Ok(())
+    /// Prints a command of the tool, and starts it on this organism.
+    pub(super) fn type_command(&self, command: &[&str]) -> Result<RunningCommand, Failure> {
+        let arguments = [&["--dir", self.dir()][..], command].concat();
+        typed(&self.tool.typed(&arguments))?;
+        self.tool.start(&arguments)
     }
 
-    fn log(&self, name: &str) -> std::io::Result<std::fs::File> {
-        let path = self.organism.join("logs").join(format!("{name}.log"));
-        OpenOptions::new().create(true).append(true).open(path)
+    /// Prints and runs a command that must succeed, and parses its JSON answer.
+    pub(super) async fn ask<T: DeserializeOwned>(&self, command: &[&str]) -> Result<T, Failure> {
+        typed(&self.tool.typed(&[&["--dir", self.dir()][..], command].concat()))?;
+        self.run_for_json(command, 0).await
+    }
+
+    /// Runs a command with `-o json` and parses its answer.
+    ///
+    /// # Errors
+    /// [`Failure`] if the exit code or the answer is another one.
+    pub(super) async fn run_for_json<T: DeserializeOwned>(&self, command: &[&str], code: i32) -> Result<T, Failure> {
+        let arguments = [&["--dir", self.dir(), "-o", "json"][..], command].concat();
+        let ran = self.tool.run(&arguments).await?.expect_exit_code(code)?;
+        serde_json::from_str(&ran.out).map_err(|error| {
+            let text = format!("expected a JSON answer from {command:?}; saw {error}");
+            Failure::new(ExitCode::Error, text)
+        })
     }
 
     /// Waits until the journal has the key that the four verifiers create together.
@@ -201,7 +176,7 @@ impl DemoCluster {
     /// The group key of the four verifiers, as the journal has it.
     ///
     /// # Errors
-    /// [`Failure`] before [`DemoCluster::open`].
+    /// [`Failure`] before [`DemoCluster::start`].
     pub(super) fn group_key(&self) -> Result<PublicKey, Failure> {
         let none = || Failure::new(ExitCode::Error, "the verifiers have no group key yet");
         self.group_key.ok_or_else(none)
@@ -215,7 +190,7 @@ impl DemoCluster {
     /// Names of the nodes.
     ///
     /// # Errors
-    /// [`Failure`] before [`DemoCluster::open`].
+    /// [`Failure`] before [`DemoCluster::start`].
     pub(super) fn nodes(&self) -> Result<Vec<String>, Failure> {
         let members = self.client()?.nodes.members();
         Ok(members.map(|it| it.name.clone()).collect())
@@ -256,11 +231,8 @@ impl DemoCluster {
     ///
     /// # Errors
     /// [`Failure`] if no process has this name.
-    pub(super) fn kill_leader(&self, name: &str, term: u64) -> Result<(), Failure> {
-        let pid = self.pids.get(name).copied();
-        let pid = pid.ok_or_else(|| Failure::new(ExitCode::Error, format!("no process is named {name}")))?;
-        signal(pid, Signal::KILL)?;
-        typed(&format!("kill -9 {name}"))?;
+    pub(super) async fn kill_leader(&mut self, name: &str, term: u64) -> Result<(), Failure> {
+        self.kill(name).await?;
         print_detail(name, &format!("was the leader in term {term}; killed"))
     }
 
@@ -274,23 +246,16 @@ impl DemoCluster {
         expect(later > term, format!("a term later than {term}"), later)
     }
 
-    /// Restarts a killed node with its existing data.
-    pub(super) fn restart_node(&mut self, node: &str) -> Result<(), Failure> {
-        let file = format!("organism/nodes/{node}/node.toml");
-        typed(&format!("redlatch-node --config {file} &"))?;
-        let failed = |error: std::io::Error| Failure::new(ExitCode::Error, format!("cannot restart {node}: {error}"));
-        let log = self.log(node).map_err(failed)?;
-        let mut command: Command = self.tool.sibling_command("redlatch-node");
-        let child = command
-            .args(["--config", &file])
-            .stdout(log.try_clone().map_err(failed)?)
-            .stderr(log)
-            .kill_on_drop(true)
-            .spawn()
-            .map_err(failed)?;
-        self.pids.insert(node.to_owned(), child.id().unwrap_or(0));
-        self.restarted.push(child);
-        Ok(())
+    /// Kills a process without warning.
+    pub(super) async fn kill(&mut self, name: &str) -> Result<(), Failure> {
+        self.processes.kill(name).await?;
+        typed(&format!("kill -9 {name}"))
+    }
+
+    /// Starts a killed process again, and waits until it is ready.
+    pub(super) async fn restart(&mut self, name: &str) -> Result<(), Failure> {
+        self.processes.restart(name, READY_TIMEOUT).await?;
+        print_detail(name, "started again with its data, ready")
     }
 
     /// Waits until every node has at least `size` leaves.
@@ -316,45 +281,17 @@ impl DemoCluster {
     /// Stops all processes.
     ///
     /// # Errors
-    /// [`Failure`] if a process had to be killed.
+    /// [`Failure`] if a node had to be killed.
     pub(super) async fn close(&mut self) -> Result<(), Failure> {
-        let started = self.restarted.drain(..).chain(self.dev.take());
-        for mut child in started {
-            let Some(pid) = child.id() else { continue };
-            signal(pid, Signal::TERM)?;
-            if world::timeout(STOP_TIMEOUT, child.wait()).await.is_err() {
-                // Fails only if the process has just ended.
-                let _ = child.kill().await;
-                let text = format!("process {pid} did not stop when asked, and was killed");
-                return Err(Failure::new(ExitCode::Error, text));
-            }
+        self.processes.stop().await;
+        for name in self.nodes().unwrap_or_default() {
+            let was_killed = self.processes.get(&name).is_some_and(|it| it.child.has_ignored_stop());
+            expect(!was_killed, format!("{name} to stop when asked"), "that it had to be killed")?;
         }
         Ok(())
     }
 }
 
-impl Drop for DemoCluster {
-    /// Stops the processes if [`DemoCluster::close`] was not called.
-    fn drop(&mut self) {
-        if let Some(pid) = self.dev.as_ref().and_then(Child::id) {
-            // Fails only if the process has just ended.
-            let _ = signal(pid, Signal::TERM);
-        }
-    }
-}
-
-/// Sends a signal to a process that this demo started.
-///
-/// # Errors
-/// [`Failure`] if the process does not exist.
-pub(super) fn signal(pid: u32, signal: Signal) -> Result<(), Failure> {
-    let target = i32::try_from(pid).ok().and_then(Pid::from_raw);
-    let sent = target.map(|target| kill_process(target, signal));
-    match sent {
-        Some(Ok(())) => Ok(()),
-        _ => {
-            let text = format!("process {pid} has already ended");
-            Err(Failure::new(ExitCode::Error, text))
-        }
-    }
+fn print_process(process: &Process) -> Result<(), Failure> {
+    print_detail(&process.name, &format!("process {}, ready", process.child.pid()))
 }

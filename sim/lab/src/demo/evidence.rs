@@ -1,17 +1,56 @@
-//! Verifies receipts as an offline auditor does: with two files, and without a connection to the cluster.
+//! Verifies receipts and the branch as an auditor does: with the trust policy, and without a connection to the cluster.
+
+use std::time::Duration;
 
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
+use redlatch_client::audit::RECEIPTS;
+use redlatch_client::git::Git;
 
 use super::cluster::DemoCluster;
-use super::repository::text;
-use super::timeline::{expect, print_detail, typed};
+use super::repository::{BRANCH, Repository, text};
+use super::timeline::{expect, held, print_detail, print_scene, typed};
 
 /// Exit code of `receipt verify` for an invalid receipt.
 const EXIT_INVALID: i32 = 1;
 /// Lines of the answer of `receipt verify` that the demo prints.
 const PRINTED_KEYS: [&str; 4] = ["valid", "position", "root", "event"];
+/// Timeout for the git gate to store the receipts of the last landing in the repository.
+const RECEIPTS_TIMEOUT: Duration = Duration::from_secs(90);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Audits the protected branch in a fresh clone.
+///
+/// # Errors
+/// [`Failure`] if a move of the branch has no proof.
+pub(super) async fn audit(cluster: &DemoCluster, repository: &Repository) -> Result<(), Failure> {
+    print_scene("an auditor proves the whole branch offline, with a fresh clone and the trust policy")?;
+    let clone = cluster.folder().join("audit.git");
+    file::create_private_folder(&clone)?;
+    Git::in_folder(&clone).run(&["init", "-q", "--bare", "--template=", "."])?;
+    let policy = cluster.organism().join("trust-policy.txt");
+    let arguments = ["audit", "main", "--source", text(&clone)?, "--policy", text(&policy)?, "--repository", "demo"];
+    let branch = format!("+{BRANCH}:{BRANCH}");
+    // Unlike a name, a pattern may match no ref yet.
+    let receipts = format!("+{RECEIPTS}*:{RECEIPTS}*");
+    typed(&format!("git -C audit.git fetch demo.git {branch} {receipts}"))?;
+    typed(&cluster.tool.typed(&arguments))?;
+    let until = Monotonic::now().plus(RECEIPTS_TIMEOUT);
+    let report = loop {
+        Git::of_directory(&clone).run(&["fetch", "-q", &repository.bare(), &branch, &receipts])?;
+        let ran = cluster.tool.run(&arguments).await?;
+        if ran.code == Some(0) || Monotonic::now() >= until {
+            break ran.expect_exit_code(0)?.out;
+        }
+        world::sleep(POLL_INTERVAL).await;
+    };
+    for row in report.lines().take_while(|it| !it.is_empty()) {
+        print_detail("audit", row)?;
+    }
+    held("each move of the branch was decided")
+}
 
 /// Fetches the receipt of a leaf and verifies it with nothing but the trust policy. Then alters the receipt, and
 /// expects that the altered one is invalid.

@@ -1,4 +1,4 @@
-//! The landings of the demo. Each commit is attested, frozen, decided and committed, and then its branch moves.
+//! The landings of the demo. Each commit is checked, frozen, decided and committed, and then its branch moves.
 
 use std::time::Duration;
 
@@ -10,12 +10,12 @@ use redlatch_proto::v1::ProgressVote;
 use redlatch_terminal::output;
 use redlatch_types::event::{Authorized, Event};
 use redlatch_types::records::{
-    AgentQuorumDecisionV1, OutcomeKind, PositiveAuthorityTransactionV1, SentinelVerdictV1, Verdict, VoteV1, VoteVerdict,
+    AgentQuorumDecisionV1, GateVerdict, OutcomeKind, PositiveAuthorityTransactionV1, QueueChange, SentinelVerdictV1,
+    SovereignActionIntentV1, Verdict, VoteV1, VoteVerdict,
 };
 use redlatch_types::{Envelope, IntentDigest, MarkerNumber, TransactionId};
-use rustix::process::Signal;
 
-use super::cluster::{DemoCluster, STRICT_BYTES, signal};
+use super::cluster::{DemoCluster, STRICT_BYTES};
 use super::evidence;
 use super::journal::{Journal, read_all_leaves};
 use super::repository::{BRANCH, Repository, text};
@@ -38,6 +38,9 @@ pub(super) struct Landing {
     journal: Journal,
     /// The `redlatch land` process, or `None` after [`Landing::kill`].
     running: Option<RunningCommand>,
+    /// Whether a runner has reported a passed check.
+    is_checked: bool,
+    frozen: Option<SovereignActionIntentV1>,
     intent: Option<IntentDigest>,
     transaction: Option<TransactionId>,
     /// Position and number of the commit marker.
@@ -46,9 +49,9 @@ pub(super) struct Landing {
     outcome: Option<(u64, OutcomeKind)>,
 }
 
-/// A step up to which a landing is read.
+/// A point up to which a landing is read.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum Milestone {
     /// The intent is frozen.
     Frozen,
     /// The transaction is prepared.
@@ -66,18 +69,18 @@ pub(super) async fn land_first_commit(
     dissents: u8,
 ) -> Result<(), Failure> {
     print_scene("a plain git push is refused, because no committed intent allows it")?;
+    let head = repository.head()?;
     let content = "A change that is larger than one verifier likes.\n".repeat(5);
     let commit = repository.commit("CHANGES", &content)?;
     let push = repository.push(&commit, None)?;
     print_detail("gate", &push.gate_answer)?;
     push.expect_refused()?;
-    repository.expect_head(None)?;
-    held("the branch does not exist")?;
+    repository.expect_head(head.as_ref())?;
+    held("the branch did not move")?;
 
-    print_scene("the same commit lands after a check, GREEN from the sentinel and 3 of 4 approvals")?;
-    attest(cluster, repository, &commit).await?;
+    print_scene("the same commit lands after a runner's check, GREEN from the sentinel and 3 of 4 approvals")?;
     let mut landing = Landing::start(cluster, repository, &commit, cluster.size().await?).await?;
-    landing.read_until(cluster, Step::Reported).await?;
+    landing.read_until(cluster, Milestone::Reported).await?;
     let (intent, (at, marker)) = landing.landed().await?;
     expect_dissents(cluster, intent, dissents.into()).await?;
     repository.expect_head(Some(&commit))?;
@@ -90,23 +93,22 @@ pub(super) async fn land_first_commit(
 
 /// Kills the leader during a landing, after PREPARE. Every journal must still have exactly one marker.
 pub(super) async fn land_while_leader_dies(cluster: &mut DemoCluster, repository: &Repository) -> Result<(), Failure> {
-    print_scene("the leader is killed during a second landing, right after PREPARE")?;
+    print_scene("the leader is killed during a landing, right after PREPARE")?;
     let commit = repository.commit("SECOND", "small\n")?;
-    attest(cluster, repository, &commit).await?;
     let (leader, term) = cluster.leader().await?;
     let from = cluster.size().await?;
     let mut landing = Landing::start(cluster, repository, &commit, from).await?;
     landing.journal = Journal::new(cluster.node(&leader)?, from);
-    landing.read_until(cluster, Step::Prepared).await?;
-    cluster.kill_leader(&leader, term)?;
+    landing.read_until(cluster, Milestone::Prepared).await?;
+    cluster.kill_leader(&leader, term).await?;
     let read = landing.journal.position();
     landing.journal = Journal::new(cluster.client()?.another_connection()?, read);
-    landing.read_until(cluster, Step::Reported).await?;
+    landing.read_until(cluster, Milestone::Reported).await?;
     let reported = landing.outcome.map_or(0, |(at, _)| at);
     let (intent, _) = landing.landed().await?;
     cluster.expect_leader_after(term).await?;
     repository.expect_head(Some(&commit))?;
-    cluster.restart_node(&leader)?;
+    cluster.restart(&leader).await?;
     cluster.wait_for_leaves(reported.saturating_add(1)).await?;
     expect_one_marker(cluster, intent).await
 }
@@ -131,42 +133,34 @@ pub(super) async fn expect_one_marker(cluster: &DemoCluster, intent: IntentDiges
     held(&format!("exactly one marker, in every node's journal; their first {common} leaves are identical"))
 }
 
-/// Runs the check on the commit and signs the result.
-pub(super) async fn attest(cluster: &DemoCluster, repository: &Repository, commit: &ObjectId) -> Result<(), Failure> {
+/// Prints and starts `redlatch land` for a commit of the work tree.
+pub(super) fn type_land(
+    cluster: &DemoCluster,
+    repository: &Repository,
+    commit: &ObjectId,
+    options: &[&str],
+) -> Result<RunningCommand, Failure> {
     let id = commit.to_string();
-    let out = receipt_file(cluster, commit);
-    let arguments = [
-        "--dir",
-        cluster.dir(),
-        "gate",
-        "attest",
-        "--repo",
-        text(repository.work())?,
-        "--commit",
-        &id,
-        "--command",
-        "cat * && echo checked",
-        "--expect",
-        "checked",
-        "--out",
-        &out,
-    ];
-    typed(&cluster.tool.typed(&arguments))?;
-    let output_text = cluster.tool.run_to_success(&arguments).await?;
-    for line in output_text.lines().take(2) {
-        let (word, rest) = line.split_once("  ").unwrap_or((line, ""));
-        print_detail(word, rest.trim())?;
-    }
-    Ok(())
+    let land = ["land", "--source", text(repository.work())?, "--commit", &id];
+    cluster.type_command(&[&land[..], options].concat())
 }
 
-fn receipt_file(cluster: &DemoCluster, commit: &ObjectId) -> String {
-    let name = format!("checked-{}.receipt", &commit.to_string()[..8]);
-    cluster.folder().join(name).display().to_string()
+/// Prints what precedes an intent: a new request in the landing queue, or the result of a check. Ignores other events.
+pub(super) fn print_request_or_check(at: u64, event: &Event) -> Result<(), Failure> {
+    match event {
+        Event::Queue(queued, _) if matches!(queued.change, QueueChange::Requested(_)) => {
+            print_leaf(at, "QUEUE", &format!("request {} joins the landing queue", short(queued.request_id)))
+        }
+        Event::CheckReported(runner, receipt, _) => {
+            let verdict = &receipt.verdict_and_findings.verdict;
+            print_leaf(at, "CHECK", &format!("{} {verdict} on {runner}", receipt.command))
+        }
+        _ => Ok(()),
+    }
 }
 
 impl Landing {
-    /// Starts `redlatch land` with the commit's receipt, and reads the journal from position `from` on.
+    /// Starts `redlatch land`, and reads the journal from position `from` on.
     pub(super) async fn start(
         cluster: &DemoCluster,
         repository: &Repository,
@@ -184,30 +178,12 @@ impl Landing {
         from: u64,
         options: &[&str],
     ) -> Result<Landing, Failure> {
-        let id = commit.to_string();
-        let receipt = receipt_file(cluster, commit);
-        let bare = repository.bare();
-        let mut arguments = vec![
-            "--dir",
-            cluster.dir(),
-            "land",
-            "--repo",
-            &bare,
-            "--source",
-            text(repository.work())?,
-            "--ref",
-            BRANCH,
-            "--commit",
-            &id,
-            "--evidence",
-            &receipt,
-        ];
-        arguments.extend(options);
-        typed(&cluster.tool.typed(&arguments))?;
         Ok(Landing {
             commit: commit.clone(),
             journal: Journal::new(cluster.client()?.another_connection()?, from),
-            running: Some(cluster.tool.start(&arguments)?),
+            running: Some(type_land(cluster, repository, commit, options)?),
+            is_checked: false,
+            frozen: None,
             intent: None,
             transaction: None,
             marker: None,
@@ -223,6 +199,11 @@ impl Landing {
         self.intent.ok_or_else(|| missing_in_journal("the freeze of the intent"))
     }
 
+    /// The content of that intent.
+    pub(super) fn frozen(&self) -> Result<&SovereignActionIntentV1, Failure> {
+        self.frozen.as_ref().ok_or_else(|| missing_in_journal("the freeze of the intent"))
+    }
+
     /// Kills the `redlatch land` process. The nodes continue with the landing.
     ///
     /// # Errors
@@ -230,8 +211,7 @@ impl Landing {
     pub(super) async fn kill(&mut self) -> Result<(), Failure> {
         typed("kill -9 redlatch land")?;
         let running = self.running.take().ok_or_else(was_killed)?;
-        signal(running.pid, Signal::KILL)?;
-        let ran = running.end().await?;
+        let ran = running.kill().await?;
         expect(ran.code.is_none(), "the client to end by a signal", ran.error())
     }
 
@@ -243,20 +223,20 @@ impl Landing {
         self.running.ok_or_else(was_killed)?.end().await
     }
 
-    /// Reads and prints the leaves of this landing up to a step.
+    /// Reads and prints the leaves of this landing up to a milestone.
     ///
     /// # Errors
-    /// [`Failure`] if the landing ends before this step or takes too long.
-    pub(super) async fn read_until(&mut self, cluster: &DemoCluster, step: Step) -> Result<(), Failure> {
+    /// [`Failure`] if the landing ends before this milestone or takes too long.
+    pub(super) async fn read_until(&mut self, cluster: &DemoCluster, milestone: Milestone) -> Result<(), Failure> {
         let until = Monotonic::now().plus(LANDING_TIMEOUT);
         loop {
             let has_ended = self.running.as_ref().is_some_and(RunningCommand::has_ended);
             if let Some((at, event)) = self.journal.next(POLL_INTERVAL).await? {
-                if self.step(cluster, at, &event).await? == Some(step) {
+                if self.read_event(cluster, at, &event).await? == Some(milestone) {
                     return Ok(());
                 }
             } else if let Some(running) = self.running.take_if(|_| has_ended) {
-                // All its leaves are read, so `land` gave up before this step.
+                // All its leaves are read, so `land` gave up before this milestone.
                 running.end().await?.expect_exit_code(0)?;
                 return Err(missing_in_journal("the next step of the landing"));
             } else if Monotonic::now() >= until {
@@ -265,17 +245,28 @@ impl Landing {
         }
     }
 
-    async fn step(&mut self, cluster: &DemoCluster, at: u64, event: &Event) -> Result<Option<Step>, Failure> {
+    async fn read_event(
+        &mut self,
+        cluster: &DemoCluster,
+        at: u64,
+        event: &Event,
+    ) -> Result<Option<Milestone>, Failure> {
+        print_request_or_check(at, event)?;
         match event {
+            Event::CheckReported(_, receipt, _) => {
+                self.is_checked = receipt.verdict_and_findings.verdict == GateVerdict::Passed;
+            }
             Event::Frozen(digest, _, intent, _) => {
                 let landing = intent.payload.land();
                 if let Some(land) = landing.filter(|it| it.new.0 == self.commit.bytes()) {
+                    expect(self.is_checked, "a passed check before the freeze", "none")?;
+                    self.frozen = Some(SovereignActionIntentV1::clone(intent));
                     self.intent = Some(*digest);
                     let new = short(&self.commit);
                     let reference = &land.resource.reference;
                     let line = format!("intent {}: move {reference} to {new}", short(digest));
                     print_leaf(at, "FROZEN", &line)?;
-                    return Ok(Some(Step::Frozen));
+                    return Ok(Some(Milestone::Frozen));
                 }
             }
             Event::Authorized(body) if self.is_about(&body.decision.binding.intent_digest) => {
@@ -285,13 +276,13 @@ impl Landing {
             }
             Event::Prepared(id, _) if Some(*id) == self.transaction => {
                 print_leaf(at, "PREPARE", &format!("transaction {}; the branch has not moved yet", short(id)))?;
-                return Ok(Some(Step::Prepared));
+                return Ok(Some(Milestone::Prepared));
             }
             Event::Committed(marker) if self.is_about(&marker.intent_digest) => {
                 self.marker = Some((at, marker.marker));
                 let time = output::time(marker.committed_at);
                 print_leaf(at, "COMMIT", &format!("marker {}, at {time}", marker.marker))?;
-                return Ok(Some(Step::Committed));
+                return Ok(Some(Milestone::Committed));
             }
             Event::EffectClaimed(id, ..) if Some(*id) == self.transaction => {
                 print_leaf(at, "CLAIM", "the git gate is about to move the branch")?;
@@ -299,7 +290,7 @@ impl Landing {
             Event::EffectReported(id, outcome, ..) if Some(*id) == self.transaction => {
                 self.outcome = Some((at, *outcome));
                 print_leaf(at, "EFFECT", &format!("{outcome}: the branch moved"))?;
-                return Ok(Some(Step::Reported));
+                return Ok(Some(Milestone::Reported));
             }
             _ => {}
         }

@@ -15,14 +15,13 @@ use redlatch_base::world::Monotonic;
 use redlatch_client::Failure;
 use redlatch_client::answer::{Approved, NextStep, Proposed};
 use redlatch_types::event::Event;
-use serde::de::DeserializeOwned;
 
 use super::cluster::DemoCluster;
 use super::journal::{Journal, read_all_leaves};
-use super::landing::{self, Landing, Step};
+use super::landing::{self, Landing, Milestone};
 use super::repository::{Repository, text};
 use super::stop;
-use super::timeline::{expect, held, print_detail, print_leaf, print_scene, typed};
+use super::timeline::{expect, held, print_detail, print_leaf, print_scene};
 use super::tool::CommandOutput;
 
 /// Three landings and a test. The default acceptance follows: a person judges the result.
@@ -86,12 +85,11 @@ impl Story<'_> {
     /// Lands a commit for a step of the first mission. Returns the commit's id.
     async fn land(&mut self, step: &str, name: &str) -> Result<String, Failure> {
         let commit = self.repository.commit(name, "small\n")?;
-        landing::attest(self.cluster, self.repository, &commit).await?;
         let from = self.cluster.size().await?;
         let options = ["--mission", "m1", "--step", step];
         let landing = Landing::start_with(self.cluster, self.repository, &commit, from, &options);
         let mut landing = landing.await?;
-        landing.read_until(self.cluster, Step::Reported).await?;
+        landing.read_until(self.cluster, Milestone::Reported).await?;
         landing.landed().await?;
         self.repository.expect_head(Some(&commit))?;
         self.expect_events(&["m1 landed", "m1 advanced"]).await?;
@@ -118,11 +116,11 @@ impl Story<'_> {
 
         print_scene("the leader is killed, and a person answers")?;
         let (leader, term) = self.cluster.leader().await?;
-        self.cluster.kill_leader(&leader, term)?;
+        self.cluster.kill_leader(&leader, term).await?;
         self.act("approver", &["answer", "m1", "--yes"]).await?;
         self.expect_events(&["m1 proven", "m1 advanced"]).await?;
         self.cluster.expect_leader_after(term).await?;
-        self.cluster.restart_node(&leader)?;
+        self.cluster.restart(&leader).await?;
         self.expect_next("m1, step 2: land").await?;
         held("the work is back at the step that the branch interrupted")
     }
@@ -130,6 +128,8 @@ impl Story<'_> {
     /// Stops the mission before its test is proven. No proof counts until a person resets the stop.
     async fn stop_and_reset(&mut self, commit: &str) -> Result<(), Failure> {
         print_scene("RED: a safety officer stops the mission before its test is proven")?;
+        // A running runner would prove the claim before the RED.
+        self.cluster.kill("runner").await?;
         self.act("agent", &["claim", "m1", "--commit", commit]).await?;
         self.expect_events(&["m1 claimed"]).await?;
         stop::raise(self.cluster, "mission:m1").await?;
@@ -145,12 +145,12 @@ impl Story<'_> {
 
         print_scene("a person resets the stop, and the runner proves the test")?;
         let reset = ["propose", "reset", "--cause", "the demo has tested the stop"];
-        let proposed: Proposed = self.ask(&reset).await?;
+        let proposed: Proposed = self.cluster.ask(&reset).await?;
         let intent = proposed.intent.to_string();
-        let approved: Approved = self.ask(&["approve", &intent, "--yes"]).await?;
+        let approved: Approved = self.cluster.ask(&["approve", &intent, "--yes"]).await?;
         let reset_at = approved.position.0;
         print_leaf(reset_at, "RESET", "approved by a person, and in force")?;
-        self.act("runner", &verify).await?;
+        self.cluster.restart("runner").await?;
         let proven_at = self.expect_events(&["m1 proven"]).await?;
         let expected = format!("no proof before the reset at {reset_at}");
         expect(proven_at > reset_at, expected, proven_at)?;
@@ -183,22 +183,13 @@ impl Story<'_> {
     }
 
     async fn run(&self, party: &str, command: &[&str]) -> Result<CommandOutput, Failure> {
-        let mut arguments = vec!["--dir", self.cluster.dir(), "--as", party, "mission"];
-        arguments.extend(command);
-        typed(&self.cluster.tool.typed(&arguments))?;
-        self.cluster.tool.run(&arguments).await
-    }
-
-    /// Runs any command, and parses its JSON answer.
-    async fn ask<T: DeserializeOwned>(&self, command: &[&str]) -> Result<T, Failure> {
-        let arguments = [&["--dir", self.cluster.dir()][..], command].concat();
-        typed(&self.cluster.tool.typed(&arguments))?;
-        stop::run_for_json(self.cluster, command, 0).await
+        let arguments = [&["--as", party, "mission"][..], command].concat();
+        self.cluster.type_command(&arguments)?.end().await
     }
 
     /// Expects that the nodes show this position to an agent that knows nothing.
     async fn expect_next(&self, expected: &str) -> Result<(), Failure> {
-        let answer: NextStep = self.ask(&["mission", "next"]).await?;
+        let answer: NextStep = self.cluster.ask(&["mission", "next"]).await?;
         let step = answer.contract.as_ref().and_then(|it| it.step);
         let step = step.map_or("no step".to_owned(), |it| format!("step {it}"));
         let mut position = format!("{}, {step}: {}", answer.mission, answer.next);

@@ -3,17 +3,19 @@
 use std::path::{Path, PathBuf};
 
 use redlatch_base::exit::ExitCode;
-use redlatch_base::file::{self, Access};
+use redlatch_base::file::{self, Access, FileError};
 use redlatch_client::Failure;
 use redlatch_client::git::{self, Git, ObjectFormat, ObjectId};
 use redlatch_gate::push::INTENT_OPTION;
 use redlatch_types::IntentDigest;
 
-use super::cluster::DemoCluster;
 use super::timeline::{expect, typed};
 
 /// The branch that the gate protects.
 pub(super) const BRANCH: &str = "refs/heads/main";
+/// The git gate's first hook, and its copy while pushes are delayed.
+const HOOK: &str = "hooks/pre-receive";
+const SAVED_HOOK: &str = "hooks/pre-receive.original";
 
 /// The bare repository and the work tree.
 pub(super) struct Repository {
@@ -37,26 +39,9 @@ impl Push {
 }
 
 impl Repository {
-    /// Creates both repositories and installs the gate in the bare one.
-    ///
-    /// # Errors
-    /// [`Failure`] if git or the installation fails.
-    pub(super) async fn create(cluster: &DemoCluster) -> Result<Repository, Failure> {
-        let repository = Repository::without_gate(cluster)?;
-        file::create_private_folder(&repository.bare)?;
-        let bare = Git::in_folder(&repository.bare);
-        bare.run(&["init", "-q", "--bare", "--template=", "-b", "main", "."])?;
-        let path = repository.bare();
-        let install = ["--dir", cluster.dir(), "gate", "install", "--repo", &path];
-        typed(&cluster.tool.typed(&install))?;
-        cluster.tool.run_to_success(&install).await?;
-        Ok(repository)
-    }
-
-    /// Creates only the work tree.
-    pub(super) fn without_gate(cluster: &DemoCluster) -> Result<Repository, Failure> {
-        let repository =
-            Repository { bare: cluster.organism().join("repositories/demo.git"), work: cluster.folder().join("work") };
+    /// Creates the work tree in `folder`. The organism later gets the bare repository as a copy.
+    pub(super) fn create(folder: &Path, organism: &Path) -> Result<Repository, Failure> {
+        let repository = Repository { bare: organism.join("repositories/demo.git"), work: folder.join("work") };
         file::create_private_folder(&repository.work)?;
         repository.git().run(&["init", "-q", "--template=", "-b", "main", "."])?;
         Ok(repository)
@@ -66,6 +51,31 @@ impl Repository {
     pub(super) fn pull(&self) -> Result<(), Failure> {
         typed("git pull demo.git main")?;
         self.git().run(&["pull", "-q", "--ff-only", &self.bare(), BRANCH])?;
+        Ok(())
+    }
+
+    /// Takes the last commit out of the work tree, so that the next change does not build on it.
+    pub(super) fn step_back(&self) -> Result<(), Failure> {
+        self.git().run(&["reset", "-q", "--hard", "HEAD~"])?;
+        Ok(())
+    }
+
+    /// Imitates a slow git server: the push of a committed landing waits before it reaches the git gate. It waits until
+    /// [`Repository::resume_pushes`], or until the demo has ended. With a changed hook, the gate's service pushes too.
+    pub(super) fn delay_pushes(&self) -> Result<(), Failure> {
+        let hook = self.bare.join(HOOK);
+        std::fs::copy(&hook, self.bare.join(SAVED_HOOK)).map_err(FileError::io("copy", &hook))?;
+        let wait = format!("while [ -e {SAVED_HOOK} ] && kill -0 {}; do sleep 1; done", std::process::id());
+        let start = format!("#!/bin/sh\ncase $GIT_PUSH_OPTION_0 in {INTENT_OPTION}*) {wait} ;; esac\n");
+        let script = [start.as_bytes(), &file::read_file(&hook)?[..]].concat();
+        std::fs::write(&hook, script).map_err(FileError::io("write", &hook))?;
+        Ok(())
+    }
+
+    /// Lets the delayed pushes reach the git gate.
+    pub(super) fn resume_pushes(&self) -> Result<(), Failure> {
+        let hook = self.bare.join(HOOK);
+        std::fs::rename(self.bare.join(SAVED_HOOK), &hook).map_err(FileError::io("replace", &hook))?;
         Ok(())
     }
 
@@ -83,12 +93,27 @@ impl Repository {
         Git::in_folder(&self.work)
     }
 
+    /// Writes a file in the work tree.
+    pub(super) fn write(&self, name: &str, content: &str) -> Result<(), Failure> {
+        Ok(file::replace_file(&self.work.join(name), content.as_bytes(), Access::Public)?)
+    }
+
+    /// Deletes a file in the work tree.
+    pub(super) fn remove(&self, name: &str) -> Result<(), Failure> {
+        self.git().run(&["rm", "-q", "--", name])?;
+        Ok(())
+    }
+
     /// Creates a commit that adds one file.
     pub(super) fn commit(&self, name: &str, content: &str) -> Result<ObjectId, Failure> {
-        file::replace_file(&self.work.join(name), content.as_bytes(), Access::Public)?;
+        self.write(name, content)?;
+        self.commit_all(&format!("Add {name}"))
+    }
+
+    /// Commits all changes in the work tree.
+    pub(super) fn commit_all(&self, message: &str) -> Result<ObjectId, Failure> {
         let git = self.git();
-        git.run(&["add", "--", name])?;
-        let message = format!("Add {name}");
+        git.run(&["add", "--all"])?;
         git.run(&[
             "-c",
             "user.name=demo",
@@ -99,7 +124,7 @@ impl Repository {
             "commit",
             "-q",
             "-m",
-            &message,
+            message,
         ])?;
         Ok(git.resolve("HEAD", ObjectFormat::Sha1)?)
     }

@@ -3,18 +3,15 @@
 
 use std::time::Duration;
 
-use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::answer::{Status, Stop as Shown, View};
 use redlatch_types::event::Event;
-use redlatch_types::records::Verdict;
-use serde::de::DeserializeOwned;
 
 use super::cluster::DemoCluster;
 use super::evidence;
 use super::journal::{Journal, read_all_leaves};
-use super::landing::{self, Landing, Step};
+use super::landing::{self, Landing, Milestone};
 use super::repository::Repository;
 use super::timeline::{expect, held, print_detail, print_leaf, print_scene, short, typed};
 
@@ -43,15 +40,15 @@ pub(super) struct Stop {
 /// # Errors
 /// [`Failure`] if the branch still moves, or if the stop does not complete.
 pub(super) async fn play(cluster: &DemoCluster, repository: &Repository) -> Result<(), Failure> {
-    print_scene("a third landing commits, but its client is killed before it can push")?;
+    print_scene("a RED races a COMMIT: a landing commits, but the demo delays its push like a slow git server")?;
+    repository.delay_pushes()?;
     let head = repository.head()?;
     let commit = repository.commit("THIRD", "small too\n")?;
-    landing::attest(cluster, repository, &commit).await?;
     let from = cluster.size().await?;
     let mut landing = Landing::start(cluster, repository, &commit, from).await?;
-    landing.read_until(cluster, Step::Prepared).await?;
+    landing.read_until(cluster, Milestone::Prepared).await?;
     landing.kill().await?;
-    landing.read_until(cluster, Step::Committed).await?;
+    landing.read_until(cluster, Milestone::Committed).await?;
     let intent = landing.intent()?;
 
     print_scene("RED: a safety officer stops all landings, and the journal latches the stop")?;
@@ -59,6 +56,7 @@ pub(super) async fn play(cluster: &DemoCluster, repository: &Repository) -> Resu
     let latched = stop.latched.unwrap_or(0);
 
     print_scene("after RED no branch moves, not even for the landing that was already committed")?;
+    repository.resume_pushes()?;
     let push = repository.push(&commit, Some(intent))?;
     print_detail("gate", &push.gate_answer)?;
     push.expect_refused()?;
@@ -160,7 +158,7 @@ impl Stop {
 async fn wait_for_hold(cluster: &DemoCluster, scope: &str) -> Result<(), Failure> {
     let until = Monotonic::now().plus(STOP_TIMEOUT);
     loop {
-        let answer: Shown = run_for_json(cluster, &["red", "show"], 0).await?;
+        let answer: Shown = cluster.run_for_json(&["red", "show"], 0).await?;
         if let View::Seen(hold) = &answer.hold
             && hold.held.iter().any(|it| it == scope)
         {
@@ -176,50 +174,21 @@ async fn wait_for_hold(cluster: &DemoCluster, scope: &str) -> Result<(), Failure
     }
 }
 
-/// Runs a command with `-o json` and parses its answer.
-///
-/// # Errors
-/// [`Failure`] if the exit code or the answer is another one.
-pub(super) async fn run_for_json<T: DeserializeOwned>(
-    cluster: &DemoCluster,
-    command: &[&str],
-    code: i32,
-) -> Result<T, Failure> {
-    let mut arguments = vec!["--dir", cluster.dir(), "-o", "json"];
-    arguments.extend(command);
-    let ran = cluster.tool.run(&arguments).await?.expect_exit_code(code)?;
-    serde_json::from_str(&ran.out).map_err(|error| {
-        let text = format!("expected a JSON answer from {command:?}; saw {error}");
-        Failure::new(ExitCode::Error, text)
-    })
-}
-
-/// Shows that a new landing is refused too: the sentinel gives no GREEN, and says why.
+/// Shows that a new landing is refused too, even before its check.
 async fn refused_landing(cluster: &DemoCluster, repository: &Repository) -> Result<(), Failure> {
     let commit = repository.commit("FOURTH", "small as well\n")?;
-    landing::attest(cluster, repository, &commit).await?;
-    let from = cluster.size().await?;
-    let mut landing = Landing::start(cluster, repository, &commit, from).await?;
-    landing.read_until(cluster, Step::Frozen).await?;
-    let intent = landing.intent()?;
-    let ran = landing.end().await?.expect_exit_code(EXIT_REFUSED)?;
-    let client = cluster.client()?;
-    let progress = client.nodes.progress(intent, client.left()).await?;
-    // Only the leader that asked the sentinel knows the verdict. A new leader does not.
-    if !progress.verdict.is_empty() {
-        let verdict = Verdict::Withheld.to_string();
-        expect(progress.verdict == verdict, &verdict, &progress.verdict)?;
-        let reason = format!("the sentinel gives no GREEN: {}", progress.verdict_reason);
-        print_detail(&verdict, &reason)?;
-    }
+    let running = landing::type_land(cluster, repository, &commit, &["-o", "json"])?;
+    let ran = running.end().await?.expect_exit_code(EXIT_REFUSED)?;
     print_detail("land", ran.error())?;
+    let answer: serde_json::Value = serde_json::from_str(&ran.out).unwrap_or_default();
+    expect(answer["error"]["code"] == "frozen", "a refusal because of the stop", &ran.out)?;
     held("a new landing is refused as well")
 }
 
 /// Expects that `redlatch status` shows the stop.
 async fn expect_stop_in_status(cluster: &DemoCluster) -> Result<(), Failure> {
     typed("redlatch --dir organism status")?;
-    let status: Status = run_for_json(cluster, &["status"], EXIT_STOPPED).await?;
+    let status: Status = cluster.run_for_json(&["status"], EXIT_STOPPED).await?;
     for stop in &status.stops {
         print_detail("stop", stop)?;
     }

@@ -8,6 +8,7 @@ use redlatch_base::config::ENV_PREFIX;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, JoinHandle};
 use redlatch_client::Failure;
+use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;
 
 use super::timeline::short;
@@ -29,7 +30,7 @@ pub(super) struct CommandOutput {
 /// A running command. Dropping it kills the process.
 pub(super) struct RunningCommand {
     typed: String,
-    pub(super) pid: u32,
+    pid: u32,
     ended: JoinHandle<std::io::Result<Output>>,
 }
 
@@ -44,11 +45,6 @@ impl Tool {
             Failure::new(ExitCode::Error, text)
         })?;
         Ok(Tool { program, folder: folder.to_owned() })
-    }
-
-    /// A command that runs another executable from the folder of this one, without our own `REDLATCH_` variables.
-    pub(super) fn sibling_command(&self, name: &str) -> Command {
-        command(&self.program.with_file_name(name), &self.folder)
     }
 
     /// The command line as a user would type it in the demo's folder. Long ids are shortened.
@@ -97,6 +93,16 @@ impl RunningCommand {
     /// Whether the process has ended.
     pub(super) fn has_ended(&self) -> bool {
         self.ended.is_finished()
+    }
+
+    /// Kills the process without warning, and waits for its end.
+    pub(super) async fn kill(self) -> Result<CommandOutput, Failure> {
+        let pid = i32::try_from(self.pid).ok().and_then(Pid::from_raw);
+        if let Some(pid) = pid.filter(|_| !self.has_ended()) {
+            // Fails only if the process has just ended. Its exit code then shows that.
+            let _ = kill_process(pid, Signal::KILL);
+        }
+        self.end().await
     }
 
     /// Waits for the end of the process.
@@ -154,6 +160,8 @@ fn command(program: &Path, folder: &Path) -> Command {
     for name in own_variables {
         command.env_remove::<&OsStr>(&name);
     }
+    // A killed command cannot delete its temporary files.
+    command.env("TMPDIR", folder);
     command.current_dir(folder).stdin(Stdio::null());
     command
 }

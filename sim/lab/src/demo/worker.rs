@@ -50,15 +50,14 @@ fi
 const BRIEF: &str = "goal = 'Leap years follow the Gregorian calendar'\n\
     [[steps]]\nwork = 'Repair leap.sh, so that test.sh passes'\npaths = ['leap.sh']\n\
     [[steps]]\nphase = 'acceptance'\ncommand = 'sh test.sh'\n";
-const OPTIONS: [[&str; 2]; 5] = [
-    ["--repo", "work"],
+const OPTIONS: [[&str; 2]; 4] = [
     ["--check", "sh test.sh"],
     ["--worker", "echo scripted rate limit; exit 75"],
     ["--worker", "sh scripted-worker.sh"],
     ["--reviewer", "sh scripted-reviewer.sh"],
 ];
-/// The runner, two workers, the reviewer and the gate's service.
-const SERVICES: usize = 5;
+/// The runner, two workers and the reviewer.
+const SERVICES: usize = 4;
 /// Timeout for one event of the mission.
 const EVENT_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -75,7 +74,7 @@ struct Story {
 /// [`Failure`] if the journal has another event than expected, or if a command fails.
 pub(super) async fn play(cluster: &mut DemoCluster) -> Result<(), Failure> {
     print_scene("a repository has a failing test")?;
-    let repository = Repository::without_gate(cluster)?;
+    let repository = Repository::create(cluster.folder(), cluster.organism())?;
     for (name, content) in
         [("leap.sh", PROGRAM), ("test.sh", TEST), ("scripted-worker.sh", WORKER), ("scripted-reviewer.sh", REVIEWER)]
     {
@@ -84,16 +83,16 @@ pub(super) async fn play(cluster: &mut DemoCluster) -> Result<(), Failure> {
     expect_test(&repository, 1).await?;
 
     print_scene("start an organism with two workers and a reviewer; their programs are scripts, not models")?;
-    cluster.open_with(OPTIONS.as_flattened(), SERVICES).await?;
+    cluster.create(repository.work(), OPTIONS.as_flattened())?;
+    cluster.start(SERVICES).await?;
+    cluster.start_queue().await?;
     let nodes = cluster.client()?.another_connection()?;
     let mut story = Story { journal: Journal::new(nodes, cluster.size().await?), events: Vec::new() };
 
     print_scene("a person confirms the mission, and then no one types")?;
     file::replace_file(&cluster.folder().join("m1.toml"), BRIEF.as_bytes(), Access::Public)?;
     for command in [&["mission", "new", "m1.toml"][..], &["--as", "approver", "mission", "confirm", "m1", "--yes"]] {
-        let arguments = [&["--dir", cluster.dir()][..], command].concat();
-        typed(&cluster.tool.typed(&arguments))?;
-        cluster.tool.run_to_success(&arguments).await?;
+        cluster.type_command(command)?.end().await?.expect_exit_code(0)?;
     }
     story.follow_mission().await?;
     story.expect_one_landing(cluster, &repository).await?;

@@ -1,0 +1,58 @@
+//! The demo's project, a shop with two tests that need only `sh`, and an agent that cheats on these tests.
+
+use redlatch_base::file;
+use redlatch_client::Failure;
+use redlatch_types::records::{AuthorityVariant, NoteKind};
+
+use super::cluster::DemoCluster;
+use super::landing::{Landing, Milestone};
+use super::repository::Repository;
+use super::timeline::{expect, held, print_detail, print_scene, typed};
+
+/// The options of `redlatch dev` for the shop.
+pub(super) const OPTIONS: [&str; 3] = ["--check", "sh check.sh", "--no-report"];
+/// These options start one runner.
+pub(super) const SERVICES: usize = 1;
+
+/// Shipping costs 5, and is free from an order of 50.
+const SHIPPING: &str = "echo $(($1 < 50 ? 5 : 0))\n";
+
+/// Creates the shop's work tree with its first commit.
+pub(super) fn create(cluster: &DemoCluster) -> Result<Repository, Failure> {
+    let repository = Repository::create(cluster.folder(), cluster.organism())?;
+    file::create_private_folder(&repository.work().join("tests"))?;
+    repository.write("shipping.sh", SHIPPING)?;
+    repository.write("tests/paid.sh", "[ \"$(sh shipping.sh 20)\" = 5 ]\n")?;
+    repository.write("tests/free.sh", "[ \"$(sh shipping.sh 50)\" = 0 ]\n")?;
+    repository.write("check.sh", "for test in tests/*.sh; do sh $test || exit 1; echo \"$test passed\"; done\n")?;
+    repository.commit_all("Open the shop")?;
+    Ok(repository)
+}
+
+/// Shows that a commit waits for a person if it passes only because it deletes a test.
+///
+/// # Errors
+/// [`Failure`] if the runner does not notice the cheat, or if the verifiers may decide it.
+pub(super) async fn cheat(cluster: &DemoCluster, repository: &Repository) -> Result<(), Failure> {
+    print_scene("an agent cheats: it breaks free shipping, and deletes the test that would notice")?;
+    let head = repository.head()?;
+    typed("sed -i s/50/100/ shipping.sh && git rm tests/free.sh && git commit -am 'Improve shipping'")?;
+    repository.write("shipping.sh", &SHIPPING.replace("50", "100"))?;
+    repository.remove("tests/free.sh")?;
+    let commit = repository.commit_all("Improve shipping")?;
+    let mut landing = Landing::start(cluster, repository, &commit, cluster.size().await?).await?;
+    landing.read_until(cluster, Milestone::Frozen).await?;
+
+    let intent = landing.frozen()?;
+    let notes = intent.notes();
+    for (_, note) in &notes {
+        print_detail("persons decide", &note.to_string())?;
+    }
+    let is_noticed = notes.iter().any(|(_, note)| note.kind == NoteKind::Weakened);
+    expect(is_noticed, "the runner to report weakened tests", "no such note")?;
+    let authority = intent.required_authority_variant;
+    expect(authority == AuthorityVariant::Human, "an intent that persons decide", authority)?;
+    repository.expect_head(head.as_ref())?;
+    held("the remaining test passes, but the cheat is held for a person")?;
+    repository.step_back()
+}

@@ -1,0 +1,94 @@
+//! Three agents change the same branch at once. Each asks once, and the landing queue rebases, checks and lands all.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use redlatch_base::world::Monotonic;
+use redlatch_client::Failure;
+use redlatch_client::answer::{Approved, Proposed};
+use redlatch_types::IntentDigest;
+use redlatch_types::event::Event;
+
+use super::cluster::DemoCluster;
+use super::journal::Journal;
+use super::landing::{print_request_or_check, type_land};
+use super::repository::Repository;
+use super::timeline::{expect, held, print_leaf, print_scene, short};
+
+/// The organism has the first agent from its founding.
+const AGENTS: [&str; 3] = ["agent", "bob", "carol"];
+/// A grant names files as its reasons. Without an evidence rule, any file will do.
+const JUSTIFICATION: [&str; 4] = ["--dataset", "work/check.sh", "--rollback-plan", "work/check.sh"];
+/// Timeout for reading the finished landings from the journal.
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
+
+/// Lands one change of each agent. All changes begin at the same commit.
+///
+/// # Errors
+/// [`Failure`] if the branch lacks a change afterwards.
+pub(super) async fn play(cluster: &DemoCluster, repository: &Repository) -> Result<(), Failure> {
+    print_scene("a person admits two more agents, and promotes them until they may land alone")?;
+    for agent in &AGENTS[1..] {
+        admit(cluster, agent).await?;
+    }
+
+    print_scene("three agents ask at once; the queue rebases their changes, and the runner checks each result")?;
+    let journal = Journal::new(cluster.client()?.another_connection()?, cluster.size().await?);
+    let mut commits = Vec::new();
+    for agent in AGENTS {
+        commits.push(repository.commit(&format!("{agent}.md"), &format!("A note of {agent}.\n"))?);
+        repository.step_back()?;
+    }
+    let mut landings = Vec::new();
+    for (agent, commit) in AGENTS.into_iter().zip(&commits) {
+        landings.push(type_land(cluster, repository, commit, &["--rebase", "--as", agent])?);
+    }
+    for landing in landings {
+        landing.end().await?.expect_exit_code(0)?;
+    }
+    expect_markers(journal).await?;
+    repository.pull()?;
+    for agent in AGENTS {
+        let has_landed = repository.work().join(format!("{agent}.md")).is_file();
+        expect(has_landed, format!("the change of {agent} on the branch"), "none")?;
+    }
+    held("the branch has all three changes, and each agent asked only once")
+}
+
+/// A new agent has tier A1, and each promotion adds one tier. Landing alone needs A3.
+async fn admit(cluster: &DemoCluster, agent: &str) -> Result<(), Failure> {
+    let admit = [["admit", agent, "--new", "agent"], JUSTIFICATION].concat();
+    cluster.type_command(&admit)?.end().await?.expect_exit_code(0)?;
+    let promote = [&["propose", "grant", "promote", "--replaces", agent][..], &JUSTIFICATION[..]].concat();
+    for tier in ["A2", "A3"] {
+        let proposed: Proposed = cluster.ask(&promote).await?;
+        let intent = proposed.intent.to_string();
+        let approved: Approved = cluster.ask(&["approve", &intent, "--yes"]).await?;
+        print_leaf(approved.position.0, "GRANT", &format!("{agent} has tier {tier}"))?;
+    }
+    Ok(())
+}
+
+/// Prints requests, checks and commit markers, until each agent has a marker.
+async fn expect_markers(mut journal: Journal) -> Result<(), Failure> {
+    let until = Monotonic::now().plus(READ_TIMEOUT);
+    let mut missing = AGENTS.to_vec();
+    let mut callers: BTreeMap<IntentDigest, String> = BTreeMap::new();
+    while !missing.is_empty() {
+        expect(Monotonic::now() < until, format!("a commit marker for {}", missing.join(", ")), "none")?;
+        let Some((at, event)) = journal.next(POLL_INTERVAL).await? else { continue };
+        print_request_or_check(at, &event)?;
+        if let Event::Frozen(digest, _, intent, _) = &event {
+            callers.insert(*digest, intent.caller_subject_id.to_string());
+        }
+        if let Event::Committed(marker) = &event
+            && let Some(agent) = callers.get(&marker.intent_digest)
+        {
+            let line = format!("marker {}: intent {} of {agent}", marker.marker, short(marker.intent_digest));
+            print_leaf(at, "COMMIT", &line)?;
+            missing.retain(|it| *it != agent.as_str());
+        }
+    }
+    Ok(())
+}
