@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Shows the product's main job on real processes: three nodes, four verifiers, a sentinel and an actuator, each
+# Shows the product's main job on real processes: three nodes, four verifiers, a sentinel, an actuator and a runner, each
 # with its own keys and state, mutual TLS on loopback, and a git repository behind a gate. `redlatch demo` runs
 # and checks it all.
 #

@@ -102,11 +102,11 @@ impl Checkout {
             let commit = self.repository.resolve(at).map_err(Error::from)?;
             self.answer_at(&self.repository, commit, request, asking)
         };
-        let last = match request {
+        let range_end = match request {
             Request::Impact(it) => Folder::last_commit(&self.repository, &it.target),
             _ => None,
         };
-        match (request, asking.at, last) {
+        match (request, asking.at, range_end) {
             (Request::Impact(it), None, Some(WORK_TREE)) if self.repository.work_tree().is_some() => {
                 let tree = self.work_tree();
                 let change = Impact { target: tree.change(&it.target), limit: it.limit };
@@ -115,9 +115,9 @@ impl Checkout {
             (_, _, Some(WORK_TREE)) => Err(Failure::new(ExitCode::Usage, "this question has no work tree")
                 .hint("ask without --at, in a clone that is not bare")),
             (_, Some(at), _) => at_commit(at),
-            (_, None, Some(last)) => {
-                let mut answer = at_commit(last)?;
-                if last == "HEAD" && self.work_tree().is_dirty() {
+            (_, None, Some(range_end)) => {
+                let mut answer = at_commit(range_end)?;
+                if range_end == "HEAD" && self.work_tree().is_dirty() {
                     let text = format!("your uncommitted changes do not count here: ask about HEAD..{WORK_TREE}");
                     answer.limits.push(Limit { kind: LimitKind::Lag, text });
                 }

@@ -78,7 +78,8 @@ fn skip_moved_blobs(changes: &mut [Change<'_>]) {
     }
 }
 
-/// The content of each blob that is a text of a usual size. `None` if a blob is missing, or if all are too large.
+/// The content of each blob that is a text of a usual size. `None` if a blob is missing, or if these texts together
+/// are too large.
 async fn read_texts<'a>(
     objects: &dyn Objects,
     blobs: &BTreeSet<&'a str>,

@@ -184,7 +184,7 @@ impl StoreFolder {
             None => self.copy(plan, &kept, backup)?,
         };
         reach("brain.migration.verify");
-        // A restore adds each record whose digest the store lacks.
+        // A restore counts the records that it adds. If the copy is complete, restoring either source adds none.
         let new = self.store(to)?;
         if new.summary()?.records != plan.records + added || new.restore(&kept)? + new.restore(backup)? > 0 {
             self.record(plan, Phase::Planned, 0)?;

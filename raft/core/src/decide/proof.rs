@@ -27,6 +27,7 @@ pub(super) fn prove(state: &Authority, pulse: &Signed<TestPulseV1>, heard: &Sign
     let as_of = pulse.record().state_time;
     let now = state.clock.state_time;
     let accepted = Accepted::StopPathProven(as_of);
+    // The time 0 means that the stop path was never proven, so no pulse may have it.
     if as_of == state.stop_path_proven_at && as_of > 0 {
         return Ok((Vec::new(), accepted));
     }

@@ -146,11 +146,11 @@ impl<'t> Walk<'t> {
                 self.import(imports::loaded(node, self.text).unwrap_or_default(), node);
                 return Some(frame);
             }
-            (Class::Symbol, Role::Plain) => self.name(self.as_argument(frame)?),
+            (Class::Symbol, Role::Plain) => self.record_name(self.as_argument(frame)?),
             (_, Role::Assigned) if self.assigns_function(owner) && node.kind() == "member_expression" => {
                 self.define(node.child_by_field_name("property")?, SymbolKind::Function, owner);
             }
-            (Class::Name | Class::TypeName | Class::Member | Class::Symbol, _) => self.name(frame),
+            (Class::Name | Class::TypeName | Class::Member | Class::Symbol, _) => self.record_name(frame),
             (Class::Import, _) => {
                 for target in imports::targets(node, self.text, &self.modules) {
                     self.uses.extend(target.name.map(|it| (it, line(target.node))));
@@ -223,7 +223,7 @@ impl<'t> Walk<'t> {
         value(owner).is_some_and(|it| self.kind(it).class == Class::Scope)
     }
 
-    fn name(&mut self, frame: Frame<'t>) {
+    fn record_name(&mut self, frame: Frame<'t>) {
         let Frame { node, role, owner, .. } = frame;
         let name = bare(node, self.text);
         let (Some(before), Some(after)) = (self.text.get(..node.start_byte()), self.text.get(node.end_byte()..)) else {
@@ -296,8 +296,8 @@ impl<'t> Walk<'t> {
             return;
         }
         let end = owner.end_position();
-        let around = self.path.iter().rev().take(DEPTH_MAX).map(|it| it.node).skip_while(|it| *it != owner).nth(1);
-        let whole = around.filter(|it| it.kind() == "template_declaration").unwrap_or(owner);
+        let parent = self.path.iter().rev().take(DEPTH_MAX).map(|it| it.node).skip_while(|it| *it != owner).nth(1);
+        let whole = parent.filter(|it| it.kind() == "template_declaration").unwrap_or(owner);
         let first = line_after(whole.start_position().row.saturating_sub(self.preamble_lines(whole)));
         // A directive of C includes its line break.
         let last = line_after(end.row.saturating_sub(usize::from(end.column == 0)));
@@ -341,11 +341,14 @@ impl<'t> Walk<'t> {
             }
             _ => owner.child_by_field_name("body").or_else(|| value(owner)?.child_by_field_name("body")),
         };
-        let end = body.filter(|it| it.start_byte() > name.start_byte()).map(|it| it.start_byte());
-        let limit = self.text.floor_char_boundary(end.unwrap_or(owner.end_byte()).min(start + HEAD_BYTES_MAX));
+        let body_start = body.filter(|it| it.start_byte() > name.start_byte()).map(|it| it.start_byte());
+        let limit = self.text.floor_char_boundary(body_start.unwrap_or(owner.end_byte()).min(start + HEAD_BYTES_MAX));
         let head = self.text.get(start..limit).unwrap_or_default();
-        let head =
-            if end.is_some() || kind == SymbolKind::Function { head } else { head.lines().next().unwrap_or_default() };
+        let head = if body_start.is_some() || kind == SymbolKind::Function {
+            head
+        } else {
+            head.lines().next().unwrap_or_default()
+        };
         one_line(head.trim_end().trim_end_matches(['{', ':', ';']))
     }
 

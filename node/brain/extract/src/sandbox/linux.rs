@@ -83,7 +83,7 @@ const OPENING: &[(i64, u8)] = &[
     (libc::SYS_open, 1),
 ];
 
-/// Returns whether the kernel enforces the rules. The filter covers the rights that the first Landlock lacks.
+/// Returns whether the kernel enforces the rules. The seccomp filter denies what Landlock ABI 1 cannot.
 pub(super) fn restrict_files(program: Option<&Path>) -> Result<bool, RulesetError> {
     let readable = program.into_iter().flat_map(|it| PROGRAM_FILES.into_iter().map(Path::new).chain([it]));
     let status = Ruleset::default()
@@ -105,7 +105,7 @@ fn filter(runs_program: bool) -> Result<BpfProgram, BackendError> {
         SeccompRule::new(vec![condition]).map(|it| vec![it])
     };
     let mut allowed: BTreeMap<_, _> = COMPUTING.iter().map(|it| (*it, Vec::new())).collect();
-    // The higher commands can direct signals at other processes.
+    // Argument 1 is the command. Some above F_GETFL, such as F_SETOWN, can direct signals at other processes.
     allowed.insert(libc::SYS_fcntl, only_if(1, SeccompCmpOp::Le, libc::F_GETFL)?);
     if runs_program {
         allowed.extend(LOADING.iter().map(|it| (*it, Vec::new())));

@@ -165,7 +165,8 @@ impl Checked {
             return Ok(());
         }
         let sentences: Vec<&str> = findings.findings.iter().map(Text::as_str).collect();
-        let (verdict, sentences) = (findings.verdict, sentences.join("; "));
+        let verdict = findings.verdict;
+        let sentences = sentences.join("; ");
         let text = format!("the check did not pass: {verdict} ({sentences})");
         let hints = self.advice.iter().cloned();
         let hints = hints.chain([format!("see the log: {}", log.display())]);
@@ -434,7 +435,8 @@ async fn wait(
     seconds: u64,
     meanwhile: impl Fn(),
 ) -> Result<CommandEnd, Failure> {
-    let (begun, limit) = (world::Monotonic::now(), Duration::from_secs(seconds));
+    let begun = world::Monotonic::now();
+    let limit = Duration::from_secs(seconds);
     loop {
         let left = limit.saturating_sub(begun.elapsed());
         if let Ok(status) = world::timeout(left.min(LOG_CHECK_INTERVAL), child.wait()).await {

@@ -195,6 +195,7 @@ impl<'a> Collector<'a> {
         while let Some((check, _)) = self.open.first().cloned() {
             self.caller.client.restart_deadline();
             let listed = self.listed(candidate).await;
+            // A check is unserved if no runner asks for it, or if no node answers.
             let unserved = match &listed {
                 Ok(listed) => self.advance(listed).await?,
                 Err(_) => Some(check),
@@ -233,7 +234,7 @@ impl<'a> Collector<'a> {
         for (check, request) in std::mem::take(&mut self.open) {
             let job = listed.jobs.iter().find(|it| it.id == request.job_id().0);
             let Some(job) = job.filter(|it| it.state != "void") else {
-                // The refusal says why the job has ended.
+                // The job is gone or void, so ask again. If it cannot restart, the refusal says why.
                 self.request(&request).await?;
                 self.open.push((check, request));
                 continue;
