@@ -1,4 +1,4 @@
-//! Tests landings on nine real processes: the demo, absent parties, required attestations, and the
+//! Tests landings on real processes: the demo, absent parties, required attestations, and the
 //! metrics.
 
 use base64::prelude::{BASE64_STANDARD, Engine};

@@ -94,7 +94,7 @@ async fn play(cluster: &mut DemoCluster, arguments: &DemoArguments) -> Result<()
     let repository = shop::create(cluster)?;
     let strict = if arguments.mission { 0 } else { arguments.strict };
     cluster.create(repository.work(), &shop::OPTIONS)?;
-    cluster.limit_file_size(strict)?;
+    cluster.configure_verifiers(strict)?;
     cluster.start(shop::SERVICES).await?;
     if strict > DISSENTS_MAX {
         // The landing queue would not refuse a change that is only too large. It would ask persons.

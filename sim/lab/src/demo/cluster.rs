@@ -25,6 +25,9 @@ use super::tool::{RunningCommand, Tool};
 
 /// Largest file that a verifier with the stricter rule accepts, in bytes.
 pub(super) const STRICT_BYTES: u64 = 100;
+/// Time for a verifier's evaluators. A ballot usually goes on without a fourth vote that is one second late. With this
+/// time it waits a minute longer, so the demo shows four votes even on a busy machine.
+const EVALUATION_MS: u64 = 80_000;
 /// Timeout for starting the processes, creating the quorum's key, and restarting a node.
 const READY_TIMEOUT: Duration = Duration::from_secs(90);
 /// Pause between two checks.
@@ -97,15 +100,18 @@ impl DemoCluster {
         arguments.map_err(|error| Failure::new(ExitCode::Error, error.to_string()))?.create()
     }
 
-    /// Writes the stricter rule into the configuration files of the last `strict` verifiers.
-    pub(super) fn limit_file_size(&self, strict: u8) -> Result<(), Failure> {
-        for number in (1..=4_u8).rev().take(strict.into()) {
+    /// Gives all verifiers more time, and the last `strict` verifiers the stricter rule.
+    pub(super) fn configure_verifiers(&self, strict: u8) -> Result<(), Failure> {
+        for number in (1..=4_u8).rev() {
             let path = format!("verifiers/v{number}/verifier.toml");
             let file = self.organism.join(&path);
             let mut rules: Value = config::load(&Sources::none().file(&file))?;
-            rules["evaluate"]["git"]["file_bytes_max"] = STRICT_BYTES.into();
+            rules["evaluate"]["deadline_ms"] = EVALUATION_MS.into();
+            if number > 4 - strict {
+                rules["evaluate"]["git"]["file_bytes_max"] = STRICT_BYTES.into();
+                print_detail(&format!("v{number}"), &format!("{path}: file_bytes_max = {STRICT_BYTES}"))?;
+            }
             file::replace_file(&file, config::print(&rules)?.as_bytes(), Access::Private)?;
-            print_detail(&format!("v{number}"), &format!("{path}: file_bytes_max = {STRICT_BYTES}"))?;
         }
         Ok(())
     }

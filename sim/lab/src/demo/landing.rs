@@ -27,7 +27,7 @@ const LANDING_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long to wait for a leaf before checking whether the `land` process has ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// Timeout for the coordinator to show a verifier's findings.
-const FINDINGS_TIMEOUT: Duration = Duration::from_secs(5);
+const FINDINGS_TIMEOUT: Duration = Duration::from_secs(60);
 /// Number of verifiers, and of the approvals that a decision needs.
 const VOTERS: usize = 4;
 const APPROVALS: usize = 3;
@@ -235,7 +235,10 @@ impl Landing {
                 if self.read_event(cluster, at, &event).await? == Some(milestone) {
                     return Ok(());
                 }
-            } else if let Some(running) = self.running.take_if(|_| has_ended) {
+            } else if has_ended
+                && self.journal.position() >= cluster.size().await?
+                && let Some(running) = self.running.take()
+            {
                 // All its leaves are read, so `land` gave up before this milestone.
                 running.end().await?.expect_exit_code(0)?;
                 return Err(missing_in_journal("the next step of the landing"));
@@ -402,9 +405,9 @@ pub(super) async fn findings(
     intent: IntentDigest,
     verifier: &str,
 ) -> Result<ProgressVote, Failure> {
-    let client = cluster.client()?;
     let until = Monotonic::now().plus(FINDINGS_TIMEOUT);
     loop {
+        let client = cluster.client()?;
         let progress = client.nodes.progress(intent, client.left()).await?;
         let mut votes = progress.votes.into_iter();
         let vote = votes.find(|it| it.verifier == verifier && !it.findings.is_empty());

@@ -1,6 +1,8 @@
 //! The demo with `--strict 2` or more: too many verifiers reject the commit, and their findings name the rule.
 
 use redlatch_client::Failure;
+use redlatch_proto::v1::ProgressVote;
+use redlatch_types::IntentDigest;
 use redlatch_types::event::Event;
 
 use super::cluster::DemoCluster;
@@ -11,6 +13,9 @@ use super::timeline::{expect, held, print_detail, print_scene};
 
 /// Exit code of a refusal.
 const EXIT_REFUSED: i32 = 3;
+/// How many commits the demo proposes at most. For a refused landing, the leader asks each verifier only once for its
+/// findings, and can miss the answer on a busy machine.
+const ATTEMPTS_MAX: usize = 3;
 
 /// Shows the refused landing.
 ///
@@ -19,14 +24,22 @@ const EXIT_REFUSED: i32 = 3;
 pub(super) async fn play(cluster: &DemoCluster, repository: &Repository, strict: u8) -> Result<(), Failure> {
     print_scene(&format!("{strict} of 4 verifiers reject a commit, so its landing is refused"))?;
     let head = repository.head()?;
-    let content = "A change that is larger than these verifiers like.\n".repeat(5);
-    let commit = repository.commit("CHANGES", &content)?;
-    let from = cluster.size().await?;
-    let mut landing = Landing::start(cluster, repository, &commit, from).await?;
-    landing.read_until(cluster, Milestone::Frozen).await?;
-    let intent = landing.intent()?;
-    for verifier in (5 - strict)..=4 {
-        let vote = landing::findings(cluster, intent, &format!("v{verifier}")).await?;
+    let mut attempt = 1;
+    let (landing, votes) = loop {
+        let content = "A change that is larger than these verifiers like.\n".repeat(4 + attempt);
+        let commit = repository.commit("CHANGES", &content)?;
+        let mut landing = Landing::start(cluster, repository, &commit, cluster.size().await?).await?;
+        landing.read_until(cluster, Milestone::Frozen).await?;
+        let votes = strict_votes(cluster, landing.intent()?, strict).await;
+        if votes.is_ok() || attempt == ATTEMPTS_MAX {
+            break (landing, votes?);
+        }
+        landing.end().await?;
+        print_detail("again", "the leader lacks the findings of a verifier")?;
+        repository.step_back()?;
+        attempt += 1;
+    };
+    for vote in votes {
         print_detail("vote", &format!("{} {} {}", vote.verifier, vote.verdict, vote.failure_domain))?;
         landing::print_findings(&vote)?;
         landing::expect_too_large(&vote)?;
@@ -43,4 +56,13 @@ pub(super) async fn play(cluster: &DemoCluster, repository: &Repository, strict:
         expect(!decided, format!("no decision on {name}"), "a decision")?;
     }
     held("no node's journal has a decision or a commit marker")
+}
+
+/// The votes of the last `strict` verifiers, with their findings.
+async fn strict_votes(cluster: &DemoCluster, intent: IntentDigest, strict: u8) -> Result<Vec<ProgressVote>, Failure> {
+    let mut votes = Vec::new();
+    for verifier in (5 - strict)..=4 {
+        votes.push(landing::findings(cluster, intent, &format!("v{verifier}")).await?);
+    }
+    Ok(votes)
 }
