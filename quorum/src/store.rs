@@ -35,7 +35,7 @@ use crate::vault::{StretchCost, Vault, VaultError, VaultV1};
 const SIGNER: Table = Table("signer");
 const FINDINGS: Table = Table("findings");
 const REJECTIONS: Table = Table("rejections");
-const FELLOWS: Table = Table("fellows");
+const PEERS: Table = Table("fellows");
 const JOURNAL: Table = Table("journal");
 const VAULT: Table = Table("vault");
 const WITNESS: Table = Table("witness");
@@ -50,7 +50,7 @@ const SUBJECTS: &[u8] = b"subjects";
 const SEALED: &[u8] = b"sealed";
 const LAST: &[u8] = b"last";
 /// Exists once the journal has counted a boot of this verifier.
-const COUNTS: &[u8] = b"counts boots";
+const COUNTS_BOOTS: &[u8] = b"counts boots";
 /// Most shares that are read. Each ceremony that fails at its end leaves one share behind.
 const SHARES_MAX: usize = 1024;
 
@@ -123,7 +123,9 @@ impl NewFindings {
     fn write_to(&self, view: &mut dyn Writer) -> Result<(), StoreError> {
         let findings = &self.findings;
         view.put(FINDINGS, &findings.digest().0, &findings.to_canonical())?;
-        if let Some(key) = retry_key(&self.frozen).filter(|_| self.rejects_on_merits) {
+        if let Some(key) = retry_key(&self.frozen)
+            && self.rejects_on_merits
+        {
             view.put(REJECTIONS, &key.0, &findings.digest().0)?;
         }
         ballot_history::remember(view, &self.frozen, findings.verdict())
@@ -218,7 +220,7 @@ pub(crate) fn stored<S: Store>(
         share_epoch: shares.iter().map(InactiveShare::epoch).max().unwrap_or(KeyEpoch(0)),
         // Peers are asked after the start. The verifier does not vote before they have answered.
         remembered_generation: None,
-        was_rolled_back: store.get(FELLOWS, ROLLED_BACK)?.is_some(),
+        was_rolled_back: store.get(PEERS, ROLLED_BACK)?.is_some(),
     })
 }
 
@@ -270,7 +272,7 @@ pub(crate) fn is_opened(view: &dyn Reader, intent: &IntentDigest) -> Result<bool
 /// the name, with another key, its boot numbers start again. The caller has checked that the key is in the roster.
 pub(crate) fn remember_boot<S: Store>(store: &S, claim: &Signed<BootClaimV1>) -> Result<Envelope, StorageError> {
     let key = claim.record().verifier_id.as_str().as_bytes();
-    let latest: Option<Envelope> = store.read(|view| row(view, FELLOWS, key, "peer's boot"))?;
+    let latest: Option<Envelope> = store.read(|view| row(view, PEERS, key, "peer's boot"))?;
     if let Some(latest) = latest {
         let before = latest.open::<BootClaimV1>().map_err(|_| StorageError::Unreadable("peer's boot"))?;
         let same_verifier = before.key() == claim.key();
@@ -278,13 +280,13 @@ pub(crate) fn remember_boot<S: Store>(store: &S, claim: &Signed<BootClaimV1>) ->
             return Ok(latest);
         }
     }
-    store.put(FELLOWS, key, &claim.envelope().to_canonical())?;
+    store.put(PEERS, key, &claim.envelope().to_canonical())?;
     Ok(claim.envelope().clone())
 }
 
 /// Stores the proof that this store was rolled back. No process starts from the store again.
 pub(crate) fn save_rollback<S: Store>(store: &S, claim: &Envelope) -> Result<(), StoreError> {
-    store.put(FELLOWS, ROLLED_BACK, &claim.to_canonical())
+    store.put(PEERS, ROLLED_BACK, &claim.to_canonical())
 }
 
 /// The position in the journal, and what is in force there.
@@ -328,7 +330,7 @@ pub(crate) fn save_followed<S: Store>(store: &S, followed: &FollowedV1) -> Resul
 
 /// Whether the journal has ever counted a boot of this verifier. Then it counts every boot.
 pub(crate) fn counts_boots<S: Store>(store: &S) -> Result<bool, StoreError> {
-    Ok(store.get(JOURNAL, COUNTS)?.is_some())
+    Ok(store.get(JOURNAL, COUNTS_BOOTS)?.is_some())
 }
 
 /// Stores that the journal counts boots.
@@ -336,7 +338,7 @@ pub(crate) fn save_boot_counting<S: Store>(store: &S) -> Result<(), StoreError> 
     if counts_boots(store)? {
         return Ok(());
     }
-    store.put(JOURNAL, COUNTS, &[])
+    store.put(JOURNAL, COUNTS_BOOTS, &[])
 }
 
 #[cfg(test)]

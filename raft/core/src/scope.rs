@@ -49,7 +49,7 @@ pub enum Act<'a> {
 impl Authority {
     /// The places and parties of an act, by the rules of a feature level.
     pub fn reach<'a>(&self, act: Act<'a>, level: u64) -> Reach<'a> {
-        let is_whole = level >= SCOPE_LEVEL;
+        let has_scope_level = level >= SCOPE_LEVEL;
         let only = |party: &SubjectId| Reach { parties: vec![party.clone()], ..Reach::default() };
         let mut reach = match act {
             Act::Intent(live) => self.reach_of_intent(live, level),
@@ -80,13 +80,13 @@ impl Authority {
             }
             Act::Statement(runner) => only(runner),
             Act::Consent(person, intent) => {
-                let is_exempt = !is_whole
+                let is_exempt = !has_scope_level
                     || intent.is_some_and(|it| needs_stopped_persons(self, it))
                     || Bug::StoppedPersonDecides.planted();
                 if is_exempt { Reach::default() } else { only(person) }
             }
         };
-        if let Some(governance) = self.governance.as_ref().filter(|_| is_whole) {
+        if let Some(governance) = self.governance.as_ref().filter(|_| has_scope_level) {
             // A stop of a person covers that person's own clients. Their agents are subjects of their own.
             let clients = reach.parties.iter().filter_map(|it| governance.subjects.get(it));
             let own = clients.filter(|it| matches!(it.actor_kind, ActorKind::Human | ActorKind::Operator));
@@ -140,7 +140,7 @@ impl Authority {
 pub(crate) fn acts_of<'a>(state: &'a Authority, command: &'a Command) -> Vec<Act<'a>> {
     let mut acts = Vec::from_iter(main_act(state, command));
     if let Command::AuthorizePolicy(it) = command {
-        let runners = it.receipts.iter().filter_map(|it| signer(state, it.key()));
+        let runners = it.receipts.iter().filter_map(|receipt| signer(state, receipt.key()));
         acts.extend(runners.map(Act::Statement));
     }
     acts

@@ -42,6 +42,7 @@ pub const SNAPSHOT_BYTES_MAX: u64 = 4 << 30;
 const WHAT: &str = "snapshot";
 const HEADER_KEY: &[u8] = b"header";
 const PART_PREFIX: &[u8] = b"part/";
+/// The first key after all parts: `0` follows `/` in ASCII.
 const PARTS_END: &[u8] = b"part0";
 
 /// The content of a snapshot.

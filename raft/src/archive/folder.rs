@@ -40,7 +40,9 @@ impl Offload {
     pub(crate) fn report(&self, problem: Option<String>) {
         self.problem.send_if_modified(|known| {
             let is_new = *known != problem;
-            if let Some(problem) = problem.as_ref().filter(|_| is_new) {
+            if let Some(problem) = problem.as_ref()
+                && is_new
+            {
                 tracing::warn!(problem, "the archive folder cannot be used");
             }
             *known = problem;

@@ -128,7 +128,7 @@ impl<E: Engine> Archive<E> {
         Ok(moved.map(|(leaf, _)| leaf).collect())
     }
 
-    /// The leaves of a full bundle in the folder. They are those of this journal.
+    /// The leaves of a full bundle in the folder. They are checked against the bundle's root in the store.
     fn bundle(&self, index: u64) -> Result<Vec<Vec<u8>>, StorageFault> {
         let leaves = self.read_folder(index, Content::Leaves, TileFolder::leaves)?;
         self.subtree(index, leaves.iter().map(|leaf| merkle::leaf_hash(leaf)))?;
@@ -136,7 +136,7 @@ impl<E: Engine> Archive<E> {
     }
 
     /// The nodes of a full bundle, made from its hashes in the folder. Their indices count from the
-    /// bundle's first leaf. They are those of this journal.
+    /// bundle's first leaf. They are checked against the bundle's root in the store.
     fn bundle_nodes(&self, index: u64) -> Result<Vec<(NodeIndex, Digest)>, StorageFault> {
         let hashes = self.read_folder(index, Content::Hashes(0), TileFolder::hashes)?;
         self.subtree(index, hashes)
@@ -256,6 +256,7 @@ impl<E: Engine> Archive<E> {
         Ok(value.and_then(|value| value.try_into().ok()).map(Digest))
     }
 
+    /// Like `node_hash`, for callbacks that cannot return an error. Stores the first error in `fault`.
     fn node(&self, node: NodeIndex, fault: &mut Option<StorageFault>) -> Option<Digest> {
         self.node_hash(node).unwrap_or_else(|error| {
             fault.get_or_insert(error);
@@ -275,6 +276,7 @@ fn root_at(size: u64, fetch: &mut dyn FnMut(NodeIndex) -> Option<Digest>) -> Opt
     // From the smallest subtree, on the right, to the largest.
     while rest > 0 {
         let level = rest.trailing_zeros();
+        // Clear the lowest set bit: `rest` is now the first leaf of this subtree.
         rest &= rest - 1;
         let node = NodeIndex { level: u8::try_from(level).ok()?, index: rest >> level };
         let peak = fetch(node)?;

@@ -26,6 +26,7 @@ use redlatch_types::{Canonical, RosterEpoch};
 use crate::engine::{Engine, Family, StorageFault, WriteBatch, framed, unframed};
 use crate::heads::cosign::{HeadKeys, RosterStep};
 
+// Each `_END` is the first key after its prefix: `0` follows `/` in ASCII.
 const PENDING_PREFIX: &[u8] = b"chain/pending/";
 const PENDING_END: &[u8] = b"chain/pending0";
 const LINK_PREFIX: &[u8] = b"chain/link/";
@@ -169,6 +170,7 @@ pub(crate) fn links<E: Engine>(engine: &E) -> Result<Vec<Receipt>, StorageFault>
 pub(crate) fn links_from<E: Engine>(engine: &E, first: RosterEpoch) -> Result<Vec<Receipt>, StorageFault> {
     let rows = engine.scan(Family::Meta, LINK_PREFIX, LINK_END, LINKS_MAX)?;
     let mut links = Vec::with_capacity(rows.len());
+    // The genesis has roster 1, so the first link leads to roster 2.
     let mut next = RosterEpoch(2);
     for (key, value) in &rows {
         let what = "roster link";

@@ -59,7 +59,7 @@ impl Seats {
     #[must_use]
     pub fn permits(&self, now: &Membership, next: &Membership) -> bool {
         let allowed_nodes = self.all().union(&nodes(now)).copied().collect();
-        let voters = match (now.get_joint_config().as_slice(), next.get_joint_config().as_slice()) {
+        let are_voters_allowed = match (now.get_joint_config().as_slice(), next.get_joint_config().as_slice()) {
             // The first entry of a log.
             ([], [first]) => *first == self.voters,
             ([current], [next]) => current == next,
@@ -68,7 +68,7 @@ impl Seats {
             ([_, after], [next]) => after == next,
             _ => false,
         };
-        voters && nodes(next).is_subset(&allowed_nodes)
+        are_voters_allowed && nodes(next).is_subset(&allowed_nodes)
     }
 
     /// Whether the step changes one node towards the roster.
@@ -157,6 +157,7 @@ impl Step {
             Step::Close => voter_sets = vec![voters],
             Step::Drop(node) => _ = learners.remove(&node.0),
             Step::AddLearner(node) => _ = learners.insert(node.0),
+            // The symmetric difference adds a promoted node, and removes a retired one.
             Step::Promote(node) | Step::Retire(node) => voter_sets.push(&voters ^ &BTreeSet::from([node.0])),
         }
         Membership::new_with_defaults(voter_sets, learners)
@@ -227,9 +228,9 @@ impl MembershipView<'_> {
             return Step::Promote(NodeId(*node));
         }
         let leaving = voters.difference(&self.seats.voters).next();
-        let is_replaced = first_joining.is_some() && voters.len() <= self.seats.voters.len();
+        let awaits_replacement = first_joining.is_some() && voters.len() <= self.seats.voters.len();
         match (leaving, first_joining) {
-            (Some(node), _) if !is_replaced => Step::Retire(NodeId(*node)),
+            (Some(node), _) if !awaits_replacement => Step::Retire(NodeId(*node)),
             (_, Some(node)) => Step::Await(NodeId(*node)),
             _ => Step::Followed,
         }

@@ -38,7 +38,7 @@ const UNANSWERED_MAX: usize = 8;
 /// How long a commit position waits for an entry that carries it.
 const COMMIT_NOTICE_DELAY: Duration = Duration::from_millis(1);
 
-/// Slowest allowed rate of a transfer. Four followers that share 5 Mbit/s get half as much again.
+/// Slowest allowed rate of a transfer. Each of four followers that share 5 Mbit/s gets about 1.5 times this rate.
 const BYTES_PER_SECOND_MIN: u64 = 100_000;
 
 /// Heartbeats that an append may take in addition to the time for its bytes.
@@ -109,8 +109,8 @@ impl<E: Engine> AppendPath<E> {
                 pipeline.path.idle = Mutex::new(Some(pipeline.stream));
                 return Ok(None);
             };
-            let goes_on = result == Ok(last);
-            Ok(Some((result, goes_on.then_some(pipeline))))
+            let is_full_success = result == Ok(last);
+            Ok(Some((result, is_full_success.then_some(pipeline))))
         }))
     }
 
@@ -171,6 +171,7 @@ impl<E: Engine, S: Stream<Item = Append> + Unpin> Pipeline<'_, E, S> {
                         self.notice = Some(append);
                         continue;
                     }
+                    // Entries replace the waiting notice. After the last append, the notice itself is sent.
                     append => append.or(self.notice.take()),
                 },
                 _ = notice_due, if self.notice.is_some() => self.notice.take(),

@@ -74,11 +74,11 @@ pub(crate) async fn run<E: Engine>(shared: Arc<Shared<E>>, settings: ArchiveSett
         history: shared.cosigner.origin().history,
     });
     let mut snapshots = shared.machine.watch_snapshot_size();
-    let mut next_check = 0;
+    let mut next_bundle_to_check = 0;
     loop {
         let snapshot_size = *snapshots.borrow_and_update();
         let due = snapshot_size.saturating_sub(settings.keep_leaves);
-        let passed = pass(&shared, &copier, (snapshot_size, due), &mut next_check).await;
+        let passed = pass(&shared, &copier, (snapshot_size, due), &mut next_bundle_to_check).await;
         let pause = match passed {
             Ok(()) => CHECK_INTERVAL,
             Err(_) => RETRY_PAUSE,
@@ -98,13 +98,13 @@ async fn pass<E: Engine>(
     shared: &Shared<E>,
     copier: &Arc<Copier<E>>,
     (snapshot_size, due): (u64, u64),
-    next_check: &mut u64,
+    next_bundle_to_check: &mut u64,
 ) -> Result<(), OffloadError> {
     let applied = shared.machine.applied_position().size;
     let owner = shared.name.to_string();
     let covered = step(copier, move |copier| copier.claim(&owner, applied)).await?;
-    let first = *next_check;
-    *next_check = step(copier, move |copier| copier.check_some(first)).await?;
+    let first = *next_bundle_to_check;
+    *next_bundle_to_check = step(copier, move |copier| copier.check_some(first)).await?;
     let Some(mut covered) = covered else {
         return Ok(());
     };
@@ -206,9 +206,10 @@ impl<E: Engine> Copier<E> {
         let other_journal = || OffloadError::OtherJournal { path: path() };
         let head = Checkpoint::parse(checkpoint.text()).map_err(|_| other_journal())?;
         if head.size > applied {
-            // A restored node has every leaf that its history keeps. So the folder has lost leaves.
-            let has_lost_leaves = head.origin.history < self.history;
-            return if has_lost_leaves { Err(other_journal()) } else { Ok(None) };
+            // A restored node has every leaf that its history keeps. So the folder's further leaves are
+            // from the lost part of an earlier history.
+            let is_earlier_history = head.origin.history < self.history;
+            return if is_earlier_history { Err(other_journal()) } else { Ok(None) };
         }
         match self.archive.root_at(head.size)? {
             Some(root) if root != head.root => Err(other_journal()),

@@ -31,9 +31,11 @@ pub(crate) fn amended(state: &mut Authority, next: &ConstitutionV1) {
 }
 
 /// Keeps the receipts of a landing that took effect. Those of the other blocks hold for its commit too.
+/// The result only serves `?`: `None` is no failure.
 pub(crate) fn landed(state: &mut Authority, intent: &IntentDigest) -> Option<()> {
     let intent = &state.intents.get(intent)?.intent;
-    let (land, governance) = intent.payload.land().zip(state.governance.as_ref())?;
+    let land = intent.payload.land()?;
+    let governance = state.governance.as_ref()?;
     for block in governance.constitution.blocks.iter().filter(|it| it.branch == land.resource) {
         let key = (block.branch.repository.clone(), block.name.clone());
         let head = land.new.clone();

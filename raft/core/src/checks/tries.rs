@@ -14,6 +14,7 @@ const LISTED_MAX: usize = 8;
 
 /// Counts a result of a check that has this many tries, and adds to the result what the earlier tries mean for it.
 /// An outage is no try: its receipt names no tree.
+/// The result only serves `?`: `None` is no failure.
 pub(super) fn count(state: &mut Authority, receipt: &GateReceiptV1, tries: u8, result: &mut CheckResult) -> Option<()> {
     let checked = receipt.check_optional.as_ref()?;
     let key = Digest::of_parts(&[&checked.definition_digest.0, &receipt.evidence_refs.first()?.0]);
@@ -32,7 +33,7 @@ pub(super) fn count(state: &mut Authority, receipt: &GateReceiptV1, tries: u8, r
         tried.failed_logs.truncate(LISTED_MAX);
         result.has_try_left = tried.failures < tries.into();
     }
-    keep(state, tried);
+    put_back(state, tried);
     Some(())
 }
 
@@ -50,16 +51,18 @@ fn repeat_warning(state: &mut Authority, key: Digest, log: Digest, result: &mut 
         None if !sentences.is_empty() => tried.warned = Some((digest, log)),
         Some(_) | None => {}
     }
-    keep(state, tried);
+    put_back(state, tried);
 }
 
+/// Removes the record of a tree from the state, or starts an empty one.
 fn take(state: &mut Authority, key: Digest) -> TriedTree {
     let known = state.tried_trees.iter().position(|it| it.key == key).map(|it| state.tried_trees.remove(it));
     let known = known.filter(|_| !Bug::TriesAreForgotten.planted());
     known.unwrap_or(TriedTree { key, failures: 0, failed_logs: Vec::new(), warned: None })
 }
 
-fn keep(state: &mut Authority, tried: TriedTree) {
+/// Stores the record as the newest, unless it is empty. Drops the oldest one beyond the limit.
+fn put_back(state: &mut Authority, tried: TriedTree) {
     if tried.failures > 0 || tried.warned.is_some() {
         state.tried_trees.push(tried);
     }

@@ -14,39 +14,39 @@ use crate::{declined, evidence_rules};
 /// Refuses an intent if the governance has changed since the freeze, a party is no longer enrolled,
 /// or its grant has ended. Also refuses every intent while the stop path is not
 /// proven.
-pub(super) fn check_still_authorised(state: &Authority, intent: &Intent) -> Result<(), Refusal> {
+pub(super) fn check_still_authorised(state: &Authority, live: &Intent) -> Result<(), Refusal> {
     let governance = governance(state)?;
     let now = state.clock.state_time;
-    let i = &intent.intent;
-    if now >= i.expires_at {
+    let intent = &live.intent;
+    if now >= intent.expires_at {
         return Err(Refusal::Expired);
     }
     let rules = RulesDigests::of(governance);
-    let unchanged = i.active_mode == governance.epoch.active_mode
-        && i.autonomy_activation_receipt_id == governance.epoch.activation_receipt_id
-        && i.constitution_epoch == governance.constitution.constitution_epoch
-        && i.constitution_digest == rules.constitution
-        && i.constitution_digest == governance.epoch.constitution_digest
+    let unchanged = intent.active_mode == governance.epoch.active_mode
+        && intent.autonomy_activation_receipt_id == governance.epoch.activation_receipt_id
+        && intent.constitution_epoch == governance.constitution.constitution_epoch
+        && intent.constitution_digest == rules.constitution
+        && intent.constitution_digest == governance.epoch.constitution_digest
         && governance.epoch.effective_at <= now
-        && i.safety_kernel_digest == rules.kernel
-        && i.quorum_policy_digest == rules.quorum_policy
-        && i.independence_spec_digest == rules.independence_spec
-        && i.action_policy_registry_digest == crate::registry::registry_digest()
-        && i.expected_store_epoch == governance.organism_epoch;
+        && intent.safety_kernel_digest == rules.kernel
+        && intent.quorum_policy_digest == rules.quorum_policy
+        && intent.independence_spec_digest == rules.independence_spec
+        && intent.action_policy_registry_digest == crate::registry::registry_digest()
+        && intent.expected_store_epoch == governance.organism_epoch;
     require(unchanged, Refusal::EpochFenced, Bug::GovernanceUnchecked)?;
     let constitution_ended = governance.constitution.expires_at_optional.is_some_and(|end| now >= end);
-    let ended = constitution_ended && !allowed_after_expiry(i);
+    let ended = constitution_ended && !allowed_after_expiry(intent);
     require(!ended, Refusal::Expired, Bug::EndedConstitutionServes)?;
-    let parties = [Some(&i.caller_subject_id), i.executor_subject_id_optional.as_ref()];
+    let parties = [Some(&intent.caller_subject_id), intent.executor_subject_id_optional.as_ref()];
     if parties.into_iter().flatten().any(|subject| governance.enrolled(subject).is_none()) {
         return Err(Refusal::Unauthorized);
     }
-    check_grant(state, i)?;
+    check_grant(state, intent)?;
     // An intent from before the feature level of missions can be about money.
-    check_money(governance, &i.payload)?;
-    check_intent_step(state, i)?;
-    declined::check_intent(state, i)?;
-    evidence_rules::check_intent(state, i)?;
+    check_money(governance, &intent.payload)?;
+    check_intent_step(state, intent)?;
+    declined::check_intent(state, intent)?;
+    evidence_rules::check_intent(state, intent)?;
     check_stop_path(state)
 }
 

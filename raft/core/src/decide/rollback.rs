@@ -29,7 +29,7 @@ pub(super) fn ordered(state: &Authority, stop: &SafetyMarkerV1) -> Vec<RollbackO
             };
             let live = state.intents.get(&marker.intent_digest)?;
             let undone = stop.mandate.rolls_back(&live.intent);
-            undone.then(|| RollbackOrderV1::of(stop, marker, &live.intent))?
+            if undone { RollbackOrderV1::of(stop, marker, &live.intent) } else { None }
         })
         .collect();
     orders.sort_by_key(RollbackOrderV1::undo_order);

@@ -184,10 +184,10 @@ pub(super) fn raise_feature_level(state: &Authority, supports: &[Signed<FeatureS
         let record = support.record();
         let node = governance.roster.node(record.node_id).ok_or(Refusal::Unauthorized)?;
         check_signer(governance, support, &node.record_key)?;
-        let same = record.feature_level == level
+        let is_current_and_new = record.feature_level == level
             && record.roster_epoch == governance.roster.roster_epoch
             && nodes.insert(record.node_id);
-        if !same {
+        if !is_current_and_new {
             return Err(Refusal::StaleRoster);
         }
     }

@@ -45,8 +45,8 @@ pub(super) fn store_intent(state: &Authority, attempt: &SafetyActionIntentV1) ->
     let reused = previous
         .is_some_and(|p| p.nonce == attempt.nonce || p.attempt_idempotency_key == attempt.attempt_idempotency_key);
     let derived = SafetyActionIntentV1::derive(&latch.receipt, governance.roster.actuator.pin_digest(), rebase);
-    let same = !reused && derived == *attempt;
-    require(same, Refusal::MandateMismatch, Bug::MandateUnchecked)?;
+    let matches_mandate = !reused && derived == *attempt;
+    require(matches_mandate, Refusal::MandateMismatch, Bug::MandateUnchecked)?;
     Ok((vec![Event::SafetyIntentStored(Box::new(derived))], Accepted::SafetyStored(digest)))
 }
 
@@ -55,6 +55,7 @@ fn pending_latch(state: &Authority, number: LatchNumber) -> Result<&Latch, Refus
     match state.latches.get(&number) {
         Some(latch) if latch.state == LatchState::Pending || Bug::LatchHasTwoStops.planted() => Ok(latch),
         Some(_) => Err(Refusal::StaleLatchClaim),
+        // The latch was issued, and has ended since.
         None if number.0 >= 1 && number <= state.issued.latch => Err(Refusal::StaleLatchClaim),
         None => Err(Refusal::WrongState),
     }

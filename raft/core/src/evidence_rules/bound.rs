@@ -12,11 +12,13 @@ const ODDS: u128 = 19;
 
 /// Whether so few errors have a probability below 5% at the rate `ppm`. Every rounding is towards `false`.
 fn is_below(errors: u64, trials: u64, ppm: u64) -> bool {
+    // The binomial distribution: `k` errors in `n` trials, with the rates `p` and `q = 1 - p` in ppm.
     let [k, n, p] = [errors, trials.min(CASES_MAX), ppm].map(u128::from);
     let q = u128::from(MILLION.saturating_sub(ppm));
     if q == 0 || n * p <= k * (p + q) {
         return false;
     }
+    // The total weight of `k` errors or fewer.
     let mut at_most = UNIT;
     let mut weight = UNIT;
     for i in (1..=k).rev() {
@@ -27,6 +29,7 @@ fn is_below(errors: u64, trials: u64, ppm: u64) -> bool {
         weight = (weight * i * q).div_ceil((n - i + 1) * p);
         at_most += weight;
     }
+    // The total weight of more than `k` errors.
     let mut more = 0;
     let mut weight = UNIT;
     for i in k..n {

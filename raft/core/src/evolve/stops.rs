@@ -94,7 +94,7 @@ pub(super) fn grounds_reset(state: &mut Authority, grounds: &[GroundNumber]) {
     let subjects = state.governance.iter().filter(|it| it.feature_level >= SCOPE_LEVEL);
     for subject in subjects.flat_map(|it| it.subjects.keys()) {
         let scope = RedScope::Subject(subject.clone());
-        if grounds.iter().filter_map(|it| state.grounds.get(it)).any(|it| it.scopes.contains(&scope)) {
+        if grounds.iter().filter_map(|id| state.grounds.get(id)).any(|ground| ground.scopes.contains(&scope)) {
             state.trusted_since.insert(subject.clone(), state.clock.state_time);
         }
     }

@@ -14,7 +14,7 @@ use super::evolve::readied;
 use crate::authority::{Authority, Governance};
 use crate::planted::Bug;
 
-/// The first mission that holds the unused word of a stopped party, and that party.
+/// The first mission that holds an unused statement of a stopped party, and that party.
 pub(super) fn due(state: &Authority) -> Option<(MissionNumber, &Mission, &SubjectId)> {
     if state.grounds.is_empty()
         || state.feature_level() < SCOPE_LEVEL
@@ -37,7 +37,8 @@ pub(super) fn due(state: &Authority) -> Option<(MissionNumber, &Mission, &Subjec
     })
 }
 
-/// Keeps the provers of a mission up to date, and voids their word. The event has made its other changes.
+/// Keeps the provers of a mission up to date, and voids a stopped party's statements. Runs after the event is applied.
+/// The result only serves `?`: `None` is no failure.
 pub(super) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
     let governance = state.governance.as_ref().filter(|it| it.feature_level >= SCOPE_LEVEL)?;
     let missions = state.missions.as_mut()?;

@@ -297,6 +297,7 @@ fn end_branch(mission: &mut Mission, number: u64, proof: Option<Digest>) -> Opti
 fn proof_voided(mission: &mut Mission, intent: &IntentDigest) {
     let undone = mission.proofs.iter().position(|it| *it == Some(intent.0));
     let steps = mission.proofs.iter_mut().zip(&mission.scope.steps);
+    // If no step has this landing as its proof, all steps are skipped.
     for (proof, step) in steps.skip(undone.unwrap_or(usize::MAX)) {
         if step.method != ProofMethod::Landing || *proof == Some(intent.0) {
             *proof = None;

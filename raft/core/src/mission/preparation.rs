@@ -16,7 +16,10 @@ use crate::scope::Act;
 
 /// The mission that would open now, if it has required workers.
 fn current(state: &Authority) -> Option<(MissionNumber, &Preparation)> {
-    let (number, mission) = state.mission_in_slot().is_none().then(|| next_in_queue(state))??;
+    if state.mission_in_slot().is_some() {
+        return None;
+    }
+    let (number, mission) = next_in_queue(state)?;
     Some((number, mission.work.preparation.as_ref()?))
 }
 
@@ -36,7 +39,8 @@ pub(super) fn next_act(state: &Authority, number: MissionNumber) -> Option<NextA
     Some(if failures == 0 { NextAct::Prepare } else { NextAct::Unready })
 }
 
-/// Updates the preparation. The event has made its other changes.
+/// Updates the preparation. Runs after the event is applied.
+/// The result only serves `?`: `None` is no failure.
 pub(super) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
     let missions = state.missions.as_mut()?;
     let mission = missions.live.get_mut(&event.mission)?;

@@ -27,6 +27,7 @@ pub(crate) fn check_assertion(
     match judged.ok_or(Refusal::BadAssertion)? {
         Ok(_) => Ok(()),
         Err(AssertionRefused::CounterNotGreater) if state.records_approvals() => {
+            // Always refuses, unless the bug is planted.
             require(false, Refusal::CounterNotGreater, Bug::CounterIgnored)
         }
         Err(_) => Err(Refusal::BadAssertion),

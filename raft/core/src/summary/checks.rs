@@ -22,7 +22,7 @@ pub(super) fn check(it: &CheckV1) -> Vec<Term> {
     if it.reads_sources() {
         shown.push(term("  protection", format!("{protection}: {}", protection.meaning())));
     }
-    shown.extend(tries.map(|it| term("  tries", format!("{it} for each tree; persons decide a later pass"))));
+    shown.extend(tries.map(|tries| term("  tries", format!("{tries} for each tree; persons decide a later pass"))));
     shown
 }
 

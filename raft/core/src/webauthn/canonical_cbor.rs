@@ -7,8 +7,14 @@
 /// Levels of nesting (CTAP 2.1 §8, *Message Encoding*).
 const DEPTH_MAX: u8 = 4;
 
+// Major types of CBOR.
+const UNSIGNED: u8 = 0;
+const NEGATIVE: u8 = 1;
+const BYTES: u8 = 2;
 const TEXT: u8 = 3;
+const ARRAY: u8 = 4;
 const MAP: u8 = 5;
+const SIMPLE_OR_FLOAT: u8 = 7;
 
 /// `true` if all of `bytes` is one canonical map whose keys are text.
 pub(super) fn is_map_by_name(bytes: &[u8]) -> bool {
@@ -40,18 +46,18 @@ fn pair(bytes: &[u8], depth: u8) -> Option<(&[u8], &[u8])> {
 /// one byte, so a long array ends.
 fn item(bytes: &[u8], depth: u8) -> Option<&[u8]> {
     let (major, argument, rest) = head(bytes)?;
-    if matches!(major, 4 | 5) && depth >= DEPTH_MAX {
+    if matches!(major, ARRAY | MAP) && depth >= DEPTH_MAX {
         return None;
     }
     match major {
-        0 | 1 | 7 => Some(rest),
-        2 => rest.get(usize::try_from(argument).ok()?..),
+        UNSIGNED | NEGATIVE | SIMPLE_OR_FLOAT => Some(rest),
+        BYTES => rest.get(usize::try_from(argument).ok()?..),
         TEXT => {
             let (text, rest) = rest.split_at_checked(usize::try_from(argument).ok()?)?;
             std::str::from_utf8(text).ok()?;
             Some(rest)
         }
-        4 => (0..argument).try_fold(rest, |rest, _| item(rest, depth + 1)),
+        ARRAY => (0..argument).try_fold(rest, |rest, _| item(rest, depth + 1)),
         MAP => {
             let empty: &[u8] = &[];
             let (_, rest) = (0..argument)
@@ -80,7 +86,7 @@ fn head(bytes: &[u8]) -> Option<(u8, u64, &[u8])> {
     };
     let canonical = match (major, info) {
         // false, true, null, undefined, and floats of any width.
-        (7, _) => matches!(info, 20..=23 | 25..=27),
+        (SIMPLE_OR_FLOAT, _) => matches!(info, 20..=23 | 25..=27),
         (_, 24) => argument > 23,
         (_, 25) => argument > 0xff,
         (_, 26) => argument > 0xffff,

@@ -120,9 +120,9 @@ impl CredentialKey {
     /// # Errors
     /// [`BadCredentialKey`] unless the modulus is odd and has 2048 to 4096 bits in whole bytes.
     pub fn rs256(modulus: &[u8]) -> Result<CredentialKey, BadCredentialKey> {
-        let is_full = modulus.first().is_some_and(|it| it & 0x80 != 0);
+        let has_top_bit = modulus.first().is_some_and(|it| it & 0x80 != 0);
         let is_odd = modulus.last().is_some_and(|it| it & 1 != 0);
-        (is_full && is_odd && RSA_MODULUS_LEN.contains(&modulus.len()))
+        (has_top_bit && is_odd && RSA_MODULUS_LEN.contains(&modulus.len()))
             .then(|| CredentialKey(Kind::Rs256(modulus.to_vec())))
             .ok_or(BadCredentialKey)
     }

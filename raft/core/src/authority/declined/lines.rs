@@ -14,12 +14,15 @@ const OTHER_PATH_PERCENT: usize = 80;
 /// Fewer lines than this repeat a file under another path only if they are the whole change of that path.
 const OTHER_PATH_LINES_MIN: usize = 3;
 
+const ADDED_WEIGHT: usize = 2;
+const REMOVED_WEIGHT: usize = 1;
+
 /// A fingerprint, and its weight.
 type Line = (u32, usize);
 
 fn lines_of(file: &FileLinesV1) -> BTreeSet<Line> {
-    let added = file.added.iter().map(|it| (*it, 2));
-    added.chain(file.removed.iter().map(|it| (*it, 1))).collect()
+    let added = file.added.iter().map(|it| (*it, ADDED_WEIGHT));
+    added.chain(file.removed.iter().map(|it| (*it, REMOVED_WEIGHT))).collect()
 }
 
 /// The changed lines of a landing.

@@ -129,8 +129,8 @@ fn check_common(
     one_step_per_entry(state, &digest)?;
     check_still_authorised(state, live)?;
     // The intent froze this variant, and the mode in force allows it.
-    let frozen = live.intent.required_authority_variant == variant;
-    let allowed = (frozen || Bug::VariantUnchecked.planted())
+    let is_frozen_variant = live.intent.required_authority_variant == variant;
+    let allowed = (is_frozen_variant || Bug::VariantUnchecked.planted())
         && mode_allows(governance.epoch.active_mode, live.intent.action, variant);
     if !allowed {
         return Err(Refusal::WrongVariant);

@@ -17,8 +17,8 @@ use crate::planted::Bug;
 /// they need no claim.
 pub(super) fn claim(live: &LiveMission<'_>, claim: &ClaimV1) -> Result<MissionChange, Refusal> {
     let (_, contract) = live.current()?;
-    let is_claimed = contract.method != ProofMethod::Landing;
-    ensure(is_claimed, Refusal::WrongState)?;
+    let needs_claim = contract.method != ProofMethod::Landing;
+    ensure(needs_claim, Refusal::WrongState)?;
     live.check_places(&claim.used)?;
     Ok(MissionChange::Claimed(claim.value, claim.used.clone()))
 }
@@ -93,8 +93,8 @@ fn check_readback(
     ensure(is_for_this_contract, Refusal::StaleScope)?;
     let is_current = (readback.mission, readback.head) == (live.number, live.mission.head);
     ensure(is_current, Refusal::StaleHead)?;
-    let stayed = readback.resolved_place == contract.place;
-    ensure(stayed, Refusal::Unauthorized)?;
+    let is_same_place = readback.resolved_place == contract.place;
+    ensure(is_same_place, Refusal::Unauthorized)?;
     let is_as_claimed = readback.content_digest == *claimed;
     require(is_as_claimed, Refusal::CandidateMismatch, Bug::ClaimContradicted)?;
     let is_expected = readback.result == contract.expected;
