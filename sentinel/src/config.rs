@@ -164,6 +164,7 @@ impl SentinelFiles {
 /// # Errors
 /// [`StartFailure`] if a rule, a signal or the file of Cedar policies cannot be used.
 pub fn policy_text(config: &SentinelConfig) -> Result<String, StartFailure> {
+    // Only validate here: the text is made from the configuration itself.
     rules(&config.rules)?;
     signals(&config.signals)?;
     let cedar = policies::read(&config.rules.policies)?;

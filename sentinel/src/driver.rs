@@ -54,6 +54,7 @@ pub(crate) async fn run_judge<S: Store>(
     state: &mut SentinelState,
     effects: Vec<verdict::Effect>,
 ) -> Result<Result<Envelope, Silence>, Stopping> {
+    // A placeholder, which `State` or `Silent` replaces.
     let mut answer = Err(Silence::NotAFreeze);
     // Changes that follow each other share one sync.
     let mut changes = Vec::new();

@@ -40,16 +40,16 @@ pub(crate) async fn known_at_start<S: Store>(
     if known.history >= history {
         return Ok(known);
     }
-    let position = start.position();
+    let history_start = start.position();
     let mut lost_changes = Vec::new();
     for officer in &mut stored.officers {
-        if officer.position >= position || officer.position == LOST_CHANGE {
+        if officer.position >= history_start || officer.position == LOST_CHANGE {
             officer.position = LOST_CHANGE;
             lost_changes.push(officer.clone());
         }
     }
     let next = if lost_changes.is_empty() {
-        known.next.min(position)
+        known.next.min(history_start)
     } else {
         // The journal may have an earlier change of these officers.
         0
@@ -61,7 +61,7 @@ pub(crate) async fn known_at_start<S: Store>(
         // The REDs of earlier latches are signed again, so these latches do not matter any more.
         latches: LatchNumber(start.recovery.last_number),
         watermark: Head::ZERO,
-        chain_from: position,
+        chain_from: history_start,
         history,
     })
 }

@@ -286,7 +286,7 @@ async fn assemble<S: Store>(
         verifiers: roster.verifiers.iter().map(|it| it.verifier_id.clone()).collect(),
         counter: parts.counter.is_some(),
     };
-    let outbox = open_outbox(&stored, (&parts.key, others), &trust, &mut effects);
+    let outbox = open_outbox(&stored, &parts.key, others, &trust, &mut effects);
     let generation = outbox.generation();
     let delivery_clients = DeliveryClients::new(dialer, &roster, &parts.nodes, &parts.actuator)?;
     let metrics = SentinelMetrics::new(&parts.metrics, delivery_clients.targets());
@@ -336,7 +336,8 @@ async fn assemble<S: Store>(
 /// damaged. If the journal has begun a new history, the outbox enters it here.
 fn open_outbox(
     stored: &Stored,
-    (key, others): (&SigningKey, OtherMemories),
+    key: &SigningKey,
+    others: OtherMemories,
     trust: &Trust,
     effects: &mut Vec<outbox::Effect>,
 ) -> Outbox {

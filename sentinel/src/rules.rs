@@ -67,24 +67,24 @@ impl RulesConfig {
     /// Names each rule that can never take effect, and says what to write.
     pub fn flaws(&self) -> Vec<String> {
         let allowed = || self.allowed.iter().map(String::as_str);
-        let realms = allowed().filter_map(|it| Some(it.split_once(':')?.0));
+        let repositories = allowed().filter_map(|rule| rule.split_once(':')).map(|(repository, _)| repository);
         let realms = if allowed().any(|it| it.starts_with(EVERY_ADDED)) {
             // Persons can add a repository of any name.
             Realms::of_rules(allowed())
         } else {
-            Realms::of_rules(allowed()).only(realms)
+            Realms::of_rules(allowed()).only(repositories)
         };
         let tripwires = self.tripwires.iter();
-        let prefixes = (self.allowed.iter().map(|it| ("allowed", it)))
+        let prefix_flaws = (self.allowed.iter().map(|it| ("allowed", it)))
             .chain(self.forbidden.iter().map(|it| ("forbidden", it)))
             .chain(tripwires.clone().map(|it| ("tripwires", &it.resource)))
             .filter_map(|(key, rule)| Some(format!("`rules.{key}`: {}", realms.flaw(rule)?)));
-        let quotas = [("rate", self.rate), ("budget", self.budget)]
+        let quota_flaws = [("rate", self.rate), ("budget", self.budget)]
             .into_iter()
             .chain(tripwires.map(|it| ("tripwires.more_than", it.more_than)))
             .filter(|(_, quota)| quota.intents_max > 0 && quota.window_ms == 0)
             .map(|(key, _)| format!("`rules.{key}`: intents_max counts nothing without a period: set window_ms"));
-        prefixes.chain(quotas).collect()
+        prefix_flaws.chain(quota_flaws).collect()
     }
 }
 
@@ -197,18 +197,18 @@ fn conditions(config: &TripwireConfig) -> Result<Vec<Condition>, SetupFailure> {
     }
     if !config.action.is_empty() {
         let found = ActionClass::ALL.iter().find(|it| it.word() == config.action);
-        when.push(Condition::Action(*known(key, &config.action, found)?));
+        when.push(Condition::Action(*require_known(key, &config.action, found)?));
     }
     if !config.risk_at_least.is_empty() {
         when.push(Condition::RiskAtLeast(risk(key, &config.risk_at_least)?));
     }
     if !config.tier_at_least.is_empty() {
         let found = Tier::ALL.iter().find(|it| it.word() == config.tier_at_least);
-        when.push(Condition::TierAtLeast(*known(key, &config.tier_at_least, found)?));
+        when.push(Condition::TierAtLeast(*require_known(key, &config.tier_at_least, found)?));
     }
     if !config.involves.is_empty() {
         let subject = config.involves.parse::<SubjectId>().ok();
-        when.push(Condition::Involves(known(key, &config.involves, subject)?));
+        when.push(Condition::Involves(require_known(key, &config.involves, subject)?));
     }
     if config.without_evidence {
         when.push(Condition::WithoutEvidence);
@@ -217,13 +217,13 @@ fn conditions(config: &TripwireConfig) -> Result<Vec<Condition>, SetupFailure> {
     Ok(when)
 }
 
-fn known<T>(key: &'static str, text: &str, found: Option<T>) -> Result<T, SetupFailure> {
+fn require_known<T>(key: &'static str, text: &str, found: Option<T>) -> Result<T, SetupFailure> {
     found.ok_or_else(|| SetupFailure::setting(key, format!("unknown value {text:?}")))
 }
 
 fn risk(key: &'static str, text: &str) -> Result<RiskClass, SetupFailure> {
     let found = RiskClass::ALL.iter().find(|it| it.word() == text);
-    known(key, text, found).copied()
+    require_known(key, text, found).copied()
 }
 
 fn resources(key: &'static str, texts: &[String]) -> Result<Vec<ResourceScope>, SetupFailure> {

@@ -92,6 +92,7 @@ fn demotion(config: &SignalConfig) -> Result<Signal, String> {
     if *config != only_name {
         return Err("keep only `name`: this signal always stops and demotes the agent that a runner names".to_owned());
     }
+    // `lost_leaves` only supplies the other fields: no reporter, no lower bound, and silence is ignored.
     Ok(Signal { name: valid_name(DEMOTION_SIGNAL), at_most: None, ..lost_leaves() })
 }
 

@@ -326,7 +326,7 @@ impl TileFolder {
         let current: Vec<Tile> = tiles::partial_tiles(now).collect();
         for tile in tiles::partial_tiles(size).filter(|tile| !current.contains(tile)) {
             let path = self.remove(tile)?;
-            // The folder of the partial tile goes with its last file.
+            // Remove the tile's folder too. This fails while it has other files.
             if let Some(folder) = path.parent() {
                 let _ = fs::remove_dir(folder);
             }

@@ -173,8 +173,9 @@ impl<S: Store> Reader<S> {
     }
 
     async fn apply_batch(&mut self, batch: &Batch) -> Result<(), Stopping> {
-        let later = batch.trust.as_deref();
-        if let Some(trust) = later.filter(|it| it.history() > self.history) {
+        if let Some(trust) = batch.trust.as_deref()
+            && trust.history() > self.history
+        {
             // The next start drops everything that may rest on lost leaves.
             self.context.advance_read_position(batch.next, Some(trust)).await?;
             return Err(self.context.alarm.stop(FatalCause::RootActed));
@@ -269,8 +270,8 @@ impl<S: Store> Reader<S> {
             }
         };
         let (up_to, at) = self.context.latches().await?;
-        let standing = self.follower.compare(&point, Some(ProvenLatches { up_to, at }));
-        let can_narrow = could_narrow && standing == SyncState::CaughtUp;
+        let sync_state = self.follower.compare(&point, Some(ProvenLatches { up_to, at }));
+        let can_narrow = could_narrow && sync_state == SyncState::CaughtUp;
         if can_narrow && self.context.narrow(point.size).await? {
             self.condition.met();
         }

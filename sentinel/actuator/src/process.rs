@@ -180,22 +180,22 @@ async fn load_start_state<S: Store>(
     let dialer = Dialer::new(parts.credentials.clone());
     let next = trust.in_force().next;
     let mut follower = Follower::new(&dialer, &parts.nodes, trust, next)?;
-    let own = parts.key.public_key();
+    let own_key = parts.key.public_key();
     let runs_as = parts.runs_as;
     let kind = genesis.kind;
-    let is_own = |roster: &RosterV1| roster.actuator.key == own;
-    let is_as_pinned = |roster: &RosterV1| is_own(roster) && runs_as.check(&roster.actuator, kind).is_ok();
-    let known = follower.trust().in_force().roster.clone();
-    if !is_as_pinned(&known) {
+    let names_own_key = |roster: &RosterV1| roster.actuator.key == own_key;
+    let is_as_pinned = |roster: &RosterV1| names_own_key(roster) && runs_as.check(&roster.actuator, kind).is_ok();
+    let stored_roster = follower.trust().in_force().roster.clone();
+    if !is_as_pinned(&stored_roster) {
         grounds_condition
             .unmet("no known roster names this key, build and policy; asking the nodes for a later roster");
         catch_up_and_check(&mut follower, is_as_pinned, &mut parts.rng).await;
-        if !is_own(&follower.trust().in_force().roster) {
+        if !names_own_key(&follower.trust().in_force().roster) {
             return Err(StartFailure::WrongKey);
         }
     }
     let mut stored = stored;
-    if !is_own(&known) {
+    if !names_own_key(&stored_roster) {
         let store = parts.store.clone();
         let kept = follower.trust().kept().clone();
         stored = world::blocking(move || {
@@ -215,8 +215,8 @@ async fn load_start_state<S: Store>(
         let store = parts.store.clone();
         let kept = trust.kept().clone();
         let history = trust.history();
-        let entered = move || store::enter_history(&store, stored, history, &kept);
-        stored = world::blocking(entered).await?;
+        let enter_history = move || store::enter_history(&store, stored, history, &kept);
+        stored = world::blocking(enter_history).await?;
     }
     Ok(StartState { stored, trust })
 }

@@ -53,8 +53,8 @@ impl Service for Actuator {
     }
 
     fn remarks(files: &ActuatorFiles) -> Vec<String> {
-        let later = (!files.is_in_genesis).then(|| LATER_ROSTER.to_owned());
-        later.into_iter().collect()
+        let key_remark = (!files.is_in_genesis).then(|| LATER_ROSTER.to_owned());
+        key_remark.into_iter().collect()
     }
 
     fn runs_as(files: &ActuatorFiles) -> Option<ReportedPins> {

@@ -133,18 +133,18 @@ impl Heads {
     /// The two heads, and the nodes that signed both.
     fn read(alarm: &HeadsContradictV1, watched: Watched<'_>) -> Result<(Heads, Vec<Name>), NoAlarm> {
         let heads = Heads::parse(alarm)?;
-        if [heads.smaller, heads.larger].map(|it| it.origin) != [*watched.origin; 2] {
+        if heads.smaller.origin != *watched.origin || heads.larger.origin != *watched.origin {
             return Err(NoAlarm::OtherJournal);
         }
         let first = parse_note(&alarm.first)?;
         let second = parse_note(&alarm.second)?;
-        let first = signers(&first, watched);
-        let mut second = signers(&second, watched);
-        if first.is_empty() || second.is_empty() {
+        let first_signers = signers(&first, watched);
+        let second_signers = signers(&second, watched);
+        if first_signers.is_empty() || second_signers.is_empty() {
             return Err(NoAlarm::NotSigned);
         }
-        second.retain(|node| first.contains(node));
-        Ok((heads, second))
+        let signed_both = second_signers.into_iter().filter(|node| first_signers.contains(node)).collect();
+        Ok((heads, signed_both))
     }
 
     /// The two heads, without a check of their signatures.

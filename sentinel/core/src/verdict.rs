@@ -386,6 +386,7 @@ impl Judge {
                 self.keep(judgement, out);
                 Ok((Verdict::Withheld, Some(reason)))
             }
+            // Not reached: a RED has returned above, or has become a WITHHELD.
             Conclusion::Red(_) => Err(Silence::Red),
         }
     }
@@ -511,7 +512,10 @@ impl Judge {
     fn earlier_intents_of(&self, proposer: &SubjectId, except: &IntentDigest) -> EarlierIntents {
         let mut earlier_intents = EarlierIntents::default();
         for digest in self.by_proposer.get(proposer).into_iter().flatten() {
-            let Some(known) = self.judgements.get(digest).filter(|_| digest != except) else {
+            if digest == except {
+                continue;
+            }
+            let Some(known) = self.judgements.get(digest) else {
                 continue;
             };
             earlier_intents.judged.push(known.frozen_at);

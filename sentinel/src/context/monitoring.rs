@@ -196,7 +196,8 @@ impl<S: Store> SentinelContext<S> {
     ) -> Result<OutboxEpoch, Stopping> {
         let standing = state.causes.standing(&trip, state.outbox.outbox_status());
         let Trip { cause, reporter, call } = trip;
-        if standing.is_some_and(|red| red == state.causes.last(&cause)) {
+        // The cause is linked to this RED already, so there is nothing to store.
+        if standing == Some(state.causes.last(&cause)) {
             return Ok(state.causes.last(&cause));
         }
         let red = match standing {

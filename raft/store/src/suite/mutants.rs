@@ -68,7 +68,7 @@ impl Mutant {
         self.inner.disk().sync(self.inner.boot()).await
     }
 
-    fn place_delayed(&self) {
+    fn append_delayed(&self) {
         for batch in self.delayed.lock().expect("no panic").drain(..) {
             // The next write notices the fault.
             let _ = self.append_batch(batch);
@@ -78,17 +78,17 @@ impl Mutant {
 
 impl Engine for Mutant {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFault> {
-        self.place_delayed();
+        self.append_delayed();
         self.inner.get(family, key)
     }
 
     fn scan(&self, family: Family, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Row>, StorageFault> {
-        self.place_delayed();
+        self.append_delayed();
         self.inner.scan(family, from, to, limit)
     }
 
     fn last(&self, family: Family) -> Result<Option<Row>, StorageFault> {
-        self.place_delayed();
+        self.append_delayed();
         self.inner.last(family)
     }
 
@@ -131,7 +131,7 @@ impl Mutant {
             Flaw::SyncsAlone => {
                 if synced {
                     let written = self.inner.write(batch, durability).await;
-                    self.place_delayed();
+                    self.append_delayed();
                     return written;
                 }
                 self.delayed.lock().expect("no panic").push(batch);
@@ -142,6 +142,7 @@ impl Mutant {
                 if synced && self.sync().await.is_err() { self.sync().await } else { Ok(()) }
             }
             Flaw::GoesOnAfterFailedWrite => {
+                // The read only checks that the engine has not stopped.
                 self.inner.get(Family::Meta, b"fuse")?;
                 self.append_batch(batch)?;
                 if synced { self.inner.write(WriteBatch::new(), durability).await } else { Ok(()) }

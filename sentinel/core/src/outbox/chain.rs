@@ -146,18 +146,18 @@ pub fn verify_chain<'a>(
     anchor: Head,
 ) -> Result<Head, ChainFault> {
     let mut reader = ChainReader::new(owner, base);
-    let mut at_anchor = (base.number == anchor.number).then_some(base.root);
+    let mut root_at_anchor = (base.number == anchor.number).then_some(base.root);
     for envelope in entries {
         reader.next(envelope)?;
         if reader.head.number == anchor.number {
-            at_anchor = Some(reader.head.root);
+            root_at_anchor = Some(reader.head.root);
         }
     }
     let end = reader.head;
     if end.number < anchor.number {
         return Err(ChainFault::Shorter { end, anchor });
     }
-    match at_anchor {
+    match root_at_anchor {
         Some(root) if root == anchor.root => Ok(end),
         _ => Err(ChainFault::Forked { anchor }),
     }

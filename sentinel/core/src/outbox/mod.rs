@@ -209,9 +209,9 @@ impl Outbox {
     pub fn open(writer: Writer, found: &Found, now: u64, out: &mut Vec<Effect>) -> Result<Outbox, Corrupt> {
         let owner = Owner { organism_id: writer.scope.organism_id, key: writer.key.public_key() };
         let (mut state, entries) = stored::read(owner, found, writer.key.is_external())?;
-        let before = state.generation;
-        state.generation = before.saturating_add(1);
-        let mut outbox = Outbox::from_records(writer, state, entries, Some(before));
+        let stored_generation = state.generation;
+        state.generation = stored_generation.saturating_add(1);
+        let mut outbox = Outbox::from_records(writer, state, entries, Some(stored_generation));
         outbox.lanes.make_due(now);
         outbox.write_and_deliver(now, out);
         Ok(outbox)
@@ -556,6 +556,7 @@ impl Outbox {
             // The journal could not read this entry, so this writer did not sign it.
             self.damage(Damage::Forked(known), out);
         }
+        // Called for its effect: a contradiction marks the outbox as damaged.
         self.compare(known, now, out);
         if self.state.damage.is_some() && !self.has_red_on_everything() {
             self.raise_red_on_everything(&lost_request(), now);
@@ -642,6 +643,7 @@ impl Outbox {
             before = *number;
         }
         let is_pending = self.entries.values().any(|e| e.progress != Progress::Closed);
+        // One receiver is the actuator.
         let has_nodes = self.lanes.receivers().len() > 1;
         assert!(!is_pending || !has_nodes || self.next_wakeup().is_some());
         assert!(self.unwritten.is_none());

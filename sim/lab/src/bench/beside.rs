@@ -160,19 +160,21 @@ async fn run_once(options: &Options, common: &Common) -> Result<(Vec<ComparedRow
     if options.has(Part::Appends) {
         let etcd = Etcd::start(&organism).await?;
         organism.pause(&PARTIES);
-        turns = take_turns(&organism, &etcd, &own, false).await?;
+        let all_awake = false;
+        turns = take_turns(&organism, &etcd, &own, all_awake).await?;
         organism.resume(&PARTIES);
         if options.only != [Part::Appends] {
             organism.until_ready().await?;
             until_witnessed(&own).await?;
         }
         if options.has_all() {
-            turns.extend(take_turns(&organism, &etcd, &own, true).await?);
+            let all_awake = true;
+            turns.extend(take_turns(&organism, &etcd, &own, all_awake).await?);
         }
         rows.extend(rows::beside_etcd(&turns));
     }
     if options.has(Part::Decisions) {
-        rows.extend([decision(&own).await?, decisions(&own).await?]);
+        rows.extend([decision_latency(&own).await?, decision_throughput(&own).await?]);
     }
     if options.has(Part::Red) {
         rows.extend(stop::rows(&organism, &own).await?);
@@ -269,7 +271,7 @@ pub(super) async fn until_witnessed(own: &Common) -> Result<(), Failure> {
 }
 
 /// A decision of the verifiers, compared with the work that no rule lets it avoid.
-async fn decision(own: &Common) -> Result<ComparedRow, Failure> {
+async fn decision_latency(own: &Common) -> Result<ComparedRow, Failure> {
     let times = decide::measure(&closed_loop(1), own).await?;
     Ok(row(
         "quorum decision p50, freeze to COMMIT",
@@ -281,7 +283,7 @@ async fn decision(own: &Common) -> Result<ComparedRow, Failure> {
 }
 
 /// Decisions of many clients, compared with the number for which this machine could do the cryptography alone.
-async fn decisions(own: &Common) -> Result<ComparedRow, Failure> {
+async fn decision_throughput(own: &Common) -> Result<ComparedRow, Failure> {
     let times = decide::measure(&closed_loop(DECIDING_CLIENTS), own).await?;
     let cores = std::thread::available_parallelism().map_or(1, |it| u16::try_from(it.get()).unwrap_or(u16::MAX));
     Ok(row(

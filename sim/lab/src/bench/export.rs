@@ -37,15 +37,16 @@ pub(super) async fn verify(organism: &Organism) -> Result<Verification, Failure>
     let arguments = ["-o", "json", "journal", "verify", &folder];
     let mut command = redlatch(organism.folder(), &arguments)?;
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
-    let lost = |error: &dyn std::fmt::Display| Failure::new(ExitCode::Error, format!("cannot run {VERIFY}: {error}"));
+    let cannot_run =
+        |error: &dyn std::fmt::Display| Failure::new(ExitCode::Error, format!("cannot run {VERIFY}: {error}"));
     let begun = Monotonic::now();
-    let process = command.spawn().map_err(|error| lost(&error))?;
+    let process = command.spawn().map_err(|error| cannot_run(&error))?;
     let pid = process.id().unwrap_or(0);
     let mut ended = pin!(process.wait_with_output());
     let mut memory_bytes = 0;
     let output = loop {
         match world::timeout(READ_INTERVAL, ended.as_mut()).await {
-            Ok(output) => break output.map_err(|error| lost(&error))?,
+            Ok(output) => break output.map_err(|error| cannot_run(&error))?,
             Err(_) => memory_bytes = resident_bytes(pid).max(memory_bytes),
         }
     };
@@ -53,7 +54,7 @@ pub(super) async fn verify(organism: &Organism) -> Result<Verification, Failure>
     if !output.status.success() {
         return Err(failure(VERIFY, &output));
     }
-    let answer: VerifiedJournal = serde_json::from_slice(&output.stdout).map_err(|error| lost(&error))?;
+    let answer: VerifiedJournal = serde_json::from_slice(&output.stdout).map_err(|error| cannot_run(&error))?;
     let leaves = answer.leaves.0;
     Ok(Verification { leaves, leaves_per_second: per_second(leaves, elapsed), memory_bytes })
 }

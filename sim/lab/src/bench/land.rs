@@ -43,7 +43,7 @@ pub(super) async fn run(arguments: &Land, common: &Common) -> Done {
     let measured = load::run(load, clients, "land").await?;
     if let Some(service) = service {
         drop(service);
-        // Otherwise the next landing would wait for it.
+        // Wait until the leader knows that the service has ended. Otherwise the next landing would wait for it.
         project::until_carried(&client, false).await?;
     }
     load::report("land", load, &measured, common)

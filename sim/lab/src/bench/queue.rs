@@ -132,7 +132,7 @@ impl Team {
             land.current_dir(clone);
             landings.push(candidate::run("redlatch land", land));
         }
-        let earlier = self.jobs_and_reports().await?;
+        let (jobs_before, reports_before) = self.jobs_and_reports().await?;
         let begun = Monotonic::now();
         let mut approvals = 0.0;
         tokio::select! {
@@ -143,7 +143,7 @@ impl Team {
         let seconds = begun.elapsed().as_secs_f64();
         let (jobs, reports) = self.jobs_and_reports().await?;
         // A cancelled run has no report, and a job that two runners take has two.
-        Ok(Cost { seconds, runs: usize::max(jobs - earlier.0, reports - earlier.1) as f64, approvals })
+        Ok(Cost { seconds, runs: usize::max(jobs - jobs_before, reports - reports_before) as f64, approvals })
     }
 
     /// How many runs of the check the journal has requested so far, and how many the runners have reported.

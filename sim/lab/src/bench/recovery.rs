@@ -87,6 +87,7 @@ pub(super) async fn measure(organism: &mut Organism, common: &Common, kills: u32
     let client = own.current_client("agent").await?;
     let mut clients = append::clients(&own, 1).await?;
     let mut times = Vec::new();
+    // There is exactly one client.
     for appending in &mut clients {
         for kill in 1..=kills {
             for _ in 0..APPENDS_BEFORE {

@@ -130,8 +130,8 @@ pub(super) async fn until_complete(common: &Common) -> Result<(), Failure> {
 
 /// How many REDs a run may raise if `in_force` are in force and the stops of `open` are not complete.
 fn reds_max(in_force: usize, open: usize) -> usize {
-    let by_force = IN_FORCE_MAX.saturating_sub(in_force.max(open));
-    by_force.min(usize::from(REDS_PER_RUN).saturating_sub(open))
+    let room_in_organism = IN_FORCE_MAX.saturating_sub(in_force.max(open));
+    room_in_organism.min(usize::from(REDS_PER_RUN).saturating_sub(open))
 }
 
 /// The RED that this event latches.

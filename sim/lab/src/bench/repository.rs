@@ -58,7 +58,7 @@ struct Times {
 pub(super) async fn run(arguments: &Repository, common: &Common) -> Done {
     let mut project = start(arguments.source.as_deref(), common).await?;
     let (first, mut rows) = first_rows(&mut project, arguments.rounds).await?;
-    let later = |measure: String, times: Times| {
+    let rows_against_first = |measure: String, times: Times| {
         let reference = (first.own / first.git, "the first row");
         [
             row(format!("{measure}, p50"), " ms", times.own, (times.git, "git push"), Target::Open),
@@ -75,13 +75,13 @@ pub(super) async fn run(arguments: &Repository, common: &Common) -> Done {
         }
         project.wait_for_archives().await?;
         let times = Times::of(arguments.rounds, async || project.land_and_push().await).await?;
-        rows.extend(later(format!("landing after {} landings", arguments.landings), times));
+        rows.extend(rows_against_first(format!("landing after {} landings", arguments.landings), times));
     }
     drop(project);
     if arguments.files > 0 {
         let mut project = Project::start(Content::Generated(arguments.files), common).await?;
         let times = Times::of(arguments.rounds, async || project.land_and_push().await).await?;
-        rows.extend(later(format!("landing with {} files", arguments.files), times));
+        rows.extend(rows_against_first(format!("landing with {} files", arguments.files), times));
     }
     output::print(common.output, &ComparedRows { rows }, |it| table(&it.rows))?;
     Ok(0)
@@ -89,7 +89,8 @@ pub(super) async fn run(arguments: &Repository, common: &Common) -> Done {
 
 /// The rows that take less than a minute.
 pub(super) async fn rows(source: Option<&Path>, common: &Common) -> Result<Vec<ComparedRow>, Failure> {
-    Ok(first_rows(&mut start(source, common).await?, ROUNDS).await?.1)
+    let (_, rows) = first_rows(&mut start(source, common).await?, ROUNDS).await?;
+    Ok(rows)
 }
 
 async fn start(source: Option<&Path>, common: &Common) -> Result<Project, Failure> {
@@ -120,6 +121,7 @@ impl Times {
         rounds: u16,
         mut round: impl AsyncFnMut() -> Result<(Duration, Duration), Failure>,
     ) -> Result<Times, Failure> {
+        // The first round only fills the caches.
         round().await?;
         let mut times = Vec::new();
         for _ in 0..rounds {

@@ -87,11 +87,11 @@ pub(super) async fn start_effector(hosts: &Hosts) -> Result<(), Failure> {
     );
     retry(async || system::succeed(Command::new(&tool).args(line.split(' '))).await.map(drop)).await?;
     let own = Path::new(FOLDER).join("clients").join(EFFECTOR);
-    let folders = ["actions", "credentials"].map(|it| own.join(it));
-    for folder in folders.iter().chain([&starts_folder()]) {
+    let actions = own.join("actions");
+    for folder in [&actions, &own.join("credentials"), &starts_folder()] {
         file::create_private_folder(folder)?;
     }
-    let path = folders[0].join("drill.toml");
+    let path = actions.join("drill.toml");
     file::replace_file(&path, definitions().as_bytes(), Access::Public)?;
     hosts.add(EFFECTOR).await?;
     hosts.start(EFFECTOR, "", "").await

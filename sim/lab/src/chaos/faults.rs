@@ -24,7 +24,7 @@ pub(super) struct Injector {
     pub(super) network: Network,
     pub(super) hosts: Hosts,
     pub(super) nodes: u8,
-    fails_fsyncs: Result<(), Failure>,
+    can_fail_fsyncs: Result<(), Failure>,
     /// The words before a command whose clock is wrong.
     wrong_clock: Result<String, Failure>,
 }
@@ -58,7 +58,7 @@ impl Injector {
             network,
             hosts,
             nodes,
-            fails_fsyncs: system::run(&format!("{FAILING_FSYNC} true")).await.map(drop),
+            can_fail_fsyncs: system::run(&format!("{FAILING_FSYNC} true")).await.map(drop),
             wrong_clock: wrong_clock(),
         }
     }
@@ -70,7 +70,7 @@ impl Injector {
             Kind::Cut | Kind::OneWay | Kind::Pair | Kind::Loss => (network.filters.as_ref().err(), "nftables"),
             Kind::Delay => (network.slow_line.as_ref().err(), "netem, or vde-wirefilter and vdeplug"),
             Kind::Narrow | Kind::SlowReturn => (network.narrows.as_ref().err(), "tc with tbf"),
-            Kind::Fsync => (self.fails_fsyncs.as_ref().err(), "strace"),
+            Kind::Fsync => (self.can_fail_fsyncs.as_ref().err(), "strace"),
             Kind::Clock => (self.wrong_clock.as_ref().err(), "libfaketime"),
             _ => return None,
         };
@@ -118,7 +118,7 @@ impl Injector {
                     world::sleep(ABSENCE).await;
                     self.narrow(host).await?;
                     hosts.start(host, "", "").await?;
-                    for other in self.spare_followers(leader, host) {
+                    for other in self.followers_to_kill(leader, host) {
                         hosts.kill(&other).await?;
                     }
                 }
@@ -146,7 +146,7 @@ impl Injector {
                 Kind::Narrow => self.widen(host).await?,
                 Kind::SlowReturn => {
                     self.widen(host).await?;
-                    for other in self.spare_followers(&injection.leader, host) {
+                    for other in self.followers_to_kill(&injection.leader, host) {
                         hosts.start(&other, "", "").await?;
                     }
                 }
@@ -197,8 +197,8 @@ impl Injector {
         self.hosts.start(host, wrapper, "").await
     }
 
-    /// The followers without which the majority needs the follower `needed`.
-    fn spare_followers(&self, leader: &str, needed: &str) -> Vec<String> {
+    /// The followers to kill so that no majority is possible without the follower `needed`.
+    fn followers_to_kill(&self, leader: &str, needed: &str) -> Vec<String> {
         let others = self.followers(leader).into_iter().filter(|it| it != needed);
         others.take((self.nodes / 2).into()).collect()
     }

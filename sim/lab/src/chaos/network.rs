@@ -33,7 +33,7 @@ const RULES: &str = "bridge chaos links";
 /// The address of a host.
 pub(super) fn address(host: &str) -> IpAddr {
     let number = |prefix| host.strip_prefix(prefix)?.parse::<u8>().ok();
-    let last = match (host, number('n'), number('v')) {
+    let last_octet = match (host, number('n'), number('v')) {
         (_, Some(node), _) => 10 + node,
         (_, _, Some(verifier)) => 20 + verifier,
         (SENTINEL, ..) => 31,
@@ -44,7 +44,7 @@ pub(super) fn address(host: &str) -> IpAddr {
         (EFFECTOR, ..) => 43,
         _ => 50,
     };
-    Ipv4Addr::new(10, 77, 0, last).into()
+    Ipv4Addr::new(10, 77, 0, last_octet).into()
 }
 
 /// The words before a command that runs on a host.
@@ -89,6 +89,7 @@ impl Network {
             narrows: narrow(AGENTS).await,
             slow_line: slow_line(folder).await,
         };
+        // `narrow` above only tested whether this machine can limit a link. Undo it.
         if network.narrows.is_ok() {
             widen(AGENTS).await?;
         }

@@ -60,7 +60,10 @@ impl Observer {
             Some((it.name.clone(), journal))
         });
         let journals = join_all(journals).await.into_iter().flatten().collect();
-        self.log.write(|record| (record.journals, record.awaited) = (journals, size));
+        self.log.write(|record| {
+            record.journals = journals;
+            record.awaited = size;
+        });
     }
 }
 

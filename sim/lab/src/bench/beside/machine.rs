@@ -51,7 +51,7 @@ fn disk(mounts: &str, folder: &Path) -> Option<String> {
         folder.starts_with(&place).then_some((place.len(), disk))
     };
     // A later mount at the same place hides the earlier one.
-    let innermost = mounts.lines().filter_map(mount).max_by_key(|it| it.0);
+    let innermost = mounts.lines().filter_map(mount).max_by_key(|(path_length, _)| *path_length);
     innermost.map(|(_, disk)| disk)
 }
 

@@ -71,20 +71,20 @@ pub(super) async fn rows(organism: &Organism, own: &Common) -> Result<Vec<Compar
         red::until_complete(own).await?;
         Ok::<_, Failure>((read?, synced.map_err(FileError::io("sync", &path))?))
     };
-    let idle = Stops::last(organism, raise().await?);
+    let idle = Stops::of_last_run(organism, raise().await?);
 
     let appending = Load { seconds: load.seconds + LOAD_START_S, ..closed_loop(CLIENTS[2]) };
     let (connected, start) = tokio::sync::oneshot::channel();
     let (appended, raised) = tokio::join!(append_at_low_priority(appending, own.clone(), connected), async {
-        // Without a load, its own failure says why.
+        // If the load fails before it connects, `appended` has the error.
         let _ = start.await;
         raise().await
     });
     let appended = appended?;
-    let saturated = Stops::last(organism, raised?);
+    let saturated = Stops::of_last_run(organism, raised?);
 
-    let load = row("appends per second beside the REDs", "/s", appended.per_second(), (0.0, ""), Target::Open);
-    let mut rows = vec![ComparedRow { reference: None, ..load }];
+    let appends = row("appends per second beside the REDs", "/s", appended.per_second(), (0.0, ""), Target::Open);
+    let mut rows = vec![ComparedRow { reference: None, ..appends }];
     rows.extend(compare(&saturated, &idle));
     Ok(rows)
 }
@@ -148,13 +148,16 @@ fn longest(times: &[Duration]) -> f64 {
 
 impl Stops {
     /// Adds the times in the logs to the last run.
-    fn last(organism: &Organism, (read, synced): (Measured, Vec<Duration>)) -> Stops {
+    fn of_last_run(organism: &Organism, (read, synced): (Measured, Vec<Duration>)) -> Stops {
         let signed = first_times(&organism.log("sentinel"), SIGNED);
         let count = usize::try_from(read.latencies.len()).unwrap_or(usize::MAX);
         let since_signed = |log: &str, step| {
             let reached = first_times(log, step);
             // One record of the actuator may cover earlier REDs too.
-            let time = |(red, at): (&u64, &Duration)| Some(reached.range(red..).next()?.1.saturating_sub(*at));
+            let time = |(red, at): (&u64, &Duration)| {
+                let (_, reached_at) = reached.range(red..).next()?;
+                Some(reached_at.saturating_sub(*at))
+            };
             // A missing record leaves no times, which meet no target.
             signed.iter().rev().take(count).map(time).collect::<Option<_>>().unwrap_or_default()
         };

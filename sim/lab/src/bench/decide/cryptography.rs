@@ -69,7 +69,8 @@ impl TrialBallot {
             verifier.vote_key = key.public_key();
             keys.push(key);
         }
-        (known.quorum_key, known.last_key_epoch) = (None, KeyEpoch(0));
+        known.quorum_key = None;
+        known.last_key_epoch = KeyEpoch(0);
         let terms = Terms::in_force(&known).map_err(broken)?;
         let seats = keys.into_iter().map(|key| OwnSeat::find(&terms, key));
         let seats: Option<Vec<OwnSeat>> = seats.collect();
@@ -279,11 +280,7 @@ fn create_quorum_key(
     }
     let confirmation = exchange(terms, &mut participants, &round1)?;
     let confirmed = confirmation.open::<KeyConfirmationV1>().map_err(broken)?;
-    let seats = participants.into_iter().map(|it| {
-        let (boot, share) = it.boot.zip(it.share)?;
-        let own = it.own;
-        Some(Seat { own, boot, share })
-    });
+    let seats = participants.into_iter().map(|it| Some(Seat { own: it.own, boot: it.boot?, share: it.share? }));
     let seats: Option<Vec<Seat>> = seats.collect();
     let seats = seats.ok_or_else(|| broken("a verifier has no share of the key"))?;
     Ok((seats, QuorumKey::of(confirmed.record())))

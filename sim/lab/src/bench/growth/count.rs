@@ -99,6 +99,7 @@ impl Measuring {
         self.organism.restart(RUNNER).await?;
         while begun.elapsed() < STEP_TIMEOUT {
             let log = self.organism.log(RUNNER);
+            // `checked_sub` skips the records of earlier starts.
             if let Some(time) = log::records(&log, COUNTED).find_map(|it| it.time()?.checked_sub(started_at)) {
                 return Ok(time);
             }

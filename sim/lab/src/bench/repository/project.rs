@@ -196,7 +196,8 @@ pub(in crate::bench) async fn watch(folder: &Path, gated: &Path) -> Result<Child
 /// Waits until the leader has noticed the start or the end of `gate watch`.
 pub(in crate::bench) async fn until_carried(client: &Client, is_carried: bool) -> Result<(), Failure> {
     for _ in 0..POLLS_MAX {
-        if client.queue().await?.carriers.is_empty() != is_carried {
+        let has_carrier = !client.queue().await?.carriers.is_empty();
+        if has_carrier == is_carried {
             return Ok(());
         }
         world::sleep(POLL_INTERVAL).await;

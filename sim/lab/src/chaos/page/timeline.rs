@@ -21,6 +21,7 @@ const LABEL_WIDTH: f64 = 13.0;
 pub(super) fn draw(report: &ChaosReport) -> Markup {
     let duration = report.duration_ms.0.max(1);
     let x = |ms: Decimal| round(LEFT + (RIGHT - LEFT) * ms.0 as f64 / duration as f64);
+    // The time axis has at most 12 steps: of 15 seconds, or of whole minutes.
     let step_ms = if duration <= 180_000 { 15_000 } else { 60_000 * duration.div_ceil(720_000) };
     let leaders_end = report.leaders.iter().skip(1).map(|it| it.at_ms).chain([report.duration_ms]);
     html! {
