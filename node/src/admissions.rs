@@ -59,19 +59,21 @@ pub(crate) async fn follow<E: Engine>(context: Arc<NodeContext<E>>) {
 /// Promotes a joining node once it has caught up, and then removes the node that it replaces.
 pub(crate) async fn complete_joinings<E: Engine>(context: Arc<NodeContext<E>>) {
     // The pending steps, and the size of the journal when this node first saw them.
-    let mut seen = (Vec::new(), 0);
+    let mut pending = Vec::new();
+    let mut pending_since_size = 0;
     loop {
         world::sleep(POLL_INTERVAL).await;
         let (steps, size) = context.raft.read(|state| (pending_steps(&state.authority), state.head().size));
-        if steps != seen.0 {
-            seen = (steps, size);
+        if steps != pending {
+            pending = steps;
+            pending_since_size = size;
         }
-        let Some((_, next)) = seen.0.iter().find(|(node, _)| context.raft.is_ready_with(*node)) else {
+        let Some((_, next)) = pending.iter().find(|(node, _)| context.raft.is_ready_with(*node)) else {
             continue;
         };
         // Readers follow a roster only with the witnesses. They must know this one before the next.
-        let link = context.raft.witnessed();
-        if link.is_some_and(|head| head.size >= seen.1) {
+        let witnessed = context.raft.witnessed();
+        if witnessed.is_some_and(|head| head.size >= pending_since_size) {
             let command = RawCommand::AdvanceRoster(Box::new(next.clone())).to_canonical();
             let proposed = context.raft.propose(Class::Client, command, STEP_DEADLINE).await;
             tracing::info!(roster = %next.roster_epoch, sent = proposed.is_ok(), "proposed a step of a joining");

@@ -34,7 +34,7 @@ const FILE: &str = "history-1.cbor";
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long connections are used before the configuration is read again.
 const CLIENT_LIFETIME: Duration = Duration::from_secs(60);
-/// The file is written again when the journal has grown by this part.
+/// The file is written again when the journal has grown by more than its saved size divided by this.
 const GROWTH_BETWEEN_SAVES: u64 = 50;
 
 /// The index, and how far it reaches.
@@ -148,6 +148,7 @@ impl SharedHistory {
 
     async fn read_new_leaves(&self, client: &Client, until: Monotonic) -> Result<(), Failure> {
         self.change(|it| it.enter(client.journal()));
+        // Read the last known leaf again, so that `take` notices another journal.
         let mut leaves = Tail::until_end(&client.nodes, self.read().size.saturating_sub(1));
         while Monotonic::now() < until {
             let deadline = Monotonic::now().plus(client.deadline());

@@ -168,7 +168,9 @@ fn framed(author: &str, content: Markup) -> Markup {
 pub(crate) fn problem(failure: &Failure) -> Markup {
     let capital = |text: &str| {
         let mut text = escape::lines(text);
-        if let (false, Some(first)) = (text.starts_with("redlatch"), text.get_mut(..1)) {
+        if !text.starts_with("redlatch")
+            && let Some(first) = text.get_mut(..1)
+        {
             first.make_ascii_uppercase();
         }
         text

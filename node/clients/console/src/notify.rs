@@ -256,18 +256,18 @@ async fn deliver(webhook: &Webhook, message: Message, queue: &mut Queue) {
 
 /// Queues a message for every event that had none. Returns whether older messages had to make room.
 fn add_events(queue: &mut Queue, shown: &LiveView, origin: &str, now: Monotonic) -> bool {
-    let mut is_full = add_alarms(queue, shown, origin, now);
+    let mut has_dropped = add_alarms(queue, shown, origin, now);
     for stop in &shown.status.stops {
         if let Some(latch) = view::latch_of_stop(stop) {
             let id = format!("red-{}-{latch}", shown.status.organism);
-            is_full |= queue.add(id, true, || red_body(latch, stop, origin), now);
+            has_dropped |= queue.add(id, true, || red_body(latch, stop, origin), now);
         }
     }
     for drift in shown.status.drifts.iter().filter(|it| it.is_known()) {
         let about = Digest::of(format!("{} {} {}", shown.status.organism, drift.repository, drift.text).as_bytes());
         let sentence = format!("drift in {}: {}", drift.repository, drift.text);
         let body = || body("repository.drifted", chat_text(&sentence, &format!("{origin}/")), drift);
-        is_full |= queue.add(format!("drift-{about}"), true, body, now);
+        has_dropped |= queue.add(format!("drift-{about}"), true, body, now);
     }
     // The latest intent comes first in the view. If there are too many, it must stay in the queue.
     let waiting = shown.intents.iter().rev();
@@ -275,7 +275,7 @@ fn add_events(queue: &mut Queue, shown: &LiveView, origin: &str, now: Monotonic)
         let digest = hex::encode(&intent.intent_digest);
         let id = format!("approval-{digest}");
         let body = || approval_body(&digest, intent, origin);
-        is_full |= queue.add(id, false, body, now);
+        has_dropped |= queue.add(id, false, body, now);
     }
     let missions = shown.missions.iter().flatten();
     for mission in missions.filter(|it| it.has_question()) {
@@ -284,21 +284,21 @@ fn add_events(queue: &mut Queue, shown: &LiveView, origin: &str, now: Monotonic)
         let head = mission.question_head();
         let id = format!("mission-{organism}-{number}.{head}");
         let body = || mission_body(&number, mission, origin);
-        is_full |= queue.add(id, false, body, now);
+        has_dropped |= queue.add(id, false, body, now);
     }
     for (grant, committed) in &shown.running_out {
         let body = || grant_body(grant, *committed, origin);
-        is_full |= queue.add(format!("grant-{}", grant.id()), false, body, now);
+        has_dropped |= queue.add(format!("grant-{}", grant.id()), false, body, now);
     }
     // The id needs the organism. It leaves out the commit, because a landing that changes no count is no news.
     for garden in shown.work.gardens.iter().filter(|_| !shown.status.organism.is_empty()) {
-        if garden.counts.counts().iter().any(|it| it.1 > Some(0)) {
+        if garden.counts.counts().iter().any(|(_, count)| count.is_some_and(|count| count > 0)) {
             let about = format!("{} {} {}", shown.status.organism, garden.repository, garden.counts);
             let id = format!("stale-{}", Digest::of(about.as_bytes()));
-            is_full |= queue.add(id, false, || garden_body(garden, origin), now);
+            has_dropped |= queue.add(id, false, || garden_body(garden, origin), now);
         }
     }
-    is_full
+    has_dropped
 }
 
 /// Like [`add_events`], for the problems that have lasted. Each day announces them again.
@@ -309,7 +309,7 @@ fn add_alarms(queue: &mut Queue, shown: &LiveView, origin: &str, now: Monotonic)
     }
     let organism = &shown.status.organism;
     let day = world::now_unix_ms() / DAY_MS;
-    let mut is_full = false;
+    let mut has_dropped = false;
     for it in shown.alarms() {
         let effect = it.effect.word();
         let next = &it.next;
@@ -317,9 +317,9 @@ fn add_alarms(queue: &mut Queue, shown: &LiveView, origin: &str, now: Monotonic)
         let about = format!("{organism} {effect} {} {} {next}", it.party, it.repository);
         let id = format!("health-{}-{day}", Digest::of(about.as_bytes()));
         let text = chat_text(&it.text, &format!("{origin}/organism"));
-        is_full |= queue.add(id, true, || body("organism.unhealthy", text, &it), now);
+        has_dropped |= queue.add(id, true, || body("organism.unhealthy", text, &it), now);
     }
-    is_full
+    has_dropped
 }
 
 fn garden_body(garden: &RepositoryGarden, origin: &str) -> Vec<u8> {

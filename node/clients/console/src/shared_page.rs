@@ -49,6 +49,7 @@ pub(crate) struct SharedPage {
 impl SharedPage {
     /// Serves until Ctrl-C.
     pub(crate) async fn run(mut self, common: &Common) -> Done {
+        // Report wrong options of the webhook before the server starts.
         self.notify.webhook()?;
         // The links in messages lead to the reader's own console, because the shared page has no page of an intent.
         self.notify.origin = OWN_CONSOLE.to_owned();

@@ -119,6 +119,7 @@ fn pushed_branches(command: &str) -> Result<Vec<String>, TooDeep> {
         let mut operands = Vec::new();
         while let Some(word) = words.next() {
             match word.as_str() {
+                // Skip the value of these options.
                 "-C" | "-c" | "-o" | "--push-option" | "--git-dir" | "--work-tree" => drop(words.next()),
                 _ if word.starts_with('-') => {}
                 _ => operands.push(word.trim_start_matches('+')),

@@ -37,6 +37,7 @@ pub async fn carry(
 /// Runs `work` until it ends, or until this future is dropped.
 async fn on_own_thread(work: impl AsyncFnOnce() + Send + 'static) {
     let runtime = Handle::current();
+    // Dropping this future drops the sender, which resolves `dropped`.
     let (_running, dropped) = oneshot::channel::<()>();
     world::blocking(move || runtime.block_on(until(dropped, work()))).await;
 }

@@ -29,7 +29,7 @@ pub(crate) async fn publish(
     let mut last_fault = String::new();
     let mut pause = POLL_INTERVAL;
     loop {
-        // At the start, the other loops of a relay create its copy of the repository.
+        // Sleep first: at the start, the other loops of a relay create its copy of the repository.
         world::sleep(pause).await;
         let published = async {
             let gated = open().map_err(exit::Failure::from)?;
@@ -50,8 +50,8 @@ pub(crate) async fn publish(
             if failure.text != last_fault {
                 note(&format!("redlatch: {repository}: cannot publish receipts yet: {}", failure.text));
             }
-            // A forge may limit the rate.
             last_fault = failure.text;
+            // Back off, because a forge may limit the rate.
             pause = (pause * 2).min(REPAIR_INTERVAL);
         }
     }

@@ -61,7 +61,8 @@ impl Sentinel {
             self.send(BYPASSED).await?;
         }
         *signalled = moved.to_vec();
-        self.send(value.max((!moved.is_empty()).into())).await
+        let minimum = i64::from(!moved.is_empty());
+        self.send(value.max(minimum)).await
     }
 
     async fn send(&self, value: i64) -> Result<(), String> {

@@ -206,7 +206,9 @@ impl Rounds {
             Some(text) => self.ready.unmet(format!("{}: {text}", self.realm)),
             None => self.ready.met(),
         }
-        if let Some(text) = fault.as_ref().filter(|_| fault != self.fault) {
+        if let Some(text) = &fault
+            && fault != self.fault
+        {
             note(&format!("redlatch: {}: {text}", self.realm));
         }
         self.fault = fault;

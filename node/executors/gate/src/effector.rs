@@ -230,7 +230,8 @@ async fn begin(
     state.put_call(&open)?;
     failpoint::reach("effector.claim");
     if let Err(error) = claim(gate, &open).await {
-        if never_reached_journal(&error, true) {
+        let is_first_attempt = true;
+        if never_reached_journal(&error, is_first_attempt) {
             state.forget_call(&open)?;
         }
         return Err(error);
@@ -243,7 +244,7 @@ async fn begin(
     let ending = match prepared {
         Err(reason) => Ending::not_started(&reason),
         Ok(prepared) => match permit_start(gate, state, &permit, &open).await {
-            Ok(()) => programs.run(prepared, stop_of(gate, &intent)).await,
+            Ok(()) => programs.run(prepared, wait_for_stop(gate, &intent)).await,
             Err(error) => Ending::not_started(&error.to_string()),
         },
     };
@@ -279,6 +280,7 @@ async fn permit_start(
         };
         match attempt.await {
             Err(GateError::Unavailable(_)) if claimed.elapsed() < OUTAGE_TIME_MAX => {
+                // The attempt may have stored `Started`, but no program has started.
                 state.put_call(open)?;
                 world::sleep(STOP_POLL_INTERVAL).await;
             }
@@ -295,7 +297,7 @@ async fn ask_actuator(gate: &Gate, intent: &SovereignActionIntentV1) -> Result<(
 }
 
 /// Waits until a stop covers the call, or until that has been unknown for too long.
-async fn stop_of(gate: &Gate, intent: &SovereignActionIntentV1) {
+async fn wait_for_stop(gate: &Gate, intent: &SovereignActionIntentV1) {
     let mut permitted = Monotonic::now();
     while permitted.elapsed() < SILENCE_MAX {
         world::sleep(STOP_POLL_INTERVAL).await;

@@ -84,6 +84,7 @@ pub async fn let_through(
     match until {
         Ok(until) => Ok(until),
         Err(error) => {
+            // `accept_move` has stored the stage `LetThrough`. Go back to `Waiting`.
             state.put(&open)?;
             Err(abandon_claim(gate, repository, state, &open, error).await)
         }

@@ -49,7 +49,7 @@ pub struct Fence {
 impl Fence {
     /// Whether no push of the landing with this marker lands any more.
     fn excludes(&self, marker: u64) -> bool {
-        (self.marker, self.is_closed) >= (marker, true)
+        self.marker > marker || (self.marker == marker && self.is_closed)
     }
 }
 
@@ -233,7 +233,7 @@ async fn land(
 
     // A stop ends the push at once.
     let push = fenced.0.push(wanted, &fence, marker);
-    let stop = stop_of(gate, &permit, &open);
+    let stop = wait_for_stop(gate, &permit, &open);
     let pushed = match select(pin!(push), pin!(stop)).await {
         Either::Left((pushed, _)) => pushed,
         Either::Right((stop, _)) => Err(PushFailure::Rejected(stop.to_string())),
@@ -250,7 +250,7 @@ async fn land(
 }
 
 /// Waits until a stop covers a landing, or its permission has ended.
-async fn stop_of(gate: &Gate, permit: &Permit, open: &OpenClaim) -> Refused {
+async fn wait_for_stop(gate: &Gate, permit: &Permit, open: &OpenClaim) -> Refused {
     loop {
         world::sleep(STOP_POLL_INTERVAL).await;
         if let Err(GateError::Refused(held)) = gate.check_holds(permit).await {

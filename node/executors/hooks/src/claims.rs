@@ -45,8 +45,7 @@ fn text(answer: &GateClaims) -> String {
     let row = |it: &GateClaim| {
         let state = if it.lost { "lost" } else { "open" };
         let head = it.head.clone().unwrap_or_else(|| "-".to_owned());
-        let [old, new] = [it.old.clone(), it.new.clone()];
-        vec![state.to_owned(), it.r#ref.clone(), old, new, head]
+        vec![state.to_owned(), it.r#ref.clone(), it.old.clone(), it.new.clone(), head]
     };
     let rows: Vec<Vec<String>> = answer.claims.iter().map(row).collect();
     let mut text = output::table(&["CLAIM", "REF", "OLD", "NEW", "HEAD"], &rows);

@@ -45,7 +45,8 @@ pub(super) fn answer(
     output: &mut impl Write,
     judge: impl Fn(&str) -> Verdict,
 ) -> io::Result<bool> {
-    let mut all_may = true;
+    let mut all_accepted = true;
+    // Skip git's first section, which has its version and capabilities.
     while packet(input)?.is_some() {}
     write_packet(output, "version=1\n")?;
     output.write_all(b"0000")?;
@@ -59,14 +60,14 @@ pub(super) fn answer(
             }
             Verdict::Moved => write_packet(output, &format!("ok {reference}\n"))?,
             Verdict::Refused(reason) => {
-                all_may = false;
+                all_accepted = false;
                 write_packet(output, &format!("ng {reference} {reason}\n"))?;
             }
         }
     }
     output.write_all(b"0000")?;
     output.flush()?;
-    Ok(all_may)
+    Ok(all_accepted)
 }
 
 /// Reads the next packet. `None` marks the end of a section.
@@ -119,8 +120,8 @@ mod tests {
             true => Verdict::Refused(NOT_ASKED),
             false => Verdict::Allowed,
         };
-        let all_may = answer(&mut &request[..], &mut response, may_move);
-        assert!(!all_may.expect("answered"));
+        let all_accepted = answer(&mut &request[..], &mut response, may_move);
+        assert!(!all_accepted.expect("answered"));
         let refused = format!("ng refs/heads/main {NOT_ASKED}\n");
         let expected =
             packets(&["version=1\n", "", &refused, "ok refs/redlatch/candidate/1\n", "option fall-through\n", ""]);

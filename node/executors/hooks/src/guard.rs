@@ -124,7 +124,9 @@ impl Guard {
             Some(sentinel) => sentinel.report(signal_value(fault), &self.drift, &mut self.signalled).await.err(),
             None => None,
         };
-        if let Some(why) = report_error.as_ref().filter(|_| report_error != self.report_error) {
+        if let Some(why) = &report_error
+            && report_error != self.report_error
+        {
             note(&format!("redlatch: the sentinel did not accept this git gate's signal: {why}"));
         }
         self.report_error = report_error;

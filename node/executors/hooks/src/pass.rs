@@ -69,16 +69,17 @@ pub(crate) fn for_free_refs(push: &PusherId) -> PusherId {
 /// # Errors
 /// [`GateError::Unavailable`] if the push has no pass, or if the pass has expired.
 pub(crate) fn check(repository: &Path, push: &PusherId) -> Result<(), GateError> {
-    Expiry(until(&pass_file(repository, push)).unwrap_or_default()).check()
+    // A missing or unreadable pass counts as expired.
+    Expiry(read_expiry(&pass_file(repository, push)).unwrap_or_default()).check()
 }
 
 /// Whether a push has a pass, which may have expired.
 pub(crate) fn exists(repository: &Path, push: &PusherId) -> bool {
-    until(&pass_file(repository, push)).is_some()
+    read_expiry(&pass_file(repository, push)).is_some()
 }
 
-/// Whether the last hook will refuse this push from now on. Call it only while no push is being judged, because such a push
-/// has no pass yet.
+/// Deletes an expired pass. Returns whether the last hook will refuse this push from now on. Call it only while no push
+/// is being judged, because such a push has no pass yet.
 pub(crate) fn is_expired(repository: &Path, push: &PusherId) -> bool {
     let path = pass_file(repository, push);
     if check(repository, push).is_ok() {
@@ -96,7 +97,7 @@ fn pass_file(repository: &Path, push: &PusherId) -> PathBuf {
     repository.join(PASSES).join(name)
 }
 
-fn until(path: &Path) -> Option<Duration> {
+fn read_expiry(path: &Path) -> Option<Duration> {
     let text = fs::read_to_string(path).ok()?;
     text.parse().ok().map(Duration::from_millis)
 }
@@ -106,7 +107,7 @@ fn remove_old(folder: &Path, now: Duration) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
         let is_temporary = path.extension().is_some_and(|it| it == "new");
-        if until(&path).map_or(!is_temporary, |until| until < now) {
+        if read_expiry(&path).map_or(!is_temporary, |until| until < now) {
             // Another push may already have removed it.
             let _ = fs::remove_file(path);
         }

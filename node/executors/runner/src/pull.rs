@@ -46,12 +46,16 @@ pub trait Worker: Send + Sync + 'static {
     fn run(&self, job: Kind) -> BoxFuture<'_, Result<bool, String>>;
 }
 
-/// A running job, and how long it is skipped if it has no result. It ends when this is dropped.
-struct Job(JoinHandle<Result<bool, String>>, Duration);
+/// A running job. It ends when this is dropped.
+struct Job {
+    task: JoinHandle<Result<bool, String>>,
+    /// How long the job is skipped if it ends without a result.
+    skip_time: Duration,
+}
 
 impl Drop for Job {
     fn drop(&mut self) {
-        self.0.abort();
+        self.task.abort();
     }
 }
 
@@ -139,15 +143,15 @@ impl Pull {
 
     async fn collect_ended(&mut self) {
         self.skipped.retain(|_, until| Monotonic::now() < *until);
-        let ended: Vec<_> = self.running.extract_if(.., |_, job| job.0.is_finished()).collect();
+        let ended: Vec<_> = self.running.extract_if(.., |_, job| job.task.is_finished()).collect();
         for (id, mut job) in ended {
-            match (&mut job.0).await.unwrap_or_else(|error| Err(error.to_string())) {
+            match (&mut job.task).await.unwrap_or_else(|error| Err(error.to_string())) {
                 Ok(true) => self.passed.increment(),
                 Ok(false) => self.failed.increment(),
                 Err(reason) => {
                     tracing::warn!(reason, "left a job to other runners");
                     self.unreported.increment();
-                    self.skipped.insert(id, Monotonic::now().plus(job.1));
+                    self.skipped.insert(id, Monotonic::now().plus(job.skip_time));
                 }
             }
         }
@@ -162,7 +166,7 @@ impl Pull {
         // A job that has just reported its result is no longer open either. It gets one more round to end by itself.
         let ended: BTreeSet<_> = answer.ended.into_iter().collect();
         for id in ended.intersection(&self.ended) {
-            if self.running.get(id).is_some_and(|it| !it.0.is_finished()) {
+            if self.running.get(id).is_some_and(|it| !it.task.is_finished()) {
                 self.running.remove(id);
                 self.cancelled.increment();
             }
@@ -171,7 +175,7 @@ impl Pull {
         if let Some(v1::Job { id, kind: Some(kind) }) = answer.job.filter(|_| self.running.len() < self.slots) {
             let worker = Arc::clone(&self.worker);
             let skip_time = skip_time(&kind);
-            self.running.insert(id, Job(world::spawn(async move { worker.run(kind).await }), skip_time));
+            self.running.insert(id, Job { task: world::spawn(async move { worker.run(kind).await }), skip_time });
         }
     }
 }

@@ -51,7 +51,7 @@ impl Queue {
         is_full
     }
 
-    /// Removes the oldest approval. If all messages are about stops, the oldest stop.
+    /// Removes the oldest message that is not about a stop. If all messages are about stops, the oldest stop.
     fn remove_oldest(&mut self) {
         let waiting = self.waiting.iter().enumerate();
         let oldest = waiting.min_by_key(|(_, it)| (it.is_stop, it.queued_at));

@@ -17,7 +17,7 @@ const ENDED_MAX: usize = 200;
 impl ListedMission {
     /// Whether the console's person can act now. On the shared page: whether any person can.
     pub(super) fn is_waiting(&self, context: &ConsoleContext, view: &LiveView) -> bool {
-        self.asks(view.person.as_ref()) || context.shows_only && self.waits_for_persons()
+        self.asks(view.person.as_ref()) || (context.shows_only && self.waits_for_persons())
     }
 }
 
@@ -82,6 +82,7 @@ pub(super) fn listed(context: &ConsoleContext, view: &LiveView, mission: &Listed
     let id = MissionNumber(summary.mission).id();
     let question = mission.is_waiting(context, view).then(|| format!("{id}.{}", mission.question_head()));
     let history = context.history.read();
+    // The history has the time of each event. Use it only if it has caught up with the mission.
     let row = history.index.missions.get(&summary.mission).filter(|it| it.times.len() as u64 >= summary.head);
     html! {
         li data-waiting=[question] {

@@ -21,7 +21,7 @@ use crate::words::usage;
 
 /// How long a call waits at least, because every answer needs the start of a program.
 const WAIT_MIN: Duration = Duration::from_secs(2);
-/// How long it waits at most. The question whose key this is can come before.
+/// How long it waits at most. The check that the key is an agent's can add to this time.
 const WAIT_MAX: Duration = Duration::from_secs(15);
 /// How long one request may take, with the first ingest of a large repository.
 const TIME_LIMIT: Duration = Duration::from_secs(30 * 60);

@@ -123,7 +123,9 @@ async fn position(client: &Client, name: &Mission) -> Result<Reply<Position>, Fa
         Err(failure) if failure.code == ExitCode::Unavailable => return Err(failure),
         Err(failure) => {
             let report = client.mission(name.number()).await?;
-            report.ended_at.ok_or(failure)?;
+            if report.ended_at.is_none() {
+                return Err(failure);
+            }
             let position = Position {
                 mission: Some(report.mission),
                 goal: report.goal,

@@ -19,7 +19,7 @@ use serde::de::DeserializeOwned;
 use crate::words::Key;
 
 /// How long an unchanged record is kept. No intent of a landing lives as long.
-const KEPT: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+const RETENTION: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 /// The folder for the landings of one agent.
 pub(super) struct Store(PathBuf);
@@ -86,6 +86,6 @@ impl Slot {
 
     fn is_old(&self) -> bool {
         let now = UNIX_EPOCH + Duration::from_millis(world::now_unix_ms());
-        self.0.metadata().and_then(|it| it.modified()).is_ok_and(|it| it + KEPT < now)
+        self.0.metadata().and_then(|it| it.modified()).is_ok_and(|it| it + RETENTION < now)
     }
 }

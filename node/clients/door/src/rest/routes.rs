@@ -60,7 +60,9 @@ impl Routes {
         let asked = method_and_path(&request);
         let checked = self.guard.check(request.headers(), Monotonic::now());
         let response = match checked {
-            Ok(()) => self.route(request).await.unwrap_or_else(|it| problem(it.0, &it.1, json!({}))),
+            Ok(()) => {
+                self.route(request).await.unwrap_or_else(|Problem(status, detail)| problem(status, &detail, json!({})))
+            }
             Err(Problem(status, detail)) => with_cause(problem(status, &detail, json!({})), Some(detail)),
         };
         if response.status().is_client_error() {

@@ -169,7 +169,7 @@ pub(crate) fn bind_call(
         },
         accepted_move: AcceptedMove { token, intent: asked, old, new },
     };
-    same.then_some((permit, payload)).ok_or(Refused::IntentMismatch)
+    if same { Ok((permit, payload)) } else { Err(Refused::IntentMismatch) }
 }
 
 /// Returns the idempotency key of an effect. It depends on the marker alone, so every attempt has

@@ -102,7 +102,7 @@ pub(super) struct UndoLog {
 }
 
 impl UndoLog {
-    /// The log of a gate. It also removes each rule of `forge.toml` for which no step is stored.
+    /// The log of a gate. Each rule of `forge.toml` without a stored step gets a step that removes the rule.
     pub(super) fn beside(gate: &Path) -> Result<UndoLog, Failure> {
         let file = gate.with_file_name(FILE);
         let mut log = UndoLog::default();

@@ -51,6 +51,7 @@ pub(super) async fn before<T, F: Future<Output = T>>(
         Ok(notes) => advice.extend(notes),
         Err(_) => tracing::info!("the brain's service is slow, and the run goes on without notes"),
     }
+    // Keep polling a slow brain, but let only `run` end the `select!`.
     let rest = asking.then(|_| std::future::pending::<Infallible>());
     tokio::select! {
         ended = run(advice) => ended,

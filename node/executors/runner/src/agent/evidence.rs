@@ -94,7 +94,7 @@ impl Agent {
         let review = self.verdict(digest, &material, &prompt, manifest.terms.time_limit_seconds, &permit).await;
         let names = self.provider.names(&permit);
         let mut review = permit.settle(assignment).await.and(review)?;
-        // Below that feature level the journal has no field for the names.
+        // A journal that records no usage has no field for the names either.
         if assignment.records_usage() && material.defect.is_none() {
             let stated = review.release_optional.get_or_insert_default();
             [stated.provider, stated.model] = names;

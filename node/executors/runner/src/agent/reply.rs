@@ -97,6 +97,7 @@ impl WorkReply {
 pub(super) fn review(result: &[u8], output: &[u8]) -> Result<ReviewV1, Failure> {
     let json = match result.trim_ascii() {
         [] => last_object(output).ok_or_else(|| failure("the program has not ended with a verdict"))?,
+        // `parse` refuses this as too long.
         _ if result.len() > REPLY_BYTES_MAX => result,
         written => last_object(written).unwrap_or(written),
     };
@@ -121,8 +122,8 @@ pub(super) fn review(result: &[u8], output: &[u8]) -> Result<ReviewV1, Failure> 
 fn last_object(text: &[u8]) -> Option<&[u8]> {
     let text = text[text.len().saturating_sub(REPLY_BYTES_MAX)..].trim_ascii_end();
     let text = text.strip_suffix(b"```").unwrap_or(text);
-    let mut ends = (0..text.len()).filter(|at| text[*at] == b'{').map(|at| &text[at..]);
-    ends.rfind(|it| serde_json::from_slice::<IgnoredAny>(it).is_ok())
+    let mut suffixes = (0..text.len()).filter(|at| text[*at] == b'{').map(|at| &text[at..]);
+    suffixes.rfind(|it| serde_json::from_slice::<IgnoredAny>(it).is_ok())
 }
 
 #[cfg(test)]

@@ -116,6 +116,7 @@ impl Meter {
         MeterV1 { program: self.program, cost, usage: self.totals.borrow().usage.clone() }
     }
 
+    /// Reserves the cost of `report`, but at least the amount sent before. So a cost of 0 reports only the usage.
     async fn send(&self, reservation: &mut Reservation, mut report: MeterV1) -> Result<(), Denial> {
         let before = reservation.sent;
         let cost = report.cost.max(before.unwrap_or(0));
@@ -182,7 +183,8 @@ impl Meter {
             let mut reservation = self.reservation.lock().await;
             let open_calls = self.totals.borrow().open_calls;
             let needed = self.totals.borrow().cost.saturating_add(cost).div_ceil(UNIT);
-            match self.cover(&mut reservation, needed, cost / UNIT / 4).await {
+            let spare = cost / UNIT / 4;
+            match self.cover(&mut reservation, needed, spare).await {
                 Ok(()) => {
                     self.totals.send_modify(|totals| {
                         totals.cost = totals.cost.saturating_add(cost);

@@ -27,7 +27,9 @@ impl LiveLog {
     pub(crate) fn add(&self, bytes: &[u8]) {
         let (offset, end) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
         end.extend(bytes);
-        *offset += end.drain(..end.len().saturating_sub(RUN_LIVE_LOG_BYTES_MAX)).len() as u64;
+        let excess = end.len().saturating_sub(RUN_LIVE_LOG_BYTES_MAX);
+        end.drain(..excess);
+        *offset += excess as u64;
     }
 }
 
@@ -53,6 +55,7 @@ impl Log {
         self.live.add(&bytes);
         if let Some(whole) = &self.whole {
             let mut whole = whole.lock().unwrap_or_else(PoisonError::into_inner);
+            // One byte beyond the limit shows that the output is too long.
             let room = Observed::BYTES_MAX + 1 - whole.len();
             whole.extend(&bytes[..bytes.len().min(room)]);
         }

@@ -19,6 +19,7 @@ impl Store {
     pub(crate) fn archive_logs(&self, refs: &Refs) -> Result<(), GateError> {
         let due = logs::due(refs).into_iter().take(ARCHIVES_MAX);
         let due = Vec::from_iter(due.map(|(name, all)| (name, Blobs::from_iter(all.into_iter().take(BATCH_MAX)))));
+        // Run all batches first: collecting into a `Result` stops at the first error.
         let results = Vec::from_iter(due.chunks(BATCH_MAX).map(|it| self.archive_batch(it.to_vec(), refs)));
         results.into_iter().collect()
     }
