@@ -76,7 +76,7 @@ pub(crate) fn verify(folder: &Path, judge: fn(&VerifiedJournal) -> Option<Failur
 fn list_text(answer: &ListedJournals) -> String {
     let text = |it: &Option<String>| it.clone().unwrap_or_default();
     let row = |it: &ListedJournal| {
-        let [leaves, history] = [it.leaves, it.history].map(|it| it.map(|it| it.to_string()));
+        let [leaves, history] = [it.leaves, it.history].map(|number| number.as_ref().map(ToString::to_string));
         let [signed_at, problem] = [&it.signed_at, &it.problem].map(text);
         vec![it.name.clone(), text(&leaves), text(&history), signed_at, problem]
     };

@@ -195,6 +195,7 @@ fn row(node: &Node) -> Vec<String> {
             ("unreachable", why.clone())
         };
         let mut row = vec![node.name.clone(), node.address.clone(), role.to_owned()];
+        // The eight columns from TERM to CLOCK are unknown.
         row.extend(std::iter::repeat_n("-".to_owned(), 8));
         row.push(note);
         return row;

@@ -75,7 +75,7 @@ pub fn create(file: &Path, person: SubjectId, rng: &mut impl RngCore) -> Result<
         secret: hex::encode(*secret),
         counter: 0,
     };
-    file::create_file(file, print(&stored)?.as_bytes(), Access::Private)?;
+    file::create_file(file, to_toml(&stored)?.as_bytes(), Access::Private)?;
     authenticator.enrolled(person, 0).map_err(|error| broken(file, &error))
 }
 
@@ -92,7 +92,7 @@ pub(crate) fn identity(file: &Path) -> Result<(SubjectId, Vec<u8>), Failure> {
 /// # Errors
 /// [`Failure`] if the file cannot be read or written. Then there is no signature.
 pub(crate) fn answer(file: &Path, rp_id: &str, origin: &str, challenge: &Digest) -> Result<SoftAssertion, Failure> {
-    let _lock = AuthenticatorLock::with(file)?;
+    let _lock = AuthenticatorLock::acquire(file)?;
     let mut stored = read(file)?;
     let bad = |error: &dyn std::fmt::Display| broken(file, error);
     let id = hex::decode(&stored.credential_id).map_err(|error| bad(&error))?;
@@ -102,7 +102,7 @@ pub(crate) fn answer(file: &Path, rp_id: &str, origin: &str, challenge: &Digest)
     let mut authenticator = made.map_err(|error| bad(&error))?;
     let answer = authenticator.assert(rp_id, origin, challenge);
     stored.counter = authenticator.counter();
-    file::replace_file(file, print(&stored)?.as_bytes(), Access::Private)?;
+    file::replace_file(file, to_toml(&stored)?.as_bytes(), Access::Private)?;
     Ok(answer)
 }
 
@@ -113,7 +113,7 @@ struct AuthenticatorLock {
 }
 
 impl AuthenticatorLock {
-    fn with(file: &Path) -> Result<AuthenticatorLock, Failure> {
+    fn acquire(file: &Path) -> Result<AuthenticatorLock, Failure> {
         let path = file::beside(file, ".lock");
         let locked = OpenOptions::new()
             .write(true)
@@ -138,7 +138,7 @@ fn read(file: &Path) -> Result<AuthenticatorFile, Failure> {
     toml::from_str(text).map_err(|error| broken(file, &error))
 }
 
-fn print(stored: &AuthenticatorFile) -> Result<Zeroizing<String>, Failure> {
+fn to_toml(stored: &AuthenticatorFile) -> Result<Zeroizing<String>, Failure> {
     toml::to_string(stored).map(Zeroizing::new).map_err(|error| Failure::new(ExitCode::Error, error.to_string()))
 }
 

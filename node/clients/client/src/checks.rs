@@ -116,6 +116,7 @@ impl Client {
                 let tries = self.latest_checks(of).await?.tries;
                 let ended =
                     tries.iter().filter_map(|it| Some((it.state != "passed", it.log_digest.as_ref()?.parse().ok()?)));
+                // Among equal keys, `max_by_key` returns the last.
                 let (_, digest) = ended.max_by_key(|(has_failed, _)| *has_failed).ok_or_else(|| {
                     Failure::usage("no check of this commit has ended").hint("redlatch land requests the checks")
                 })?;
@@ -158,8 +159,8 @@ pub(crate) async fn read_log(git: &Git, address: &str, digest: &Digest) -> Resul
     let folder = tempfile::tempdir().map_err(GitError::Start)?;
     let own = Git::init(folder.path(), format)?;
     let url = clone::url(git, address);
-    let near = git.folder().join(&url);
-    let url = if Path::exists(&near) { near.to_string_lossy().into_owned() } else { url };
+    let local_path = git.folder().join(&url);
+    let url = if Path::exists(&local_path) { local_path.to_string_lossy().into_owned() } else { url };
     checkout::fetch(folder.path(), &url, &id, &Reporter::default())?;
     let name = format!("{id}{path}");
     own.run(&["cat-file", "-e", &name]).map_err(|_| missing())?;

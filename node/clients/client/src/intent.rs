@@ -193,6 +193,7 @@ fn result(submitted: Submitted, event: EventId) -> Result<answer::Submitted, Fai
 
 fn land(arguments: &Freeze) -> Result<LandPayload, Failure> {
     let object = |name: &str, text: &str| {
+        // An empty id, or a full SHA-1 or SHA-256 id, needs no repository.
         let bytes = hex::decode(text).ok().filter(|it| matches!(it.len(), 0 | 20 | 32));
         let resolve = || {
             let git = Git::in_folder(Path::new("."));

@@ -48,8 +48,8 @@ impl Git {
         let messages = self.run(&["log", "-z", "--format=%B", "--basic-regexp", "--grep=^Undo ", &later, "--"])?;
         for (old, new) in String::from_utf8_lossy(&messages).split('\0').filter_map(RollbackOrderV1::reverted_by) {
             // A commit between the landing and its revert has the undone files too.
-            let is_near = self.contains(&new, commit)? || self.contains(commit, &new)?;
-            if is_near && !self.contains(&old, commit)? {
+            let is_related = self.contains(&new, commit)? || self.contains(commit, &new)?;
+            if is_related && !self.contains(&old, commit)? {
                 return Ok(false);
             }
         }
@@ -61,7 +61,10 @@ impl Git {
             let (id, format) = ObjectId::of_bytes(&id.0)?;
             self.commit(&id, format).is_ok().then_some(id)
         };
-        known(commit).zip(known(head)).map_or(Ok(false), |(commit, head)| self.is_ancestor(&commit, &head))
+        match (known(commit), known(head)) {
+            (Some(commit), Some(head)) => self.is_ancestor(&commit, &head),
+            _ => Ok(false),
+        }
     }
 }
 

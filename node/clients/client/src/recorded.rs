@@ -79,6 +79,7 @@ impl CloneRecord {
 
     fn value(&self, key: &str) -> Option<Vec<u8>> {
         let mut value = self.0.run(&["config", "--local", "--no-includes", "--null", "--get", key]).ok()?;
+        // Remove the zero byte that `--null` appends.
         value.pop();
         Some(value)
     }

@@ -80,9 +80,8 @@ pub fn keep(folder: &Path, genesis: &GenesisV1, roster_chain: &RosterChain) -> R
     let mut longer = false;
     for link in roster_chain.links() {
         // A different link at the same place means a fork. Never overwrite the stored one.
-        let step = stored.add_link(link);
-        longer |= step.map_err(|error| Failure::new(ExitCode::Error, error.to_string()))?
-            == redlatch_types::roster_chain::Step::Next;
+        let step = stored.add_link(link).map_err(|error| Failure::new(ExitCode::Error, error.to_string()))?;
+        longer |= step == redlatch_types::roster_chain::Step::Next;
     }
     if !longer {
         return Ok(());

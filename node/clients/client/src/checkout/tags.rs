@@ -34,6 +34,7 @@ pub(crate) fn add(
     let mut annotated = Vec::new();
     let mut free = 0_usize;
     for (name, id) in listed.iter().filter(|(name, _)| name.starts_with(TAGS) && !name.ends_with("^{}")) {
+        // Git lists the target of an annotated tag under `NAME^{}`.
         let target = listed.get(format!("{name}^{{}}").as_str()).unwrap_or(id);
         if !history.contains(target) {
             continue;
@@ -43,7 +44,9 @@ pub(crate) fn add(
             continue;
         }
         created.push(format!("update {name} {target}\n"));
-        annotated.extend((target != id).then(|| format!("+{id}:{name}\n")));
+        if target != id {
+            annotated.push(format!("+{id}:{name}\n"));
+        }
     }
     // With these refs, the fetch brings only the tag objects.
     clone.run_with_input(&["update-ref", "--stdin"], created.concat().as_bytes())?;

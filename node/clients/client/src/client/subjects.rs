@@ -41,7 +41,7 @@ impl Client {
             return Err(Failure::usage("the organism has no brain").hint("admit one, or ask your clone with --local"));
         }
         if brains.len() > 1 {
-            brains.retain(|it| it.scopes.iter().any(|it| it.as_str() == repository));
+            brains.retain(|brain| brain.scopes.iter().any(|scope| scope.as_str() == repository));
         }
         let [brain] = &brains[..] else {
             return Err(Failure::usage("several brains are enrolled")

@@ -37,7 +37,7 @@ impl Git {
         Git { is_lazy: true, ..self }
     }
 
-    /// Whether a shallow clone ends before the histories of two commits meet. Git then takes a commit for the first one.
+    /// Whether a shallow clone ends before the histories of two commits meet. Git then mistakes a commit for a root.
     pub(crate) fn is_cut_between(&self, one: &ObjectId, other: &ObjectId) -> Result<bool, GitError> {
         Ok(self.is_shallow() && !self.run(&["rev-list", "--max-parents=0", &format!("{one}...{other}")])?.is_empty())
     }
@@ -53,6 +53,7 @@ impl Git {
         let Some(remote) = self.promisor() else {
             return Ok(0);
         };
+        // Git marks each boundary commit with a leading `-`.
         let commits = self.line(&[&["rev-list", "--boundary"], commits].concat())?.replace('-', "") + "\n";
         let list = ["rev-list", "--objects", "--quiet", "--missing=print", "--no-walk", "--stdin"];
         let options = ["--filter=blob:none", "--stdin", "--end-of-options", &remote];

@@ -111,6 +111,7 @@ impl Client {
             if ledger.state.head().root == head.root {
                 return Ok(first);
             }
+            // The ledger does not match the head. Read again from leaf 0, unless this round began there.
             *ledger = Ledger::default();
             if first == 0 {
                 client.nodes.prefer_next_node();

@@ -100,7 +100,9 @@ impl Audit {
         let leaves = read_leaves(&git, &policy, &mut answer).await?;
         let mut repositories = leaves.repositories();
         if let Some(named) = &self.repository {
-            if let Some(other) = repositories.first().filter(|_| !repositories.contains(named)) {
+            if let Some(other) = repositories.first()
+                && !repositories.contains(named)
+            {
                 return Err(Failure::new(
                     ExitCode::Error,
                     format!("the receipts are for {other}, and not for {named}"),
@@ -186,11 +188,10 @@ async fn read_leaves(git: &Git, policy: &Policy, answer: &mut AuditedBranch) -> 
         Err(Rejection::Invalid(reason)) => answer.problems.push(format!("{}: {reason}", file.path)),
         Err(Rejection::PolicyNotMet(reason)) => unmet.push(format!("{}: {reason}", file.path)),
     })?;
-    answer.problems.extend(
-        unmet
-            .first()
-            .map(|first| format!("{first} (receipts that do not meet the policy: {}; {POLICY_ADVICE})", unmet.len())),
-    );
+    if let Some(first) = unmet.first() {
+        let count = unmet.len();
+        answer.problems.push(format!("{first} (receipts that do not meet the policy: {count}; {POLICY_ADVICE})"));
+    }
     answer.seen_at = time_s.map(|it| rfc3339(it.saturating_mul(1_000)));
     Ok(leaves)
 }

@@ -52,6 +52,7 @@ pub(super) async fn ask_services(client: &Client) -> Observed {
     // The configuration may have no address for a party.
     let links = [client.sentinel(), client.hold_line()].into_iter();
     let links = links.chain(verifiers).flatten();
+    // Ask only the parties whose outage this caller could detect.
     let links = links.filter(|it| is_down(caller, it.peer().role, Response::NoListener));
     let (answers, outbox, hold, presence) = futures::join!(
         join_all(links.map(|it| ask_party(client, it, within))),
@@ -61,7 +62,9 @@ pub(super) async fn ask_services(client: &Client) -> Observed {
     );
     let mut observed = Observed { outbox: outbox.and_then(view), hold: hold.and_then(view), ..Observed::default() };
     for (party, is_down, report) in answers {
-        observed.down.extend(is_down.then(|| party.clone()));
+        if is_down {
+            observed.down.push(party.clone());
+        }
         observed.reports.extend(report.map(|it| (party, it)));
     }
     for answer in presence {

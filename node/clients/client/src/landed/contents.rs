@@ -30,12 +30,14 @@ impl Git {
         bases: &[&ObjectId],
     ) -> Result<(ContentsV1, bool), GitError> {
         let name = commit.to_string();
+        // Two more: the commit itself, and one ancestor that shows whether the list is cut.
         let limit = format!("--max-count={}", ContentsV1::ANCESTORS_MAX + 2);
         let excluded = Vec::from_iter(bases.iter().map(|it| format!("^{it}")));
         let mut arguments = vec!["rev-list", "--ignore-missing", "--format=%H %T %P", &limit, &name];
         arguments.extend(excluded.iter().map(String::as_str));
         let listed = self.line(&arguments)?;
         let mut tree = None;
+        // Two ids for each ancestor: its commit and its tree.
         let mut ancestors = Vec::new();
         let mut has_root = false;
         for line in listed.lines().filter(|it| !it.starts_with("commit ")) {
@@ -55,7 +57,7 @@ impl Git {
             None => id(&self.line(&["rev-parse", "--verify", &format!("{name}^{{tree}}")])?)?,
         };
         // A shallow clone shows its oldest commits without their parents.
-        let is_cut = ancestors.len() > 2 * ContentsV1::ANCESTORS_MAX || has_root && self.is_shallow();
+        let is_cut = ancestors.len() > 2 * ContentsV1::ANCESTORS_MAX || (has_root && self.is_shallow());
         ancestors.truncate(2 * ContentsV1::ANCESTORS_MAX);
         Ok((ContentsV1 { tree, ancestors_optional: Some(ancestors), rebased_from_optional: None }, is_cut))
     }

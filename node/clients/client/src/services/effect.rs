@@ -226,7 +226,7 @@ async fn claim(
     }
     let permitted = async {
         check_nodes(client, &client.voters()?, intent, token).await?;
-        // Ask the actuator last, because its answer may be the least old.
+        // Ask the actuator last, because its answer must be the freshest.
         let permitted = client.permits(&committed.intent, fresh).await;
         permitted.map_err(not_permitted)
     };

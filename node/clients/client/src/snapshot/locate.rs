@@ -71,6 +71,7 @@ fn hint_above(path: &Path) -> Option<String> {
 fn journals_below(path: &Path) -> Vec<PathBuf> {
     let mut folders = vec![path.to_owned()];
     for _ in 0..DEPTH_MAX {
+        // Skip the folders and entries that cannot be read.
         let entries = folders.iter().flat_map(fs::read_dir).flatten().flatten();
         let entries = entries.take(ENTRIES_MAX / DEPTH_MAX).map(|it| it.path());
         folders = entries.filter(|it| it.is_dir()).collect();

@@ -75,7 +75,7 @@ pub(super) fn check_all(folder: &TileFolder, reporter: &Reporter) -> Result<(Sig
     folder.check_act()?;
     let missing = folder.first_missing(head.checkpoint.size);
     if let Some(tile) = missing.filter(|it| matches!(it.content, Content::Hashes(_))) {
-        // Fail before the long work.
+        // Reading the missing tile fails, which reports it before the long replay.
         folder.hashes(tile)?;
     }
     let mut cases = Cases::default();

@@ -203,6 +203,7 @@ async fn restore_files(client: &Client, mission: MissionNumber, saved: Option<&P
     for file in Vec::from_iter(manifest.files()) {
         match &copies {
             Some(copies) => store.put(file, &copies.join(file.name.as_str())).await?,
+            // Ask for the empty piece at the end, only to check that the effector has the file.
             None => drop(store.piece(file, file.bytes).await.map_err(|it| match it.code {
                 ExitCode::Refused => it.hint(format!(
                     "name a saved folder with {} in --out, or end the release: redlatch mission give-up {} --reason TEXT", file.name, mission.id())),

@@ -272,6 +272,7 @@ impl Question {
 /// The record of an authenticator's answer to a challenge.
 pub fn record(challenge_id: ChallengeId, key: &HumanKeyV1, assertion: SoftAssertion) -> HumanApprovalV1 {
     let data = &assertion.authenticator_data;
+    // WebAuthn's layout: 32 bytes of the relying party's hash, one byte of flags, four bytes of counter.
     let counter = data.get(33..37).and_then(|it| it.try_into().ok());
     HumanApprovalV1 {
         challenge_id,

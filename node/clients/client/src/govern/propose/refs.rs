@@ -124,8 +124,8 @@ impl Adoption {
         if let Some(head) = &head {
             fetch(&git, &remote.address, &reference, head, format)?;
         }
-        let heads = [ObjectId::of_bytes(&old).map(|it| it.0), head];
-        for (what, [from, to]) in [("adds", [&heads[0], &heads[1]]), ("drops", [&heads[1], &heads[0]])] {
+        let old_head = ObjectId::of_bytes(&old).map(|(id, _)| id);
+        for (what, from, to) in [("adds", &old_head, &head), ("drops", &head, &old_head)] {
             let Some(to) = to else { continue };
             let range = from.as_ref().map_or(to.to_string(), |from| format!("{from}..{to}"));
             let listed = git.run(&["log", "--no-show-signature", "--format=%h %an: %s", &range]);

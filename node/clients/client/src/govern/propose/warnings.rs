@@ -10,17 +10,19 @@ use crate::in_force::InForce;
 
 /// Reports dropped defaults, and what matches nothing today. `payload` was made from `change`.
 pub(super) fn report(client: &Client, change: &Change, payload: &ActionPayload, in_force: &InForce) {
-    let of_check = |check: &Check| {
+    let warn_and_define = |check: &Check| {
         if let Some(text) = check.dropped_defaults() {
             client.reporter().notice(format!("warning: {text}"));
         }
         check.definition()
     };
     if let ActionPayload::ConstitutionAmend(it) = payload {
-        freed(&in_force.constitution, &it.constitution).into_iter().for_each(|it| client.reporter().notice(it));
+        for warning in freed(&in_force.constitution, &it.constitution) {
+            client.reporter().notice(warning);
+        }
     }
     let definitions = match (change, payload) {
-        (Change::Check(check), _) if !check.command.is_empty() => vec![of_check(check)],
+        (Change::Check(check), _) if !check.command.is_empty() => vec![warn_and_define(check)],
         (Change::RatifyBlock(block), _) => {
             let own = Definition {
                 repository: block.repository.as_ref().map(ToString::to_string).unwrap_or_default(),
@@ -30,7 +32,7 @@ pub(super) fn report(client: &Client, change: &Change, payload: &ActionPayload, 
                 ignores_case: true,
             };
             let checks =
-                block.checks.iter().map(|it| Definition { repository: own.repository.clone(), ..of_check(it) });
+                block.checks.iter().map(|it| Definition { repository: own.repository.clone(), ..warn_and_define(it) });
             checks.chain([own.clone()]).collect()
         }
         (Change::PromoteGrant(it), _) if it.replaces.is_none() => {

@@ -43,7 +43,10 @@ pub(super) async fn list(git: &Git, commit: &str) -> Result<Vec<File>, GitError>
     let arguments = ["ls-tree", "-r", "-l", "-z", "--full-tree", commit];
     let (listed, is_cut) = git.run_limited(&arguments, LIST_BYTES_MAX, LIST_TIMEOUT).await?;
     let file = |line: &str| {
-        let (fields, path) = line.split_once('\t').filter(|_| !is_cut)?;
+        if is_cut {
+            return None;
+        }
+        let (fields, path) = line.split_once('\t')?;
         let [mode, _, blob, size] = Vec::from_iter(fields.split_whitespace())[..] else {
             return None;
         };

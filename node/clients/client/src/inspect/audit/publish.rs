@@ -112,7 +112,9 @@ impl Publisher {
         let (committed, leaf) = client.leaf(&IndexKey::Committed(id)).await?;
         let digest = match event_of(&leaf)? {
             Event::Committed(marker) => marker.intent_digest,
-            Event::RollbackOrdered(it) if it.resource.git_ref().is_some_and(|it| it.repository == self.repository) => {
+            Event::RollbackOrdered(it)
+                if it.resource.git_ref().is_some_and(|git_ref| git_ref.repository == self.repository) =>
+            {
                 return Ok(vec![committed]);
             }
             _ => return Ok(Vec::new()),
@@ -180,9 +182,15 @@ impl Publisher {
         let mut missing = BTreeMap::from_iter(self.scan.positions.iter().map(|it| (path_of(*it), *it)));
         let due = Vec::from_iter(listed.iter().flatten().filter(|it| missing.contains_key(&it.path)).cloned());
         let (mut kept, unknown): (Vec<File>, Vec<File>) = due.into_iter().partition(|it| self.valid.contains(it));
-        files::verify(git, &unknown, policy, |file, verdict| kept.extend(verdict.is_ok().then(|| file.clone())))?;
+        files::verify(git, &unknown, policy, |file, verdict| {
+            if verdict.is_ok() {
+                kept.push(file.clone());
+            }
+        })?;
+        // A valid file is no longer missing. If the tree lists a path twice, keep only one file.
         kept.retain(|it| missing.remove(&it.path).is_some());
         self.valid = kept.iter().cloned().collect();
+        // Build on `head` only if all its files are kept.
         let parent = listed.filter(|it| it.len() == kept.len()).map(|_| head);
         if parent.is_some() && missing.is_empty() {
             return Ok(None);

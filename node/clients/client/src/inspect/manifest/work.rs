@@ -114,9 +114,9 @@ async fn repositories(client: Client) -> Vec<(RepositoryGarden, Vec<Fact>)> {
     let subject = rules.subjects.iter().find(|it| it.subject_id.as_str() == own);
     let names = subject.map(|it| rules.repositories_among(&it.scopes)).unwrap_or_default();
     let mut all = Vec::new();
-    for some in names.chunks(REPOSITORIES_PER_READ) {
+    for batch in names.chunks(REPOSITORIES_PER_READ) {
         let left = client.deadline().saturating_sub(begun.elapsed());
-        let reads = Vec::from_iter(some.iter().map(|name| repository(&client, name, left)));
+        let reads = Vec::from_iter(batch.iter().map(|name| repository(&client, name, left)));
         all.extend(join_all(reads).await);
     }
     all
@@ -173,7 +173,7 @@ fn of_repository(
             source = Some(("brain".to_owned(), answer.commit.clone()));
             garden.commit = answer.commit;
             garden.counts = answer.garden.unwrap_or_default();
-            if garden.counts.counts().iter().any(|it| it.1.is_none()) {
+            if garden.counts.counts().iter().any(|(_, count)| count.is_none()) {
                 garden.problem = answer.reason;
             }
         }

@@ -35,7 +35,10 @@ impl ClientConfig {
     /// Says in a failure how to start a development organism that is not running.
     #[must_use]
     pub fn with_start_hint(&self, failure: Failure) -> Failure {
-        match (failure.code == ExitCode::Unavailable).then(|| self.start_hint()).flatten() {
+        if failure.code != ExitCode::Unavailable {
+            return failure;
+        }
+        match self.start_hint() {
             Some(start) => {
                 let own = failure.hint.iter().map(|it| format!("; then: {it}"));
                 let hint = start + &String::from_iter(own);

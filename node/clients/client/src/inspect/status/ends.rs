@@ -15,7 +15,7 @@ const FILES: &str = " --dataset FILE --rollback-plan FILE";
 
 /// One sentence with a command for each thing to do, at state time `now`.
 pub(super) fn hints(rules: &InForce, now: u64) -> Vec<String> {
-    let files = rules.evidence_rule().map_or(FILES, |_| "");
+    let files = if rules.evidence_rule().is_some() { "" } else { FILES };
     let running_out = rules.grants.iter().filter(|(it, committed)| it.is_running_out(*committed, now));
     let renewals = running_out.map(|(it, committed)| {
         let left = it.budget.saturating_sub(*committed);

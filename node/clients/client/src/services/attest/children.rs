@@ -38,7 +38,9 @@ impl Children {
     /// [`Failure`] if the system refuses a signal handler.
     pub(super) fn watch() -> Result<Arc<Children>, Failure> {
         let mut kinds = vec![SignalKind::interrupt(), SignalKind::terminate(), SignalKind::quit()];
-        kinds.extend((!platform::ignores_hangup()).then(SignalKind::hangup));
+        if !platform::ignores_hangup() {
+            kinds.push(SignalKind::hangup());
+        }
         let signals: Result<Vec<_>, _> = kinds.into_iter().map(unix::signal).collect();
         let mut signals = signals.map_err(|error| failed("handle signals", &error))?;
         let children = Arc::new(Children {

@@ -51,7 +51,7 @@ impl Observed {
     pub const BYTES_MAX: usize = redlatch_test_reports::BYTES_MAX;
 }
 
-/// The same, with the reports read.
+/// What a sandbox has seen of one run, with the reports parsed.
 #[derive(Clone, Debug)]
 pub(crate) struct Seen {
     pub(crate) report: Result<Report, Unreadable>,
@@ -86,7 +86,9 @@ impl Seen {
     pub(super) fn add_to(&self, found: &mut GateFindingsV1) {
         let report = self.report.as_ref().ok().filter(|it| !it.is_empty());
         found.findings.extend(report.map(|it| Text::lossy(&it.summary())));
-        if let Some(names) = self.failed_tests().filter(|_| found.verdict != GateVerdict::Failed) {
+        if let Some(names) = self.failed_tests()
+            && found.verdict != GateVerdict::Failed
+        {
             found.verdict = GateVerdict::Failed;
             found.findings.push(Text::lossy(&format!("{REPORTED_FAILURE}{names}")));
         }

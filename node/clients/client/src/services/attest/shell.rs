@@ -25,6 +25,7 @@ pub(super) fn outline(line: &str) -> Option<Outline<'_>> {
     Some(parser.outline)
 }
 
+/// A recursive-descent parser. A method returns `None` if it cannot parse the line.
 struct Parser<'a> {
     line: &'a str,
     /// The current word or operator. Empty at the end of the line.
@@ -69,6 +70,7 @@ impl<'a> Parser<'a> {
         let line = self.line;
         loop {
             let closing = |quote| Some(at + 1 + line.get(at + 1..)?.find::<char>(quote)?);
+            // Each arm gives the last byte of the piece at `at`. The scan continues after that byte.
             at = match line.as_bytes().get(at..)? {
                 [] => return Some(at),
                 [byte, ..] if ends.contains(byte) => return Some(at),
@@ -137,6 +139,7 @@ impl<'a> Parser<'a> {
         self.advance()?;
         match keyword {
             "case" => self.case_items()?,
+            // Skip the name of the loop's variable.
             "for" => self.advance().and_then(|()| self.list(&[end]))?,
             _ => self.list(&[end])?,
         }

@@ -70,6 +70,7 @@ impl Client {
         let (signer, _) = client.signer().await?;
         let order = Digest::of(&(pull_request.number, asker.order_id, asker.asked_at).to_canonical());
         let event_id = EventId(Digest::of_parts(&[land.resource.repository.as_str().as_bytes(), &order.0]));
+        // An earlier outcome means that this request was already submitted.
         let (command, None) = client.request(&signer, Some(event_id), order).await? else {
             return Ok(());
         };

@@ -107,6 +107,7 @@ impl<'a> Checkout<'a> {
     pub fn continue_from(&self, commit: &Bytes) -> Result<(), Failure> {
         self.add(commit)?;
         let patch = self.git.run(&["diff-tree", "--no-commit-id", "--binary", &hex::encode(&commit.0)])?;
+        // Restore the index before returning an error of the patch.
         let tree = self.patched(&patch);
         self.git.run(&["read-tree", &self.base.to_string()])?;
         checkout::make_editable(&self.git, &self.remote.address, &tree?)

@@ -70,9 +70,9 @@ impl RecentResults {
         } else {
             Duration::from_millis(CHECK_TTL_MS)
         };
-        // A registry can fail at any time.
-        let is_known = !has_failed_setup && self.passes().contains_key(&key);
-        let finding = if is_known {
+        // After a failed setup, run the base despite a recent pass: a package registry may be down now.
+        let can_reuse_pass = !has_failed_setup && self.passes().contains_key(&key);
+        let finding = if can_reuse_pass {
             BASE_PASSES
         } else {
             match world::timeout(left, workspace.run_other(&id, cache)).await.ok().transpose()? {

@@ -77,6 +77,7 @@ impl Reports {
                 }
             }
         };
+        // The base has only one run so far, so pass it as both runs.
         if report.lost_since(&first, &first).is_empty() {
             return Ok(Ok(Vec::new()));
         }

@@ -88,6 +88,7 @@ impl Material {
     /// Adds the diff against the base, and the messages of the commits between them.
     async fn add_change(&mut self, author: &str) -> Result<(), Failure> {
         let base = match self.packet.base.0.as_slice() {
+            // Without a base the index is empty, so this gives the empty tree.
             [] => self.git.line(&["write-tree"])?,
             base => hex::encode(base),
         };

@@ -57,6 +57,7 @@ impl Client {
         let mut inputs = Vec::new();
         for input in &call.inputs {
             inputs.push(match call.argument(input.name.as_str()) {
+                // A promotion's last input is its rollback plan. Only that input is shown.
                 _ if is_promotion && Some(input) != call.inputs.last() => {
                     InputPreview::Unreadable("redlatch release show --out fetches it".to_owned())
                 }

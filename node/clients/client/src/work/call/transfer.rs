@@ -63,6 +63,7 @@ impl Store {
     /// Sends what the effector lacks of a file.
     pub(crate) async fn put(&self, file: &ReleaseFileV1, path: &Path) -> Result<(), Failure> {
         let mut source = File::open(path).map_err(FileError::io("read", path))?;
+        // The first request has no bytes. Its answer says how much the effector already has.
         let mut request =
             v1::PutArtifactRequest { digest: file.digest.0.to_vec(), size: file.bytes, offset: 0, piece: Vec::new() };
         loop {

@@ -67,7 +67,8 @@ pub(super) async fn submit(caller: &Caller, plan: &mut Plan<'_>, start: Start) -
     }
     client.report(Progress::Landing(plan.commit.to_string(), plan.land.resource.clone()));
     announce_new_ref(client, plan);
-    send_candidate(caller, plan, true)?;
+    let is_new = true;
+    send_candidate(caller, plan, is_new)?;
     let mut request = LandingRequestV1 {
         ingress: signer.ingress,
         asks_persons: arguments.ask,
@@ -108,7 +109,10 @@ fn request_failure(refusal: Refusal, plan: &Plan<'_>) -> Failure {
             "the queue is full, or has {REQUESTS_OPEN_PER_SUBJECT_MAX} requests of yours: see redlatch queue, and wait \
              or end one with redlatch queue remove"
         )),
-        _ => freeze_failure(refusal, plan.arguments.mission.is_some(), true),
+        _ => {
+            let has_authority = true;
+            freeze_failure(refusal, plan.arguments.mission.is_some(), has_authority)
+        }
     }
 }
 
@@ -121,6 +125,7 @@ async fn announce_repeat(client: &Client, id: Digest) {
     }
 }
 
+/// Warns if no grant reaches the landing.
 /// This is no refusal, because only the checks show whether persons decide anyway.
 pub(super) fn warn_without_grant(caller: &Caller, plan: &Plan<'_>) {
     let Caller { client, signer, rules } = caller;

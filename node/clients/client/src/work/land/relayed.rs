@@ -51,7 +51,9 @@ pub(super) fn candidate(
     let format = git.format()?;
     let fetched = |reference: &str| {
         let head = push::remote_head(git, address, reference, format)?;
-        head.iter().try_for_each(|it| rebase::fetch(git, address, reference, it, format))?;
+        if let Some(head) = &head {
+            rebase::fetch(git, address, reference, head, format)?;
+        }
         Ok::<_, Failure>(head)
     };
     let head = match fetched(&format!("refs/pull/{number}/head"))? {
@@ -106,17 +108,17 @@ pub(super) async fn outcome(
 ) -> Result<(u64, OutcomeKind), Failure> {
     let started = Monotonic::now();
     let intent = watch.intent();
-    let mut asked = started;
-    let mut checked = started;
-    let mut told = BTreeSet::new();
+    let mut trouble_checked_at = started;
+    let mut stop_checked_at = started;
+    let mut shown_lines = BTreeSet::new();
     while started.elapsed() < wait {
         client.restart_deadline();
-        if checked.elapsed() > STOP_INTERVAL {
+        if stop_checked_at.elapsed() > STOP_INTERVAL {
             watch.check_claimable().await?;
-            checked = Monotonic::now();
+            stop_checked_at = Monotonic::now();
         }
-        if asked.elapsed() > TROUBLE_INTERVAL {
-            asked = Monotonic::now();
+        if trouble_checked_at.elapsed() > TROUBLE_INTERVAL {
+            trouble_checked_at = Monotonic::now();
             let status = node_status::of_nodes(client).await;
             let drifts = status.map(|it| it.drifts).unwrap_or_default();
             let own = drifts.iter().filter(|it| it.repository == plan.land.resource.repository.as_str());
@@ -124,7 +126,7 @@ pub(super) async fn outcome(
             for line in
                 ["waiting for the relay, which goes on without this command".to_owned()].into_iter().chain(lines)
             {
-                if told.insert(line.clone()) {
+                if shown_lines.insert(line.clone()) {
                     client.reporter().notice(line);
                 }
             }

@@ -78,6 +78,7 @@ impl Reverted<'_> {
             own = own.with(format!("GIT_{role}_NAME"), author);
             own = own.with(format!("GIT_{role}_EMAIL"), format!("{author}@redlatch.invalid"));
         }
+        // Squash the landing into one commit, so that one revert undoes all of it.
         let whole = own.line(&["commit-tree", "-m", "landing", "-p", &old.to_string(), &format!("{new}^{{tree}}")])?;
         own.run(&["checkout", "-q", "--force", "--detach", &head.to_string()])?;
         let hint = format!(

@@ -65,6 +65,7 @@ impl History {
                 }
             }
             MissionChange::Distrusted(_) => {
+                // Entering each branch again makes it blocking and unproven.
                 for (branch, _) in std::mem::take(&mut self.path) {
                     self.enter(branch);
                 }

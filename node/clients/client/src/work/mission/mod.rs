@@ -110,6 +110,7 @@ impl<'a> Attempt<'a> {
     ) -> Result<Submitted, Failure> {
         let client = self.client;
         let signer = &self.signer;
+        // The state time is not known yet, so check the limits with the largest value.
         let act = build(u64::MAX);
         limits::check_command(&MissionCommandV1 { mission, head, act })?;
         let command = |stamp: &Stamp| {
@@ -169,7 +170,7 @@ async fn carry_out(
     let submitted = match attempt.first.take() {
         Some(first) => first,
         None => loop {
-            let (act, head) = built(client, mission, act, &attempt.signer).await?;
+            let (act, head) = build_act(client, mission, act, &attempt.signer).await?;
             let build = |_| act.clone();
             let submitted = attempt.send(&attempt.request, mission, head, build).await?;
             if retries == 0 || submitted.reply != Reply::Refused(Refusal::StaleHead) {
@@ -187,7 +188,7 @@ async fn carry_out(
 }
 
 /// The act, and the number of the mission's last event.
-async fn built(
+async fn build_act(
     client: &Client,
     mission: MissionNumber,
     act: &Act,
@@ -209,15 +210,15 @@ async fn built(
         }
         Act::Branch(it) => {
             let rules = client.in_force().await?;
-            return branched(client, mission, |state| unforeseen(mission, state, it, signer, &rules)).await;
+            return branch_act(client, mission, |state| unforeseen(mission, state, it, signer, &rules)).await;
         }
         Act::Delegate(it) => {
             let crew = client.ask(async |left| client.nodes.crew(left).await).await?.members;
             let branch = |state: &Mission| handover::if_accepted(handover::delegation(state, it)?, &crew);
-            return branched(client, mission, branch).await;
+            return branch_act(client, mission, branch).await;
         }
         Act::CarryForward(it) => {
-            return branched(client, mission, |state| handover::carry_forward(state, it)).await;
+            return branch_act(client, mission, |state| handover::carry_forward(state, it)).await;
         }
         Act::Note(note) if note.trim().is_empty() => return Err(Failure::usage("the note is empty")),
         Act::Note(note) => MissionActV1::Note(text("the note", note)?),
@@ -236,7 +237,7 @@ async fn built(
 }
 
 /// The act that opens a branch in the present state, and the head of that state.
-async fn branched(
+async fn branch_act(
     client: &Client,
     mission: MissionNumber,
     branch: impl FnOnce(&Mission) -> Result<BranchV1, Failure>,
@@ -287,11 +288,13 @@ async fn offer(client: &Client, signer: &Signer, repository: &Name, commit: &str
     let git = Git::in_folder(Path::new("."));
     let in_force = client.in_force().await?;
     let local = git.format().and_then(|format| Ok((git.resolve(commit, format)?, format)));
-    // Without either, nothing says that the clone's remote has a gate.
+    // Without checks or a configured address, nothing says that the clone's remote has a gate.
     let has_checks = in_force.constitution.checks.iter().any(|it| it.repository == *repository);
     let is_gated = has_checks || client.config().address_of(repository.as_str()).is_some();
     let remote = Remote::find(client, (signer, &in_force), &git, Some(repository), "");
-    if let (Ok((commit, _)), Ok(remote), true) = (local, remote, is_gated) {
+    if let (Ok((commit, _)), Ok(remote)) = (local, remote)
+        && is_gated
+    {
         let scope = *client.signed_status().await?.scope();
         if let Err(failure) = push::store(&git, &remote, &[push::Stored::candidate(&commit)], (signer, scope)) {
             client.reporter().notice(format!("a runner service cannot fetch the commit: {}", failure.text));
@@ -401,6 +404,7 @@ pub(crate) async fn submit_once(
         Err(refusal) => refusal,
     };
     if matches!(refusal, Refusal::StaleHead | Refusal::UnknownMission) {
+        // An ended mission has no state, so the number of its last event is unknown.
         let last = fetch_state(client, mission).await?.map_or(u64::MAX, |(_, it)| it.head.max(head + 1));
         for next in head + 1..=last {
             let (_, leaf) = client.leaf(&IndexKey::Mission(mission, next)).await?;

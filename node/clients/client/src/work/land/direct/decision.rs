@@ -84,11 +84,11 @@ impl<'a> Proposer<'a> {
         let is_found = matches!(self.start, Start::Found(..));
         loop {
             let mut watch = self.follow(intent, started).await?;
-            let mut until = started.plus(self.wait(&watch));
+            let mut until = started.plus(self.commit_timeout(&watch));
             let mut waited = self.await_commit(&mut watch, until).await;
-            if matches!(waited, Ok(CommitWait::TimedOut(_))) && started.plus(self.wait(&watch)) > until {
-                // A verifier needs minutes for its evaluators.
-                until = started.plus(self.wait(&watch));
+            if matches!(waited, Ok(CommitWait::TimedOut(_))) && started.plus(self.commit_timeout(&watch)) > until {
+                // The timeout has grown during the wait: a verifier needs minutes for its evaluators.
+                until = started.plus(self.commit_timeout(&watch));
                 waited = self.await_commit(&mut watch, until).await;
             }
             let (failure, prospect) = match waited {
@@ -124,7 +124,7 @@ impl<'a> Proposer<'a> {
     }
 
     /// How long to wait for COMMIT. Without `--wait`, persons have as long as the intent lives.
-    fn wait(&self, watch: &Watch<'_>) -> Duration {
+    fn commit_timeout(&self, watch: &Watch<'_>) -> Duration {
         let default = if watch.is_for_persons() {
             // The journal shows the expiry first, unless the nodes are down.
             watch.lifetime() + WAIT
@@ -182,7 +182,7 @@ impl<'a> Proposer<'a> {
             )
         } else {
             (
-                format!("no COMMIT within {} s", self.wait(watch).as_secs()),
+                format!("no COMMIT within {} s", self.commit_timeout(watch).as_secs()),
                 "check with redlatch status that a majority of the nodes and the verifiers run, then run this \
                  command again",
             )
@@ -225,7 +225,9 @@ impl<'a> Proposer<'a> {
         if base.is_none() {
             base = push::remote_head(git, remote, "HEAD", *format)?;
         }
-        if let Some(base) = base.as_ref().filter(|_| land.old.0.is_empty()) {
+        if let Some(base) = &base
+            && land.old.0.is_empty()
+        {
             // Without this commit the list is only longer.
             let _ = rebase::fetch(git, remote, &base.to_string(), base, *format);
         }
@@ -324,7 +326,7 @@ async fn send_receipts(client: &Client, receipts: Support) -> Result<(), Failure
     let Ok(answer) = answer.await else {
         return Ok(());
     };
-    // A decided intent is also an unknown one here. So a decision before the receipts does not withdraw it.
+    // The leader answers `UnknownIntent` for a decided intent too, which is no failure. An empty code means success.
     let expected = [Refusal::WrongVariant.code(), Refusal::UnknownIntent.code(), ""];
     if expected.contains(&answer.refusal.as_str()) { Ok(()) } else { Err(watch::failure_of_code(&answer.refusal)) }
 }
