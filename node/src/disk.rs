@@ -89,7 +89,7 @@ impl DiskMonitor {
         (is_due && !space.is_full()).then(|| format!("disk nearly full: {}", describe(space)))
     }
 
-    fn measured(&self, usage: Usage) {
+    fn record_usage(&self, usage: Usage) {
         let space = DiskSpace::of(usage, self.limits);
         let mut known = self.space.lock().unwrap_or_else(PoisonError::into_inner);
         if known.is_full() != space.is_full() {
@@ -140,7 +140,7 @@ async fn watch<E: Engine>(context: Arc<NodeContext<E>>) {
 /// Measures the space. Returns whether the store has a volume.
 fn measure<E: Engine>(context: &NodeContext<E>) -> bool {
     match context.raft.disk_usage() {
-        Ok(Some(usage)) => context.disk.measured(usage),
+        Ok(Some(usage)) => context.disk.record_usage(usage),
         Ok(None) => return false,
         Err(error) => tracing::warn!(%error, "the space for the store is unknown"),
     }
@@ -169,7 +169,7 @@ mod tests {
         for (used, is_warned, is_full) in
             [(799, false, false), (800, true, false), (999, true, false), (1_000, false, true), (700, false, false)]
         {
-            disk.measured(usage(used, 50_000));
+            disk.record_usage(usage(used, 50_000));
             let found = (disk.warning().is_some(), disk.full().is_some());
             assert_eq!(found, (is_warned, is_full), "{used} MB");
             assert_eq!(disk.refuses(freeze).is_some(), is_full, "{used} MB");
@@ -179,11 +179,11 @@ mod tests {
     #[test]
     fn keeps_a_reserve_on_the_volume_even_without_a_limit() {
         let disk = monitor(None);
-        disk.measured(usage(1_000, 50_000));
+        disk.record_usage(usage(1_000, 50_000));
         assert_eq!((disk.warning(), disk.full()), (None, None));
         for max in [None, Some(90_000)] {
             let disk = monitor(max);
-            disk.measured(usage(1_000, 200));
+            disk.record_usage(usage(1_000, 200));
             assert!(disk.full().is_some(), "200 MB are left for stops");
         }
     }
@@ -191,7 +191,7 @@ mod tests {
     #[test]
     fn a_full_disk_keeps_no_stop_out() {
         let disk = monitor(Some(1));
-        disk.measured(usage(2, 50_000));
+        disk.record_usage(usage(2, 50_000));
         for kind in CommandKind::ALL.iter().copied() {
             let is_stop = queue_class(kind) != Class::Client;
             assert!(disk.refuses(kind).is_none() || !is_stop, "{kind:?}");

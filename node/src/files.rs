@@ -49,15 +49,16 @@ impl NodeFiles {
         let (node_id, name) = node_identity(&signed.record().roster, &identity, config.number)?;
         let roster = &signed.record().roster;
         let has_other_keys = roster.node(node_id).is_some_and(|node| !keys.are_of(node));
-        // A node with other keys cannot start from the genesis. No missing address may hide that.
+        // A node with other keys cannot start from the genesis. An error about a missing address must not hide that.
         // A node that joins or returns later learns from the others which nodes have left.
         let is_founder = config.number == 0 && !config.rejoin;
         let is_first_start = is_new(&config.data) && !has_other_keys && is_founder;
         check_peers(node_id, roster, &config.peers, is_first_start).map_err(StartError::from)?;
-        let parties = config.verifiers.values();
-        let parties = parties.chain(Some(&config.sentinel).filter(|it| !it.is_empty()));
-        for address in parties {
+        for address in config.verifiers.values() {
             check_address(address)?;
+        }
+        if !config.sentinel.is_empty() {
+            check_address(&config.sentinel)?;
         }
         openraft_config(config.timing.into()).map_err(|error| StartError::Timing(error.to_string()))?;
         Ok(NodeFiles { credentials, genesis: signed.envelope().clone(), organism, keys, node_id, name, has_other_keys })

@@ -1,5 +1,5 @@
 //! The beginning of a production journal, on one node: the words that it has received, and the
-//! service `redlatch.v1.Founding`.
+//! service `redlatch.v1.Founding`. A *word* is a party's signed agreement to begin.
 //!
 //! ```text
 //!   parties ─ Say ─▶ words (in memory only) ─▶ /readyz: who is missing

@@ -254,6 +254,7 @@ impl NodeMetrics {
         let counts = metrics.grievances;
         let grievances = self.grievances.iter().zip([counts.red_kept, counts.time_kept]);
         for (counter, count) in self.bumps.iter().zip(metrics.epoch_bumps).chain(grievances) {
+            // Raft reports totals, and a counter can only add.
             counter.add(count.saturating_sub(counter.value()));
         }
         let [latched, pending_reds, rollbacks, epoch, skew, proof_age] = &self.stops;

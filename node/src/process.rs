@@ -132,7 +132,7 @@ impl<E: Engine> NodeProcess<E> {
     /// [`StartFailure`] if the parts contradict each other, or if a listener or the store fails.
     pub async fn start(parts: NodeParts<E>) -> Result<NodeProcess<E>, StartFailure> {
         let conditions = Conditions::new(&parts.readiness);
-        let (node, genesis) = identify(&parts)?;
+        let ((node_id, name), genesis) = identify(&parts)?;
         let (peers, clients) = listeners(&parts).await?;
         let peers_address = peers.address();
         let clients_address = clients.address();
@@ -142,10 +142,10 @@ impl<E: Engine> NodeProcess<E> {
         let metrics = NodeMetrics::new(&parts.metrics);
         let disk = DiskMonitor::new(parts.disk);
         let feature_level = parts.feature_level;
-        let own = (node.1.as_str(), &*record_key);
-        let beginning = Arc::new(Beginning::new(&genesis, parts.bundle_digest, own, clock.clone()));
+        let signer = (name.as_str(), &*record_key);
+        let beginning = Arc::new(Beginning::new(&genesis, parts.bundle_digest, signer, clock.clone()));
         let peer_addresses = parts.peers.clone();
-        let opened = RaftNode::open(raft_config(parts, node)).await?;
+        let opened = RaftNode::open(raft_config(parts, node_id, name)).await?;
         let mut running = Running::default();
         let routes = Routes::new()
             .service(opened.peer_service(running.stopped()))
@@ -277,7 +277,7 @@ async fn listeners<E>(parts: &NodeParts<E>) -> Result<(Listener, Listener), Tran
     Ok((peers, clients.on_red_line()))
 }
 
-fn raft_config<E>(parts: NodeParts<E>, (node_id, name): (NodeId, Name)) -> RaftNodeConfig<E> {
+fn raft_config<E>(parts: NodeParts<E>, node_id: NodeId, name: Name) -> RaftNodeConfig<E> {
     RaftNodeConfig {
         node_id,
         name,

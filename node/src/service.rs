@@ -54,6 +54,7 @@ impl<E: Engine> AuthorityService<E> {
             self.0.raft.read(|state| access::check(&state.authority, &caller, access))?;
         }
         // Tools such as `doctor` use the key of a runner or gate too, also while that service is down.
+        // So only `serving_caller` records their calls as a sign of life.
         if !matches!(caller.role, Role::Runner | Role::Gate) {
             self.0.last_calls.note(&caller);
         }
@@ -183,6 +184,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
 
     async fn rosters(&self, request: Request<v1::RostersRequest>) -> Result<Response<v1::RostersResponse>, Status> {
         // The firewall asks with the key of sentinel or actuator, also while that process is down.
+        // So skip `caller`, which would record the call as a sign of life.
         if !matches!(transport::caller(&request)?.role, Role::Sentinel | Role::Actuator) {
             self.caller(&request, Access::AnyGate)?;
         }

@@ -70,7 +70,7 @@ impl Wait {
     }
 
     /// How much of `delay` is left at `now`. `witnessed_size` is `None` if there is no higher head
-    /// to witness. The result is then [`WITNESS_INTERVAL`].
+    /// to witness. The result is then [`WITNESS_INTERVAL`]. A new `witnessed_size` restarts the wait.
     fn remaining(&mut self, now: Duration, witnessed_size: Option<u64>, delay: Duration) -> Duration {
         let earlier = self.started;
         self.started = witnessed_size.map(|witnessed_size| {
@@ -117,7 +117,9 @@ pub(crate) async fn request_cosignatures<E: Engine>(context: Arc<NodeContext<E>>
             (false, false) => WITNESS_INTERVAL + FOLLOWER_DELAY,
         };
         let pause = wait.remaining(begun.elapsed(), head.as_ref().map(|_| witnessed), delay);
-        if let (Some(head), true) = (head, pause.is_zero()) {
+        if let Some(head) = head
+            && pause.is_zero()
+        {
             let asked_at = Monotonic::now();
             let is_witnessed = collect_cosignatures(&context, &parties, &mut sizes, &head).await;
             context.witnesses_missing.store(!is_witnessed, Ordering::Relaxed);
@@ -156,7 +158,7 @@ async fn collect_cosignatures<E: Engine>(
     let requests = parties.voters().map(|witness| {
         let from = sizes.get(&witness).copied().unwrap_or(0);
         async move {
-            let answer = cosignature(context, parties, (&witness, from), head).await;
+            let answer = cosignature(context, parties, &witness, from, head).await;
             (witness, answer)
         }
     });
@@ -194,7 +196,8 @@ async fn collect_cosignatures<E: Engine>(
 async fn cosignature<E: Engine>(
     context: &NodeContext<E>,
     parties: &PartyClients,
-    (witness, mut from): (&VerifierId, u64),
+    witness: &VerifierId,
+    mut from: u64,
     head: &CosignedHead,
 ) -> Option<(u64, Option<SignatureLine>)> {
     for _ in 0..ATTEMPTS_MAX {

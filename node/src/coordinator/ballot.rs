@@ -214,7 +214,7 @@ fn terms<E: Engine>(context: &NodeContext<E>) -> Option<Terms> {
 
 /// The public keys of the quorum's group key, once three verifiers are ready to sign with it. Fails
 /// with the status of each verifier. Asks the verifiers only if the last ballot left no package:
-/// one that has failed since then is silent in the ballot.
+/// a verifier that has failed since then counts as silent in this ballot.
 async fn public_key_package(
     parties: &PartyClients,
     terms: &Terms,
@@ -325,6 +325,7 @@ impl<E: Engine> Ballot<E> {
                 let refusal = why.refusal();
                 tracing::warn!({ INTENT_ID } = %self.digest, %refusal, "the ballot ended without a decision");
                 self.record_end(BallotEnd::Abstained);
+                // Forget the key package, so that the next ballot first asks which verifiers are ready.
                 self.parties.remember(None);
                 self.context.progress.abstained(&self.digest, refusal);
                 self.fetch_approval_findings(coordinator);

@@ -1,7 +1,7 @@
 //! Finds the landings that the verifiers can fetch before their ballots. Pure.
 //!
-//! A landing is named when it is requested, when a check of it begins, and when its checks have ended. A hint only saves
-//! time, so a lost one is not repeated.
+//! A hint is due when a landing is requested, when a check of it begins, and when its checks have passed. A hint only
+//! saves time, so a lost one is not repeated.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use redlatch_proto::v1;
 use redlatch_types::Digest;
 use redlatch_types::records::LandPayload;
 
-/// Most hints at once. A new leader finds all open work new.
+/// Most hints at once. A new leader has seen nothing yet, so all open work is due.
 const HINTS_MAX: usize = 8;
 
 /// What this leader has seen last.
@@ -29,6 +29,7 @@ impl Hints {
         let jobs: BTreeSet<Digest> = unanswered.map(|(id, _)| *id).collect();
         let requested = authority.queue.iter().filter(|it| !self.requests.contains(&it.id));
         let requested = requested.map(|it| hint(&it.request.land, &it.request.evidence));
+        // The jobs that have begun or ended since the last call.
         let checked = jobs.symmetric_difference(&self.jobs).filter_map(|id| {
             let job = authority.checks.get(id)?;
             let land = &job.request.land;

@@ -95,11 +95,11 @@ impl Progress {
                 VerifierStatus::NotReady => "not_ready",
                 VerifierStatus::Silent => "silent",
             };
-            self.vote(digest, verifier, |vote| vote.state = word.to_owned());
+            self.change_vote(digest, verifier, |vote| vote.state = word.to_owned());
         }
     }
 
-    fn vote(&self, digest: &IntentDigest, verifier: &VerifierId, change: impl FnOnce(&mut v1::ProgressVote)) {
+    fn change_vote(&self, digest: &IntentDigest, verifier: &VerifierId, change: impl FnOnce(&mut v1::ProgressVote)) {
         self.change(digest, |it| {
             if let Some(vote) = it.votes.get_mut(verifier) {
                 change(vote);
@@ -110,7 +110,7 @@ impl Progress {
     /// Records that a verifier has sent its seal. `late` means that the coordinator had already
     /// fixed which seals count.
     pub(super) fn sealed(&self, digest: &IntentDigest, verifier: &VerifierId, late: bool) {
-        self.vote(digest, verifier, |vote| {
+        self.change_vote(digest, verifier, |vote| {
             if vote.state != "opened" {
                 vote.state = if late { "late" } else { "sealed" }.to_owned();
                 vote.refusal.clear();
@@ -120,7 +120,7 @@ impl Progress {
 
     /// Records a verifier's refusal.
     pub(super) fn voter_refused(&self, digest: &IntentDigest, verifier: &VerifierId, refusal: Refusal) {
-        self.vote(digest, verifier, |vote| {
+        self.change_vote(digest, verifier, |vote| {
             if vote.state == "silent" {
                 vote.state = "refused".to_owned();
             }
@@ -130,7 +130,7 @@ impl Progress {
 
     /// Records an opened vote.
     pub(super) fn opened(&self, digest: &IntentDigest, record: &VoteV1) {
-        self.vote(digest, &record.verifier_id, |vote| {
+        self.change_vote(digest, &record.verifier_id, |vote| {
             vote.state = "opened".to_owned();
             vote.verdict = record.verdict.to_string();
             vote.findings_digest = record.findings_digest.0.to_vec();
@@ -243,8 +243,8 @@ impl Progress {
 /// Adds a note, unless it repeats the last one.
 fn note_once(record: &mut DecisionRecord, note: &str) {
     if record.notes.len() < NOTES_MAX && record.notes.last().is_none_or(|last| last != note) {
-        let is_last = record.notes.len() + 1 == NOTES_MAX;
-        let note = if is_last { "later notes are left out" } else { note };
+        let fills_list = record.notes.len() + 1 == NOTES_MAX;
+        let note = if fills_list { "later notes are left out" } else { note };
         record.notes.push(note.to_owned());
     }
 }

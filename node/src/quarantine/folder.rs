@@ -82,7 +82,7 @@ impl MarkedStore {
     pub(super) fn keep_evidence(&self) -> Result<(), FileError> {
         if !self.evidence.exists() {
             let staging = file::beside(&self.evidence, ".part");
-            // A write to a table of an interrupted copy would also change the store.
+            // Never overwrite an interrupted copy: its tables are hard links to the store's tables.
             if staging.exists() {
                 fs::remove_dir_all(&staging).map_err(FileError::io("remove", &staging))?;
             }
@@ -111,7 +111,10 @@ impl MarkedStore {
             Err(fault) => {
                 // The store may have more damage than the mark says. Then the next attempt must empty it.
                 let failure = unusable(fault);
-                Finding::of(&failure).map_or(Ok(()), |finding| mark(&self.data, &finding, false))?;
+                if let Some(finding) = Finding::of(&failure) {
+                    let rejoin = false;
+                    mark(&self.data, &finding, rejoin)?;
+                }
                 return Err(failure.into());
             }
         };

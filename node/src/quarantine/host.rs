@@ -35,8 +35,8 @@ impl QuarantinedProcess {
         if store.is_answered_by(config.rejoin)? {
             return world::blocking(move || store.end()).await.map(|()| None);
         }
-        let (kept, store) = world::blocking(move || (store.keep_evidence(), store)).await;
-        let evidence = match kept {
+        let (copied, store) = world::blocking(move || (store.keep_evidence(), store)).await;
+        let evidence = match copied {
             Ok(()) => format!("the evidence is in {}", store.evidence.display()),
             Err(error) => format!("it cannot rejoin before its store is copied: {}", exit::chain(&error)),
         };
@@ -48,7 +48,8 @@ impl QuarantinedProcess {
     /// Runs until `stop` resolves. Does not return if an operator ends the quarantine.
     pub(crate) async fn run(self, stop: impl Future<Output = ()> + Send) -> Result<(), Failure> {
         let QuarantinedProcess { quarantine, store } = self;
-        if !quarantine.run(stop).await? {
+        let is_ended_by_operator = quarantine.run(stop).await?;
+        if !is_ended_by_operator {
             return Ok(());
         }
         if let Err(failure) = world::blocking(move || store.end()).await {

@@ -39,8 +39,8 @@ pub(super) async fn support<E: Engine>(
     role: Role,
     request: v1::SupportRequest,
 ) -> Result<v1::SupportResponse, Status> {
-    let is_of_queue = role == Role::Gate && matches!(request.support, Some(SentSupport::Receipts(_)));
-    if !SUPPORT_ROLES.contains(&role) && !is_of_queue {
+    let is_gate_with_receipts = role == Role::Gate && matches!(request.support, Some(SentSupport::Receipts(_)));
+    if !SUPPORT_ROLES.contains(&role) && !is_gate_with_receipts {
         return Err(NoAnswer::Denied.status(format!("role {role} may not send approvals or receipts")));
     }
     let sent =

@@ -71,6 +71,7 @@ impl<'a> Addresses<'a> {
         })
     }
 
+    /// One flaw for each setting that repeats the address of an earlier setting.
     fn shared(&self, is_founding: impl Fn(&str) -> bool) -> Vec<Flaw> {
         let mut first_users: BTreeMap<&str, &Address<'_>> = BTreeMap::new();
         let mut flaws = Vec::new();

@@ -1,7 +1,7 @@
 //! Names of metrics, checked at compile time: `redlatch_<subsystem>_<what>_<unit>`, in lower case.
 
 macro_rules! names {
-    ($($(#[$doc:meta])* $name:ident $total:literal;)*) => {$(
+    ($($(#[$doc:meta])* $name:ident $ends_in_total:literal;)*) => {$(
         $(#[$doc])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub struct $name(&'static str);
@@ -13,7 +13,7 @@ macro_rules! names {
             /// If the name is not `redlatch_<subsystem>_<what>_<unit>`.
             pub const fn new(name: &'static str) -> $name {
                 assert!(is_metric_name(name), "redlatch_<subsystem>_<what>_<unit>");
-                assert!(ends_with(name, "_total") == $total, "counters, and only they, end in _total");
+                assert!(ends_with(name, "_total") == $ends_in_total, "counters, and only they, end in _total");
                 $name(name)
             }
 
@@ -44,10 +44,10 @@ const fn is_metric_name(name: &str) -> bool {
         if at < prefix.len() && byte != prefix[at] {
             return false;
         }
-        let edge = at == 0 || at + 1 == bytes.len() || bytes[at - 1] == b'_';
+        let would_leave_empty_part = at == 0 || at + 1 == bytes.len() || bytes[at - 1] == b'_';
         match byte {
             b'a'..=b'z' | b'0'..=b'9' => {}
-            b'_' if !edge => parts += 1,
+            b'_' if !would_leave_empty_part => parts += 1,
             _ => return false,
         }
         at += 1;

@@ -177,7 +177,7 @@ fn find_typographic(text: &str, comment: &str) -> Option<Typographic> {
     for (index, line) in text.split('\n').enumerate() {
         let mut quote = None;
         let mut escaped = false;
-        let mut in_string = None;
+        let mut found_in_string = None;
         for (column, (at, character)) in line.char_indices().enumerate() {
             let found = Plain::replacement_of(character)
                 .map(|_| Typographic { position: Position { line: index + 1, column: column + 1 }, character });
@@ -188,12 +188,12 @@ fn find_typographic(text: &str, comment: &str) -> Option<Typographic> {
                 None => {}
                 Some(_) if escaped => escaped = false,
                 Some('"') if character == '\\' => escaped = true,
-                Some(open) if open == character => (quote, in_string) = (None, None),
-                Some(_) => in_string = found.or(in_string),
+                Some(open) if open == character => (quote, found_in_string) = (None, None),
+                Some(_) => found_in_string = found.or(found_in_string),
             }
         }
-        if quote.is_some() && in_string.is_some() {
-            return in_string;
+        if quote.is_some() && found_in_string.is_some() {
+            return found_in_string;
         }
     }
     None

@@ -210,6 +210,7 @@ impl Follower {
 
     /// Whether a change of the governance is deferred until its proof is there.
     fn awaits_change(&self) -> bool {
+        // A rejected change is deferred too, but it has its proof. `u64::MAX` asks for a change at any position.
         self.rejected_change.count == 0 && self.deferred.blocks(u64::MAX)
     }
 
@@ -395,11 +396,11 @@ impl Follower {
             return Err(misbehaved("the leaf begins another history of the journal".to_owned()));
         }
         // A change may rest on an earlier deferred one.
-        let in_order = InForceV1::needs_order(&event);
-        if in_order && self.deferred.blocks(leaf.position) {
+        let needs_order = InForceV1::needs_order(&event);
+        if needs_order && self.deferred.blocks(leaf.position) {
             return Ok(LeafResult::Blocked);
         }
-        let kind = if in_order { DeferredKind::Change } else { DeferredKind::Proof };
+        let kind = if needs_order { DeferredKind::Change } else { DeferredKind::Proof };
         let needs_witnesses = event.needs_witnesses();
         let proven = self.prove_event(nodes, leaf, &event, receipt_wait).await;
         let proven = match proven {

@@ -1,5 +1,6 @@
 //! Lets a party of a new production organism agree to the beginning of the journal.
 //!
+//! A *word* is a party's signed agreement. A *seat* is a party that runs as a service and has a store.
 //! A seat says its word to every node until the journal has begun there. It reads its store before
 //! each word, and never says that a store with any memory of the organism is empty.
 
@@ -111,7 +112,7 @@ impl FoundingNode {
     pub async fn say(&self, word: &Envelope) -> Result<bool, Status> {
         let request = v1::SayRequest { word: word.to_canonical() };
         let mut client = self.client.clone();
-        let answer = within(async move { client.say(request).await }).await?;
+        let answer = with_call_timeout(async move { client.say(request).await }).await?;
         Ok(answer.into_inner().begun)
     }
 
@@ -121,7 +122,7 @@ impl FoundingNode {
     /// The node's status, or that of the transport.
     pub async fn words(&self) -> Result<v1::WordsResponse, Status> {
         let mut client = self.client.clone();
-        let answer = within(async move { client.words(v1::WordsRequest {}).await }).await?;
+        let answer = with_call_timeout(async move { client.words(v1::WordsRequest {}).await }).await?;
         Ok(answer.into_inner())
     }
 
@@ -132,13 +133,13 @@ impl FoundingNode {
     pub async fn begin(&self, bundle_digest: Digest) -> Result<(), Status> {
         let request = v1::BeginRequest { bundle_digest: bundle_digest.0.to_vec() };
         let mut client = self.client.clone();
-        within(async move { client.begin(request).await }).await?;
+        with_call_timeout(async move { client.begin(request).await }).await?;
         Ok(())
     }
 }
 
 /// Waits for an answer at most [`CALL_TIMEOUT`].
-async fn within<T>(call: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
+async fn with_call_timeout<T>(call: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
     let answer = world::timeout(CALL_TIMEOUT, call).await;
     answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time")))
 }

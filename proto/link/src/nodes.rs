@@ -508,7 +508,7 @@ impl Nodes {
                     return Ok((&self.0.peers[at], answer));
                 }
                 // Every node has an earlier build, so a retry cannot help.
-                Err(unknown) if !lacks_call.contains(&false) => return Err(unknown),
+                Err(unknown) if lacks_call.iter().all(|lacks| *lacks) => return Err(unknown),
                 Err(unreached @ (CallError::Unavailable(_) | CallError::NotTrusted(_))) => {
                     if !is_missing(&failure) {
                         failure = unreached;

@@ -119,12 +119,13 @@ impl Acts {
         let Some((what, cover, rests_on)) = act else {
             return;
         };
-        let is_void = |(signer, at): &Signed| self.latched.get(signer) > Some(at);
-        let void = rests_on.into_iter().filter(|it| it.iter().all(is_void));
+        let is_void = |(signer, at): &Signed| self.latched.get(signer).is_some_and(|latched_at| latched_at > at);
+        let void = rests_on.into_iter().filter(|alternatives| alternatives.iter().all(is_void));
         let void = void.flatten().next().filter(|_| self.is_strict());
         self.by_position.insert(position, Act { what, cover, void });
     }
 
+    /// Whether the journal promises the full scope of stops, as in the table above.
     fn is_strict(&self) -> bool {
         self.feature_level >= SCOPE_LEVEL
     }
@@ -237,7 +238,7 @@ impl Acts {
         let intent = self.intents.get_mut(digest)?;
         intent.approvals.insert(person.clone(), position);
         if !matches!(intent.cover, Cover::Reset(_)) {
-            return Some(only(person));
+            return Some(stop_of_person(person));
         }
         let able = self.passkeys.values().filter(|it| {
             it.revoked_at_optional.is_none()
@@ -323,8 +324,10 @@ impl Acts {
             (
                 MissionChange::Confirmed(..) | MissionChange::Proven(_) | MissionChange::BranchUnblocked(_),
                 MissionBasis::Answer(_),
-            ) => return Some((what, only(&signer?), rests_on)),
-            (MissionChange::Run(_, RunChange::ReadinessWaived(_)), _) => return Some((what, only(&signer?), rests_on)),
+            ) => return Some((what, stop_of_person(&signer?), rests_on)),
+            (MissionChange::Run(_, RunChange::ReadinessWaived(_)), _) => {
+                return Some((what, stop_of_person(&signer?), rests_on));
+            }
             _ => return None,
         }
         scopes.extend(signer.map(RedScope::Subject));
@@ -428,6 +431,6 @@ fn is_progress(change: &RunChange) -> bool {
     )
 }
 
-fn only(person: &SubjectId) -> Cover {
+fn stop_of_person(person: &SubjectId) -> Cover {
     Cover::Scopes(BTreeSet::from([RedScope::Subject(person.clone())]))
 }

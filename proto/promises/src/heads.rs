@@ -40,6 +40,7 @@ impl Heads {
         }
     }
 
+    /// Updates the known refs. The result only serves `?`: `None` means that the event changes nothing here.
     fn follow(&mut self, event: &Event) -> Option<()> {
         match event {
             Event::Bootstrapped(genesis, _) => {
@@ -103,15 +104,16 @@ impl Heads {
 
     fn false_release(&self, intent: &IntentDigest) -> Option<String> {
         let released = self.promotions.get(intent)?;
-        let reference = &released.0.reference;
+        let (branch, _) = released;
+        let reference = &branch.reference;
         if self.undone.contains(released) {
             return Some(format!("promotes a commit that was undone on {reference}"));
         }
-        (!is_protected(&self.protections, &released.0))
-            .then(|| format!("promotes a commit of the free branch {reference}"))
+        (!is_protected(&self.protections, branch)).then(|| format!("promotes a commit of the free branch {reference}"))
     }
 }
 
+/// In a repository without an entry in `protections`, every branch is protected.
 fn is_protected(protections: &[ProtectionV1], branch: &GitRef) -> bool {
     let mut own = protections.iter().filter(|it| it.repository == branch.repository);
     own.all(|it| it.covers(branch.reference.as_str()))

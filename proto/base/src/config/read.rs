@@ -293,10 +293,9 @@ impl<'de> de::MapAccess<'de> for Entries {
         let Some((key, node)) = self.entries.next() else {
             return Ok(None);
         };
-        let dotted = if self.key.is_empty() { key.clone() } else { format!("{}.{key}", self.key) };
-        let dotted_key = dotted.clone();
+        let dotted_key = if self.key.is_empty() { key.clone() } else { format!("{}.{key}", self.key) };
         let origin = node.origin.clone();
-        self.next = Some(Cursor { node, key: dotted, try_working_directory: self.try_working_directory });
+        self.next = Some(Cursor { node, key: dotted_key.clone(), try_working_directory: self.try_working_directory });
         let name: StringDeserializer<Fault> = key.into_deserializer();
         seed.deserialize(name).map(Some).map_err(|fault| fault.located_at(&dotted_key, &origin))
     }

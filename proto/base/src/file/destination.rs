@@ -38,19 +38,21 @@ impl Destination {
         if path == Path::new("-") {
             return Ok(Destination::StandardOutput);
         }
-        let (end, found) = find(path)?;
+        let (target, found) = find(path)?;
         let descriptors = fs::canonicalize(platform::OWN_DESCRIPTORS).ok();
-        if end.parent() == descriptors.as_deref() {
-            return Ok(match end.file_name().and_then(|name| name.to_str()) {
+        if target.parent() == descriptors.as_deref() {
+            return Ok(match target.file_name().and_then(|name| name.to_str()) {
                 Some("1") => Destination::StandardOutput,
                 Some("2") => Destination::StandardError,
-                _ => Destination::Stream(end),
+                _ => Destination::Stream(target),
             });
         }
         match found {
             Some(found) if found.is_dir() => Err(FileError::NotRegular { path: path.to_owned() }),
-            Some(found) if !found.is_file() || end.starts_with(platform::VIRTUAL_FILES) => Ok(Destination::Stream(end)),
-            _ => Ok(Destination::File(end)),
+            Some(found) if !found.is_file() || target.starts_with(platform::VIRTUAL_FILES) => {
+                Ok(Destination::Stream(target))
+            }
+            _ => Ok(Destination::File(target)),
         }
     }
 

@@ -28,7 +28,7 @@ pub fn replaces(plain: &Path) -> bool {
 
 /// Returns the secret in a sealed file. The error is never [`FileError::Missing`], because callers generate a missing key.
 pub(super) fn open(sealed: &Path) -> Result<Zeroizing<Vec<u8>>, FileError> {
-    let opened = std::fs::read(sealed).and_then(|it| filter(&DECRYPT, &it));
+    let opened = std::fs::read(sealed).and_then(|it| run_systemd_creds(&DECRYPT, &it));
     opened.map(|it| Zeroizing::new(it.stdout)).map_err(FileError::io(UNSEAL, sealed))
 }
 
@@ -61,27 +61,27 @@ pub fn seal(plain: &Path, name: &str, registers: &[u8]) -> Result<Vec<u8>, FileE
     let secret = super::read_private(plain)?;
     let registers = Vec::from_iter(registers.iter().map(u8::to_string)).join("+");
     let encrypt = ["encrypt", "--with-key=tpm2", &format!("--tpm2-pcrs={registers}"), &format!("--name={name}")];
-    let checked = filter(&encrypt, &secret).and_then(|sealed| {
+    let checked = run_systemd_creds(&encrypt, &secret).and_then(|sealed| {
         if !sealed.stderr.is_empty() {
-            return Err(reported(&sealed));
+            return Err(error_from_stderr(&sealed));
         }
-        let opened = Zeroizing::new(filter(&DECRYPT, &sealed.stdout)?.stdout);
+        let opened = Zeroizing::new(run_systemd_creds(&DECRYPT, &sealed.stdout)?.stdout);
         (opened == secret).then_some(sealed.stdout).ok_or_else(|| io::Error::other("it opens as another secret"))
     });
     checked.map_err(FileError::io("seal", plain))
 }
 
 /// Passes bytes through `systemd-creds`, which reads all input before it writes.
-fn filter(arguments: &[&str], input: &[u8]) -> io::Result<Output> {
+fn run_systemd_creds(arguments: &[&str], input: &[u8]) -> io::Result<Output> {
     let mut command = Command::new("systemd-creds");
     command.args(arguments).args(["-", "-"]).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command.envs([("SYSTEMD_LOG_LEVEL", "notice"), ("SYSTEMD_LOG_TARGET", "console"), ("TSS2_LOG", "all+none")]);
     let mut child = command.spawn().map_err(|it| io::Error::other(format!("cannot run systemd-creds: {it}")))?;
     let written = child.stdin.take().map_or(Ok(()), |mut it| it.write_all(input));
     let output = child.wait_with_output()?;
-    if output.status.success() { written.map(|()| output) } else { Err(reported(&output)) }
+    if output.status.success() { written.map(|()| output) } else { Err(error_from_stderr(&output)) }
 }
 
-fn reported(output: &Output) -> io::Error {
+fn error_from_stderr(output: &Output) -> io::Error {
     io::Error::other(format!("systemd-creds says: {}", String::from_utf8_lossy(&output.stderr).trim()))
 }

@@ -60,12 +60,13 @@ impl TokenKey {
 
 impl ExternalKey for TokenKey {
     fn sign(&self, message: &[u8]) -> Result<Signature, CannotSign> {
-        let check = || self.fault().map_or(Ok(()), Err);
-        check()?;
-        let _place = self.callers.try_acquire().map_err(|_| named(&self.reference.token, &TokenFault::Busy))?;
+        let fail_on_known_fault = || self.fault().map_or(Ok(()), Err);
+        fail_on_known_fault()?;
+        let _permit = self.callers.try_acquire().map_err(|_| cannot_sign(&self.reference.token, &TokenFault::Busy))?;
         without_blocking_tasks(|| {
             let _turn = lock(&self.turn);
-            check()?;
+            // The token may have failed while this caller waited.
+            fail_on_known_fault()?;
             self.ask(message)
         })
     }
@@ -107,6 +108,7 @@ pub fn uses_tokens() -> bool {
 /// The first fault.
 pub fn probe_tokens() -> Result<Duration, CannotSign> {
     let keys: Vec<_> = lock(&KEYS).iter().filter_map(Weak::upgrade).collect();
+    // Collect first, so that every key is probed even after a fault.
     let times = Vec::from_iter(keys.iter().map(|key| {
         let begun = Monotonic::now();
         key.ask(PROBE).map(|_| begun.elapsed())
@@ -129,7 +131,7 @@ fn call<T: Send + 'static>(
         jobs.try_send(job).map_err(|_| TokenFault::Timeout)?;
         answered.recv_timeout(timeout).map_err(|_| TokenFault::Timeout)?
     });
-    result.map_err(|fault| named(token, &fault))
+    result.map_err(|fault| cannot_sign(token, &fault))
 }
 
 fn thread_of(path: &Path) -> Result<SyncSender<Job>, TokenFault> {
@@ -162,7 +164,7 @@ fn without_blocking_tasks<T>(wait: impl FnOnce() -> T) -> T {
     wait()
 }
 
-fn named(token: &TokenUri, fault: &TokenFault) -> CannotSign {
+fn cannot_sign(token: &TokenUri, fault: &TokenFault) -> CannotSign {
     CannotSign(format!("cannot use the token {token}: {fault}"))
 }
 
@@ -179,12 +181,12 @@ mod tests {
         let token: TokenUri = "pkcs11:token=a?module-path=/absent/hanging.so".parse().unwrap();
         let (release, released) = mpsc::channel::<()>();
         let hang = move |_: &mut Module| Ok(released.recv());
-        assert_eq!(call(&token, Duration::ZERO, hang), Err(named(&token, &TokenFault::Timeout)));
+        assert_eq!(call(&token, Duration::ZERO, hang), Err(cannot_sign(&token, &TokenFault::Timeout)));
         let public_key = SigningKey::from_seed([1; 32]).public_key();
         let key = open(KeyReference { token: token.clone(), id: Digest::ZERO, public_key }, Duration::from_millis(50));
         assert_eq!(key.fault(), None);
         let timeout = key.try_sign(b"a").unwrap_err();
-        assert_eq!(key.fault(), Some(named(&token, &TokenFault::Timeout)));
+        assert_eq!(key.fault(), Some(cannot_sign(&token, &TokenFault::Timeout)));
         drop(release);
         call(&token, COMMAND_TIMEOUT, |_| Ok(())).unwrap();
         assert_eq!(key.try_sign(b"b"), Err(timeout), "the module would now report its missing library");

@@ -56,8 +56,9 @@ impl FromStr for TokenUri {
         let mut object = None;
         let mut module = None;
         let mut pin_file = None;
-        for (is_query, attribute) in path.split(';').map(|it| (false, it)).chain(query.split('&').map(|it| (true, it)))
-        {
+        let path_attributes = path.split(';').map(|it| (false, it));
+        let query_attributes = query.split('&').map(|it| (true, it));
+        for (is_query, attribute) in path_attributes.chain(query_attributes) {
             let (name, value) = attribute.split_once('=').ok_or(BadUri::Syntax)?;
             let place = match (is_query, name) {
                 (false, "token") => &mut selector.label,
@@ -71,9 +72,10 @@ impl FromStr for TokenUri {
                 _ => return Err(BadUri::Attribute(name.to_owned())),
             };
             let value = percent_decode_str(value).decode_utf8().map_err(|_| BadUri::Syntax)?;
-            if place.replace(value.into_owned()).is_some() {
+            if place.is_some() {
                 return Err(BadUri::Attribute(name.to_owned()));
             }
+            *place = Some(value.into_owned());
         }
         let module = absolute("module-path", &module.unwrap_or_default())?;
         let pin_file = pin_file.map(|it| absolute("pin-source", it.trim_start_matches("file:"))).transpose()?;

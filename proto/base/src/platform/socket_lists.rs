@@ -33,7 +33,7 @@ fn find_user(list: &str, peer: SocketAddr, own: SocketAddr) -> Option<u32> {
             return None;
         };
         let is_found = state == ESTABLISHED && [address(from), address(to)] == ends;
-        is_found.then(|| user.parse().ok()).flatten()
+        if is_found { user.parse().ok() } else { None }
     })
 }
 

@@ -68,8 +68,7 @@ impl Credentials {
     /// [`TransportError`] that names the key or file at fault.
     pub fn load(config: &Tls) -> Result<Credentials, TransportError> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let start = OutOfValidity::OpensTheRedLine;
-        let current = ArcSwap::from_pointee(Material::load(config, &provider, start)?);
+        let current = ArcSwap::from_pointee(Material::load(config, &provider, OutOfValidity::OpensTheRedLine)?);
         Ok(Credentials(Arc::new(Shared {
             config: config.clone(),
             provider,

@@ -124,24 +124,24 @@ async fn connect(
 ) -> Result<TokioIo<Expiring<TlsStream<TcpStream>>>, tower::BoxError> {
     let tcp = TcpStream::connect(&*target.address).await?;
     tcp.set_nodelay(true)?;
-    let ended = |error: io::Error| -> tower::BoxError {
+    let classify_error = |error: io::Error| -> tower::BoxError {
         match failure::not_trusted(&target.name, &error) {
             Some(reason) => reason.into(),
             None => error.into(),
         }
     };
     // No host name is sent or compared, because the verifier knows the expected identity.
-    let nobody = ServerName::from(std::net::IpAddr::from(Ipv4Addr::UNSPECIFIED));
+    let placeholder_name = ServerName::from(std::net::IpAddr::from(Ipv4Addr::UNSPECIFIED));
     let own = target.credentials.validity();
-    let mut tls = connector.connect(nobody, tcp).await.map_err(ended)?;
+    let mut tls = connector.connect(placeholder_name, tcp).await.map_err(classify_error)?;
     // A TLS 1.3 client finishes its handshake before the server has checked the client's certificate. An HTTP/2 server
     // sends first (RFC 9113 §3.4). So its first bytes prove that it has accepted the certificate, and waiting for them
     // cannot deadlock.
-    if tls.fill_buf().await.map_err(ended)?.is_empty() {
+    if tls.fill_buf().await.map_err(classify_error)?.is_empty() {
         let text = "the peer closed the connection before sending anything";
         return Err(io::Error::new(io::ErrorKind::UnexpectedEof, text).into());
     }
-    let end = match target.line {
+    let closes_at_ms = match target.line {
         Line::Ordinary | Line::Rosters => {
             let leaf = tls.get_ref().1.peer_certificates().and_then(<[_]>::first);
             let theirs = Leaf::parse(leaf.ok_or("no server certificate")?)?.validity();
@@ -150,7 +150,7 @@ async fn connect(
         }
         Line::Red => None,
     };
-    Ok(TokioIo::new(Expiring::new(tls, end.map(expiring::sleep_until_unix_ms))))
+    Ok(TokioIo::new(Expiring::new(tls, closes_at_ms.map(expiring::sleep_until_unix_ms))))
 }
 
 /// A connection to one peer. Clones share it.

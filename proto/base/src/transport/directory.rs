@@ -52,7 +52,7 @@ impl Known {
         let nodes = nodes.map(|it| (Role::Node, it.name.as_str(), &it.admission_optional));
         let verifiers = roster.flat_map(|it| &it.verifiers);
         let verifiers = verifiers.map(|it| (Role::Verifier, it.verifier_id.as_str(), &it.admission_optional));
-        let seats = nodes.chain(verifiers).filter(move |(of_seat, ..)| *of_seat == role);
+        let seats = nodes.chain(verifiers).filter(move |(seat_role, ..)| *seat_role == role);
         seats.filter_map(|(_, name, admission)| Some((name, admission.as_deref()?)))
     }
 }
@@ -117,7 +117,7 @@ impl Directory {
         let name = leaf.identity.name.as_str();
         let known = self.read();
         let subject = known.subjects.get(name).filter(|it| Role::of_subject(it.kind) == role);
-        let seat = known.seats(role).find(|(of_seat, _)| *of_seat == name);
+        let seat = known.seats(role).find(|(seat_name, _)| *seat_name == name);
         let subject = subject.map(|it| (it.pin, it.expires_at));
         let admitted = subject.or(seat.map(|(_, it)| (it.pin(), it.expires_at)));
         admitted.and_then(|(pin, expires_at)| (pin == leaf.spki).then_some(expires_at))

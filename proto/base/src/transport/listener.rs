@@ -180,6 +180,7 @@ pub async fn serve(
         }
     }
     drop(tcp);
+    // This resolves `draining`, so the servers begin to shut down.
     drop(drain);
     match world::timeout(limits.drain, server).await {
         Ok(ended) => ended,
@@ -332,13 +333,12 @@ impl Handshaker {
                 Err(_) => return tracing::info!(%peer, "connection refused: no handshake in time"),
             };
             let identity = leaf.identity.clone();
-            let (end, hand_over) = match pin_suffices {
+            let (closes_at_ms, hand_over) = match pin_suffices {
                 Some(role) if role == identity.role => (None, hand_over),
                 _ => {
                     let theirs = leaf.validity().expires_at_ms;
                     let now_ms = world::now_unix_ms();
-                    let end = expiring::end_ms(now_ms, own.expires_at_ms, theirs);
-                    (Some(end), hand_over_others)
+                    (Some(expiring::end_ms(now_ms, own.expires_at_ms, theirs)), hand_over_others)
                 }
             };
             match handshake.establish() {
@@ -346,7 +346,7 @@ impl Handshaker {
                 Some(slot) => drop(
                     hand_over
                         .send(Connection {
-                            tls: Expiring::new(tls, end.map(expiring::sleep_until_unix_ms)),
+                            tls: Expiring::new(tls, closes_at_ms.map(expiring::sleep_until_unix_ms)),
                             identity,
                             _slot: slot,
                         })

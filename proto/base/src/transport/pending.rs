@@ -68,8 +68,9 @@ impl Pending {
         let oldest_of_source = share
             .filter(|share| share.len() >= self.handshakes_per_source_max)
             .and_then(|share| share.first().copied());
+        // Handshakes may take at most a quarter of the file descriptors.
         let is_full = table.handshakes.len() >= self.handshakes_max.min(descriptors::max() / 4);
-        let oldest_of_busiest_source = is_full.then(|| table.oldest_of_busiest_source()).flatten();
+        let oldest_of_busiest_source = if is_full { table.oldest_of_busiest_source() } else { None };
         if let Some(victim) = oldest_of_source.or(oldest_of_busiest_source) {
             // Dropping the sender resolves the victim's receiver. The victim's own `drop` removes the rest.
             table.handshakes.remove(&victim);

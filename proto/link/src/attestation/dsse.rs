@@ -92,9 +92,9 @@ fn decode(what: &str, text: &str) -> Result<Vec<u8>, String> {
 
 /// Returns the message to sign (PAE in DSSE). It contains the type, so a payload cannot be taken for another type.
 pub fn pre_authentication(payload_type: &str, payload: &[u8]) -> Vec<u8> {
-    let kind = payload_type.len();
-    let size = payload.len();
-    let mut message = format!("DSSEv1 {kind} {payload_type} {size} ").into_bytes();
+    let type_length = payload_type.len();
+    let payload_length = payload.len();
+    let mut message = format!("DSSEv1 {type_length} {payload_type} {payload_length} ").into_bytes();
     message.extend_from_slice(payload);
     message
 }

@@ -132,17 +132,18 @@ impl Follower {
             return SyncState::Behind;
         }
         self.pending_point = None;
+        // A node that has used up its turn may have invented the leaves beyond the read point.
         let is_past_end = self.position() > point.size;
         if let Some(from) = self.doubted_from.take_if(|_| is_past_end) {
             self.rewind(from);
             return SyncState::Incomplete;
         }
-        let last_latch = latches.filter(|proven| proven.up_to < point.latches);
+        let incomplete_latches = latches.filter(|proven| proven.up_to < point.latches);
         let missing_change = point.missing_from(self.trust().in_force());
         if missing_change.is_some() && self.awaits_change() {
             return SyncState::Behind;
         }
-        match missing_change.or(last_latch.map(|proven| proven.at)) {
+        match missing_change.or(incomplete_latches.map(|proven| proven.at)) {
             Some(from) => {
                 self.reread(from);
                 SyncState::Incomplete

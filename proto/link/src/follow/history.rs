@@ -101,12 +101,12 @@ impl Follower {
         let mut leaves = self.search.leaves.take()?;
         let nodes = self.search.nodes.clone();
         let history = self.trust.history();
-        let begin = leaves.size();
+        let size_before = leaves.size();
         let round = read_leaves(&nodes, &mut leaves, history);
         let round = world::timeout(ROUND_TIME_MAX, round).await;
         let outcome = match round {
             Ok(outcome) => outcome,
-            Err(world::DeadlinePassed) if leaves.size() < begin + LEAVES_PER_ROUND_MIN => {
+            Err(world::DeadlinePassed) if leaves.size() < size_before + LEAVES_PER_ROUND_MIN => {
                 Err(CallError::Unavailable("the node is too slow".to_owned()))
             }
             Err(world::DeadlinePassed) => Ok(Round::Unfinished),
@@ -149,8 +149,8 @@ impl Follower {
         let trust = self.trust.in_history(begun);
         let trust = trust.map_err(|fault| misbehaved(fault.to_string()))?;
         let at = v1::leaf_at::At::Position(position);
-        let present = nodes.receipt_for(at, RequiredSigners::Nodes, RECEIPT_DEADLINE);
-        let proven = match present.await {
+        let current_receipt = nodes.receipt_for(at, RequiredSigners::Nodes, RECEIPT_DEADLINE);
+        let proven = match current_receipt.await {
             Ok(text) => prove_act(&trust, leaf, &text),
             Err(error) => Err(error),
         };

@@ -141,11 +141,11 @@ async fn follow_over(
         let organism = dialer.identity().organism;
         let identity = PeerIdentity::new(organism, Role::Node, name.as_str()).map_err(refuse)?;
         let client = client(&dialer.roster_line(address, &identity)?);
-        let usual = peers.iter().find(|it| it.member.name == *name && it.member.address == *address);
-        let usual = usual.map(|it| it.client.clone());
+        let usual_client = peers.iter().find(|it| it.member.name == *name && it.member.address == *address);
+        let usual_client = usual_client.map(|it| it.client.clone());
         requests.push(async move {
-            if let Some(usual) = usual
-                && let Ok(links) = fetch_links(usual, after, deadline).await
+            if let Some(usual_client) = usual_client
+                && let Ok(links) = fetch_links(usual_client, after, deadline).await
             {
                 return (name, Ok(links));
             }

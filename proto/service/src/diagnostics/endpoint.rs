@@ -89,10 +89,11 @@ fn router(diagnostics: Diagnostics) -> Result<Router, TransportError> {
         .route("/healthz", get(|| async { ALIVE }))
         .merge(Router::new().route("/readyz", get(readyz)).with_state(readiness.clone()))
         .merge(Router::new().route("/metrics", get(scrape)).with_state(metrics));
-    Ok(grpc(grpc(http, HealthServer::new(HealthService(readiness))), reflection))
+    let with_health = add_grpc_service(http, HealthServer::new(HealthService(readiness)));
+    Ok(add_grpc_service(with_health, reflection))
 }
 
-fn grpc<S>(router: Router, service: S) -> Router
+fn add_grpc_service<S>(router: Router, service: S) -> Router
 where
     S: tower::Service<http::Request<tonic::body::Body>, Error = std::convert::Infallible>
         + NamedService
@@ -160,6 +161,7 @@ impl Health for HealthService {
             if let Some(seen) = seen {
                 readiness.changed_from(seen).await;
             }
+            // The first message has the current state. Each later one reports a change, so it is the opposite.
             let ready = seen.map_or_else(|| readiness.is_ready(), |seen: bool| !seen);
             Some((Ok(serving(ready)), (readiness, Some(ready))))
         });

@@ -159,7 +159,8 @@ impl Registry {
         })
     }
 
-    /// Finds a series, or inserts the one that `pick` creates.
+    /// Finds or creates a series. `pick` returns the existing metric, or as `Err` a new series to insert. So the loop
+    /// runs at most twice.
     fn series<M>(
         &self,
         name: &'static str,
@@ -169,7 +170,7 @@ impl Registry {
     ) -> M {
         let mut families = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let series = &mut families.entry(name).or_insert_with(|| Family { help, series: BTreeMap::new() }).series;
-        let key = rendered(labels);
+        let key = render_labels(labels);
         loop {
             match pick(series.get(&key)) {
                 Ok(metric) => return metric,
@@ -221,7 +222,7 @@ fn render(text: &mut String, name: &str, labels: &str, series: &Series) {
     };
 }
 
-fn rendered(labels: &[(&str, &str)]) -> String {
+fn render_labels(labels: &[(&str, &str)]) -> String {
     let pairs: Vec<String> = labels
         .iter()
         .map(|(name, value)| {
