@@ -47,7 +47,7 @@ pub use first_rules::FirstRules;
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// Pause between two questions whether a stop holds the admission.
 const STOP_INTERVAL: Duration = Duration::from_secs(2);
-/// How long the witnesses may take for that.
+/// How long the witnesses may take to sign the new roster.
 const WITNESS_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Options of `redlatch admit`.
@@ -138,6 +138,7 @@ async fn naming_stops(
             }
         }
     };
+    // `notify` never ends, so the result is that of `decided`.
     let mut result = select(pin!(decided), pin!(notify)).await.factor_first().0;
     if let Err(failure) = &mut result
         && (failure.refusal.is_some() || failure.code == ExitCode::Unavailable)
@@ -220,7 +221,7 @@ async fn finish(
     newcomer: &Newcomer,
     admission: AdmissionV1,
 ) -> Result<AdmissionFile, Failure> {
-    // Until then nodes show the change without its signatures, which is no news here.
+    // Report nothing: it is expected here that nodes show the change before the witnesses have signed it.
     let mut client = client.with_reporter(Reporter::default());
     let started = Monotonic::now();
     loop {

@@ -25,7 +25,7 @@ pub(crate) fn in_folder(organism: &Path, client: &Client) -> Vec<SubjectId> {
     persons.map(|it| it.subject_id.clone()).filter(has_file).collect()
 }
 
-/// Approves an intent as so many of these persons as the rules require.
+/// Approves an intent in the name of as many of these persons as the rules require. Does nothing without a folder.
 pub(crate) async fn approve(
     organism: Option<&Path>,
     deadline: Duration,
@@ -43,6 +43,7 @@ pub(crate) async fn approve(
             .client(person.as_str())?
             .with_deadline(deadline)
             .with_reporter(Reporter::default());
+        // The closure confirms without asking.
         client.approve(&request, |_: &_, _: &_| Ok(true)).await
     });
     try_join_all(approvals).await.map(drop)

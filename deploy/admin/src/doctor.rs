@@ -107,13 +107,14 @@ async fn examine(configurations: &[Configuration]) -> (Vec<HostFacts>, Vec<PeerF
         let is_agent = is_of_agent(&configuration.path);
         let calls = calls.into_iter().filter(|it| !is_agent || it.role != Role::Sentinel);
         for process in calls.filter(|it| is_admitted(own_role, it.role)) {
-            let known = called.entry(process).or_default();
-            *known = known.take().or_else(|| credentials.clone());
+            // Call it with the credentials of the first configuration that has any.
+            let chosen = called.entry(process).or_default();
+            *chosen = chosen.take().or_else(|| credentials.clone());
         }
     }
-    let peers = called.into_iter().map(|(it, own)| peers::ask(it, own));
-    let own = configurations.iter().zip(&mut hosts).map(|(it, facts)| host::ask(it, facts));
-    let (peers, _) = futures::join!(join_all(peers), join_all(own));
+    let peers = called.into_iter().map(|(process, credentials)| peers::ask(process, credentials));
+    let local = configurations.iter().zip(&mut hosts).map(|(it, facts)| host::ask(it, facts));
+    let (peers, _) = futures::join!(join_all(peers), join_all(local));
     (hosts, peers)
 }
 

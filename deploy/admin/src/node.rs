@@ -54,7 +54,7 @@ pub async fn join(client: &Client, file: &Path, terms: Terms) -> Result<Answered
     propose_change(&client.for_call().await?, content, join, terms).await
 }
 
-/// Proposes that a learner becomes a voter. It must have the current journal, unless it is to be promoted `unseen`.
+/// Proposes that a learner becomes a voter. It must have caught up; `unseen` skips that check.
 ///
 /// # Errors
 /// [`Failure`] if the node is no such learner, or if the journal refuses the proposal.
@@ -181,7 +181,7 @@ pub async fn await_rejoin(client: &Client, name: &str, wait: Duration) -> Result
             client.nodes.end_quarantine(name, NODE_TIMEOUT).await?;
             has_ended_quarantine = true;
         }
-        // The node may have been a learner before its quarantine.
+        // The node may have been a learner before its quarantine. So after a quarantine, it must also answer again.
         if node.seat == Seat::Learner && (shown.is_ok() || !has_ended_quarantine) {
             let answer = RejoinedNode {
                 node: node.name.to_string(),

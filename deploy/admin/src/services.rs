@@ -61,7 +61,13 @@ pub(crate) fn binary(name: &str) -> Result<PathBuf, Failure> {
 /// Name, user and group of each account in the text of `/etc/passwd`.
 pub(crate) fn accounts(passwd: &str) -> impl Iterator<Item = (&str, u32, u32)> {
     let lines = passwd.lines().map(|it| it.split(':'));
-    lines.filter_map(|mut it| Some((it.next()?, it.nth(1)?.parse().ok()?, it.next()?.parse().ok()?)))
+    lines.filter_map(|mut fields| {
+        let name = fields.next()?;
+        let _password = fields.next()?;
+        let user = fields.next()?.parse().ok()?;
+        let group = fields.next()?.parse().ok()?;
+        Some((name, user, group))
+    })
 }
 
 /// User and group of one account in that text.

@@ -46,8 +46,10 @@ pub(super) fn enrol(
         usage("--new needs the --dir of a development organism")
             .hint("in production, run redlatch enrol on the new host")
     })?;
-    let ([name], false) = (names, role.has_seat() && role != PartyRole::Node) else {
-        return Err(usage("--new takes one name, for a subject or a node"));
+    let is_subject_or_node = !role.has_seat() || role == PartyRole::Node;
+    let name = match names {
+        [name] if is_subject_or_node => name,
+        _ => return Err(usage("--new takes one name, for a subject or a node")),
     };
     let name = name.to_string_lossy();
     check_name(&name).map_err(|why| usage(&why))?;
@@ -124,11 +126,11 @@ impl LocalParty {
             repositories: match party.role {
                 PartyRole::Brain => vec![self.first_repository()?],
                 PartyRole::Gate => Vec::new(),
-                _ => runner.iter().flat_map(|(_, it)| it.clone()).collect(),
+                _ => runner.iter().flat_map(|(_, repositories)| repositories.clone()).collect(),
             },
             ports: if party.role == PartyRole::Brain { vec![self.port] } else { Vec::new() },
             brain: String::new(),
-            runner: runner.filter(|_| party.role == PartyRole::Runner).map(|(it, _)| ("./state".into(), it)),
+            runner: runner.filter(|_| party.role == PartyRole::Runner).map(|(sandbox, _)| ("./state".into(), sandbox)),
             provider: None,
             git_hosts: Vec::new(),
             diagnostics: Some(self.diagnostics),

@@ -186,8 +186,8 @@ fn data(facts: &HostFacts, data: &DataFacts) -> Vec<Trouble> {
         let next = "free space on this disk, or enlarge it";
         troubles.push(trouble(facts, Severity::Soon, what, next));
     }
-    let unsafe_one = data.file_system.as_deref();
-    if let Some(name) = unsafe_one.filter(|it| UNSAFE_FILE_SYSTEMS.contains(it)) {
+    let file_system = data.file_system.as_deref();
+    if let Some(name) = file_system.filter(|it| UNSAFE_FILE_SYSTEMS.contains(it)) {
         let what = format!("{path} is on {name}, which can lose what the process has promised");
         let next = "stop the process, and move the folder to a local disk";
         troubles.push(trouble(facts, Severity::Broken, what, next));
@@ -245,7 +245,7 @@ fn readiness(facts: &HostFacts) -> Vec<Trouble> {
 fn condition(facts: &HostFacts, line: &str) -> Option<Trouble> {
     let (state, rest) = line.split_once(' ')?;
     let (name, reason) = rest.trim_start().split_once(": ")?;
-    // A verifier lists `peers` under this name too. The certificate has its own finding.
+    // A verifier lists `peers` a second time, as `fellows`. The certificate has its own finding.
     if matches!(name, "fellows" | "certificate") {
         return None;
     }

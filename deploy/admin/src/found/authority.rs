@@ -27,10 +27,10 @@ pub struct AuthorityFiles {
 }
 
 impl AuthorityFiles {
-    /// Draws the key of an authority, and makes its certificate.
+    /// Generates the key of an authority, and makes its certificate.
     pub(crate) fn draw(name: &str) -> Result<AuthorityFiles, Failure> {
         let key = KeyPair::generate().map_err(|error| failed(&error))?;
-        let certificate = params(name).self_signed(&key);
+        let certificate = authority_params(name).self_signed(&key);
         Ok(AuthorityFiles {
             certificate: certificate.map_err(|error| failed(&error))?.pem(),
             key: Zeroizing::new(key.serialize_pem()),
@@ -133,7 +133,7 @@ fn params_of(identity: &PeerIdentity) -> Result<CertificateParams, Failure> {
 }
 
 /// Parameters of the authority's own certificate.
-fn params(name: &str) -> CertificateParams {
+fn authority_params(name: &str) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, name);

@@ -83,7 +83,7 @@ impl Bundle {
         Ok(Bundle { envelope, record, genesis, plan })
     }
 
-    /// Digest of the whole file. Every party's word names it.
+    /// Digest of the whole file. Every party's agreement names it.
     pub(crate) fn digest(&self) -> Digest {
         self.envelope.evidence_digest()
     }
@@ -94,12 +94,13 @@ impl Bundle {
     }
 }
 
-/// Compares what both name. The other terms of a genesis may depend on the release that has built it.
+/// Compares the terms that both plan and genesis state. Others may depend on the release that built the genesis.
 fn check_plan(plan: &Plan, genesis: &GenesisV1) -> Result<(), Failure> {
     let root = genesis.kernel.pinned_external_root_key;
     let planned = genesis::of(plan, root, genesis.created_at, genesis.nonce)?;
-    let rule = |it: &GenesisV1| {
-        (it.kernel.evidence_rule_required, it.constitution.evidence_optional.clone().map(|it| it.runners))
+    let rule = |genesis: &GenesisV1| {
+        let runners = genesis.constitution.evidence_optional.clone().map(|rule| rule.runners);
+        (genesis.kernel.evidence_rule_required, runners)
     };
     let differences = [
         ("kind", planned.kind != genesis.kind),

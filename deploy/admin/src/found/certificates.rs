@@ -1,4 +1,4 @@
-//! The TLS certificates of the parties of a new organism. Every party has drawn its private key on its own host.
+//! The TLS certificates of the parties of a new organism. Every party has generated its private key on its own host.
 
 use std::fmt::Display;
 

@@ -236,10 +236,10 @@ pub struct Repository {
 /// [`Failure`] if the organism does not have a chosen repository.
 pub(crate) fn print(
     party: &Enrolment,
-    around: &Surroundings<'_>,
+    surroundings: &Surroundings<'_>,
     host: &HostSettings,
 ) -> Result<Vec<(&'static str, String)>, Failure> {
-    let rendered = render(party, files(party, around, host), around, host)?;
+    let rendered = render(party, files(party, surroundings, host), surroundings, host)?;
     Ok(rendered.into_iter().map(|(name, text)| (name, with_checksum(&text))).collect())
 }
 
@@ -250,29 +250,29 @@ pub(crate) fn print(
 pub(super) fn render(
     party: &Enrolment,
     files: ProcessFiles,
-    around: &Surroundings<'_>,
+    surroundings: &Surroundings<'_>,
     host: &HostSettings,
 ) -> Result<Vec<(&'static str, String)>, Failure> {
-    let addresses = &around.addresses;
+    let addresses = &surroundings.addresses;
     let name = party.name.as_str();
     Ok(match party.role {
         PartyRole::Node => {
-            let [peers, clients] = host.listeners(around.node_ports);
+            let [peers, clients] = host.listeners(surroundings.node_ports);
             let listen = Listen { peers, clients, diagnostics: host.diagnostics_or(port::NODE_DIAGNOSTICS) };
-            let made = NodeConfig { number: around.number, ..node(name, files, addresses, listen) };
+            let made = NodeConfig { number: surroundings.number, ..node(name, files, addresses, listen) };
             vec![("node.toml", config::print(&made)?)]
         }
         PartyRole::Verifier => {
             let [ballots] = host.listeners([port::VERIFIER]);
             let listen = [ballots, host.diagnostics_or(port::VERIFIER_DIAGNOSTICS)];
-            let candidates = candidates(around, host)?;
-            let made = verifiers::config(name, files, addresses, around.genesis, candidates, listen);
+            let candidates = candidates(surroundings, host)?;
+            let made = verifiers::config(name, files, addresses, surroundings.genesis, candidates, listen);
             vec![("verifier.toml", with_advice(&config::print(&made)?))]
         }
         PartyRole::Sentinel => {
             let [service] = host.listeners([port::SENTINEL]);
             let listen = [service, host.diagnostics_or(port::SENTINEL_DIAGNOSTICS)];
-            let made = stops::sentinel(files, addresses, around.sentinel_rules.clone(), listen);
+            let made = stops::sentinel(files, addresses, surroundings.sentinel_rules.clone(), listen);
             vec![("sentinel.toml", config::print(&made)?)]
         }
         PartyRole::Actuator => {
@@ -281,14 +281,14 @@ pub(super) fn render(
             vec![("actuator.toml", config::print(&stops::actuator(files, addresses, listen))?)]
         }
         PartyRole::Gate => {
-            print_gate(ClientConfig { brain: String::new(), ..client(files, addresses, host) }, around, host)?
+            print_gate(ClientConfig { brain: String::new(), ..client(files, addresses, host) }, surroundings, host)?
         }
         PartyRole::Operator => {
             // An operator asks the verifiers during the recovery of a lost journal.
             let made = ClientConfig { verifiers: addresses.verifiers.clone(), ..client(files, addresses, host) };
             vec![("client.toml", config::print(&made)?)]
         }
-        PartyRole::Brain => vec![(BRAIN_FILE, print_brain(files, around, host)?)],
+        PartyRole::Brain => vec![(BRAIN_FILE, print_brain(files, surroundings, host)?)],
         PartyRole::Runner | PartyRole::Agent => print_runner(client(files, addresses, host), host)?,
         PartyRole::Person => vec![("client.toml", config::print(&client(files, addresses, host))?)],
     })
@@ -296,15 +296,15 @@ pub(super) fn render(
 
 fn print_gate(
     client: ClientConfig,
-    around: &Surroundings<'_>,
+    surroundings: &Surroundings<'_>,
     host: &HostSettings,
 ) -> Result<Vec<(&'static str, String)>, Failure> {
     let text = config::print(&client)?;
     // Several gates may share a host.
-    let port = port::GATE_DIAGNOSTICS.saturating_add(around.number.try_into().unwrap_or(0));
-    let gate = gate(client, candidates(around, host)?.repository, host.diagnostics_or(port));
+    let port = port::GATE_DIAGNOSTICS.saturating_add(surroundings.number.try_into().unwrap_or(0));
+    let gate = gate(client, candidates(surroundings, host)?.repository, host.diagnostics_or(port));
     let mut printed = vec![("client.toml", text), ("gate.toml", config::print(&gate)?)];
-    if let Some(port) = around.effector_port {
+    if let Some(port) = surroundings.effector_port {
         let listen = SocketAddr::new(host.listen, port);
         let text = format!("listen = \"{listen}\"\nactions = \"./actions\"\ncredentials = \"./credentials\"\n");
         printed.push((EFFECTOR_FILE, text));
@@ -324,16 +324,16 @@ struct BrainToml {
     tls: Tls,
 }
 
-fn print_brain(files: ProcessFiles, around: &Surroundings<'_>, host: &HostSettings) -> Result<String, Failure> {
+fn print_brain(files: ProcessFiles, surroundings: &Surroundings<'_>, host: &HostSettings) -> Result<String, Failure> {
     // This refuses an unknown repository.
-    candidates(around, host)?;
+    candidates(surroundings, host)?;
     let [clients] = host.listeners([port::BRAIN]);
     let diagnostics = host.diagnostics_or(port::BRAIN_DIAGNOSTICS);
     Ok(config::print(&BrainToml {
         data: files.data,
         genesis: files.genesis,
         policy: files.policy,
-        nodes: around.addresses.nodes.clone(),
+        nodes: surroundings.addresses.nodes.clone(),
         repositories: sources(host),
         listen: BTreeMap::from([("clients", clients), ("diagnostics", diagnostics)]),
         tls: files.tls,
@@ -363,8 +363,8 @@ fn print_runner(client: ClientConfig, host: &HostSettings) -> Result<Vec<(&'stat
 }
 
 /// The files of a party, relative to the folder of its configuration.
-fn files(party: &Enrolment, around: &Surroundings<'_>, host: &HostSettings) -> ProcessFiles {
-    let has_builds = around.plan.is_some_and(|it| builds(it, party.role).is_some());
+fn files(party: &Enrolment, surroundings: &Surroundings<'_>, host: &HostSettings) -> ProcessFiles {
+    let has_builds = surroundings.plan.is_some_and(|it| builds(it, party.role).is_some());
     let only_if = |is_there: bool, path: &str| PathBuf::from(if is_there { path } else { "" });
     ProcessFiles {
         data: host.data.clone(),
@@ -373,12 +373,12 @@ fn files(party: &Enrolment, around: &Surroundings<'_>, host: &HostSettings) -> P
         keys: "./keys".into(),
         builds: only_if(has_builds, "./builds.txt"),
         tls: Tls {
-            organism: around.genesis.organism_id().to_string(),
+            organism: surroundings.genesis.organism_id().to_string(),
             certificate: "./tls/tls.pem".into(),
             key: "./tls/tls.key".into(),
             authority: "./tls/ca.pem".into(),
-            pins: around.pins.clone(),
-            roster: only_if(around.plan.is_none(), "./tls/roster.cbor"),
+            pins: surroundings.pins.clone(),
+            roster: only_if(surroundings.plan.is_none(), "./tls/roster.cbor"),
         },
     }
 }
@@ -402,8 +402,8 @@ pub(crate) fn builds(plan: &Plan, role: PartyRole) -> Option<String> {
 }
 
 /// The repositories that a verifier judges. A gate protects the first one.
-fn candidates(around: &Surroundings<'_>, host: &HostSettings) -> Result<Candidates, Failure> {
-    let known = around.repositories;
+fn candidates(surroundings: &Surroundings<'_>, host: &HostSettings) -> Result<Candidates, Failure> {
+    let known = surroundings.repositories;
     let mut chosen = host.repositories.iter();
     if let Some(unknown) = chosen.clone().find(|it| !known.contains(&it.name)) {
         let text = format!("the organism has no repository named {}", unknown.name);

@@ -50,6 +50,7 @@ impl Media {
             ));
         }
         let media = Media(distinct);
+        // Reading compares the copies.
         media.read(ROOT_KEY)?;
         let has_key = media.read(AUTHORITY_KEY)?.is_some();
         if has_key != media.read(AUTHORITY)?.is_some() {
@@ -121,9 +122,9 @@ impl Media {
             let Some(bytes) = read(&path)? else { continue };
             match &known {
                 None => known = Some((path, bytes)),
-                Some((_, other)) if *other == bytes => {}
-                Some((other, _)) => {
-                    let text = format!("{} and {} differ", other.display(), path.display());
+                Some((_, first_bytes)) if *first_bytes == bytes => {}
+                Some((first_path, _)) => {
+                    let text = format!("{} and {} differ", first_path.display(), path.display());
                     return Err(Failure::new(ExitCode::Usage, text)
                         .hint("use the media of one organism; nothing was signed, and both files are unchanged"));
                 }

@@ -173,7 +173,10 @@ fn peers(folder: &Path) -> Result<std::collections::BTreeMap<String, String>, Fa
     for file in configurations(&folder.join("nodes"), "node.toml")? {
         let name = file.parent().and_then(Path::file_name);
         let name = name.map(|name| name.to_string_lossy().into_owned());
-        peers.extend(name.zip(Some(load(&file)?.listen.peers.to_string())));
+        let address = load(&file)?.listen.peers.to_string();
+        if let Some(name) = name {
+            peers.insert(name, address);
+        }
     }
     Ok(peers)
 }
@@ -212,6 +215,7 @@ fn announce_node(file: &Path, table: &str, name: &Name, address: &str, new_node:
     let broken = |what: &dyn std::fmt::Display| Failure::usage(format!("{}: {what}", file.display()));
     let text = String::from_utf8(file::read_file(file)?).map_err(|error| broken(&error))?;
     let mut config: toml::Table = text.parse().map_err(|error| broken(&error))?;
+    // Creates missing tables. Returns `None` if a part of the path is not a table.
     let mut insert_at = |path: &[&str], key: String, value: toml::Value| {
         let mut at = &mut config;
         for part in path {

@@ -115,6 +115,7 @@ pub(super) fn lock_backup(path: &Path, reporter: &Reporter) -> Result<(File, Sig
     let folder = TileFolder::new(path);
     let head = signed_head(&folder)?;
     check_writable(&folder)?;
+    // Refuse damaged findings before the long work.
     FindingsV1::read(&folder)?;
     Ok((lock, head))
 }
@@ -191,7 +192,7 @@ impl Backup {
         policies.collect()
     }
 
-    /// Reads the leaves of a node that does not run on this host, with those to which the end of its log leads.
+    /// Reads the leaves of a stopped node on this host, and the leaves that follow from the end of its log.
     ///
     /// # Errors
     /// [`Failure`] if the store cannot be read, or if it contradicts the backup.
@@ -210,21 +211,21 @@ impl Backup {
         let (_, replay) = tail.decide(replay, &no_heads)?;
         let state = replay.clone().finish();
         let state = state.map_err(|fault| contradiction(size, &fault.to_string()))?;
-        let Some(end) = node.log_end(state).await? else {
+        let Some(log_end) = node.log_end(state).await? else {
             return Ok(tail);
         };
         // The node may not have applied all leaves that the backup has.
-        let known = usize::try_from(backup.size.saturating_sub(size)).unwrap_or(usize::MAX);
-        let (known, new) = end.leaves.split_at(known.min(end.leaves.len()));
-        let known = Tail { leaves: known.to_vec(), ..Tail::default() };
-        let (_, replay) = known.decide(replay, &no_heads)?;
+        let overlap = usize::try_from(backup.size.saturating_sub(size)).unwrap_or(usize::MAX);
+        let (backed_up, new) = log_end.leaves.split_at(overlap.min(log_end.leaves.len()));
+        let backed_up = Tail { leaves: backed_up.to_vec(), ..Tail::default() };
+        let (_, replay) = backed_up.decide(replay, &no_heads)?;
         if size < backup.size && replay.state().kept() != backup {
             // The entries in its log are older, or were never committed.
             self.reporter.notice(format!("{} has nothing that the backup lacks", data.display()));
             return Ok(tail);
         }
         tail.leaves.extend_from_slice(new);
-        tail.log_end = Some((end.term, end.index));
+        tail.log_end = Some((log_end.term, log_end.index));
         self.reporter.notice(format!(
             "{}: {} leaves more than the backup, {} of them from the end of its log",
             data.display(),
@@ -272,13 +273,13 @@ impl Backup {
     fn with_recoveries(&self, mut tail: Tail, acts: &[Signed<RootActV1>]) -> Result<Tail, Failure> {
         for act in acts {
             let recovery = act.record().recovery_optional.as_ref();
-            let last = tail.history().unwrap_or(self.history());
-            let Some(recovery) = recovery.filter(|it| it.history > last) else {
+            let last_history = tail.history().unwrap_or(self.history());
+            let Some(recovery) = recovery.filter(|it| it.history > last_history) else {
                 continue;
             };
-            let kept = recovery.kept.size.saturating_sub(self.head().size);
+            let kept_count = recovery.kept.size.saturating_sub(self.head().size);
             let mut leaves = tail.leaves;
-            leaves.truncate(usize::try_from(kept).unwrap_or(usize::MAX));
+            leaves.truncate(usize::try_from(kept_count).unwrap_or(usize::MAX));
             let (kept, mut state) = self.decide(Tail::applied(leaves), &BTreeMap::new())?;
             let begun = state.begin_history(act).map_err(|refusal| {
                 let number = act.record().number;
@@ -297,9 +298,9 @@ impl Backup {
     /// # Errors
     /// [`Failure`] if two parties contradict each other, or if a file of `known` cannot be used.
     pub(super) fn collect(&self, answers: Answers, rosters: &[RosterV1], known: &Known) -> Result<Collected, Failure> {
-        let (mut findings, earlier) = self.earlier()?;
+        let (mut findings, earlier_tail) = self.earlier()?;
         known.add_acts(&mut findings)?;
-        let tail = self.choose(earlier, answers.tails)?;
+        let tail = self.choose(earlier_tail, answers.tails)?;
         let tail = self.with_recoveries(tail, &findings.signed_acts())?;
         findings.enter_history(tail.history().unwrap_or(self.history()));
         let backup = self.head();
@@ -308,8 +309,8 @@ impl Backup {
         let proven = receipts.iter().map(|(_, it)| JournalHeadV1 { size: it.size, root: it.root });
         let heads = answers.heads.iter().filter_map(|head| accepted(head, &policies));
         // Without lost leaves, the earlier run's last head has no signatures.
-        let earlier = Some(findings.last_seen).filter(|_| findings.lost() > 0);
-        let heads = by_size(heads.chain(proven).chain(earlier).chain([backup]))?;
+        let earlier_head = Some(findings.last_seen).filter(|_| findings.lost() > 0);
+        let heads = by_size(heads.chain(proven).chain(earlier_head).chain([backup]))?;
         let (tail, state) = self.decide(tail, &heads)?;
         for event in tail.events() {
             if let Event::RootActed(_, _, act) = event {

@@ -20,7 +20,7 @@ use crate::dev;
 use crate::root::draft::Changes;
 
 /// How long verifiers and sentinel may take to start.
-const PATIENCE: Duration = Duration::from_secs(20);
+const START_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Asks all parties of the organism in `folder`, and signs the act that begins a new history after a backup. `nodes`
 /// has the name and configuration of each node. No process of the organism may run. Calls `confirm` when all inputs
@@ -59,9 +59,9 @@ pub(crate) async fn sign_act(
             Err(failure) => return Err(failure),
         }
     }
-    // They know what the lost leaves had.
+    // The verifiers and the sentinel remember a part of what the lost leaves had.
     let mut parties = dev::start_parties(folder)?;
-    answers.ask_parties(&client, PATIENCE).await;
+    answers.ask_parties(&client, START_TIMEOUT).await;
     dev::stop(&mut parties).await;
     let rosters = [client.rosters().roster().clone()];
     let collected = backup.collect(answers, &rosters, &Known::default())?;

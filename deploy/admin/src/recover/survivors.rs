@@ -52,7 +52,7 @@ pub(super) struct Answers {
 
 impl Answers {
     /// Notes whether a party has answered, and returns the answer.
-    fn take<T>(&mut self, client: &Client, party: &str, answer: Result<T, String>) -> Option<T> {
+    fn note_answer<T>(&mut self, client: &Client, party: &str, answer: Result<T, String>) -> Option<T> {
         match answer {
             Ok(answer) => {
                 self.answered.push(party.to_owned());
@@ -85,7 +85,7 @@ impl Answers {
                 }
                 status => status.map_err(|error| error.to_string()),
             };
-            let Some(status) = self.take(client, name, status) else {
+            let Some(status) = self.note_answer(client, name, status) else {
                 continue;
             };
             has_leader |= status.role == "leader";
@@ -115,28 +115,29 @@ impl Answers {
         let questions = names.iter().map(|name| ask_verifier(client, name, until));
         let (verifiers, sentinel) = futures::join!(join_all(questions), ask_sentinel(client, until));
         for (name, answer) in names.iter().zip(verifiers) {
-            let Some(answer) = self.take(client, name, answer) else {
+            let Some(answer) = self.note_answer(client, name, answer) else {
                 continue;
             };
             self.heads.extend(parsed_head(client.reporter(), name, &answer.head));
             let claim = Envelope::from_canonical(&answer.claim).ok();
             let claim = claim.and_then(|claim| claim.open::<BootClaimV1>().ok());
-            let numbers = claim.map_or(0, |claim| {
+            let highest_claimed = claim.map_or(0, |claim| {
                 let claim = claim.record();
                 claim.generation.max(claim.key_epoch.0)
             });
-            self.highest = self.highest.max(numbers);
+            self.highest = self.highest.max(highest_claimed);
             let keys = answer.revoked_keys.into_iter().filter_map(|id| id.try_into().ok());
             self.revoked_keys.extend(keys.map(|id| (HumanKeyId(Digest(id)), name.clone())));
             for revoked in answer.revoked {
                 if let Ok(subject) = revoked.name.parse() {
+                    // Keep the latest revocation.
                     let last = self.revoked.entry(subject).or_default();
                     *last = (revoked.revoked_at, name.clone()).max(std::mem::take(last));
                 }
             }
         }
         let name = client.rosters().roster().sentinel.name.to_string();
-        if let Some(answer) = self.take(client, &name, sentinel) {
+        if let Some(answer) = self.note_answer(client, &name, sentinel) {
             self.open_reds = answer.entries.len();
             let root = <[u8; 32]>::try_from(answer.head_root).map_or(Digest::ZERO, Digest);
             let key = <[u8; 32]>::try_from(answer.sentinel_key).map(PublicKey);

@@ -21,7 +21,7 @@ pub(super) struct Tail {
     pub(super) leaves: Vec<Vec<u8>>,
     /// How many of them were certainly committed.
     pub(super) committed: usize,
-    /// Term and index of the last entry in the log that led to the others. `None` without a log.
+    /// Term and index of the last entry in the log from which the remaining leaves come. `None` without a log.
     pub(super) log_end: Option<(u64, u64)>,
 }
 
@@ -71,14 +71,14 @@ impl Tail {
             Ordering::Equal => {}
         }
         let pairs = self.leaves.iter().zip(&other.leaves);
-        let shared = pairs.take_while(|(one, another)| one == another).count();
-        if shared < self.committed.min(other.committed) {
-            return Err(shared);
+        let common_prefix = pairs.take_while(|(one, another)| one == another).count();
+        if common_prefix < self.committed.min(other.committed) {
+            return Err(common_prefix);
         }
         let committed = self.committed.max(other.committed);
         let rank = |tail: &Tail| {
-            let has_all = shared >= committed || tail.committed == committed;
-            (has_all, tail.log_end, tail.leaves.len())
+            let has_all_committed = common_prefix >= committed || tail.committed == committed;
+            (has_all_committed, tail.log_end, tail.leaves.len())
         };
         let chosen = if rank(&other) > rank(&self) { other } else { self };
         Ok(Tail { committed, ..chosen })

@@ -113,9 +113,10 @@ impl Additions {
     pub(super) fn read(&self, roster: &RosterV1) -> Result<Vec<Addition>, Failure> {
         let sentinel = (&self.sentinel_builds_file, &self.add_sentinel_builds);
         let actuator = (&self.actuator_builds_file, &self.add_actuator_builds);
-        let is_half = |(file, builds): (&Option<PathBuf>, &Vec<Build>)| file.is_some() == builds.is_empty();
-        if is_half(sentinel)
-            || is_half(actuator)
+        // A file without builds, or builds without a file.
+        let is_incomplete = |(file, builds): (&Option<PathBuf>, &Vec<Build>)| file.is_some() == builds.is_empty();
+        if is_incomplete(sentinel)
+            || is_incomplete(actuator)
             || self.sentinel_policy_file.is_some() != self.add_sentinel_policy.is_some()
         {
             return Err(Failure::usage("each addition needs both the file in force and what is added"));

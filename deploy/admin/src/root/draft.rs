@@ -137,9 +137,9 @@ impl Changes {
     /// [`Failure`] if the reason is empty, nothing changes, a verifier is not in the roster, or a person or key cannot
     /// be enrolled. Also if the act adds builds or repositories and changes anything else.
     pub(super) fn act(&self, in_force: &InForce, additions: &[Addition], now: u64) -> Result<RootActV1, Failure> {
-        let (act, is_same) = self.without_additions(in_force, now)?;
+        let (act, changes_nothing) = self.without_additions(in_force, now)?;
         if !additions.is_empty() {
-            if !is_same {
+            if !changes_nothing {
                 let text = "an act that adds builds or repositories cannot change anything else";
                 return Err(
                     Failure::usage(text).hint("draft one act for the additions, and another for the other changes")
@@ -147,7 +147,7 @@ impl Changes {
             }
             return self.adding(in_force, additions, act.reason);
         }
-        if is_same {
+        if changes_nothing {
             return Err(
                 Failure::usage("nothing would change").hint("redlatch root draft --help lists what an act can change")
             );
@@ -189,23 +189,23 @@ impl Changes {
         }
         check_boot_policy(in_force, &kernel)?;
         let persons = self.persons(in_force, now)?;
-        let same = RosterV1 { roster_epoch: in_force.roster.roster_epoch, ..roster.clone() };
-        let is_same = kernel == in_force.kernel && same == in_force.roster && persons.is_none();
-        let replaced = roster.sentinel.key != in_force.roster.sentinel.key;
+        let at_current_epoch = RosterV1 { roster_epoch: in_force.roster.roster_epoch, ..roster.clone() };
+        let changes_nothing = kernel == in_force.kernel && at_current_epoch == in_force.roster && persons.is_none();
+        let replaces_sentinel = roster.sentinel.key != in_force.roster.sentinel.key;
         let act = RootActV1 {
             number: in_force.root_acts.saturating_add(1),
             previous_kernel_digest: in_force.kernel.digest(),
             kernel,
             roster,
             // A sentinel without any RED has an empty chain.
-            old_outbox_root_optional: replaced.then(|| in_force.outbox_root.unwrap_or(Digest::ZERO)),
+            old_outbox_root_optional: replaces_sentinel.then(|| in_force.outbox_root.unwrap_or(Digest::ZERO)),
             reason,
             persons_optional: persons,
             added_builds: Vec::new(),
             added_policies: Vec::new(),
             recovery_optional: None,
         };
-        Ok((act, is_same))
+        Ok((act, changes_nothing))
     }
 
     /// The act that only adds builds or repositories. Below the feature level of such acts, the new texts replace the
@@ -273,22 +273,23 @@ impl Changes {
         Ok((!human_keys.is_empty()).then_some(ReplacedPersonsV1 { subjects, human_keys }))
     }
 
-    fn roster(&self, now: &RosterV1) -> Result<RosterV1, Failure> {
-        let mut next = now.clone();
-        next.roster_epoch = now.roster_epoch.next();
-        let party = |it: &mut PinnedParty, key: Option<PublicKey>, builds: Option<Digest>, policy: Option<Digest>| {
-            it.key = key.unwrap_or(it.key);
-            if let Some(builds) = builds {
-                it.builds_digest = builds;
-                it.added_builds.clear();
-            }
-            if let Some(policy) = policy {
-                it.policy_digest = policy;
-                it.added_policies.clear();
-            }
-        };
-        party(&mut next.sentinel, self.sentinel_key, self.sentinel_builds, self.sentinel_policy);
-        party(&mut next.actuator, self.actuator_key, self.actuator_builds, self.actuator_policy);
+    fn roster(&self, current: &RosterV1) -> Result<RosterV1, Failure> {
+        let mut next = current.clone();
+        next.roster_epoch = current.roster_epoch.next();
+        let update =
+            |party: &mut PinnedParty, key: Option<PublicKey>, builds: Option<Digest>, policy: Option<Digest>| {
+                party.key = key.unwrap_or(party.key);
+                if let Some(builds) = builds {
+                    party.builds_digest = builds;
+                    party.added_builds.clear();
+                }
+                if let Some(policy) = policy {
+                    party.policy_digest = policy;
+                    party.added_policies.clear();
+                }
+            };
+        update(&mut next.sentinel, self.sentinel_key, self.sentinel_builds, self.sentinel_policy);
+        update(&mut next.actuator, self.actuator_key, self.actuator_builds, self.actuator_policy);
         for (name, builds) in &self.verifier_builds {
             verifier(&mut next, name)?.builds_digest = *builds;
         }
@@ -299,19 +300,19 @@ impl Changes {
     }
 
     /// The kernel with these changes. Its pins are computed from the roster.
-    fn kernel(&self, now: &SafetyKernelV1, roster: &RosterV1) -> SafetyKernelV1 {
+    fn kernel(&self, current: &SafetyKernelV1, roster: &RosterV1) -> SafetyKernelV1 {
         let builds = roster.verifiers.iter().map(|it| it.builds_digest);
         let builds: Vec<Digest> = builds.collect();
         let mut next = SafetyKernelV1 {
             verifier_binary_digest: Digest::of(&builds.to_canonical()),
             sentinel_identity_binary_policy_digest: roster.sentinel.pin_digest(),
             safety_actuator_identity_binary_policy_digest: roster.actuator.pin_digest(),
-            ..now.clone()
+            ..current.clone()
         };
-        next.pinned_external_root_key = self.root_key.unwrap_or(now.pinned_external_root_key);
+        next.pinned_external_root_key = self.root_key.unwrap_or(current.pinned_external_root_key);
         let boot = self.boot_policy.map(BootPolicy::digest).or(self.verified_boot);
-        next.verified_boot_policy_digest = boot.unwrap_or(now.verified_boot_policy_digest);
-        next.evidence_rule_required = self.require_evidence_rule.unwrap_or(now.evidence_rule_required);
+        next.verified_boot_policy_digest = boot.unwrap_or(current.verified_boot_policy_digest);
+        next.evidence_rule_required = self.require_evidence_rule.unwrap_or(current.evidence_rule_required);
         let classes = self.person_keys.iter().filter_map(|it| match it {
             PersonKey::Class(class) => Some(*class),
             PersonKey::Record(_) => None,

@@ -17,7 +17,7 @@ pub(crate) use grammar::Language;
 
 /// A tree needs up to 300 times the memory of its source.
 const SOURCE_BYTES_MAX: usize = 4 << 20;
-/// Tree-sitter reports progress after every 100 steps. Ordinary code needs about one step for each byte.
+/// Tree-sitter reports progress after every 100 steps. This allows 20 steps a byte; ordinary code needs about one.
 const BYTES_PER_REPORT: usize = 5;
 const REPORTS_MIN: usize = 1000;
 
@@ -29,12 +29,12 @@ pub(crate) fn parse(language: Language, source: &[u8]) -> Result<Tree, String> {
     parse_within(language, source, REPORTS_MIN + source.len() / BYTES_PER_REPORT)
 }
 
-fn parse_within(language: Language, source: &[u8], mut reports: usize) -> Result<Tree, String> {
+fn parse_within(language: Language, source: &[u8], mut reports_left: usize) -> Result<Tree, String> {
     let mut parser = Parser::new();
     parser.set_language(&language.grammar()).map_err(|error| error.to_string())?;
     let mut count = |_: &ParseState| {
-        reports = reports.saturating_sub(1);
-        if reports == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        reports_left = reports_left.saturating_sub(1);
+        if reports_left == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     };
     let options = ParseOptions::new().progress_callback(&mut count);
     let tree = parser.parse_with_options(&mut |at, _| source.get(at..).unwrap_or_default(), None, Some(options));

@@ -61,13 +61,14 @@ pub(crate) fn read(
 
 fn pages(output: &str, is_damaged: bool) -> Extraction {
     let mut text = String::new();
-    let mut breaks = 0;
+    let mut line_count = 0;
     let mut outline = Outline::default();
-    for (number, page) in output.split('\u{c}').map(str::trim).enumerate().filter(|it| !it.1.is_empty()) {
-        outline.begin(1, &format!("Page {}", number + 1), line_after(breaks));
+    // A form feed ends each page.
+    for (number, page) in output.split('\u{c}').map(str::trim).enumerate().filter(|(_, page)| !page.is_empty()) {
+        outline.begin(1, &format!("Page {}", number + 1), line_after(line_count));
         for line in page.lines() {
             text.extend([line, "\n"]);
-            breaks += 1;
+            line_count += 1;
         }
     }
     let (outcome, reason) = match (text.is_empty(), is_damaged) {

@@ -13,7 +13,7 @@ use crate::provider::{Provider, without_parser};
 use crate::sandbox::Protection;
 use crate::{bounds, pdf};
 
-/// A command to start, and where its process goes.
+/// A command to start, and the channel that receives its process.
 type Order = (Command, mpsc::Sender<io::Result<Process>>);
 
 /// Reads files in sandboxed child processes. It starts a child only when a thread finds no idle one, and keeps it.
@@ -45,7 +45,7 @@ impl Parsers {
     /// # Errors
     /// If no child starts.
     pub fn missing_protections(&self) -> io::Result<Vec<Protection>> {
-        Ok(self.start(Task::Parse)?.1)
+        self.start(Task::Parse).map(|(_process, missing)| missing)
     }
 
     /// Linux kills a child when the thread that started it ends. So one thread starts all, and lives as long as the pool.
@@ -66,7 +66,7 @@ impl Parsers {
         started.recv().map_err(io::Error::other)?
     }
 
-    /// Starts a child, and waits until it is in its sandbox.
+    /// Starts a child, and waits until it is in its sandbox. Returns the child, and the protections that it lacks.
     fn start(&self, task: Task) -> io::Result<(Process, Vec<Protection>)> {
         let failed = |error: io::Error, complaints: &str| {
             let cause = bounds::one_line(&format!("{error} {complaints}"));

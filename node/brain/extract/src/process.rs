@@ -49,6 +49,7 @@ pub(crate) struct Process {
     child: Child,
     input: Option<ChildStdin>,
     output: ChildStdout,
+    /// Its standard error. `None` after the process has closed it.
     errors: Option<ChildStderr>,
     /// The beginning of its standard error.
     complaints: Vec<u8>,
@@ -96,11 +97,11 @@ impl Process {
         }
         // A process closes its pipes shortly before it has an exit status.
         loop {
-            let has_errors = self.errors.is_some();
-            if !has_errors && let Some(status) = self.child.try_wait()? {
+            let is_stderr_open = self.errors.is_some();
+            if !is_stderr_open && let Some(status) = self.child.try_wait()? {
                 return Ok((output, status));
             }
-            self.poll(PollFlags::empty(), if has_errors { Duration::MAX } else { Duration::from_millis(1) })?;
+            self.poll(PollFlags::empty(), if is_stderr_open { Duration::MAX } else { Duration::from_millis(1) })?;
         }
     }
 
@@ -132,6 +133,7 @@ impl Process {
             Ok(_) | Err(Errno::INTR) => {}
             Err(error) => return Err(error.into()),
         }
+        // `watched` has the wanted pipe first, if there is one, and then standard error.
         let is_ready = |at: usize| watched.get(at).is_some_and(|it| !it.revents().is_empty());
         let is_pipe_ready = has_pipe && is_ready(0);
         let has_complaint = is_ready(usize::from(has_pipe));

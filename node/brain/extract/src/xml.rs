@@ -63,6 +63,7 @@ pub(crate) fn read(text: &str) -> Extraction {
     let mut read = Extraction::empty(Outcome::Ingested, "parsed");
     let mut lines = LineFinder::new(text);
     let mut depth = 0;
+    // The depth of each open section, and its index in `read.symbols`.
     let mut open = Vec::new();
     let mut has_entity = false;
     let walked = walk(text, |item, at| match item {
@@ -70,6 +71,7 @@ pub(crate) fn read(text: &str) -> Extraction {
             depth += 1;
             if depth <= 2 && read.symbols.len() <= ITEMS_MAX {
                 let name = attribute(tag, "id").or_else(|| attribute(tag, "name")).filter(|it| !it.trim().is_empty());
+                // The closing tag sets the last line.
                 let mut part = section(name.as_deref().unwrap_or(element), lines.line(at), u32::MAX);
                 part.signature = one_line(&format!("<{}>", &**tag));
                 open.push((depth, read.symbols.len()));
@@ -77,7 +79,7 @@ pub(crate) fn read(text: &str) -> Extraction {
             }
         }
         Item::Close(_) => {
-            if let Some((_, index)) = open.pop_if(|it| it.0 == depth) {
+            if let Some((_, index)) = open.pop_if(|(opened_at, _)| *opened_at == depth) {
                 // An empty element closes after its last byte.
                 let is_empty = text.as_bytes().get(..at).is_some_and(|it| it.ends_with(b"/>"));
                 read.symbols[index].lines.last = lines.line(at - usize::from(is_empty));

@@ -72,6 +72,7 @@ pub(crate) struct Pages {
     length: usize,
 }
 
+/// Reads the count or length in the first eight bytes.
 fn number(bytes: &[u8]) -> Result<usize, Error> {
     let number = u64::from_le_bytes(*bytes.first_chunk().ok_or(Error::Corrupt)?);
     usize::try_from(number).map_err(|_| Error::Corrupt)
@@ -101,19 +102,21 @@ impl Pages {
     }
 
     fn load(length: usize, source: Source) -> Result<Pages, Error> {
-        let after =
+        // The end of a range, which must lie within the snapshot.
+        let end_of =
             |start: usize, bytes: usize| start.checked_add(bytes).filter(|it| *it <= length).ok_or(Error::Corrupt);
-        let header = source.read(0..after(0, HEADER_BYTES)?)?;
+        let header = source.read(0..end_of(0, HEADER_BYTES)?)?;
         let header = header.strip_prefix(MAGIC).ok_or(Error::Corrupt)?;
-        let mut end = after(HEADER_BYTES, number(header)?.saturating_mul(ENTRY_BYTES))?;
+        let mut end = end_of(HEADER_BYTES, number(header)?.saturating_mul(ENTRY_BYTES))?;
         let entries = source.read(HEADER_BYTES..end)?;
         let digest: Digest = Sha256::digest(&entries).into();
         let mut directory = Vec::with_capacity(entries.len() / ENTRY_BYTES);
         for entry in entries.chunks_exact(ENTRY_BYTES) {
             let start = end;
-            end = after(start, number(entry)?)?;
+            end = end_of(start, number(entry)?)?;
             directory.push((start..end, *entry.last_chunk().ok_or(Error::Corrupt)?));
         }
+        // In the header, the digest follows the count.
         if digest != header[8..] || end != length {
             return Err(Error::Corrupt);
         }

@@ -272,7 +272,7 @@ impl Snapshot {
     }
 
     fn files_with(&self, field: Field, term: &str) -> Result<Vec<FileId>, Error> {
-        Ok(self.postings(field, term)?.into_iter().map(|it| it.0).collect())
+        Ok(self.postings(field, term)?.into_iter().map(|(file, _)| file).collect())
     }
 
     /// The files that have a term, each with its count, sorted by file.
@@ -292,13 +292,16 @@ impl Snapshot {
             for (segment, files) in self.segments.iter().enumerate() {
                 let page = self.pages.read(FIRST_INDEX_PAGE + segment * BUCKETS + bucket)?;
                 let mut entries = Decoder::new(&page);
-                let mut entry = (&[][..], &[][..]);
+                let mut entry_key: &[u8] = &[];
+                let mut entry_postings: &[u8] = &[];
+                // The page and `wanted` are both sorted by key, so one pass finds all keys.
                 for (key, found) in &mut wanted {
-                    while entry.0 < key.as_bytes() && entries.position() < page.len() {
-                        entry = (entries.bytes()?, entries.bytes()?);
+                    while entry_key < key.as_bytes() && entries.position() < page.len() {
+                        entry_key = entries.bytes()?;
+                        entry_postings = entries.bytes()?;
                     }
-                    let mut reader = Decoder::new(entry.1);
-                    while entry.0 == key.as_bytes() && reader.position() < entry.1.len() {
+                    let mut reader = Decoder::new(entry_postings);
+                    while entry_key == key.as_bytes() && reader.position() < entry_postings.len() {
                         let file = files.get(reader.u32()? as usize).ok_or(Error::Corrupt)?;
                         found.push((*file, reader.u32()?));
                     }

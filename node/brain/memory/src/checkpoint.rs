@@ -39,7 +39,9 @@ pub struct Checkpoint {
     pub position: u64,
     /// The file with the snapshot.
     pub snapshot: PathBuf,
+    /// The name of its folder.
     number: u64,
+    /// Its line in `CURRENT`.
     line: String,
 }
 
@@ -102,8 +104,8 @@ impl Checkpoints {
         reach("brain.checkpoint.sync");
         file::sync_folder(&whole)?;
         reach("brain.checkpoint.switch");
-        let kept = previous.as_ref().map_or("", |it| &it.line);
-        let current = format!("{number} {}\n{kept}", Digest::of(manifest.as_bytes()));
+        let previous_line = previous.as_ref().map_or("", |it| &it.line);
+        let current = format!("{number} {}\n{previous_line}", Digest::of(manifest.as_bytes()));
         file::replace_file(&self.folder.join(CURRENT), current.as_bytes(), Access::Private)?;
         reach("brain.checkpoint.prune");
         prune(&self.folder, &[number, number - 1]);

@@ -40,7 +40,9 @@ impl Marks {
         let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(folder) = &self.folder else {
             let mut marks = held.clone();
-            return work(&mut marks).inspect(|_| *held = marks);
+            let result = work(&mut marks)?;
+            *held = marks;
+            return Ok(result);
         };
         let _turn = lock(folder, "marks.lock")?;
         let mut marks = self.all()?;
@@ -55,11 +57,12 @@ pub(crate) fn is_same_slot(one: &Mark, other: &Mark) -> bool {
     one.agent == other.agent && one.path == other.path
 }
 
-/// Why no mark in `held` stands for `new`, which is the mark that `prove` would give now.
+/// Why no mark in `held` matches `new`, the mark that `prove` would give now. `None` if a mark matches.
 pub(crate) fn why_void(held: &[Mark], new: &Mark) -> Option<&'static str> {
     let Some(mark) = held.iter().find(|it| is_same_slot(it, new)) else {
         return Some("you have no mark for it");
     };
+    // All marks last equally long, so the difference of their ends is the held mark's age.
     let age = new.expires.checked_sub(mark.expires);
     let differences = [
         (mark.digest != new.digest, "the file has changed since your mark"),
@@ -68,5 +71,5 @@ pub(crate) fn why_void(held: &[Mark], new: &Mark) -> Option<&'static str> {
         (age.is_none(), "the clock has gone back since your mark"),
         (age >= Some(MARK_SECONDS), "your mark has expired"),
     ];
-    differences.into_iter().find(|it| it.0).map(|it| it.1)
+    differences.into_iter().find(|(differs, _)| *differs).map(|(_, reason)| reason)
 }

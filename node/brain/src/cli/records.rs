@@ -161,6 +161,7 @@ impl Records {
             Records::Lock { paths, why, minutes, of } => {
                 Remember { minutes, ..record(Kind::Lock, why.unwrap_or_default(), paths, of) }
             }
+            // Renewing a lock for 0 minutes releases it.
             Records::Unlock { id } => Remember { minutes: Some(0), ..about(Kind::Lock, id, String::new()) },
             Records::Soul { path } => record(Kind::Soul, String::new(), vec![path], None),
             Records::Recall { what, all } => return Ok(recall(what, all)),

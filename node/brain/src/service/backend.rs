@@ -69,7 +69,7 @@ pub(super) struct Disk {
     pub(super) position: AtomicU64,
     /// The default branch of each repository that has been asked for it.
     branches: Mutex<BTreeMap<String, String>>,
-    /// They outlive an eviction, and end with the process.
+    /// The proof marks, by repository. They outlive an eviction, and end with the process.
     marks: Mutex<BTreeMap<String, Arc<Marks>>>,
 }
 
@@ -217,7 +217,7 @@ impl Backend for Disk {
                 checkpoint.generation,
             ))
         };
-        // Another version has written it, or the clone is gone.
+        // Opening fails if another version has written the snapshot, or if the clone is gone.
         Ok(open().inspect_err(|error| tracing::warn!(repository = name, %error, "the snapshot is built again")).ok())
     }
 
@@ -239,9 +239,10 @@ impl Backend for Disk {
         )?;
         let (branch, head) = default_branch(&listed).ok_or("the repository's default branch has no commit")?;
         self.branches.lock().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), branch.to_owned());
-        if previous.is_some_and(|it| {
+        let is_current = previous.is_some_and(|it| {
             it.snapshot.commit() == head && Disk::fits(it, source) && it.snapshot.has_providers_of(&self.parsers)
-        }) {
+        });
+        if is_current {
             return Ok(None);
         }
         fetch(&clone, url, branch, head, is_cancelled)?;
@@ -259,7 +260,8 @@ impl Backend for Disk {
             Err(graph::Error::Corrupt) => graph::ingest(&repository, &Plan { previous: None, ..plan }),
             other => other,
         };
-        Ok(Some(Ingested { snapshot: built.map_err(text)?.0, repository, position }))
+        let (snapshot, _) = built.map_err(text)?;
+        Ok(Some(Ingested { snapshot, repository, position }))
     }
 
     fn checkpoint(&self, name: &str, ingested: &Ingested, generation: u64) -> Result<(), String> {

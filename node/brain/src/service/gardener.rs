@@ -84,7 +84,7 @@ impl Gardener {
         let slot = Arc::clone(locked(&self.0).entry(brain.name.to_owned()).or_default());
         let turn = slot.counting.try_lock();
         if matches!(turn, Err(TryLockError::WouldBlock)) {
-            // A webhook would announce a part of the counts as news.
+            // Return no counts at all: a webhook would announce incomplete counts as news.
             let answer = brain.view.answer(Verdict::Abstain, "the brain is still counting: ask again");
             return Ok(Answer { garden: Some(Garden::default()), ..answer });
         }

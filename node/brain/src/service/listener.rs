@@ -23,6 +23,8 @@ use super::watch::Asker;
 pub(super) const REQUEST_BYTES_MAX: usize = 7 << 20;
 /// When a caller may try a full queue again, in milliseconds.
 const QUEUE_RETRY_MS: u64 = 100;
+/// The `retry_after_ms` that tells a caller not to retry.
+const NO_RETRY: u64 = 0;
 
 /// Requests: answered, refused, unavailable or failed. Labels: `result`.
 const CALLS: CounterName = CounterName::new("redlatch_brain_calls_total");
@@ -34,12 +36,12 @@ pub(super) struct Listener {
     pub(super) metrics: Registry,
 }
 
-/// A failure, and when a retry can help. 0 means never.
+/// A failure, and the milliseconds after which a retry can help, or [`NO_RETRY`].
 struct Unanswered(Failure, u64);
 
 impl From<Failure> for Unanswered {
     fn from(failure: Failure) -> Unanswered {
-        Unanswered(failure, 0)
+        Unanswered(failure, NO_RETRY)
     }
 }
 
@@ -105,15 +107,18 @@ impl Listener {
         Routes::new().service(BrainServer::new(self).max_decoding_message_size(REQUEST_BYTES_MAX + 1_024))
     }
 
+    /// Repeats the gardener's latest counts, unless the answer would need a limit.
+    ///
     /// Each console polls the counts of all repositories. That must not load a brain, or displace one that agents use.
     async fn repeat_counts(&self, question: Arc<Question>, landed: Option<&str>) -> Option<(Answer, u64)> {
         let runtime = Arc::clone(&self.runtime);
         let status = self.runtime.status(&question.repository);
         let generation = status.published.or(status.saved)?;
         let repeated = world::blocking(move || runtime.backend().repeat_counts(&question, generation)).await;
-        repeated.filter(|it| limits(&it.0.commit, landed, &status).is_empty())
+        repeated.filter(|(answer, _)| limits(&answer.commit, landed, &status).is_empty())
     }
 
+    /// Returns the answer, and the revision of the records that it includes. An answer about jobs has revision 0.
     async fn answer(&self, peer: &PeerIdentity, asked: AskRequest) -> Result<(Answer, u64), Unanswered> {
         let current = self.asker.current().await.ok_or_else(|| {
             let text = "no majority of the nodes confirms the served paths, so the brain shows nothing";
@@ -157,7 +162,7 @@ impl Brain for Listener {
     async fn ask(&self, request: Request<AskRequest>) -> Result<Response<AskResponse>, Status> {
         let peer = caller(&request)?;
         let answered = self.answer(&peer, request.into_inner()).await;
-        let result = match answered.as_ref().map_err(|it| it.0.code) {
+        let result = match answered.as_ref().map_err(|Unanswered(failure, _)| failure.code) {
             Ok(_) => "answered",
             Err(ExitCode::Usage | ExitCode::Refused) => "refused",
             Err(ExitCode::Unavailable) => "unavailable",

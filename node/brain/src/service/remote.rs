@@ -68,6 +68,7 @@ async fn send(link: &Link, repository: &str, request: &Request, min_revision: u6
             };
             return serde_json::from_slice(&response.answer).map_err(unreadable);
         };
+        // The service sends 0 if a retry cannot help.
         let pause = Duration::from_millis(failure.retry_after_ms);
         if pause.is_zero() || begun.elapsed().saturating_add(pause) > RETRY_TIME {
             let mut codes =

@@ -70,6 +70,7 @@ pub struct Published<B: Backend> {
 
 struct Slot<B: Backend> {
     source: Option<B::Source>,
+    /// The published snapshot, and its generation.
     snapshot: Option<(Arc<B::Snapshot>, u64)>,
     /// Admits waiting writes in the order of their arrival.
     writer: Arc<tokio::sync::Mutex<()>>,
@@ -106,6 +107,7 @@ impl<B: Backend> Drop for Admitted<B> {
     }
 }
 
+/// The result of a job, with the snapshot that it has loaded or built.
 type Ended<B> = Result<(Outcome, Option<<B as Backend>::Snapshot>), String>;
 
 impl<B: Backend> Runtime<B> {
@@ -190,9 +192,10 @@ impl<B: Backend> Runtime<B> {
     /// [`Refusal`] with the reason why there is none.
     pub fn published(&self, name: &str) -> Result<Published<B>, Refusal> {
         let state = self.lock();
-        let (slot, status) = state.slots.get(name).zip(state.schedule.brains().get(name)).ok_or(Refusal::NotServed)?;
+        let slot = state.slots.get(name).ok_or(Refusal::NotServed)?;
+        let status = state.schedule.brains().get(name).ok_or(Refusal::NotServed)?;
         let source = slot.source.clone().ok_or(Refusal::NotServed)?;
-        match slot.snapshot.clone().filter(|it| B::fits(&it.0, &source)) {
+        match slot.snapshot.clone().filter(|(snapshot, _)| B::fits(snapshot, &source)) {
             Some((snapshot, generation)) => Ok(Published { snapshot, generation, source, status: status.clone() }),
             None if status.is_failing => Err(Refusal::Failing),
             None => Err(Refusal::Building),
@@ -234,7 +237,7 @@ impl<B: Backend> Runtime<B> {
         };
         let published = self.wait_for_snapshot(name).await?;
         drop(wait);
-        // The work owns its turn and its place, because it runs on after the caller has left.
+        // Move both guards into the closure, because the work runs on after the caller has left.
         Ok(world::blocking(move || {
             let admitted = admitted;
             let _turn = turn;
@@ -299,7 +302,12 @@ impl<B: Backend> Runtime<B> {
                     Ok((Outcome::Loaded(generation), snapshot))
                 }
                 (Kind::Ingest, Some(source), previous) => {
-                    let built = backend.ingest(&name, &source, previous.as_ref().map(|it| &*it.0), &is_cancelled)?;
+                    let built = backend.ingest(
+                        &name,
+                        &source,
+                        previous.as_ref().map(|(snapshot, _)| &**snapshot),
+                        &is_cancelled,
+                    )?;
                     Ok((built.as_ref().map_or(Outcome::Unchanged, |_| Outcome::Ingested), built))
                 }
                 (Kind::Checkpoint, _, Some((snapshot, generation))) => {

@@ -29,7 +29,7 @@ const FETCH_INTERVAL: Duration = Duration::from_secs(60);
 /// Calls that wait for the next read. Further calls wait for a place.
 const WAITING_MAX: usize = 256;
 
-/// One read.
+/// The result of one read from the nodes.
 pub(super) struct Current {
     pub(super) facts: Facts,
     /// By repository: the commit that the journal has on the default branch.
@@ -38,7 +38,7 @@ pub(super) struct Current {
 
 type Reply = oneshot::Sender<Arc<Current>>;
 
-/// The side of the calls.
+/// The handle with which a call asks the [`Watch`] for current facts.
 #[derive(Clone)]
 pub(super) struct Asker(mpsc::Sender<Reply>);
 
@@ -106,7 +106,7 @@ impl Watch {
                     replies.clear();
                 }
             }
-            // Without a listener there are no calls, and the pause is all that is left.
+            // `recv_many` returns 0 at once if every `Asker` is dropped. Sleep then, or this loop would spin.
             if world::timeout(POLL_INTERVAL, self.waiting.recv_many(&mut replies, WAITING_MAX)).await == Ok(0) {
                 world::sleep(POLL_INTERVAL).await;
             }
@@ -141,7 +141,7 @@ impl Watch {
         let first = || Branch { asked: Default::default(), landed: None, refreshed: Monotonic::now() };
         let branch = self.branches.entry(name.to_owned()).or_insert_with(first);
         let asked = (position, reference);
-        let earlier = branch.landed.clone();
+        let landed_before = branch.landed.clone();
         if branch.asked != asked {
             branch.landed = journal_head(&self.client, name, &asked.1).await.map_err(|it| it.text)?;
             branch.asked = asked;
@@ -150,7 +150,7 @@ impl Watch {
             Some(landed) if *landed != it.snapshot.snapshot.commit().to_string() => LAGGING_INTERVAL,
             _ => FETCH_INTERVAL,
         });
-        if branch.landed != earlier || interval.is_some_and(|it| branch.refreshed.elapsed() >= it) {
+        if branch.landed != landed_before || interval.is_some_and(|it| branch.refreshed.elapsed() >= it) {
             branch.refreshed = Monotonic::now();
             self.runtime.refresh(name);
         }

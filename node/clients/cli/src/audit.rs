@@ -45,7 +45,7 @@ fn text(answer: &AuditedBranch) -> String {
     let commit = |it: &AuditedCommit| format!("{} {}", it.commit, it.summary).trim_end().to_owned();
     for it in &answer.moves {
         match it.kind.as_str() {
-            "adoption" => pairs.extend(it.commits.iter().map(|it| ("adopted", commit(it)))),
+            "adoption" => pairs.extend(it.commits.iter().map(|adopted| ("adopted", commit(adopted)))),
             "rollback" => pairs.push(("undone", it.old.clone())),
             "rollback_ordered" => pairs.push(match &it.closed_by {
                 Some(intent) => ("closed", format!("the rollback of {}, by persons with intent {intent}", it.old)),
@@ -65,7 +65,7 @@ fn text(answer: &AuditedBranch) -> String {
 fn row(it: &AuditedMove) -> Vec<String> {
     let short = |id: &str| id.chars().take(12).collect::<String>();
     let asked = it.asker.clone().or(it.proposer.clone()).unwrap_or_default();
-    let asked = asked + &it.pull_request.map(|it| format!(" in #{it}")).unwrap_or_default();
+    let asked = asked + &it.pull_request.map(|number| format!(" in #{number}")).unwrap_or_default();
     let mut decided = format!("{}: {}", it.decided_by, it.deciders.join(" "));
     if !it.dissenters.is_empty() {
         decided += &format!(", against {}", it.dissenters.join(" "));
@@ -73,14 +73,14 @@ fn row(it: &AuditedMove) -> Vec<String> {
     if let Some(review) = &it.review {
         decided += &format!(", in review {} ({} verifiers confirm)", short(review), it.confirmations);
     }
-    let other = it.other_evidence.iter().map(|it| format!("evidence {} without a receipt", short(it)));
+    let other = it.other_evidence.iter().map(|id| format!("evidence {} without a receipt", short(id)));
     let checks = Vec::from_iter(it.checks.iter().map(check).chain(other)).join(", ");
     let cells = [it.marker.to_string(), it.kind.clone(), short(&it.new), asked, decided, checks];
-    cells.map(|it| if it.is_empty() { "-".to_owned() } else { it }).into()
+    cells.map(|cell| if cell.is_empty() { "-".to_owned() } else { cell }).into()
 }
 
 fn check(it: &AuditedCheck) -> String {
-    let runner = it.runner.as_ref().map(|it| format!(" on {it}")).unwrap_or_default();
+    let runner = it.runner.as_ref().map(|runner| format!(" on {runner}")).unwrap_or_default();
     let redefined = if it.redefined { " (redefined)" } else { "" };
     let weakened = if it.weakened { " (weakened)" } else { "" };
     let tries =

@@ -58,7 +58,7 @@ pub(crate) async fn run(arguments: AutonomyArguments, common: &Common) -> Done {
     Ok(0)
 }
 
-/// What a new error changes. After a demotion that is only the tier.
+/// The errors, recent errors and tier of each standing. If a new error causes a demotion, only the tier may differ.
 fn errors(answer: Autonomy) -> Vec<(u64, u64, Option<String>)> {
     answer.standings.into_iter().map(|it| (it.errors.0, it.recent_errors.0, it.tier)).collect()
 }
@@ -83,10 +83,10 @@ fn text(answer: &Autonomy) -> String {
 
 fn rule_lines(rule: &EvidenceRule) -> Vec<(&'static str, String)> {
     let release = rule.mode_release.as_ref().map(|it| format!(", and needs release {it}"));
-    let reviewers = rule.reviewers.first().map(|_| rule.reviewer.summary.clone());
+    let reviewers = if rule.reviewers.is_empty() { String::new() } else { rule.reviewer.summary.clone() };
     let mut lines = vec![
         ("agents need", rule.agent.summary.clone()),
-        ("reviewers need", reviewers.unwrap_or_default()),
+        ("reviewers need", reviewers),
         ("canary", format!("allows {}, then waits {}", rule.canary_actions, duration_text(rule.canary_seconds.0))),
         ("a higher mode", format!("waits {}{}", duration_text(rule.mode_delay_seconds.0), release.unwrap_or_default())),
         ("measured by", rule.runners.join(", ")),
@@ -100,24 +100,27 @@ fn row(it: &Standing) -> Vec<String> {
     let action = if it.role == "reviewer" { "review" } else { &it.action };
     let tier = it.tier.as_deref().unwrap_or("-");
     let mut cells = vec![it.subject.clone(), tier.to_owned(), format!("{action} {}", it.resources)];
-    cells.extend([it.cases, it.approvals, it.errors, it.pending].map(|it| it.to_string()));
+    cells.extend([it.cases, it.approvals, it.errors, it.pending].map(|count| count.to_string()));
     cells.extend([it.upper_bound.clone(), if it.proven { "proven" } else { "not proven" }.to_owned()]);
     cells
 }
 
-fn details(it: &Standing, all: &[Standing]) -> String {
-    let summary = match all.iter().filter(|other| other.subject == it.subject).count() {
-        1 => it.summary.clone(),
-        _ => format!("{} ({} {})", it.summary, it.action, it.resources),
+fn details(standing: &Standing, all: &[Standing]) -> String {
+    let summary = match all.iter().filter(|other| other.subject == standing.subject).count() {
+        1 => standing.summary.clone(),
+        _ => format!("{} ({} {})", standing.summary, standing.action, standing.resources),
     };
-    let mut lines = vec![(it.subject.as_str(), summary)];
-    if it.recent.0 > it.cases.0 + it.pending.0 {
+    let mut lines = vec![(standing.subject.as_str(), summary)];
+    if standing.recent.0 > standing.cases.0 + standing.pending.0 {
         lines.push((
             "  errors",
-            format!("{} in its latest {} actions, with those that no person decided", it.recent_errors, it.recent),
+            format!(
+                "{} in its latest {} actions, with those that no person decided",
+                standing.recent_errors, standing.recent
+            ),
         ));
     }
-    lines.extend(it.missing.iter().map(|it| ("  missing", it.clone())));
-    lines.extend(it.next.iter().map(|it| ("  next", it.clone())));
+    lines.extend(standing.missing.iter().map(|it| ("  missing", it.clone())));
+    lines.extend(standing.next.iter().map(|it| ("  next", it.clone())));
     output::lines(&lines)
 }

@@ -115,7 +115,7 @@ fn table(answer: &Blocks) -> String {
         return "there are no blocks; redlatch block ratify proposes one\n".to_owned();
     }
     let row = |it: &ListedBlock| {
-        let stale = it.checks.iter().filter(|it| it.receipt.is_none());
+        let stale = it.checks.iter().filter(|check| check.receipt.is_none());
         vec![
             it.repository.clone(),
             it.name.clone(),
@@ -125,7 +125,7 @@ fn table(answer: &Blocks) -> String {
             it.boundary_version.to_string(),
             it.contract_version.to_string(),
             it.summary.clone(),
-            Vec::from_iter(stale.map(|it| it.name.as_str())).join(" "),
+            Vec::from_iter(stale.map(|check| check.name.as_str())).join(" "),
         ]
     };
     output::table(

@@ -115,12 +115,11 @@ fn list_text(answer: &LiveIntents) -> String {
 }
 
 fn row(intent: &LiveIntent) -> Vec<String> {
-    let approvals = match intent.required {
-        // The journal drops the approvals once they have decided.
-        required if intent.waits_for_persons() => {
-            format!("{} of {required}", intent.approvers.len())
-        }
-        _ => String::new(),
+    // The journal drops the approvals once the persons have decided.
+    let approvals = if intent.waits_for_persons() {
+        format!("{} of {}", intent.approvers.len(), intent.required)
+    } else {
+        String::new()
     };
     let change = format!("{}: {}", intent.action, intent.change);
     vec![

@@ -64,8 +64,8 @@ pub(crate) struct Replace {
 pub(crate) async fn run(command: KeyCommand, common: &Common) -> Done {
     match command {
         KeyCommand::New { out, token } => new(&out, token.as_ref(), common.output),
-        KeyCommand::Seal(request) => Ok(written(&seal::seal(&request)?)),
-        KeyCommand::Unseal(place) => Ok(written(&seal::unseal(&place)?)),
+        KeyCommand::Seal(request) => Ok(report_written(&seal::seal(&request)?)),
+        KeyCommand::Unseal(place) => Ok(report_written(&seal::unseal(&place)?)),
         KeyCommand::Status => status(common).await,
         KeyCommand::Dkg { proposal } => proposal.submit(&Change::NewQuorumKey, common).await,
         KeyCommand::Replace(it) => {
@@ -82,7 +82,7 @@ pub(crate) async fn run(command: KeyCommand, common: &Common) -> Done {
 }
 
 /// Names the files, and returns the exit code.
-fn written(files: &[PathBuf]) -> u8 {
+fn report_written(files: &[PathBuf]) -> u8 {
     for file in files {
         output::note(&format!("wrote {}", file.display()));
     }

@@ -116,7 +116,7 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
         rebase: arguments.rebase,
         new_branch: arguments.new_branch,
         waive: arguments.waive,
-        method: methods.into_iter().find(|it| it.0).map(|it| it.1),
+        method: methods.into_iter().find(|(is_chosen, _)| *is_chosen).map(|(_, method)| method),
         is_durable: false,
     };
     if let Some(typed) = &arguments.revert {
@@ -143,11 +143,11 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
     })
 }
 
-/// Shows the progress, and how to continue after an interruption. `--rebase` takes no event id.
-fn reporter(is_rebase: bool) -> Reporter {
+/// Shows the progress, and how to continue after an interruption. `--rebase` and `--revert` take no event id.
+fn reporter(hides_event_id: bool) -> Reporter {
     let shown = output::reporter();
     Reporter::new(move |progress| match progress {
-        Progress::EventId(_) if is_rebase => {}
+        Progress::EventId(_) if hides_event_id => {}
         Progress::Queued(_) => {
             shown.report(progress);
             shown.notice("the request goes on if you interrupt this command, and the same command continues it");
@@ -171,7 +171,7 @@ fn location(answer: &Landed) -> impl Iterator<Item = (&'static str, String)> {
     .filter_map(|(label, text)| Some((label, text?)))
 }
 
-/// An unset variable of a script must not mean the default branch.
+/// Refuses an empty name: an unset variable of a script must not mean the default branch.
 fn branch(name: &str) -> Result<String, &'static str> {
-    Some(name.to_owned()).filter(|it| !it.is_empty()).ok_or("name a branch, such as main")
+    if name.is_empty() { Err("name a branch, such as main") } else { Ok(name.to_owned()) }
 }

@@ -241,7 +241,7 @@ enum Command {
 fn arguments() -> Option<Arguments> {
     let parse = |mut command: clap::Command| Ok((command.try_get_matches_from_mut(std::env::args_os())?, command));
     let parsed = parse(quick_command()).or_else(|_: clap::Error| match std::env::args_os().len() {
-        // Clap counts a variable as an argument, and would then list every command in place of the help.
+        // No arguments. Clap counts a set variable as one, and would list every command in place of the help.
         1 => parse(command().mut_args(|it| it.env(None))),
         _ => parse(command()),
     });
@@ -301,7 +301,9 @@ fn main() -> ExitCode {
     };
     let mut common = arguments.common.clone();
     // `dev` has a folder of its own, and its failures need no hint how to start it.
-    common.dir.take_if(|_| matches!(arguments.command, Command::Dev(_)));
+    if matches!(arguments.command, Command::Dev(_)) {
+        common.dir = None;
+    }
     if !common.verbose {
         output::progress::shorten_in_terminal(common.command_line.accepts_event_id());
     }

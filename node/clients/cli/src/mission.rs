@@ -276,7 +276,9 @@ pub(crate) async fn run(command: MissionCommand, common: &Common) -> Done {
         MissionCommand::Answer(it) => person::answer(&it, common).await,
         MissionCommand::Close(it) if it.ending().is_none() => person::close(&it, common).await,
         MissionCommand::Verify(it) => {
-            it.log.iter().for_each(|it| output::keep_apart(it));
+            if let Some(log) = &it.log {
+                output::keep_apart(log);
+            }
             let client = common.client("runner")?;
             let request = it.into();
             common.print(&client.verify_mission(&request, DedicatedProcess).await?, changed_text)

@@ -319,16 +319,17 @@ pub(crate) async fn run(arguments: Propose, common: &Common) -> Done {
     let is_tried = matches!(&arguments.change, Kind::Check(it) if it.is_tried);
     let proposal = Proposal { ttl, event_id };
     let change = arguments.change(common).await?;
-    let (Change::Check(check), true) = (&change, is_tried) else {
-        return proposal.submit(&change, common).await;
+    let check = match &change {
+        Change::Check(check) if is_tried => check,
+        _ => return proposal.submit(&change, common).await,
     };
     let client = common.client("operator")?;
-    let tried = async |check: &_| {
+    let try_check = async |check: &_| {
         let result = trial::try_check(&client, check, common.dir.as_deref()).await?;
         trial::report(&result);
         Ok(result.verdict)
     };
-    let answer = client.propose_tried(check, tried, proposal.terms()).await?;
+    let answer = client.propose_tried(check, try_check, proposal.terms()).await?;
     common.print_answered(&answer, redlatch_terminal::proposal::text)
 }
 

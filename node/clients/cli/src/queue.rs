@@ -94,18 +94,18 @@ fn table(entries: &[QueueEntry]) -> String {
 }
 
 /// Prints one request.
-pub(crate) fn print(it: &QueueEntry, common: &Common) -> Done {
+pub(crate) fn print(entry: &QueueEntry, common: &Common) -> Done {
     let mut lines = vec![
-        ("request", it.request.clone()),
-        ("agent", it.agent.clone()),
-        ("ref", format!("{} of {}", it.r#ref, it.repository)),
-        ("change", format!("{} {}", it.method, it.head)),
-        ("expires", it.expires_at.clone()),
+        ("request", entry.request.clone()),
+        ("agent", entry.agent.clone()),
+        ("ref", format!("{} of {}", entry.r#ref, entry.repository)),
+        ("change", format!("{} {}", entry.method, entry.head)),
+        ("expires", entry.expires_at.clone()),
     ];
-    lines.extend(it.commit.iter().map(|it| ("commit", it.clone())));
-    lines.extend(it.intent.iter().map(|it| ("intent", it.clone())));
+    lines.extend(entry.commit.iter().map(|it| ("commit", it.clone())));
+    lines.extend(entry.intent.iter().map(|it| ("intent", it.clone())));
     let labels = ["state"].into_iter().chain(std::iter::repeat(""));
-    lines.extend(labels.zip(it.summary.lines().map(|it| it.trim().to_owned())));
-    lines.extend(it.next.iter().map(|it| ("next", common.repeat_dir_in(it, &["queue", "land"]))));
-    common.print(it, |_| output::lines(&lines))
+    lines.extend(labels.zip(entry.summary.lines().map(|it| it.trim().to_owned())));
+    lines.extend(entry.next.iter().map(|it| ("next", common.repeat_dir_in(it, &["queue", "land"]))));
+    common.print(entry, |_| output::lines(&lines))
 }

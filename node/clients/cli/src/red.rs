@@ -79,7 +79,7 @@ async fn raise(arguments: Raise, common: &Common) -> Done {
     if common.output == Format::Table {
         output::write_text(&text(&answer))?;
     }
-    // The rollback of a review has the scope of its landing.
+    // Prefer the answer's scope, which can differ: the rollback of a review has the scope of its landing.
     answer.note = client.scope_warning(&answer.scope.parse().unwrap_or(request.scope)).await;
     match (common.output, &answer.note) {
         (Format::Json, _) => drop(output::print(Format::Json, &answer, text)?),

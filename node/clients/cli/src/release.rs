@@ -156,10 +156,8 @@ fn text(report: &ReleaseReport) -> String {
 fn follow_up(report: &ReleaseReport) -> String {
     let logs = report.gates.iter().filter(|it| it.state == "failed").filter_map(|it| it.log_digest.as_ref());
     let logs = logs.map(|it| ("log", format!("redlatch check log {it}")));
-    match Vec::from_iter(logs.chain(report.next.clone().map(|it| ("next", it)))) {
-        lines if lines.is_empty() => String::new(),
-        lines => format!("\n{}", output::lines(&lines)),
-    }
+    let lines = Vec::from_iter(logs.chain(report.next.clone().map(|it| ("next", it))));
+    if lines.is_empty() { String::new() } else { format!("\n{}", output::lines(&lines)) }
 }
 
 fn verified_text(answer: &VerifiedRelease) -> String {

@@ -120,7 +120,7 @@ impl PublicFile {
         host: &HostSettings,
         issued: Option<&Path>,
     ) -> Result<Vec<(&'static str, Vec<u8>)>, Failure> {
-        let (mut files, around) = match self {
+        let (mut files, surroundings) = match self {
             PublicFile::Bundle(it) => {
                 let mut files = vec![
                     ("genesis.cbor", it.record.genesis.to_canonical()),
@@ -141,7 +141,7 @@ impl PublicFile {
             }
         };
         files.insert(1, ("trust-policy.txt", genesis::policy(self.genesis())?.to_string().into_bytes()));
-        let configs = configs::print(party, &around, host)?.into_iter();
+        let configs = configs::print(party, &surroundings, host)?.into_iter();
         files.extend(configs.map(|(name, text)| (name, text.into_bytes())));
         files.push((self.name(), self.to_bytes()));
         Ok(files)
@@ -156,17 +156,18 @@ fn admitted_certificate(
     issued: Option<&Path>,
 ) -> Result<Vec<u8>, Failure> {
     let organism = admitted.genesis.organism_id();
-    let end = admitted.record.admission.expires_at;
+    let expires_at = admitted.record.admission.expires_at;
     let Some(path) = issued else {
         let key = enrol::tls_key(&folder.join("tls/tls.key"))?;
         // Clocks differ, and a certificate counts during its whole last second.
-        let validity = (world::now_unix_ms().saturating_sub(DAY_MS), end.saturating_sub(1_000));
+        let validity = (world::now_unix_ms().saturating_sub(DAY_MS), expires_at.saturating_sub(1_000));
         return Ok(self_signed(&certificates::identity(organism, party)?, &key, validity)?.into_bytes());
     };
     let pem = file::read_file(path)?;
     let leaf = certificates::check(&admitted.record.authority.0, organism, party, &pem)?;
-    if leaf.validity().expires_at_ms > end {
-        let text = format!("{} lasts longer than the admission, which ends at {}", path.display(), output::time(end));
+    if leaf.validity().expires_at_ms > expires_at {
+        let text =
+            format!("{} lasts longer than the admission, which ends at {}", path.display(), output::time(expires_at));
         return Err(Failure::new(ExitCode::Refused, text).hint("have it issued for fewer days"));
     }
     Ok(pem)

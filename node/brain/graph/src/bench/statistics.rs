@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::Serialize;
 
+/// The quantile of the normal distribution for a two-sided interval at 95 %.
 const Z: f64 = 1.959_964;
 const RESAMPLES: usize = 4_000;
 const SEED: u64 = 1;
@@ -55,11 +56,12 @@ pub(super) fn mean(values: impl Iterator<Item = f64>) -> Option<Estimate> {
     let resample = |_| percent((0..samples).map(|_| values[random.below(samples)]).sum());
     let mut means: Vec<f64> = (0..RESAMPLES).map(resample).collect();
     means.sort_by(f64::total_cmp);
+    // Leave out 2.5 % on each side.
     let tail = RESAMPLES / 40;
     Some(Estimate { value: percent(values.iter().sum()), low: means[tail], high: means[RESAMPLES - 1 - tail], samples })
 }
 
-/// The median of shares. Its interval reaches the root of their number to each side, in ranks.
+/// The median of n shares. Its interval reaches √n ranks to each side.
 pub(super) fn median(shares: impl Iterator<Item = f64>) -> Option<Estimate> {
     let mut sorted = Vec::from_iter(shares.map(|it| 100.0 * it));
     sorted.sort_by(f64::total_cmp);

@@ -26,8 +26,9 @@ pub(super) fn words<'a>(snapshot: &Snapshot, asked: &[&'a str]) -> Result<Vec<&'
 
 /// The stretches of known pairs, and the unknown words between them.
 fn cut<'a>(snapshot: &Snapshot, sentence: &'a str) -> Result<Vec<&'a str>, Error> {
-    let starts: Vec<usize> = sentence.char_indices().map(|it| it.0).chain([sentence.len()]).collect();
+    let starts: Vec<usize> = sentence.char_indices().map(|(at, _)| at).chain([sentence.len()]).collect();
     let mut known: Vec<(usize, usize)> = Vec::new();
+    // Three consecutive offsets enclose one pair of letters.
     for (start, end) in starts.windows(3).map(|it| (it[0], it[2])) {
         let pair = &sentence[start..end];
         if snapshot.postings(Field::Text, pair)?.is_empty() && snapshot.postings(Field::Path, pair)?.is_empty() {

@@ -128,8 +128,8 @@ fn diagnosis_text(diagnosis: &Diagnosis) -> String {
         return text;
     }
     let rows = diagnosis.peers.iter().map(|it| {
-        let build = it.build_id.as_ref().and_then(|it| it.get(..12));
-        let skew = it.clock_skew_ms.map(|it| format!("{it} ms"));
+        let build = it.build_id.as_ref().and_then(|id| id.get(..12));
+        let skew = it.clock_skew_ms.map(|skew| format!("{skew} ms"));
         let answers = if it.answered { "yes" } else { "no" };
         vec![
             it.name.clone(),

@@ -58,10 +58,11 @@ fn head(report: &IntentReport) -> Vec<(&'static str, String)> {
     } else {
         format!("{}: {summary}", report.state)
     };
+    let (change, _cause) = screen::split_cause(&report.change);
     let mut pairs = vec![
         ("state", state),
         ("intent", report.intent.clone()),
-        ("action", format!("{} {}, {}", report.action, report.resource, short(screen::split_cause(&report.change).0))),
+        ("action", format!("{} {}, {}", report.action, report.resource, short(change))),
         ("proposer", report.proposer.clone()),
     ];
     let verdict = decision.sentinel.verdict.as_deref().unwrap_or("has not answered");

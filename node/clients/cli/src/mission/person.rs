@@ -117,6 +117,7 @@ pub(super) async fn close(arguments: &Close, common: &Common) -> Done {
         return Err(Failure::new(ExitCode::Usage, text));
     }
     let decision = match arguments.outcome {
+        // Only `--waive-cleanup` leads here with this outcome: see `Close::ending`.
         MissionDisposition::Complete => {
             return Err(Failure::new(
                 ExitCode::Usage,

@@ -31,6 +31,7 @@ async fn print(mut watch: Watch, common: &Common) -> Done {
 
 fn exit_code(update: &MissionUpdate) -> ExitCode {
     match update.outcome.as_deref() {
+        // The mission waits for a person.
         None if update.command.is_some() => ExitCode::Refused,
         None | Some("complete") => ExitCode::Ok,
         Some(_) => ExitCode::Error,
