@@ -108,8 +108,10 @@ impl<S: Store> BootCounter<S> {
                 self.is_in_journal.send_replace(true);
             }
             Event::BootCounted(claim, envelope) => {
+                // Stops this verifier if the claim proves a rollback, so the result is not needed.
                 self.boots.is_latest(JOURNAL, claim, envelope).await;
             }
+            // Changes nothing, but wakes `count`, which submits the claim again.
             Event::FeatureLevelRaised(..) => self.is_in_journal.send_modify(|_| {}),
             _ => {}
         }

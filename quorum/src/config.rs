@@ -159,6 +159,7 @@ fn check_addresses(config: &VerifierConfig, roster: &RosterV1) -> Result<(), Sta
     let needs_address = is_new(&config.data) && config.tls.roster.as_os_str().is_empty();
     transport::check_addresses(nodes, &config.nodes, needs_address)?;
     let verifiers = roster.verifiers.iter().map(|it| it.verifier_id.as_str());
+    // Checks only the form: no address of a peer is required here.
     transport::check_addresses(verifiers, &config.peers, false)?;
     if config.sentinel.is_empty() { Ok(()) } else { Ok(transport::check_address(&config.sentinel)?) }
 }

@@ -32,7 +32,7 @@ pub(crate) struct BallotWriter<S> {
 /// The rows of a call that waits for the disk.
 struct WaitingWrite {
     rows: Vec<Row>,
-    found: Option<NewFindings>,
+    findings: Option<NewFindings>,
     /// Used once the rows are durable, and dropped if the write failed.
     written: oneshot::Sender<()>,
 }
@@ -42,10 +42,10 @@ impl<S: Store> BallotWriter<S> {
         BallotWriter { store, vault, waiting: std::sync::Mutex::default(), writing: Mutex::new(()) }
     }
 
-    /// Writes rows durably. Writes `found`, the reasons for a new vote, in the same transaction as the vote.
-    async fn write(&self, rows: Vec<Row>, found: Option<NewFindings>) -> Result<(), StorageError> {
+    /// Writes rows durably. Writes `findings`, the reasons for a new vote, in the same transaction as the vote.
+    async fn write(&self, rows: Vec<Row>, findings: Option<NewFindings>) -> Result<(), StorageError> {
         let (written, mut outcome) = oneshot::channel();
-        self.waiting().push(WaitingWrite { rows, found, written });
+        self.waiting().push(WaitingWrite { rows, findings, written });
         let _guard = self.writing.lock().await;
         match outcome.try_recv() {
             // An earlier call has written these rows with its own.
@@ -58,14 +58,14 @@ impl<S: Store> BallotWriter<S> {
         }
         let group = std::mem::take(&mut *self.waiting());
         let mut rows = Vec::new();
-        let mut found = Vec::new();
+        let mut findings = Vec::new();
         let mut calls = Vec::new();
         for write in group {
             rows.extend(write.rows);
-            found.extend(write.found);
+            findings.extend(write.findings);
             calls.push(write.written);
         }
-        persist(&self.store, &self.vault, rows, found).await?;
+        persist(&self.store, &self.vault, rows, findings).await?;
         for call in calls {
             // The receiver of this call itself is not needed any more.
             let _ = call.send(());
@@ -78,8 +78,8 @@ impl<S: Store> BallotWriter<S> {
     }
 }
 
-/// Carries out the effects one by one and returns the answer among them. Writes `found`, the reasons for a new vote, in
-/// the same transaction as the vote.
+/// Carries out the effects one by one and returns the answer among them. Writes `findings`, the reasons for a new vote,
+/// in the same transaction as the vote.
 ///
 /// The caller must let no other call about the same intent begin before this one has ended. Rows are replaced as a
 /// whole, so a concurrent call could overwrite a newer row with an older one.
@@ -89,12 +89,12 @@ impl<S: Store> BallotWriter<S> {
 pub(crate) async fn run_effects<S: Store>(
     writer: &BallotWriter<S>,
     effects: Vec<VerifierEffect>,
-    mut found: Option<NewFindings>,
+    mut findings: Option<NewFindings>,
 ) -> Result<Option<Answer>, StorageError> {
     let mut reply = None;
     for effect in effects {
         match effect {
-            VerifierEffect::Persist(rows) => writer.write(rows, found.take()).await?,
+            VerifierEffect::Persist(rows) => writer.write(rows, findings.take()).await?,
             VerifierEffect::Send(answer) => reply = Some(answer),
         }
     }
@@ -106,11 +106,11 @@ pub(crate) async fn persist<S: Store>(
     store: &S,
     vault: &Arc<Vault>,
     rows: Vec<Row>,
-    found: Vec<NewFindings>,
+    findings: Vec<NewFindings>,
 ) -> Result<(), StorageError> {
     let store = store.clone();
     let vault = Arc::clone(vault);
-    world::blocking(move || store::persist(&store, &vault, &rows, &found)).await
+    world::blocking(move || store::persist(&store, &vault, &rows, &findings)).await
 }
 
 #[cfg(all(test, not(madsim)))]

@@ -100,8 +100,8 @@ impl BallotProgress {
         });
         let was_open = before.is_some_and(|it| it.opened_sheet.is_some());
         let opens = !was_open && after.opened_sheet.is_some();
-        let vote = || VoteV1::from_canonical(&after.vote.body.0).ok();
-        Some(BallotProgress { cast: before.is_none(), burned: commitments.sum(), opened: opens.then(vote).flatten() })
+        let opened = if opens { VoteV1::from_canonical(&after.vote.body.0).ok() } else { None };
+        Some(BallotProgress { cast: before.is_none(), burned: commitments.sum(), opened })
     }
 }
 

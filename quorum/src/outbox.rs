@@ -107,10 +107,10 @@ impl<S: Store> OutboxMemory<S> {
                         let kept = beat.clone();
                         world::blocking(move || store::save_outbox(&store, &kept)).await?;
                         remembered = Some(beat);
-                        self.report(condition, true);
+                        self.set_trusted(condition, true);
                     }
-                    Answer::Same => self.report(condition, true),
-                    Answer::Contradicts => self.report(condition, false),
+                    Answer::Same => self.set_trusted(condition, true),
+                    Answer::Contradicts => self.set_trusted(condition, false),
                     Answer::NotBySentinel => {
                         tracing::debug!("ignored a beat: its signer is not the sentinel in the roster");
                     }
@@ -120,11 +120,12 @@ impl<S: Store> OutboxMemory<S> {
         }
     }
 
-    fn report(&self, condition: &Condition, is_remembered: bool) {
-        if self.signer.set_sentinel_trusted(is_remembered) != is_remembered && !is_remembered {
+    fn set_trusted(&self, condition: &Condition, is_trusted: bool) {
+        let was_trusted = self.signer.set_sentinel_trusted(is_trusted);
+        if was_trusted && !is_trusted {
             tracing::error!("{FORGOTTEN}");
         }
-        if is_remembered { condition.met() } else { condition.unmet(FORGOTTEN) }
+        if is_trusted { condition.met() } else { condition.unmet(FORGOTTEN) }
     }
 }
 

@@ -36,20 +36,20 @@ impl Notification {
 ///
 /// # Errors
 /// If the supervisor's socket cannot be written to.
-pub fn notify(word: Notification) -> io::Result<()> {
+pub fn notify(notification: Notification) -> io::Result<()> {
     match std::env::var("NOTIFY_SOCKET") {
-        Ok(socket) => send_to(&socket, word),
+        Ok(socket) => send_to(&socket, notification),
         Err(_) => Ok(()),
     }
 }
 
 /// Sends to `socket`: a path, or `@` and the name of an abstract socket.
-fn send_to(socket: &str, word: Notification) -> io::Result<()> {
+fn send_to(socket: &str, notification: Notification) -> io::Result<()> {
     let address = match socket.strip_prefix('@') {
         Some(name) => platform::abstract_socket(name)?,
         None => SocketAddr::from_pathname(socket)?,
     };
-    UnixDatagram::unbound()?.send_to_addr(word.text().as_bytes(), &address).map(drop)
+    UnixDatagram::unbound()?.send_to_addr(notification.text().as_bytes(), &address).map(drop)
 }
 
 /// Returns how often to send [`Notification::Watchdog`]: half the supervisor's timeout, or `None` if it has no watchdog.
@@ -79,12 +79,12 @@ mod tests {
         let path = folder.path().join("notify");
         let supervisor = UnixDatagram::bind(&path).expect("the socket must be bound");
         let mut received = [0; 32];
-        for (word, text) in [
+        for (notification, text) in [
             (Notification::Ready, "READY=1"),
             (Notification::Watchdog, "WATCHDOG=1"),
             (Notification::Stopping, "STOPPING=1"),
         ] {
-            send_to(path.to_str().expect("text"), word).expect("the send must succeed");
+            send_to(path.to_str().expect("text"), notification).expect("the send must succeed");
             let len = supervisor.recv(&mut received).expect("a message must arrive");
             assert_eq!(&received[..len], text.as_bytes());
         }

@@ -60,33 +60,36 @@ impl Report {
     /// A test may come back under its name in another group, because its file has moved, or in another row of its
     /// table. Any other passed test can stand in for one without a lasting name.
     pub fn lost_since(&self, base: &Report, base_again: &Report) -> Vec<Loss> {
-        let mut unused = BTreeMap::from_iter(self.tests(Passed));
+        let mut unmatched = BTreeMap::from_iter(self.tests(Passed));
         let mut nameless = base.count(Passed).min(base_again.count(Passed));
         let mut absent = Vec::new();
         for (test, count) in base.tests(Passed).filter(|(it, _)| !it.name.is_empty()) {
             let lasting = count.min(base_again.passes_of(test));
             nameless = nameless.saturating_sub(lasting);
-            absent.push((test, take(unused.get_mut(test), lasting)));
+            absent.push((test, take(unmatched.get_mut(test), lasting)));
         }
         let mut by_name: BTreeMap<String, u64> = BTreeMap::new();
-        for (test, count) in unused {
+        for (test, count) in unmatched {
             let sum = by_name.entry(unnumbered(&test.name)).or_default();
             *sum = sum.saturating_add(count);
         }
         let mut lost = Vec::new();
         for (test, count) in absent.into_iter().filter(|(_, count)| *count > 0) {
             let name = unnumbered(&test.name);
-            let is_skipped = self.0.get(&(Skipped, test.clone())) > base.0.get(&(Skipped, test.clone()));
+            let is_newly_skipped = self.0.get(&(Skipped, test.clone())) > base.0.get(&(Skipped, test.clone()));
             // A row that was always skipped can have moved to this number.
-            let may_have_moved = !is_skipped || name != test.name;
+            let may_have_moved = !is_newly_skipped || name != test.name;
             if may_have_moved && take(by_name.get_mut(&name), count) == 0 {
                 continue;
             }
-            lost.push(if is_skipped { Loss::Skipped(test.clone()) } else { Loss::Missing(test.clone()) });
+            lost.push(if is_newly_skipped { Loss::Skipped(test.clone()) } else { Loss::Missing(test.clone()) });
         }
+        // Missing tests come first.
         lost.sort_by_key(|it| !matches!(it, Loss::Missing(_)));
         let fewer = by_name.into_values().fold(nameless, u64::saturating_sub);
-        lost.extend((fewer > 0).then_some(Loss::Fewer(fewer)));
+        if fewer > 0 {
+            lost.push(Loss::Fewer(fewer));
+        }
         lost
     }
 }

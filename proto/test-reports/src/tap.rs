@@ -39,15 +39,16 @@ pub(crate) fn read(text: &str, report: &mut Report) -> Result<(), Unreadable> {
         };
         let depth = DEPTH_MAX.min(found[1].len() / 4);
         let name = cut(name.trim());
-        let mut is_counted = false;
+        let mut is_covered_by_subtests = false;
         // A point that follows deeper ones is their suite.
         for inner in points.iter_mut().rev().take_while(|it| it.depth > depth) {
             inner.depth = depth;
             inner.group = cut(&format!("{name:.80} {}", inner.group)).to_owned();
+            // A failed subtest counts as skipped, unless its suite has failed too.
             inner.outcome = if outcome == Failed { inner.outcome } else { inner.outcome.max(Skipped) };
-            is_counted |= outcome != Failed || inner.outcome == Failed;
+            is_covered_by_subtests |= outcome != Failed || inner.outcome == Failed;
         }
-        if !is_counted {
+        if !is_covered_by_subtests {
             points.push(Point { depth, outcome, group: String::new(), name: name.to_owned() });
         }
         if points.len() > TESTS_MAX {

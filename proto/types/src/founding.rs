@@ -5,6 +5,8 @@
 //!   FoundingWordV1 of each ─▶ FoundingWords ─▶ missing: who has not agreed, and why a word does not count
 //! ```
 //!
+//! A word is a party's signed consent to the founding.
+//!
 //! A word names the bundle that has the party's keys. So no party agrees to a beginning that another
 //! root has prepared. A word of a seat also says that its disk is empty. So wiped disks never begin a
 //! second journal while any seat remembers the first one.

@@ -67,7 +67,9 @@ fn read(policy: &[u8]) -> Option<PolicyText<'_>> {
         }
         match line.strip_prefix("allowed = [").filter(|_| is_in_rules) {
             None => other_lines.push(line),
+            // A second list is ambiguous.
             Some(_) if !allowed.is_empty() => return None,
+            // The list has one entry on each line.
             Some("") => loop {
                 match lines.next()? {
                     "]" => break,

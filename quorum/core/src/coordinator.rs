@@ -179,6 +179,7 @@ impl Coordinator {
             self.claimed_sheets.entry(from.clone()).or_insert_with(|| opened.clone());
         }
         let issue = |it: &Signed<SigningCommitmentsV1>| it.record().issue;
+        // `None` is below every issue: the first commitments are newer, and missing ones never are.
         let is_newer = commitments.as_ref().map(issue) > self.issues.get(&member).map(issue);
         // Ignore an older answer that arrives after a newer one.
         if is_newer || !self.answers.contains_key(from) {

@@ -53,7 +53,11 @@ thread_local! {
 pub(crate) fn public_key_package(record: &PublicKeyPackageV1) -> Result<PublicKeyPackage, NotOfTheGroup> {
     DECODED.with_borrow_mut(|last| match last {
         Some((known, package)) if known == record => Ok(package.clone()),
-        _ => Ok(last.insert((record.clone(), decode_package(record)?)).1.clone()),
+        _ => {
+            let package = decode_package(record)?;
+            *last = Some((record.clone(), package.clone()));
+            Ok(package)
+        }
     })
 }
 

@@ -156,8 +156,10 @@ thread_local! {
 /// Verifies a line, unless this thread has just verified the same line with the same key over the same text.
 fn verify_once(key: &VerifierKey, text: &str, line: &SignatureLine) -> Result<Statement, SignatureError> {
     VALID_LINES.with_borrow_mut(|valid| {
-        if let Some((.., statement)) = valid.iter().find(|it| (&it.0, &it.1, it.2.as_str()) == (line, key, text)) {
-            return Ok(*statement);
+        for (known_line, known_key, known_text, statement) in valid.iter() {
+            if known_line == line && known_key == key && known_text == text {
+                return Ok(*statement);
+            }
         }
         let statement = key.verify(text, line)?;
         valid.push_front((line.clone(), key.clone(), text.to_owned(), statement));

@@ -174,7 +174,7 @@ impl ActionPayload {
         };
         match &**change {
             GrantPayload::Renew(it) => vec![&it.subject_id],
-            GrantPayload::Restore(it) => it.grants.iter().map(|it| &it.subject_id).collect(),
+            GrantPayload::Restore(restoration) => restoration.grants.iter().map(|grant| &grant.subject_id).collect(),
             GrantPayload::Promote(_) | GrantPayload::Demote(..) | GrantPayload::Revoke(_) => Vec::new(),
         }
     }

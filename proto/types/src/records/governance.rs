@@ -212,11 +212,14 @@ impl ConstitutionV1 {
     /// Whether an action changes the checks, the protected refs, the reserved resources, the served paths, the
     /// approvals of changes or the rules for pull requests. Persons decide it in every mode.
     pub fn gets_other_checks_by(&self, payload: &ActionPayload) -> bool {
-        matches!(payload, ActionPayload::ConstitutionAmend(it)
-            if it.constitution.checks != self.checks || it.constitution.protections != self.protections
-                || it.constitution.reserved_resources != self.reserved_resources
-                || it.constitution.served_paths != self.served_paths
-                || it.constitution.change_approvals != self.change_approvals || it.constitution.forges != self.forges)
+        let ActionPayload::ConstitutionAmend(amendment) = payload else { return false };
+        let next = &amendment.constitution;
+        next.checks != self.checks
+            || next.protections != self.protections
+            || next.reserved_resources != self.reserved_resources
+            || next.served_paths != self.served_paths
+            || next.change_approvals != self.change_approvals
+            || next.forges != self.forges
     }
 
     /// The checks that a landing on this ref must pass.

@@ -38,9 +38,9 @@ impl Verifier {
         let Some(mut session) = self.sessions.remove(&digest) else {
             return Err(Refused::UnknownIntent);
         };
-        let released = session.released.len();
+        let released_before = session.released.len();
         let answer = self.sign_once(&mut session, package);
-        self.shares_released += (session.released.len() - released) as u64;
+        self.shares_released += (session.released.len() - released_before) as u64;
         self.sessions.insert(digest, session);
         answer
     }
@@ -152,11 +152,8 @@ pub(crate) fn open_votes(votes: &[Envelope]) -> Result<Vec<Signed<VoteV1>>, Refu
         let vote = envelope.open().map_err(|_| Refused::BadSignature)?;
         opened.push(vote);
     }
-    opened
-        .windows(2)
-        .all(|w| w[0].record().verifier_id < w[1].record().verifier_id)
-        .then_some(opened)
-        .ok_or(Refused::BadPackage)
+    let is_ascending = opened.windows(2).all(|pair| pair[0].record().verifier_id < pair[1].record().verifier_id);
+    if is_ascending { Ok(opened) } else { Err(Refused::BadPackage) }
 }
 
 /// Removes and returns the nonce that the package names. Fails if it was used or lost.

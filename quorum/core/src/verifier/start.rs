@@ -110,9 +110,9 @@ fn next_generation(terms: &Terms, seat: &OwnSeat, stored: &Stored) -> Result<u64
         return Err(StartFault::RolledBack { stored: generation, remembered });
     }
     // A recovery of the journal raises the organism epoch above every number that was lost. Boots
-    // go on there too, because the journal may have lost the last one.
-    let lost = terms.scope().organism_epoch.saturating_sub(1);
-    let next = generation.max(lost).saturating_add(1);
+    // continue from that epoch, because the journal may have lost the last one.
+    let highest_lost = terms.scope().organism_epoch.saturating_sub(1);
+    let next = generation.max(highest_lost).saturating_add(1);
     let Some(boot) = &stored.boot else {
         return if stored.share_epoch == KeyEpoch(0) { Ok(next) } else { Err(StartFault::KeyWithoutState) };
     };

@@ -6,8 +6,8 @@
 //! ```
 //!
 //! A candidate needs a minimum number of gate receipts, one for each named check, and one attestation of each
-//! required type. A failure that a configured key has signed rejects. Evidence that is missing, unreadable or altered rejects too. Statements by other
-//! keys are ignored.
+//! required type. A failure that a configured key has signed rejects. Evidence that is missing, unreadable or altered
+//! rejects too. Statements by other keys are ignored.
 
 mod attestations;
 mod checks;

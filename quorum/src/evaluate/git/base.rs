@@ -20,7 +20,8 @@ pub(in crate::evaluate) struct Patch {
 
 impl Quarantine {
     /// The commit at which a new branch leaves the branch that its intent names, or else the default branch. `None` if
-    /// there is none or if that branch is free, so that the whole tree counts as changed. The candidate must be fetched.
+    /// there is none or if anyone can push to that branch. The whole tree then counts as changed. The candidate must be
+    /// fetched.
     ///
     /// Without named checks the journal accepts any branch as a base, so the proposer's choice does not count.
     pub(in crate::evaluate) async fn fork_point(&self, case: &Case, new: &ObjectId) -> Option<ObjectId> {
@@ -35,7 +36,10 @@ impl Quarantine {
             return None;
         }
         let present = self.branch(new.format(), &reference).await.ok()?;
-        let head = named.map_or(Some(present), |it| ObjectId::new(&it.head.0))?;
+        let head = match named {
+            Some(named) => ObjectId::new(&named.head.0)?,
+            None => present,
+        };
         let arguments = ["merge-base", &head.to_string(), &new.to_string()].map(str::to_owned);
         let found = self.git(new.format()).await.ok()?.run("merge-base", &arguments).await.ok()?;
         ObjectId::of_line(&found.stdout)

@@ -129,7 +129,7 @@ impl Git {
             return Ok(None);
         }
         let status = child.wait().await.map_err(GitFault::Start)?;
-        status.success().then_some(Some(bytes)).ok_or(GitFault::Unreadable(what))
+        if status.success() { Ok(Some(bytes)) } else { Err(GitFault::Unreadable(what)) }
     }
 
     pub(super) async fn run_in<S: AsRef<OsStr>>(

@@ -96,7 +96,7 @@ impl GitEvaluator {
             change.links = walk::links::targets(&mut objects, &new, &change.paths).await.map_err(fault)?;
         }
         if case.allows_submodules {
-            // The rules about paths still apply to such an entry.
+            // A submodule counts as an empty file, so the rules about paths still apply to it.
             let entries = change.paths.values_mut().filter(|it| **it == walk::PathState::Gitlink);
             entries.for_each(|it| *it = walk::PathState::File(0));
         }

@@ -37,7 +37,8 @@ impl RequestEvaluator {
 
     async fn judge(&self, case: &Case) -> Result<Report, String> {
         let intent = case.intent();
-        let (land, request) = intent.payload.land().zip(intent.request_optional.as_ref()).ok_or("no request")?;
+        let land = intent.payload.land().ok_or("no request")?;
+        let request = intent.request_optional.as_ref().ok_or("no request")?;
         let mut seen =
             vec![format!("the commit is the requested {} of {}", request.method, hex::encode(&request.head.0))];
         let checks = Vec::from_iter(case.checks.iter().map(|(it, _)| it));
@@ -62,7 +63,9 @@ impl RequestEvaluator {
                 )));
             }
         }
-        seen.extend(intent.approved_review().map(|_| "it is the change that persons have approved".to_owned()));
+        if intent.approved_review().is_some() {
+            seen.push("it is the change that persons have approved".to_owned());
+        }
         Ok(Report { seen, against: Vec::new() })
     }
 }

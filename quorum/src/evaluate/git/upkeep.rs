@@ -49,6 +49,7 @@ impl Upkeep {
                 let names = String::from_utf8_lossy(&listed);
                 delete(&git, names.lines().filter(|name| kept.iter().all(|it| it != name))).await
             };
+            // The repack runs even if the deletion has failed.
             if let Err(fault) = deleted.await.and(git.run("repack", &REPACK).await) {
                 let clone = git.folder.display();
                 tracing::warn!(%fault, %clone, "cannot repack a clone; if this repeats, delete the clone");
@@ -68,7 +69,7 @@ impl Upkeep {
 
 fn packs(git: &Git) -> usize {
     let files = std::fs::read_dir(git.folder.join("objects/pack")).into_iter().flatten().flatten();
-    files.filter(|it| it.path().extension().is_some_and(|it| it == "pack")).count()
+    files.filter(|entry| entry.path().extension().is_some_and(|extension| extension == "pack")).count()
 }
 
 async fn delete(git: &Git, references: impl Iterator<Item = &str>) -> Result<(), GitFault> {

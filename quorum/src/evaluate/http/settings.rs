@@ -66,23 +66,23 @@ impl HttpConfig {
     fn authentication(&self) -> Result<(Option<ClientCertificate<'_>>, Authentication), SetupFailure> {
         let set = |path: &PathBuf| !path.as_os_str().is_empty();
         let key = "evaluate.http.judge_key";
-        match (set(&self.certificate), set(&self.key), self.judge_key.is_empty()) {
-            (true, true, true) => Ok((Some((&self.certificate, &self.key)), Authentication::Connection)),
-            (false, false, false) => {
+        match (set(&self.certificate), set(&self.key), !self.judge_key.is_empty()) {
+            (true, true, false) => Ok((Some((&self.certificate, &self.key)), Authentication::Connection)),
+            (false, false, true) => {
                 let texts = std::slice::from_ref(&self.judge_key);
                 let judge = keys::parse(key, texts)?.into_iter().next();
                 let judge = judge.ok_or_else(|| SetupFailure::setting(key, "not set"))?;
                 Ok((None, Authentication::Signature(judge)))
             }
-            (false, false, true) => {
+            (false, false, false) => {
                 let what = "not set: set it, or set `certificate` and `key`, so that answers can be authenticated";
                 Err(SetupFailure::setting(key, what))
             }
-            (_, _, false) => {
+            (_, _, true) => {
                 let what = "set together with `certificate` or `key`: choose one way to authenticate answers";
                 Err(SetupFailure::setting(key, what))
             }
-            (_, _, true) => {
+            (_, _, false) => {
                 let what = "set both `certificate` and `key`, or neither";
                 Err(SetupFailure::setting("evaluate.http", what))
             }

@@ -51,7 +51,8 @@ impl Rules {
         Report { seen: std::iter::once(counts).chain(limits).collect(), against }
     }
 
-    /// A shared history does not count, because the proposer writes a part of it.
+    /// Whether the change reaches this file. Changing together in earlier commits does not count, because the proposer
+    /// writes a part of that history.
     fn is_reached(&self, hit: &Hit) -> bool {
         !matches!(hit.kind, HitKind::Target | HitKind::CoChange) && hit.hops.is_none_or(|hops| hops <= self.hops)
     }

@@ -78,6 +78,7 @@ impl ImpactConfig {
             may_lack: self.may_lack.clone(),
             ..CommandConfig::default()
         };
+        // A run may outlast its ballot, so the deadline of the evaluator does not limit the program.
         let host = Host { deadline: Duration::MAX, ..*host };
         let program = program.sandboxed(Name::new("impact").expect("a name"), &host);
         Ok(ImpactEvaluator {

@@ -96,7 +96,7 @@ impl ModelEvaluator {
             Ok(answer) => answer::read(&answer, self.provider.model(), &patch.paths),
             Err(Outage(fault)) => {
                 tracing::warn!(fault, "the model has not answered");
-                // An outage is no verdict. The panel takes only a late result for a timeout.
+                // An outage is no verdict. Wait for the deadline, so that the panel counts it as a timeout.
                 world::sleep(until.since(Monotonic::now())).await;
                 Err(fault)
             }

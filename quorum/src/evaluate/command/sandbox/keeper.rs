@@ -42,6 +42,7 @@ pub(super) fn keep(mut plan: Plan, verifier_threads: VerifierThreads) -> Result<
     // Kill before the program is reaped: until then no other process can get its number.
     let killed = kill_process_group(group, Signal::KILL);
     let status = program.wait().map_err(Fault::step("reap the program"))?;
+    // Reap the orphans until no child is left.
     while wait(WaitOptions::empty()).is_ok() {}
     watched.map_err(Fault::step("watch the program"))?;
     killed.map_err(Fault::step("end the program"))?;

@@ -79,6 +79,7 @@ pub(super) fn refuse(network: bool) -> Result<(), Fault> {
 
 fn filter(network: bool) -> Result<BpfProgram, seccompiler::BackendError> {
     let mut rules: BTreeMap<i64, Vec<SeccompRule>> = BTreeMap::new();
+    // A call is refused if one of its rules matches. An empty list refuses it always.
     rules.extend(ALWAYS_REFUSED.iter().map(|call| (*call, vec![])));
     for call in REFUSED_FOR_OTHER_PROCESSES {
         rules.insert(*call, vec![unless(&[0])?]);
