@@ -102,7 +102,6 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     processes.start()?;
     let ready = Duration::from_secs(arguments.ready_within);
     let mut trying = pin!(trial::try_own_check(folder, operator));
-    // Has the verdict of the trial, if that has ended in time.
     let starting = async {
         supervise_until_ready(&mut processes.started, folder, operator, ready).await?;
         check_builds(operator, &binary).await?;
@@ -111,27 +110,31 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
             arguments.grow(is_new, &crew, &mut processes, operator).await?;
         }
         arguments.add_services(actions.as_deref(), &mut processes, operator).await?;
-        let tried = world::timeout(TRIAL_WAIT, &mut trying).await.ok();
-        if tried.is_none() {
+        // `None` while the trial still runs. `Some(None)` if it has ended without a new verdict.
+        let trial_result = world::timeout(TRIAL_WAIT, &mut trying).await.ok();
+        if trial_result.is_none() {
             output::note("the trial goes on; its result follows here and in redlatch status");
         }
         let needs_dir = !arguments.record_in_clone();
-        print_running(folder, needs_dir, processes.all(), common.output).map(|_| tried)
+        print_running(folder, needs_dir, processes.all(), common.output).map(|_| trial_result)
     };
+    // `Ok(None)` if the user stops the command during the start.
     let started = tokio::select! {
         biased;
         () = stopped() => Ok(None),
         started = starting => started.map(Some),
     };
     let mut all_ended = false;
-    if let Ok(Some(tried)) = started {
-        let trials = trial::finish(folder, operator, tried, trying);
+    if let Ok(Some(trial_result)) = started {
+        let trials = trial::finish(folder, operator, trial_result, trying);
         let watching = watch(&mut processes.started);
-        all_ended = futures::future::select(pin!(watching), pin!(trials)).await.factor_first().0;
+        // `trials` never returns, so the result is always that of `watching`.
+        (all_ended, _) = futures::future::select(pin!(watching), pin!(trials)).await.factor_first();
     }
     output::note(&format!("stopping {} processes", processes.all().len()));
     processes.stop().await;
     output::note("stopped");
+    // The exit code is 1 if all processes have ended on their own, and 0 if the user has stopped the command.
     started.map(|_| u8::from(all_ended))
 }
 

@@ -78,11 +78,12 @@ impl GitEvaluator {
         let fault = |fault: command::GitFault| fault.to_string();
         let landing = LandingRefs { candidate: &new, evidence: &case.intent().evidence };
         let mut objects = self.quarantine.candidate(landing).await.map_err(fault)?;
-        let old = match old {
+        let is_new_ref = old.is_none();
+        let base = match old {
             Some(old) => Some(old),
             None => self.quarantine.fork_point(case, &new).await,
         };
-        if land.old.0.is_empty() && old.as_ref() == Some(&new) {
+        if is_new_ref && base.as_ref() == Some(&new) {
             self.quarantine.keep(objects);
             return Ok(Report {
                 seen: vec![format!("commit {new} has landed on another branch")],
@@ -90,7 +91,7 @@ impl GitEvaluator {
             });
         }
         let limits = self.rules.limits.for_reading();
-        let mut change = walk::change(&mut objects, old.as_ref(), &new, &limits).await.map_err(fault)?;
+        let mut change = walk::change(&mut objects, base.as_ref(), &new, &limits).await.map_err(fault)?;
         // If the list of paths was cut, the change is too large and is rejected anyway.
         if self.rules.symlinks == Symlinks::Inside && !change.truncated {
             change.links = walk::links::targets(&mut objects, &new, &change.paths).await.map_err(fault)?;
@@ -101,9 +102,11 @@ impl GitEvaluator {
             entries.for_each(|it| *it = walk::PathState::File(0));
         }
         self.quarantine.keep(objects);
-        let mut report = self.rules.judge(old.as_ref(), &new, &change);
+        let mut report = self.rules.judge(base.as_ref(), &new, &change);
+        // Persons can still approve a change that is only too large.
         let could_land = report.against.is_empty() || report.is_only_too_large();
         if could_land && !self.has_listed_lines(case, land, new.format()).await? {
+            // Size is no longer the only objection, so remove the sentence that makes the queue ask persons.
             report.seen.retain(|it| it != super::ONLY_TOO_LARGE);
             report.against.push("the commit changes other lines than its proposal lists".to_owned());
         }

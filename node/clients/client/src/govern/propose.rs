@@ -201,12 +201,13 @@ async fn prepare(
     let mut now = client.signed_status().await?.record().state_time;
     let is_measured = matches!(payload, ActionPayload::GrantChange(_) | ActionPayload::ModeActivate(_));
     if is_measured && in_force.evidence_rule().is_some() {
-        // The measurements must outlast the delay, and the delay begins after them.
+        // Write a provisional activation time into the payload: the measurements must stay valid until then.
         mode::delay(payload, in_force, now);
         let by_persons = true;
         client.measure_for(payload, by_persons).await?;
         now = client.signed_status().await?.record().state_time;
     }
+    // Write the final activation time of a higher mode into the payload. Its delay begins after any measurements.
     let delay = mode::delay(payload, in_force, now);
     mode::report_delays(client, payload, in_force).await;
     // The limit cuts only the added delay, and never the lifetime that the caller has asked for.
@@ -225,7 +226,9 @@ pub async fn propose_once(client: &Client, mut payload: ActionPayload) -> Result
         return Ok(digest);
     }
     let (_, ttl) = prepare(client, &in_force, &mut payload, Terms::default().ttl).await?;
-    let proposal = intent::proposal(&signer, &in_force, payload, None, 0)?;
+    // The state time only serves to choose a grant. At time 0, no grant counts as expired.
+    let state_time = 0;
+    let proposal = intent::proposal(&signer, &in_force, payload, None, state_time)?;
     let request = Request::unrepeatable();
     match intent::submit(client, &signer, proposal, &request, ttl).await?.accepted().map_err(refused)? {
         Accepted::Frozen(digest) => Ok(digest),

@@ -71,10 +71,15 @@ impl UndoStep {
     }
 }
 
-/// Runs steps, the last one first. `remove_fences` runs when no rule forbids that, and the relay still has its access.
-/// Replaced rules come back before added ones go, so a failure leaves no branch without a rule.
+/// Undoes the changes in this order, and within each group the newest first:
+///
+/// 1. Restores the replaced rules. They come first, so that a failure leaves no branch without a rule.
+/// 2. Removes the added rules, which can forbid deleting the fence branches.
+/// 3. Calls `remove_fences` to delete those branches, while the relay still has its access.
+/// 4. Restores deploy keys, memberships and settings.
 pub(super) async fn restore(steps: &[UndoStep], admin: &Api, remove_fences: impl FnOnce()) -> Result<(), ApiError> {
     let (mut rules, others): (Vec<_>, Vec<_>) = steps.iter().rev().partition(|it| matches!(it, UndoStep::Rule { .. }));
+    // Moves the added rules to the end: `false` sorts first, and the sort is stable.
     rules.sort_by_key(|it| matches!(it, UndoStep::Rule { before: Value::Null, .. }));
     for step in rules {
         step.run(admin).await?;

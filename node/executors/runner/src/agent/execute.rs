@@ -52,7 +52,9 @@ impl Agent {
         let contract = assignment.contract().await?;
         let terms = contract.terms.work_optional.as_deref().ok_or_else(|| failure("the contract has no work"))?;
         let unready = |failure: Failure| {
-            self.provider.count_run(Some(Duration::ZERO));
+            // This counts as an immediate failure, so the next run waits.
+            let failed_after = Some(Duration::ZERO);
+            self.provider.count_run(failed_after);
             fail(RunEnd::Unready, &failure.text)
         };
         self.provider.pause(assignment.id).await;
@@ -70,11 +72,12 @@ impl Agent {
         let permitted = &permit;
         let begun = Monotonic::now();
         let notes = notes::ask(&self.client, contract.place.as_str(), &packet, &checkout);
-        let ran = advice::before(brain, notes, &packet.task, provider.brain_wait(), |brain| async move {
-            let prompt = Prompt { brain, ..prompt };
+        // Waits a limited time for advice from the brain and the notes, then runs the program with that advice.
+        let running = advice::before(brain, notes, &packet.task, provider.brain_wait(), |advice| async move {
+            let prompt = Prompt { brain: advice, ..prompt };
             provider.run(id, tree, &prompt, terms.time_limit_seconds, permitted).await
         });
-        let (log, output) = match ran.await {
+        let (log, output) = match running.await {
             Ok(ended) => ended,
             Err(failure) => return unready(failure).await,
         };
@@ -82,7 +85,8 @@ impl Agent {
         let Some(act) = execution.finish(&log, output, permit).await? else {
             return Ok(());
         };
-        provider.count_run(matches!(act, RunActV1::Fail(..)).then(|| begun.elapsed()));
+        let failed_after = matches!(act, RunActV1::Fail(..)).then(|| begun.elapsed());
+        provider.count_run(failed_after);
         assignment.report(act).await
     }
 
@@ -164,7 +168,8 @@ impl Execution<'_> {
             log_optional: pushed.inspect_err(|failure| tracing::warn!(%failure, "cannot store a log")).ok(),
             ..DebriefV1::default()
         };
-        // The report about the budget has no debrief, and a founder wants to see what the money has bought.
+        // `needed()` is `Some` if the program has run out of budget. The report about that has no debrief, so a note
+        // tells the founder where the log is.
         if let Some(log) = debrief.log_optional
             && permit.meter.needed().is_some()
         {
@@ -204,7 +209,8 @@ impl Execution<'_> {
                 format!("{} is outside the permitted paths", escape::value(path)),
             ));
         }
-        // Otherwise a worker could ask again until a check happens to pass, or a reviewer to approve.
+        // Refuse the same files as in the rejected attempt, unless the last finding is a person's answer. Otherwise a
+        // worker could ask again until a check happens to pass, or a reviewer to approve.
         if let Some((previous, RunEnd::ChangeRequested | RunEnd::CheckFailed)) = &self.packet.previous
             && self.packet.findings.last().is_none_or(|it| it.kind != "answer")
             && checkout.have_same_files(previous, &commit)

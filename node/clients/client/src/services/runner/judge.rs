@@ -93,12 +93,18 @@ impl ProvenJob {
         let check = &self.job.check;
         if check.options().protection == TestProtection::Report {
             // If old tests may change, the commit must only pass them as the base has them.
-            let second_run = judged.second_run.as_ref().filter(|_| check.terms.old_tests_may_change);
-            let lost = match &second_run.map_or(seen, |it| &it.seen).report {
+            let compared = match &judged.second_run {
+                Some(second_run) if check.terms.old_tests_may_change => &second_run.seen,
+                _ => seen,
+            };
+            let lost = match &compared.report {
                 Ok(report) => self.recent.reports.losses(workspace, check, (base, cache), report).await?,
                 Err(why) => Err(format!("the report cannot be read: {why}")),
             };
-            let sentences = lost.map_or_else(|why| vec![why], |it| unnamed_losses(it, &judged.weakenings));
+            let sentences = match lost {
+                Ok(losses) => unnamed_losses(losses, &judged.weakenings),
+                Err(why_not_compared) => vec![why_not_compared],
+            };
             // Lost tests go to the front.
             judged.weakenings.splice(..0, sentences);
         }
@@ -106,10 +112,11 @@ impl ProvenJob {
             return Ok(());
         }
         let scripts = Scripts { workspace, check, cache };
-        // A commit must not get rid of the scripts' protection by bringing the first report.
-        let of_base = self.recent.reports.get(check, &Bytes(base.bytes().to_vec()));
-        let has_names = of_base.is_some_and(|it| it.names_its_tests());
-        judged.redefinition = if has_names && seen.report.as_ref().is_ok_and(Report::names_its_tests) {
+        // The milder rule, `first_needed`, applies only if the reports of both commits name their tests.
+        // Otherwise a commit could earn that rule by adding the first report.
+        let base_report = self.recent.reports.get(check, &Bytes(base.bytes().to_vec()));
+        let base_names_tests = base_report.is_some_and(|it| it.names_its_tests());
+        judged.redefinition = if base_names_tests && seen.report.as_ref().is_ok_and(Report::names_its_tests) {
             let script = scripts.first_needed(base, changed, seen.reads.as_ref()).await?;
             script.map(|it| format!("this check starts {it:.160}, and has not passed with the base's version"))
         } else {
@@ -139,24 +146,26 @@ impl Judged {
         let mut named = Vec::from_iter(self.weakenings.iter().map(|it| escape::line(it)));
         let mut logs = Vec::new();
         if lists_all {
-            let mut list = (named.join("\n") + "\n").into_bytes();
+            let mut full_list = (named.join("\n") + "\n").into_bytes();
             let more = named.len().saturating_sub(NAMED_MAX);
             named = named.iter().take(NAMED_MAX).map(|it| Sentence::lossy(it).to_string()).collect();
             if more > 0 {
-                list.truncate(usize::try_from(LOG_BYTES_MAX).unwrap_or(usize::MAX));
-                named.push(format!("and {more} more: redlatch check log {}", Digest::of(&list)));
-                logs.push(list);
+                full_list.truncate(usize::try_from(LOG_BYTES_MAX).unwrap_or(usize::MAX));
+                named.push(format!("and {more} more: redlatch check log {}", Digest::of(&full_list)));
+                logs.push(full_list);
             }
         } else {
             named.truncate(1);
         }
-        let mut named = named.into_iter();
+        // `OldTestsV1`, if there is one, takes the first sentence. The remaining sentences become findings.
+        let mut remaining = named.into_iter();
+        let first = if self.paths_digest.is_some() { remaining.next() } else { None };
         let failure = self.second_run.as_ref().filter(|it| !it.has_passed()).map(old_tests::failure);
         let tests = self.paths_digest.map(|paths_digest| OldTestsV1 {
             paths_digest,
             log_digest_optional: self.second_run.as_ref().map(|it| it.receipt.verdict_and_findings.log_digest),
             failure_optional: failure.map(|it| TestFinding::lossy(&escape::line(&it))),
-            change_optional: named.next().map(|it| TestFinding::lossy(&it)),
+            change_optional: first.map(|it| TestFinding::lossy(&it)),
         });
         let redefinition = self.redefinition.map(|it| Sentence::lossy(&escape::line(&it)));
         if let Some(checked) = &mut receipt.check_optional {
@@ -165,7 +174,7 @@ impl Judged {
         }
         let findings = &mut receipt.verdict_and_findings.findings;
         findings.extend(redefinition.map(|it| LandingNote::redefining_finding(it.as_str())));
-        findings.extend(named.map(|it| LandingNote::weakening_finding(&it)));
+        findings.extend(remaining.map(|it| LandingNote::weakening_finding(&it)));
         logs.extend(self.second_run.map(|it| it.log));
         logs
     }
