@@ -92,7 +92,7 @@ fn demotion(config: &SignalConfig) -> Result<Signal, String> {
     if *config != only_name {
         return Err("keep only `name`: this signal always stops and demotes the agent that a runner names".to_owned());
     }
-    // `lost_leaves` only supplies the other fields: no reporter, no lower bound, and silence is ignored.
+    // `lost_leaves` only supplies the other fields. For example, it has no reporter, and ignores silence.
     Ok(Signal { name: valid_name(DEMOTION_SIGNAL), at_most: None, ..lost_leaves() })
 }
 

@@ -1,6 +1,6 @@
 //! Lets a party of a new production organism agree to the beginning of the journal.
 //!
-//! A *word* is a party's signed agreement. A *seat* is a party that runs as a service and has a store.
+//! A *word* is a party's signed agreement. A *seat* is a node, a verifier, the sentinel or the actuator.
 //! A seat says its word to every node until the journal has begun there. It reads its store before
 //! each word, and never says that a store with any memory of the organism is empty.
 

@@ -63,7 +63,7 @@ pub(super) async fn ask_services(client: &Client) -> Observed {
     let mut observed = Observed { outbox: outbox.and_then(view), hold: hold.and_then(view), ..Observed::default() };
     for (party, is_down, report) in answers {
         if is_down {
-            observed.down.push(party.clone());
+            observed.down.insert(party.clone());
         }
         observed.reports.extend(report.map(|it| (party, it)));
     }
