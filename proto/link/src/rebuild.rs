@@ -153,7 +153,7 @@ impl<'a> Rebuild<'a> {
         // Only some heads need a merge commit, and its message is not the agent's.
         let last = if self.contains(built, &self.head).await? { &self.head } else { built };
         let mut messages = Vec::new();
-        for id in self.list(&[&format!("{}..{last}", self.onto)]).await? {
+        for id in self.list(&self.onto, last, &[]).await? {
             messages.extend(Digest::of(&self.read(&id).await?.message).0);
         }
         let is_defining = path_matcher(&Vec::from_iter(checks.iter().flat_map(|it| it.defining_patterns())));
@@ -181,7 +181,7 @@ impl<'a> Rebuild<'a> {
     }
 
     async fn has_merges(&self, below: &str) -> Result<bool, BuildError> {
-        Ok(!self.list(&["--merges", &format!("{below}..{}", self.head)]).await?.is_empty())
+        Ok(!self.list(below, &self.head, &["--merges"]).await?.is_empty())
     }
 
     /// Applies each commit of the change. Returns the last commit and its tree.
@@ -241,22 +241,21 @@ impl<'a> Rebuild<'a> {
     /// earlier one that has landed under another id, and the request does not name that parent.
     async fn loses_a_commit(&self, below: &str, merged: &str) -> Result<bool, BuildError> {
         let has_moved = self.onto != hex::encode(&self.request.base.0);
-        let commits = format!("{below}..{}", self.head);
-        if !has_moved || self.list(&[&commits]).await?.len() < 2 || self.has_merges(below).await? {
+        if !has_moved || self.list(below, &self.head, &[]).await?.len() < 2 || self.has_merges(below).await? {
             return Ok(false);
         }
         match self.pick_all(below).await {
             Ok((_, picked)) => Ok(picked != merged),
             Err(error @ BuildError::Git(_)) => Err(error),
             // Single commits can conflict although their sum merges well.
-            Err(_) => self.keeps_a_deleted_file(&commits, merged).await,
+            Err(_) => self.keeps_a_deleted_file(below, merged).await,
         }
     }
 
-    /// Whether a merged tree has a file that one of these commits deletes, and that the head lacks.
-    async fn keeps_a_deleted_file(&self, commits: &str, merged: &str) -> Result<bool, BuildError> {
+    /// Whether a merged tree has a file that a commit above `below` deletes, and that the head lacks.
+    async fn keeps_a_deleted_file(&self, below: &str, merged: &str) -> Result<bool, BuildError> {
         let deletions = ["diff-tree", "-r", "-z", "--name-only", "--no-commit-id", "--no-renames", "--diff-filter=D"];
-        let ids = self.list(&[commits]).await?.join("\n") + "\n";
+        let ids = self.list(below, &self.head, &[]).await?.join("\n") + "\n";
         let deleted = self.run(&[&deletions[..], &["--stdin"]].concat(), ids.as_bytes()).await?;
         let only_merged = self.run(&[&deletions[..], &[merged, self.head.as_str()]].concat(), b"").await?;
         let deleted = BTreeSet::from_iter(deleted.split_inclusive(|it| *it == 0));
@@ -265,13 +264,17 @@ impl<'a> Rebuild<'a> {
 
     /// The commits that `git rebase` would apply.
     async fn own_commits(&self, below: &str) -> Result<Vec<String>, BuildError> {
-        self.list(&["--no-merges", "--cherry-pick", "--right-only", &format!("{below}...{}", self.head)]).await
+        self.list(below, &self.head, &["--no-merges", "--cherry-pick"]).await
     }
 
-    /// Lists commits, the oldest first.
-    async fn list(&self, range: &[&str]) -> Result<Vec<String>, BuildError> {
+    /// Lists the commits of `last` that `below` lacks, the oldest first.
+    async fn list(&self, below: &str, last: &str, filters: &[&str]) -> Result<Vec<String>, BuildError> {
+        // A request that has waited lands with an old date. After such commits, git ends the search for `below..last`
+        // too early, and lists landed commits too. With three dots it finds the merge bases first.
+        let range = format!("{below}...{last}");
         let limit = format!("--max-count={}", COMMITS_MAX + 1);
-        let listed = self.run(&[&["rev-list", "--topo-order", "--reverse", &limit], range].concat(), b"").await?;
+        let arguments = ["rev-list", "--topo-order", "--reverse", "--right-only", &limit, &range];
+        let listed = self.run(&[&arguments[..], filters].concat(), b"").await?;
         let ids = Vec::from_iter(String::from_utf8_lossy(&listed).lines().map(str::to_owned));
         let too_many = || BuildError::Conflict(format!("the change has more than {COMMITS_MAX} commits"));
         (ids.len() <= COMMITS_MAX).then_some(ids).ok_or_else(too_many)

@@ -246,7 +246,9 @@ impl Office {
 
     /// The commits of `head` that `base` lacks, the oldest first. A merge has no edits.
     pub(super) async fn commits(&self, base: &str, head: &str) -> Result<Vec<Commit>, Failure> {
-        let log = format!("log --reverse --topo-order --raw --no-abbrev --no-renames --format=%H {base}..{head}");
+        // With two dots, git also lists commits of `base` if their dates are out of order.
+        let range = format!("--right-only {base}...{head}");
+        let log = format!("log --reverse --topo-order --raw --no-abbrev --no-renames --format=%H {range}");
         let mut commits: Vec<Commit> = Vec::new();
         for line in self.git(SHARED, &log).await?.lines() {
             let blob = |id: &str| Some(id.to_owned()).filter(|it| it.bytes().any(|it| it != b'0'));
@@ -263,7 +265,7 @@ impl Office {
 
     /// Whether a commit has another one in its history.
     pub(super) async fn contains(&self, newer: &str, older: &str) -> Result<bool, Failure> {
-        Ok(self.git(SHARED, &format!("rev-list -1 {newer}..{older}")).await?.is_empty())
+        Ok(self.git(SHARED, &format!("rev-list -1 --right-only {newer}...{older}")).await?.is_empty())
     }
 }
 

@@ -106,6 +106,19 @@ async fn each_method_gives_one_commit_with_both_sides_and_refuses_any_other() {
 }
 
 #[tokio::test]
+async fn landings_with_old_dates_do_not_change_the_digest_of_an_approved_merge() {
+    let mut it = History::new(ObjectFormat::Sha1);
+    let head = it.commit(&it.root, "b", "b");
+    let mut onto = it.commit(&it.root, "c", "c");
+    let approved = it.change(Merge, &head, &onto).await;
+    it.git = it.git.with("GIT_COMMITTER_DATE", "1500000000 +0000");
+    for number in 0..8 {
+        onto = it.commit(&onto, "c", &number.to_string());
+    }
+    assert_eq!(it.change(Merge, &head, &onto).await, approved);
+}
+
+#[tokio::test]
 async fn a_conflict_names_its_file_and_no_method_restores_an_undone_base() {
     let it = History::new(ObjectFormat::Sha1);
     let (head, onto) = (it.commit(&it.root, "a", "mine"), it.commit(&it.root, "a", "theirs"));
