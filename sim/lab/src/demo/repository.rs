@@ -68,7 +68,12 @@ impl Repository {
         let wait = format!("while [ -e {SAVED_HOOK} ] && kill -0 {}; do sleep 1; done", std::process::id());
         let start = format!("#!/bin/sh\ncase $GIT_PUSH_OPTION_0 in {INTENT_OPTION}*) {wait} ;; esac\n");
         let script = [start.as_bytes(), &file::read_file(&hook)?[..]].concat();
-        std::fs::write(&hook, script).map_err(FileError::io("write", &hook))?;
+        let executable = std::fs::metadata(&hook).map_err(FileError::io("read", &hook))?.permissions();
+        // Git skips a hook that is not executable, so the new one gets its mode before its name.
+        let delayed = hook.with_extension("delayed");
+        file::replace_file(&delayed, &script, Access::Public)?;
+        std::fs::set_permissions(&delayed, executable).map_err(FileError::io("change", &delayed))?;
+        std::fs::rename(&delayed, &hook).map_err(FileError::io("replace", &hook))?;
         Ok(())
     }
 
