@@ -24,8 +24,12 @@ fn a_request_lands_without_one_verifier_and_waits_for_a_second_one_or_the_sentin
     organism.stop("v3");
     organism.stop("v4");
     let request = detach(&clone, "--rebase", "b", "");
-    let first = intent_of(&request);
-    eventually("the gate retries with a new intent", STEP_TIMEOUT, || (intent_of(&request) != first).then_some(()));
+    // The verifiers are also witnesses, so the request already waits at its check.
+    eventually("the runner gets no proof of its job", STEP_TIMEOUT, || {
+        let log = std::fs::read_to_string(organism.organism_folder().join("logs/runner.log")).ok()?;
+        log.contains("witnesses_missing").then_some(())
+    });
+    until(&clone, &request, "checks");
     assert_eq!(landed(&organism, &clone), "a");
     organism.start_again("v3");
     until(&clone, &request, "landed");
