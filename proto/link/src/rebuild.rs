@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::process::Output;
 
 use futures::future::BoxFuture;
-use redlatch_types::records::{CheckV1, LandingMethod, RequestedV1, path_matcher};
+use redlatch_types::records::{CheckV1, LandingMethod, RequestedV1, RollbackOrderV1, path_matcher};
 use redlatch_types::{Bytes, Digest};
 
 use redlatch_base::text::cut_list;
@@ -49,6 +49,7 @@ pub struct Rebuild<'a> {
     request: &'a RequestedV1,
     onto: String,
     head: String,
+    reapplies_undone: bool,
 }
 
 /// The parts of a commit that a copy keeps. It loses its signature.
@@ -65,7 +66,15 @@ struct Commit {
 impl<'a> Rebuild<'a> {
     /// Runs nothing yet.
     pub fn new(objects: &'a dyn Objects, request: &'a RequestedV1, onto: &Bytes) -> Rebuild<'a> {
-        Rebuild { objects, request, onto: hex::encode(&onto.0), head: hex::encode(&request.head.0) }
+        let head = hex::encode(&request.head.0);
+        Rebuild { objects, request, onto: hex::encode(&onto.0), head, reapplies_undone: false }
+    }
+
+    /// Also applies a commit whose copy on the branch a relay has undone. A forge moves no ref back, so git takes such a
+    /// commit for landed. A git gate uses this only at a feature level that sends undone work to persons.
+    #[must_use]
+    pub fn reapplying_undone(&self) -> Rebuild<'a> {
+        Rebuild { onto: self.onto.clone(), head: self.head.clone(), reapplies_undone: true, ..*self }
     }
 
     /// Builds the commit, and stores its objects.
@@ -89,12 +98,17 @@ impl<'a> Rebuild<'a> {
     }
 
     /// Checks that a candidate is the built commit. The base need not be on the branch, because the candidate has only
-    /// the change above it.
+    /// the change above it. The commit of [`Rebuild::reapplying_undone`] counts too.
     ///
     /// # Errors
     /// [`BuildError::OtherCommit`], or any error of [`Rebuild::commit`].
     pub async fn check(&self, candidate: &Bytes) -> Result<(), BuildError> {
-        let built = self.build().await?;
+        match self.build().await {
+            Ok(built) if built == *candidate => return Ok(()),
+            Err(error @ BuildError::Git(_)) => return Err(error),
+            Ok(_) | Err(_) => {}
+        }
+        let built = self.reapplying_undone().build().await?;
         if built != *candidate {
             return Err(BuildError::OtherCommit(hex::encode(built.0)));
         }
@@ -262,9 +276,46 @@ impl<'a> Rebuild<'a> {
         Ok(only_merged.split_inclusive(|it| *it == 0).any(|it| deleted.contains(it)))
     }
 
-    /// The commits that `git rebase` would apply.
+    /// The commits without a copy on the branch, as `git rebase` would apply them.
     async fn own_commits(&self, below: &str) -> Result<Vec<String>, BuildError> {
-        self.list(below, &self.head, &["--no-merges", "--cherry-pick"]).await
+        let undone = if self.reapplies_undone { self.undone_commits(below).await? } else { BTreeSet::new() };
+        if undone.is_empty() {
+            return self.list(below, &self.head, &["--no-merges", "--cherry-pick"]).await;
+        }
+        let mut own = self.list(below, &self.head, &["--no-merges"]).await?;
+        // Git does not say which commits are copies of each other, so each copy that still counts is compared alone.
+        for copy in self.copies(&["--left-only", &format!("{below}...{}", self.head)]).await?.difference(&undone) {
+            let range = format!("{copy}...{}", self.head);
+            let landed = self.copies(&["--right-only", &range, "--not", &format!("{copy}^@")]).await?;
+            own.retain(|it| !landed.contains(it));
+        }
+        Ok(own)
+    }
+
+    /// The commits on one side of a range that have the same patch as a commit on the other side.
+    async fn copies(&self, side: &[&str]) -> Result<BTreeSet<String>, BuildError> {
+        let marked = self.run(&[&["rev-list", "--no-merges", "--cherry-mark"], side].concat(), b"").await?;
+        Ok(String::from_utf8_lossy(&marked).lines().filter_map(|it| it.strip_prefix('=')).map(str::to_owned).collect())
+    }
+
+    /// The relay's reverts that the head lacks, and the commits that they have undone.
+    async fn undone_commits(&self, below: &str) -> Result<BTreeSet<String>, BuildError> {
+        let mut undone = BTreeSet::new();
+        for revert in self.list(&self.head, below, &["--basic-regexp", "--grep=^The stop with latch "]).await? {
+            let commit = self.read(&revert).await?;
+            let Some((old, _)) = RollbackOrderV1::reverted_by(&String::from_utf8_lossy(&commit.message)) else {
+                continue;
+            };
+            // An agent can write such a message too. A real revert has the files of `old`, which is its ancestor.
+            let old = hex::encode(old.0);
+            let (is_known, _) = self.ask(&["rev-parse", "--quiet", "--verify", &format!("{old}^0")], b"").await?;
+            let is_commit = is_known && old.len() == revert.len();
+            if is_commit && self.contains(&revert, &old).await? && self.read(&old).await?.tree == commit.tree {
+                let listed = self.run(&["rev-list", &format!("{old}...{revert}")], b"").await?;
+                undone.extend(String::from_utf8_lossy(&listed).lines().map(str::to_owned));
+            }
+        }
+        Ok(undone)
     }
 
     /// Lists the commits of `last` that `below` lacks, the oldest first.

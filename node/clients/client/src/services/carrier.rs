@@ -376,7 +376,10 @@ impl Carried<'_> {
             requested.base.clone_from(&parent.commit);
         }
         let landed = parent.and_then(|it| it.landed_as_optional.as_ref()).unwrap_or(&requested.base);
-        let rebuild = Rebuild::new(&self.gated.git, &requested, onto);
+        let mut rebuild = Rebuild::new(&self.gated.git, &requested, onto);
+        if self.rules.feature_level >= TEAM_LEVEL && self.gated.forge.is_some() {
+            rebuild = rebuild.reapplying_undone();
+        }
         let commit = rebuild.commit_after(landed).await?;
         if requested.method == LandingMethod::Exact {
             return Ok((commit, Digest::ZERO));

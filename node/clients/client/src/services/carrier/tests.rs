@@ -149,6 +149,38 @@ async fn a_rebase_skips_landed_commits_and_keeps_the_work_in_a_merge() {
 }
 
 #[tokio::test]
+async fn work_on_a_commit_that_a_relay_has_undone_brings_that_commit_again() {
+    let it = History::new(ObjectFormat::Sha1);
+    let kept = it.commit(&it.root, "kept", "kept");
+    let bad = it.write("bad", "bad");
+    let head = it.write("child", "child");
+    let old = it.build(Rebase, &kept, &it.commit(&it.root, "other", "")).await.expect("no conflict");
+    let new = it.build(Rebase, &bad, &old).await.expect("no conflict");
+    let [old, new] = [old, new].map(|it| hex::encode(it.0));
+    let revert = |named: &str| {
+        let message = format!("Undo {new}\n\nThe stop with latch 1 has ordered the files of {named}.");
+        let id = it.run(&["commit-tree", &format!("{old}^{{tree}}"), "-p", &new, "-m", &message]);
+        Bytes(hex::decode(id).expect("an id"))
+    };
+    let onto = revert(&old);
+    for method in [Rebase, Merge, Squash] {
+        let request = it.request(method, &head);
+        let rebuild = Rebuild::new(&it.git, &request, &onto);
+        assert!(matches!(rebuild.commit().await, Err(BuildError::Conflict(_))), "{method}");
+        let built = rebuild.reapplying_undone().commit().await.expect("no conflict");
+        assert_eq!(it.files(&built), "Makefile a bad child kept other");
+        assert_eq!(rebuild.check(&built).await, Ok(()));
+    }
+
+    let request = it.request(Rebase, &head);
+    let build = async |onto| Rebuild::new(&it.git, &request, &onto).reapplying_undone().commit().await;
+    build(it.commit(&onto, "kept", "changed later")).await.expect("the copy that was not undone counts as landed");
+    for wrong in [hex::encode(&it.root.0), "1".repeat(40)] {
+        assert!(matches!(build(revert(&wrong)).await, Err(BuildError::Conflict(_))), "{wrong}");
+    }
+}
+
+#[tokio::test]
 async fn a_child_of_a_squashed_parent_lands_only_its_own_commits() {
     let it = History::new(ObjectFormat::Sha1);
     let parent = it.commit(&it.commit(&it.root, "debug.env", "private"), "feature", "first");
