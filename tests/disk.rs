@@ -1,5 +1,6 @@
-//! Tests nodes with little space: a full disk, a limit, and old leaves that move to files.
+//! Tests services with little space: a full disk, a limit, and old leaves that move to files.
 
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +12,8 @@ use redlatch_tests::caller::{Caller, Outbox, Signer, random};
 use redlatch_tests::cluster::{Cluster, STEP_TIMEOUT};
 use redlatch_tests::eventually;
 use redlatch_tests::journal::{agreed_journal, load};
-use redlatch_tests::process::{page, preload};
+use redlatch_tests::organism::Organism;
+use redlatch_tests::process::{Answer, Process, command, page, preload};
 use redlatch_tests::stores::assert_replays;
 use redlatch_types::event::{Accepted, Reply};
 use redlatch_types::policy::{Policy, RequiredSigners};
@@ -209,4 +211,77 @@ fn old_leaves_move_to_files_and_stay_provable() {
     assert_replays(&caller.leaves("n1"));
     let reason = "the old leaves are not in the stores, so the test has replayed what n1 serves";
     cluster.folder().skip_replay(reason);
+}
+
+/// Runs a shell script with a folder as `$0`, until the result is dropped. Returns when it has printed `running`.
+fn run_beside(organism: &Organism, name: &str, wrapper: &[&str], script: &str, folder: &Path) -> Process {
+    let mut shell = command(Path::new("env"));
+    shell.args(wrapper).args(["sh", "-c", script]).arg(folder);
+    let mut process = Process::start(&mut shell, Path::new(&organism.path(&format!("{name}.log"))));
+    eventually(name, STEP_TIMEOUT, || {
+        assert!(process.ended().is_none(), "{}", process.output());
+        process.output().contains("running").then_some(())
+    });
+    process
+}
+
+/// Mounts a file system of 128 MiB in a namespace that ends with the returned process. Also returns its path.
+fn small_volume(organism: &Organism) -> (Process, PathBuf) {
+    let folder = organism.path("volume");
+    let script = r#"mkdir "$0" && mount -t tmpfs -o size=128m none "$0" && echo running && exec sleep 3600"#;
+    let holder = run_beside(organism, "mount", &["unshare", "--map-root-user", "--mount"], script, Path::new(&folder));
+    let path = PathBuf::from(format!("/proc/{}/root{folder}", holder.id()));
+    (holder, path)
+}
+
+#[test]
+fn sentinel_and_actuator_warn_early_and_take_reds_on_a_full_disk() {
+    const PARTIES: [&str; 2] = ["actuator", "sentinel"];
+    let mut organism = Organism::start("stops-without-space");
+    let (_holder, volume) = small_volume(&organism);
+    for name in PARTIES {
+        organism.stop(name);
+        Answer::of(command(Path::new("mv")).arg(organism.disk(name)).arg(volume.join(name))).assert_exit(0, &[]);
+        std::os::unix::fs::symlink(volume.join(name), organism.disk(name)).expect("writable");
+    }
+    organism.start_all();
+    for metrics in ["n1", "v1", "sentinel", "actuator"].map(|name| organism.metrics(name)) {
+        assert!(metrics.contains("redlatch_disk_free_bytes{folder="), "{metrics}");
+    }
+    let is_low = |name: &str| {
+        organism.metrics(name).lines().any(|it| it.starts_with("redlatch_disk_low_count") && it.ends_with(" 1"))
+    };
+    assert!(!PARTIES.into_iter().any(is_low));
+
+    let free = || rustix::fs::statvfs(&volume).map(|it| it.f_bavail * it.f_frsize).expect("mounted");
+    let most = usize::try_from(free() - (16 << 20)).expect("a small volume");
+    std::fs::write(volume.join("most"), vec![1; most]).expect("it fits");
+    eventually("metrics and status warn of both disks", STEP_TIMEOUT, || {
+        let status = organism.tool(&["status"]).out;
+        let is_named = |name: &str| status.lines().any(|it| it.contains(name) && it.contains("disk nearly full"));
+        PARTIES.into_iter().all(|name| is_low(name) && is_named(name)).then_some(())
+    });
+
+    // This program takes each block that becomes free.
+    let script = r#"echo running; while [ -d "$0" ]; do cat /dev/zero >>"$0/rest" 2>/dev/null; sleep 0.02; done"#;
+    let _filler = run_beside(&organism, "filler", &[], script, &volume);
+    let raise = |organism: &Organism, scope: &str| {
+        eventually("no byte is free", STEP_TIMEOUT, || (free() == 0).then_some(()));
+        organism.tool(&["red", "raise", "--scope", scope, "--reason", "no space"]).assert_exit(0, &[]);
+        organism.wait_until_stops_end(scope);
+    };
+    raise(&organism, "subject:agent");
+    // redb shrinks its file at a clean stop, and repairs it after a kill.
+    for (is_clean, scope) in [(true, "action:land"), (false, "repository:demo")] {
+        for name in PARTIES {
+            if is_clean { organism.stop(name) } else { organism.kill(name) }
+        }
+        eventually("no byte is free", STEP_TIMEOUT, || (free() == 0).then_some(()));
+        organism.start_all();
+        raise(&organism, scope);
+    }
+    let stops = organism.tool(&["-o", "json", "red", "show"]).json();
+    assert_eq!(stops["latches"].as_array().map(Vec::len), Some(3), "{stops}");
+    organism.propose_and_approve(&["reset", "--cause", "a drill"]);
+    organism.wait_until_green();
 }

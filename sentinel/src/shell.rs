@@ -84,7 +84,7 @@ impl Service for Sentinel {
             tracing::warn!("{remark}");
         }
         let data = config.data;
-        let store = world::blocking(move || RedbStore::open(DataFolder::open(&data)?)).await?;
+        let store = world::blocking(move || RedbStore::open_reserved(DataFolder::open(&data)?)).await?;
         let dialer = Dialer::new(files.credentials.clone());
         let memory = store.clone();
         let genesis = (config.genesis.as_path(), &files.genesis);

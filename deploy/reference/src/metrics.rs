@@ -21,7 +21,7 @@ const SECTIONS: [(&str, &str, &str); 13] = [
     (
         "Every process",
         "proto/service/",
-        "All services have these metrics. `redlatch gate watch` has only those of its certificate.",
+        "All services have these metrics. `redlatch gate watch` has only those of its certificate and its disks.",
     ),
     ("Node", "node/src/", ""),
     (
@@ -50,7 +50,7 @@ const SECTIONS: [(&str, &str, &str); 13] = [
     (
         "Effector",
         "node/executors/effector/",
-        "`redlatch effect serve` has this metric, and those of its certificate,\n\
+        "`redlatch effect serve` has this metric, and those of its certificate and its disk,\n\
          at the `diagnostics` address of its `gate.toml`.",
     ),
     ("Runner", "node/executors/runner/", ""),

@@ -329,6 +329,9 @@ async fn run_until_stopped<S: Service>(
         Err(error) => tracing::warn!(%error, "SIGHUP will not reload the certificates"),
     }
     token::monitor(&diagnostics);
+    if let Some(data) = S::host_resources(&config).data {
+        diagnostics::disk::watch(&diagnostics, data);
+    }
     let mut stop_signal = pin!(world::stop_signal());
     let readiness = diagnostics.readiness.clone();
     world::spawn(log_unmet_conditions(readiness.clone()));

@@ -105,6 +105,7 @@ impl ShellHandle {
 
     /// Like [`Shell::rounds`].
     pub fn rounds(&self, part: &'static str, config: &Path, loaded: &LoadedGate) -> Rounds {
+        diagnostics::disk::watch(&self.diagnostics, &loaded.state);
         let realm = loaded.gate.identity().repository.to_string();
         Rounds {
             ready: self.diagnostics.readiness.condition(part, &format!("{realm}: not looked at yet")),

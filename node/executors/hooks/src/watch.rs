@@ -83,6 +83,9 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
     let shell = Shell::new()?;
     let configured = LoadedGate::open(config).await?;
     let folder = Repository::open(repository)?.folder;
+    for watched in [&configured.state, &folder] {
+        redlatch_service::diagnostics::disk::watch(&shell.diagnostics, watched);
+    }
     let mover: Arc<dyn RefMover> = Arc::new(Mover::new(config.to_owned(), folder.clone()));
     let open = move || Ok(GatedRepository { mover: Some(Arc::clone(&mover)), ..Repository::open(&folder)?.gated()? });
     let queue = carry(config.to_owned(), configured.gate.identity().repository.clone(), open, stopped);

@@ -11,6 +11,7 @@
 //! process does, and other machines cannot reach them.
 
 mod certificate;
+pub mod disk;
 #[cfg(not(madsim))]
 mod endpoint;
 mod metrics;

@@ -15,6 +15,8 @@
 mod folder;
 #[cfg(not(madsim))]
 mod redb;
+#[cfg(not(madsim))]
+mod reserved;
 mod simulated;
 #[cfg(test)]
 mod suite;

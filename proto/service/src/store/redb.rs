@@ -9,6 +9,7 @@ use redb::{
 };
 use redlatch_base::file;
 
+use super::reserved::ReservedFile;
 use super::{DataFolder, Pair, Reader, Store, StoreError, Table, Writer};
 
 const FILE: &str = "state.redb";
@@ -38,6 +39,18 @@ impl RedbStore {
         let path = folder.path().join(FILE);
         let database = Database::builder().set_cache_size(CACHE_BYTES).create(&path).map_err(failed)?;
         // Sync the folder too. Otherwise power loss could remove the new file, and its first commit with it.
+        file::sync_folder(&path)?;
+        Ok(RedbStore::over(database, Some(folder)))
+    }
+
+    /// Like [`RedbStore::open`], but the store reserves disk space, and keeps working when the disk is full.
+    ///
+    /// # Errors
+    /// [`StoreError`] if the file is damaged or the disk fails. A reserve that does not fit is only logged.
+    pub fn open_reserved(folder: DataFolder) -> Result<RedbStore, StoreError> {
+        let path = folder.path().join(FILE);
+        let storage = ReservedFile::open(&path).map_err(failed)?;
+        let database = Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(storage).map_err(failed)?;
         file::sync_folder(&path)?;
         Ok(RedbStore::over(database, Some(folder)))
     }

@@ -1,0 +1,158 @@
+//! A file for redb that owns its disk space in advance, so that writes succeed on a full disk.
+//!
+//! ```text
+//!   0 ──── the database ──── length ── released by redb ── end of the file ── only allocated ── reserved
+//! ```
+//!
+//! The space belongs to the database's own file, and the file never shrinks. A separate ballast file would not do:
+//! another program could take its space between the deletion and the write.
+//!
+//! The file's size is always a length that redb has set. So each release opens it, as after a crash during a resize.
+//! The lock of the data folder replaces redb's file locks.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use redb::StorageBackend;
+
+/// redb grows by doubling. So the file reserves twice its length, and this much more.
+const EXTRA_BYTES: u64 = 16 << 20;
+/// The size of one allocation. If an allocation fails, tmpfs frees the earlier reservations in its range too.
+const STEP_BYTES: u64 = 1 << 20;
+
+/// The storage of one database.
+#[derive(Debug)]
+pub(super) struct ReservedFile {
+    file: File,
+    sizes: Mutex<Sizes>,
+}
+
+#[derive(Debug)]
+struct Sizes {
+    /// The length that redb sees.
+    length: u64,
+    /// This process has allocated all bytes before this one.
+    reserved: u64,
+    has_warned: bool,
+}
+
+impl ReservedFile {
+    /// Opens or creates the file. The reserve of an earlier process stays.
+    pub(super) fn open(path: &Path) -> io::Result<ReservedFile> {
+        let file = File::options().read(true).write(true).create(true).truncate(false).open(path)?;
+        let sizes = Sizes { length: file.metadata()?.len(), reserved: 0, has_warned: false };
+        Ok(ReservedFile { file, sizes: Mutex::new(sizes) })
+    }
+
+    fn sizes(&self) -> MutexGuard<'_, Sizes> {
+        self.sizes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Allocates what the reserve lacks. A failure does not fail the commit, and the next commit tries again.
+    fn reserve(&self) {
+        let mut sizes = self.sizes();
+        while sizes.reserved < 2 * sizes.length + EXTRA_BYTES {
+            if let Err(error) = allocate(&self.file, sizes.reserved) {
+                if !std::mem::replace(&mut sizes.has_warned, true) {
+                    tracing::warn!(%error, "cannot reserve more disk space for stops: see docs/runbook/full-disk.md");
+                }
+                return;
+            }
+            sizes.reserved += STEP_BYTES;
+        }
+        sizes.has_warned = false;
+    }
+}
+
+#[cfg(target_os = "linux")]
+fn allocate(file: &File, offset: u64) -> io::Result<()> {
+    Ok(rustix::fs::fallocate(file, rustix::fs::FallocateFlags::KEEP_SIZE, offset, STEP_BYTES)?)
+}
+
+/// Other systems run only development organisms, which need no reserve.
+#[cfg(not(target_os = "linux"))]
+fn allocate(_: &File, _: u64) -> io::Result<()> {
+    Ok(())
+}
+
+impl StorageBackend for ReservedFile {
+    fn len(&self) -> io::Result<u64> {
+        Ok(self.sizes().length)
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        if offset.saturating_add(out.len() as u64) > self.sizes().length {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        self.file.read_exact_at(out, offset)
+    }
+
+    fn set_len(&self, length: u64) -> io::Result<()> {
+        let mut sizes = self.sizes();
+        let end = self.file.metadata()?.len();
+        // redb expects zeros in the part that it has released and now takes back.
+        let reused = usize::try_from(length.min(end).saturating_sub(sizes.length)).map_err(io::Error::other)?;
+        self.file.write_all_at(&vec![0; reused], sizes.length)?;
+        // Even a truncation to the same size would free the reserve.
+        if length > end {
+            self.file.set_len(length)?;
+        }
+        sizes.length = length;
+        Ok(())
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        self.reserve();
+        self.file.sync_data()
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        self.file.write_all_at(data, offset)
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::os::unix::fs::MetadataExt;
+
+    use super::super::{DataFolder, RedbStore, Store, Table, clear};
+    use super::*;
+
+    #[test]
+    fn a_released_part_is_unreadable_and_returns_as_zeros() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = ReservedFile::open(&folder.path().join("file")).unwrap();
+        file.set_len(4).unwrap();
+        file.write(0, b"abcd").unwrap();
+        file.set_len(2).unwrap();
+        assert_eq!(file.len().unwrap(), 2);
+        assert!(file.read(2, &mut [0]).is_err());
+        file.set_len(6).unwrap();
+        let mut content = [1; 6];
+        file.read(0, &mut content).unwrap();
+        assert_eq!(&content, b"ab\0\0\0\0");
+    }
+
+    /// Earlier releases open the store without a reserve.
+    #[test]
+    fn keeps_the_reserve_while_the_store_grows_and_shrinks_and_opens_without_it() {
+        const KEPT: Table = Table("kept");
+        const BULK: Table = Table("bulk");
+        let folder = tempfile::tempdir().unwrap();
+        let lock = || DataFolder::open(folder.path()).unwrap();
+        RedbStore::open(lock()).unwrap().put(KEPT, &[0], b"RED").unwrap();
+        for round in 1..4 {
+            let store = RedbStore::open_reserved(lock()).unwrap();
+            store.put(BULK, b"bulk", &vec![round; 1 << 20]).unwrap();
+            store.write(|view| clear(view, BULK)).unwrap();
+            store.put(KEPT, &[round], b"RED").unwrap();
+            drop(store);
+            let file = folder.path().join("state.redb").metadata().unwrap();
+            assert!(file.blocks() * 512 >= 2 * file.len() + EXTRA_BYTES, "{file:?}");
+        }
+        assert_eq!(RedbStore::open(lock()).unwrap().range(KEPT, &[], None, 9).unwrap().len(), 4);
+    }
+}
