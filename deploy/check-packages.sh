@@ -76,7 +76,7 @@ done
 mistakes() {
     local found
     found="$(systemd-analyze verify --man=no --root="$root" redlatch-gate@service.service redlatch-firewall{.timer,{,-boot}.service} \
-        redlatch-backup.{service,timer} redlatch-{node,verifier,sentinel,actuator,runner,brain,relay}.service 2>&1 || true)"
+        redlatch-backup.{service,timer} redlatch-{node,verifier,sentinel,actuator,runner,brain,relay,watcher}.service 2>&1 || true)"
     grep -E ':[0-9]+: |not executable|lacks|more than one' <<< "$found"
 }
 if systemd-analyze verify --help 2>/dev/null | grep -q -- --root; then

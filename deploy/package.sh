@@ -118,14 +118,15 @@ begin() {
 }
 
 begin redlatch
-more_units="redlatch-firewall.timer redlatch-firewall-boot.service" scripts redlatch-relay redlatch-effector
-put 644 usr/lib/systemd/system deploy/systemd/redlatch-{gate@.service,relay.service,effector.service,backup.service,backup.timer}
+more_units="redlatch-firewall.timer redlatch-firewall-boot.service" scripts redlatch-{relay,effector,watcher}
+put 644 usr/lib/systemd/system deploy/systemd/redlatch-{{gate@,relay,effector,watcher,backup}.service,backup.timer}
 # Sentinel and actuator share these units, and only one package can own a file.
 put 644 usr/lib/systemd/system deploy/systemd/redlatch-firewall*
-grep "^u redlatch-relay " deploy/systemd/redlatch.sysusers | install -D -m 644 /dev/stdin "$root/usr/lib/sysusers.d/redlatch-relay.conf"
-grep "^u redlatch-effector " deploy/systemd/redlatch.sysusers | install -D -m 644 /dev/stdin "$root/usr/lib/sysusers.d/redlatch-effector.conf"
+for name in redlatch-{relay,effector,watcher}; do
+    grep "^u $name " deploy/systemd/redlatch.sysusers | install -D -m 644 /dev/stdin "$root/usr/lib/sysusers.d/$name.conf"
+done
 put 644 usr/share/doc/redlatch/examples/actions deploy/actions/*
-put 644 usr/share/doc/redlatch/examples deploy/config/{client,gate}.toml deploy/config/{alerts.yml,grafana.json}
+put 644 usr/share/doc/redlatch/examples deploy/config/{client,gate}.toml deploy/config/{alerts.yml,grafana.json} deploy/systemd/beside-a-watcher.conf
 "$binaries/redlatch" manual --out "$root/usr/share/man/man1" 2>/dev/null
 gzip -9n "$root"/usr/share/man/man1/*.1
 for file in bash:bash-completion/completions/redlatch zsh:zsh/vendor-completions/_redlatch fish:fish/vendor_completions.d/redlatch.fish; do

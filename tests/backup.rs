@@ -155,6 +155,10 @@ fn readers_may_export(organism: &Organism) {
     let exported = organism.tool_as("agent", &[], &["journal", "export", &folder]);
     assert_eq!(exported.code, Some(0), "{exported:#?}");
     answer(organism, &["journal", "verify", &folder]);
+    let folder = organism.path("of-a-reader");
+    let saved = organism.tool_as("agent", &[], &["snapshot", "save", "--read-only", &folder]);
+    assert_eq!(saved.code, Some(0), "{saved:#?}");
+    answer(organism, &["snapshot", "verify", &folder]);
 }
 
 /// An auditor's digest equals the digest that a node reports for the same number of leaves.

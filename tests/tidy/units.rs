@@ -16,6 +16,8 @@ const SAMPLES: &str = "deploy/config/";
 /// These units run as root, and have no configuration of their own.
 const FIREWALL: [&str; 2] =
     ["deploy/systemd/redlatch-firewall.service", "deploy/systemd/redlatch-firewall-boot.service"];
+/// This unit has a folder of its own, and no readiness to report.
+const WATCHER: &str = "deploy/systemd/redlatch-watcher.service";
 /// Lines that every other unit must have.
 const HARDENED: [&str; 8] = [
     "Type=notify",
@@ -205,7 +207,10 @@ fn units_fit_binaries_and_sample_configurations() {
     let units = files.iter().filter(|it| it.starts_with(UNITS) && it.ends_with(".service"));
     let (mut findings, mut accounts, mut started) = (Vec::new(), Vec::new(), String::new());
     for path in units.filter(|it| !FIREWALL.contains(&it.as_str())) {
-        let unit = source::read(&root, path);
+        let mut unit = source::read(&root, path);
+        if path.as_str() == WATCHER {
+            unit = unit.replace("/redlatch/watcher/", "/redlatch/").replace("Type=exec", "Type=notify");
+        }
         findings.extend(unit_mismatches(path, &unit, &binaries, &samples));
         accounts.extend(values(&unit, "User").into_iter().map(str::to_owned));
         started += &unit;
@@ -238,6 +243,14 @@ fn the_backup_has_a_state_folder_of_its_own() {
     let without_state = toml::Table::new();
     let own = data_folder(&unit, &without_state);
     assert_eq!(own, Some("/var/lib/redlatch-backup/state"));
+}
+
+#[test]
+fn the_watcher_and_its_backup_get_only_a_tls_key() {
+    for path in [WATCHER, "deploy/systemd/beside-a-watcher.conf"] {
+        let unit = source::read(&redlatch_tests::repository(), path);
+        assert_eq!(credentials(&unit), [("tls.key", "/etc/redlatch/watcher/tls/tls.key")], "{path}");
+    }
 }
 
 #[test]

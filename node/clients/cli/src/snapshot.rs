@@ -17,6 +17,9 @@ pub(crate) enum SnapshotCommand {
         /// Save what this node has. Use it if a majority of the nodes, or of the witnesses, is lost.
         #[arg(long, value_name = "NAME")]
         node: Option<String>,
+        /// End at the last signed head, and write nothing to the journal. This needs no operator.
+        #[arg(long)]
+        read_only: bool,
     },
     /// Check that a backup can be restored, from its files alone. Unlike `journal verify`, it does not fail for a false
     /// measurement. Exit code 1 names the first bad leaf.
@@ -33,8 +36,9 @@ pub(crate) enum SnapshotCommand {
 
 pub(crate) async fn run(command: &SnapshotCommand, common: &Common) -> Done {
     match command {
-        SnapshotCommand::Save { folder, node } => {
-            let source = node.as_deref().map_or(Source::Checkpoint, Source::Node);
+        SnapshotCommand::Save { folder, node, read_only } => {
+            let of_all_nodes = if *read_only { Source::CheckedHead } else { Source::Checkpoint };
+            let source = node.as_deref().map_or(of_all_nodes, Source::Node);
             save(folder, source, common).await
         }
         SnapshotCommand::Verify { folder } => verify(folder, |_| None, common),

@@ -58,6 +58,8 @@ pub enum Source<'a> {
     LastHead,
     /// At the last signed head that this node has. It needs no other node.
     Node(&'a str),
+    /// As [`Source::LastHead`], but a bad leaf fails the save. Every reader can make such a backup.
+    CheckedHead,
 }
 
 /// What to save, and where.
@@ -90,14 +92,14 @@ impl Client {
         let mut client = self.for_call().await?;
         let nodes = match source {
             Source::Node(name) => client.node(name)?,
-            Source::Checkpoint | Source::LastHead => client.nodes.clone(),
+            Source::Checkpoint | Source::LastHead | Source::CheckedHead => client.nodes.clone(),
         };
         file::create_private_folder(path)?;
         let _lock = folder::lock(path, Lock::Write, reporter)?;
         let saved = check_saved(&folder, client.genesis.organism_id())?;
         let head = match source {
             Source::Checkpoint => checkpoint(&client).await.map_err(without_majority)?,
-            Source::LastHead | Source::Node(_) => last_head(&client, &nodes).await?,
+            Source::LastHead | Source::CheckedHead | Source::Node(_) => last_head(&client, &nodes).await?,
         };
         let before = saved.map_or(0, |it| it.size);
         let new = folder::checkpoint(&head)?;
@@ -203,7 +205,9 @@ pub(super) fn finish(
 fn check(folder: &TileFolder, head: &SignedHead, source: Source<'_>, reporter: &Reporter) -> Result<(), Failure> {
     match source {
         Source::LastHead => Ok(()),
-        Source::Checkpoint | Source::Node(_) => blocking(|| check_leaves(folder, head, None, reporter)).map(drop),
+        Source::Checkpoint | Source::CheckedHead | Source::Node(_) => {
+            blocking(|| check_leaves(folder, head, None, reporter)).map(drop)
+        }
     }
 }
 

@@ -265,7 +265,7 @@ fn a_journal_that_does_not_replay_leaves_the_earlier_backup_whole() {
     let tree = &mut world.state.log.frontier;
     tree.append(leaf_hash(&leaf), &mut Vec::new());
     world.leaves.push(leaf);
-    for source in [Source::Checkpoint, Source::Node("n1")] {
+    for source in [Source::Checkpoint, Source::CheckedHead, Source::Node("n1")] {
         let refused = try_save(&folder, &world, source).expect_err("a bad leaf");
         assert!(refused.text.starts_with("leaf 300 "), "{refused}");
         let hint = refused.hint.expect("a hint");
