@@ -126,7 +126,8 @@ for name in redlatch-{relay,effector,watcher}; do
     grep "^u $name " deploy/systemd/redlatch.sysusers | install -D -m 644 /dev/stdin "$root/usr/lib/sysusers.d/$name.conf"
 done
 put 644 usr/share/doc/redlatch/examples/actions deploy/actions/*
-put 644 usr/share/doc/redlatch/examples deploy/config/{client,gate}.toml deploy/config/{alerts.yml,grafana.json} deploy/systemd/beside-a-watcher.conf
+put 644 usr/share/doc/redlatch/examples deploy/config/{client,gate}.toml deploy/config/{alerts.yml,grafana.json}
+put 644 usr/share/redlatch deploy/systemd/beside-a-watcher.conf
 "$binaries/redlatch" manual --out "$root/usr/share/man/man1" 2>/dev/null
 gzip -9n "$root"/usr/share/man/man1/*.1
 for file in bash:bash-completion/completions/redlatch zsh:zsh/vendor-completions/_redlatch fish:fish/vendor_completions.d/redlatch.fish; do

@@ -6,6 +6,7 @@ all:
     ansible_pipelining: true
     redlatch_organism: acme
     redlatch_people: [10.77.0.48/28]  # the machines of operators and persons, for the firewalls
+    redlatch_prometheus: [10.77.0.50]  # the only machines that may read metrics
 nodes:
   hosts:
     n1: {redlatch_domain: a}
@@ -38,6 +39,9 @@ gates:
       redlatch_admit: {for: [build, guest], protect: main, check: make test}
       redlatch_connect: {forge: gitea, token-file: relay.token, admin-token-file: admin.token}
       redlatch_forge: {others: guest}
+watchers:
+  hosts:
+    watcher: {ansible_host: v4.example.com}  # also makes the nightly backup
 agents:
   hosts:
     guest: {ansible_connection: local}  # the comment /land asks in this name

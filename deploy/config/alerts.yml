@@ -2,6 +2,7 @@
 groups:
   - name: redlatch-health
     # `redlatch console watch` serves these metrics. They are the verdict of `redlatch status`.
+    interval: 10s
     rules:
       - alert: RedlatchStopped
         expr: max(redlatch_health_problems_count{effect="stopped"}) > 0
@@ -10,10 +11,34 @@ groups:
           summary: "A RED is open, or something is stopped"
       - alert: RedlatchUnavailable
         expr: max(redlatch_health_problems_count{effect="unavailable"}) > 0
-        for: 1m
+        for: 20s
         annotations:
           summary: "Nothing can land in a repository, or a RED would not get through"
           description: "`redlatch status` names the party that is missing."
+      - alert: RedlatchDegraded
+        expr: max(redlatch_health_problems_count{effect="degraded"}) > 0
+        for: 1m
+        annotations:
+          summary: "Landings pass, but one more fault may end that"
+          description: "`redlatch status` names the fault."
+      - alert: RedlatchPartyDown
+        expr: max by (role, name) (redlatch_health_party_is_down) == 1
+        for: 30s
+        annotations:
+          runbook_url: file:///usr/share/doc/redlatch/docs/runbook/README.md
+          summary: "The {{ $labels.role }} {{ $labels.name }} is down"
+      - alert: RedlatchWatcherDown
+        expr: absent(redlatch_health_problems_count)
+        for: 30s
+        annotations:
+          summary: "No watcher answers, so a stop or an outage may raise no alert"
+          description: "`journalctl -u redlatch-watcher` says why. See docs/operate/monitoring.md."
+      - alert: RedlatchMetricsMissing
+        expr: up{job=~"redlatch.*"} == 0
+        for: 30s
+        annotations:
+          summary: "Prometheus cannot read the metrics of {{ $labels.instance }}"
+          description: "The process is down, or its port is closed. Run `redlatch doctor` on its host."
   - name: redlatch-stop-path
     rules:
       - alert: RedlatchEpochBumps
@@ -79,8 +104,15 @@ groups:
           summary: "A party runs a build that is not in the roster's list"
           description: "`redlatch status` names a node or verifier, and the metric's instance another service. docs/operate/upgrade.md says what to do."
   - name: redlatch-backup
-    # These metrics come from the node exporter of the host that saves the journal, with its systemd collector.
     rules:
+      - alert: RedlatchBackupOld
+        # The second part finds a watcher of the playbooks that has no usable backup.
+        expr: redlatch_health_backup_age_milliseconds > 26 * 3600 * 1000 or (up{group="watchers"} == 1 unless redlatch_health_backup_age_milliseconds)
+        for: 10m
+        annotations:
+          summary: "{{ $labels.instance }} has no verified backup from the last 26 hours"
+          description: "`journalctl -u redlatch-backup` says why. See docs/operate/backup.md."
+      # The next two rules serve a host without a watcher. They need its node exporter, with the systemd collector.
       - alert: RedlatchBackupFailed
         expr: node_systemd_unit_state{name="redlatch-backup.service", state="failed"} == 1
         annotations:
@@ -98,6 +130,11 @@ groups:
           runbook_url: file:///usr/share/doc/redlatch/docs/runbook/lost-node.md
           summary: "{{ $labels.instance }} is in quarantine: {{ $labels.cause }}"
           description: "The node does not vote. `redlatch status` shows what it has found, and where the evidence is."
+      - alert: RedlatchDiskLow
+        expr: redlatch_disk_low_count > 0
+        annotations:
+          runbook_url: file:///usr/share/doc/redlatch/docs/runbook/full-disk.md
+          summary: "{{ $labels.instance }} has little free space in {{ $labels.folder }}"
       - alert: RedlatchDiskNearlyFull
         expr: redlatch_store_used_bytes / redlatch_store_limit_bytes > 0.8
         for: 5m
@@ -146,6 +183,12 @@ groups:
           summary: "The TLS certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: >-
             Issue a new one for the same key and reload the process. After the expiry only REDs still get through.
+      - alert: RedlatchPartyCertificateExpires
+        # The watcher also knows the certificates of parties that have no metrics.
+        expr: min by (holder) (redlatch_health_certificate_expiry_milliseconds) / 1000 - time() < 30 * 86400
+        annotations:
+          runbook_url: file:///usr/share/doc/redlatch/docs/runbook/expired-certificate.md
+          summary: "The TLS certificate of {{ $labels.holder }} expires in {{ $value | humanizeDuration }}"
       - alert: RedlatchCertificateReloadRefused
         expr: increase(redlatch_tls_certificate_reloads_total{result="refused"}[1h]) > 0
         annotations:

@@ -1,5 +1,5 @@
 - name: Prepare the new parties and repositories
-  hosts: "~^(operator|agent|node|verifier|actuator|sentinel|gate|runner|effector|worker|reviewer|brain)s$"
+  hosts: "~^(operator|agent|node|verifier|actuator|sentinel|gate|runner|effector|worker|reviewer|brain|watcher)s$"
   gather_facts: false
   any_errors_fatal: true
   tasks:
@@ -14,7 +14,7 @@
     - name: Check that persons can admit each new party
       when: redlatch_role in ['sentinel', 'actuator'] and not redlatch_has.installed
       ansible.builtin.fail:
-        msg: Only the root replaces the {{ redlatch_role }}. See docs/runbook/lost-sentinel.md.
+        msg: Only the root replaces the {{ redlatch_role }}. Use the playbook replace.
 
     - name: Enrol
       ansible.builtin.import_role: {name: redlatch.organism.redlatch, tasks_from: enrol}

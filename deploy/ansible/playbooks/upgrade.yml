@@ -1,5 +1,5 @@
 - name: Prepare the upgrade
-  hosts: "~^(operator|agent|node|verifier|actuator|sentinel|gate|runner|effector|worker|reviewer|brain)s$"
+  hosts: "~^(operator|agent|node|verifier|actuator|sentinel|gate|runner|effector|worker|reviewer|brain|watcher)s$"
   gather_facts: false
   any_errors_fatal: true
   tasks:
@@ -59,7 +59,7 @@
 # Nodes come first, because a new party may need answers that an old node does not give.
 - name: Upgrade the leader, and then the other parties
   hosts: >-
-    {{ ['nodes', 'verifiers', 'actuators', 'sentinels', 'gates', 'effectors', 'runners', 'workers', 'reviewers', 'brains']
+    {{ ['nodes', 'verifiers', 'actuators', 'sentinels', 'gates', 'effectors', 'runners', 'workers', 'reviewers', 'brains', 'watchers']
        | select('in', groups) | list }}
   gather_facts: false
   any_errors_fatal: true

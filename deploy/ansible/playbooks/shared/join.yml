@@ -5,7 +5,7 @@
   tasks:
     - name: List the parties that need a decision
       loop: >-
-        {{ ['nodes', 'verifiers', 'agents', 'runners', 'gates', 'effectors', 'workers', 'reviewers', 'brains']
+        {{ ['nodes', 'verifiers', 'agents', 'runners', 'gates', 'effectors', 'workers', 'reviewers', 'brains', 'watchers']
            | select('in', groups) | map('extract', groups) | flatten | select('in', redlatch_parties) | list }}
       when:
         - redlatch_has_begun | d(false) and hostvars[item].redlatch_is_founder is undefined
@@ -29,7 +29,7 @@
       ansible.builtin.include_role: {name: redlatch.organism.redlatch, tasks_from: forge}
 
 - name: Check the organism
-  hosts: "~^(operator|agent|node|verifier|actuator|sentinel|gate|runner|effector|worker|reviewer|brain)s$"
+  hosts: "~^(operator|agent|node|verifier|actuator|sentinel|gate|runner|effector|worker|reviewer|brain|watcher)s$"
   gather_facts: false
   any_errors_fatal: true
   tasks:

@@ -2,23 +2,8 @@
 - name: Check the folder of packages
   ansible.builtin.import_tasks: one_version.yml
 
-- name: Compute the SHA-256 of the new programs
-  register: redlatch_digests
-  check_mode: false
-  changed_when: false
-  ansible.builtin.shell:
-    executable: /bin/bash
-    chdir: "{{ redlatch_package_folder }}"
-    cmd: |
-      set -e -o pipefail
-      for role in node verifier sentinel actuator tool runner brain; do
-          program=redlatch-$role
-          [ $role != tool ] || program=redlatch
-          package="$program"{{ redlatch_ending | quote }}
-          [[ -e $package || ! $role =~ runner|brain ]] || continue
-          digest=$(dpkg-deb --fsys-tarfile "$package" | tar -xO ./usr/bin/$program | sha256sum)
-          echo "$role: '${digest::64}'"
-      done
+- name: Read the packages
+  ansible.builtin.import_tasks: digests.yml
 
 - name: Check that these are the released programs
   loop: "{{ redlatch_digests.stdout | from_yaml | dict2items }}"

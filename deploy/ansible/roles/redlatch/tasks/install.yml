@@ -1,7 +1,8 @@
 # Installs `redlatch_file` with the inventory's options, and starts the party's process.
 - name: Install the configuration
   vars:
-    redlatch_callers: "{{ groups.gates | d([]) + groups.effectors | d([]) + (groups.runners | d([]) if redlatch_role == 'sentinel' else []) }}"
+    redlatch_callers: >-
+      {{ groups.gates | d([]) + groups.effectors | d([]) + (groups.runners | d([]) + groups.watchers | d([]) if redlatch_role == 'sentinel' else []) }}
     redlatch_has_firewall: "{{ redlatch_role in ['sentinel', 'actuator'] and redlatch_people is defined }}"
   # A connected gate changes only with the administrator's token. Check mode cannot compare installed options.
   when:
@@ -33,6 +34,7 @@
 - name: Start the process
   when:
     - redlatch_unit != '' and not (redlatch_has.is_enabled and redlatch_has.is_started)
+    - not redlatch_starts_later | d(false)
     - not ansible_check_mode or redlatch_package in redlatch_has.packages
   ansible.builtin.systemd:
     name: "{{ redlatch_unit }}"

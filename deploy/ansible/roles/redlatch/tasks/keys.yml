@@ -4,6 +4,7 @@
     redlatch_below:
       gate: /gate-{{ redlatch_repository | d('') }}
       effector: /effector
+      agent: "{{ '/watcher' if 'watchers' in group_names else '' }}"
       verifier: "{{ '/verifier' if redlatch_neighbours | intersect(groups.nodes) else '' }}"
   block:
     - name: Drop an enrolment with another address or domain, and keep its keys

@@ -1,4 +1,11 @@
 # Every playbook begins with this survey. It changes nothing, and a fault on one host ends the play for all.
+- name: Check the inventory
+  run_once: true  # noqa: run-once[task]
+  # After a survey, the play's own facts would look like unknown variables.
+  when: hostvars.values() | selectattr('redlatch_parties', 'defined') | list == []
+  redlatch.organism.inventory_check:
+    roles: "{{ redlatch_kinds | list }}"
+
 - name: Read the inventory
   run_once: true  # noqa: run-once[task]
   ansible.builtin.set_fact:

@@ -23,6 +23,6 @@
       set -e -- ./{{ redlatch_wanted | join('.deb ./') }}.deb
       [ -z "$(dpkg --audit)" ] || dpkg --install "$@" || dpkg --configure --pending || true
       install="apt-get install --yes --allow-downgrades --no-remove -o DPkg::Lock::Timeout=300"
-      install="$install {{ 'nftables' if redlatch_role in ['sentinel', 'actuator'] and not redlatch_has.packages else '' }}"
+      install="$install {{ 'nftables' if (redlatch_role in ['sentinel', 'actuator'] or redlatch_prometheus is defined) and not redlatch_has.packages else '' }}"
       $install "$@" || { apt-get update && $install "$@"; }
       rm "$@"

@@ -2,6 +2,9 @@
   when: inventory_hostname == redlatch_operator
   ansible.builtin.import_tasks: healthy.yml
 
+- name: Set up monitoring and backup
+  ansible.builtin.import_tasks: monitor.yml
+
 - name: Let doctor try each party, as the account of its service
   when: redlatch_unit != ''
   register: redlatch_diagnosis

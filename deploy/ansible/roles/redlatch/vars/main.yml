@@ -1,19 +1,20 @@
-# For each group: the role that `enrol` takes, the unit, and the package besides `redlatch`.
+# For each group: the role that `enrol` takes, the unit, the package besides `redlatch`, and the usual port of the metrics.
 redlatch_kinds:
-  nodes: {role: node, unit: redlatch-node, package: redlatch-node}
-  verifiers: {role: verifier, unit: redlatch-verifier, package: redlatch-verifier}
-  sentinels: {role: sentinel, unit: redlatch-sentinel, package: redlatch-sentinel}
-  actuators: {role: actuator, unit: redlatch-actuator, package: redlatch-actuator}
-  runners: {role: runner, unit: redlatch-runner, package: redlatch-runner}
-  workers: {role: agent, unit: redlatch-runner, package: redlatch-runner}
-  reviewers: {role: agent, unit: redlatch-runner, package: redlatch-runner}
-  brains: {role: brain, unit: redlatch-brain, package: redlatch-brain}
-  effectors: {role: effector, unit: redlatch-effector, package: redlatch}
-  gates: {role: gate, unit: redlatch-relay, package: redlatch}
+  nodes: {role: node, unit: redlatch-node, package: redlatch-node, port: 7402}
+  verifiers: {role: verifier, unit: redlatch-verifier, package: redlatch-verifier, port: 7501}
+  sentinels: {role: sentinel, unit: redlatch-sentinel, package: redlatch-sentinel, port: 7601}
+  actuators: {role: actuator, unit: redlatch-actuator, package: redlatch-actuator, port: 7702}
+  runners: {role: runner, unit: redlatch-runner, package: redlatch-runner, port: 7902}
+  workers: {role: agent, unit: redlatch-runner, package: redlatch-runner, port: 7902}
+  reviewers: {role: agent, unit: redlatch-runner, package: redlatch-runner, port: 7902}
+  brains: {role: brain, unit: redlatch-brain, package: redlatch-brain, port: 7952}
+  effectors: {role: effector, unit: redlatch-effector, package: redlatch, port: 7802}
+  gates: {role: gate, unit: redlatch-relay, package: redlatch, port: 7802}
+  watchers: {role: agent, unit: redlatch-watcher, package: redlatch, port: 7490}
   agents: {role: agent, unit: "", package: ""}
   operators: {role: operator, unit: "", package: ""}
 redlatch_seats: "{{ groups.nodes + groups.verifiers + groups.sentinels + groups.actuators }}"
-redlatch_founders: "{{ redlatch_seats + groups.operators + groups.runners | d([]) + groups.agents | d([]) }}"
+redlatch_founders: "{{ redlatch_seats + groups.operators + groups.runners | d([]) + groups.agents | d([]) + groups.watchers | d([]) }}"
 redlatch_has: "{{ ansible_facts.redlatch_found }}"
 redlatch_public: "{{ inventory_dir }}/public"
 redlatch_plan: "{{ redlatch_public }}/founding.toml"
@@ -26,3 +27,14 @@ redlatch_ending: "{{ (redlatch_tool_packages | first | basename)[8:] }}"
 redlatch_version: "{{ redlatch_ending.split('_')[1] }}"
 redlatch_outdated: >-
   {{ redlatch_has.packages | difference(redlatch_has.versions | dict2items | selectattr('value', '==', redlatch_version) | map(attribute='key')) }}
+# For the playbook replace.
+redlatch_lost_names: "{{ [redlatch_lost | d([])] | flatten | join(',') | regex_findall('[^, ]+') }}"
+redlatch_lost_seats: "{{ redlatch_lost_parties | select('in', redlatch_seats) | list }}"
+redlatch_replacement: "{{ redlatch_public }}/replacement"
+redlatch_new_enrolments: "{{ [redlatch_replacement ~ '/'] | product(redlatch_lost_seats, ['.enrol']) | map('join') | list }}"
+redlatch_seats_act: "{{ redlatch_replacement }}/{{ 'recovery' if redlatch_is_recovery else 'seats' }}-{{ redlatch_act_id }}"
+redlatch_copy: /var/lib/redlatch-restore
+redlatch_parcel: /var/lib/redlatch-restore.tar
+# For the playbook renew: the file ROLE-NAME.pem of each name.
+redlatch_certificates: "{{ q('fileglob', redlatch_public ~ '/renewal/new/*.pem') if (redlatch_public ~ '/renewal/new') is directory else [] }}"
+redlatch_issued: "{{ dict(redlatch_certificates | map('basename') | map('regex_replace', '^[a-z]+-|[.]pem$', '') | zip(redlatch_certificates)) }}"
