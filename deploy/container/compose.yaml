@@ -1,19 +1,13 @@
-# Nine containers on one machine, to try how an organism is founded. All keys are on this machine, so use it for nothing
-# else. Build the image first (Containerfile). Then, in this folder:
+# A whole organism on one machine: nine seats, a runner, and a git gate that guards a repository on your forge.
+# All keys are on this machine, so use it only as a trial. docs/operate/containers.md leads to the first landing.
 #
-#   export OWNER="$(id -u):$(id -g)"
-#   mkdir -p organism/{n1,n2,n3,v1,v2,v3,v4,sentinel,actuator}/{etc,data}
-#   docker compose run --rm --no-deps n1 enrol node n1 --address n1 --domain one        # likewise for each seat
-#
-# Found the organism from the files organism/*/etc/*.enrol with `redlatch found`. Install its bundle in each seat:
-#
-#   docker compose run --rm --no-deps -v "$PWD/bundle:/bundle:ro" n1 install /bundle --listen 0.0.0.0
-#   docker compose up -d
-#
-# Verifiers cannot fetch with ssh here, because the image has no account for OWNER.
+# Persons and agents reach the seats at loopback addresses, which other machines cannot reach.
+# Use HTTPS for the forge. ssh does not work here, because the image has no account for OWNER.
 x-seat: &seat
   image: redlatch
-  user: ${OWNER:?export OWNER first, as the top of this file says}
+  user: ${OWNER:?set OWNER to your UID:GID}
+  environment: { HOME: /var/lib/redlatch }
+  working_dir: /etc/redlatch
   init: true
   restart: unless-stopped
   read_only: true
@@ -26,12 +20,15 @@ x-seat: &seat
 services:
   n1:
     <<: *seat
+    ports: ["127.0.0.11:7401:7401"]
     volumes: ["./organism/n1/etc:/etc/redlatch", "./organism/n1/data:/var/lib/redlatch"]
   n2:
     <<: *seat
+    ports: ["127.0.0.12:7401:7401"]
     volumes: ["./organism/n2/etc:/etc/redlatch", "./organism/n2/data:/var/lib/redlatch"]
   n3:
     <<: *seat
+    ports: ["127.0.0.13:7401:7401"]
     volumes: ["./organism/n3/etc:/etc/redlatch", "./organism/n3/data:/var/lib/redlatch"]
   v1:
     <<: *seat
@@ -49,8 +46,18 @@ services:
     <<: *seat
     # A stop comes before the other seats of this machine. The default is 1024.
     cpu_shares: 10240
+    ports: ["127.0.0.14:7600:7600"]
     volumes: ["./organism/sentinel/etc:/etc/redlatch", "./organism/sentinel/data:/var/lib/redlatch"]
   actuator:
     <<: *seat
     cpu_shares: 10240
+    ports: ["127.0.0.15:7701:7701"]
     volumes: ["./organism/actuator/etc:/etc/redlatch", "./organism/actuator/data:/var/lib/redlatch"]
+  gate:
+    <<: *seat
+    volumes: ["./organism/gate/etc:/etc/redlatch", "./organism/gate/data:/var/lib/redlatch"]
+  runner:
+    <<: *seat
+    # The sandbox of a check creates namespaces, and mounts a new /proc. With podman, set UNMASK to unmask=ALL.
+    security_opt: ["no-new-privileges:true", seccomp=unconfined, apparmor=unconfined, "${UNMASK:-systempaths=unconfined}"]
+    volumes: ["./organism/runner/etc:/etc/redlatch", "./organism/runner/data:/var/lib/redlatch"]

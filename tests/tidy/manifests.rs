@@ -140,16 +140,19 @@ fn the_image_passes_its_keys_to_every_role() {
 }
 
 #[test]
-fn the_trial_has_nine_seats_with_folders_of_their_own() {
+fn the_trial_has_nine_seats_a_gate_and_a_runner_with_folders_of_their_own() {
     let trial = documents(&text("deploy/container/compose.yaml")).expect("YAML");
     let services = trial[0]["services"].as_object().expect("services");
-    assert_eq!(services.len(), 9);
+    assert_eq!(services.len(), 11);
     for (name, service) in services {
         let folders =
             [format!("./organism/{name}/etc:/etc/redlatch"), format!("./organism/{name}/data:/var/lib/redlatch")];
         assert_eq!(service["volumes"], serde_json::json!(folders), "{name}");
         let is_on_stop_path = ["sentinel", "actuator"].contains(&name.as_str());
         assert_eq!(!service["cpu_shares"].is_null(), is_on_stop_path, "{name}");
+        assert_eq!(service["security_opt"].to_string().contains("unconfined"), name == "runner", "{name}");
+        let mut ports = service["ports"].as_array().into_iter().flatten();
+        assert!(ports.all(|it| it.as_str().is_some_and(|it| it.starts_with("127."))), "{name}");
     }
 }
 
