@@ -11,6 +11,7 @@ use redlatch_raft::engine::Engine;
 use redlatch_raft::proposal_queues::Class;
 use redlatch_types::command::RawCommand;
 use redlatch_types::in_force::AdmittedV1;
+use redlatch_types::limits::REPLACEMENT_LEVEL;
 use redlatch_types::records::RosterV1;
 use redlatch_types::{AutonomyEpoch, Canonical, NodeId, RosterEpoch};
 
@@ -39,6 +40,9 @@ pub(crate) fn learn<E: Engine>(context: &NodeContext<E>, known: Epochs) -> Epoch
         });
         let directory = context.credentials.directory();
         directory.learn_subjects(admitted);
+        if governance.feature_level >= REPLACEMENT_LEVEL {
+            directory.pin_services();
+        }
         directory.learn_roster(&governance.roster);
         if let Some(parties) = context.parties.get() {
             parties.follow(&governance.roster);

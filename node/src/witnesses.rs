@@ -254,7 +254,7 @@ pub(crate) async fn report_fork<E: Engine>(context: Arc<NodeContext<E>>, parties
     let scope = context.raft.read(|state| state.authority.scope());
     if let Some(scope) = scope {
         let accusation = HeadsContradictV1::of(&other, &own);
-        accuse(link, &seal_when_able(scope, &context.record_key, accusation).await).await;
+        accuse(&link, &seal_when_able(scope, &context.record_key, accusation).await).await;
     }
 }
 

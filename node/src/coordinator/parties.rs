@@ -94,9 +94,7 @@ pub(crate) struct PartyClients {
     verifiers: Mutex<BTreeMap<VerifierId, VerifierLinks>>,
     /// The last package of the quorum's public keys that enough verifiers reported.
     package: Mutex<Option<PublicKeyPackageV1>>,
-    sentinel: Option<(Link, SentinelConnection)>,
-    /// A second connection to the sentinel, on which a probe never waits behind verdicts.
-    sentinel_probe: Option<Link>,
+    sentinel: Mutex<Option<SentinelLinks>>,
     /// When each party has last answered in a ballot.
     answered: Mutex<BTreeMap<Party, Monotonic>>,
     /// How much longer than usual each verifier has said that its evaluators may take.
@@ -146,6 +144,21 @@ impl VerifierLinks {
     }
 }
 
+/// The connections to the sentinel.
+struct SentinelLinks {
+    address: String,
+    verdicts: Link,
+    /// A probe never waits behind verdicts on this one.
+    probe: Link,
+}
+
+impl SentinelLinks {
+    fn new(dialer: &Dialer, roster: &RosterV1, address: &str) -> Result<SentinelLinks, TransportError> {
+        let connect = || link(dialer, Role::Sentinel, roster.sentinel.name.as_str(), address);
+        Ok(SentinelLinks { address: address.to_owned(), verdicts: connect()?, probe: connect()? })
+    }
+}
+
 /// A party that a decision needs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Party {
@@ -166,30 +179,27 @@ impl PartyClients {
         // A replacement may have a name that the current roster does not contain.
         let verifiers = addresses.verifiers.iter();
         let verifiers = verifiers.map(|(name, address)| VerifierLinks::new(dialer, name, address));
-        let name = roster.sentinel.name.as_str();
-        let connect = || {
-            let address = addresses.sentinel.as_ref();
-            address.map(|it| link(dialer, Role::Sentinel, name, it)).transpose()
-        };
-        let sentinel = connect()?.map(|link| {
-            let client = SentinelClient::with_interceptor(link.channel(), link.interceptor());
-            (link, client)
-        });
+        let sentinel = addresses.sentinel.as_ref().map(|it| SentinelLinks::new(dialer, roster, it)).transpose()?;
         Ok(PartyClients {
             dialer: dialer.clone(),
             configured: addresses.verifiers.clone(),
             verifiers: Mutex::new(verifiers.collect::<Result<_, _>>()?),
             package: Mutex::default(),
-            sentinel,
-            sentinel_probe: connect()?,
+            sentinel: Mutex::new(sentinel),
             answered: Mutex::default(),
             extra_times: Mutex::default(),
             reports: Mutex::default(),
         })
     }
 
-    /// Calls the verifiers of this roster from now on, and forgets the others.
+    /// Calls the sentinel and the verifiers of this roster from now on, and forgets the others.
     pub(crate) fn follow(&self, roster: &RosterV1) {
+        if let Some(links) = self.sentinel().as_mut()
+            && links.probe.peer().name != roster.sentinel.name.as_str()
+            && let Ok(renamed) = SentinelLinks::new(&self.dialer, roster, &links.address)
+        {
+            *links = renamed;
+        }
         let mut addresses = self.dialer.directory().addresses(Service::Verifier, &self.configured);
         addresses.retain(|name, _| roster.has_seat(name));
         let mut verifiers = self.verifiers();
@@ -203,6 +213,14 @@ impl PartyClients {
     pub(crate) fn voters(&self) -> impl Iterator<Item = VerifierId> + use<> {
         let voters: Vec<VerifierId> = self.verifiers().keys().cloned().collect();
         voters.into_iter()
+    }
+
+    fn sentinel(&self) -> MutexGuard<'_, Option<SentinelLinks>> {
+        self.sentinel.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn sentinel_probe(&self) -> Option<Link> {
+        self.sentinel().as_ref().map(|it| it.probe.clone())
     }
 
     fn verifiers(&self) -> MutexGuard<'_, BTreeMap<VerifierId, VerifierLinks>> {
@@ -244,7 +262,7 @@ impl PartyClients {
     /// leader, so it must not make the lead go round.
     pub(crate) async fn reaches(&self, party: &Party) -> bool {
         let probe = match party {
-            Party::Sentinel => self.sentinel_probe.clone(),
+            Party::Sentinel => self.sentinel_probe(),
             Party::Verifier(id) => self.verifiers().get(id).map(|it| it.probe.clone()),
         };
         let Some(link) = &probe else {
@@ -300,7 +318,7 @@ impl PartyClients {
             // A verifier that is late keeps its earlier report.
             let _ = world::timeout(RECHECK_DEADLINE, asking).await;
         }
-        let sentinel = self.sentinel_probe.as_ref().map(|it| it.peer().short());
+        let sentinel = self.sentinel_probe().map(|it| it.peer().short());
         let reports = self.reports();
         let listed = reports.iter().map(|(party, probe)| {
             let mut report = probe.report.clone();
@@ -418,8 +436,8 @@ impl PartyClients {
     }
 
     /// The link to the sentinel, if its address is configured.
-    pub(crate) fn sentinel_link(&self) -> Option<&Link> {
-        self.sentinel.as_ref().map(|(link, _)| link)
+    pub(crate) fn sentinel_link(&self) -> Option<Link> {
+        self.sentinel().as_ref().map(|it| it.verdicts.clone())
     }
 
     /// Asks a verifier to open its vote for a sheet that was decided without it.
@@ -476,8 +494,8 @@ impl PartyClients {
     /// Asks the sentinel for its verdict on the intent of a freeze receipt. `None` if it does not
     /// answer.
     pub(super) async fn verdict(&self, freeze_receipt: &str) -> Option<Envelope> {
-        let (_, client) = self.sentinel.as_ref()?;
-        let mut client = client.clone();
+        let link = self.sentinel_link()?;
+        let mut client: SentinelConnection = SentinelClient::with_interceptor(link.channel(), link.interceptor());
         let request = v1::EvaluateRequest { freeze_receipt: freeze_receipt.to_owned() };
         let call = world::timeout(SENTINEL_DEADLINE, client.evaluate(request)).await;
         match call.ok()? {

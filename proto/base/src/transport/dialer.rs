@@ -7,12 +7,16 @@
 //! A link belongs to one identity at one address. If another peer answers there, or if the peer rejects this process's
 //! certificate, no byte of a request is sent. The error says which of the two has happened ([`super::NotTrusted`]).
 //! Links reconnect by themselves, but only the caller decides whether to retry a call.
+//!
+//! After the root has replaced a party, a link also tries the address in the roster.
 
 use std::io;
 use std::net::Ipv4Addr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::{Either, select};
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use tokio::io::AsyncBufReadExt;
@@ -77,6 +81,12 @@ impl Dialer {
         self.link(address, peer, Line::Rosters)
     }
 
+    /// Like [`Dialer::roster_line`], but accepts any key, because this process may have missed the replacement of `peer`.
+    /// An impostor can answer. So send no secret, and ignore every answer that does not prove itself.
+    pub fn unverified_line(&self, address: &str, peer: &PeerIdentity) -> Result<Link, TransportError> {
+        self.link(address, peer, Line::Unverified)
+    }
+
     fn link(&self, address: &str, peer: &PeerIdentity, line: Line) -> Result<Link, TransportError> {
         let uri = address::target(address)?;
         let config = verify::client_config(&self.credentials, peer, line)
@@ -84,7 +94,7 @@ impl Dialer {
         let tls = TlsConnector::from(Arc::new(config));
         let target = Arc::new(Target {
             address: address.to_owned(),
-            name: format!("{} at {address}", peer.short()),
+            peer: peer.clone(),
             credentials: self.credentials.clone(),
             line,
         });
@@ -101,31 +111,48 @@ impl Dialer {
 /// The peer that a link dials.
 struct Target {
     address: String,
-    /// Address and identity, for error messages.
-    name: String,
+    peer: PeerIdentity,
     credentials: Credentials,
     line: Line,
 }
 
 /// The purpose of a link.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Line {
     Ordinary,
     /// Fetches the changes of the roster.
     Rosters,
+    /// Fetches them from a peer with an unknown key.
+    Unverified,
     /// Delivers REDs. No expiry closes it.
     Red,
 }
 
+type Connection = TokioIo<Expiring<TlsStream<TcpStream>>>;
+
+/// Tries the configured and the admitted address at the same time. The configured one may lead to a lost host, or it may
+/// be this host's only route to the peer. If both fail, the error is that of the admitted address.
+async fn connect(target: Arc<Target>, connector: TlsConnector) -> Result<Connection, tower::BoxError> {
+    let configured = pin!(connect_at(&target, &target.address, &connector));
+    let own_role = target.credentials.identity().role;
+    let address = target.credentials.directory().address_after_replacement(own_role, &target.peer);
+    let Some(address) = address.filter(|it| *it != target.address) else {
+        return configured.await;
+    };
+    let admitted = pin!(connect_at(&target, &address, &connector));
+    match select(admitted, configured).await {
+        Either::Left((Ok(connection), _)) | Either::Right((Ok(connection), _)) => Ok(connection),
+        Either::Left((Err(error), configured)) => configured.await.or(Err(error)),
+        Either::Right((Err(_), admitted)) => admitted.await,
+    }
+}
+
 /// Connects, and returns once both ends have accepted each other.
-async fn connect(
-    target: Arc<Target>,
-    connector: TlsConnector,
-) -> Result<TokioIo<Expiring<TlsStream<TcpStream>>>, tower::BoxError> {
-    let tcp = TcpStream::connect(&*target.address).await?;
+async fn connect_at(target: &Target, address: &str, connector: &TlsConnector) -> Result<Connection, tower::BoxError> {
+    let tcp = TcpStream::connect(address).await?;
     tcp.set_nodelay(true)?;
     let classify_error = |error: io::Error| -> tower::BoxError {
-        match failure::not_trusted(&target.name, &error) {
+        match failure::not_trusted(&format!("{} at {address}", target.peer.short()), &error) {
             Some(reason) => reason.into(),
             None => error.into(),
         }
@@ -141,16 +168,12 @@ async fn connect(
         let text = "the peer closed the connection before sending anything";
         return Err(io::Error::new(io::ErrorKind::UnexpectedEof, text).into());
     }
-    let closes_at_ms = match target.line {
-        Line::Ordinary | Line::Rosters => {
-            let leaf = tls.get_ref().1.peer_certificates().and_then(<[_]>::first);
-            let theirs = Leaf::parse(leaf.ok_or("no server certificate")?)?.validity();
-            let now_ms = world::now_unix_ms();
-            Some(expiring::end_ms(now_ms, own.expires_at_ms, theirs.expires_at_ms))
-        }
-        Line::Red => None,
-    };
-    Ok(TokioIo::new(Expiring::new(tls, closes_at_ms.map(expiring::sleep_until_unix_ms))))
+    let leaf = tls.get_ref().1.peer_certificates().and_then(<[_]>::first);
+    let leaf = Leaf::parse(leaf.ok_or("no server certificate")?)?;
+    let end_ms = expiring::end_ms(world::now_unix_ms(), own.expires_at_ms, leaf.validity().expires_at_ms);
+    let end_ms = (target.line != Line::Red).then_some(end_ms);
+    let closed = expiring::until_closed(target.credentials.clone(), leaf, end_ms);
+    Ok(TokioIo::new(Expiring::new(tls, (target.line != Line::Unverified).then_some(closed))))
 }
 
 /// A connection to one peer. Clones share it.

@@ -6,19 +6,22 @@
 //! ```
 //!
 //! An address is only a hint: the key decides who has answered. The caller proves what it passes in.
+//!
+//! Configurations still have the pins and addresses of parties that the root has replaced. So after the first
+//! replacement, an admission excludes all other keys of its seat, and a link also tries the admitted address.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use redlatch_types::in_force::AdmittedV1;
-use redlatch_types::records::{AdmissionV1, RosterV1};
+use redlatch_types::records::{AdmissionV1, ReplacementV1, RosterV1};
 use redlatch_types::{Canonical, SubjectId};
 use tokio::sync::Notify;
 
 use super::{Tls, TransportError};
 use crate::certificate::Leaf;
 use crate::file;
-use crate::identity::Role;
+use crate::identity::{PeerIdentity, Role};
 
 /// A kind of listener whose address an admission has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,24 +39,52 @@ pub enum Service {
 pub struct Directory {
     known: RwLock<Known>,
     unknown_node: Notify,
+    /// Wakes the open connections, whose peer may have been replaced.
+    changed: Notify,
 }
 
 #[derive(Debug, Default)]
 struct Known {
     roster: Option<Arc<RosterV1>>,
+    /// The latest replacement in that roster.
+    replacement: Option<ReplacementV1>,
     subjects: BTreeMap<String, AdmittedV1>,
+    /// Whether an admission excludes the other keys of a gate, runner or brain.
+    pins_services: bool,
 }
 
 impl Known {
-    /// The admissions of all nodes, or of all verifiers, by name.
+    /// The admissions of all seats of a role, by name.
     fn seats(&self, role: Role) -> impl Iterator<Item = (&str, &AdmissionV1)> {
         let roster = self.roster.iter();
         let nodes = roster.clone().flat_map(|it| &it.nodes);
-        let nodes = nodes.map(|it| (Role::Node, it.name.as_str(), &it.admission_optional));
-        let verifiers = roster.flat_map(|it| &it.verifiers);
-        let verifiers = verifiers.map(|it| (Role::Verifier, it.verifier_id.as_str(), &it.admission_optional));
-        let seats = nodes.chain(verifiers).filter(move |(seat_role, ..)| *seat_role == role);
-        seats.filter_map(|(_, name, admission)| Some((name, admission.as_deref()?)))
+        let nodes = nodes.map(|it| (Role::Node, it.name.as_str(), it.admission_optional.as_deref()));
+        let verifiers = roster.clone().flat_map(|it| &it.verifiers);
+        let verifiers = verifiers.map(|it| (Role::Verifier, it.verifier_id.as_str(), it.admission_optional.as_deref()));
+        let pinned = roster.zip(&self.replacement).flat_map(|(roster, it)| {
+            [
+                (Role::Sentinel, roster.sentinel.name.as_str(), it.sentinel_optional.as_ref()),
+                (Role::Actuator, roster.actuator.name.as_str(), it.actuator_optional.as_ref()),
+            ]
+        });
+        let seats = nodes.chain(verifiers).chain(pinned).filter(move |(seat_role, ..)| *seat_role == role);
+        seats.filter_map(|(_, name, admission)| Some((name, admission?)))
+    }
+
+    fn seat(&self, peer: &PeerIdentity) -> Option<&AdmissionV1> {
+        self.seats(peer.role).find(|(name, _)| *name == peer.name).map(|(_, admission)| admission)
+    }
+
+    /// Whether the root has given this peer's seat to an admitted party with another name.
+    fn has_lost_seat(&self, peer: &PeerIdentity) -> bool {
+        if matches!(peer.role, Role::Sentinel | Role::Actuator) {
+            return self.seats(peer.role).any(|(name, _)| name != peer.name);
+        }
+        let parties = self.replacement.iter().flat_map(|it| &it.parties);
+        let names = BTreeSet::from_iter(parties.map(|it| it.name.as_str()));
+        names.contains(peer.name.as_str())
+            && self.roster.as_ref().is_some_and(|it| !it.has_seat(&peer.name))
+            && self.seats(peer.role).any(|(name, _)| names.contains(name))
     }
 }
 
@@ -73,9 +104,12 @@ impl Directory {
 
     /// Takes the admissions of a roster, unless a later one is known. Forgets the parties that have left.
     pub fn learn_roster(&self, roster: &RosterV1) {
-        let known = &mut self.write().roster;
-        if known.as_ref().is_none_or(|it| it.roster_epoch < roster.roster_epoch) {
-            *known = Some(Arc::new(roster.clone()));
+        let mut known = self.write();
+        if known.roster.as_ref().is_none_or(|it| it.roster_epoch < roster.roster_epoch) {
+            known.roster = Some(Arc::new(roster.clone()));
+            known.replacement = roster.replacement();
+            drop(known);
+            self.changed.notify_waiters();
         }
     }
 
@@ -83,6 +117,47 @@ impl Directory {
     pub fn learn_subjects<'a>(&self, subjects: impl Iterator<Item = (&'a SubjectId, AdmittedV1)>) {
         let subjects = subjects.map(|(id, it)| (id.to_string(), it)).collect();
         self.write().subjects = subjects;
+        self.changed.notify_waiters();
+    }
+
+    /// Accepts only the admitted key of an admitted gate, runner or brain from now on.
+    pub fn pin_services(&self) {
+        self.write().pins_services = true;
+        self.changed.notify_waiters();
+    }
+
+    /// Whether another key has taken the place of this one. No configured pin and no authority changes that.
+    pub fn is_replaced(&self, leaf: &Leaf) -> bool {
+        let known = self.read();
+        let peer = &leaf.identity;
+        if matches!(peer.role, Role::Gate | Role::Runner | Role::Brain) {
+            return known.pins_services && known.subjects.get(&peer.name).is_some_and(|it| it.pin != leaf.spki);
+        }
+        known.replacement.is_some()
+            && (known.seat(peer).is_some_and(|it| it.pin() != leaf.spki) || known.has_lost_seat(peer))
+    }
+
+    /// Waits until [`Directory::is_replaced`] holds.
+    pub async fn until_replaced(&self, leaf: &Leaf) {
+        loop {
+            // Subscribe first, so that a change during the check is not missed.
+            let changed = self.changed.notified();
+            if self.is_replaced(leaf) {
+                return;
+            }
+            changed.await;
+        }
+    }
+
+    /// The admitted address at which `peer` serves a caller of this role. `None` before the first replacement.
+    pub fn address_after_replacement(&self, caller: Role, peer: &PeerIdentity) -> Option<String> {
+        let known = self.read();
+        let admission = known.seat(peer).filter(|_| known.replacement.is_some())?;
+        let address = match (caller, peer.role) {
+            (Role::Node, Role::Node) | (Role::Sentinel, Role::Actuator) => &admission.peer_address,
+            _ => &admission.address,
+        };
+        Some(address.to_string()).filter(|it| super::check_address(it).is_ok())
     }
 
     /// The latest known roster.
@@ -117,9 +192,9 @@ impl Directory {
         let name = leaf.identity.name.as_str();
         let known = self.read();
         let subject = known.subjects.get(name).filter(|it| Role::of_subject(it.kind) == role);
-        let seat = known.seats(role).find(|(seat_name, _)| *seat_name == name);
+        let seat = known.seat(&leaf.identity);
         let subject = subject.map(|it| (it.pin, it.expires_at));
-        let admitted = subject.or(seat.map(|(_, it)| (it.pin(), it.expires_at)));
+        let admitted = subject.or(seat.map(|it| (it.pin(), it.expires_at)));
         admitted.and_then(|(pin, expires_at)| (pin == leaf.spki).then_some(expires_at))
     }
 

@@ -1,6 +1,6 @@
-//! Ends a connection when the certificate of one of its ends expires.
+//! Ends a connection when the certificate of one of its ends expires, or when the journal replaces the peer's key.
 //!
-//! Connections of the RED line do not end this way, because there the pinned key of the peer suffices.
+//! Connections of the RED line do not expire, because there the pinned key of the peer suffices.
 
 use std::future::Future;
 use std::io;
@@ -11,6 +11,8 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use super::Credentials;
+use crate::certificate::Leaf;
 use crate::world;
 
 /// The longest sleep before the clock is read again. People and time servers may change the clock.
@@ -25,8 +27,21 @@ pub(super) fn end_ms(now_ms: u64, own_ms: u64, peer_ms: u64) -> u64 {
     if own_ms > now_ms { own_ms.min(peer_ms) } else { peer_ms }
 }
 
+/// Returns when the connection to `peer` must end. Without `end_ms` no expiry ends it.
+pub(super) async fn until_closed(credentials: Credentials, peer: Leaf, end_ms: Option<u64>) {
+    tokio::select! {
+        biased;
+        () = credentials.directory().until_replaced(&peer) => {
+            tracing::warn!(peer = %peer.identity, "closing a connection: the journal has replaced the peer's key");
+        }
+        () = sleep_until_unix_ms(end_ms.unwrap_or(u64::MAX)) => {
+            tracing::warn!("closing a connection: the certificate of one end has expired");
+        }
+    }
+}
+
 /// Returns at `end_ms` by the clock of this process, in milliseconds since 1970.
-pub(super) async fn sleep_until_unix_ms(end_ms: u64) {
+async fn sleep_until_unix_ms(end_ms: u64) {
     while let Some(left) = left(end_ms, world::now_unix_ms()) {
         world::sleep(left).await;
     }
@@ -68,13 +83,13 @@ impl<S> Expiring<S> {
         if let Expiry::Pending(end) = &mut self.end
             && end.as_mut().poll(cx).is_ready()
         {
-            tracing::warn!("closing a connection: the certificate of one end has expired");
             self.end = Expiry::Passed;
         }
         match self.end {
-            Expiry::Passed => {
-                Err(io::Error::new(io::ErrorKind::ConnectionAborted, "the certificate of this connection has expired"))
-            }
+            Expiry::Passed => Err(io::Error::new(
+                io::ErrorKind::ConnectionAborted,
+                "the certificate of this connection has expired or was replaced",
+            )),
             Expiry::Never | Expiry::Pending(_) => Ok(()),
         }
     }

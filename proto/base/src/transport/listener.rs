@@ -310,7 +310,8 @@ impl Handshaker {
         let deadline = self.deadline;
         let hand_over = self.hand_over.clone();
         let hand_over_others = self.hand_over_others.clone();
-        let own = self.credentials.validity();
+        let credentials = self.credentials.clone();
+        let own = credentials.validity();
         let pin_suffices = self.pin_suffices;
         world::spawn(async move {
             let mut evicted = evicted;
@@ -346,7 +347,7 @@ impl Handshaker {
                 Some(slot) => drop(
                     hand_over
                         .send(Connection {
-                            tls: Expiring::new(tls, closes_at_ms.map(expiring::sleep_until_unix_ms)),
+                            tls: Expiring::new(tls, Some(expiring::until_closed(credentials, leaf, closes_at_ms))),
                             identity,
                             _slot: slot,
                         })

@@ -399,6 +399,11 @@ impl Dialer {
         self.channel(address, peer)
     }
 
+    /// Same as [`Dialer::channel`], because there are no keys here.
+    pub fn unverified_line(&self, address: &str, peer: &PeerIdentity) -> Result<Link, TransportError> {
+        self.channel(address, peer)
+    }
+
     /// Creates a link to `peer` at `address` (`host:port`). Does not connect yet.
     pub fn channel(&self, address: &str, peer: &PeerIdentity) -> Result<Link, TransportError> {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))

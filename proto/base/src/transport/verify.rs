@@ -3,7 +3,7 @@
 //! Both ends check the same. rustls checks the chain to the organism's authority, the validity and the signatures. Then
 //! [`crate::certificate`] checks identity, usage, admission and pin of the leaf. Host names have no effect. Each
 //! handshake uses the credentials that are in force at that moment. A key that the journal has admitted needs neither
-//! the authority nor a configured pin.
+//! the authority nor a configured pin. A key that the journal has replaced is refused despite both.
 //!
 //! On the RED line the pinned key suffices if the holder's certificate has expired, or is not valid yet by the clock
 //! here. So an expiry never delays a RED.
@@ -38,7 +38,7 @@ pub(super) fn server_config(
     pin_suffices: Option<Role>,
 ) -> Result<ServerConfig, Error> {
     let verifier =
-        Arc::new(Verifier { credentials: credentials.clone(), admission, pin_suffices, key_suffices: false });
+        Arc::new(Verifier { credentials: credentials.clone(), admission, pin_suffices, line: Line::Ordinary });
     let mut config = ServerConfig::builder_with_provider(credentials.provider())
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .with_client_cert_verifier(verifier)
@@ -55,7 +55,7 @@ pub(super) fn client_config(credentials: &Credentials, peer: &PeerIdentity, line
         credentials: credentials.clone(),
         admission: Admission::Exactly(peer.clone()),
         pin_suffices: (line == Line::Red).then_some(peer.role),
-        key_suffices: line == Line::Rosters,
+        line,
     });
     let mut config = ClientConfig::builder_with_provider(credentials.provider())
         .with_protocol_versions(&[&rustls::version::TLS13])?
@@ -74,8 +74,8 @@ struct Verifier {
     admission: Admission,
     /// The role for which a pinned key suffices if the certificate is not valid now.
     pin_suffices: Option<Role>,
-    /// Whether a pinned or admitted key suffices, without a check of the issuer.
-    key_suffices: bool,
+    /// The purpose of the link. A listener has [`Line::Ordinary`].
+    line: Line,
 }
 
 impl Verifier {
@@ -89,12 +89,25 @@ impl Verifier {
         chain: impl FnOnce() -> Result<(), Error>,
     ) -> Result<(), Error> {
         let leaf = Leaf::parse(leaf);
+        if self.line == Line::Unverified {
+            return leaf.and_then(|it| it.check_caller(end, &self.admission)).map_err(refusal);
+        }
         let directory = self.credentials.directory();
+        if let Ok(leaf) = &leaf
+            && directory.is_replaced(leaf)
+        {
+            if leaf.identity.role == Role::Node {
+                // The key may be newer than the known roster.
+                directory.note_unknown_node();
+            }
+            return Err(refusal(NotAuthorised::WrongKey(leaf.identity.short())));
+        }
         let is_known = |it: &Leaf| {
             directory.admitted_until(it).is_some()
                 || (material.pins.knows(&it.identity) && material.pins.check(&it.identity, &it.spki).is_ok())
         };
-        let admitted = leaf.as_ref().ok().filter(|it| directory.admits(it) || (self.key_suffices && is_known(it)));
+        let admitted =
+            leaf.as_ref().ok().filter(|it| directory.admits(it) || (self.line == Line::Rosters && is_known(it)));
         let chain = match admitted {
             Some(admitted) => check_dates(admitted, now),
             None => chain(),

@@ -6,7 +6,8 @@
 //! ```
 //!
 //! A *link* is the receipt of one change. It proves the next version by signatures of the previous one. So it does not
-//! matter which node sends it, and this module also asks nodes that are in no roster known here.
+//! matter which node sends it, and this module also asks nodes that are in no roster known here. It even asks a
+//! node with an unknown key, because the root may have replaced every node. Such an answer counts only with a valid link.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use redlatch_base::exit::{ExitCode, ProcessError};
 use redlatch_base::identity::{PeerIdentity, Role};
-use redlatch_base::transport::{Dialer, Service, TransportError};
+use redlatch_base::transport::{Dialer, NotTrusted, Service, TransportError};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::RosterEpoch;
@@ -137,10 +138,7 @@ async fn follow_over(
     let addresses = current_addresses(dialer, addresses, roster_chain);
     let mut requests = FuturesUnordered::new();
     for (name, address) in &addresses {
-        let refuse = |_| TransportError::NotAnAddress(name.clone());
-        let organism = dialer.identity().organism;
-        let identity = PeerIdentity::new(organism, Role::Node, name.as_str()).map_err(refuse)?;
-        let client = client(&dialer.roster_line(address, &identity)?);
+        let client = client(&dialer.roster_line(address, &identity_of(dialer, name)?)?);
         let usual_client = peers.iter().find(|it| it.member.name == *name && it.member.address == *address);
         let usual_client = usual_client.map(|it| it.client.clone());
         requests.push(async move {
@@ -164,14 +162,29 @@ async fn follow_over(
                 wait = wait.min(started.elapsed() + STRAGGLER_WAIT);
                 add_links(roster_chain, name, &links, &mut summary)?;
             }
-            Err(error) => failure = error,
+            Err(error) => {
+                if matches!(error, CallError::NotTrusted(NotTrusted::TheirCertificate { .. })) {
+                    let link = dialer.unverified_line(&addresses[name], &identity_of(dialer, name)?)?;
+                    // A node with a known key must have time to answer too.
+                    let left = wait.saturating_sub(started.elapsed()) / 2;
+                    let links = fetch_links(client(&link), after, left).await.unwrap_or_default();
+                    let steps = links.iter().map_while(|it| roster_chain.add_link(it).ok());
+                    summary.taken += steps.filter(|it| *it == Step::Next).count();
+                }
+                failure = error;
+            }
         }
     }
     dialer.directory().learn_roster(roster_chain.roster());
-    if summary.answered == 0 {
+    if summary.answered == 0 && summary.taken == 0 {
         return Err(failure.into());
     }
     Ok(summary)
+}
+
+fn identity_of(dialer: &Dialer, node: &str) -> Result<PeerIdentity, TransportError> {
+    PeerIdentity::new(dialer.identity().organism, Role::Node, node)
+        .map_err(|_| TransportError::NotAnAddress(node.to_owned()))
 }
 
 /// The configured and the admitted addresses, without those of removed nodes. Every call would wait for them.

@@ -17,8 +17,10 @@ mod report;
 mod scope;
 pub mod show;
 
+use std::pin::pin;
 use std::time::Duration;
 
+use futures::future::{Either, select};
 use redlatch_base::client_type;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::transport::{self, Failed};
@@ -44,6 +46,8 @@ use crate::failure::Failure;
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// How long a rollback waits to learn which landing a review has led to.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long the nodes may take to show a later sentinel, after the known one has accepted a call.
+const REPLACEMENT_TIMEOUT: Duration = Duration::from_millis(500);
 
 type Sentinel = client_type!(SentinelClient);
 
@@ -124,7 +128,7 @@ async fn raise(client: &Client, arguments: &Raise) -> Result<Raised, Failure> {
     })
 }
 
-/// Signs an order with the client's key and sends it to the sentinel. Returns the number of its RED. Asks no node.
+/// Signs an order with the client's key and sends it to the sentinel. Returns the number of its RED. Needs no node.
 ///
 /// # Errors
 /// [`Failure`] if the sentinel refuses the order or does not answer before the deadline. Then the same order can be sent
@@ -132,8 +136,38 @@ async fn raise(client: &Client, arguments: &Raise) -> Result<Raised, Failure> {
 pub async fn submit_order(client: &Client, order: &RaiseOrderV1) -> Result<u64, Failure> {
     // The sentinel follows the journal, so it decides whether the key belongs to an operator or a person.
     let sealed = Envelope::seal(client.genesis.scope(), &client.key()?, order);
-    let raised = send_order(client, sealed.to_canonical()).await?;
+    let raised = call_current_sentinel(client, |it| send_order(it, sealed.to_canonical())).await?;
     Ok(raised.outbox_epoch)
+}
+
+/// Calls the known sentinel at once, and follows the roster meanwhile. If the root has replaced that sentinel, only the
+/// answer of its successor counts: a replaced sentinel still stores an order, but cannot deliver it.
+async fn call_current_sentinel<T, F: Future<Output = Result<T, Failure>>>(
+    client: &Client,
+    call: impl Fn(Client) -> F,
+) -> Result<T, Failure> {
+    let successor = pin!(client_of_later_sentinel(client));
+    let first = pin!(call(client.clone()));
+    let current = match select(first, successor).await {
+        Either::Right((Some(current), _)) => current,
+        Either::Right((None, first)) => return first.await,
+        Either::Left((answer, successor)) => {
+            let wait = if answer.is_ok() { REPLACEMENT_TIMEOUT } else { client.deadline() };
+            let Ok(Some(current)) = world::timeout(wait, successor).await else {
+                return answer;
+            };
+            current
+        }
+    };
+    call(current).await
+}
+
+/// Follows the roster. Returns `None` unless it names another sentinel.
+async fn client_of_later_sentinel(client: &Client) -> Option<Client> {
+    // The directory has the new pin even if this host cannot store the roster.
+    let current = client.for_call().await.unwrap_or_else(|_| client.clone());
+    let latest = current.credentials().directory().roster()?;
+    (latest.sentinel.key != client.rosters().roster().sentinel.key).then_some(current)
 }
 
 /// The intent whose rollback is requested. The id of a review names the landing that has used its approval.
@@ -168,8 +202,8 @@ async fn frozen_intent(client: &Client, intent: IntentDigest) -> Result<Sovereig
 }
 
 /// Sends an order until the sentinel answers or the deadline has passed.
-async fn send_order(client: &Client, order: Vec<u8>) -> Result<v1::RaiseResponse, Failure> {
-    let mut sentinel = sentinel(client)?;
+async fn send_order(client: Client, order: Vec<u8>) -> Result<v1::RaiseResponse, Failure> {
+    let mut sentinel = sentinel(&client)?;
     // A stop gets the full deadline, however long earlier answers took.
     let until = Monotonic::now().plus(client.deadline());
     let mut uncertain = false;
