@@ -12,6 +12,7 @@
 //! The sentinel handles one input at a time, and stores each change before it answers or sends. If
 //! the store fails, the state is dropped for good and the process ends.
 
+mod former_reds;
 mod memories;
 mod monitoring;
 
@@ -81,6 +82,9 @@ pub(crate) enum RequestError {
     /// its own.
     #[error("another stop of everything is in progress; try again when it is complete")]
     OtherStopRunning,
+    /// A new sentinel does not know yet which REDs of its predecessor the journal lacks.
+    #[error("the new sentinel waits for the journal and the actuator; try again")]
+    NotCompared,
     /// The sentinel's token has failed.
     #[error(transparent)]
     CannotSign(#[from] CannotSign),
@@ -433,6 +437,9 @@ impl<S: Store> SentinelContext<S> {
             Event::Authorized(_) => return self.handle_decisions(&[event]).await,
             Event::SubjectChanged(_) => return self.handle_subject_changed(event).await,
             Event::StopPathProven(..) => return self.handle_pulse_proven(event).await,
+            Event::RedLatched(receipt, _, _, red) if red.key != self.key.public_key() => {
+                self.settle_former_red(receipt.sentinel_outbox_root_digest).await?;
+            }
             Event::RedLatched(..) => failpoint::reach("sentinel.latched"),
             Event::SafetyTerminal(..) => failpoint::reach("sentinel.terminal"),
             _ => {}

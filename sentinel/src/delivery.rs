@@ -101,13 +101,14 @@ impl DeliveryClients {
         parse_head(answer.acknowledged_outbox_epoch, &answer.outbox_root)
     }
 
-    /// Sends a beat to the actuator. Returns the last RED that the actuator has stored.
-    pub(crate) async fn beat(&self, beat: &Envelope) -> Result<Head, DeliveryError> {
+    /// Sends a beat to the actuator. Returns the last RED that the actuator has stored, and the
+    /// REDs of former sentinels.
+    pub(crate) async fn beat(&self, beat: &Envelope) -> Result<(Head, Vec<Vec<u8>>), DeliveryError> {
         let request = v1::BeatRequest { beat: beat.to_canonical() };
         let mut client = self.actuator.clone();
         let answer = world::timeout(BEAT_TIMEOUT, client.beat(request)).await;
         let answer = read_answer(answer, "beat")?;
-        parse_head(answer.acknowledged_outbox_epoch, &answer.outbox_root)
+        Ok((parse_head(answer.acknowledged_outbox_epoch, &answer.outbox_root)?, answer.former_reds))
     }
 
     /// Sends a test pulse to the actuator. The journal shows whether the pulse arrives.

@@ -53,6 +53,7 @@ const LEAVES_PER_SAVE: u64 = 1_024;
 /// condition stays unmet until the next start. Its disk went back in time, and people must find out
 /// why.
 pub(crate) async fn beat<S: Store>(context: Arc<SentinelContext<S>>, condition: Condition) {
+    let mut has_inherited = false;
     loop {
         let (Ok(stored), Ok(beat)) = (context.stored().await, context.beat().await) else {
             return;
@@ -64,8 +65,17 @@ pub(crate) async fn beat<S: Store>(context: Arc<SentinelContext<S>>, condition: 
         };
         let beat_result = context.delivery_clients.beat(&beat).await;
         context.metrics.beat_result(CallOutcome::of(&beat_result));
+        if !has_inherited && let Ok((_, former_reds)) = &beat_result {
+            let Ok(is_done) = context.inherit_reds(former_reds).await else {
+                return;
+            };
+            has_inherited = is_done;
+        }
         match beat_result {
-            Ok(head) => match context.handle_actuator_answer(stored, head).await {
+            Ok(_) if !has_inherited => {
+                condition.unmet("the former sentinel's REDs were not yet compared with the journal")
+            }
+            Ok((head, _)) => match context.handle_actuator_answer(stored, head).await {
                 Ok(Some(forgotten)) => condition.unmet(forgotten.to_string()),
                 Ok(None) => condition.met(),
                 Err(_) => return,

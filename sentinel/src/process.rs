@@ -263,6 +263,10 @@ async fn load_start_state<S: Store>(
     let new_trust = asks_nodes.then(|| trust.kept().clone());
     let store = parts.store.clone();
     world::blocking(move || store::own(&store, &own, new_trust.as_ref())).await?;
+    if stored.is_new && trust.in_force().roster.replacement().is_some() {
+        let store = parts.store.clone();
+        world::blocking(move || store::begin_inheriting(&store)).await?;
+    }
     Ok(StartState { stored, trust })
 }
 

@@ -104,7 +104,10 @@ fn request_error_status(why: &RequestError) -> Status {
     let kind = match why {
         RequestError::Refused { refusal: Refusal::Unauthorized, .. } => NoAnswer::Denied,
         RequestError::Refused { .. } => NoAnswer::Invalid,
-        RequestError::OtherStopRunning | RequestError::CannotSign(_) | RequestError::Stopping => NoAnswer::Unavailable,
+        RequestError::OtherStopRunning
+        | RequestError::NotCompared
+        | RequestError::CannotSign(_)
+        | RequestError::Stopping => NoAnswer::Unavailable,
     };
     kind.status(why.to_string())
 }

@@ -17,6 +17,8 @@ use redlatch_watch::verdict::JudgementV1;
 const OUTBOX: Table = Table("outbox");
 const ENTRIES: Table = Table("outbox-entries");
 const JUDGEMENTS: Table = Table("judgements");
+/// The roots of the REDs of replaced sentinels that need no repeat, and the row [`INHERITS`].
+const FORMER_REDS: Table = Table("former-reds");
 const ORDERS: Table = Table("orders");
 const JOURNAL: Table = Table("journal");
 const OFFICERS: Table = Table("officers");
@@ -26,6 +28,7 @@ const STATE: &[u8] = b"state";
 const CAUSES: &[u8] = b"causes";
 const KNOWN: &[u8] = b"known";
 const TRUST: &[u8] = b"trust";
+const INHERITS: &[u8] = b"inherits";
 const OWNER: &[u8] = b"owner";
 
 /// Why the store cannot answer.
@@ -211,6 +214,22 @@ pub(crate) fn red_for_order<S: Store>(store: &S, order: &Digest) -> Result<Optio
 /// Stores which RED an order has caused.
 pub(crate) fn keep_order<S: Store>(store: &S, order: &Digest, number: OutboxEpoch) -> Result<(), StoredDataError> {
     Ok(store.put(ORDERS, &order.0, &key(number))?)
+}
+
+/// Marks a store that settles the latches of replaced sentinels from the first leaf on. An earlier build has settled
+/// none, so its store must not inherit.
+pub(crate) fn begin_inheriting<S: Store>(store: &S) -> Result<(), StoredDataError> {
+    Ok(store.put(FORMER_REDS, INHERITS, &[])?)
+}
+
+/// Stores that a RED of a replaced sentinel is latched, or was raised again.
+pub(crate) fn settle_former_red<S: Store>(store: &S, root: &Digest) -> Result<(), StoredDataError> {
+    Ok(store.put(FORMER_REDS, &root.0, &[])?)
+}
+
+/// Whether this sentinel must still raise a RED of a replaced sentinel.
+pub(crate) fn must_inherit<S: Store>(store: &S, root: &Digest) -> Result<bool, StoredDataError> {
+    Ok(store.get(FORMER_REDS, INHERITS)?.is_some() && store.get(FORMER_REDS, &root.0)?.is_none())
 }
 
 /// Stores the answered alarms.

@@ -40,6 +40,7 @@ use crate::attempts::{self, Attempts, LatchRefused};
 use crate::driver;
 use crate::hold::{self, Hold, LiveGrounds, NOTHING_SEEN, NotNarrowed, SeenV1};
 use crate::metrics::ActuatorMetrics;
+use crate::signed_reds::SignedReds;
 use crate::store::{self, KnownV1};
 use crate::verify_red::{NotAuthentic, RedVerifier};
 
@@ -91,6 +92,7 @@ impl Intents {
 /// The state of an actuator.
 pub(crate) struct ActuatorState {
     pub(crate) hold: Hold,
+    reds: SignedReds,
     pub(crate) attempts: Attempts,
     rng: ChaCha20Rng,
     intents: Intents,
@@ -115,6 +117,7 @@ pub(crate) struct ActuatorState {
 impl ActuatorState {
     pub(crate) fn new(
         hold: Hold,
+        reds: SignedReds,
         attempts: Attempts,
         rng: ChaCha20Rng,
         grounds: BTreeMap<GroundNumber, Ground>,
@@ -123,6 +126,7 @@ impl ActuatorState {
     ) -> ActuatorState {
         let mut state = ActuatorState {
             hold,
+            reds,
             attempts,
             rng,
             intents: Intents::default(),
@@ -196,26 +200,28 @@ impl<S: Store> ActuatorContext<S> {
             let source = red.source();
             let source = source.and_then(|intent| state.intents.by_digest.get(&intent));
             state.hold.handle_red(red, source, &mut out);
+            state.reds.add(red.envelope());
         }
         let last_seen = state.hold.seen();
         let is_persist = |effect: &&hold::Effect| matches!(effect, hold::Effect::Persist(_));
         let stored_reds = out.iter().filter(is_persist).count();
-        let stored = driver::run_hold(self, out).await?;
+        let stored = driver::run_hold(self, &mut state.reds, out).await?;
         self.metrics.count_reds(stored_reds);
         state.update_metrics(&self.metrics);
         self.news.notify_one();
         Ok(stored.unwrap_or(last_seen))
     }
 
-    /// Takes a beat, the sentinel's regular sign of life. Returns the last RED that is stored here.
-    pub(crate) async fn beat(&self, beat: &[u8]) -> Result<SeenV1, MessageRefused> {
+    /// Takes a beat, the sentinel's regular sign of life. Returns the last RED that is stored here,
+    /// and the REDs of former sentinels.
+    pub(crate) async fn beat(&self, beat: &[u8]) -> Result<(SeenV1, Vec<Vec<u8>>), MessageRefused> {
         let envelope = Envelope::from_canonical(beat).map_err(|_| MessageRefused::NotCanonical)?;
         let beat = self.verifier.beat(&envelope)?;
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
         state.hold.handle_beat(&beat, self.now());
         self.metrics.count_beat();
-        Ok(state.hold.seen())
+        Ok((state.hold.seen(), state.reds.of_former_sentinels(self.verifier.sentinel)))
     }
 
     /// Stores a test pulse and sends it to the journal. The actuator signs that it has stored the
@@ -262,6 +268,12 @@ impl<S: Store> ActuatorContext<S> {
         let state = &mut *guard;
         let mut hold_effects = Vec::new();
         state.hold.handle_latch(event, &mut hold_effects);
+        if let Event::RedLatched(_, _, _, red) = event.event()
+            && red.key == self.verifier.sentinel
+            && !hold_effects.is_empty()
+        {
+            state.reds.add(red);
+        }
         state.hold.handle_reset(event, &mut hold_effects);
         state.hold.handle_root_act(event, &mut hold_effects);
         let mut attempt_effects = Vec::new();
@@ -370,7 +382,7 @@ impl<S: Store> ActuatorContext<S> {
     /// Carries out effects.
     async fn run(
         self: &Arc<Self>,
-        state: &ActuatorState,
+        state: &mut ActuatorState,
         hold_effects: Vec<hold::Effect>,
         attempt_effects: Vec<attempts::Effect>,
     ) -> Result<(), Stopping> {
@@ -383,11 +395,14 @@ impl<S: Store> ActuatorContext<S> {
     /// itself, and would otherwise never pause.
     async fn run_without_wakeup(
         self: &Arc<Self>,
-        state: &ActuatorState,
+        state: &mut ActuatorState,
         hold_effects: Vec<hold::Effect>,
         attempt_effects: Vec<attempts::Effect>,
     ) -> Result<(), Stopping> {
-        driver::run_hold(self, hold_effects).await?;
+        if state.hold.held().next().is_none() {
+            state.reds.clear();
+        }
+        driver::run_hold(self, &mut state.reds, hold_effects).await?;
         driver::run_attempts(self, attempt_effects).await?;
         state.update_metrics(&self.metrics);
         Ok(())

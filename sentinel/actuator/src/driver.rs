@@ -16,6 +16,7 @@ use crate::attempts::{self, SafetyCommand};
 use crate::context::ActuatorContext;
 use crate::hold::{self, SeenV1};
 use crate::metrics::{self, ACCEPTED, NO_ANSWER};
+use crate::signed_reds::SignedReds;
 use crate::store::{self, StoredDataError};
 
 /// Time limit for sending a command to the nodes. After that the attempt repeats it.
@@ -24,6 +25,7 @@ const COMMAND_DEADLINE: Duration = Duration::from_secs(3);
 /// Carries out the effects of HOLD. Returns the last stored RED, for the answer to the sentinel.
 pub(crate) async fn run_hold<S: Store>(
     context: &Arc<ActuatorContext<S>>,
+    reds: &mut SignedReds,
     effects: Vec<hold::Effect>,
 ) -> Result<Option<SeenV1>, Stopping> {
     let mut stored = None;
@@ -32,7 +34,8 @@ pub(crate) async fn run_hold<S: Store>(
             hold::Effect::Persist(state) => {
                 failpoint::reach("actuator.hold");
                 let store = context.store.clone();
-                let written = world::blocking(move || store::keep_hold(&store, &state)).await;
+                let unstored = reds.take_unstored();
+                let written = world::blocking(move || store::keep_hold(&store, &state, unstored.as_deref())).await;
                 durable(context, written)?;
                 failpoint::reach("actuator.held");
             }

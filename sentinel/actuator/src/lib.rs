@@ -38,6 +38,7 @@ pub mod process;
 mod service;
 #[cfg(not(madsim))]
 pub mod shell;
+mod signed_reds;
 mod start;
 pub mod store;
 pub mod verify_red;

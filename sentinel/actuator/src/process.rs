@@ -38,6 +38,7 @@ use crate::follow::{self, Reader};
 use crate::hold::Hold;
 use crate::metrics::ActuatorMetrics;
 use crate::service::{HOLD_CALLERS, HoldService, RED_CALLERS, RedService, hold_limits, red_limits};
+use crate::signed_reds::SignedReds;
 use crate::start::StartFailure;
 use crate::store::{self, Stored};
 use crate::verify_red::RedVerifier;
@@ -245,7 +246,8 @@ async fn assemble<S: Store>(
     let hold = Hold::load(stored.hold.as_deref(), verifier.sentinel);
     let grounds = stored.grounds;
     let known = stored.known;
-    let state = ActuatorState::new(hold, attempts, parts.rng, grounds, known, history_start);
+    let reds = SignedReds::load(stored.reds.as_deref());
+    let state = ActuatorState::new(hold, reds, attempts, parts.rng, grounds, known, history_start);
     let metrics = ActuatorMetrics::new(&parts.metrics, state.current_attempts());
     state.update_metrics(&metrics);
     let alarm = Alarm::new("actuator");

@@ -130,9 +130,10 @@ impl<S: Store> RedLine for RedService<S> {
         self.check_caller(&request)?;
         let context = Arc::clone(&self.context);
         let beat = request.into_inner().beat;
-        let seen = run_to_completion(&self.context.metrics, async move { context.beat(&beat).await }).await?;
+        let (seen, former_reds) =
+            run_to_completion(&self.context.metrics, async move { context.beat(&beat).await }).await?;
         let (acknowledged_outbox_epoch, outbox_root) = acknowledged(seen);
-        Ok(Response::new(v1::BeatResponse { acknowledged_outbox_epoch, outbox_root }))
+        Ok(Response::new(v1::BeatResponse { acknowledged_outbox_epoch, outbox_root, former_reds }))
     }
 
     async fn prove(&self, request: Request<v1::ProveRequest>) -> Result<Response<v1::ProveResponse>, Status> {

@@ -21,6 +21,7 @@ const GROUNDS: Table = Table("grounds");
 const JOURNAL: Table = Table("journal");
 
 const STATE: &[u8] = b"state";
+const REDS: &[u8] = b"reds";
 const PULSE: &[u8] = b"pulse";
 const KNOWN: &[u8] = b"known";
 const TRUST: &[u8] = b"trust";
@@ -63,6 +64,7 @@ pub struct KnownV1 {
 #[derive(Debug, Default)]
 pub(crate) struct Stored {
     pub(crate) hold: Option<Vec<u8>>,
+    pub(crate) reds: Option<Vec<u8>>,
     pub(crate) attempts: Vec<Vec<u8>>,
     pub(crate) grounds: BTreeMap<GroundNumber, Ground>,
     pub(crate) known: Option<KnownV1>,
@@ -94,6 +96,7 @@ pub(crate) fn stored<S: Store>(store: &S) -> Result<Stored, StoredDataError> {
     let is_complete = all_readable && known.is_some();
     Ok(Stored {
         hold: store.get(HOLD, STATE)?,
+        reds: store.get(HOLD, REDS)?,
         attempts: attempts.collect(),
         // If anything is missing, the journal is read from its beginning.
         grounds: if is_complete { grounds } else { BTreeMap::new() },
@@ -156,9 +159,14 @@ fn key(latch: LatchNumber) -> [u8; 8] {
     latch.0.to_be_bytes()
 }
 
-/// Replaces the stored HOLD.
-pub(crate) fn keep_hold<S: Store>(store: &S, state: &[u8]) -> Result<(), StoredDataError> {
-    Ok(store.put(HOLD, STATE, state)?)
+/// Replaces the stored HOLD, and its signed REDs if they have changed.
+pub(crate) fn keep_hold<S: Store>(store: &S, state: &[u8], reds: Option<&[u8]>) -> Result<(), StoredDataError> {
+    store.write(|view| {
+        if let Some(reds) = reds {
+            view.put(HOLD, REDS, reds)?;
+        }
+        Ok(view.put(HOLD, STATE, state)?)
+    })
 }
 
 /// Stores a test pulse in the table of HOLD. This proves that a RED would have been stored.

@@ -141,6 +141,11 @@ impl AuthenticRed {
         self.entry.as_ref()
     }
 
+    /// The signed bytes.
+    pub(crate) fn envelope(&self) -> &Envelope {
+        self.signed.envelope()
+    }
+
     /// SHA-256 of the signed body.
     pub fn digest(&self) -> Digest {
         self.signed.envelope().digest()

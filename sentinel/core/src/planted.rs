@@ -9,5 +9,7 @@ redlatch_types::planted_bugs! {
         LostRedsIgnored,
         /// Latches and resets of an earlier history count for the REDs of the new one.
         EarlierLeavesCount,
+        /// A new sentinel does not raise the REDs of its predecessor that the journal lacks.
+        FormerRedsForgotten,
     }
 }

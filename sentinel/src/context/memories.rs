@@ -30,6 +30,9 @@ impl<S: Store> SentinelContext<S> {
         beat: &[u8],
     ) -> Result<Option<Envelope>, RequestError> {
         let known = self.head_in_beat(beat)?;
+        if !self.inherit_beat(beat).await? {
+            return Err(RequestError::NotCompared);
+        }
         let update = self.update(|state, now, out| {
             let mut verifiers = state.trust.in_force().roster.verifiers.iter();
             let member = verifiers.find(|it| it.verifier_id.as_str() == verifier)?;

@@ -38,7 +38,11 @@ impl RedLine for ForgetfulActuator {
 
     async fn beat(&self, _: Request<v1::BeatRequest>) -> Result<Response<v1::BeatResponse>, Status> {
         let (number, root) = *self.0.lock().unwrap();
-        Ok(Response::new(v1::BeatResponse { acknowledged_outbox_epoch: number, outbox_root: root.0.to_vec() }))
+        Ok(Response::new(v1::BeatResponse {
+            acknowledged_outbox_epoch: number,
+            outbox_root: root.0.to_vec(),
+            former_reds: Vec::new(),
+        }))
     }
 
     async fn prove(&self, _: Request<v1::ProveRequest>) -> Result<Response<v1::ProveResponse>, Status> {

@@ -13,11 +13,13 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use redlatch_types::VerifierId;
+use redlatch_types::records::SentinelRedOutboxV1;
+use redlatch_types::{OutboxEpoch, VerifierId};
 
 use super::chain::Head;
-use super::request::counter_unreadable_request;
+use super::request::{counter_unreadable_request, inherited_request};
 use super::{Effect, Outbox};
+use crate::planted::Bug;
 
 /// How many verifiers may be missing. With two missing no positive decision is possible anyway.
 pub const VERIFIERS_OFFLINE_MAX: usize = 1;
@@ -90,6 +92,19 @@ impl Outbox {
             self.raise_red_on_everything(&counter_unreadable_request(), now);
         }
         self.write_and_deliver(now, out);
+    }
+
+    /// Raises a RED of a replaced sentinel again. `entry` is `None` if a party remembers only its number.
+    pub fn inherit(
+        &mut self,
+        number: OutboxEpoch,
+        entry: Option<&SentinelRedOutboxV1>,
+        now: u64,
+        out: &mut Vec<Effect>,
+    ) {
+        if !Bug::FormerRedsForgotten.planted() {
+            self.handle_reds(vec![inherited_request(number, entry)], now, out);
+        }
     }
 
     /// Records that a party has said which head it remembers.

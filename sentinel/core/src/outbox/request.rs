@@ -1,8 +1,8 @@
 //! Requests for REDs: when two requests are equal, and the requests that the outbox makes itself.
 
 use redlatch_types::mandate::NegativeVerb;
-use redlatch_types::records::{RedScope, RedVerdictV1, Text};
-use redlatch_types::{Digest, IntentDigest, SubjectId};
+use redlatch_types::records::{RedScope, RedVerdictV1, SentinelRedOutboxV1, Text};
+use redlatch_types::{Canonical, Digest, IntentDigest, OutboxEpoch, SubjectId};
 
 /// A requested RED. It comes from a rule or from a safety officer.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -110,6 +110,25 @@ pub(super) fn lost_request() -> RedRequest {
 /// The request of an outbox whose counter cannot be read.
 pub(super) fn counter_unreadable_request() -> RedRequest {
     own_request("the counter of the outbox cannot be read, so REDs may be missing in the outbox")
+}
+
+/// The request that repeats a RED of a replaced sentinel. Without a readable entry its scope is everything.
+pub(super) fn inherited_request(number: OutboxEpoch, entry: Option<&SentinelRedOutboxV1>) -> RedRequest {
+    let origin = format!("repeats RED {number} of a replaced sentinel");
+    let readable = entry.and_then(|entry| {
+        let verdict = RedVerdictV1::from_canonical(&entry.red_verdict.0).ok()?;
+        Some(RedRequest {
+            verdict_id: verdict.verdict_id,
+            scope: scope_of(&verdict)?,
+            verbs: verdict.negative_verbs.iter().filter_map(|it| NegativeVerb::from_number(*it)).collect(),
+            rollback_plan: verdict.rollback_candidate_plan_digest_optional,
+            source: entry.source_intent_digest_optional,
+            proposer: None,
+            reason: Text::lossy(&format!("{origin}: {}", verdict.reason)),
+            issued_at: verdict.issued_at,
+        })
+    });
+    readable.unwrap_or_else(|| own_request(&format!("{origin}: its scope and reason are lost")))
 }
 
 /// A request of the outbox itself: scope everything.
