@@ -116,20 +116,21 @@ impl Checker<'_> {
     }
 }
 
-/// Writes a commit with the files of `parent`, or else with `kept`, and with new receipts. Moves no ref.
+/// Writes a commit with new receipts, and with `kept` or else all files of `parent`. Moves no ref.
 pub(super) fn commit(
     git: &Git,
     parent: Option<&str>,
-    kept: &[File],
+    kept: Option<&[File]>,
     added: &[(String, String)],
 ) -> Result<String, GitError> {
     const UNUSED_REF: &str = "refs/redlatch/import";
     // Git's search for the new objects of a push does not walk commits as old as this.
     let mut script =
         format!("commit {UNUSED_REF}\nmark :1\ncommitter redlatch <redlatch@localhost> 0 +0000\ndata 9\nReceipts\n");
-    match parent {
-        Some(parent) => script += &format!("from {parent}\n"),
-        None => script.extend(kept.iter().map(|it| format!("M 100644 {} {}\n", it.blob, it.path))),
+    script.extend(parent.map(|it| format!("from {it}\n")));
+    if let Some(kept) = kept {
+        script += "deleteall\n";
+        script.extend(kept.iter().map(|it| format!("M 100644 {} {}\n", it.blob, it.path)));
     }
     script.extend(added.iter().map(|(path, text)| format!("M 100644 inline {path}\ndata {}\n{text}\n", text.len())));
     script += &format!("\nget-mark :1\nreset {UNUSED_REF}\n\n");

@@ -2,6 +2,8 @@
 //!
 //! The journal says which leaves belong into the ref. A file in the gate's state lists their positions, so that a restart
 //! does not read the whole journal again. Any valid receipt of a leaf stays, so two relays do not undo each other's work.
+//!
+//! The nodes cannot prove a leaf again that a recovery has lost. So its receipt stays in an earlier commit of the ref.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -169,7 +171,7 @@ impl Publisher {
         Ok(PublishedReceipts { receipts: Decimal(self.scan.positions.len() as u64) })
     }
 
-    /// The commit that replaces `head`, unless `head` is complete. After damage it has no parent.
+    /// The commit that replaces `head`, unless `head` is complete.
     async fn next_commit(
         &mut self,
         client: &Client,
@@ -190,9 +192,8 @@ impl Publisher {
         // A valid file is no longer missing. If the tree lists a path twice, keep only one file.
         kept.retain(|it| missing.remove(&it.path).is_some());
         self.valid = kept.iter().cloned().collect();
-        // Build on `head` only if all its files are kept.
-        let parent = listed.filter(|it| it.len() == kept.len()).map(|_| head);
-        if parent.is_some() && missing.is_empty() {
+        let is_intact = listed.as_ref().is_some_and(|it| it.len() == kept.len());
+        if is_intact && missing.is_empty() {
             return Ok(None);
         }
         let mut added = Vec::new();
@@ -209,11 +210,30 @@ impl Publisher {
             }
             added.push((path, receipt));
         }
-        let commit = files::commit(git, parent, &kept, &added)?;
+        let commit = match listed {
+            Some(_) if is_intact => files::commit(git, Some(head), None, &added)?,
+            Some(mut dropped) => {
+                dropped.retain(|it| !self.valid.contains(it));
+                let parent = may_prove_lost_leaves(git, &dropped, policy)?.then_some(head);
+                files::commit(git, parent, Some(&kept), &added)?
+            }
+            None => files::commit(git, None, None, &added)?,
+        };
         // A commit that git cannot list would be replaced without end.
         files::list(git, &commit).await?;
         Ok(Some(commit))
     }
+}
+
+/// Whether a commit must stay in the ref's history although these files leave the tree. Mere damage need not stay.
+/// After a recovery, any ancestor may prove lost leaves. Until this gate learns of the recovery, their receipts are valid.
+fn may_prove_lost_leaves(git: &Git, dropped: &[File], policy: &Policy) -> Result<bool, GitError> {
+    if policy.origin().history > 0 {
+        return Ok(true);
+    }
+    let mut has_valid_receipt = false;
+    files::verify(git, dropped, policy, |_, verdict| has_valid_receipt |= verdict.is_ok())?;
+    Ok(has_valid_receipt)
 }
 
 fn event_of(leaf: &[u8]) -> Result<Event, Failure> {
@@ -250,4 +270,33 @@ fn move_ref(gated: &GatedRepository, old: &str, new: &str) -> Result<(), GitErro
     let lease = format!("--force-with-lease={RECEIPTS}:{old}");
     let spec = format!("{new}:{RECEIPTS}");
     remote.clone().within(FORGE_TIMEOUT).run(&["push", "-q", &lease, "--end-of-options", url, &spec]).map(drop)
+}
+
+#[cfg(all(test, not(madsim)))]
+mod tests {
+    use redlatch_kit::sentinel::{policy, receipt};
+    use redlatch_types::checkpoint::Origin;
+    use redlatch_types::{Digest, OutboxEpoch};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn receipts_of_lost_leaves_stay_in_an_ancestor() {
+        let folder = tempfile::tempdir().unwrap();
+        redlatch_fakes::git::run(folder.path(), &["init", "-q"]);
+        let git = Git::in_folder(folder.path());
+        let genesis = redlatch_kit::genesis_of_init();
+        let before = policy(genesis.scope());
+        let after = Policy::of(&Origin { history: 1, ..*before.origin() }, &genesis.roster).unwrap();
+        let lost = receipt(genesis.scope(), &Event::RedChained(OutboxEpoch(1), Digest::ZERO), &[1, 2]).to_string();
+        let old = files::commit(&git, None, None, &[(path_of(0), lost), (path_of(1), "damage".to_owned())]).unwrap();
+        let listed = files::list(&git, &old).await.unwrap();
+        assert!(may_prove_lost_leaves(&git, &listed, &before).unwrap());
+        assert!(may_prove_lost_leaves(&git, &listed, &after).unwrap());
+        assert!(!may_prove_lost_leaves(&git, &listed[1..], &before).unwrap());
+
+        let new = files::commit(&git, Some(&old), Some(&listed[1..]), &[]).unwrap();
+        assert_eq!(files::list(&git, &new).await.unwrap(), listed[1..]);
+        assert_eq!(files::list(&git, &format!("{new}^")).await.unwrap(), listed);
+    }
 }
