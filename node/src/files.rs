@@ -9,7 +9,7 @@ use redlatch_raft::links::check_peers;
 use redlatch_raft::node::StartError;
 use redlatch_service::store::is_new;
 use redlatch_types::records::RosterV1;
-use redlatch_types::{Envelope, Name, NodeId, OrganismId};
+use redlatch_types::{Envelope, Name, NodeId, OrganismId, PublicKey};
 
 use crate::config::NodeConfig;
 use crate::start::StartFailure;
@@ -46,7 +46,8 @@ impl NodeFiles {
         let organism = signed.record().organism_id();
         setup::check_organism(organism, &credentials)?;
         let identity = credentials.identity();
-        let (node_id, name) = node_identity(&signed.record().roster, &identity, config.number)?;
+        let (node_id, name) =
+            node_identity(&signed.record().roster, &identity, config.number, keys.record.public_key())?;
         let roster = &signed.record().roster;
         let has_other_keys = roster.node(node_id).is_some_and(|node| !keys.are_of(node));
         // A node with other keys cannot start from the genesis. An error about a missing address must not hide that.
@@ -67,6 +68,7 @@ impl NodeFiles {
 
 /// Number and name of the node with this certificate. The genesis names the first nodes. A node
 /// that joins later gets its number from the configuration (`number`), which is 0 for the others.
+/// A replacement can have the name of a first node, but not its key.
 ///
 /// # Errors
 /// - [`StartFailure::NotANode`] for a certificate of another role, or if the number is unknown.
@@ -76,6 +78,7 @@ pub(crate) fn node_identity(
     roster: &RosterV1,
     identity: &PeerIdentity,
     number: u64,
+    record_key: PublicKey,
 ) -> Result<(NodeId, Name), StartFailure> {
     let not_a_node = || StartFailure::NotANode(identity.short());
     if identity.role != Role::Node {
@@ -85,11 +88,11 @@ pub(crate) fn node_identity(
     let in_genesis = roster.nodes.iter().find(|it| it.name.as_str() == identity.name);
     match in_genesis {
         Some(node) if number == 0 || number == node.node_id.0 => Ok((node.node_id, node.name.clone())),
-        Some(node) => {
+        Some(node) if node.record_key == record_key => {
             Err(number_conflict(format!("{number}, but the genesis names {} as node {}", node.name, node.node_id)))
         }
         None if number == 0 => Err(not_a_node()),
-        None => match roster.node(NodeId(number)) {
+        _ => match roster.node(NodeId(number)) {
             Some(other) => Err(number_conflict(format!(
                 "{number} is {} in the genesis; choose a number that no node has ever had",
                 other.name
@@ -112,8 +115,16 @@ mod tests {
     fn number_of(role: Role, name: &str, number: u64) -> Result<u64, ExitCode> {
         let organism = OrganismId(Digest::ZERO);
         let identity = PeerIdentity::new(organism, role, name).expect("a name");
-        let node = node_identity(&redlatch_kit::development_genesis().roster, &identity, number);
+        let roster = redlatch_kit::development_genesis().roster;
+        let key_of_n2 = roster.nodes[1].record_key;
+        let node = node_identity(&roster, &identity, number, key_of_n2);
         node.map(|(id, _)| id.0).map_err(|error| error.code())
+    }
+
+    #[test]
+    fn a_replacement_with_another_key_keeps_the_name_under_an_unused_number() {
+        assert_eq!(number_of(Role::Node, "n1", 4), Ok(4));
+        assert_eq!(number_of(Role::Node, "n1", 3), Err(ExitCode::Usage));
     }
 
     #[test]

@@ -63,7 +63,7 @@ impl<E: Engine> Beginning<E> {
             },
             words: Mutex::new(FoundingWords::new(genesis, bundle_digest)),
         });
-        let is_named = genesis.roster.nodes.iter().any(|it| it.name.as_str() == name);
+        let is_named = genesis.roster.nodes.iter().any(|it| it.record_key == record_key.public_key());
         Beginning {
             needs_words: is_named && genesis.kind == OrganismKind::Production,
             created_at: genesis.created_at,

@@ -262,7 +262,7 @@ fn identify<E>(parts: &NodeParts<E>) -> Result<((NodeId, Name), GenesisV1), Star
     let genesis = signed.record();
     setup::check_organism(genesis.organism_id(), &parts.credentials)?;
     let identity = parts.credentials.identity();
-    let node = node_identity(&genesis.roster, &identity, parts.number)?;
+    let node = node_identity(&genesis.roster, &identity, parts.number, parts.keys.record.public_key())?;
     Ok((node, genesis.clone()))
 }
 

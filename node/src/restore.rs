@@ -256,14 +256,14 @@ fn read_identity(config: &NodeConfig) -> Result<(Signed<GenesisV1>, (NodeId, Nam
     let genesis = setup::read_genesis(&config.genesis)?;
     setup::check_organism(genesis.record().organism_id(), &credentials)?;
     let roster = &genesis.record().roster;
-    let node = node_identity(roster, &credentials.identity(), config.number)?;
+    let node = node_identity(roster, &credentials.identity(), config.number, config.read_keys()?.record.public_key())?;
     Ok((genesis, node))
 }
 
 /// Whether a roster names this node. A node that joins later is in no roster yet. `None` if the
 /// roster gives its name or number to another node, or names other keys.
 fn names(roster: &RosterV1, (id, name): &(NodeId, Name), keys: &NodeSigningKeys) -> Option<bool> {
-    let nodes = roster.nodes.iter();
+    let nodes = roster.nodes.iter().filter(|it| it.node_id >= *id || keys.are_of(it));
     let named = nodes.filter(|it| it.node_id == *id || it.name == *name);
     let named: Vec<&RosterNode> = named.collect();
     let mut nodes = named.iter();

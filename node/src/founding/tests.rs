@@ -67,3 +67,9 @@ fn a_node_that_has_not_started_calls_no_disk_empty() {
     let refused = beginning.report().expect_err("it has not started");
     assert_eq!(NoAnswer::of(&refused), Some(NoAnswer::NotYet), "{refused}");
 }
+
+#[test]
+fn a_replacement_with_the_name_of_a_first_node_waits_for_no_words() {
+    let own = ("n1", &key(node_key(4)));
+    assert_eq!(Beginning::<SimEngine>::new(&production_genesis(), None, own, WallClock::system()).waits_for(), None);
+}
