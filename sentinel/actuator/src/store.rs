@@ -228,7 +228,7 @@ mod tests {
             chain_from: 7,
             history: None,
         };
-        keep_hold(&store, b"narrow").unwrap();
+        keep_hold(&store, b"narrow", None).unwrap();
         assert!(knows_no_journal(&store));
         keep_known(&store, &known, &[], None).unwrap();
         assert!(!knows_no_journal(&store));
@@ -252,7 +252,7 @@ mod tests {
             KnownV1 { next: 100, watermark: NOTHING_SEEN, latches: LatchNumber(3), chain_from: 0, history: None };
         let ground = Ground { number: GroundNumber(4), scopes: Vec::new(), cause: GroundCause::Latch(LatchNumber(3)) };
         keep_known(&store, &known, &[(ground.number, Some(ground))], None).expect("written");
-        keep_hold(&store, b"narrow").expect("written");
+        keep_hold(&store, b"narrow", None).expect("written");
         store.put(ATTEMPTS, &key(LatchNumber(3)), b"attempt").expect("written");
         let trust =
             TrustV1 { in_force: InForceV1::of_genesis(&development_genesis()), is_ahead: false, history_start: None };
@@ -267,7 +267,7 @@ mod tests {
         let entered = found.known.expect("a position");
         assert_eq!((entered.next, entered.history), (0, Some(1)));
         // A RED that arrives afterwards stays.
-        keep_hold(&store, b"a later RED").expect("written");
+        keep_hold(&store, b"a later RED", None).expect("written");
         assert!(enter(1).hold.is_some());
     }
 

@@ -1,14 +1,21 @@
 //! Tests that the root can replace sentinel and actuator, and that the new ones complete running
 //! stops.
 
+use std::time::Duration;
+
 use redlatch_actuator::StartFailure as ActuatorStartFailure;
+use redlatch_base::Role;
+use redlatch_base::transport::Dialer;
+use redlatch_link::nodes::rosters;
 use redlatch_sentinel::StartFailure as SentinelStartFailure;
 use redlatch_sentinel::rules::RulesConfig;
 use redlatch_service::store::SimDisk;
+use redlatch_types::event::Event;
 use redlatch_types::records::*;
-use redlatch_types::{Digest, GroundNumber};
+use redlatch_types::roster_chain::RosterChain;
+use redlatch_types::{Canonical, Digest, Envelope, GroundNumber, OutboxEpoch};
 
-use crate::parties::Parties;
+use crate::parties::{Parties, red_of, reserve_port};
 use crate::wait_until;
 use crate::world::journal::{ACTUATOR, NEXT_SENTINEL, Outbox, ROOT, SENTINEL, root_act, sealed_root_act};
 use crate::world::{key, subject};
@@ -70,7 +77,7 @@ async fn replacements_of_sentinel_and_actuator_complete_the_running_stop() {
     // Before the act of the root, the new keys are refused.
     let old_sentinel_disk = parties.sentinel_disk.clone();
     let old_actuator_disk = parties.actuator_disk.clone();
-    let service = std::mem::replace(&mut parties.service, crate::parties::reserve_port());
+    let service = std::mem::replace(&mut parties.service, reserve_port());
     use_successors(&mut parties);
     let refused = parties.try_sentinel(rules.clone()).await.err();
     assert!(matches!(refused, Some(SentinelStartFailure::WrongKey)), "{refused:?}");
@@ -121,7 +128,7 @@ async fn replacements_of_sentinel_and_actuator_complete_the_running_stop() {
     sentinel.stop().await;
     actuator.stop().await;
     parties.cluster.set_down(true);
-    parties.service = crate::parties::reserve_port();
+    parties.service = reserve_port();
     let (_sentinel, _) = parties.sentinel_with_rules(rules).await;
     let (_actuator, _) = parties.actuator().await;
     wait_until("beating", || async {
@@ -150,4 +157,105 @@ async fn an_actuator_with_an_empty_store_holds_the_ground_of_a_root_act() {
     // HOLD was narrowed, so the actuator does not hold everything only for lack of memory.
     let grounds = parties.cluster.world(|world| world.state.authority.grounds.len());
     assert_eq!(grounds, 1);
+}
+
+/// No witness reads the kept head in these tests.
+const KEPT: JournalHeadV1 = JournalHeadV1 { size: 0, root: Digest::ZERO };
+
+fn last_latched_red(parties: &Parties) -> Envelope {
+    let red = |event: &Event| match event {
+        Event::RedLatched(_, _, _, red) => Some(red.clone()),
+        _ => None,
+    };
+    parties.cluster.world(|world| world.events.iter().rev().find_map(red)).unwrap()
+}
+
+fn verbs_of(red: &Envelope) -> Vec<u64> {
+    let entry = SentinelRedOutboxV1::from_canonical(&red.body.0).unwrap();
+    RedVerdictV1::from_canonical(&entry.red_verdict.0).unwrap().negative_verbs
+}
+
+/// The journal has RED 1, only the actuator has RED 2, and only a verifier knows of RED 3.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_sentinel_raises_each_red_that_the_journal_lacks_once() {
+    let mut parties = Parties::of(crate::cluster::with_test_pulses()).await;
+    let (actuator, _) = parties.actuator().await;
+    let (sentinel, _) = parties.sentinel_with_rules(RulesConfig::default()).await;
+    parties.raise(1, subject("gate")).await.unwrap();
+    wait_until("closed", || closed(&parties, 1)).await;
+    let verbs = verbs_of(&last_latched_red(&parties));
+    parties.cluster.set_down(true);
+    parties.raise(2, subject("agent")).await.unwrap();
+    wait_until("held", || async { parties.permit().await.is_ok_and(|it| it.held.contains(&subject("agent"))) }).await;
+    let second_beat = parties.remember("va", Vec::new()).await.unwrap();
+    sentinel.stop().await;
+    parties.cluster.world(|world| {
+        let before = world.governance().roster;
+        let act = root_act(world, |act| act.name_replacement(&before, KEPT, None, None));
+        world.ok(sealed_root_act(world, &act, ROOT));
+    });
+    parties.cluster.set_down(false);
+    assert!(actuator.ended().await.contains("root"));
+    parties.actuator_disk.crash();
+    let (_actuator, _) = parties.actuator().await;
+
+    parties.sentinel_key = NEXT_SENTINEL;
+    parties.sentinel_disk = SimDisk::new();
+    for _ in 0..2 {
+        parties.service = reserve_port();
+        let (sentinel, ready) = parties.sentinel_with_rules(RulesConfig::default()).await;
+        wait_until("ready", || async { ready.is_ready() }).await;
+        parties.remember("va", second_beat.clone()).await.unwrap();
+        assert_eq!(parties.outbox().await.unwrap().head, 1);
+        wait_until("repeated", || closed(&parties, 1)).await;
+        sentinel.stop().await;
+        parties.sentinel_disk.crash();
+    }
+    let repeated = last_latched_red(&parties);
+    let reason = "repeats RED 2 of a replaced sentinel: the test says so".to_owned();
+    assert_eq!(red_of(&repeated), (Some(subject("agent")), reason));
+    assert_eq!(verbs_of(&repeated), verbs);
+
+    parties.service = reserve_port();
+    let (_sentinel, _) = parties.sentinel_with_rules(RulesConfig::default()).await;
+    let third = SentinelBeatV1 {
+        sequence: 1,
+        writer_generation: 1,
+        outbox_epoch: OutboxEpoch(3),
+        outbox_root_digest: Digest::of(b"third"),
+    };
+    for (signer, head) in [(ACTUATOR, 1), (SENTINEL, 2), (SENTINEL, 2)] {
+        let beat = Envelope::seal(parties.scope(), &key(signer), &third).to_canonical();
+        wait_until("compared", || async { parties.remember("vb", beat.clone()).await.is_ok() }).await;
+        wait_until("closed", || closed(&parties, head)).await;
+    }
+    assert_eq!(red_of(&last_latched_red(&parties)).0, Some(RedScope::Everything));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_with_an_unknown_key_counts_only_with_a_valid_link() {
+    let parties = Parties::of(crate::cluster::with_test_pulses()).await;
+    let genesis = parties.cluster.genesis();
+    let mut other_keys = genesis.roster.clone();
+    for node in &mut other_keys.nodes {
+        node.admission_optional = Some(redlatch_kit::admission("node", node.name.as_str(), &[], u64::MAX));
+    }
+    other_keys.set_replacement(&ReplacementV1 {
+        roster_epoch: genesis.roster.roster_epoch,
+        kept: KEPT,
+        parties: Vec::new(),
+        sentinel_optional: None,
+        actuator_optional: None,
+    });
+    let dialer = Dialer::new(parties.identities.credentials(Role::Sentinel, "sentinel"));
+    dialer.directory().learn_roster(&other_keys);
+    let mut chain = RosterChain::of_genesis(&genesis).unwrap();
+    let deadline = Duration::from_secs(60);
+    assert!(rosters::follow(&dialer, &parties.nodes, &mut chain, deadline).await.is_err());
+
+    parties.cluster.lock().witnesses = 3;
+    let link = parties.cluster.recover(parties.cluster.backup());
+    parties.cluster.lock().links.push(link);
+    let summary = rosters::follow(&dialer, &parties.nodes, &mut chain, deadline).await.unwrap();
+    assert_eq!((summary.taken, summary.answered), (1, 0));
 }

@@ -10,5 +10,6 @@ mod credentials;
 mod peers;
 mod red_line;
 mod refusals;
+mod replaced;
 mod service;
 mod unauthenticated;

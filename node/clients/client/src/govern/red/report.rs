@@ -7,7 +7,7 @@ use redlatch_base::world;
 use redlatch_proto::v1;
 use redlatch_types::Name;
 
-use super::{failure_of_status, sentinel};
+use super::{call_current_sentinel, failure_of_status, sentinel};
 use crate::answer::Readings;
 use crate::client::Client;
 use crate::failure::Failure;
@@ -57,14 +57,18 @@ impl Client {
     }
 
     pub(crate) async fn send_readings(&self, readings: Vec<v1::Reading>) -> Result<Readings, Failure> {
-        let request = v1::ReportRequest { readings };
-        let answer = world::timeout(self.deadline(), sentinel(self)?.report(request)).await;
-        let answer = answer
-            .map_err(|late| Failure::new(ExitCode::Unavailable, format!("no answer from the sentinel: {late}")))?
-            .map_err(|status| failure_of_status(&status))?;
-        let reds = answer.into_inner().reds.into_iter();
-        Ok(Readings { reds: reds.map(Into::into).collect() })
+        call_current_sentinel(self, |it| send(it, readings.clone())).await
     }
+}
+
+async fn send(client: Client, readings: Vec<v1::Reading>) -> Result<Readings, Failure> {
+    let request = v1::ReportRequest { readings };
+    let answer = world::timeout(client.deadline(), sentinel(&client)?.report(request)).await;
+    let answer = answer
+        .map_err(|late| Failure::new(ExitCode::Unavailable, format!("no answer from the sentinel: {late}")))?
+        .map_err(|status| failure_of_status(&status))?;
+    let reds = answer.into_inner().reds.into_iter();
+    Ok(Readings { reds: reds.map(Into::into).collect() })
 }
 
 #[cfg(test)]
