@@ -30,7 +30,7 @@ use redlatch_service::running::Running;
 use redlatch_service::store::Store;
 use redlatch_types::limits::BOOT_LEVEL;
 use redlatch_types::policy::Policy;
-use redlatch_types::records::{BootClaimV1, GenesisV1};
+use redlatch_types::records::{BootClaimV1, GenesisV1, JournalHeadV1};
 use redlatch_types::{Digest, Envelope, KeyEpoch, OrganismId, Signed, SigningKey, VerifierId};
 
 use crate::activation::Activation;
@@ -290,6 +290,14 @@ struct Assembled<S> {
     rng: ChaCha20Rng,
 }
 
+/// The kept head of the root's last replacement, unless a later recovery may have lost it.
+fn kept_head(trust: &Trust) -> Option<JournalHeadV1> {
+    let replacement = trust.in_force().roster.replacement()?;
+    let is_of_this_history =
+        trust.history_start().is_none_or(|it| it.recovery.last_number < replacement.roster_epoch.0);
+    is_of_this_history.then_some(replacement.kept)
+}
+
 fn witness_parts<S: Store>(
     parts: &VerifierParts<S>,
     current_trust: CurrentTrust,
@@ -356,6 +364,7 @@ impl<S: Store> Assembled<S> {
         let dialer = Dialer::new(parts.credentials.clone());
         let current_trust = CurrentTrust::new(loaded.trust.policy().clone());
         let sentinel = sentinel(&dialer, terms, parts.sentinel.as_deref())?;
+        let kept_head = kept_head(&loaded.trust);
         let follower = Follower::new(&dialer, &parts.nodes, loaded.trust, loaded.next_leaf)?;
         let nodes = follower.nodes().clone();
         warn_of_unknown_peers(&parts.peers, terms, &seat.verifier_id);
@@ -368,7 +377,7 @@ impl<S: Store> Assembled<S> {
         let metrics = VerifierMetrics::new(&parts.metrics, parts.panel.names());
         let reporting = (&metrics, &alarm);
         let witness = witness_parts(parts, current_trust.clone(), &seat.verifier_id, reporting);
-        let witness = Arc::new(StoredWitness::resume(witness, loaded.witness_record.as_ref())?);
+        let witness = Arc::new(StoredWitness::resume(witness, loaded.witness_record.as_ref(), kept_head)?);
         let signer = signer_parts(parts, (loaded.verifier, &vault), current_trust, &seat.verifier_id, reporting);
         let signer = Arc::new(Signer::new(signer));
         let store = parts.store.clone();

@@ -23,7 +23,7 @@ use redlatch_service::diagnostics::Condition;
 use redlatch_service::store::Store;
 use redlatch_service::stored_state::StoredState;
 use redlatch_types::note::{Note, SignatureLine};
-use redlatch_types::records::{HeadsContradictV1, RecoveryV1};
+use redlatch_types::records::{HeadsContradictV1, JournalHeadV1, RecoveryV1};
 use redlatch_types::{Scope, SigningKey, VerifierId};
 use tokio::sync::watch;
 
@@ -74,9 +74,10 @@ impl<S: Store> StoredWitness<S> {
     pub(crate) fn resume(
         parts: WitnessParts<S>,
         stored: Option<&WitnessRecordV1>,
+        kept_head: Option<JournalHeadV1>,
     ) -> Result<StoredWitness<S>, StorageError> {
         let unreadable = |_| StorageError::Unreadable("last witnessed head");
-        let witness = Witness::resume(stored).map_err(unreadable)?;
+        let witness = Witness::resume(stored).map_err(unreadable)?.with_kept_head(kept_head);
         parts.metrics.witnessed(witness.size());
         Ok(StoredWitness {
             contradiction: watch::Sender::new(accusation(&witness)),

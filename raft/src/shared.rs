@@ -322,7 +322,7 @@ impl<E: Engine> Shared<E> {
     /// that the roster has under the claimed number.
     pub(crate) fn sender<T>(&self, request: &Request<T>, claimed: u64) -> Result<u64, Status> {
         // The history comes first, because the new roster may not name a node of the old history.
-        self.links.history.check(request.metadata())?;
+        self.links.check_call(request.metadata())?;
         self.check_node_identity(&transport::caller(request)?, claimed)?;
         Ok(claimed)
     }

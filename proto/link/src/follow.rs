@@ -36,6 +36,7 @@ mod compare;
 mod deferred;
 mod history;
 mod later;
+mod replacement;
 mod trust;
 
 use std::collections::BTreeMap;
@@ -57,6 +58,7 @@ pub use catch_up::catch_up_and_check;
 pub use compare::{ProvenLatches, ReadPoint, SyncState};
 use deferred::{Deferred, DeferredKind};
 use history::HistorySearch;
+use replacement::ReplacementSearch;
 pub use trust::{Trust, TrustError, TrustV1};
 
 use crate::nodes::{CallError, Nodes};
@@ -125,6 +127,7 @@ pub struct Follower {
     nodes: Nodes,
     /// Looks for a later history of the journal.
     search: HistorySearch,
+    replacement: ReplacementSearch,
     trust: Trust,
     /// Whether the trust has changed since the last batch.
     trust_changed: bool,
@@ -180,6 +183,7 @@ impl Follower {
             reader: nodes.with_own_preference(),
             nodes,
             search: HistorySearch::new(dialer, addresses)?,
+            replacement: ReplacementSearch::default(),
             trust,
             trust_changed: false,
             next,
@@ -245,6 +249,7 @@ impl Follower {
             let news = is_wanted.then(|| (position, FollowedEvent::Proven(Box::new(act))));
             return Ok(self.batch(news.into_iter().collect(), false));
         }
+        Box::pin(self.approach_replacement()).await;
         let mut news = Vec::new();
         self.prove_deferred(&wanted, &mut news).await;
         match self.read(&wanted, &mut news).await {
@@ -396,8 +401,10 @@ impl Follower {
             return Err(misbehaved("the leaf begins another history of the journal".to_owned()));
         }
         // A change may rest on an earlier deferred one.
-        let needs_order = InForceV1::needs_order(&event);
+        let needs_order = InForceV1::needs_order(&event) && !is_applied;
         if needs_order && self.deferred.blocks(leaf.position) {
+            self.replacement.is_act_blocked |=
+                matches!(&event, Event::RootActed(act, ..) if act.replacement().is_some());
             return Ok(LeafResult::Blocked);
         }
         let kind = if needs_order { DeferredKind::Change } else { DeferredKind::Proof };

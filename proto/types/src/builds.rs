@@ -153,7 +153,10 @@ impl RosterV1 {
         for it in policies {
             let party = next.pinned_party_mut(&it.party)?;
             let latest = party.latest_policy();
+            let count = party.later_policies().len();
+            let statement = party.added_policies.split_off(count);
             add(&mut party.added_policies, latest, it)?;
+            party.added_policies.extend(statement);
         }
         Some(next)
     }

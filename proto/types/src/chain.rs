@@ -74,6 +74,12 @@ pub fn roster_epoch_of(link: &Receipt) -> Option<RosterEpoch> {
     event.roster().map(|it| it.roster_epoch)
 }
 
+/// Whether a link claims to be an act of the root that replaces parties. Such a link needs no witnesses, because new
+/// witnesses cannot cosign before the other hosts have let them in.
+pub fn replaces_parties(link: &Receipt) -> bool {
+    matches!(Event::from_canonical(&link.leaf), Ok(Event::RootActed(act, ..)) if act.replacement().is_some())
+}
+
 /// A trusted roster, with what is needed to check the next link.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrustedRoster {

@@ -35,8 +35,10 @@ use crate::records::{
 use crate::sign::{Envelope, Scope};
 
 mod kept;
+mod vouched;
 
 pub use kept::{HistoryStartV1, KeptLeaves, NewHistory};
+pub use vouched::VouchedLeaves;
 
 /// The quorum's key in force.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]

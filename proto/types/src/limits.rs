@@ -81,6 +81,8 @@ pub const SERVICE_BUILDS_LEVEL: u64 = 10;
 /// From this feature level on, a landing request knows its parent, removed and undone work counts as refused, and an
 /// approval outlasts an outage.
 pub const TEAM_LEVEL: u64 = 11;
+/// From this feature level on, the root replaces lost verifiers, sentinel and actuator with their TLS keys.
+pub const REPLACEMENT_LEVEL: u64 = 11;
 /// The highest feature level whose records this build can read.
 pub const LATEST_LEVEL: u64 = TEAM_LEVEL;
 /// Lifetime of an admission.

@@ -19,7 +19,7 @@
 use thiserror::Error;
 
 use crate::builds::BootPolicy;
-use crate::chain::{BadLink, TrustedRoster, roster_epoch_of};
+use crate::chain::{BadLink, TrustedRoster, replaces_parties, roster_epoch_of};
 use crate::checkpoint::Origin;
 use crate::codec::Canonical;
 use crate::event::{Event, GovernanceChange};
@@ -70,7 +70,7 @@ pub enum PolicyMismatch {
 pub enum Step {
     /// Nothing: the chain has this change already.
     Known,
-    /// The chain has one more roster.
+    /// The chain has grown.
     Next,
 }
 
@@ -175,15 +175,43 @@ impl RosterChain {
     /// # Errors
     /// [`RefusedLink`]. The chain has not changed then.
     pub fn add_link(&mut self, link: &Receipt) -> Result<Step, RefusedLink> {
+        self.add_link_among(link, &[])
+    }
+
+    /// Like [`RosterChain::add_link`], for one of the links in `all`. Lost witnesses never sign. So the nodes suffice
+    /// for a link that leads to a replacement by the root, and the chain then grows up to that act at once.
+    ///
+    /// # Errors
+    /// [`RefusedLink`]. The chain has not changed then.
+    pub fn add_link_among(&mut self, link: &Receipt, all: &[Receipt]) -> Result<Step, RefusedLink> {
         if let Some(position) = self.position_of(link) {
             return self.check_known_link(position, link);
         }
         let after = self.epoch();
-        let next = self.last.follow(link, RequiredSigners::Quorum);
-        let next = next.map_err(|why| RefusedLink::Broken { after, why })?;
-        self.rosters.push(std::mem::replace(&mut self.last, next));
-        self.links.push(link.clone());
+        let steps = match self.last.follow(link, RequiredSigners::Quorum) {
+            Ok(next) => vec![(link.clone(), next)],
+            Err(why) => self.steps_to_replacement(link, all).ok_or(RefusedLink::Broken { after, why })?,
+        };
+        for (link, next) in steps {
+            self.rosters.push(std::mem::replace(&mut self.last, next));
+            self.links.push(link);
+        }
         Ok(Step::Next)
+    }
+
+    /// The links from `first` up to an act that replaces parties, each with the roster that its nodes prove.
+    fn steps_to_replacement(&self, first: &Receipt, all: &[Receipt]) -> Option<Vec<(Receipt, TrustedRoster)>> {
+        let later = all.iter().skip_while(|it| *it != first).skip(1);
+        let mut trusted = self.last.clone();
+        let mut steps = Vec::new();
+        for link in std::iter::once(first).chain(later) {
+            trusted = trusted.follow(link, RequiredSigners::Nodes).ok()?;
+            steps.push((link.clone(), trusted.clone()));
+            if replaces_parties(link) {
+                return Some(steps);
+            }
+        }
+        None
     }
 
     /// Checks a link to a roster version that the chain has. The link is either the same change,

@@ -164,6 +164,8 @@ pub struct Witness {
     last: Option<Last>,
     contradiction: Option<Note>,
     entered: Option<EnteredHistoryV1>,
+    /// The kept head of the root's last replacement in this history.
+    kept_head: Option<JournalHeadV1>,
 }
 
 impl Witness {
@@ -187,7 +189,19 @@ impl Witness {
             let head = Checkpoint::parse(last.text()).map_err(|_| UnreadableRecord)?;
             Some(Last { head, note: last })
         };
-        Ok(Witness { last, contradiction: kept.contradiction.as_ref().map(note).transpose()?, entered: kept.entered })
+        Ok(Witness {
+            last,
+            contradiction: kept.contradiction.as_ref().map(note).transpose()?,
+            entered: kept.entered,
+            kept_head: None,
+        })
+    }
+
+    /// Takes the kept head of the root's last replacement in this history. A witness that has never
+    /// cosigned begins there. Otherwise two new witnesses could help to drop what the lost ones signed.
+    #[must_use]
+    pub fn with_kept_head(self, kept_head: Option<JournalHeadV1>) -> Witness {
+        Witness { kept_head, ..self }
     }
 
     /// The last cosigned head, with the nodes' signatures.
@@ -274,7 +288,8 @@ impl Witness {
 
     /// Checks the first head of a history.
     fn present_first(&mut self, head: Checkpoint, presented: Presented) -> Result<Witnessing, NotWitnessed> {
-        let begin = self.begin();
+        let kept_head = self.kept_head.filter(|_| self.last.is_none() && !Bug::KeptHeadIgnored.planted());
+        let begin = kept_head.unwrap_or_else(|| self.begin());
         if head.size < begin.size || presented.old_size != begin.size {
             return Ok(Witnessing::Begin(begin.size));
         }

@@ -8,11 +8,11 @@ mod stops;
 use std::collections::BTreeMap;
 
 use redlatch_types::event::{Accepted, Authorized, Basis, Event, Ground, Origination};
-use redlatch_types::limits::{COMPENSATION_WINDOW_MS, DAY_MS, MISSION_LEVEL, SCOPE_LEVEL};
+use redlatch_types::limits::{COMPENSATION_WINDOW_MS, DAY_MS, MISSION_LEVEL, REPLACEMENT_LEVEL, SCOPE_LEVEL};
 use redlatch_types::records::{
     AutonomyEpochV1, AutonomyGrantV1, BootClaimV1, ClientIdentityV1, CommitMarkerV1, ConstitutionV1, GenesisV1,
-    HumanApprovalV1, HumanDeclineV1, HumanKeyV1, Mode, OutcomeKind, OwnerChallengeV1, RecoveryV1, RepositoryV1,
-    RootActV1, RosterV1, SafetyState, SovereignActionIntentV1, Text,
+    HumanApprovalV1, HumanDeclineV1, HumanKeyV1, Mode, OutcomeKind, OwnerChallengeV1, PartyRole, RecoveryV1,
+    RepositoryV1, RootActV1, RosterV1, SafetyState, SovereignActionIntentV1, Text,
 };
 use redlatch_types::{
     AutonomyEpoch, Bytes, ChallengeId, Digest, Envelope, GrantId, HumanKeyId, IntentDigest, KeyEpoch, LatchNumber,
@@ -248,6 +248,7 @@ fn key_activated(state: &mut Authority, epoch: KeyEpoch, group_key: PublicKey, p
     if let Some(governance) = &mut state.governance {
         governance.epoch.quorum_key_epoch = epoch;
         governance.last_key_epoch = epoch;
+        governance.awaits_key = false;
         governance.quorum_key = Some(QuorumKey { epoch, group_key, public_key_package_digest: package });
     }
 }
@@ -337,6 +338,7 @@ fn genesis_accepted(state: &mut Authority, genesis: &GenesisV1) {
         root_acts: 0,
         repositories: BTreeMap::new(),
         last_key_epoch: KeyEpoch(0),
+        awaits_key: false,
     });
 }
 
@@ -359,7 +361,10 @@ fn root_acted(state: &mut Authority, act: &RootActV1, ground: &Ground) {
         let is_terminal = |latch: &Latch| matches!(latch.state, LatchState::Terminal(_));
         state.latches.retain(|_, latch| !is_terminal(latch));
     }
-    if governance.roster.verifiers != act.roster.verifiers {
+    let replaces_verifier =
+        act.replacement().is_some_and(|it| it.parties.iter().any(|it| it.role == PartyRole::Verifier));
+    governance.awaits_key |= replaces_verifier && governance.feature_level >= REPLACEMENT_LEVEL;
+    if governance.roster.verifiers != act.roster.verifiers && !Bug::OldQuorumKeyKept.planted() {
         governance.quorum_key = None;
         governance.epoch.quorum_key_epoch = KeyEpoch(0);
     }

@@ -44,7 +44,10 @@ pub(crate) fn fence(state: &Authority, act: Act<'_>) -> Result<(), Refusal> {
     require(!waits, Refusal::Frozen, Bug::FreezeUnseen)?;
     ensure(governance.has_versions_of(intent), Refusal::StaleScope)?;
     let is_current = intent.autonomy_epoch == governance.epoch.autonomy_epoch;
-    require(is_current, Refusal::EpochFenced, Bug::EpochUnfenced)
+    require(is_current, Refusal::EpochFenced, Bug::EpochUnfenced)?;
+    // Only the key ceremony shows that no surviving verifier still cosigns for the replaced ones.
+    let awaits_key = governance.awaits_key && !matches!(intent.payload, ActionPayload::ResetFrozen(_));
+    require(!awaits_key, Refusal::StaleRoster, Bug::DecidedBeforeNewKey)
 }
 
 /// Refuses a command that has passed its own checks, if a stop covers one of its acts.

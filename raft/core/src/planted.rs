@@ -184,6 +184,12 @@ redlatch_types::planted_bugs! {
         AddedPoliciesUnchecked,
         /// A running journal accepts an act that begins a new history.
         RecoveredWhileRunning,
+        /// The root's statement about replaced parties is not compared with the roster.
+        ReplacementUnchecked,
+        /// Persons decide actions before replaced verifiers have made a new key.
+        DecidedBeforeNewKey,
+        /// The quorum's key outlasts an act of the root that changes the verifiers.
+        OldQuorumKeyKept,
         /// A recovery may keep other leaves than those of the backup.
         OtherLeavesKept,
         /// A recovery may repeat the number of a history.

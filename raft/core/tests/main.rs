@@ -50,6 +50,7 @@ mod recorded_approvals;
 mod recovery;
 mod red;
 mod relying_parties;
+mod replacement;
 mod replay;
 mod resealed;
 mod rollback;

@@ -8,7 +8,7 @@ use redlatch_journal::planted::Bug;
 use super::{
     added_pins, admissions, authorize, bindings, blocks, boot, checks, deciders, declined_work, declines, gates,
     genesis, governance, heads, human, invariants, laws, missions, old_tests, passkeys, positive, proof,
-    recorded_approvals, recovery, red, rollback, root, scope,
+    recorded_approvals, recovery, red, replacement, rollback, root, scope,
 };
 
 /// The test that must fail with this bug.
@@ -103,6 +103,10 @@ fn noticed_by(bug: Bug) -> fn() {
         Bug::AnybodyAsks => human::only_a_persons_own_clients_request_their_challenges,
         Bug::AddedBuildsUnchecked => added_pins::an_act_that_adds_builds_drops_none,
         Bug::AddedPoliciesUnchecked => added_pins::an_act_that_adds_repositories_keeps_every_rule,
+        Bug::ReplacementUnchecked => replacement::refuses_a_missing_or_false_statement,
+        Bug::DecidedBeforeNewKey | Bug::OldQuorumKeyKept => {
+            replacement::only_a_reset_is_decided_before_all_four_verifiers_have_made_a_new_key
+        }
         Bug::RecoveredWhileRunning => recovery::a_running_journal_refuses_a_recovery,
         Bug::OtherLeavesKept => recovery::a_recovery_keeps_exactly_the_leaves_of_the_backup,
         Bug::HistoryRepeated => recovery::a_recovery_begins_a_later_history,
@@ -369,6 +373,9 @@ fn breaks(bug: Bug) -> &'static [&'static str] {
         | Bug::AddedBuildsUnchecked
         | Bug::AddedPoliciesUnchecked
         | Bug::RecoveredWhileRunning
+        | Bug::ReplacementUnchecked
+        | Bug::DecidedBeforeNewKey
+        | Bug::OldQuorumKeyKept
         | Bug::OtherLeavesKept
         | Bug::HistoryRepeated
         | Bug::NumbersRepeated

@@ -14,6 +14,7 @@ use redlatch_base::world;
 use redlatch_proto::v1;
 use redlatch_types::records::{RosterNode, RosterV1};
 use redlatch_types::{Name, NodeId, OrganismId, RosterEpoch};
+use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status};
 
 use crate::peer::history::HistoryGuard;
@@ -24,6 +25,9 @@ pub type Client = redlatch_base::client_type!(v1::peer_client::PeerClient);
 /// Most bytes of one message between nodes. It has room for an append of
 /// [`crate::rpc::network::APPEND_BYTES_MAX`] and one more entry of 1 MiB.
 pub const MESSAGE_BYTES_MAX: usize = 8 << 20;
+
+/// The key in a call's metadata whose value is the number of the called node. Earlier builds omit it.
+const CALLEE_KEY: &str = "redlatch-callee";
 
 /// Why a peer cannot be called.
 #[derive(Debug, thiserror::Error)]
@@ -256,6 +260,7 @@ impl Links {
     /// The peer's status, `DEADLINE_EXCEEDED`, or `FAILED_PRECONDITION` for another history.
     pub(crate) async fn call<T, Q, F>(
         &self,
+        peer: u64,
         deadline: Duration,
         message: Q,
         call: impl FnOnce(Request<Q>) -> F,
@@ -264,9 +269,26 @@ impl Links {
         F: Future<Output = Result<Response<T>, Status>>,
     {
         let mut request = Request::new(message);
-        self.history.mark(request.metadata_mut());
+        self.mark_call(peer, request.metadata_mut());
         let answer = answer_to(deadline, request, call).await;
         self.history.check_answer(answer).map(Response::into_inner)
+    }
+
+    /// Names this node's history and the called peer.
+    pub(crate) fn mark_call(&self, peer: u64, metadata: &mut MetadataMap) {
+        self.history.mark(metadata);
+        metadata.insert(CALLEE_KEY, peer.into());
+    }
+
+    /// Refuses a call of another history, or for another node. A new node may have the name and address
+    /// of a lost one. If it answered for both numbers, Raft would count its disk twice.
+    pub(crate) fn check_call(&self, metadata: &MetadataMap) -> Result<(), Status> {
+        self.history.check(metadata)?;
+        let callee = metadata.get(CALLEE_KEY).map(|it| it.to_str().unwrap_or_default().parse::<u64>());
+        if callee.is_some_and(|it| it != Ok(self.own_id)) {
+            return Err(Status::not_found("the call is for a node with another number"));
+        }
+        Ok(())
     }
 
     fn read(&self) -> RwLockReadGuard<'_, BTreeMap<u64, PeerLinks>> {
@@ -334,15 +356,30 @@ mod tests {
         RosterV1 { nodes, ..redlatch_kit::development_genesis().roster }
     }
 
-    #[test]
-    fn a_returning_peer_gets_a_new_session() {
+    fn links() -> Links {
         let organism = OrganismId(Digest::ZERO);
         let identity = PeerIdentity::new(organism, Role::Node, "n1").expect("a name");
         let dialer = Dialer::new(Credentials::simulated(identity));
         let addresses = (1..=3).map(|id| (format!("n{id}"), format!("10.0.0.{id}:1")));
         let links =
             Links::new(1, organism, &roster(&[1, 2, 3]), addresses.collect(), dialer, HistoryGuard::new(0, None));
-        let links = links.expect("addresses");
+        links.expect("addresses")
+    }
+
+    #[test]
+    fn refuses_a_call_for_another_number() {
+        let links = links();
+        let mut metadata = MetadataMap::new();
+        assert!(links.check_call(&metadata).is_ok(), "a call of an earlier build");
+        for callee in [1, 4] {
+            links.mark_call(callee, &mut metadata);
+            assert_eq!(links.check_call(&metadata).is_ok(), callee == 1);
+        }
+    }
+
+    #[test]
+    fn a_returning_peer_gets_a_new_session() {
+        let links = links();
         let first: Vec<Session> = links.sessions();
         assert!(first.len() == 2 && first.iter().all(|it| links.is_current(*it)));
         let none = BTreeSet::new();

@@ -122,18 +122,19 @@ impl<E: Engine> AppendPath<E> {
             Traffic::Entries => shared.links.bulk(self.peer)?,
             Traffic::Heartbeats => shared.links.control(self.peer)?,
         };
+        let peer = self.peer;
         let (requests, queued) = mpsc::unbounded();
         let answers = if self.is_unary {
             let calls = queued.then(move |message| {
                 let shared = Arc::clone(&shared);
                 let mut client = client.clone();
                 let call = |request| async move { client.append(request).await };
-                async move { shared.links.call(time_for(APPEND_BYTES_MAX), message, call).await }
+                async move { shared.links.call(peer, time_for(APPEND_BYTES_MAX), message, call).await }
             });
             calls.boxed()
         } else {
             let mut request = Request::new(queued);
-            shared.links.history.mark(request.metadata_mut());
+            shared.links.mark_call(peer, request.metadata_mut());
             let opened = async move { shared.links.history.check_answer(client.appends(request).await) };
             stream::once(opened).map_ok(tonic::Response::into_inner).try_flatten().boxed()
         };

@@ -90,7 +90,7 @@ impl<E: Engine> PeerNetwork<E> {
             last_log_id: rpc.last_log_id.as_ref().map(wire::log_id_out),
         };
         let mut client = shared.links.control(*target)?;
-        let answer = shared.links.call(shared.lease(), message, |request| client.vote(request)).await?;
+        let answer = shared.links.call(*target, shared.lease(), message, |request| client.vote(request)).await?;
         shared.merge_rows(answer.rows)?;
         let vote = wire::answered_vote_in(answer.vote, &rpc.vote)?;
         Ok(VoteResponse::new(vote, answer.last_log_id.map(wire::log_id_in), answer.granted))
@@ -100,7 +100,7 @@ impl<E: Engine> PeerNetwork<E> {
         let Self { shared, target, .. } = self;
         let message = v1::PreVoteRequest { sender: shared.own_id, last_log_id: last_log_id.map(wire::log_id_out) };
         let mut client = shared.links.control(*target)?;
-        Ok(shared.links.call(shared.lease(), message, |request| client.pre_vote(request)).await?.granted)
+        Ok(shared.links.call(*target, shared.lease(), message, |request| client.pre_vote(request)).await?.granted)
     }
 
     async fn hand_over(&self, rpc: &TransferLeaderRequest<TypeConfig>) -> Result<(), Status> {
@@ -112,12 +112,12 @@ impl<E: Engine> PeerNetwork<E> {
         let last_log_id = rpc.last_log_id().map(wire::log_id_out);
         let message = v1::HandOverRequest { sender, vote: Some(wire::vote_out(vote)), successor, last_log_id };
         let mut client = shared.links.control(*target)?;
-        match shared.links.call(shared.lease(), message, |request| client.hand_over(request)).await {
+        match shared.links.call(*target, shared.lease(), message, |request| client.hand_over(request)).await {
             Err(status) if status.code() == Code::Unimplemented && successor == *target => {
                 // The last appends must arrive first. A later one would cancel the older build's campaign.
                 world::sleep(Duration::from_millis(shared.timing.heartbeat_ms / 2)).await;
                 let message = v1::TakeOverRequest { sender };
-                shared.links.call(shared.lease(), message, |request| client.take_over(request)).await.map(drop)
+                shared.links.call(*target, shared.lease(), message, |request| client.take_over(request)).await.map(drop)
             }
             answer => answer.map(drop),
         }
@@ -184,7 +184,8 @@ impl<E: Engine> NetSnapshot<TypeConfig> for PeerNetwork<E> {
         let (stream_guard, call_ended) = tokio::sync::oneshot::channel::<()>();
         let parts = futures::stream::iter(parts).take_until(call_ended);
         let links = &self.shared.links;
-        let transfer = links.call(deadline, parts, |request| async move { client.snapshot(request).await });
+        let transfer =
+            links.call(self.target, deadline, parts, |request| async move { client.snapshot(request).await });
         let answer = tokio::select! {
             biased;
             closed = cancel => Err(StreamingError::Closed(closed)),

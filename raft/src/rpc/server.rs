@@ -247,7 +247,7 @@ async fn next_part(parts: &mut Streaming<v1::SnapshotPart>) -> Result<v1::Snapsh
 #[tonic::async_trait]
 impl<E: Engine> Peer for PeerService<E> {
     async fn append(&self, request: Request<v1::AppendRequest>) -> Result<Response<v1::AppendResponse>, Status> {
-        self.shared.links.history.check(request.metadata())?;
+        self.shared.links.check_call(request.metadata())?;
         let caller = transport::caller(&request)?;
         let answer = self.answer_append(&caller, request.into_inner()).await?;
         Ok(self.answer(answer))
@@ -260,7 +260,7 @@ impl<E: Engine> Peer for PeerService<E> {
         &self,
         request: Request<Streaming<v1::AppendRequest>>,
     ) -> Result<Response<Self::AppendsStream>, Status> {
-        self.shared.links.history.check(request.metadata())?;
+        self.shared.links.check_call(request.metadata())?;
         let caller = transport::caller(&request)?;
         let permit = transport::call_permit(&request);
         let appends = request.into_inner().take_until(self.stopped.clone());
@@ -345,7 +345,7 @@ impl<E: Engine> Peer for PeerService<E> {
         &self,
         request: Request<Streaming<v1::SnapshotPart>>,
     ) -> Result<Response<v1::SnapshotResponse>, Status> {
-        self.shared.links.history.check(request.metadata())?;
+        self.shared.links.check_call(request.metadata())?;
         // The sender's number is in the header, so the full check comes after reading it.
         let caller = transport::caller(&request)?;
         let mut parts = request.into_inner();

@@ -197,7 +197,7 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
             world::spawn(async move {
                 let links = &shared.links;
                 let sent =
-                    links.call(PEER_CALL_TIMEOUT, message, |request| async move { client.grieve(request).await });
+                    links.call(peer, PEER_CALL_TIMEOUT, message, |request| async move { client.grieve(request).await });
                 if let Err(status) = sent.await {
                     tracing::debug!(peer, %status, "the complaint did not reach a peer");
                 }
@@ -211,7 +211,7 @@ async fn send_offer<E: Engine>(shared: &Shared<E>, leader: u64, command: Vec<u8>
     let mut client = links.control(leader)?;
     let sender = shared.own_id;
     let message = v1::RedsRequest { sender, command };
-    let answer = links.call(PEER_CALL_TIMEOUT, message, |request| async move { client.reds(request).await });
+    let answer = links.call(leader, PEER_CALL_TIMEOUT, message, |request| async move { client.reds(request).await });
     answer.await.map(|_| ())
 }
 

@@ -166,7 +166,7 @@ async fn send_heads<E: Engine>(shared: &Shared<E>, peer: u64, from: u64, awaited
     };
     let links = &shared.links;
     let mut client = links.control(peer)?;
-    let answer = links.call(ANSWER_TIMEOUT, message, |request| async move { client.heads(request).await });
+    let answer = links.call(peer, ANSWER_TIMEOUT, message, |request| async move { client.heads(request).await });
     let answer = answer.await?;
     let heads = answer.heads.into_iter().take(HEADS_MAX).map(wire::head_in);
     shared.cosigner.receive(heads.collect::<Result<_, _>>()?);
@@ -267,7 +267,7 @@ async fn fetch_chain<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<Vec<Rec
     let links = &shared.links;
     let mut client = links.bulk(peer)?;
     let message = v1::ChainRequest { sender: shared.own_id };
-    let answer = links.call(LEAVES_DEADLINE, message, |request| async move { client.chain(request).await });
+    let answer = links.call(peer, LEAVES_DEADLINE, message, |request| async move { client.chain(request).await });
     let answer = answer.await?;
     let parsed = answer.links.iter().map(|link| Receipt::parse(link));
     parsed.collect::<Result<_, _>>().map_err(|error| Status::invalid_argument(error.to_string()))
@@ -364,7 +364,7 @@ async fn fetch_leaves<E: Engine>(shared: &Shared<E>, peer: u64, from: u64, to: u
     let links = &shared.links;
     let mut client = links.bulk(peer)?;
     let message = v1::LeavesRequest { sender: shared.own_id, from, to };
-    let answer = links.call(LEAVES_DEADLINE, message, |request| async move { client.leaves(request).await });
+    let answer = links.call(peer, LEAVES_DEADLINE, message, |request| async move { client.leaves(request).await });
     let answer = answer.await?;
     let requested = usize::try_from(to - from).unwrap_or(usize::MAX);
     if answer.leaves.len() > requested {

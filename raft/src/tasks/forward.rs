@@ -21,7 +21,7 @@ pub(crate) async fn forward<E: Engine>(shared: &Shared<E>, command: &[u8]) {
         let message = v1::RedsRequest { sender: shared.own_id, command: command.to_vec() };
         let links = &shared.links;
         let mut client = links.control(peer)?;
-        let sent = links.call(FORWARD_TIMEOUT, message, |request| async move { client.reds(request).await });
+        let sent = links.call(peer, FORWARD_TIMEOUT, message, |request| async move { client.reds(request).await });
         sent.await
     };
     let sent = join_all(shared.links.peers().into_iter().map(send)).await;

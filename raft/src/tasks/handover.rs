@@ -96,7 +96,7 @@ async fn ask_fitness<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<bool, S
     let sender = shared.own_id;
     let mut client = links.control(peer)?;
     let message = v1::FitnessRequest { sender };
-    let answer = links.call(FITNESS_DEADLINE, message, |request| async move { client.fitness(request).await });
+    let answer = links.call(peer, FITNESS_DEADLINE, message, |request| async move { client.fitness(request).await });
     Ok(answer.await?.is_fit)
 }
 

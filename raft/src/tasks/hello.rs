@@ -189,7 +189,7 @@ async fn say_hello<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<PeerTable
     let links = &shared.links;
     let mut client = links.control(peer)?;
     let message = v1::HelloRequest { sender: shared.own_id, incarnation: shared.memory.incarnation() };
-    let answer = links.call(ANSWER_TIMEOUT, message, |request| async move { client.hello(request).await });
+    let answer = links.call(peer, ANSWER_TIMEOUT, message, |request| async move { client.hello(request).await });
     Ok(wire::rows_in(answer.await?.rows)?)
 }
 

@@ -417,7 +417,7 @@ async fn fetch_reading<E: Engine>(
     let links = &shared.links;
     let mut client = links.control(peer)?;
     let message = v1::ReadingRequest { sender: shared.own_id, roster_epoch: epoch.0, previous_tick: previous.0 };
-    let answer = links.call(READING_DEADLINE, message, |request| async move { client.reading(request).await });
+    let answer = links.call(peer, READING_DEADLINE, message, |request| async move { client.reading(request).await });
     let answer = answer.await?;
     let envelope = Envelope::from_canonical(&answer.reading)
         .map_err(|_| Status::invalid_argument("the clock reading is not canonical"))?;

@@ -91,7 +91,7 @@ async fn fetch_log_end<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<Optio
     let links = &shared.links;
     let mut client = links.control(peer)?;
     let message = v1::ReadPointRequest { sender: shared.own_id };
-    let answer = links.call(ANSWER_TIMEOUT, message, |request| async move { client.read_point(request).await });
+    let answer = links.call(peer, ANSWER_TIMEOUT, message, |request| async move { client.read_point(request).await });
     let answer = answer.await?;
     Ok(answer.last_log_id.map(wire::log_id_in))
 }

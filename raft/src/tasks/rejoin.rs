@@ -62,7 +62,7 @@ async fn send_rejoin<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<u64, St
     let links = &shared.links;
     let mut client = links.control(peer)?;
     let hello = v1::HelloRequest { sender: shared.own_id, incarnation: shared.memory.incarnation() };
-    let answer = links.call(ANSWER_TIMEOUT, hello, |request| async move { client.hello(request).await });
+    let answer = links.call(peer, ANSWER_TIMEOUT, hello, |request| async move { client.hello(request).await });
     let answer = answer.await?;
     let scope = Scope { organism_id: shared.organism, organism_epoch: answer.organism_epoch };
     let record = RejoinV1 {
@@ -75,6 +75,6 @@ async fn send_rejoin<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<u64, St
     let message = v1::RejoinRequest { sender: shared.own_id, command: RawCommand::Rejoin(envelope).to_canonical() };
     let links = &shared.links;
     let mut client = links.control(peer)?;
-    let answer = links.call(ANSWER_TIMEOUT, message, |request| async move { client.rejoin(request).await });
+    let answer = links.call(peer, ANSWER_TIMEOUT, message, |request| async move { client.rejoin(request).await });
     Ok(answer.await?.index)
 }

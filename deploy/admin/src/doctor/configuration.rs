@@ -137,6 +137,12 @@ pub(crate) fn find(folder: &Path) -> Vec<(&'static str, Result<Configuration, Fa
     present.map(|kind| (kind.file, Configuration::read(kind, folder))).collect()
 }
 
+/// Like [`find`], and also in the folders directly below, where a verifier beside a node and each gate have theirs.
+pub(crate) fn find_below(folder: &Path) -> Vec<(&'static str, Result<Configuration, Failure>)> {
+    let below = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|it| it.path());
+    find(folder).into_iter().chain(below.flat_map(|it| find(&it))).collect()
+}
+
 impl Configuration {
     fn read(kind: &'static Kind, folder: &Path) -> Result<Configuration, Failure> {
         let path = std::path::absolute(folder.join(kind.file)).map_err(|error| {
@@ -163,7 +169,7 @@ impl Configuration {
     }
 
     /// The path under a key. Relative paths count from the folder of the configuration file.
-    pub(super) fn file(&self, key: &str) -> Option<PathBuf> {
+    pub(crate) fn file(&self, key: &str) -> Option<PathBuf> {
         self.path_in(&self.content[key])
     }
 
@@ -224,7 +230,7 @@ impl Configuration {
     }
 
     /// Name and path of each signing key and passphrase.
-    pub(super) fn secrets(&self) -> Vec<(String, PathBuf)> {
+    pub(crate) fn secrets(&self) -> Vec<(String, PathBuf)> {
         let section = self.content.get("keys").and_then(Value::as_object);
         let named = section.into_iter().flatten().filter_map(|(key, path)| {
             let path = path.as_str().filter(|it| !it.is_empty())?;
@@ -304,9 +310,10 @@ impl Configuration {
         }
         let peers = credentials.directory().addresses(Service::Peer, &addresses("peers"));
         let answers = join_all(peers.iter().map(|(name, address)| links_of_peer(&dialer, name, address))).await;
-        for link in answers.into_iter().flatten().flatten() {
+        let links = Vec::from_iter(answers.into_iter().flatten().flatten().filter_map(|it| Receipt::parse(&it).ok()));
+        for link in &links {
             // An unproven link changes nothing.
-            let _ = Receipt::parse(&link).map(|it| chain.add_link(&it));
+            let _ = chain.add_link_among(link, &links);
         }
         credentials.directory().learn_roster(chain.roster());
         Some(chain)

@@ -63,9 +63,10 @@ impl AdmissionFile {
     pub(crate) fn of(record: AdmissionFileV1) -> Result<AdmissionFile, Failure> {
         let genesis = record.genesis.open::<GenesisV1>().map_err(|it| wrong(&it))?.record().clone();
         let mut chain = RosterChain::of_genesis(&genesis).map_err(|it| wrong(&it))?;
-        for text in &record.links {
-            let link = Receipt::parse(&text.0).map_err(|it| wrong(&it))?;
-            chain.add_link(&link).map_err(|it| wrong(&it))?;
+        let links: Result<Vec<_>, _> = record.links.iter().map(|text| Receipt::parse(&text.0)).collect();
+        let links = links.map_err(|it| wrong(&it))?;
+        for link in &links {
+            chain.add_link_among(link, &links).map_err(|it| wrong(&it))?;
         }
         Ok(AdmissionFile { roster: chain.roster().clone(), record, genesis })
     }

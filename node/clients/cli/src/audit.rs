@@ -54,6 +54,7 @@ fn text(answer: &AuditedBranch) -> String {
             _ => {}
         }
     }
+    pairs.extend(answer.replaced.iter().map(|it| ("replaced", it.clone())));
     pairs.extend(answer.unproven.iter().map(|it| ("NO PROOF", commit(it))));
     pairs.extend(answer.problems.iter().map(|it| ("PROBLEM", it.clone())));
     pairs.push(("proven", if answer.proven { "yes, each move was decided" } else { "NO" }.to_owned()));

@@ -61,9 +61,10 @@ pub fn read(folder: &Path, genesis: &GenesisV1) -> Result<RosterChain, Failure> 
     if (stored.organism, stored.history) != (genesis.organism_id(), 0) {
         return Err(unusable("it belongs to another journal"));
     }
-    for text in &stored.links {
-        let link = Receipt::parse(&text.0).map_err(|error| unusable(&error.to_string()))?;
-        let step = roster_chain.add_link(&link);
+    let links: Result<Vec<_>, _> = stored.links.iter().map(|text| Receipt::parse(&text.0)).collect();
+    let links = links.map_err(|error| unusable(&error.to_string()))?;
+    for link in &links {
+        let step = roster_chain.add_link_among(link, &links);
         step.map_err(|error| unusable(&error.to_string()))?;
     }
     Ok(roster_chain)
@@ -80,7 +81,9 @@ pub fn keep(folder: &Path, genesis: &GenesisV1, roster_chain: &RosterChain) -> R
     let mut longer = false;
     for link in roster_chain.links() {
         // A different link at the same place means a fork. Never overwrite the stored one.
-        let step = stored.add_link(link).map_err(|error| Failure::new(ExitCode::Error, error.to_string()))?;
+        let step = stored
+            .add_link_among(link, roster_chain.links())
+            .map_err(|error| Failure::new(ExitCode::Error, error.to_string()))?;
         longer |= step == redlatch_types::roster_chain::Step::Next;
     }
     if !longer {

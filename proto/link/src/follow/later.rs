@@ -9,7 +9,7 @@
 //! read that far, so it may trust that roster's receipts now, for the leaves up to the next change of the roster.
 
 use redlatch_types::Canonical;
-use redlatch_types::chain::TrustedRoster;
+use redlatch_types::chain::{TrustedRoster, replaces_parties};
 use redlatch_types::event::Event;
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::proven::ProvenEvent;
@@ -42,7 +42,8 @@ pub(super) async fn prove(trust: &Trust, nodes: &Nodes, receipt: &Receipt) -> Op
                 trust.prove(&link).ok()?;
             }
         }
-        trusted = trusted.follow(&link, RequiredSigners::Quorum).ok()?;
+        let signers = if replaces_parties(&link) { RequiredSigners::Nodes } else { RequiredSigners::Quorum };
+        trusted = trusted.follow(&link, signers).ok()?;
         if *trusted.policy().origin() != origin {
             return None;
         }

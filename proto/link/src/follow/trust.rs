@@ -174,4 +174,16 @@ impl Trust {
         self.stored = next;
         Ok(applied)
     }
+
+    /// Takes the governance that the root's signature proves. A configured later policy stays, unless the reader
+    /// has passed its roster on the way.
+    pub(super) fn take_vouched(&mut self, next: InForceV1, has_passed_policy: bool) -> Result<(), PolicyError> {
+        let is_ahead = self.stored.is_ahead && !has_passed_policy;
+        if !is_ahead && !self.policy.has_keys_of(&next.roster) {
+            self.policy = self.policy.with_roster(&next.roster)?;
+        }
+        self.stored.is_ahead = is_ahead;
+        self.stored.in_force = next;
+        Ok(())
+    }
 }

@@ -208,7 +208,7 @@ fn add_links(
     summary: &mut ChainSummary,
 ) -> Result<(), RosterChainError> {
     for link in links {
-        match roster_chain.add_link(link) {
+        match roster_chain.add_link_among(link, links) {
             Ok(Step::Next) => summary.taken += 1,
             Ok(Step::Known) => {}
             Err(fork @ RefusedLink::Forked(_)) => {

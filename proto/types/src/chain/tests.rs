@@ -160,6 +160,32 @@ fn acted(scope: Scope, signer: [u8; 32], act: &RootActV1) -> Event {
 }
 
 #[test]
+fn only_a_replacement_by_the_root_leads_past_lost_witnesses() {
+    use crate::roster_chain::RosterChain;
+    let organism = Organism::new(Stage::Production, 4, 4);
+    let mut chain = RosterChain::from(trust(&organism, roster(&organism, 1, &[1, 2, 3])));
+    let before = roster(&organism, 2, &[1, 2, 3, 4]);
+    let unwitnessed = link(&organism, &changed(before.clone()), &[0, 1], &[]);
+    let plain = RootActV1 { roster: roster(&organism, 3, &[1, 3, 4]), ..act(&organism) };
+    let mut replacing = plain.clone();
+    replacing.roster.verifiers[0].witness_key = SigningKey::from_seed([201; 32]).public_key();
+    replacing.roster.verifiers[1].witness_key = SigningKey::from_seed([202; 32]).public_key();
+    replacing.name_replacement(&before, crate::records::JournalHeadV1 { size: 1, root: Digest::ZERO }, None, None);
+    for (signer, act, nodes, reached) in [
+        (ROOT, &plain, [0, 2], 1),
+        (SUCCESSOR, &replacing, [0, 2], 1),
+        (ROOT, &replacing, [0, 1], 1),
+        (ROOT, &replacing, [0, 2], 3),
+    ] {
+        let all = [unwitnessed.clone(), link(&organism, &acted(scope(&organism, 1), signer, act), &nodes, &[])];
+        assert_eq!(all.iter().all(|it| chain.add_link_among(it, &all).is_ok()), reached == 3);
+        assert_eq!(chain.epoch(), RosterEpoch(reached));
+    }
+    let by_old_witnesses = link(&organism, &changed(roster(&organism, 4, &[1, 2, 3, 4])), &[0, 2], &[0, 1, 2, 3]);
+    assert!(chain.add_link(&by_old_witnesses).is_err());
+}
+
+#[test]
 fn follows_an_act_of_the_root_to_its_successor() {
     let organism = Organism::new(Stage::Development, 4, 0);
     let first = trust(&organism, roster(&organism, 1, &[1, 2, 3]));

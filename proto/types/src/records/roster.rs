@@ -103,6 +103,7 @@ pub struct PinnedParty {
     pub added_builds: Vec<Digest>,
     /// Digests of further policies that the party may apply. Acts of the root added them, and each
     /// allows more repositories than the previous one. Not encoded if empty, for the same reason.
+    /// The actuator's list can end with a [`super::ReplacementV1`].
     #[n(5)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub added_policies: Vec<Digest>,
@@ -130,7 +131,7 @@ impl PinnedParty {
 
     /// Digest of the policy that allows the most repositories.
     pub fn latest_policy(&self) -> Digest {
-        self.added_policies.last().copied().unwrap_or(self.policy_digest)
+        self.later_policies().last().copied().unwrap_or(self.policy_digest)
     }
 }
 

@@ -200,3 +200,23 @@ fn two_histories_stay_on_record_after_a_recovery() {
     let answer = witness.present(&policy(1), recovered(1, 10).presented(7, 14));
     assert_eq!(answer, Err(NotWitnessed::Forked));
 }
+
+#[test]
+fn a_new_witness_cosigns_only_a_journal_that_extends_the_kept_head() {
+    let new_witness = || Witness::default().with_kept_head(Some(head(&lost_journal(), 10)));
+    let answer = |presented| new_witness().present(&policy(0), presented);
+    let fork = recovered(0, 5);
+    assert_eq!(answer(fork.presented(0, 12)), Ok(Witnessing::Begin(10)));
+    assert_eq!(answer(fork.presented(10, 12)), Err(NotWitnessed::OtherBeginning(10)));
+    assert!(matches!(answer(lost_journal().presented(10, 12)), Ok(Witnessing::Cosign(Some(_)))));
+    let _planted = Bug::KeptHeadIgnored.plant();
+    assert!(matches!(answer(fork.presented(0, 12)), Ok(Witnessing::Cosign(_))));
+}
+
+#[test]
+fn a_replacement_takes_no_surviving_witness_back() {
+    let mut survivor = witness_at(15).with_kept_head(Some(head(&lost_journal(), 10)));
+    let fork = recovered(0, 10);
+    assert!(matches!(survivor.present(&policy(0), fork.presented(10, 20)), Ok(Witnessing::Last(_))));
+    assert!(matches!(survivor.present(&policy(0), fork.presented(15, 20)), Ok(Witnessing::Forked(_))));
+}

@@ -68,6 +68,14 @@ pub struct Governance {
     #[n(15)]
     #[cbor(skip_if = "BTreeMap::is_empty")]
     pub repositories: BTreeMap<Name, Text>,
+    /// Whether the root has replaced a verifier since the last key ceremony. Not encoded if false.
+    #[n(16)]
+    #[cbor(skip_if = "is_false")]
+    pub awaits_key: bool,
+}
+
+fn is_false(value: &bool) -> bool {
+    !value
 }
 
 /// A person's key and its last signature counter.

@@ -22,6 +22,7 @@ mod recheck;
 pub(crate) mod recovery;
 mod red;
 mod relying_parties;
+mod replacement;
 mod rollback;
 mod root;
 mod roster;

@@ -16,7 +16,7 @@ use super::activate::{key_changes, subject_changes};
 use super::deciders::OrganismAfter;
 use super::payload::{key_can_be_enrolled, subject_can_be_enrolled, subject_can_be_rotated};
 use super::recovery::revoke_again;
-use super::{check_signer, roster, terms};
+use super::{check_signer, replacement, roster, terms};
 use crate::authority::{Authority, Governance};
 use crate::evolve::evolve;
 use crate::fence::fence;
@@ -164,6 +164,7 @@ pub(super) fn is_allowed(governance: &Governance, act: &RootActV1) -> bool {
         && roster::names(roster).len() == roster.nodes.len() + VERIFIER_SEATS + 2
         && terms::constitution_holds(&constitution, &act.kernel, roster)
         && (act.old_outbox_root_optional.is_some() == replaces_sentinel)
+        && replacement::is_stated(governance, act)
 }
 
 /// Raises the feature level after every node of the roster has signed that it supports the level,

@@ -8,15 +8,18 @@ use std::fmt::Display;
 use redlatch_types::records::{
     ActionPayload, AddedPinV1, AdmissionV1, AdmitPayload, AutonomyGrantV1, BlockPayload, CallV1, ClientIdentityV1,
     ConstitutionV1, GrantPayload, HumanKeyV1, IndependenceSpecV1, JoiningV1, KeyPayload, ModePayload, PinnedParty,
-    PolicyClauseV1, PromotionPayload, ProtectionV1, RecoveryV1, RelyingPartyV1, RenewalPayload, ReplacedPersonsV1,
-    RepositoryPayload, RepositoryV1, ResourceScope, RestorationPayload, RestoredGrant, RootActV1, RosterNode,
-    RosterPayload, RosterV1, RosterVerifier, SafetyKernelV1, ServedPathsV1, SubjectPayload, VerifierSeat,
+    PolicyClauseV1, PromotionPayload, ProtectionV1, RecoveryV1, RelyingPartyV1, RenewalPayload, ReplacedPartyV1,
+    ReplacedPersonsV1, ReplacementV1, RepositoryPayload, RepositoryV1, ResourceScope, RestorationPayload,
+    RestoredGrant, RootActV1, RosterNode, RosterPayload, RosterV1, RosterVerifier, SafetyKernelV1, ServedPathsV1,
+    SubjectPayload, VerifierSeat,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Bytes, Digest, builds};
 
 use super::checks::{block, check};
 use super::evidence::{listed_builds, rule};
+
+const PEER_ADDRESS: &str = "address for nodes";
 
 /// A term: its name and its value.
 pub(super) type Term = (&'static str, String);
@@ -384,7 +387,7 @@ fn admission(it: Option<&AdmissionV1>) -> Vec<Term> {
         term("TLS key", it.pin()),
         term("admitted until", rfc3339(*expires_at)),
     ];
-    let addresses = [("address", address), ("address for nodes", peer_address)];
+    let addresses = [("address", address), (PEER_ADDRESS, peer_address)];
     let addresses = addresses.into_iter().filter(|(_, it)| !it.as_str().is_empty());
     terms.extend(addresses.map(|(name, it)| term(name, it)));
     terms
@@ -460,6 +463,7 @@ pub(super) fn of_root_act(it: &RootActV1) -> Vec<Term> {
     let mut terms =
         vec![term("act of the root", number), term("reason", reason), term("follows kernel", previous_kernel_digest)];
     terms.extend(recovery_optional.iter().flat_map(recovery));
+    terms.extend(it.replacement().iter().flat_map(replacement));
     terms.extend(added_builds.iter().flat_map(builds_to_add));
     terms.extend(added_policies.iter().flat_map(repositories_to_add));
     terms.extend(kernel(next));
@@ -467,11 +471,26 @@ pub(super) fn of_root_act(it: &RootActV1) -> Vec<Term> {
     terms.extend(nodes.iter().flat_map(node));
     terms.extend(verifiers.iter().flat_map(verifier));
     terms.extend(party("sentinel", sentinel));
+    terms.extend(admission(roster.sentinel_admission().as_ref()));
     terms.extend(party("actuator", actuator));
+    let lines = admission(roster.actuator_admission().as_ref()).into_iter();
+    terms.extend(lines.map(|(name, value)| (if name == PEER_ADDRESS { "address for REDs" } else { name }, value)));
     terms.extend(listed_builds(builds));
     let old = old_outbox_root_optional.map_or_else(|| "none".to_owned(), |it| it.to_string());
     terms.push(term("end of the old outbox", old));
     terms.extend(persons_optional.iter().flat_map(replaced_persons));
+    terms
+}
+
+/// The old and new keys. The admissions appear with their parties.
+fn replacement(it: &ReplacementV1) -> Vec<Term> {
+    let ReplacementV1 { roster_epoch: _, kept, parties, sentinel_optional: _, actuator_optional: _ } = it;
+    let mut terms = vec![term("last kept head", format!("{} leaves, root {}", kept.size, kept.root))];
+    for ReplacedPartyV1 { role, name, old_keys, new_keys } in parties {
+        terms.push(term("replaces", format!("{role}/{name}")));
+        terms.extend(old_keys.iter().map(|key| term("  old key", key)));
+        terms.extend(new_keys.iter().map(|key| term("  new key", key)));
+    }
     terms
 }
 
@@ -593,11 +612,11 @@ fn kernel(it: &SafetyKernelV1) -> Vec<Term> {
 }
 
 fn party(role: &'static str, it: &PinnedParty) -> Vec<Term> {
-    let PinnedParty { name, key, builds_digest, policy_digest, added_builds, added_policies } = it;
+    let PinnedParty { name, key, builds_digest, policy_digest, added_builds, added_policies: _ } = it;
     let mut terms = vec![term(role, name), term("  key", key), term("  builds", builds_digest)];
     terms.extend(added_builds.iter().map(|it| term("  or builds", it)));
     terms.push(term("  policy", policy_digest));
-    terms.extend(added_policies.iter().map(|it| term("  or policy", it)));
+    terms.extend(it.later_policies().iter().map(|it| term("  or policy", it)));
     terms
 }
 

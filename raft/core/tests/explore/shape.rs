@@ -176,6 +176,7 @@ impl ShapeBuilder<'_> {
             root_acts: _,
             last_key_epoch: _,
             repositories: _,
+            awaits_key: _,
         } = governance;
         self.number(self.scenario.point(self.now) as u64);
         self.number(*organism_epoch);

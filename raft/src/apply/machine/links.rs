@@ -1,7 +1,7 @@
 //! Stores the chain of rosters. Each link of the chain is a receipt: it proves that a majority of
 //! one roster signed the change to the next roster.
 
-use redlatch_types::chain::TrustedRoster;
+use redlatch_types::chain::{TrustedRoster, replaces_parties};
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::Receipt;
 
@@ -42,7 +42,7 @@ impl<E: Engine> StateMachine<E> {
     }
 
     /// Replaces links that only nodes have signed by links that witnesses have signed too. Readers
-    /// outside the cluster accept no others.
+    /// outside the cluster accept no others, except on the way to a replacement by the root.
     pub(crate) async fn witness_links(&self, progress: &mut WitnessProgress) -> Result<(), StorageFault> {
         let links = self.links()?;
         let mut finished = progress.finished;
@@ -52,11 +52,16 @@ impl<E: Engine> StateMachine<E> {
             trust = match chain::follow(&trust, link, RequiredSigners::Quorum) {
                 Some(next) => next,
                 None => {
-                    let Some((link, next)) = self.witnessed_link(link.proof.index, &trust)? else {
+                    if let Some((link, next)) = self.witnessed_link(link.proof.index, &trust)? {
+                        chain::put_link(&mut batch, next.roster().roster_epoch, &link);
+                        next
+                    } else if links[finished + 1..].iter().any(replaces_parties)
+                        && let Some(next) = chain::follow(&trust, link, RequiredSigners::Nodes)
+                    {
+                        next
+                    } else {
                         break;
-                    };
-                    chain::put_link(&mut batch, next.roster().roster_epoch, &link);
-                    next
+                    }
                 }
             };
             finished += 1;

@@ -107,6 +107,14 @@ pub fn next_root_act(world: &World) -> RootActV1 {
     }
 }
 
+/// The act that replaces the nodes and verifiers that `change` alters, with its statement.
+pub fn replacing_act(world: &World, change: impl FnOnce(&mut RosterV1)) -> RootActV1 {
+    let mut act = next_root_act(world);
+    change(&mut act.roster);
+    act.name_replacement(&world.governance().roster, world.state.kept(), None, None);
+    act
+}
+
 /// The act that replaces the sentinel, after `change` has altered it.
 pub fn root_act(world: &World, change: impl FnOnce(&mut RootActV1)) -> RootActV1 {
     let mut act = RootActV1 {

@@ -30,6 +30,9 @@ pub struct AuditedBranch {
     pub problems: Vec<String>,
     /// What no audit proves.
     pub limits: Vec<String>,
+    /// The parties that the root has replaced, with their old and new keys. Absent if empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replaced: Vec<String>,
 }
 
 /// A move of the branch that receipts prove.

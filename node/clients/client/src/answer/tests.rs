@@ -262,7 +262,9 @@ structures! {
     Installed { installed }
     InstalledParty { party, organism, fingerprint, folder, written, kept, checked }
     Invalid { valid, reason }
-    AuditedBranch { proven, origin, repository, reference, since, head, seen_at, moves, unproven, problems, limits }
+    AuditedBranch {
+        proven, origin, repository, reference, since, head, seen_at, moves, unproven, problems, limits, replaced
+    }
     AuditedMove {
         kind, old, new, marker, intent, closed_by, committed_at, proposer, asker, pull_request, decided_by, deciders,
         dissenters, review, confirmations, checks, other_evidence, commits
@@ -428,8 +430,9 @@ structures! {
     GovernedGround { ground, cause }
     GovernedDecider { person, can_approve, may_be_absent, keys, needs_second_key }
     AppliedAct { act, kernel }
-    DraftedAct { act, file }
-    SignedAct { act, by, file }
+    DraftedAct { act, file, replaced, must_replace }
+    ResetKeys { keys, data }
+    SignedAct { act, by, file, fingerprint }
     Collected { backup, kept, lost, last_red, open_reds, answered, silent }
     RestoredStores { history, leaves, digest, old_stores }
     SignedFounding { organism, root, file, fingerprint }

@@ -17,10 +17,11 @@ mod tests;
 use std::path::PathBuf;
 
 use redlatch_base::exit::ExitCode;
-use redlatch_types::Name;
+use redlatch_types::event::Event;
 use redlatch_types::policy::Policy;
 use redlatch_types::records::{GitRef, Text};
 use redlatch_types::time::rfc3339;
+use redlatch_types::{Name, PublicKey};
 
 use crate::answer::AuditedBranch;
 use crate::config::read_policy;
@@ -167,6 +168,21 @@ fn commit_of(git: &Git, name: &str) -> Result<Option<String>, GitError> {
     }
 }
 
+/// One line for each party that the root has replaced in this leaf.
+fn replaced_parties(position: u64, event: &Event) -> Vec<String> {
+    let Event::RootActed(act, ..) = event else {
+        return Vec::new();
+    };
+    let list = |keys: &[PublicKey]| Vec::from_iter(keys.iter().map(ToString::to_string)).join(" ");
+    let parties = act.replacement().into_iter().flat_map(|it| it.parties);
+    parties
+        .map(|it| {
+            let keys = format!("old keys [{}], new keys [{}]", list(&it.old_keys), list(&it.new_keys));
+            format!("{}/{} in leaf {position}: {keys}", it.role, it.name)
+        })
+        .collect()
+}
+
 /// The leaves that the clone proves. Adds the rejected receipts to the answer.
 async fn read_leaves(git: &Git, policy: &Policy, answer: &mut AuditedBranch) -> Result<Leaves, Failure> {
     let commit = commit_of(git, RECEIPTS)?
@@ -183,6 +199,7 @@ async fn read_leaves(git: &Git, policy: &Policy, answer: &mut AuditedBranch) -> 
     files::verify(git, &listed, policy, |file, verdict| match verdict {
         Ok(leaf) => {
             time_s = time_s.max(Some(leaf.time_s));
+            answer.replaced.extend(replaced_parties(leaf.position, &leaf.event));
             leaves.add(leaf.position, leaf.event);
         }
         Err(Rejection::Invalid(reason)) => answer.problems.push(format!("{}: {reason}", file.path)),

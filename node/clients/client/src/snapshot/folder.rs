@@ -176,8 +176,10 @@ pub fn signed_head(folder: &TileFolder) -> Result<SignedHead, Failure> {
     let mut rosters = rosters.map_err(|error| damaged(format!("the genesis has no valid roster: {error}")))?;
     // An interrupted save may have stored the rosters of later leaves.
     let size = checkpoint(&head)?.size;
-    for link in folder.rosters()?.iter().filter(|it| it.proof.index < size) {
-        let added = rosters.add_link(link);
+    let mut links = folder.rosters()?;
+    links.retain(|it| it.proof.index < size);
+    for link in &links {
+        let added = rosters.add_link_among(link, &links);
         added.map_err(|error| damaged(error.to_string()))?;
     }
     SignedHead::of(&head, &rosters)

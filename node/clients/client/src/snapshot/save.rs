@@ -271,8 +271,9 @@ async fn rosters(
     loop {
         let mut rosters = RosterChain::of_genesis(&client.genesis).map_err(|error| invalid(&error))?;
         let links = saved.iter().chain(client.rosters().links());
-        for link in links.filter(|it| it.proof.index < size) {
-            rosters.add_link(link).map_err(|error| invalid(&error))?;
+        let links = Vec::from_iter(links.filter(|it| it.proof.index < size).cloned());
+        for link in &links {
+            rosters.add_link_among(link, &links).map_err(|error| invalid(&error))?;
         }
         if rosters.epoch() >= last {
             return Ok(rosters);

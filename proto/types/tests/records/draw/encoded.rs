@@ -320,6 +320,8 @@ structs! {
         subjects, revoked_keys
     }
     AddedPinV1 { party, earlier, later }
+    ReplacementV1 { roster_epoch, kept, parties, sentinel_optional, actuator_optional }
+    ReplacedPartyV1 { role, name, old_keys, new_keys }
     ReplacedPersonsV1 { subjects, human_keys }
     FeatureSupportV1 { node_id, roster_epoch, feature_level }
     BundleV1 { genesis, plan, authority, certificates }
@@ -576,5 +578,5 @@ words! {
     RatificationLabel SentinelLine OutcomeKind GateVerdict OrganismKind SafetyState
     AttestationClass Seat ScopeState EffectState TransactionVariant Verdict StepPhase ProofMethod
     BranchKind MissionDisposition RunPhase RunEnd Stall ReviewVerdict DutyKind CaseRole ReleaseChannel
-    DeclineRelation LandingMethod RequestEnd SeatRole NoteKind TestProtection
+    DeclineRelation LandingMethod RequestEnd SeatRole NoteKind TestProtection PartyRole
 }

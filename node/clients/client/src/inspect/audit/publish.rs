@@ -89,6 +89,7 @@ impl Publisher {
                 Next::Silence(error) => return Err(error.into()),
             };
             let earlier = match event_of(&leaf.leaf)? {
+                Event::RootActed(act, ..) if act.replacement().is_some() => vec![leaf.position],
                 Event::RollbackOrdered(order) => self.leaves_of(client, order.transaction_id).await?,
                 Event::EffectReported(id, ..) | Event::EffectResolved(id, ..) | Event::Activated(id, ..) => {
                     self.leaves_of(client, id).await?

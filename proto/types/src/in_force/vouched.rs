@@ -1,0 +1,78 @@
+//! Proves changes of the governance by the root's signature, when their witnesses are lost.
+//!
+//! A reader applies changes in order, and most need witnesses. New witnesses cosign only after they have read the act
+//! that seats them, so that act cannot wait for them. But it names the Merkle root of the leaves that it keeps.
+
+use super::{InForceV1, NotApplied};
+use crate::codec::Canonical;
+use crate::event::Event;
+use crate::ids::RosterEpoch;
+use crate::merkle::leaf_hash;
+use crate::records::{JournalHeadV1, RootActV1, RosterV1};
+use crate::sign::Envelope;
+use crate::tree::Frontier;
+
+/// The leaves below the kept head of an act that replaces parties. They are unproven until all are there.
+#[derive(Debug, Clone)]
+pub struct VouchedLeaves {
+    act: RootActV1,
+    envelope: Envelope,
+    kept: JournalHeadV1,
+    tree: Frontier,
+    in_force: InForceV1,
+}
+
+impl VouchedLeaves {
+    /// No leaf yet. `known` is the governance that the reader has proven. `None` if the event replaces no party.
+    pub fn new(event: &Event, known: &InForceV1) -> Option<VouchedLeaves> {
+        let Event::RootActed(act, _, envelope) = event else {
+            return None;
+        };
+        Some(VouchedLeaves {
+            kept: act.replacement()?.kept,
+            act: RootActV1::clone(act),
+            envelope: envelope.clone(),
+            tree: Frontier::new(),
+            in_force: known.clone(),
+        })
+    }
+
+    /// The roster that the act puts into force.
+    pub fn roster_epoch(&self) -> RosterEpoch {
+        self.act.roster.roster_epoch
+    }
+
+    /// The roster after the leaves so far. It is unproven.
+    pub fn roster(&self) -> &RosterV1 {
+        &self.in_force.roster
+    }
+
+    /// The position of the next leaf.
+    pub fn size(&self) -> u64 {
+        self.tree.size()
+    }
+
+    /// Takes the next leaf. After the last one, returns the known governance with all ordered changes below the kept head.
+    ///
+    /// # Errors
+    /// [`NotApplied`] if the root in force has not signed these leaves, or if they begin a history that the reader has
+    /// not entered.
+    pub fn take(&mut self, leaf: &[u8]) -> Result<Option<InForceV1>, NotApplied> {
+        let position = self.size();
+        if let Some(event) = Event::from_canonical(leaf).ok().filter(InForceV1::needs_order) {
+            if event.recovery().is_some() && !self.in_force.has_applied(&event, position) {
+                return Err(NotApplied::OutOfOrder);
+            }
+            self.in_force.apply(&event, position)?;
+        }
+        self.tree.append(leaf_hash(leaf), &mut Vec::new());
+        if self.size() < self.kept.size {
+            return Ok(None);
+        }
+        if self.tree.root() != self.kept.root {
+            return Err(NotApplied::NotByTheRoot);
+        }
+        self.in_force.check_root_act(&self.act, &self.envelope)?;
+        Ok(Some(self.in_force.clone()))
+    }
+}

@@ -1,0 +1,183 @@
+//! What the root states when it replaces lost parties: their old and new keys, and the last kept head.
+//!
+//! Released records get no new members, and earlier readers must still follow the act. So the roster stores the
+//! statement at the end of the actuator's added policies: a mark, and then the encoding in pieces of 32 bytes. Every
+//! later roster carries it on, until the next replacement.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use minicbor::{Decode, Encode};
+
+use super::admission::AdmissionV1;
+use super::base::words;
+use super::root::{JournalHeadV1, RootActV1};
+use super::roster::{PinnedParty, RosterV1};
+use crate::bytes::{Digest, PublicKey};
+use crate::codec::Canonical;
+use crate::ids::{Name, RosterEpoch};
+
+/// The entry before the statement. No policy has this digest.
+const MARK: Digest = Digest(*b"redlatch replacement statement 1");
+/// The byte after the encoding. Zeros fill the last piece.
+const END: u8 = 0x80;
+
+words! {
+    /// The role of a party in the roster.
+    PartyRole {
+        /// A node.
+        1 Node "node",
+        /// A verifier.
+        2 Verifier "verifier",
+        /// The sentinel.
+        3 Sentinel "sentinel",
+        /// The actuator.
+        4 Actuator "actuator",
+    }
+}
+
+/// The root's statement about the parties that one act replaces.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct ReplacementV1 {
+    /// The roster that the act has put into force.
+    #[n(0)]
+    pub roster_epoch: RosterEpoch,
+    /// The last head that the root knew. New witnesses cosign only a journal that extends it.
+    #[n(1)]
+    pub kept: JournalHeadV1,
+    /// Each party whose keys change, ascending by role and name.
+    #[n(2)]
+    pub parties: Vec<ReplacedPartyV1>,
+    /// TLS key and address of the sentinel, if this act or an earlier one has replaced it.
+    #[n(3)]
+    pub sentinel_optional: Option<AdmissionV1>,
+    /// The same for the actuator. `address` is its HOLD line, and `peer_address` its RED line.
+    #[n(4)]
+    pub actuator_optional: Option<AdmissionV1>,
+}
+
+/// The signing keys of one name, before and after an act of the root.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct ReplacedPartyV1 {
+    /// The party's role.
+    #[n(0)]
+    pub role: PartyRole,
+    /// The party's name.
+    #[n(1)]
+    pub name: Name,
+    /// The keys that count only for earlier leaves. Empty if the name is new.
+    #[n(2)]
+    pub old_keys: Vec<PublicKey>,
+    /// The keys from now on. Empty if the name leaves the roster.
+    #[n(3)]
+    pub new_keys: Vec<PublicKey>,
+}
+
+impl PinnedParty {
+    /// The digests of the policies that acts of the root have added.
+    pub fn later_policies(&self) -> &[Digest] {
+        self.added_policies.split(|it| *it == MARK).next().unwrap_or_default()
+    }
+
+    /// Allows only this policy.
+    pub fn pin_policy(&mut self, policy: Digest) {
+        self.policy_digest = policy;
+        let count = self.later_policies().len();
+        self.added_policies.drain(..count);
+    }
+}
+
+impl RosterV1 {
+    /// The statement of the latest act that has replaced parties.
+    pub fn replacement(&self) -> Option<ReplacementV1> {
+        let pieces = self.actuator.added_policies.get(self.actuator.later_policies().len() + 1..)?;
+        let bytes: Vec<u8> = pieces.iter().flat_map(|it| it.0).collect();
+        let end = bytes.iter().rposition(|it| *it == END)?;
+        ReplacementV1::from_canonical(&bytes[..end]).ok()
+    }
+
+    /// Stores a statement in place of the previous one.
+    pub fn set_replacement(&mut self, replacement: &ReplacementV1) {
+        let mut bytes = replacement.to_canonical();
+        bytes.push(END);
+        let mut entries = self.actuator.later_policies().to_vec();
+        entries.push(MARK);
+        for chunk in bytes.chunks(MARK.0.len()) {
+            let mut piece = Digest::ZERO;
+            piece.0[..chunk.len()].copy_from_slice(chunk);
+            entries.push(piece);
+        }
+        self.actuator.added_policies = entries;
+    }
+
+    /// TLS key and address of the sentinel. `None` if only the configurations have them.
+    pub fn sentinel_admission(&self) -> Option<AdmissionV1> {
+        self.replacement()?.sentinel_optional
+    }
+
+    /// TLS key and addresses of the actuator. `None` if only the configurations have them.
+    pub fn actuator_admission(&self) -> Option<AdmissionV1> {
+        self.replacement()?.actuator_optional
+    }
+
+    /// The parties that have other keys than in `before`, ascending by role and name.
+    pub fn replaced_since(&self, before: &RosterV1) -> Vec<ReplacedPartyV1> {
+        let mut keys: BTreeMap<(PartyRole, &Name), [Vec<PublicKey>; 2]> = BTreeMap::new();
+        for (side, roster) in [before, self].into_iter().enumerate() {
+            for it in &roster.nodes {
+                keys.entry((PartyRole::Node, &it.name)).or_default()[side] =
+                    vec![it.log_key, it.cosigner_key, it.record_key];
+            }
+            for it in &roster.verifiers {
+                keys.entry((PartyRole::Verifier, &it.verifier_id.0)).or_default()[side] =
+                    vec![it.vote_key, it.witness_key];
+            }
+            for (role, it) in [(PartyRole::Sentinel, &roster.sentinel), (PartyRole::Actuator, &roster.actuator)] {
+                keys.entry((role, &it.name)).or_default()[side] = vec![it.key];
+            }
+        }
+        keys.into_iter()
+            .map(|((role, name), [old_keys, new_keys])| ReplacedPartyV1 {
+                role,
+                name: name.clone(),
+                old_keys,
+                new_keys,
+            })
+            .filter(|it| it.old_keys != it.new_keys)
+            .collect()
+    }
+}
+
+impl RootActV1 {
+    /// The statement of this act. `None` if its roster only carries an earlier one.
+    pub fn replacement(&self) -> Option<ReplacementV1> {
+        self.roster.replacement().filter(|it| it.roster_epoch == self.roster.roster_epoch)
+    }
+
+    /// Adds the statement, unless the act replaces no party. Call this once the act's roster is complete. `before` is the
+    /// roster at the head `kept`. Without a new admission, sentinel and actuator keep their previous one.
+    pub fn name_replacement(
+        &mut self,
+        before: &RosterV1,
+        kept: JournalHeadV1,
+        sentinel: Option<AdmissionV1>,
+        actuator: Option<AdmissionV1>,
+    ) {
+        let roster = &mut self.roster;
+        let parties = roster.replaced_since(before);
+        let keeps_admissions = sentinel.is_none() && actuator.is_none() && roster.replacement() == before.replacement();
+        if parties.is_empty() && keeps_admissions {
+            return;
+        }
+        let replacement = ReplacementV1 {
+            roster_epoch: roster.roster_epoch,
+            kept,
+            parties,
+            sentinel_optional: sentinel.or_else(|| roster.sentinel_admission()),
+            actuator_optional: actuator.or_else(|| roster.actuator_admission()),
+        };
+        roster.set_replacement(&replacement);
+    }
+}

@@ -1,0 +1,168 @@
+//! The root replaces lost parties: its statement, the wait for a new key, and readers whose witnesses are lost.
+//!
+//! A test is `pub(super)` if `planted.rs` runs it again with a planted bug.
+
+use redlatch_journal::replay::decide_again;
+use redlatch_journal::summary::root_act as root_act_text;
+use redlatch_types::command::RawCommand;
+use redlatch_types::event::Event;
+use redlatch_types::in_force::{InForceV1, NotApplied, VouchedLeaves};
+use redlatch_types::limits::{DAY_MS, REPLACEMENT_LEVEL};
+use redlatch_types::records::*;
+use redlatch_types::*;
+
+use super::world::*;
+
+/// The vote keys of the two new verifiers.
+const NEW_KEYS: [u8; 2] = [160, 162];
+
+fn world() -> World {
+    World::with_proven_stop_path(REPLACEMENT_LEVEL)
+}
+
+/// Replaces the first node and two verifiers. All keep their names.
+fn replace_server(roster: &mut RosterV1) {
+    let name = roster.nodes.remove(0).name;
+    roster.nodes.push(RosterNode { name, ..roster_node(4, Seat::Voter) });
+    for (seat, n) in roster.verifiers.iter_mut().zip(NEW_KEYS) {
+        seat.vote_key = key(n).public_key();
+        seat.witness_key = key(n + 1).public_key();
+    }
+}
+
+fn restated(mut act: RootActV1, change: impl FnOnce(&mut ReplacementV1)) -> RootActV1 {
+    let mut statement = act.replacement().expect("a statement");
+    change(&mut statement);
+    act.roster.set_replacement(&statement);
+    act
+}
+
+#[test]
+pub(super) fn only_a_reset_is_decided_before_all_four_verifiers_have_made_a_new_key() {
+    let mut world = world();
+    let act = sealed_root_act(&world, &replacing_act(&world, replace_server), ROOT);
+    world.ok(act.clone());
+    assert_eq!(world.refused(act), Refusal::WrongOrganism);
+    assert_eq!(world.governance().quorum_key, None);
+    assert_eq!(world.refused(world.boot(VERIFIERS[0].1, 9, "returned")), Refusal::Unauthorized);
+    world.ok(world.boot(NEW_KEYS[0], 1, "new"));
+
+    let by_old_keys = world.key_confirmations(|_, it| {
+        it.quorum_key_epoch = KeyEpoch(2);
+        it.roster_epoch = RosterEpoch(2);
+    });
+    let mut by_new_keys = by_old_keys.clone();
+    for (envelope, n) in by_new_keys.iter_mut().zip(NEW_KEYS) {
+        let signed = envelope.open::<KeyConfirmationV1>().expect("signed");
+        *envelope = Envelope::seal(world.scope(), &key(n), signed.record());
+    }
+    assert_eq!(world.refused(RawCommand::ActivateQuorumKey(by_new_keys.clone())), Refusal::Frozen);
+    world.ok(world.pulse(world.now()));
+    world.make_change(reset(&[1]));
+
+    let change = world.freeze_revocation("other");
+    let early = world.human_authorization(change, Vec::new());
+    assert_eq!(world.refused(early), Refusal::StaleRoster);
+    assert_eq!(world.refused(RawCommand::ActivateQuorumKey(by_old_keys)), Refusal::Unauthorized);
+    world.ok(RawCommand::ActivateQuorumKey(by_new_keys));
+    world.decide(change);
+    decide_again(&world.leaves).expect("an auditor must get the same leaves");
+}
+
+#[test]
+pub(super) fn refuses_a_missing_or_false_statement() {
+    let mut world = world();
+    let mut unstated = next_root_act(&world);
+    replace_server(&mut unstated.roster);
+    let stated = replacing_act(&world, replace_server);
+    let other_key = key(170).public_key();
+    let other_host = |it: &mut RosterV1| {
+        replace_server(it);
+        it.verifiers[0].admission_optional = Some(admission("verifier", VERIFIERS[0].0, &[other_key], DAY_MS));
+    };
+    let old_number = |it: &mut RosterV1| it.nodes[0] = RosterNode { node_id: NodeId(1), ..roster_node(4, Seat::Voter) };
+    let two_domains = |it: &mut RosterV1| {
+        replace_server(it);
+        it.verifiers[..3].iter_mut().for_each(|seat| seat.failure_domain = id("shared"));
+    };
+    for (case, act) in [
+        ("no statement", unstated),
+        ("a hidden party", restated(stated.clone(), |it| it.parties.truncate(2))),
+        ("another old key", restated(stated, |it| it.parties[1].old_keys[0] = other_key)),
+        ("the old vote key", replacing_act(&world, |it| it.verifiers[0].witness_key = other_key)),
+        ("the fingerprint of another host", replacing_act(&world, other_host)),
+        ("the old node's number", replacing_act(&world, old_number)),
+        ("two domains", replacing_act(&world, two_domains)),
+    ] {
+        assert_eq!(world.refused(sealed_root_act(&world, &act, ROOT)), Refusal::KernelFloor, "{case}");
+    }
+}
+
+#[test]
+fn a_lower_level_ignores_the_statement() {
+    let mut world = World::at_level(REPLACEMENT_LEVEL - 1);
+    let act = restated(replacing_act(&world, replace_server), |it| it.parties.truncate(2));
+    world.ok(sealed_root_act(&world, &act, ROOT));
+    assert!(!world.governance().awaits_key);
+}
+
+#[test]
+fn a_recovery_replaces_verifiers_at_its_own_kept_head() {
+    let mut world = world();
+    let signed = recovery_act(&world, |_| {});
+    let sealed = |act: &RootActV1| Envelope::seal(*signed.scope(), &key(ROOT), act).open().expect("signed");
+    let mut act = signed.record().clone();
+    replace_server(&mut act.roster);
+    act.name_replacement(&world.governance().roster, world.state.kept(), None, None);
+    let other_head: Signed<RootActV1> = sealed(&restated(act.clone(), |it| it.kept.size -= 1));
+    assert_eq!(world.state.begin_history(&other_head).err(), Some(Refusal::KernelFloor));
+    world.state.begin_history(&sealed(&act)).expect("the act must follow");
+    assert!(world.governance().awaits_key);
+}
+
+#[test]
+fn the_root_reads_the_new_sentinel_and_later_acts_keep_its_pin() {
+    let mut world = world();
+    let before = world.governance().roster;
+    let new_key = key(NEXT_SENTINEL).public_key();
+    let admitted = *admission("sentinel", before.sentinel.name.as_str(), &[new_key], DAY_MS);
+    let kept = world.state.kept();
+    let act = root_act(&world, |it| it.name_replacement(&before, kept, Some(admitted.clone()), None));
+    let text = root_act_text(&act);
+    for shown in [before.sentinel.key.to_string(), new_key.to_string(), kept.root.to_string(), admitted.fingerprint()] {
+        assert!(text.contains(&shown), "{shown} in {text}");
+    }
+    world.ok(sealed_root_act(&world, &act, ROOT));
+    assert!(!world.governance().awaits_key);
+
+    let mut cleared = next_root_act(&world);
+    cleared.roster.actuator.added_policies.clear();
+    let later = replacing_act(&world, replace_server);
+    for act in [cleared, restated(later.clone(), |it| it.sentinel_optional = None)] {
+        assert_eq!(world.refused(sealed_root_act(&world, &act, ROOT)), Refusal::KernelFloor);
+    }
+    world.ok(sealed_root_act(&world, &later, ROOT));
+    let mut roster = world.governance().roster;
+    roster.actuator.pin_policy(digest("policy"));
+    assert_eq!(roster.actuator.latest_policy(), digest("policy"));
+    assert_eq!(roster.sentinel_admission(), Some(admitted));
+}
+
+#[test]
+fn the_kept_head_proves_earlier_changes_without_witnesses() {
+    let world = World::new();
+    let act = replacing_act(&world, replace_server);
+    let read = |signer: u8, leaves: &[Vec<u8>]| {
+        let event = Event::RootActed(Box::new(act.clone()), None, Envelope::seal(world.scope(), &key(signer), &act));
+        let known = InForceV1::of_genesis(&development_genesis());
+        let mut vouched = VouchedLeaves::new(&event, &known).expect("a replacement");
+        let result = leaves.iter().find_map(|it| vouched.take(it).transpose());
+        result.map(|it| it.map(|in_force| in_force.last_key_epoch))
+    };
+    assert_eq!(read(ROOT, &world.leaves), Some(Ok(KeyEpoch(1))));
+    assert_eq!(read(ROOT, &world.leaves[1..]), None);
+    assert_eq!(read(AGENT, &world.leaves), Some(Err(NotApplied::NotByTheRoot)));
+    let mut forged = world.leaves.clone();
+    forged[1] = Event::QuorumKeyVoided(KeyEpoch(7)).to_canonical();
+    assert_eq!(read(ROOT, &forged), Some(Err(NotApplied::NotByTheRoot)));
+}
