@@ -261,7 +261,8 @@ fn read_identity(config: &NodeConfig) -> Result<(Signed<GenesisV1>, (NodeId, Nam
 }
 
 /// Whether a roster names this node. A node that joins later is in no roster yet. `None` if the
-/// roster gives its name or number to another node, or names other keys.
+/// roster gives its name or number to another node, or names other keys. A predecessor with a lower
+/// number and other keys may have the same name.
 fn names(roster: &RosterV1, (id, name): &(NodeId, Name), keys: &NodeSigningKeys) -> Option<bool> {
     let nodes = roster.nodes.iter().filter(|it| it.node_id >= *id || keys.are_of(it));
     let named = nodes.filter(|it| it.node_id == *id || it.name == *name);
@@ -417,6 +418,7 @@ mod tests {
         assert_eq!(names((id, "n2"), keys(2)), None, "other keys");
         assert_eq!(names((NodeId(9), "n2"), keys(1)), None, "another number");
         assert_eq!(names((id, "n9"), keys(1)), None, "another name");
+        assert_eq!(names((NodeId(9), "n2"), keys(2)), Some(false), "a later replacement");
     }
 
     #[test]

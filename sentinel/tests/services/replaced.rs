@@ -203,8 +203,8 @@ async fn a_new_sentinel_raises_each_red_that_the_journal_lacks_once() {
     parties.sentinel_disk = SimDisk::new();
     for _ in 0..2 {
         parties.service = reserve_port();
-        let (sentinel, ready) = parties.sentinel_with_rules(RulesConfig::default()).await;
-        wait_until("ready", || async { ready.is_ready() }).await;
+        let (sentinel, _) = parties.sentinel_with_rules(RulesConfig::default()).await;
+        wait_until("sound", || async { parties.outbox().await.is_ok_and(|it| it.health == "sound") }).await;
         parties.remember("va", second_beat.clone()).await.unwrap();
         assert_eq!(parties.outbox().await.unwrap().head, 1);
         wait_until("repeated", || closed(&parties, 1)).await;

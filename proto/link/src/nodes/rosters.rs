@@ -168,7 +168,7 @@ async fn follow_over(
                     // A node with a known key must have time to answer too.
                     let left = wait.saturating_sub(started.elapsed()) / 2;
                     let links = fetch_links(client(&link), after, left).await.unwrap_or_default();
-                    let steps = links.iter().map_while(|it| roster_chain.add_link(it).ok());
+                    let steps = links.iter().map_while(|it| roster_chain.add_link_among(it, &links).ok());
                     summary.taken += steps.filter(|it| *it == Step::Next).count();
                 }
                 failure = error;
