@@ -293,3 +293,30 @@ fn a_running_relay_serves_a_second_repository_while_the_first_one_is_lost() {
         team.run(&doctor).out.contains("lost.git").then_some(())
     });
 }
+
+#[test]
+fn an_idle_relay_reports_a_refused_push_and_takes_lost_nodes_for_no_drift() {
+    let mut team = Team::new(false);
+    team.connect(" --yes").assert_exit(0, &[]);
+    let hook = "#!/bin/sh\necho permission denied for secret-first >&2\nexit 1\n";
+    std::fs::write(team.organism.bare().join("hooks/pre-receive"), hook).expect("written");
+    let relay = team.relay("relay.log", "gate relay");
+    // `run` also checks that the answer has no token.
+    eventually("the status names the cause", STEP_TIMEOUT, || {
+        let status = team.run("status");
+        (status.code == Some(1) && status.out.contains("nothing lands in demo: the gate gate cannot push"))
+            .then_some(())
+    });
+
+    let is_surveyed = || Some(page(team.diagnostics(), "/readyz")?.1.contains("met   forge"));
+    eventually("the survey passes", STEP_TIMEOUT, || is_surveyed()?.then_some(()));
+    for node in ["n1", "n2", "n3"] {
+        team.organism.kill(node);
+    }
+    relay.signal(Signal::HUP);
+    eventually("the survey fails", STEP_TIMEOUT, || {
+        page(team.diagnostics(), "/readyz")?.1.contains("unmet forge").then_some(())
+    });
+    let (_, metrics) = page(team.diagnostics(), "/metrics").expect("the relay runs");
+    assert!(metrics.contains("redlatch_relay_is_protected{repository=\"demo\"} 1"), "{metrics}");
+}

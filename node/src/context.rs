@@ -21,7 +21,8 @@ use crate::metrics::NodeMetrics;
 use crate::pending_reds::PendingReds;
 use crate::precedence::Precedence;
 use crate::presence::{LastCalls, Presence};
-use crate::service::{StateDigestCache, StepErrors};
+use crate::reports::Reports;
+use crate::service::{StateDigestCache, StepErrors, StepTimers};
 
 /// Most client commands whose signatures are checked at once. More would not be faster, and every
 /// one that is ready to run delays a RED.
@@ -61,6 +62,9 @@ pub(crate) struct NodeContext<E: Engine> {
     pub(crate) carriers: LastCalls,
     /// Why their last tries have failed.
     pub(crate) step_errors: StepErrors,
+    pub(crate) step_timers: StepTimers,
+    /// What subjects have reported about themselves.
+    pub(crate) reports: Reports,
     /// Clients for verifiers and sentinel. Set by `NodeProcess::coordinate`.
     pub(crate) parties: OnceLock<Arc<PartyClients>>,
     /// Whether too few witnesses have cosigned the last head that this node sent them.

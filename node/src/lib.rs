@@ -42,6 +42,7 @@ mod precedence;
 mod presence;
 pub mod process;
 pub mod quarantine;
+mod reports;
 #[cfg(not(madsim))]
 pub mod restore;
 #[cfg(not(madsim))]

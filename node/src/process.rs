@@ -173,6 +173,8 @@ impl<E: Engine> NodeProcess<E> {
             last_calls: Default::default(),
             carriers: Default::default(),
             step_errors: Default::default(),
+            step_timers: Default::default(),
+            reports: Default::default(),
             parties: OnceLock::new(),
             witnesses_missing: AtomicBool::new(false),
             allows_quarantine: AtomicBool::new(false),

@@ -18,6 +18,7 @@ mod missions;
 mod progress;
 mod queue;
 mod read;
+mod stalls;
 mod submit;
 mod support;
 
@@ -37,6 +38,7 @@ pub(crate) use crate::context::NodeContext;
 use access::Access;
 pub(crate) use cluster::StateDigestCache;
 pub(crate) use queue::StepErrors;
+pub(crate) use stalls::StepTimers;
 
 /// The service.
 pub(crate) struct AuthorityService<E: Engine>(Arc<NodeContext<E>>);
@@ -52,6 +54,7 @@ impl<E: Engine> AuthorityService<E> {
         let caller = transport::caller(request)?;
         if !caller.role.is_fixed() {
             self.0.raft.read(|state| access::check(&state.authority, &caller, access))?;
+            self.0.reports.note_certificate(&caller, transport::caller_expiry_ms(request));
         }
         // Tools such as `doctor` use the key of a runner or gate too, also while that service is down.
         // So only `serving_caller` records their calls as a sign of life.
@@ -157,9 +160,13 @@ impl<E: Engine> Authority for AuthorityService<E> {
 
     async fn presence(&self, request: Request<v1::PresenceRequest>) -> Result<Response<v1::PresenceResponse>, Status> {
         let caller = self.caller(&request, Access::Enrolled)?;
+        let v1::PresenceRequest { own, after, report } = request.into_inner();
+        if let Some(report) = report {
+            self.0.reports.note(&caller, report, Monotonic::now());
+            return Ok(Response::new(v1::PresenceResponse::default()));
+        }
         let mut presence = self.0.presence.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Monotonic::now();
-        let v1::PresenceRequest { own, after } = request.into_inner();
         if let Some(own) = own {
             let noted = presence.note(&caller.name, own, now);
             noted.map_err(|limits| NoAnswer::Invalid.status(limits))?;

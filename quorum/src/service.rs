@@ -9,12 +9,13 @@ use std::time::Duration;
 use redlatch_ballot::verifier::Answer;
 use redlatch_ballot::witness::{NotWitnessed, Presented};
 use redlatch_base::build_id::build_id;
-use redlatch_base::transport::{CallPermit, Limits, call_permit};
+use redlatch_base::transport::{CallPermit, Credentials, Limits, call_permit};
 use redlatch_base::world::Monotonic;
 use redlatch_base::{PeerIdentity, Role, server_type, transport, world};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::verifier_server::{Verifier, VerifierServer};
+use redlatch_service::diagnostics::Faults;
 use redlatch_service::store::Store;
 use redlatch_types::limits::{HEAD_BYTES_MAX, LATEST_LEVEL};
 use redlatch_types::merkle::PROOF_HASHES_MAX;
@@ -104,6 +105,8 @@ pub(crate) struct ServiceContext<S> {
     pub(crate) boots: Arc<Boots<S>>,
     pub(crate) witness: Arc<StoredWitness<S>>,
     pub(crate) metrics: VerifierMetrics,
+    pub(crate) credentials: Credentials,
+    pub(crate) faults: Faults,
 }
 
 impl<S: Store> ServiceContext<S> {
@@ -240,7 +243,10 @@ impl<S: Store> Verifier for VerifierService<S> {
         check_role(&request, Call::Key)?;
         let package = self.0.signer.public_key_package().await;
         let judged = self.0.signer.judged_repositories().await;
+        let certificate = Some(self.0.credentials.validity().into());
+        let report = v1::PartyReport { certificate, ..self.0.faults.report() };
         Ok(Response::new(v1::KeyResponse {
+            report: Some(report),
             judged: judged.map(|repositories| v1::Judged { repositories }),
             verifier: self.0.name.clone(),
             public_key_package: package.map(|it| it.to_canonical()),

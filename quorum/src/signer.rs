@@ -32,6 +32,7 @@ use redlatch_base::build_id::build_id;
 use redlatch_base::world;
 use redlatch_link::follow::Trust;
 use redlatch_service::alarm::Stopping;
+use redlatch_service::diagnostics::{Faults, Probe};
 use redlatch_service::failpoint;
 use redlatch_service::logs::INTENT_ID;
 use redlatch_service::store::Store;
@@ -241,6 +242,20 @@ impl<S: Store> Signer<S> {
     /// The only repositories that this verifier can judge. `None` if it can judge all.
     pub(crate) async fn judged_repositories(&self) -> Option<Vec<String>> {
         self.state.lock().await.ok()?.judged.clone()
+    }
+
+    /// Probes the sources of the evaluators. Never returns.
+    pub(crate) async fn probe_sources(self: Arc<Self>, faults: Faults) {
+        let mut pause = Faults::RETRY_PAUSE;
+        loop {
+            world::sleep(pause).await;
+            let probes = self.state.lock().await.map(|it| self.panel.probes(&it.added)).unwrap_or_default();
+            let count = probes.len();
+            for (repository, probe) in probes {
+                faults.note(&repository, Probe::Git, probe.await);
+            }
+            pause = faults.pause(count);
+        }
     }
 
     /// Begins to fetch a landing that may soon be frozen.

@@ -34,6 +34,16 @@ fn until(clone: &Checkout, request: &str, state: &str) -> Value {
     })
 }
 
+/// Waits until `status` has this state, and its problems have all these words.
+#[track_caller]
+fn until_status(organism: &Organism, state: &str, words: &[&str]) {
+    eventually(&format!("status {state}: {words:?}"), STEP_TIMEOUT, || {
+        let status = organism.status();
+        let problems = status["problems"].to_string();
+        (status["state"] == state && words.iter().all(|it| problems.contains(it))).then_some(())
+    });
+}
+
 fn try_to_approve(clone: &Checkout, id: &str) -> Answer {
     Answer::of(&mut clone.command("approver", &format!("approve {id} --yes")))
 }
@@ -290,6 +300,7 @@ fn a_buried_landing_is_reverted_with_one_command_and_the_audit_fails_until_then(
         (status.out + &status.err).contains("has failed: persons must repair it").then_some(())
     });
     organism.propose_and_approve(&["reset", "--cause", "drill"]);
+    until_status(&organism, "green", &["a rollback of refs/heads/main is still open"]);
     let audit_says = |code, words: &str| {
         eventually(words, STEP_TIMEOUT, || {
             audit::fetch(&clone);
@@ -302,6 +313,7 @@ fn a_buried_landing_is_reverted_with_one_command_and_the_audit_fails_until_then(
     let backup = organism.path("backup");
     organism.tool(&["snapshot", "save", &backup]).assert_exit(0, &[]);
     organism.tool(&["snapshot", "verify", &backup]).assert_exit(0, &[]);
+    assert!(organism.status()["reported_backups"]["operator/operator"].is_string());
 
     let revert = text(&clone.json("agent", &format!("{} --detach", &command["redlatch ".len()..]))["request"]);
     let review = text(&until(&clone, &revert, "persons")["intent"]);

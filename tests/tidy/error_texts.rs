@@ -39,6 +39,7 @@ const CLASSIFIERS: &[(&str, &str)] = &[
     ("node/clients/client/src/git.rs", "stderr"),
     ("node/clients/client/src/git/transport.rs", "messages"),
     ("node/clients/client/src/push.rs", "messages"),
+    ("node/clients/client/src/services/access.rs", "messages"),
     ("node/executors/hooks/src/probe.rs", "gate_error"),
     ("node/executors/relay/src/forge/store.rs", "messages"),
     ("sim/lab/src/bench/decide/candidate.rs", "messages"),

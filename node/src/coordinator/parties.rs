@@ -271,7 +271,8 @@ impl PartyClients {
         let answers_probe = match party {
             Party::Sentinel => match pins::meet(link, None, READ_DEADLINE).await {
                 Ok(info) => {
-                    self.reports().insert(Party::Sentinel, Probe::answered(info.report));
+                    let report = v1::PartyReport { certificate: info.certificate.map(Into::into), ..info.report };
+                    self.reports().insert(Party::Sentinel, Probe::answered(report));
                     true
                 }
                 Err(_) => false,
@@ -341,7 +342,7 @@ impl PartyClients {
         let report = v1::PartyReport {
             unready: unready.to_owned(),
             judged: answer.judged.clone(),
-            ..v1::PartyReport::default()
+            ..crate::reports::bounded(answer.report.clone().unwrap_or_default())
         };
         self.reports().insert(Party::Verifier(verifier.clone()), Probe::answered(report));
         let needed = Duration::from_millis(answer.evaluation_ms.min(EVALUATION_MS_MAX));

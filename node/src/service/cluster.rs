@@ -20,7 +20,7 @@ use redlatch_types::NodeId;
 use redlatch_types::records::{OrganismKind, RedScope};
 use tokio::sync::Mutex;
 
-use super::NodeContext;
+use super::{NodeContext, access, stalls};
 use crate::view;
 
 /// Pause after a copy of the state, as a multiple of the time that the copy took. So copying takes
@@ -57,10 +57,20 @@ pub(super) async fn cluster<E: Engine>(
     let scope: Option<RedScope> = request.scope.parse().ok();
     let has_target = |scope| context.raft.read(|state| view::has_target(&state.authority, &scope));
     let parties = match context.parties.get() {
-        Some(parties) if context.raft.leads() => parties.party_reports().await,
+        Some(parties) if context.raft.leads() => [parties.party_reports().await, work_reports(context)].concat(),
         _ => Vec::new(),
     };
     v1::ClusterResponse { state_digest, parties, scope_is_known: scope.map(has_target), ..describe_node(context) }
+}
+
+/// The reports of the subjects, and the leader's own report about the landing queue.
+fn work_reports<E: Engine>(context: &NodeContext<E>) -> Vec<v1::PartyReport> {
+    let now = Monotonic::now();
+    let mut reports =
+        context.raft.read(|state| context.reports.list(now, |it| access::revoked(&state.authority, it).is_none()));
+    let party = context.credentials.identity().short();
+    reports.push(v1::PartyReport { party, faults: stalls::faults(context), ..v1::PartyReport::default() });
+    reports
 }
 
 /// Returns the cached digest of the applied state, or computes a new one.

@@ -45,6 +45,10 @@ impl StepErrors {
         }
     }
 
+    pub(super) fn has(&self, request: &Digest) -> bool {
+        self.lock().contains_key(request)
+    }
+
     fn list(&self) -> Vec<v1::StepError> {
         self.lock()
             .iter()
@@ -61,6 +65,7 @@ pub(super) async fn queue<E: Engine>(
     check_leads(context)?;
     if request.is_carrying && caller.role == Role::Gate {
         context.carriers.note(caller);
+        super::stalls::sample(context);
         if let Some(v1::StepErrors { errors }) = &request.errors {
             let known = &context.step_errors;
             context.raft.read(|state| known.replace(&state.authority.queue, &caller.name, &request.repository, errors));

@@ -58,6 +58,9 @@ pub use panel::Panel;
 /// Most sentences in one finding.
 const SENTENCES_MAX: usize = 32;
 
+/// The name of a repository, and a try at reading its source. The name is empty if all repositories have this source.
+pub type SourceProbe = (String, BoxFuture<'static, Result<(), String>>);
+
 /// One way to judge a candidate.
 pub trait Evaluator: Send + Sync + 'static {
     /// The evaluator's name in findings.
@@ -78,6 +81,11 @@ pub trait Evaluator: Send + Sync + 'static {
     /// of each repository that persons have added.
     fn repositories(&self, _added: &BTreeMap<Name, Text>) -> Option<Vec<String>> {
         None
+    }
+
+    /// A probe for each source from which this evaluator fetches. `added` is as for [`Evaluator::repositories`].
+    fn probes(&self, _added: &BTreeMap<Name, Text>) -> Vec<SourceProbe> {
+        Vec::new()
     }
 
     /// The time that this evaluator gets, if it differs from that of the others.

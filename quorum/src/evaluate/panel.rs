@@ -14,7 +14,7 @@ use redlatch_types::records::{ActionClass, FindingV1, FindingsV1, LandingMethod,
 use redlatch_types::{Name, VerifierId};
 use tokio::sync::Semaphore;
 
-use super::{Case, Evaluator, Report, Upcoming};
+use super::{Case, Evaluator, Report, SourceProbe, Upcoming};
 use crate::metrics::VerifierMetrics;
 
 /// Intents of one kind that are evaluated at the same time. Each evaluator's memory is limited, so this limits the total.
@@ -163,6 +163,12 @@ impl Panel {
             // All evaluators that fetch candidates have the same sources.
             evaluators => evaluators.iter().find_map(|it| it.repositories(added)),
         }
+    }
+
+    /// A probe for each source of landings.
+    pub(crate) fn probes(&self, added: &BTreeMap<Name, Text>) -> Vec<SourceProbe> {
+        let mut probes = self.evaluators_of(ActionClass::Land).iter().map(|it| it.probes(added));
+        probes.find(|it| !it.is_empty()).unwrap_or_default()
     }
 
     /// Whether an evaluator can judge this class of actions, so that persons can get advice on it.

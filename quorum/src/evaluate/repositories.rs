@@ -6,7 +6,7 @@
 //!
 //! Each repository has clones of its own. Otherwise a candidate of one could pass for a candidate of another.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -18,7 +18,7 @@ use redlatch_types::{Digest, Name};
 use serde::{Deserialize, Serialize};
 
 use super::git::{GitConfig, Quarantine, Symlinks};
-use super::{Case, Evaluator, Report, Upcoming};
+use super::{Case, Evaluator, Report, SourceProbe, Upcoming};
 
 /// One section `[evaluate.repositories.NAME]`: what differs from `[evaluate.git]` for this repository.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -197,6 +197,19 @@ impl Evaluator for PerRepository {
 
     fn repositories(&self, added: &BTreeMap<Name, Text>) -> Option<Vec<String>> {
         self.repositories.with_source(added)
+    }
+
+    fn probes(&self, added: &BTreeMap<Name, Text>) -> Vec<SourceProbe> {
+        let all = &self.repositories;
+        let probe = |name: String| -> Option<SourceProbe> {
+            let repository = match name.parse::<Name>() {
+                Ok(name) if !all.is_first(&name) => all.open(&name, added.get(&name)).ok()?,
+                _ => all.first.clone(),
+            };
+            Some((name, Box::pin(async move { repository.quarantine.probe().await })))
+        };
+        let names = BTreeSet::from_iter(all.with_source(added).unwrap_or_else(|| vec![String::new()]));
+        names.into_iter().filter_map(probe).collect()
     }
 
     fn deadline(&self) -> Option<Duration> {

@@ -68,3 +68,30 @@ fn a_red_without_nodes_stops_a_committed_request_and_one_in_its_check() {
     });
     assert_eq!(landed(&organism, &clone), "");
 }
+
+#[test]
+fn status_names_a_reserved_branch_and_lost_access_until_a_landing_passes() {
+    let (organism, clone) = checked_organism("queue-status", &[]);
+    let _runner = Runner::start(&organism, "runner", "runner");
+    let service = organism.watch();
+    let request = detach(&clone, "", "check.sh", &format!("echo begin\n{SCRIPT}"));
+    until(&clone, &request, "persons");
+    until_status(&organism, "green", &[]);
+    eventually("the status has every kind of certificate", STEP_TIMEOUT, || {
+        let listed = organism.status()["certificates"].to_string();
+        ["verifier/v4", "runner/runner", "gate/gate", "/approver"].iter().all(|it| listed.contains(it)).then_some(())
+    });
+    service.stop();
+    approve(&clone, &request);
+
+    // No service has work now, so only their probes can notice this.
+    let moved = organism.path("moved.git");
+    std::fs::rename(organism.bare(), &moved).expect("renamed");
+    let causes = ["reserved by a git gate", "for the check test cannot fetch", "too few verifiers can fetch"];
+    until_status(&organism, "unavailable", &causes);
+
+    std::fs::rename(&moved, organism.bare()).expect("renamed");
+    let _service = organism.watch();
+    until(&clone, &request, "landed");
+    until_status(&organism, "green", &[]);
+}

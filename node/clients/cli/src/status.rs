@@ -114,6 +114,9 @@ fn summary(report: &Status) -> String {
     if let Some(age) = report.backup_age_ms {
         pairs.push(("backup", format!("{} h ago", age.0 / HOUR_MS)));
     }
+    for (party, age) in &report.reported_backups {
+        pairs.push(("backup", format!("{} h ago, says {}", age.0 / HOUR_MS, escape::value(party))));
+    }
     let mut text = output::lines(&pairs);
     // An outage is shown as a hint.
     let problems = report.problems.iter();
@@ -288,7 +291,7 @@ fn verifiers_text(verifiers: &[AskedVerifier]) -> String {
 /// One line for each certificate that needs attention.
 fn certificates_text(certificates: &[Certificate]) -> String {
     let noted = certificates.iter().filter(|it| !it.note.is_empty());
-    let lines = noted.map(|it| format!("certificate {}: {}\n", it.holder, it.note));
+    let lines = noted.map(|it| format!("certificate {}: {}\n", escape::line(&it.holder), escape::line(&it.note)));
     lines.collect()
 }
 

@@ -14,7 +14,7 @@ use crate::failure::Failure;
 
 pub(crate) const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The nodes' part of a status, and the leader's reports about the sentinel and the verifiers.
+/// The nodes' part of a status, and the leader's reports about the other parties.
 pub(crate) type Reported = (Status, Vec<v1::PartyReport>);
 
 /// The role of a node in quarantine.
@@ -24,6 +24,16 @@ impl Node {
     /// Whether the node is in quarantine. It then serves nothing, so it also counts as unreachable.
     pub fn is_quarantined(&self) -> bool {
         self.role == QUARANTINED
+    }
+}
+
+impl Client {
+    /// Tells the nodes how this service is, and which certificate it has. The report is lost if no node takes it.
+    pub async fn send_report(&self, report: v1::PartyReport) {
+        let certificate = Some(self.credentials().validity().into());
+        if let Ok(client) = self.for_call().await {
+            client.nodes.send_report(v1::PartyReport { certificate, ..report }, NODE_TIMEOUT).await;
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! What enrolled services do: run checks, carry the landing queue, verify claims, work on duties, and carry out effects.
 
+pub mod access;
 pub mod attest;
 pub(crate) mod carrier;
 pub mod duty;

@@ -20,7 +20,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::{Blocks, Effect, Manifest, Problem, Queue, State, Status};
 use redlatch_client::approve::person::Person;
-use redlatch_client::health::Observed;
+use redlatch_client::health::{self, Observed};
 use redlatch_client::in_force::InForce;
 use redlatch_client::manifest::Work;
 use redlatch_client::{Client, Failure, block, manifest, observe, status};
@@ -58,6 +58,8 @@ pub(crate) struct LiveView {
     pub(crate) status: Status,
     /// What the services have said, at most [`PARTY_INTERVAL`] ago.
     pub(crate) observed: Observed,
+    /// The time of the backup on this machine, in milliseconds since 1970.
+    pub(crate) backup_at_ms: Option<u64>,
     /// `None` if the latest attempt to read it has failed.
     pub(crate) manifest: Option<Manifest>,
     /// Missions, releases and the brain's counts. A loop of its own reads them.
@@ -131,6 +133,16 @@ impl LiveView {
         let why = self.problem.as_deref().unwrap_or("it has no recent answer");
         let text = format!("the console cannot read the organism: {why}");
         vec![Problem::unavailable(text, "Run redlatch status")]
+    }
+
+    /// The page `/metrics`. Without a current view, no party counts as running or as down.
+    pub(crate) fn metrics(&self) -> String {
+        let mut parties = health::parties(&self.status, self.rules.as_deref(), &self.observed);
+        if !self.is_current() {
+            parties.clear();
+        }
+        let backup_age_ms = self.backup_at_ms.map(|it| world::now_unix_ms().saturating_sub(it));
+        health::metrics(&self.problems()) + &health::party_metrics(&parties, &self.observed, backup_age_ms)
     }
 
     /// The problems that need a person if they last: outages, and REDs whose stops are not complete.
@@ -278,8 +290,14 @@ impl Reader {
                 Ok((status::of_nodes(client).await?, view.observed.clone()))
             }
         };
-        let (facts, intents, missions) =
-            futures::join!(facts, client.nodes.intents(client.deadline()), missions::read(client, &self.rules, known),);
+        let backup = async { if is_due { Box::pin(status::report_backup(client)).await } else { view.backup_at_ms } };
+        let (facts, backup_at_ms, intents, missions) = futures::join!(
+            facts,
+            backup,
+            client.nodes.intents(client.deadline()),
+            missions::read(client, &self.rules, known),
+        );
+        view.backup_at_ms = backup_at_ms;
         if is_due {
             self.parties_asked_at = Some(Monotonic::now());
             view.manifest = None;

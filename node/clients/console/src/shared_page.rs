@@ -13,7 +13,7 @@ use axum::extract::State;
 use axum::routing::get;
 use clap::Args;
 use redlatch_base::world;
-use redlatch_client::{ExitCode, Failure, health};
+use redlatch_client::{ExitCode, Failure};
 use redlatch_terminal::output::note;
 use redlatch_terminal::serving::{self, TlsFiles};
 use redlatch_terminal::{Common, Done};
@@ -84,7 +84,7 @@ impl SharedPage {
 }
 
 pub(crate) fn routes(context: Arc<ConsoleContext>) -> Router {
-    let metrics = async |State(context): State<Arc<ConsoleContext>>| health::metrics(&context.live().problems());
+    let metrics = async |State(context): State<Arc<ConsoleContext>>| context.live().metrics();
     let routes = pages::lists().route("/metrics", get(metrics));
     routes.merge(page::assets()).with_state(context)
 }

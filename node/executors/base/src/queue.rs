@@ -3,14 +3,15 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use redlatch_base::world;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::queue::{Carrier, GatedRepository};
 use redlatch_client::{Failure, Progress, Reporter};
 use redlatch_gate::GateError;
+use redlatch_service::diagnostics::Faults;
 use redlatch_terminal::output::note;
 use redlatch_types::Name;
 use tokio::runtime::Handle;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use crate::service::RETRY_PAUSE;
 use crate::{config, receipts};
@@ -26,12 +27,43 @@ pub async fn carry(
     open: impl FnMut() -> Result<GatedRepository, GateError> + Clone + Send + 'static,
     stopped: impl Future<Output = ()> + Send + 'static,
 ) {
+    carry_and_report(config, repository, Faults::default(), open, stopped).await;
+}
+
+/// Like [`carry`]. The service's reports to the nodes also have these faults.
+pub async fn carry_and_report(
+    config: PathBuf,
+    repository: Name,
+    faults: Faults,
+    open: impl FnMut() -> Result<GatedRepository, GateError> + Clone + Send + 'static,
+    stopped: impl Future<Output = ()> + Send + 'static,
+) {
+    let (caught_up, caught_up_at) = watch::channel(Monotonic::now());
+    let reports = Box::pin(report(config.clone(), repository.clone(), faults, caught_up_at));
     let file = config.clone();
     let name = repository.clone();
     let open_again = open.clone();
-    let receipts = on_own_thread(async move || receipts::publish(&file, &name, open_again).await);
+    let receipts = on_own_thread(async move || receipts::publish(&file, &name, open_again, &caught_up).await);
     let requests = on_own_thread(async move || until(stopped, rounds(&config, &repository, open)).await);
-    until(requests, receipts).await;
+    until(requests, until(reports, receipts)).await;
+}
+
+/// Keeps telling the nodes how this service is. `caught_up_at` is when it last had no receipt to publish.
+async fn report(config: PathBuf, repository: Name, faults: Faults, caught_up_at: watch::Receiver<Monotonic>) {
+    let mut client = None;
+    loop {
+        // The rounds log a configuration that cannot be read.
+        client = config::client(&config).ok().or(client);
+        let opened_at = Monotonic::now();
+        while opened_at.elapsed() < RELOAD_INTERVAL {
+            let mut report = faults.report();
+            report.faults.extend(receipts::lag(repository.as_str(), caught_up_at.borrow().elapsed()));
+            if let Some(client) = &client {
+                client.send_report(report).await;
+            }
+            world::sleep(Faults::REPORT_INTERVAL).await;
+        }
+    }
 }
 
 /// Runs `work` until it ends, or until this future is dropped.

@@ -9,8 +9,10 @@ use redlatch_client::Failure;
 use redlatch_client::audit::Publisher;
 use redlatch_client::queue::GatedRepository;
 use redlatch_gate::GateError;
+use redlatch_proto::v1;
 use redlatch_terminal::output::note;
 use redlatch_types::Name;
+use tokio::sync::watch;
 
 use crate::config;
 
@@ -18,12 +20,25 @@ use crate::config;
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// How often the ref is checked for damage, and the gate's files and the login of a forge are read again.
 const REPAIR_INTERVAL: Duration = Duration::from_secs(60);
+/// How long the published receipts may lag without a warning.
+const LAG_MAX: Duration = Duration::from_secs(120);
+
+/// The warning, if the publisher has not caught up for too long.
+pub(crate) fn lag(repository: &str, since_caught_up: Duration) -> Option<v1::Fault> {
+    (since_caught_up > LAG_MAX).then(|| v1::Fault {
+        repository: repository.to_owned(),
+        text: "lags in publishing receipts, so an audit cannot prove new landings".to_owned(),
+        next: "Read its log".to_owned(),
+        is_blocking: false,
+    })
+}
 
 /// Publishes without end. It does not lock the gate's state, so it delays no landing and no rollback.
 pub(crate) async fn publish(
     config: &Path,
     repository: &Name,
     mut open: impl FnMut() -> Result<GatedRepository, GateError>,
+    caught_up: &watch::Sender<Monotonic>,
 ) {
     let mut publisher = Publisher::new(repository.clone());
     let mut last_fault = String::new();
@@ -39,6 +54,7 @@ pub(crate) async fn publish(
             pause = POLL_INTERVAL;
             let started = Monotonic::now();
             while started.elapsed() < REPAIR_INTERVAL {
+                caught_up.send_replace(Monotonic::now());
                 world::sleep(POLL_INTERVAL).await;
                 if publisher.catch_up(&client).await? {
                     publisher.publish(&client, &gated).await?;
@@ -54,5 +70,16 @@ pub(crate) async fn publish(
             // Back off, because a forge may limit the rate.
             pause = (pause * 2).min(REPAIR_INTERVAL);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_lag_warns_and_blocks_no_landing() {
+        assert_eq!(lag("demo", REPAIR_INTERVAL), None);
+        assert!(lag("demo", 2 * LAG_MAX).is_some_and(|it| !it.is_blocking));
     }
 }

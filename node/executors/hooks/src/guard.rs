@@ -20,7 +20,7 @@ use redlatch_executor::sentinel::{Sentinel, drift_text};
 use redlatch_executor::service::ShellHandle;
 use redlatch_gate::GateError;
 use redlatch_gate::survey::UnusedRefs;
-use redlatch_service::diagnostics::{Condition, Diagnostics, Gauge, GaugeName};
+use redlatch_service::diagnostics::{Condition, Diagnostics, Faults, Gauge, GaugeName, Probe};
 use redlatch_terminal::output::note;
 use redlatch_types::records::LandPayload;
 
@@ -37,6 +37,9 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The last reported result of the probe.
 pub(super) struct Guard {
+    /// Name of the repository.
+    name: String,
+    faults: Faults,
     ready: Condition,
     is_asked: Gauge,
     moved: Gauge,
@@ -52,10 +55,12 @@ pub(super) struct Guard {
 }
 
 impl Guard {
-    pub(super) fn new(diagnostics: &Diagnostics) -> Guard {
+    pub(super) fn new(diagnostics: &Diagnostics, name: String, faults: Faults) -> Guard {
         let help = "Whether git asks the git gate, and the gate can answer.";
         let unknown = "git has not been probed yet";
         Guard {
+            name,
+            faults,
             ready: diagnostics.readiness.condition("git", unknown),
             is_asked: diagnostics.metrics.gauge(IS_ASKED, help, &[]),
             moved: diagnostics.metrics.gauge(MOVED, "Protected refs that have moved without the git gate.", &[]),
@@ -81,8 +86,23 @@ impl Guard {
                 self.report_to_sentinel(configured.sentinel.as_ref(), fault.as_ref()).await;
             }
             compact_refs(repository).await;
-            shell.wait_for_hangup(PROBE_INTERVAL).await;
+            tokio::select! {
+                biased;
+                never = self.follow_fault(repository, fault.is_some()) => match never {},
+                _ = shell.wait_for_hangup(PROBE_INTERVAL) => {}
+            }
         }
+    }
+
+    /// Records the result for `redlatch status`, and repeats a failed probe until it passes.
+    async fn follow_fault(&self, repository: &Path, mut has_failed: bool) -> Infallible {
+        while has_failed {
+            self.faults.note(&self.name, Probe::Git, Err("has hooks that do not work".to_owned()));
+            world::sleep(self.faults.pause(1)).await;
+            has_failed = probe_repository(repository).await.is_err();
+        }
+        self.faults.note(&self.name, Probe::Git, Ok(()));
+        std::future::pending().await
     }
 
     /// Compares the refs with the journal, and removes those that nothing needs.

@@ -17,11 +17,13 @@ use redlatch_base::exit::Failure;
 use redlatch_base::world;
 use redlatch_client::queue::{GatedRepository, RefMover};
 use redlatch_executor::config::LoadedGate;
-use redlatch_executor::queue::carry;
+use redlatch_executor::queue::carry_and_report;
 use redlatch_executor::service::{Shell, ShellHandle};
 use redlatch_gate::{GateError, PendingWork, is_due, reconcile, settle_unstored};
 use redlatch_service::build_alarm::BuildAlarm;
-use redlatch_service::diagnostics::{CertificateStatus, Condition, Counter, CounterName, Gauge, GaugeName, Registry};
+use redlatch_service::diagnostics::{
+    CertificateStatus, Condition, Counter, CounterName, Faults, Gauge, GaugeName, Registry,
+};
 use redlatch_service::supervisor::{self, Notification};
 use redlatch_terminal::output::note;
 
@@ -88,10 +90,12 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
     }
     let mover: Arc<dyn RefMover> = Arc::new(Mover::new(config.to_owned(), folder.clone()));
     let open = move || Ok(GatedRepository { mover: Some(Arc::clone(&mover)), ..Repository::open(&folder)?.gated()? });
-    let queue = carry(config.to_owned(), configured.gate.identity().repository.clone(), open, stopped);
+    let name = &configured.gate.identity().repository;
+    let faults = Faults::default();
+    let queue = carry_and_report(config.to_owned(), name.clone(), faults.clone(), open, stopped);
     let diagnostics = &shell.diagnostics;
     let nodes = diagnostics.readiness.condition("nodes", "no majority of the nodes has listed the open rollbacks yet");
-    let mut guard = Guard::new(diagnostics);
+    let mut guard = Guard::new(diagnostics, name.to_string(), faults);
     let validity = configured.credentials.validity();
     let certificate = CertificateStatus::new(diagnostics, &validity, world::now_unix_ms());
     let address = configured.diagnostics.clone();

@@ -4,6 +4,7 @@
 //!   twice a second ─▶ land, fence off, undo, report       all the time ─▶ the landing queue
 //!   every 2 s ─▶ pull requests: their orders, comments and statuses
 //!   every 10 s ─▶ moved refs, unused refs, logs      every minute ─▶ the forge's rules
+//!   every 40 s ─▶ a push that moves no ref, for `redlatch status`
 //! ```
 //!
 //! Each repository has threads of its own, so a slow forge delays no other. Nothing that only informs people delays a
@@ -23,13 +24,13 @@ use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::health::RELAY_UNREACHED;
 use redlatch_executor::config::{self, LoadedGate};
-use redlatch_executor::queue::carry;
+use redlatch_executor::queue::carry_and_report;
 use redlatch_executor::sentinel::{BYPASSED, drift_text};
 use redlatch_executor::service::{Rounds, Shell, ShellHandle, endpoint};
 use redlatch_gate::relay::relay;
 use redlatch_gate::survey::UnusedRefs;
 use redlatch_gate::{GateError, PendingWork};
-use redlatch_service::diagnostics::{CertificateStatus, Diagnostics, Gauge, GaugeName};
+use redlatch_service::diagnostics::{CertificateStatus, Diagnostics, Faults, Gauge, GaugeName, Probe};
 use redlatch_terminal::output::note;
 use redlatch_types::records::{ForgeRulesV1, LandPayload};
 use tokio::runtime::Handle;
@@ -50,7 +51,8 @@ const RULES_RESERVE_PERCENT: u64 = 5;
 const UNSETTLED: GaugeName = GaugeName::new("redlatch_relay_unsettled_count");
 /// Protected refs that have moved without the relay. Labels: `repository`.
 const MOVED: GaugeName = GaugeName::new("redlatch_relay_moved_refs_count");
-/// 1 if the forge answers, and shows no weakness of the protection. Labels: `repository`.
+/// 0 if the forge does not answer, or shows a weakness of the protection. An outage of the nodes does not change it.
+/// Labels: `repository`.
 const PROTECTED: GaugeName = GaugeName::new("redlatch_relay_is_protected");
 
 /// One repository.
@@ -66,6 +68,7 @@ struct RepositoryContext {
     observing: Arc<Api>,
     pace: Arc<Pace>,
     diagnostics: Diagnostics,
+    faults: Faults,
     /// Locked while a candidate is fetched.
     fetching: Arc<Mutex<()>>,
 }
@@ -87,6 +90,24 @@ struct Observation {
     archive_failed: Option<Monotonic>,
     /// When the rules were read.
     rules_read: Option<Monotonic>,
+    /// Whether the last try at listing the refs has failed.
+    is_unreached: bool,
+}
+
+impl Observation {
+    /// Depends only on the forge's answers, so an outage of the nodes raises no alert about a drift.
+    fn is_protected(&self) -> bool {
+        let is_outdated = self.unknown.as_deref() == Some(rules::OUTDATED);
+        self.weakness.is_empty() && self.fault.is_none() && !self.is_unreached && !is_outdated
+    }
+
+    /// Whether the API accepts the relay. A rate limit is no refusal.
+    fn login(&self) -> Result<(), String> {
+        match &self.fault {
+            Some(it @ (ApiError::Unauthorized(_) | ApiError::Moved)) => Err(format!("cannot use the API: {it}")),
+            _ => Ok(()),
+        }
+    }
 }
 
 /// The configurations of the gates in `folder` that have a forge.
@@ -159,6 +180,7 @@ impl Gates {
             api,
             pace: Arc::clone(&self.pace),
             diagnostics: self.shell.diagnostics.clone(),
+            faults: Faults::default(),
             fetching: Arc::default(),
         };
         let mut own = served.clone();
@@ -174,6 +196,8 @@ impl Gates {
             self.loops.push(thread.boxed_local());
         }
         let address = loaded.diagnostics.clone();
+        let loaded = Arc::new(loaded);
+        self.loops.push(served.clone().probe_access(Arc::clone(&loaded)).boxed_local());
         self.loops.push(served.carry_queue(loaded).boxed_local());
         self.served.insert(config.to_owned());
         Ok(address)
@@ -238,16 +262,32 @@ impl RepositoryContext {
         }
     }
 
-    async fn carry_queue(mut self, loaded: LoadedGate) {
+    /// Probes the right to push. The survey of the refs shows whether the relay can fetch.
+    async fn probe_access(mut self, loaded: Arc<LoadedGate>) {
+        let mut pause = Faults::RETRY_PAUSE;
+        loop {
+            world::sleep(pause).await;
+            until_connected(self.config.clone()).await;
+            self.reload();
+            let own = self.clone();
+            let loaded = Arc::clone(&loaded);
+            let probe = move || own.store(&loaded).map_or_else(|_| Err("cannot fetch".to_owned()), |it| it.probe());
+            self.faults.note(&self.name, Probe::Git, world::blocking(probe).await);
+            pause = self.faults.pause(self.pace.repositories());
+        }
+    }
+
+    async fn carry_queue(mut self, loaded: Arc<LoadedGate>) {
         let config = self.config.clone();
         let repository = loaded.gate.identity().repository.clone();
-        let loaded = Arc::new(loaded);
+        let faults = self.faults.clone();
         let open = move || {
             self.reload();
             self.store(&loaded)?.for_queue()
         };
         loop {
-            carry(config.clone(), repository.clone(), open.clone(), until_disconnected(config.clone())).await;
+            let stopped = until_disconnected(config.clone());
+            carry_and_report(config.clone(), repository.clone(), faults.clone(), open.clone(), stopped).await;
             until_connected(config.clone()).await;
         }
     }
@@ -335,6 +375,7 @@ impl RepositoryContext {
             CertificateStatus::new(&self.diagnostics, &loaded.credentials.validity(), world::now_unix_ms());
         let mut surveyed = Monotonic::now();
         let mut seen = Observation::default();
+        is_protected.set(usize::from(seen.is_protected()));
         loop {
             if !forge::is_connected(&self.config) {
                 note(&format!("redlatch: {}: the git gate is disconnected", self.name));
@@ -365,7 +406,8 @@ impl RepositoryContext {
                 let fault = self.survey(&loaded, &mut seen).await.err().map(|it| it.to_string());
                 let weakness = Some(seen.weakness.clone()).filter(|it| !it.is_empty());
                 moved.set(seen.moved.len());
-                is_protected.set(usize::from(fault.is_none() && weakness.is_none()));
+                is_protected.set(usize::from(seen.is_protected()));
+                self.faults.note(&self.name, Probe::Api, seen.login());
                 if let Some(sentinel) = &loaded.sentinel {
                     let value = if weakness.is_some() { BYPASSED } else { fault.is_some().into() };
                     // The sentinel notices a missing signal.
@@ -380,16 +422,18 @@ impl RepositoryContext {
 
     async fn survey(&self, loaded: &LoadedGate, seen: &mut Observation) -> Result<(), GateError> {
         let gate = &loaded.gate;
-        let store = self.store(loaded)?;
+        let store = self.store(loaded).inspect_err(|_| seen.is_unreached = true)?;
         let mut is_reached = true;
         let survey = gate.survey(|| store.refs(true).inspect_err(|_| is_reached = false)).await;
         if !is_reached {
+            seen.is_unreached = true;
             seen.unknown = None;
             gate.report_unknown(RELAY_UNREACHED).await?;
         }
         let survey = survey?;
+        seen.is_unreached = false;
         seen.moved.clone_from(&survey.moved);
-        if seen.unknown.is_none() {
+        if seen.unknown.is_none() || seen.login().is_err() {
             seen.fault = None;
             let observed = rules::observe(&self.observing, &survey.protection, &survey.refs).await;
             // A weakness lasts until a successful read shows that it is gone.

@@ -22,6 +22,8 @@ pub mod measure;
 #[cfg(not(madsim))]
 pub mod model;
 #[cfg(not(madsim))]
+mod probes;
+#[cfg(not(madsim))]
 mod proxy;
 pub mod pull;
 #[cfg(not(madsim))]

@@ -12,9 +12,11 @@ use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1::job::Kind;
 use redlatch_types::records::GateVerdict;
 use redlatch_types::{Bytes, Canonical, Digest, MissionNumber, Name};
+use tokio::sync::Notify;
 
 use crate::config::RunnerConfig;
 use crate::measure::Measuring;
+use crate::probes;
 use crate::pull::Worker;
 use crate::sandbox::Bubblewrap;
 
@@ -41,6 +43,8 @@ pub struct ClientWorker {
     passed: Mutex<Vec<Passed>>,
     recent: RecentResults,
     busy: AtomicUsize,
+    /// Notified when a job ends without a result.
+    job_failed: Notify,
 }
 
 /// The last job that has passed with one cache.
@@ -72,6 +76,7 @@ impl ClientWorker {
             passed: Mutex::default(),
             recent: RecentResults::default(),
             busy: AtomicUsize::new(0),
+            job_failed: Notify::new(),
         }
     }
 
@@ -146,6 +151,8 @@ impl ClientWorker {
         let mut tasks = tokio::task::JoinSet::new();
         let worker = Arc::clone(&self);
         tasks.spawn(async move { worker.measuring.follow().await });
+        let worker = Arc::clone(&self);
+        tasks.spawn(async move { probes::run(&worker.client, &worker.job_failed).await });
         self.fill_caches().await;
     }
 
@@ -244,7 +251,7 @@ impl Worker for ClientWorker {
                     return Err("a runner of checks is no worker or reviewer".to_owned());
                 }
             };
-            result.map_err(|failure| failure.to_string())
+            result.inspect_err(|_| self.job_failed.notify_one()).map_err(|failure| failure.to_string())
         })
     }
 }

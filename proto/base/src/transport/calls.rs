@@ -112,7 +112,7 @@ where
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         // The service itself rejects a caller without an identity.
         let mut permit = CallPermit::default();
-        if let Some(Caller(caller)) = request.extensions().get::<Caller>() {
+        if let Some(Caller(caller, _)) = request.extensions().get::<Caller>() {
             let Some(counted) = self.limiter.count_call(caller) else {
                 let text = format!("{} has too many open calls here", caller.short());
                 let refused = NoAnswer::Limit.status(text).into_http();
@@ -176,7 +176,7 @@ mod tests {
             response.take().expect("the test makes one call")
         }));
         let mut request = Request::new(Body::default());
-        request.extensions_mut().insert(Caller(caller.clone()));
+        request.extensions_mut().insert(Caller(caller.clone(), u64::MAX));
         let mut call = service.call(request);
         assert!((&mut call).now_or_never().is_none(), "the handler waits");
         assert!(limiter.count_call(&caller).is_none(), "the limit is reached");

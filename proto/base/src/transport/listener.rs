@@ -349,6 +349,7 @@ impl Handshaker {
                         .send(Connection {
                             tls: Expiring::new(tls, Some(expiring::until_closed(credentials, leaf, closes_at_ms))),
                             identity,
+                            expires_at_ms: leaf.validity().expires_at_ms,
                             _slot: slot,
                         })
                         .await,
@@ -411,6 +412,8 @@ async fn close_gracefully(mut tcp: TcpStream) {
 struct Connection {
     tls: Expiring<TlsStream<TcpStream>>,
     identity: PeerIdentity,
+    /// The expiry of the peer's certificate.
+    expires_at_ms: u64,
     _slot: ConnectionSlot,
 }
 
@@ -428,15 +431,15 @@ impl Connection {
     }
 }
 
-/// The identity at the other end. tonic attaches it to each request.
+/// The identity at the other end, and the expiry of its certificate. tonic attaches both to each request.
 #[derive(Clone)]
-pub(super) struct Caller(pub(super) PeerIdentity);
+pub(super) struct Caller(pub(super) PeerIdentity, pub(super) u64);
 
 impl Connected for Connection {
     type ConnectInfo = Caller;
 
     fn connect_info(&self) -> Caller {
-        Caller(self.identity.clone())
+        Caller(self.identity.clone(), self.expires_at_ms)
     }
 }
 
@@ -472,13 +475,18 @@ impl AsyncWrite for Connection {
     }
 }
 
+/// When the certificate of the caller's connection expires, in milliseconds since 1970.
+pub fn caller_expiry_ms<T>(request: &tonic::Request<T>) -> Option<u64> {
+    request.extensions().get::<Caller>().map(|it| it.1)
+}
+
 /// Returns the caller's identity, as proved by the certificate of its connection.
 ///
 /// # Errors
 /// `UNAUTHENTICATED` if the connection proves no identity.
 pub fn caller<T>(request: &tonic::Request<T>) -> Result<PeerIdentity, Status> {
     match request.extensions().get::<Caller>() {
-        Some(Caller(identity)) => Ok(identity.clone()),
+        Some(Caller(identity, _)) => Ok(identity.clone()),
         None => Err(Status::unauthenticated("the connection proves no identity")),
     }
 }

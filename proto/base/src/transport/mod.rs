@@ -52,7 +52,7 @@ mod world {
     pub use super::credentials::{Credentials, read_certificate};
     pub use super::dialer::{CallerHeader, Dialer, Link};
     pub use super::last_message::LinkChannel;
-    pub use super::listener::{Listener, Routes, caller, serve};
+    pub use super::listener::{Listener, Routes, caller, caller_expiry_ms, serve};
 }
 
 #[cfg(not(madsim))]
@@ -68,7 +68,9 @@ pub use failure::{Failed, NotTrusted, Rejection, failed, status_text};
 pub use https::{HttpError, HttpService};
 #[cfg(madsim)]
 pub use world::{Arrival, Fate, delay, watch};
-pub use world::{CallPermit, CallerHeader, Credentials, Dialer, Link, Listener, Routes, call_permit, caller, serve};
+pub use world::{
+    CallPermit, CallerHeader, Credentials, Dialer, Link, Listener, Routes, call_permit, caller, caller_expiry_ms, serve,
+};
 #[cfg(not(madsim))]
 pub use world::{LinkChannel, read_certificate};
 

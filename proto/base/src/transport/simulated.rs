@@ -466,6 +466,11 @@ pub fn call_permit<T>(_: &Request<T>) -> CallPermit {
     CallPermit
 }
 
+/// Always `None`, because a simulated call shows no certificate.
+pub fn caller_expiry_ms<T>(_: &Request<T>) -> Option<u64> {
+    None
+}
+
 /// Returns the caller's identity.
 ///
 /// # Errors

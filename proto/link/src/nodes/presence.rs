@@ -1,4 +1,4 @@
-//! Tells the nodes that an agent is present, and asks who is.
+//! Tells the nodes that an agent is present or how a service is, and asks who is present.
 
 use std::time::Duration;
 
@@ -9,6 +9,16 @@ use super::{Nodes, call};
 use redlatch_base::world::Monotonic;
 
 impl Nodes {
+    /// Sends the caller's report to every node, so that a new leader has it at once. Ignores nodes that do not take it.
+    pub async fn send_report(&self, report: v1::PartyReport, deadline: Duration) {
+        let request = &v1::PresenceRequest { report: Some(report), ..v1::PresenceRequest::default() };
+        let calls = self.members().map(|member| async move {
+            let mut client = self.peer(&member.name).ok()?.client.clone();
+            call(deadline, request.clone(), async |it| client.presence(it).await).await.read().ok()
+        });
+        join_all(calls).await;
+    }
+
     /// Sends `own` to every node. Returns the whole lists of the nodes that answer, unproven.
     pub async fn presence(&self, own: Option<v1::Connection>, deadline: Duration) -> Vec<v1::PresenceResponse> {
         let own = &own;
@@ -20,7 +30,7 @@ impl Nodes {
             loop {
                 let own = own.clone();
                 let left = deadline.checked_sub(started.elapsed())?;
-                let request = v1::PresenceRequest { own, after };
+                let request = v1::PresenceRequest { own, after, report: None };
                 let outcome = call(left, request, async |it| client.presence(it).await).await;
                 let mut page = outcome.read().ok()?;
                 present.append(&mut page.present);

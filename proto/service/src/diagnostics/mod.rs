@@ -14,12 +14,14 @@ mod certificate;
 pub mod disk;
 #[cfg(not(madsim))]
 mod endpoint;
+mod faults;
 mod metrics;
 mod readiness;
 
 use redlatch_base::transport::TransportError;
 
 pub use certificate::CertificateStatus;
+pub use faults::{Faults, Probe};
 pub use metrics::{Counter, CounterName, Gauge, GaugeName, Histogram, HistogramName, LATENCY_BUCKETS, Registry};
 pub use readiness::{Condition, Readiness, State};
 

@@ -43,6 +43,9 @@ const IDLE_MAX: usize = 32;
 /// How long the first fetch of a clone may take. It brings the whole history, so it goes on after its ballot.
 const FIRST_FETCH_TIME: Duration = Duration::from_secs(30 * 60);
 
+/// How long the source may take to answer a probe.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
+
 /// The memory limit also applies to packs that git maps. Without the two pack settings, git maps whole packs.
 const CONFIGURATION: &str = "[safe]\n\tdirectory = *\n[core]\n\thooksPath = /dev/null\n\tfsmonitor = false\n\
     \tpackedGitWindowSize = 16m\n\tpackedGitLimit = 128m\n\
@@ -313,6 +316,15 @@ impl Quarantine {
         let listed = String::from_utf8_lossy(&listed.stdout);
         let name = listed.lines().find_map(|it| it.strip_prefix("ref: ")?.strip_suffix("\tHEAD"))?;
         Some(name.to_owned())
+    }
+
+    /// Logs in at the source, and fetches nothing. The error leaves out git's words, which could repeat a token.
+    pub(in crate::evaluate) async fn probe(&self) -> Result<(), String> {
+        let git = self.git(ObjectFormat::Sha1).await.map_err(|_| "cannot create its clone")?;
+        let git = Git { variables: self.host.variables(None).map_err(|_| "cannot read its token")?, ..git };
+        let arguments = ["ls-remote", "--heads", "--", self.config.source.as_str(), "HEAD"];
+        let listed = world::timeout(PROBE_TIMEOUT, git.run("ls-remote", &arguments)).await;
+        listed.ok().and_then(Result::ok).map(drop).ok_or_else(|| "cannot fetch".to_owned())
     }
 
     /// Git in the clone of an object format.

@@ -136,6 +136,9 @@ pub struct Status {
     pub begun_by: Option<Decimal>,
     /// Age of the last backup on this machine. `None` if the configuration names no backup, or if there is none yet.
     pub backup_age_ms: Option<Decimal>,
+    /// Age in milliseconds of the last backup that each subject has reported to the leader, by `role/name`. Unproven.
+    #[serde(default)]
+    pub reported_backups: BTreeMap<String, Decimal>,
     /// The autonomy mode in force: who may decide which actions. Empty if no node shows it; the epochs, `feature_level`
     /// and the counts are then unknown and 0.
     pub mode: String,
@@ -168,7 +171,7 @@ pub struct Status {
     pub parties: Vec<Pinned>,
     /// Empty if the configuration has no address of a verifier.
     pub verifiers: Vec<AskedVerifier>,
-    /// TLS certificates of the caller and of every process that answered.
+    /// TLS certificates of the caller, of every process that answered, and of the subjects that have called the leader.
     pub certificates: Vec<Certificate>,
     /// What operators should do next after an outage, or after a recovery.
     pub hints: Vec<String>,

@@ -358,7 +358,7 @@ structures! {
     Status {
         organism, organism_name, development, state, mode, autonomy_epoch, quorum_key_epoch, roster_epoch,
         constitution_epoch, feature_level, live_intents, live_transactions, stop_path_age_ms, stop_path_proven, stops,
-        rollbacks, nodes, parties, verifiers, certificates, history, begun_by, backup_age_ms, hints, unchecked_repositories,
+        rollbacks, nodes, parties, verifiers, certificates, history, begun_by, backup_age_ms, reported_backups, hints, unchecked_repositories,
         drifts, unsettled, unlisted_builds, problems, protections
     }
     Problem { effect, party, repository, text, next }

@@ -8,6 +8,7 @@
 //!
 //! Pure: [`crate::observe`] gathers the facts. Nothing here is proven, and no decision reads it.
 
+mod faults;
 mod landings;
 mod parties;
 
@@ -28,6 +29,12 @@ pub use parties::{Condition, Party, parties, span};
 /// Problems that `redlatch status` names: stopped, unavailable or degraded. A console that cannot read the organism
 /// counts one as unavailable. See docs/operate/monitoring.md#the-state-of-the-organism. Labels: `effect`.
 const PROBLEMS: GaugeName = GaugeName::new("redlatch_health_problems_count");
+/// 1 if a node, verifier, sentinel, actuator, git gate or runner does not do its work. Labels: `role`, `name`.
+const IS_DOWN: GaugeName = GaugeName::new("redlatch_health_party_is_down");
+/// When the certificate of a service, person or agent expires, as the leader knows it. Labels: `holder`.
+const EXPIRY: GaugeName = GaugeName::new("redlatch_health_certificate_expiry_milliseconds");
+/// Age of the backup in the watcher's folder `backup`. Absent without a usable backup.
+const BACKUP_AGE: GaugeName = GaugeName::new("redlatch_health_backup_age_milliseconds");
 const START: &str = "Start it, or run redlatch doctor on its host";
 const EXAMINE: &str = "Run redlatch doctor on their hosts";
 
@@ -40,7 +47,7 @@ pub struct Observed {
     pub last_calls: BTreeMap<String, u64>,
     /// Whether every node that answers has listed its callers. Nodes of an earlier build do not.
     pub knows_all_calls: bool,
-    /// What the sentinel and the verifiers have said to the caller, or to the leader.
+    /// What each party has said to the caller, or to the leader. The leader's own report is about the landing queue.
     pub reports: BTreeMap<String, v1::PartyReport>,
     /// The sentinel's outbox. `None` if the caller may not ask.
     pub outbox: Option<View<Outbox>>,
@@ -84,6 +91,7 @@ impl Status {
             Problem::new(Effect::Degraded, text, "Run redlatch doctor on its host").of(party.id())
         }));
         problems.extend(degraded);
+        problems.extend(faults::of_disks(observed, &parties));
         problems.extend(self.drifts.iter().filter(|it| it.is_known()).map(|drift| {
             let text = format!("drift in {}", drift.repository);
             Problem::new(Effect::Degraded, text, "Examine the drift that redlatch status lists").at(&drift.repository)
@@ -152,12 +160,32 @@ impl Problem {
 
 /// The number of problems with each effect, in the text format of Prometheus.
 pub fn metrics(problems: &[Problem]) -> String {
-    let name = PROBLEMS.as_str();
     let series = [Effect::Degraded, Effect::Stopped, Effect::Unavailable].map(|effect| {
         let count = problems.iter().filter(|it| it.effect == effect).count();
-        format!("{name}{{effect=\"{}\"}} {count}\n", effect.word())
+        format!("{{effect=\"{}\"}} {count}", effect.word())
     });
-    format!("# HELP {name} Problems that `redlatch status` names.\n# TYPE {name} gauge\n{}", series.concat())
+    gauge(PROBLEMS, "Problems that `redlatch status` names.", series)
+}
+
+/// The parties that are down, the certificates and the caller's backup, in the text format of Prometheus.
+pub fn party_metrics(parties: &[Party], observed: &Observed, backup_age_ms: Option<u64>) -> String {
+    let down = parties.iter().map(|it| format!("{{name={:?},role={:?}}} {}", it.name, it.role, u8::from(it.is_down())));
+    let reports = observed.reports.iter();
+    let expiries = reports
+        .filter_map(|(holder, it)| Some(format!("{{holder={holder:?}}} {}", it.certificate.as_ref()?.expires_at_ms)));
+    [
+        gauge(IS_DOWN, "Whether a party does not do its work.", down),
+        gauge(EXPIRY, "When a certificate expires.", expiries),
+        gauge(BACKUP_AGE, "Age of the backup on this machine.", backup_age_ms.map(|it| format!(" {it}"))),
+    ]
+    .concat()
+}
+
+/// Each of the `series` has its labels and its value.
+fn gauge(name: GaugeName, help: &str, series: impl IntoIterator<Item = String>) -> String {
+    let name = name.as_str();
+    let lines = Vec::from_iter(series.into_iter().map(|it| format!("{name}{it}\n")));
+    format!("# HELP {name} {help}\n# TYPE {name} gauge\n{}", lines.concat())
 }
 
 fn stop(text: impl Into<String>) -> Problem {

@@ -100,7 +100,10 @@ enum Response {
 async fn ask_party(client: &Client, link: Link, within: Duration) -> (String, bool, Option<v1::PartyReport>) {
     let mut party = PartyClient::with_interceptor(link.channel(), link.interceptor());
     let (response, report) = match world::timeout(within, party.meet(v1::MeetRequest::default())).await {
-        Ok(Ok(answer)) => (Response::Runs, answer.into_inner().report),
+        Ok(Ok(answer)) => {
+            let v1::MeetResponse { report, certificate, .. } = answer.into_inner();
+            (Response::Runs, report.map(|it| v1::PartyReport { certificate, ..it }))
+        }
         Ok(Err(status)) => (response(&status), None),
         Err(_) => (Response::Silence, None),
     };

@@ -25,6 +25,7 @@ use crate::inspect::observe::{ask_services, merge};
 use crate::node_status::{NODE_TIMEOUT, Reported, ask_nodes, report, reports_of_leader};
 
 pub use crate::node_status::of_nodes;
+pub use backup::report_backup;
 
 impl Client {
     /// Asks all nodes and the other parties that this subject may ask, and judges the organism's health.
@@ -36,6 +37,12 @@ impl Client {
         let (answer, observed) = futures::join!(of_all(client), ask_services(client));
         let (reported, rules) = answer?;
         let (mut status, observed) = merge(reported, observed);
+        let now_ms = world::now_unix_ms();
+        certificates::add_reported(&mut status.certificates, &observed, now_ms);
+        status.reported_backups = backup::reported(&observed, now_ms);
+        if !status.development && status.has_majority() {
+            status.hints.extend(backup::hint(&status));
+        }
         status.judge(rules.as_ref(), &observed);
         let outages = status.problems.iter();
         let outages = outages.filter(|it| it.effect == Effect::Unavailable);

@@ -18,6 +18,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::file;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_link::nodes::{CallError, Nodes};
+use redlatch_proto::v1::PartyReport;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_tiles::TileFolder;
 use redlatch_types::checkpoint::Checkpoint;
@@ -114,6 +115,9 @@ impl Client {
         }
         let head = folder::signed_head(&folder).map_err(unusable)?;
         folder.check_act().map_err(unusable)?;
+        if matches!(source, Source::Checkpoint | Source::CheckedHead) {
+            client.send_report(PartyReport { backup_at_ms: head.signed_at_ms, ..PartyReport::default() }).await;
+        }
         let size = head.checkpoint.size;
         let answer = SavedJournal {
             folder: path.display().to_string(),

@@ -27,6 +27,10 @@ impl Pace {
         self.repositories.store(count.try_into().unwrap_or(u32::MAX), Ordering::Relaxed);
     }
 
+    pub(crate) fn repositories(&self) -> usize {
+        self.repositories.load(Ordering::Relaxed) as usize
+    }
+
     fn for_each_repository(&self, millis: u64) -> Duration {
         Duration::from_millis(millis) * self.repositories.load(Ordering::Relaxed)
     }

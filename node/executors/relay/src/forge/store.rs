@@ -126,6 +126,12 @@ impl Store {
         Ok(GatedRepository { pull_requests: Some(Arc::new(pulls)), ..gated })
     }
 
+    /// Whether the forge still takes the relay's pushes. No ref moves.
+    pub(crate) fn probe(&self) -> Result<(), String> {
+        let remote = self.remote(ANSWER_TIMEOUT).map_err(|_| "cannot read its token")?;
+        redlatch_client::access::probe_push(remote, &self.api.config.url)
+    }
+
     /// The branches and tags, or all refs.
     pub(crate) fn refs(&self, is_all: bool) -> Result<Refs, GateError> {
         let kinds: &[&str] = if is_all { &["--refs"] } else { &["--refs", "--heads", "--tags"] };

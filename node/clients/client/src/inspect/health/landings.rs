@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use redlatch_gate::push::BRANCHES;
 use redlatch_types::Name;
 use redlatch_types::limits::GROUP_SIGNERS;
 use redlatch_types::records::{ActorKind, ClientIdentityV1, Mode};
 
 use super::parties::{Party, is_down};
-use super::{Observed, START};
-use crate::answer::{Effect, Problem, Status};
+use super::{Observed, START, faults};
+use crate::answer::{Drift, Effect, Problem, Status};
 use crate::in_force::InForce;
 
 /// What a relay reports while it cannot reach its forge. The text is fixed, because each new one is a leaf.
@@ -31,19 +32,28 @@ pub(super) fn problems(status: &Status, rules: &InForce, observed: &Observed, pa
             })
         };
         let gates = Vec::from_iter(serving(ActorKind::Gate));
-        let mut own = Vec::from_iter(missing("gate", "", &gates, parties));
+        let mut own = Vec::from_iter(missing("gate", "", &gates, parties, observed, repository));
         let mut drifts = status.drifts.iter();
         if drifts.any(|it| it.repository == repository.as_str() && it.text == RELAY_UNREACHED) {
             let next = "Check the forge, the URL and the relay's token";
             own.push(Problem::unavailable("the relay cannot read it", next));
         }
+        // A moved tag holds up no landing.
+        let is_moved = |it: &&Drift| it.kind == "moved" && it.text.starts_with(BRANCHES);
+        let moved = status.drifts.iter().filter(is_moved).find(|it| it.repository == repository.as_str());
+        problems.extend(moved.map(|it| {
+            let next = "Examine the commits, then run redlatch propose adopt in a clone";
+            Problem::unavailable(format!("in {repository}, {}", it.text), next).at(repository.as_str())
+        }));
         for check in checks.iter().filter(|it| it.repository == *repository) {
             let listed = |it: &&ClientIdentityV1| check.runners.contains(&it.subject_id);
             let runners = Vec::from_iter(serving(ActorKind::Runner).filter(listed));
             let task = format!(" for the check {}", check.name);
-            own.extend(missing("runner", &task, &runners, parties));
+            own.extend(missing("runner", &task, &runners, parties, observed, repository));
         }
         own.extend(unjudged(status, rules, observed, parties, repository));
+        let mut reported = faults::problems(observed, parties, repository.as_str());
+        reported.retain(|it| it.party.is_empty() || own.iter().all(|named| named.party != it.party));
         for mut problem in own {
             problem.text = match problem.effect {
                 Effect::Degraded => format!("only persons can decide in {repository}: {}", problem.text),
@@ -51,21 +61,34 @@ pub(super) fn problems(status: &Status, rules: &InForce, observed: &Observed, pa
             };
             problems.push(problem.at(repository.as_str()));
         }
+        problems.extend(reported);
     }
     problems
 }
 
 /// The problem, if none of these subjects can do a task.
-fn missing(role: &str, task: &str, subjects: &[&ClientIdentityV1], parties: &[Party]) -> Option<Problem> {
+fn missing(
+    role: &str,
+    task: &str,
+    subjects: &[&ClientIdentityV1],
+    parties: &[Party],
+    observed: &Observed,
+    repository: &Name,
+) -> Option<Problem> {
     let names = Vec::from_iter(subjects.iter().map(|it| it.subject_id.as_str()));
     let Some(first) = names.first() else {
         let text = format!("no {role} is enrolled{task}, or its admission has ended");
         return Some(Problem::unavailable(text, "See redlatch admit --help"));
     };
-    names.iter().all(|it| is_down(parties, role, it)).then(|| {
-        let text = format!("the {role} {}{task} is silent", names.join(" and "));
-        Problem::unavailable(text, START).of(format!("{role}/{first}"))
-    })
+    let text = format!("the {role} {}{task} is silent", names.join(" and "));
+    let mut problem = Problem::unavailable(text, START).of(format!("{role}/{first}"));
+    for name in names.iter().filter(|it| !is_down(parties, role, it)) {
+        let party = format!("{role}/{name}");
+        // One subject without a fault is enough.
+        let fault = faults::blocker(observed, &party, repository.as_str())?;
+        problem = Problem::unavailable(format!("the {role} {name}{task} {}", fault.text), &fault.next).of(party);
+    }
+    Some(problem)
 }
 
 /// The problem, if the verifiers that run cannot decide a landing. It blocks nothing while persons decide all landings.
@@ -87,16 +110,21 @@ fn unjudged(
         let judged = report(name).and_then(|it| it.judged.as_ref());
         cannot_vote(name) || judged.is_some_and(|it| it.repositories.iter().all(|listed| listed != repository.as_str()))
     };
+    let cannot_fetch = |name: &str| {
+        cannot_judge(name) || faults::blocker(observed, &format!("verifier/{name}"), repository.as_str()).is_some()
+    };
     let (text, next) = if status.quorum_key_epoch.0 == 0 {
         let text = "the verifiers have no quorum key".to_owned();
         (text, "See redlatch key status")
     } else if let Some(names) = lacking_verifiers(rules, cannot_vote) {
         let text = format!("too few verifiers can vote without {names}");
         (text, super::EXAMINE)
-    } else {
-        let names = lacking_verifiers(rules, cannot_judge)?;
+    } else if let Some(names) = lacking_verifiers(rules, cannot_judge) {
         let text = format!("too few verifiers judge it without {names}");
         (text, "Give them evaluators and a source for it, under [evaluate] in verifier.toml")
+    } else {
+        let names = lacking_verifiers(rules, cannot_fetch)?;
+        (format!("too few verifiers can fetch it without {names}"), super::EXAMINE)
     };
     let effect = match rules.epoch.active_mode {
         Mode::HumanGated => Effect::Degraded,

@@ -56,6 +56,11 @@ impl Facts {
         self.observed.reports.entry(party.to_owned()).or_default()
     }
 
+    fn fault(&mut self, party: &str, repository: &str, is_blocking: bool) {
+        let fault = v1::Fault { repository: repository.into(), text: "fails".into(), next: String::new(), is_blocking };
+        self.report(party).faults.push(fault);
+    }
+
     fn judge_nothing(&mut self, verifiers: &[&str]) {
         for it in verifiers {
             self.report(&format!("verifier/{it}")).judged = Some(v1::Judged::default());
@@ -271,6 +276,53 @@ fn refused_builds_are_an_outage_only_if_too_few_parties_remain() {
 fn counts_the_problems_of_each_effect_for_alerts() {
     let text = metrics(&[Problem::unavailable("", "")]);
     for line in ["{effect=\"stopped\"} 0\n", "{effect=\"unavailable\"} 1\n"] {
+        assert!(text.contains(line), "{text}");
+    }
+}
+
+#[test]
+fn a_fault_is_an_outage_only_if_no_other_service_can_do_the_work() {
+    unavailable("nothing lands in demo: the gate gate fails", |it| it.fault("gate/gate", "demo", true));
+    unavailable("the runner runner for the check test fails", |it| it.fault("runner/runner", "demo", true));
+    expect(State::Green, "in demo, the runner runner fails", |it| {
+        let mut spare = it.rules.subjects.iter().find(|it| it.subject_id == id("runner")).unwrap().clone();
+        spare.subject_id = id("spare");
+        it.rules.subjects.push(spare);
+        it.rules.constitution.checks[0].runners.push(id("spare"));
+        it.observed.last_calls.insert("runner/spare".to_owned(), 0);
+        it.fault("runner/runner", "demo", true);
+    });
+    expect(State::Green, "the verifier va fails", |it| it.fault("verifier/va", "demo", true));
+    unavailable("can fetch it without va, vb", |it| {
+        it.fault("verifier/va", "", true);
+        it.silence("verifier/vb");
+    });
+    expect(State::Green, "", |it| it.fault("runner/runner", "retired", true));
+    expect(State::Green, "", |it| it.fault("client/agent", "demo", true));
+}
+
+#[test]
+fn a_stalled_or_moved_branch_is_an_outage_and_a_warning_is_none() {
+    unavailable("in demo, fails", |it| it.fault("node/leader", "demo", true));
+    unavailable("in demo, refs/heads/main has moved", |it| it.drift("moved", "refs/heads/main has moved"));
+    expect(State::Green, "drift in demo", |it| it.drift("moved", "refs/tags/v1 has moved"));
+    expect(State::Green, "in demo, fails", |it| it.fault("node/leader", "demo", false));
+    expect(State::Green, "the gate gate fails", |it| it.fault("gate/gate", "demo", false));
+    expect(State::Green, "actuator: nearly full", |it| it.report("actuator/actuator").disk = "nearly full".into());
+}
+
+#[test]
+fn the_metrics_name_dead_parties_certificates_and_the_backup() {
+    let mut facts = Facts::healthy();
+    facts.silence("verifier/va");
+    facts.report("client/anna").certificate = Some(v1::Certificate { expires_at_ms: 7, ..Default::default() });
+    let text = party_metrics(&parties(&facts.status, Some(&facts.rules), &facts.observed), &facts.observed, Some(9));
+    for line in [
+        "is_down{name=\"va\",role=\"verifier\"} 1\n",
+        "is_down{name=\"vb\",role=\"verifier\"} 0\n",
+        "expiry_milliseconds{holder=\"client/anna\"} 7\n",
+        "backup_age_milliseconds 9\n",
+    ] {
         assert!(text.contains(line), "{text}");
     }
 }

@@ -1,13 +1,44 @@
-//! The last backup in the configured folder of this machine.
+//! The last backup in the configured folder of this machine, and the backups that other subjects have reported.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use redlatch_base::exit::ExitCode;
+use redlatch_proto::v1::PartyReport;
 use redlatch_tiles::TileFolder;
 use redlatch_types::OrganismId;
+use redlatch_types::limits::DAY_MS;
 
+use crate::answer::{Decimal, Status};
+use crate::client::Client;
 use crate::failure::Failure;
+use crate::inspect::health::Observed;
 use crate::snapshot::folder::{SignedHead, signed_head};
+
+/// A nightly backup is younger than this, even if one night has failed.
+const AGE_MS_MAX: u64 = 2 * DAY_MS;
+
+/// Tells the nodes about the backup in the configured folder. Returns the time of its head, in milliseconds since 1970.
+/// `None` without a usable backup of the present history.
+pub async fn report_backup(client: &Client) -> Option<u64> {
+    let head = last(client.backup()?, client.genesis.organism_id()).ok().flatten();
+    let at_ms = head.filter(|it| it.checkpoint.origin.history >= client.history()).map(|it| it.signed_at_ms);
+    client.send_report(PartyReport { backup_at_ms: at_ms.unwrap_or(0), ..PartyReport::default() }).await;
+    at_ms
+}
+
+/// The age of each subject's backup. Leaves out a time in the far future, which would never look old.
+pub(super) fn reported(observed: &Observed, now_ms: u64) -> BTreeMap<String, Decimal> {
+    let reports = observed.reports.iter().filter(|(_, it)| (1..now_ms + DAY_MS).contains(&it.backup_at_ms));
+    reports.map(|(party, it)| (party.clone(), now_ms.saturating_sub(it.backup_at_ms).into())).collect()
+}
+
+/// The warning, if no recent backup is known.
+pub(super) fn hint(status: &Status) -> Option<String> {
+    let mut ages = status.reported_backups.values().chain(&status.backup_age_ms);
+    let text = "no backup of the last two days is known: see docs/operate/backup.md";
+    ages.all(|it| it.0 > AGE_MS_MAX).then(|| text.to_owned())
+}
 
 /// The head of the last backup. `None` if the folder has none yet.
 ///
@@ -33,6 +64,17 @@ mod tests {
     use super::*;
     use crate::snapshot::tests::saved;
     use redlatch_kit::World;
+
+    #[test]
+    fn warns_unless_a_subject_has_a_recent_backup() {
+        for (day, warns) in [(0, true), (7, true), (9, false), (99, true)] {
+            let report = PartyReport { backup_at_ms: day * DAY_MS, ..PartyReport::default() };
+            let observed = Observed { reports: [("client/watcher".to_owned(), report)].into(), ..Observed::default() };
+            let status = Status { reported_backups: reported(&observed, 10 * DAY_MS), ..Status::default() };
+            assert_eq!(hint(&status).is_some(), warns, "day {day}");
+            assert_eq!(hint(&Status { backup_age_ms: Some(Decimal(0)), ..status }), None);
+        }
+    }
 
     #[test]
     fn reads_history_and_time_of_the_last_backup() {

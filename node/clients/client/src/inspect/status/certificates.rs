@@ -1,15 +1,24 @@
-//! Expiry of the TLS certificates of the caller and of the processes that answered.
+//! Expiry of the TLS certificates of the caller, of the processes that answered, and of those that the leader knows.
 
 use redlatch_base::Role;
 use redlatch_base::validity::{Health, Validity};
 use redlatch_proto::v1::ClusterResponse;
 
 use crate::answer::Certificate;
+use crate::inspect::health::Observed;
 
 /// Holder and validity of a node's certificate. Older builds do not report it.
 pub(super) fn of_node(shown: &ClusterResponse) -> Option<(String, Validity)> {
     let holder = format!("{}/{}", Role::Node, shown.node);
     Some((holder, shown.certificate.clone()?.into()))
+}
+
+/// Adds the certificates that only the leader has seen.
+pub(super) fn add_reported(known: &mut Vec<Certificate>, observed: &Observed, now_ms: u64) {
+    let others = observed.reports.iter().filter(|(holder, _)| known.iter().all(|it| it.holder != **holder));
+    let others = others.filter_map(|(holder, it)| Some((holder.clone(), Validity::from(it.certificate.clone()?))));
+    let judged = judge(others, now_ms);
+    known.extend(judged);
 }
 
 /// Checks each certificate at `now_ms`, in milliseconds since 1970.

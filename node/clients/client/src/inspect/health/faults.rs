@@ -1,0 +1,47 @@
+//! The faults that parties report about their own work, and that the leader sees in the landing queue.
+
+use redlatch_proto::v1;
+
+use super::Observed;
+use super::parties::Party;
+use crate::answer::{Effect, Problem};
+
+/// The faults of the party `role/name` in a repository.
+fn of_party<'a>(observed: &'a Observed, party: &str, repository: &str) -> Vec<&'a v1::Fault> {
+    let all = observed.reports.get(party).into_iter().flat_map(|it| &it.faults);
+    all.filter(|it| it.repository.is_empty() || it.repository == repository).collect()
+}
+
+/// Why the party `role/name` cannot do its part of a landing.
+pub(super) fn blocker<'a>(observed: &'a Observed, party: &str, repository: &str) -> Option<&'a v1::Fault> {
+    of_party(observed, party, repository).into_iter().find(|it| it.is_blocking)
+}
+
+/// The faults in a repository. That of a service only degrades here, because another service may do its work.
+pub(super) fn problems(observed: &Observed, parties: &[Party], repository: &str) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for party in parties {
+        for v1::Fault { text, next, is_blocking, .. } in of_party(observed, &party.id(), repository) {
+            let problem = match party.role {
+                "node" if *is_blocking => Problem::unavailable(format!("in {repository}, {text}"), next),
+                "node" => Problem::new(Effect::Degraded, format!("in {repository}, {text}"), next),
+                role => {
+                    let text = format!("in {repository}, the {role} {} {text}", party.name);
+                    Problem::new(Effect::Degraded, text, next).of(party.id())
+                }
+            };
+            problems.push(problem.at(repository));
+        }
+    }
+    problems
+}
+
+/// The services whose disks are nearly full.
+pub(super) fn of_disks(observed: &Observed, parties: &[Party]) -> Vec<Problem> {
+    let problems = parties.iter().filter_map(|party| {
+        let report = observed.reports.get(&party.id()).filter(|it| !it.disk.is_empty())?;
+        let text = format!("{} {}: {}", party.role, party.name, report.disk);
+        Some(Problem::new(Effect::Degraded, text, "See docs/runbook/full-disk.md").of(party.id()))
+    });
+    problems.collect()
+}

@@ -1,0 +1,96 @@
+//! Probes whether a service can still fetch from its repository, and push to it. The functions block.
+//!
+//! The push deletes a ref that does not exist, so no ref moves. A dry run would not be enough, because Gitea checks the
+//! right to write only when a push arrives. Each error has fixed words, because a server can repeat a token.
+
+use std::time::Duration;
+
+use redlatch_gate::Refused;
+
+use crate::client::random;
+use crate::git::{self, Git, GitError, ObjectFormat, Obstacle};
+
+/// How long the repository may take for each answer.
+const TIMEOUT: Duration = Duration::from_secs(20);
+/// The words with which forges refuse an account, in lower case.
+const DENIALS: [&str; 6] = ["denied", "permission", "not allowed to", "archived", "read-only", "read only"];
+
+/// Lists the branches, and then pushes, with the git login of this process.
+///
+/// # Errors
+/// What the service cannot do, for people.
+pub fn probe(url: &str) -> Result<(), String> {
+    let folder = tempfile::tempdir().map_err(|_| "cannot create a temporary folder")?;
+    let remote = Git::in_folder(folder.path()).for_remote().within(TIMEOUT);
+    let listed = remote.run(&["ls-remote", "--heads", "--end-of-options", url]).map_err(|error| match error {
+        GitError::Unreached { obstacle, .. } => format!("cannot fetch: {obstacle}"),
+        GitError::TimeLimit { .. } => format!("cannot fetch: {}", Obstacle::Silence),
+        _ => "cannot fetch".to_owned(),
+    })?;
+    let is_long = git::listed_refs(&listed).values().any(|it| it.len() == 32);
+    let format = if is_long { ObjectFormat::Sha256 } else { ObjectFormat::Sha1 };
+    Git::init(folder.path(), format).map_err(|_| "cannot create a temporary repository")?;
+    probe_push(remote, url)
+}
+
+/// Only pushes. `remote` has a repository and the login.
+///
+/// # Errors
+/// What the service cannot do, for people.
+pub fn probe_push(remote: Git, url: &str) -> Result<(), String> {
+    let deletion = format!(":refs/redlatch/trial/probe-{}", random());
+    let arguments = ["push", "--no-verify", "--no-signed", "--no-follow-tags", "--end-of-options", url, &deletion];
+    let output = remote.within(TIMEOUT).output(&arguments).map_err(|_| "cannot start git")?;
+    if output.status.success() {
+        return Ok(());
+    }
+    push_obstacle(&String::from_utf8_lossy(&output.stderr)).map_or(Ok(()), |it| Err(format!("cannot push: {it}")))
+}
+
+/// What would also stop a real push. `None` if the repository objects only to this deletion.
+fn push_obstacle(messages: &str) -> Option<Obstacle> {
+    // A git gate refuses every deletion. A repository without branches does not show its hash algorithm.
+    if messages.contains(Refused::Delete.code()) || messages.contains("hash algorithm") {
+        return None;
+    }
+    let is_of_server = |line: &&str| line.starts_with("remote:") || line.contains("[remote rejected]");
+    let answer = String::from_iter(messages.lines().filter(is_of_server)).to_lowercase();
+    if DENIALS.iter().any(|it| answer.contains(it)) {
+        return Some(Obstacle::Credentials);
+    }
+    (!messages.contains("[remote rejected]")).then(|| git::obstacle(messages).unwrap_or(Obstacle::Silence))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tells_a_refused_account_from_a_refused_deletion() {
+        let rejected =
+            |line| format!("remote: {line}\nTo /srv/permissions.git\n ! [remote rejected] a (hook declined)");
+        for (messages, expected) in [
+            (rejected("error: User permission denied for writing."), Some(Obstacle::Credentials)),
+            (rejected("error: refused delete_refused: Protected refs are not deleted"), None),
+            (rejected("error: cannot lock ref"), None),
+            ("fatal: unable to access 'a': The requested URL returned error: 403".into(), Some(Obstacle::Credentials)),
+            (String::new(), Some(Obstacle::Silence)),
+        ] {
+            assert_eq!(push_obstacle(&messages), expected, "{messages}");
+        }
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn creates_no_ref_and_never_repeats_the_address() {
+        for format in [ObjectFormat::Sha1, ObjectFormat::Sha256] {
+            let folder = tempfile::tempdir().unwrap();
+            let git = Git::init(folder.path(), format).unwrap();
+            let url = folder.path().to_str().unwrap();
+            assert_eq!(probe(url), Ok(()));
+            assert!(git.run(&["for-each-ref"]).unwrap().is_empty());
+            let lost = probe(&format!("{url}/secret")).unwrap_err();
+            assert_eq!(lost, "cannot fetch: there is no repository at this address");
+        }
+    }
+}

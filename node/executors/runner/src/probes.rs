@@ -1,0 +1,54 @@
+//! Probes the repositories of this runner's checks, and reports the results to the nodes.
+
+use std::collections::BTreeMap;
+
+use redlatch_base::world;
+use redlatch_client::{Client, Failure, access};
+use redlatch_service::diagnostics::{Faults, Probe};
+use tokio::sync::Notify;
+
+/// Never returns. `job_failed` starts the next round early. Only the probe counts, because a request can make a job fail.
+pub(crate) async fn run(client: &Client, job_failed: &Notify) {
+    let faults = Faults::default();
+    futures::future::join(probe(client, &faults, job_failed), report(client, &faults)).await;
+}
+
+async fn probe(client: &Client, faults: &Faults, job_failed: &Notify) {
+    loop {
+        world::sleep(Faults::RETRY_PAUSE).await;
+        let Ok(addresses) = addresses(client).await else {
+            continue;
+        };
+        faults.retain(|it| addresses.contains_key(it));
+        let count = addresses.len();
+        for (repository, address) in addresses {
+            let result = match address {
+                Some(address) => world::blocking(move || access::probe(&address)).await,
+                None => Err(format!("cannot fetch: `repositories.{repository}` is not set")),
+            };
+            faults.note(&repository, Probe::Git, result);
+        }
+        // The timeout is the usual case.
+        let _ = world::timeout(faults.pause(count).saturating_sub(Faults::RETRY_PAUSE), job_failed.notified()).await;
+    }
+}
+
+async fn report(client: &Client, faults: &Faults) {
+    loop {
+        client.send_report(faults.report()).await;
+        world::sleep(Faults::REPORT_INTERVAL).await;
+    }
+}
+
+/// The repositories in which a check names this runner, each with its path or URL.
+async fn addresses(client: &Client) -> Result<BTreeMap<String, Option<String>>, Failure> {
+    let rules = client.for_call().await?.in_force().await?;
+    let own = client.credentials().identity().name.clone();
+    let checks = rules.constitution.checks.iter().filter(|check| check.runners.iter().any(|it| it.as_str() == own));
+    let addresses = checks.map(|check| {
+        let added = rules.repositories.iter().find(|it| it.name == check.repository).map(|it| it.url.as_str());
+        let name = check.repository.as_str();
+        (name.to_owned(), client.config().address_of(name).or(added).map(str::to_owned))
+    });
+    Ok(addresses.collect())
+}

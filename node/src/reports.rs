@@ -1,0 +1,124 @@
+//! What subjects report about themselves, and the certificates with which they call. Only this node's memory has both,
+//! and no decision reads them.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use redlatch_base::world::Monotonic;
+use redlatch_base::{PeerIdentity, Role};
+use redlatch_proto::v1;
+use redlatch_types::records::Text;
+
+/// How long the report of a silent service counts.
+const REPORT_AGE_MAX: Duration = Duration::from_secs(60);
+/// Most faults of one party.
+const FAULTS_MAX: usize = 64;
+/// Most listed subjects of which only the certificate is known. The earliest expiries come first.
+const CERTIFICATES_MAX: usize = 64;
+
+#[derive(Default)]
+struct Subject {
+    /// The expiry of the certificate of its last call.
+    expires_at_ms: Option<u64>,
+    backup_at_ms: u64,
+    /// The last report of a runner or git gate, and when it came.
+    report: Option<(v1::PartyReport, Monotonic)>,
+}
+
+/// The subjects that have called this node since its start.
+#[derive(Default)]
+pub(crate) struct Reports(Mutex<BTreeMap<PeerIdentity, Subject>>);
+
+impl Reports {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<PeerIdentity, Subject>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn note_certificate(&self, caller: &PeerIdentity, expires_at_ms: Option<u64>) {
+        self.lock().entry(caller.clone()).or_default().expires_at_ms = expires_at_ms;
+    }
+
+    /// Every subject can report a backup. Only runners and git gates can report faults.
+    pub(crate) fn note(&self, caller: &PeerIdentity, report: v1::PartyReport, now: Monotonic) {
+        if caller.role.is_fixed() {
+            return;
+        }
+        let mut subjects = self.lock();
+        let subject = subjects.entry(caller.clone()).or_default();
+        subject.backup_at_ms = report.backup_at_ms;
+        if matches!(caller.role, Role::Runner | Role::Gate) {
+            subject.report = Some((bounded(report), now));
+        }
+    }
+
+    pub(crate) fn list(&self, now: Monotonic, is_enrolled: impl Fn(&PeerIdentity) -> bool) -> Vec<v1::PartyReport> {
+        let mut listed = Vec::new();
+        let mut others = Vec::new();
+        for (party, subject) in self.lock().iter().filter(|(it, _)| is_enrolled(it)) {
+            let recent = subject.report.as_ref().filter(|(_, at)| now.since(*at) < REPORT_AGE_MAX);
+            let mut report = recent.map(|(it, _)| it.clone()).unwrap_or_default();
+            let seen =
+                subject.expires_at_ms.map(|expires_at_ms| v1::Certificate { expires_at_ms, ..Default::default() });
+            // A connection can be older than the last reload, so the service knows better.
+            report.certificate = report.certificate.or(seen);
+            report.party = party.short();
+            report.backup_at_ms = subject.backup_at_ms;
+            if recent.is_some() || report.backup_at_ms > 0 {
+                listed.push(report);
+            } else {
+                others.push(report);
+            }
+        }
+        others.sort_by_key(|it| it.certificate.as_ref().map(|it| it.expires_at_ms));
+        listed.extend(others.into_iter().take(CERTIFICATES_MAX));
+        listed
+    }
+}
+
+/// The faults, disk and certificate of a report, with bounded sizes. Drops all else, such as a claim of open REDs.
+pub(crate) fn bounded(report: v1::PartyReport) -> v1::PartyReport {
+    let cut = |text: &str| Text::lossy(text).to_string();
+    let faults = report.faults.iter().take(FAULTS_MAX).map(|it| v1::Fault {
+        repository: cut(&it.repository),
+        text: cut(&it.text),
+        next: cut(&it.next),
+        is_blocking: it.is_blocking,
+    });
+    v1::PartyReport {
+        faults: faults.collect(),
+        disk: cut(&report.disk),
+        certificate: report.certificate.map(|it| v1::Certificate { refused_reload: cut(&it.refused_reload), ..it }),
+        ..v1::PartyReport::default()
+    }
+}
+
+#[cfg(all(test, not(madsim)))]
+mod tests {
+    use redlatch_types::{Digest, OrganismId};
+
+    use super::*;
+
+    #[test]
+    fn only_a_running_service_has_faults_and_it_speaks_only_for_itself() {
+        let now = Monotonic::now();
+        let claim = v1::PartyReport {
+            party: "node/n1".to_owned(),
+            open_reds: 1,
+            faults: vec![v1::Fault::default(); FAULTS_MAX + 1],
+            ..Default::default()
+        };
+        for (role, at, faults) in
+            [(Role::Runner, now, FAULTS_MAX), (Role::Runner, now.plus(REPORT_AGE_MAX), 0), (Role::Client, now, 0)]
+        {
+            let reports = Reports::default();
+            let caller = PeerIdentity::new(OrganismId(Digest::ZERO), role, "zed").unwrap();
+            reports.note_certificate(&caller, Some(7));
+            reports.note(&caller, claim.clone(), now);
+            let report = reports.list(at, |_| true).remove(0);
+            assert_eq!((report.party, report.open_reds, report.faults.len()), (caller.short(), 0, faults));
+            assert_eq!(report.certificate.unwrap().expires_at_ms, 7);
+            assert!(reports.list(at, |_| false).is_empty());
+        }
+    }
+}

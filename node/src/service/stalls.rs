@@ -1,0 +1,204 @@
+//! The leader times the step of each landing request, and tells `redlatch status` which branches do not move.
+//!
+//! The rule needs no cause: a step that a service must make is overdue after a time. No decision reads the result.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use redlatch_base::world::Monotonic;
+use redlatch_journal::Authority;
+use redlatch_journal::queue::{Entry, Step};
+use redlatch_proto::v1;
+use redlatch_raft::engine::Engine;
+use redlatch_types::Digest;
+use redlatch_types::limits::EVALUATION_MS_MAX;
+
+use super::NodeContext;
+use crate::dispatch::{Dispatch, try_id};
+
+/// How long a service may take for a step.
+const STEP_TIME_MAX: Duration = Duration::from_secs(60);
+/// The same if an agent may have caused the delay. A git gate ends a request that fails by itself much sooner.
+const REQUEST_TIME_MAX: Duration = Duration::from_secs(15 * 60);
+/// After this silence a git gate's service counts as dead.
+const SILENCE_MAX: Duration = Duration::from_secs(20);
+/// How often the calls of git gates update the timers.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
+/// Most branches of each kind in one answer.
+const BRANCHES_MAX: usize = 64;
+
+/// The timers of one term.
+struct Timers {
+    term: u64,
+    started_at: Monotonic,
+    sampled_at: Monotonic,
+    /// The step of each request, and since when it has that step.
+    steps: BTreeMap<Digest, (Step, Monotonic)>,
+}
+
+/// Since when each request has its step. A new leader starts again.
+#[derive(Default)]
+pub(crate) struct StepTimers(Mutex<Option<Timers>>);
+
+impl StepTimers {
+    fn lock(&self) -> MutexGuard<'_, Option<Timers>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes the present steps. Returns the age of each, and for how long this leader has watched.
+    fn update(&self, term: u64, steps: Vec<(Digest, Step)>, now: Monotonic) -> (Vec<Duration>, Duration) {
+        let mut timers = self.lock();
+        let earlier = timers.take().filter(|it| it.term == term);
+        let (started_at, earlier) = earlier.map_or((now, BTreeMap::new()), |it| (it.started_at, it.steps));
+        let mut next = Timers { term, started_at, sampled_at: now, steps: BTreeMap::new() };
+        let mut ages = Vec::new();
+        for (id, step) in steps {
+            let since = earlier.get(&id).filter(|(it, _)| *it == step).map_or(now, |(_, since)| *since);
+            ages.push(now.since(since));
+            next.steps.insert(id, (step, since));
+        }
+        *timers = Some(next);
+        (ages, now.since(started_at))
+    }
+}
+
+/// What the leader knows about the step of a request.
+#[derive(Clone, Copy, Default)]
+struct Facts {
+    age: Duration,
+    /// Whether the request's git gate has ever run its service. An agent can name a git gate that has none.
+    has_service: bool,
+    is_gate_silent: bool,
+    /// Whether the git gate tries the step, and reports an error.
+    has_error: bool,
+    /// Whether every runner of one of its checks is silent, or has left the job.
+    lacks_runner: bool,
+}
+
+/// Why a request holds up its branch. `None` if it waits for persons, for another request or for a running check.
+fn stall(step: &Step, facts: Facts) -> Option<&'static str> {
+    let of_gate = if facts.has_error { REQUEST_TIME_MAX } else { STEP_TIME_MAX };
+    let (limit, cause) = match step {
+        Step::Move(_) if facts.is_gate_silent => return Some("is reserved by a git gate whose service does not run"),
+        Step::Move(_) => (STEP_TIME_MAX, "is reserved for a landing whose push is overdue"),
+        _ if !facts.has_service => return None,
+        // A request that cannot be listed is outside the line. A build ahead can wait for the request in front.
+        Step::List(_) if facts.has_error => return None,
+        Step::Build(_, true) | Step::Persons(..) | Step::Behind(_) | Step::Forge(_) => return None,
+        Step::Checks(_) if !facts.lacks_runner => return None,
+        Step::Checks(_) => (STEP_TIME_MAX, "waits for a check that no runner takes"),
+        Step::Reserved => (REQUEST_TIME_MAX, "is reserved for a landing or rollback that is overdue"),
+        Step::Decision(_) => (Duration::from_millis(EVALUATION_MS_MAX) + of_gate, "waits for an overdue decision"),
+        _ if facts.is_gate_silent => (STEP_TIME_MAX, "waits for a git gate whose service does not run"),
+        _ => (of_gate, "waits for an overdue step of its git gate"),
+    };
+    (facts.age > limit).then_some(cause)
+}
+
+fn lacks_runner(authority: &Authority, dispatch: &Dispatch, entry: &Entry) -> bool {
+    let landing = entry.landing();
+    let mut jobs = authority.checks.values().filter(|it| Some(&it.request.land) == landing.as_ref());
+    jobs.any(|job| {
+        let willing = dispatch.willing(&try_id(job));
+        authority.open_check(job).is_some_and(|check| !willing.into_iter().any(|it| check.runners.contains(it)))
+    })
+}
+
+/// Keeps the timers running while no caller asks for the status.
+pub(super) fn sample<E: Engine>(context: &NodeContext<E>) {
+    let is_due = context.step_timers.lock().as_ref().is_none_or(|it| it.sampled_at.elapsed() >= SAMPLE_INTERVAL);
+    if is_due {
+        faults(context);
+    }
+}
+
+/// The branches that a request holds up, and those on which a failed rollback is open.
+pub(super) fn faults<E: Engine>(context: &NodeContext<E>) -> Vec<v1::Fault> {
+    let term = context.raft.metrics().term;
+    let with_service = context.carriers.names_within(Duration::MAX);
+    let running = context.carriers.names_within(SILENCE_MAX);
+    context.raft.read(|state| {
+        let authority = &state.authority;
+        let plan = authority.queue_plan(|_| true);
+        let steps = plan.iter().map(|(entry, step)| (entry.id, step.clone())).collect();
+        let (ages, watched) = context.step_timers.update(term, steps, Monotonic::now());
+        let mut stalled = BTreeMap::new();
+        for ((entry, step), age) in plan.iter().zip(ages) {
+            let gate = entry.request.executor_subject_id.to_string();
+            let facts = Facts {
+                age,
+                has_service: with_service.contains(&gate),
+                is_gate_silent: watched > SILENCE_MAX && !running.contains(&gate),
+                has_error: context.step_errors.has(&entry.id),
+                lacks_runner: matches!(step, Step::Checks(_)) && lacks_runner(authority, &context.dispatch(), entry),
+            };
+            let land = &entry.request.land;
+            if let Some(cause) = stall(step, facts) {
+                stalled.entry(&land.resource).or_insert_with(|| v1::Fault {
+                    repository: land.resource.repository.to_string(),
+                    text: format!("{} {cause}", land.resource.reference),
+                    next: format!("See redlatch queue show {}", entry.id),
+                    // No other landing waits for a ref that does not exist yet.
+                    is_blocking: !land.old.0.is_empty(),
+                });
+            }
+        }
+        let not_undone = authority.not_undone.iter().map(|(branch, _)| v1::Fault {
+            repository: branch.repository.to_string(),
+            text: format!("a rollback of {} is still open, so persons decide every landing there", branch.reference),
+            next: "Land the revert that redlatch red show names".to_owned(),
+            is_blocking: false,
+        });
+        let mut stalled = Vec::from_iter(stalled.into_values());
+        stalled.sort_by_key(|it| !it.is_blocking);
+        stalled.into_iter().take(BRANCHES_MAX).chain(not_undone.take(BRANCHES_MAX)).collect()
+    })
+}
+
+#[cfg(all(test, not(madsim)))]
+mod tests {
+    use redlatch_types::IntentDigest;
+
+    use super::*;
+
+    #[test]
+    fn only_the_step_of_a_service_becomes_overdue() {
+        let intent = IntentDigest(Digest::ZERO);
+        let usual = Facts { has_service: true, ..Facts::default() };
+        let failing = Facts { has_error: true, ..usual };
+        let silent = Facts { is_gate_silent: true, ..usual };
+        for (step, facts, first_minute) in [
+            (Step::Move(intent), silent, Some(0)),
+            (Step::Move(intent), failing, Some(2)),
+            (Step::Freeze(Vec::new()), usual, Some(2)),
+            (Step::List(None), silent, Some(2)),
+            (Step::List(None), Facts { has_service: false, ..silent }, None),
+            (Step::List(None), failing, None),
+            (Step::Build(None, false), failing, Some(16)),
+            (Step::Build(None, true), usual, None),
+            (Step::Checks(Vec::new()), usual, None),
+            (Step::Checks(Vec::new()), Facts { lacks_runner: true, ..usual }, Some(2)),
+            (Step::Decision(intent), usual, Some(7)),
+            (Step::Reserved, usual, Some(16)),
+            (Step::Persons(intent, Vec::new()), silent, None),
+            (Step::Forge(1), usual, None),
+            (Step::Behind(Digest::ZERO), usual, None),
+        ] {
+            let is_stalled = |it: &u64| stall(&step, Facts { age: Duration::from_secs(it * 60), ..facts }).is_some();
+            assert_eq!((0..1_000).find(is_stalled), first_minute, "{step:?}");
+        }
+    }
+
+    #[test]
+    fn a_new_step_or_term_restarts_the_timer() {
+        let timers = StepTimers::default();
+        let start = Monotonic::now();
+        let age = |term, step, seconds| {
+            let (ages, _) = timers.update(term, vec![(Digest::ZERO, step)], start.plus(Duration::from_secs(seconds)));
+            ages[0].as_secs()
+        };
+        assert_eq!([age(1, Step::List(None), 0), age(1, Step::List(None), 9)], [0, 9]);
+        assert_eq!([age(1, Step::Reserved, 10), age(1, Step::Reserved, 12), age(2, Step::Reserved, 13)], [0, 2, 0]);
+    }
+}
