@@ -105,6 +105,16 @@ fn lacks_runner(authority: &Authority, dispatch: &Dispatch, entry: &Entry) -> bo
     })
 }
 
+/// After the root has replaced a verifier, even persons can decide no landing until the verifiers have a new key.
+fn missing_key(authority: &Authority) -> Option<v1::Fault> {
+    authority.governance.as_ref()?.awaits_key.then(|| v1::Fault {
+        repository: String::new(),
+        text: "every landing waits for the verifiers' new key".to_owned(),
+        next: "See redlatch key status".to_owned(),
+        is_blocking: true,
+    })
+}
+
 /// Keeps the timers running while no caller asks for the status.
 pub(super) fn sample<E: Engine>(context: &NodeContext<E>) {
     let is_due = context.step_timers.lock().as_ref().is_none_or(|it| it.sampled_at.elapsed() >= SAMPLE_INTERVAL);
@@ -152,7 +162,8 @@ pub(super) fn faults<E: Engine>(context: &NodeContext<E>) -> Vec<v1::Fault> {
         });
         let mut stalled = Vec::from_iter(stalled.into_values());
         stalled.sort_by_key(|it| !it.is_blocking);
-        stalled.into_iter().take(BRANCHES_MAX).chain(not_undone.take(BRANCHES_MAX)).collect()
+        let of_branches = stalled.into_iter().take(BRANCHES_MAX).chain(not_undone.take(BRANCHES_MAX));
+        of_branches.chain(missing_key(authority)).collect()
     })
 }
 
@@ -188,6 +199,15 @@ mod tests {
             let is_stalled = |it: &u64| stall(&step, Facts { age: Duration::from_secs(it * 60), ..facts }).is_some();
             assert_eq!((0..1_000).find(is_stalled), first_minute, "{step:?}");
         }
+    }
+
+    #[test]
+    fn the_wait_for_a_new_key_blocks_every_repository() {
+        let mut world = redlatch_kit::World::new();
+        let authority = &mut world.state.authority;
+        assert_eq!(missing_key(authority), None);
+        authority.governance.as_mut().unwrap().awaits_key = true;
+        assert!(missing_key(authority).is_some_and(|it| it.is_blocking && it.repository.is_empty()));
     }
 
     #[test]
