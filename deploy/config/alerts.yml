@@ -2,7 +2,7 @@
 groups:
   - name: redlatch-health
     # `redlatch console watch` serves these metrics. They are the verdict of `redlatch status`.
-    interval: 10s
+    interval: 5s
     rules:
       - alert: RedlatchStopped
         expr: max(redlatch_health_problems_count{effect="stopped"}) > 0
@@ -11,7 +11,7 @@ groups:
           summary: "A RED is open, or something is stopped"
       - alert: RedlatchUnavailable
         expr: max(redlatch_health_problems_count{effect="unavailable"}) > 0
-        for: 20s
+        for: 15s
         annotations:
           summary: "Nothing can land in a repository, or a RED would not get through"
           description: "`redlatch status` names the party that is missing."

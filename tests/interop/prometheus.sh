@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Prometheus accepts the alerting rules and every query of the Grafana board. A stop, an outage, an unlisted build
-# and a slow brain raise their alerts. Needs `promtool` in PATH.
+# Prometheus accepts the alerting rules and every query of the Grafana board. Made-up series of faults raise their
+# alerts. Needs `promtool` in PATH.
 set -euo pipefail
 config="$(cd "$(dirname "${BASH_SOURCE[0]}")/../../deploy/config" && pwd)"
 work="$(mktemp -d)"
@@ -98,4 +98,25 @@ tests:
               summary: A tenth of the brain's reads or writes wait for more than five seconds
               description: If only writes wait, check the disk. Otherwise raise loaded_max or workers in brain.toml.
 END
+
+# fires ALERT SERIES HEALTHY FAULTY: the series is healthy for 20 minutes, and then faulty. Only the fault raises the alert.
+fires() {
+    local count="count(ALERTS{alertname=\"Redlatch$1\", alertstate=\"firing\"})"
+    cat >>test.yml <<END
+  - interval: 1m
+    input_series: [{series: '$2', values: $3+0x20 $4}]
+    promql_expr_test:
+      - {eval_time: 20m, expr: '$count'}
+      - {eval_time: 35m, expr: '$count', exp_samples: [{labels: "{}", value: 1}]}
+END
+}
+fires Degraded 'redlatch_health_problems_count{effect="degraded"}' 0 1+0x15
+fires PartyDown 'redlatch_health_party_is_down{role="node",name="n1"}' 0 1+0x15
+fires WatcherDown redlatch_health_problems_count 0 stale
+fires MetricsMissing 'up{job="redlatch"}' 1 0+0x15
+fires BackupOld redlatch_health_backup_age_milliseconds 90000000 94000000+0x15
+# The watcher comes up, and has no backup.
+fires BackupOld 'up{group="watchers"}' 0 1+0x15
+fires DiskLow redlatch_disk_low_count 0 1+0x15
+fires PartyCertificateExpires redlatch_health_certificate_expiry_milliseconds 2700000000 2500000000+0x15
 promtool test rules test.yml

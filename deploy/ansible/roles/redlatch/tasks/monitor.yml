@@ -8,4 +8,5 @@
 
 - name: Complete the watcher, and tell the operator
   when: inventory_hostname in [redlatch_operator] + groups.watchers | d([])
-  ansible.builtin.include_tasks: "{{ 'prometheus' if inventory_hostname == redlatch_operator else 'watcher' }}.yml"
+  ansible.builtin.include_tasks:
+    file: "{{ 'prometheus' if inventory_hostname == redlatch_operator else 'watcher' }}.yml"
