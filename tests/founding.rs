@@ -5,6 +5,7 @@
 //! [`second_month`].
 
 mod firewall;
+mod replace;
 mod second_month;
 mod upgrade;
 
@@ -66,7 +67,7 @@ impl Story {
     fn begin() -> Story {
         let names =
             HOSTS.iter().map(|(_, name, _)| *name).chain(RUNNERS).chain(second_month::HOSTS).chain(firewall::HOSTS);
-        let network = Network::of(&names.collect::<Vec<_>>());
+        let network = Network::of(&names.chain(replace::HOSTS).collect::<Vec<_>>());
         let hosts = HOSTS.map(|(_, name, _)| (name, Link::Host));
         let people = PEOPLE.map(|(_, name)| (name, Link::People));
         let others = [(GIT, Link::People), (VAULT, Link::None)];

@@ -9,7 +9,7 @@ pub(super) const HOSTS: [&str; 2] = ["dns", "ntp"];
 const RULES: &str = "/etc/redlatch/firewall/rules.nft";
 const INSTALL: &str = "redlatch -o json install acme.bundle";
 /// Does what `redlatch-firewall.timer` does.
-const TIMER: &str = "sh -c 'while sleep 3; do redlatch firewall; done'";
+pub(super) const TIMER: &str = "sh -c 'while sleep 3; do redlatch firewall; done'";
 /// Most users do not have `nft` and `dnsmasq` in their path.
 const WITH_SBIN: &str = "env PATH=\"$PATH:/usr/sbin\"";
 

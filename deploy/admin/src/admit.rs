@@ -38,9 +38,11 @@ use crate::Advised;
 use crate::found::admission::AdmissionFile;
 use crate::found::enrolment::PartyRole;
 use crate::found::gather::{self, Public};
+use crate::found::genesis;
 use crate::found::install::public_file::PublicFile;
 use change::Newcomer;
 pub use change::Options;
+pub(crate) use change::repositories;
 pub use first_rules::FirstRules;
 
 /// Pause between two questions whether the witnesses have signed the new roster.
@@ -194,6 +196,13 @@ async fn get_decided(
             ));
             return finish(client, folder, newcomer, admission).await;
         };
+        let is_first_step = change::is_new_key(&payload);
+        if is_first_step {
+            client.reporter().notice(format!(
+                "persons decide twice: first on the new key {}, then on the admission with the fingerprint",
+                genesis::key(&newcomer.enrolment, "signing")?
+            ));
+        }
         let intent = propose_once(&client, payload).await?;
         if approvers.is_empty() {
             let kind = client.genesis.kind;
@@ -201,6 +210,10 @@ async fn get_decided(
         }
         let approved = crate::approvers::approve(folder, client.deadline(), approvers, intent, &rules);
         let Err(failure) = futures::try_join!(await_change(&client, intent, until), approved) else {
+            if is_first_step {
+                client.restart_deadline();
+                continue;
+            }
             return finish(client, folder, newcomer, admission).await;
         };
         if !circumstances.allow_another_proposal(&client, &failure).await {

@@ -142,7 +142,7 @@ fn unreadable(file: &str, failure: &Failure) -> Trouble {
 
 fn not_installed(folder: &Path) -> Trouble {
     let next = if folder.join("keys").is_dir() {
-        "run `redlatch install` with the bundle that the root has signed"
+        "run `redlatch install` with the bundle that the root has signed; on a replaced host, with its act or admission"
     } else {
         "run `redlatch enrol` on this host, or name another folder with --folder"
     };

@@ -26,9 +26,9 @@ use redlatch_base::{setup, world};
 use redlatch_client::answer::{Severity, Trouble};
 use redlatch_client::{ExitCode, Failure, rosters};
 use redlatch_link::nodes;
-use redlatch_types::Digest;
-use redlatch_types::records::GenesisV1;
+use redlatch_types::records::{GenesisV1, RosterV1};
 use redlatch_types::roster_chain::RosterChain;
+use redlatch_types::{Canonical, Digest};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -109,8 +109,10 @@ impl Wanted {
         config.listen.values().map(SocketAddr::ip).filter(|it| !it.is_loopback()).try_for_each(host::check_local)?;
         let genesis = setup::read_genesis(&folder.join(&config.genesis))?.record().clone();
         let mut chain = rosters::read(&folder.join(FOLDER), &genesis)?;
-        let new_rosters = follow(folder, &config, &mut chain).await;
-        let openings = openings(&config, &callers, &chain);
+        let installed = installed_roster(folder, &config)?;
+        let new_rosters = follow(folder, &config, installed.as_ref(), &mut chain).await;
+        let roster = installed.as_ref().filter(|it| it.roster_epoch > chain.epoch()).unwrap_or(chain.roster());
+        let openings = openings(&config, &callers, roster, |name| chain.has_removed(name));
         let known = file::read_if_exists(&folder.join(NAMES))?.map(|it| serde_json::from_slice(&it)).transpose();
         let known: Option<Names> = known.map_err(|it| unusable(&folder.join(NAMES), it))?;
         let names = resolve(&openings, &known.unwrap_or_default()).await;
@@ -224,45 +226,76 @@ pub(crate) async fn trouble(folder: &Path) -> Option<Trouble> {
     Some(Trouble { severity, place: FOLDER.to_owned(), what, next: next.to_owned() })
 }
 
+/// The roster of the act with which a replaced party was installed. The nodes show it only after `root bring`.
+fn installed_roster(folder: &Path, config: &ProcessConfig) -> Result<Option<RosterV1>, Failure> {
+    if config.tls.roster.as_os_str().is_empty() {
+        return Ok(None);
+    }
+    let path = folder.join(&config.tls.roster);
+    host::check_owner(&path)?;
+    RosterV1::from_canonical(&file::read_file(&path)?).map(Some).map_err(|it| unusable(&path, it))
+}
+
 /// Extends the chain as far as the nodes prove it. Returns the number of new rosters. A failure changes nothing.
-async fn follow(folder: &Path, config: &ProcessConfig, chain: &mut RosterChain) -> Option<usize> {
+async fn follow(
+    folder: &Path,
+    config: &ProcessConfig,
+    installed: Option<&RosterV1>,
+    chain: &mut RosterChain,
+) -> Option<usize> {
     let mut tls = config.tls.clone();
     let mut longer = chain.clone();
     for path in [&mut tls.certificate, &mut tls.key, &mut tls.authority] {
         *path = folder.join(&path);
     }
     tls.roster.clear();
-    let dialer = Dialer::new(Credentials::load(&tls).ok()?);
+    let credentials = Credentials::load(&tls).ok()?;
+    if let Some(roster) = installed {
+        credentials.directory().learn_roster(roster);
+    }
+    let dialer = Dialer::new(credentials);
     let summary = nodes::rosters::follow(&dialer, &config.nodes, &mut longer, ROSTER_TIMEOUT).await.ok()?;
     *chain = longer;
     Some(summary.taken)
 }
 
 /// Who calls the process, and what it calls. A configured node counts before a roster names it, as a recovery needs.
-fn openings(config: &ProcessConfig, callers: &Callers, chain: &RosterChain) -> Vec<Opening> {
+/// After a replacement the process tries the configured and the admitted address of a party, so both are open.
+fn openings(
+    config: &ProcessConfig,
+    callers: &Callers,
+    roster: &RosterV1,
+    has_left: impl Fn(&str) -> bool,
+) -> Vec<Opening> {
     let directory = Directory::default();
-    directory.learn_roster(chain.roster());
+    directory.learn_roster(roster);
     let current = |service, configured: &BTreeMap<String, String>| {
-        let seats = directory.addresses(service, configured).into_iter().filter(|(name, _)| !chain.has_removed(name));
+        let seats = directory.addresses(service, configured).into_iter().filter(|(name, _)| !has_left(name));
         Vec::from_iter(seats.filter_map(|(_, address)| host_and_port(&address)))
     };
-    let nodes = current(Service::Node, &config.nodes);
+    let mut nodes = current(Service::Node, &config.nodes);
+    if roster.replacement().is_some() {
+        nodes.extend(current(Service::Node, &BTreeMap::new()));
+    }
     let verifiers = current(Service::Verifier, &BTreeMap::new());
-    let seats = callers.seats.iter().filter(|(name, _)| !chain.has_removed(name)).flat_map(|(_, hosts)| hosts);
+    let new_sentinel = roster.sentinel_admission().and_then(|it| host_and_port(it.address.as_str()));
+    let new_actuator = config.actuator.as_ref().and(roster.actuator_admission()).map(|it| it.peer_address.to_string());
+    let seats = callers.seats.iter().filter(|(name, _)| !has_left(name)).flat_map(|(_, hosts)| hosts);
     let all = nodes.iter().chain(&verifiers).map(|(host, _)| host).chain(seats.clone()).chain(&callers.allow);
     let listeners = [
-        ("red", Line::Red, seats.cloned().collect()),
+        ("red", Line::Red, seats.cloned().chain(new_sentinel.map(|(host, _)| host)).collect()),
         ("hold", Line::Incoming, callers.allow.clone()),
         ("service", Line::Incoming, all.cloned().collect()),
     ];
     let incoming =
         listeners.map(|(key, line, hosts)| Some(Opening { line, hosts, port: config.listen.get(key)?.port() }));
-    let called = nodes.into_iter().chain(config.actuator.as_deref().and_then(host_and_port));
+    let called =
+        nodes.into_iter().chain(config.actuator.iter().chain(&new_actuator).filter_map(|it| host_and_port(it)));
     let outgoing = called.map(|(host, port)| Opening { line: Line::Outgoing, hosts: [host].into(), port });
     incoming.into_iter().flatten().chain(outgoing).collect()
 }
 
-fn host_and_port(address: &str) -> Option<(String, u16)> {
+pub(crate) fn host_and_port(address: &str) -> Option<(String, u16)> {
     let (host, port) = address.rsplit_once(':')?;
     Some((host.to_owned(), port.parse().ok()?))
 }

@@ -60,7 +60,7 @@ pub fn node(
     let next = if restored.is_named {
         "compare the digest on all hosts. When all are restored, start the nodes: systemctl start redlatch-node"
     } else {
-        "the act does not name this node: start it, and then run redlatch node join"
+        "the act does not name this node: start it; unless a later act or an admission names it, run redlatch node join"
     };
     Ok(Advised::new(answer(&[restored])?).and(next))
 }

@@ -13,14 +13,16 @@
 
 mod additions;
 pub(crate) mod draft;
+pub(crate) mod replace;
 
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use redlatch_base::exit::ExitCode;
-use redlatch_base::file::{self, Access};
+use redlatch_base::file::{self, Access, Destination};
 use redlatch_base::keys;
 use redlatch_client::answer::{AppliedAct, DraftedAct, SignedAct};
+use redlatch_client::in_force::InForce;
 use redlatch_client::{Client, Failure, Reporter, refused, unexpected_answer};
 use redlatch_journal::IndexKey;
 use redlatch_journal::summary::root_act;
@@ -30,15 +32,18 @@ use redlatch_terminal::screen;
 use redlatch_types::builds::BootPolicy;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::limits::APPROVAL_LEVEL;
-use redlatch_types::records::RootActV1;
-use redlatch_types::{Canonical, Envelope, Refusal, Signed};
+use redlatch_types::limits::{APPROVAL_LEVEL, REPLACEMENT_LEVEL};
+use redlatch_types::records::{JournalHeadV1, RootActV1, RosterV1, fingerprint};
+use redlatch_types::{Canonical, Digest, Envelope, Refusal, Signed};
 
 use crate::advised::{Advised, check_confirmed};
+use crate::found::act_file::{ActFileV1, HostSetupV1, is_seated};
 use additions::{Addition, Pin};
 pub use additions::{Additions, Build};
 use draft::Draft;
 pub use draft::{Changes, PersonKey};
+pub use replace::Replacements;
+use replace::Successors;
 
 /// Options of `redlatch root draft`.
 #[derive(Args)]
@@ -75,16 +80,16 @@ pub(crate) const SIGN_NEXT: &str =
 pub async fn draft(client: &Client, arguments: &DraftAct) -> Result<Advised<DraftedAct>, Failure> {
     let out = client.reporter().destination(&arguments.out)?;
     let client = client.for_call().await?;
-    let in_force = client.in_force().await?;
-    // The root signs every key in the draft, so the roster must be proven, not just reported by one node.
-    if in_force.roster != *client.rosters().roster() {
-        let text = "the roster reported by a node differs from the proven one";
-        return Err(Failure::new(ExitCode::Refused, text).hint("update the trust policy: redlatch trust-policy update"));
-    }
+    let in_force = proven_rules(&client).await?;
     let status = client.signed_status().await?;
     let changes = &arguments.changes;
     let additions = changes.additions.read(&in_force.roster)?;
-    let draft = Draft { scope: *status.scope(), act: changes.act(&in_force, &additions, status.record().state_time)? };
+    let mut act = changes.act(&in_force, &additions, status.record().state_time)?;
+    // Only a sentinel that the act's statement names raises the REDs of its predecessor again.
+    if in_force.feature_level >= REPLACEMENT_LEVEL && act.roster.sentinel.key != in_force.roster.sentinel.key {
+        act.name_replacement(&in_force.roster, last_head(&client).await?, None, None);
+    }
+    let draft = Draft { scope: *status.scope(), act, setup: None };
     if changes.boot_policy == Some(BootPolicy::Refuse) {
         warn_of_refused_builds(&client).await?;
     }
@@ -92,11 +97,93 @@ pub async fn draft(client: &Client, arguments: &DraftAct) -> Result<Advised<Draf
         addition.store()?;
     }
     out.create(draft.text().as_bytes(), Access::Public)?;
-    let answer = DraftedAct { act: draft.act.number.into(), file: arguments.out.display().to_string() };
+    let answer = drafted(&draft, &arguments.out, &Successors::default());
     let lists = additions.iter().filter(|it| it.pin == Pin::Builds);
     let place = |it: &Addition| format!("the new list of builds for {} is in {}", it.added.party, it.file.display());
     let advice = lists.map(place).collect();
     Ok(Advised { answer, advice }.and_if(!additions.is_empty(), effect_of_additions(&draft.act)).and(SIGN_NEXT))
+}
+
+/// Like [`draft()`], for an act that also replaces lost parties. It needs no verifier, and a repeat is safe.
+///
+/// # Errors
+/// As [`draft()`], or if an enrolment fits no seat.
+pub async fn draft_replacing(
+    client: &Client,
+    arguments: &DraftAct,
+    replacements: &Replacements,
+) -> Result<Advised<DraftedAct>, Failure> {
+    if replacements.enrolments.is_empty() {
+        return draft(client, arguments).await;
+    }
+    let out = client.reporter().destination(&arguments.out)?;
+    let client = client.for_call().await?;
+    let mut successors = Successors::read(replacements, &client)?;
+    let in_force = proven_rules(&client).await?;
+    successors.parties.retain(|it| !is_seated(it, &in_force.roster));
+    if successors.parties.is_empty() {
+        return Err(Failure::usage("nothing would change: these enrolments are in force")
+            .hint("install the signed act on their hosts"));
+    }
+    let status = client.signed_status().await?;
+    let mut act = arguments.changes.for_recovery(&in_force, status.record().state_time)?;
+    let head = last_head(&client).await?;
+    // The journal grows, so a repeat takes the head of its first run.
+    let first_run = out.file().and_then(|it| Draft::read(it).ok()?.act.replacement());
+    let kept = first_run.map_or(head, |it| it.kept);
+    successors.seat(&mut act, &in_force.roster, kept, in_force.feature_level)?;
+    if act.roster.sentinel.key != in_force.roster.sentinel.key {
+        act.old_outbox_root_optional = Some(in_force.outbox_root.unwrap_or(Digest::ZERO));
+    }
+    let setup = Some(successors.setup(&client, &in_force, &act.roster)?);
+    let draft = Draft { scope: *status.scope(), act, setup };
+    create_once(&out, draft.text().as_bytes())?;
+    Ok(Advised::new(drafted(&draft, &arguments.out, &successors)).and(SIGN_NEXT))
+}
+
+/// The root signs every key in the draft, so the roster must be proven, not just reported by one node.
+async fn proven_rules(client: &Client) -> Result<InForce, Failure> {
+    let in_force = client.in_force().await?;
+    if !has_proven_parties(&in_force.roster, client.rosters().roster()) {
+        let text = "the roster reported by a node differs from the proven one";
+        return Err(Failure::new(ExitCode::Refused, text).hint(
+            "update the trust policy: redlatch trust-policy update; if too few verifiers are left to sign the last \
+             change, replace them in a recovery: docs/runbook/lost-majority.md",
+        ));
+    }
+    Ok(in_force)
+}
+
+/// Whether two rosters differ at most in which nodes vote. A node can rejoin while too few verifiers are left to sign.
+fn has_proven_parties(reported: &RosterV1, proven: &RosterV1) -> bool {
+    if reported.roster_epoch <= proven.roster_epoch {
+        return reported == proven;
+    }
+    let mut earlier = RosterV1 { roster_epoch: proven.roster_epoch, ..reported.clone() };
+    earlier.nodes.iter_mut().zip(&proven.nodes).for_each(|(node, known)| node.seat = known.seat);
+    earlier == *proven
+}
+
+/// The latest head that a majority of the nodes has signed.
+async fn last_head(client: &Client) -> Result<JournalHeadV1, Failure> {
+    client.fresh_head().await.map(|it| JournalHeadV1 { size: it.size, root: it.root })
+}
+
+pub(crate) fn drafted(draft: &Draft, file: &Path, successors: &Successors) -> DraftedAct {
+    DraftedAct {
+        act: draft.act.number.into(),
+        file: file.display().to_string(),
+        replaced: successors.answer(),
+        must_replace: Vec::new(),
+    }
+}
+
+/// Creates a public file, unless it already has exactly these bytes.
+pub(crate) fn create_once(out: &Destination, bytes: &[u8]) -> Result<(), Failure> {
+    if out.file().is_some_and(|path| file::read_file(path).is_ok_and(|it| it == bytes)) {
+        return Ok(());
+    }
+    Ok(out.create(bytes, Access::Public)?)
 }
 
 /// Names each node and verifier whose running build the boot policy would refuse.
@@ -143,16 +230,24 @@ pub fn sign(
         draft.scope.organism_epoch,
         root_act(&draft.act)
     );
-    let terms = screen::root_act(&summary, &draft.act, &key.public_key().to_string());
+    let mut terms = draft.setup.as_ref().map(HostSetupV1::terms).unwrap_or_default();
+    terms += &screen::root_act(&summary, &draft.act, &key.public_key().to_string());
     check_confirmed(confirm(&terms)?, "signed")?;
     let envelope = Envelope::try_seal(draft.scope, &key, &draft.act)?;
-    out.create(&envelope.to_canonical(), Access::Public)?;
+    let has_new_hosts = draft.setup.is_some();
+    let bytes = match draft.setup {
+        Some(setup) => ActFileV1 { act: envelope, setup }.to_canonical(),
+        None => envelope.to_canonical(),
+    };
+    create_once(&out, &bytes)?;
     let answer = SignedAct {
+        fingerprint: has_new_hosts.then(|| fingerprint(&Digest::of(&bytes))),
         act: draft.act.number.into(),
         by: key.public_key().to_string(),
         file: arguments.out.display().to_string(),
     };
-    Ok(Advised::new(answer).and(match draft.act.recovery_optional {
+    let install = "first, on each new host: redlatch install ACT; read the fingerprint aloud to its administrator";
+    Ok(Advised::new(answer).and_if(has_new_hosts, install).and(match draft.act.recovery_optional {
         Some(_) => "next, on every node host: redlatch restore BACKUP ACT --config NODE.toml",
         None => "next, on a machine that reaches the nodes: redlatch root bring ACT",
     }))
@@ -164,7 +259,8 @@ pub fn sign(
 /// [`Failure`] if the file is no act, or if its signature is not valid.
 pub(crate) fn read_act(path: &Path) -> Result<Signed<RootActV1>, Failure> {
     let bytes = file::read_file(path)?;
-    let envelope = Envelope::from_canonical(&bytes).ok();
+    let envelope =
+        Envelope::from_canonical(&bytes).or_else(|_| ActFileV1::from_canonical(&bytes).map(|it| it.act)).ok();
     let signed = envelope.and_then(|envelope| envelope.open::<RootActV1>().ok());
     signed.ok_or_else(|| {
         let text = format!("{} is not a signed act of a root", path.display());
@@ -195,6 +291,10 @@ pub async fn submit(client: &Client, path: &Path) -> Result<Advised<AppliedAct>,
         Err(refusal) if may_be_repeat(refusal) && is_in_journal(&client, act, &envelope).await? => {}
         Err(refusal) => return Err(refused(refusal)),
     }
+    if act.replacement().is_some() {
+        // Store the new pins now, so that a later RED needs no node. Every later command tries this again.
+        let _ = client.refresh_rosters().await;
+    }
     let answer = AppliedAct { act: act.number.into(), kernel: act.kernel.digest().to_string() };
     Ok(Advised::new(answer).and(if !act.added_builds.is_empty() {
         "nothing is frozen; now give the new list of builds to the party, then install the new build"
@@ -221,5 +321,24 @@ async fn is_in_journal(client: &Client, act: &RootActV1, envelope: &Envelope) ->
         )),
         Err(CallError::Absent(_)) => Ok(false),
         Err(other) => Err(other.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::records::Seat;
+
+    use super::*;
+
+    #[test]
+    fn an_unproven_roster_may_change_a_vote_but_no_key() {
+        let proven = redlatch_kit::genesis_of_init().roster;
+        let mut reported = proven.clone();
+        reported.nodes[0].seat = Seat::Learner;
+        assert!(!has_proven_parties(&reported, &proven), "the same version");
+        reported.roster_epoch = proven.roster_epoch.next();
+        assert!(has_proven_parties(&reported, &proven));
+        reported.verifiers[0].vote_key = proven.sentinel.key;
+        assert!(!has_proven_parties(&reported, &proven));
     }
 }

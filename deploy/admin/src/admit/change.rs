@@ -48,7 +48,8 @@ pub struct Options {
     /// The rules of the new repository.
     #[command(flatten)]
     pub first_rules: FirstRules,
-    /// The node or verifier whose place the newcomer takes.
+    /// The node or verifier whose place the newcomer takes. A runner, git gate or other service that has lost its keys
+    /// names itself, and keeps its name, its repositories and its checks.
     #[arg(long, value_name = "NAME")]
     pub replaces: Option<String>,
     /// Give an agent a first grant at tier A1, with this file as the data that justifies it.
@@ -191,6 +192,9 @@ pub(super) fn of(
     if options.renew {
         return Ok((admission, Some(change.renewal()?)));
     }
+    if options.replaces.is_some() && !party.role.has_seat() {
+        return Ok((admission, Some(change.new_keys()?)));
+    }
     check_name_is_new(party, rules, rosters)?;
     let payload = match party.role.actor_kind() {
         Some(kind) => ActionPayload::SubjectChange(Box::new(change.subject(kind)?)),
@@ -200,18 +204,25 @@ pub(super) fn of(
     Ok((admission, Some(payload)))
 }
 
+/// Whether the change only gives a subject its new signing key. The admission of its TLS key follows.
+pub(super) fn is_new_key(payload: &ActionPayload) -> bool {
+    matches!(payload, ActionPayload::SubjectChange(it) if matches!(**it, SubjectPayload::Rotate(_)))
+}
+
 fn check_options(newcomer: &Newcomer, options: &Options) -> Result<(), Failure> {
     let role = newcomer.enrolment.role;
     let name = &newcomer.enrolment.name;
     if matches!(role, PartyRole::Sentinel | PartyRole::Actuator) {
         let text = format!("persons cannot admit the {role}: only the root changes it");
-        return Err(Failure::new(ExitCode::Refused, text).hint("see redlatch root draft --help"));
+        return Err(Failure::new(ExitCode::Refused, text)
+            .hint("run redlatch root draft --replace FILE; to renew its certificate, redlatch certificate issue"));
     }
     let places = options.places();
     let has_url = places.iter().any(|(_, url)| url.is_some());
     let mut passkeys = newcomer.passkeys.iter();
     let mut urls = places.iter().filter_map(|(_, url)| url.as_ref());
     let has_other_changes = !places.is_empty() || options.replaces.is_some() || options.dataset.is_some();
+    let replaced_subject = options.replaces.as_ref().filter(|_| !role.has_seat());
     let mistakes = [
         (urls.any(|it| is_unfit_url(it.as_str())), UNFIT_URL),
         (!(1..DAYS_LIMIT).contains(&options.days), "--days must be at least 1, and less than ten years"),
@@ -220,7 +231,14 @@ fn check_options(newcomer: &Newcomer, options: &Options) -> Result<(), Failure> 
             options.dataset.is_some() != options.rollback_plan.is_some(),
             "a first grant needs --dataset and --rollback-plan",
         ),
-        (options.replaces.is_some() && !role.has_seat(), "--replaces is for a node or verifier"),
+        (
+            replaced_subject.is_some_and(|it| it != name || role == PartyRole::Person),
+            "--replaces is for a node or verifier, or for a service under its own name",
+        ),
+        (
+            replaced_subject.is_some() && (!places.is_empty() || options.dataset.is_some()),
+            "--replaces changes nothing but the keys",
+        ),
         (!places.is_empty() && role.has_seat(), "--repository or --realm is not for a node or verifier"),
         (
             has_url && (role != PartyRole::Gate || places.len() > 1),
@@ -260,7 +278,8 @@ fn check_name_is_new(party: &Enrolment, rules: &InForce, rosters: &RosterChain) 
     }
     let text = format!("the organism has or had a party named {name}");
     Err(Failure::new(ExitCode::Refused, text)
-        .hint("enrol the newcomer under a new name; for a party that is still in the organism, add --renew"))
+        .hint("enrol the newcomer under a new name; for a party that is still in the organism, add --renew; if it has lost its \
+               keys, see docs/runbook/lost-server.md"))
 }
 
 /// Everything that the change is built from.
@@ -273,6 +292,26 @@ struct Change<'a> {
 }
 
 impl Change<'_> {
+    /// The next step for a subject that has lost its keys. The journal takes no new key and admission in one change.
+    fn new_keys(self) -> Result<ActionPayload, Failure> {
+        let party = &self.newcomer.enrolment;
+        let known = enrolled(self.rules, &party.name).filter(|it| Some(it.actor_kind) == party.role.actor_kind());
+        let known = known.ok_or_else(|| {
+            Failure::usage(format!("cannot replace {}: the organism has no such party", party.party()))
+                .hint("for a newcomer, leave out --replaces; a revoked party needs a new name")
+        })?;
+        let public_key = genesis::key(party, "signing")?;
+        if known.public_key == public_key {
+            return self.renewal();
+        }
+        Ok(ActionPayload::SubjectChange(Box::new(SubjectPayload::Rotate(ClientIdentityV1 {
+            public_key,
+            enrollment_evidence: Digest::of(party.fingerprint().as_bytes()),
+            admission_optional: None,
+            ..known.clone()
+        }))))
+    }
+
     fn renewal(self) -> Result<ActionPayload, Failure> {
         let party = &self.newcomer.enrolment;
         let roster = &self.rules.roster;
@@ -472,7 +511,7 @@ fn governs(kind: ActorKind) -> bool {
 }
 
 /// The repositories and realms that have or had a gate.
-pub(super) fn repositories(rules: &InForce) -> BTreeSet<Name> {
+pub(crate) fn repositories(rules: &InForce) -> BTreeSet<Name> {
     let gates = rules.subjects.iter().filter(|it| it.actor_kind == ActorKind::Gate);
     let scopes = gates.flat_map(|it| &it.scopes);
     scopes.filter(|it| it.as_str() != ORGANISM_REALM).cloned().collect()
@@ -548,6 +587,9 @@ mod tests {
             (Node, "v1", "", "has or had a party named v1"),
             (Agent, "agent", "--renew", "no such party with these keys"),
             (Sentinel, "second", "", "only the root changes it"),
+            (Gate, "second", "--replaces gate", "under its own name"),
+            (Gate, "runner", "--replaces runner", "has no such party"),
+            (Gate, "gate", "--replaces gate --repository shop", "nothing but the keys"),
             (Person, "dora", "", "needs a passkey"),
             (Node, "n4", "--replaces n9", "no node of the roster is named n9"),
             (Verifier, "v5", "", "takes the seat of one of the four"),

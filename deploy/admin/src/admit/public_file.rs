@@ -1,9 +1,7 @@
 //! Builds the file for the newcomer from the operator's own configuration.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
-use redlatch_base::exit::ExitCode;
 use redlatch_base::{file, setup};
 use redlatch_client::in_force::InForce;
 use redlatch_client::{Client, Failure};
@@ -13,6 +11,7 @@ use redlatch_types::records::{ActorKind, AdmissionV1};
 use super::{change, development};
 use crate::found::admission::{AdmissionFile, AdmissionFileV1};
 use crate::found::configs::{Addresses, Pins};
+use crate::found::contacts::{addresses, pick, pins};
 use crate::found::enrolment::{Enrolment, PartyRole};
 
 /// The file for an admitted party.
@@ -57,46 +56,9 @@ pub(super) fn of(
 pub(super) fn contacts(client: &Client, folder: Option<&Path>, role: PartyRole) -> Result<(Addresses, Pins), Failure> {
     let config = client.config();
     let roster = client.rosters().roster();
-    let nodes = roster.nodes.iter().filter(|it| it.admission_optional.is_none()).map(|it| it.name.as_str());
-    let calls_verifiers = role.has_seat() || role == PartyRole::Operator;
-    let verifiers = roster.verifiers.iter().filter(|it| calls_verifiers && it.admission_optional.is_none());
-    let nodes = pick("nodes", &config.nodes, nodes)?;
-    let peers = match development::peers(folder)?.filter(|_| role == PartyRole::Node) {
-        Some(peers) => pick("peers", &peers, nodes.keys().map(String::as_str))?,
-        None => nodes.iter().filter_map(|(name, it)| Some((name.clone(), peer_address(it)?))).collect(),
-    };
-    let mut pins = config.tls.pins.clone();
-    pins.retain(|party, _| party.split_once('/').is_none_or(|(_, name)| !client.rosters().has_removed(name)));
-    let addresses = Addresses {
-        peers,
-        nodes,
-        verifiers: pick("verifiers", &config.verifiers, verifiers.map(|it| it.verifier_id.as_str()))?,
-        sentinel: config.sentinel.clone(),
-        red_line: String::new(),
-        hold_line: config.actuator.clone(),
-    };
-    Ok((addresses, pins))
-}
-
-/// The addresses of these parties, from the section `key` of a configuration.
-fn pick<'a>(
-    key: &str,
-    addresses: &BTreeMap<String, String>,
-    names: impl Iterator<Item = &'a str>,
-) -> Result<BTreeMap<String, String>, Failure> {
-    let entry = |name: &str| match addresses.get(name) {
-        Some(address) => Ok((name.to_owned(), address.clone())),
-        None => Err(Failure::new(
-            ExitCode::Usage,
-            format!("`{key}.{name}` is not set, and the newcomer needs that address"),
-        )
-        .hint("run this command with the configuration of an operator")),
-    };
-    names.map(entry).collect()
-}
-
-/// A production node serves other nodes one port below its clients.
-fn peer_address(for_clients: &str) -> Option<String> {
-    let (host, port) = for_clients.rsplit_once(':')?;
-    Some(format!("{host}:{}", port.parse::<u16>().ok()?.checked_sub(1)?))
+    let mut addresses = addresses(config, roster, role)?;
+    if let Some(peers) = development::peers(folder)?.filter(|_| role == PartyRole::Node) {
+        addresses.peers = pick("peers", &peers, addresses.nodes.keys().map(String::as_str))?;
+    }
+    Ok((addresses, pins(config, roster, |name| client.rosters().has_removed(name))))
 }

@@ -327,10 +327,10 @@ impl Configuration {
     }
 }
 
-/// The proofs of the roster changes, as one node shows them to another.
+/// The proofs of the roster changes, as one node shows them to another. The root may have replaced its key.
 async fn links_of_peer(dialer: &Dialer, name: &str, address: &str) -> Option<Vec<Vec<u8>>> {
     let peer = PeerIdentity::new(dialer.identity().organism, Role::Node, name).ok()?;
-    let link = dialer.channel(address, &peer).ok()?;
+    let link = dialer.unverified_line(address, &peer).ok()?;
     let mut client = PeerClient::with_interceptor(link.channel(), link.interceptor());
     let answer = world::timeout(ROSTER_TIMEOUT, client.chain(ChainRequest::default())).await;
     Some(answer.ok()?.ok()?.into_inner().links)

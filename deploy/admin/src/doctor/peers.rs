@@ -23,9 +23,21 @@ use super::judge::{Contact, PeerFacts};
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Contacts one process. Without credentials, only its port is tried.
-pub(super) async fn ask(called: Called, credentials: Option<Credentials>) -> PeerFacts {
-    let contact = contact(&called, credentials.as_ref()).await;
-    PeerFacts { name: format!("{}/{}", called.role, called.name), address: called.address, contact }
+pub(super) async fn ask(mut called: Called, credentials: Option<Credentials>) -> PeerFacts {
+    let mut found = contact(&called, credentials.as_ref()).await;
+    if !matches!(found, Contact::Answered { .. })
+        && let Some(address) = credentials.as_ref().and_then(|own| new_address(&called, own))
+    {
+        called.address = address;
+        found = contact(&called, credentials.as_ref()).await;
+    }
+    PeerFacts { name: format!("{}/{}", called.role, called.name), address: called.address, contact: found }
+}
+
+/// The address of a replaced party, unless the configuration has it.
+fn new_address(called: &Called, own: &Credentials) -> Option<String> {
+    let peer = PeerIdentity::new(own.organism(), called.role, called.name.as_str()).ok()?;
+    own.directory().address_after_replacement(own.identity().role, &peer).filter(|it| *it != called.address)
 }
 
 async fn contact(called: &Called, credentials: Option<&Credentials>) -> Contact {

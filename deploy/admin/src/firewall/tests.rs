@@ -1,5 +1,8 @@
 //! Tests of the rendered rules. `tests/founding/firewall.rs` loads rules into a kernel.
 
+use redlatch_types::Bytes;
+use redlatch_types::records::{AdmissionV1, JournalHeadV1, ReplacementV1, Text};
+
 use super::*;
 
 /// The rules of a host with these files.
@@ -29,6 +32,33 @@ fn finds_resolvers_time_servers_and_ssh_ports() {
     }
     assert!(!rules.split(' ').any(|it| ["192.0.2.9", "106", "99", "0"].contains(&it)), "{rules}");
     assert!(rules_with(&[("etc/chrony.conf", "pool pool.example")], &[]).contains("meta skuid 0 "));
+}
+
+#[test]
+fn opens_the_red_line_to_a_replaced_partner() {
+    let at = |host: &str| AdmissionV1 {
+        tls_key: Bytes(Vec::new()),
+        expires_at: 0,
+        enrolment: Bytes(Vec::new()),
+        address: Text::lossy(&format!("{host}:7701")),
+        peer_address: Text::lossy(&format!("{host}:7700")),
+    };
+    let mut roster = redlatch_kit::genesis_of_init().roster;
+    roster.set_replacement(&ReplacementV1 {
+        roster_epoch: roster.roster_epoch,
+        kept: JournalHeadV1 { size: 1, root: Digest::ZERO },
+        parties: Vec::new(),
+        sentinel_optional: Some(at("192.0.2.1")),
+        actuator_optional: Some(at("192.0.2.2")),
+    });
+    let rules = |settings: &str| {
+        let config = toml::from_str(&format!("genesis = ''\n{settings}\n[nodes]\n[tls]")).expect("a configuration");
+        rules_with(&[], &openings(&config, &Callers::default(), &roster, |_| false))
+    };
+    let of_actuator = rules("listen.red = '0.0.0.0:7700'");
+    assert!(of_actuator.contains("saddr 192.0.2.1 tcp dport 7700") && !of_actuator.contains("192.0.2.2"));
+    let of_sentinel = rules("actuator = 'lost:7700'\nlisten.service = '0.0.0.0:7600'");
+    assert!(of_sentinel.contains("daddr 192.0.2.2 tcp dport 7700") && !of_sentinel.contains("192.0.2.1"));
 }
 
 #[test]

@@ -66,12 +66,12 @@ pub(crate) mod port {
     pub(super) const NODE_DIAGNOSTICS: u16 = 7402;
     pub(crate) const VERIFIER: u16 = 7500;
     pub(super) const VERIFIER_DIAGNOSTICS: u16 = 7501;
-    pub(super) const SENTINEL: u16 = 7600;
+    pub(crate) const SENTINEL: u16 = 7600;
     pub(super) const SENTINEL_DIAGNOSTICS: u16 = 7601;
-    pub(super) const RED_LINE: u16 = 7700;
-    pub(super) const HOLD_LINE: u16 = 7701;
+    pub(crate) const RED_LINE: u16 = 7700;
+    pub(crate) const HOLD_LINE: u16 = 7701;
     pub(super) const ACTUATOR_DIAGNOSTICS: u16 = 7702;
-    pub(super) const GATE_DIAGNOSTICS: u16 = 7802;
+    pub(crate) const GATE_DIAGNOSTICS: u16 = 7802;
     pub(super) const RUNNER_DIAGNOSTICS: u16 = 7902;
     pub(super) const BRAIN: u16 = 7950;
     pub(super) const BRAIN_DIAGNOSTICS: u16 = 7952;
@@ -440,6 +440,16 @@ const HEADER: &str = "# Written by redlatch install, which keeps this file once 
 
 fn with_checksum(text: &str) -> String {
     format!("{HEADER}{}\n{text}", Digest::of(text.as_bytes()))
+}
+
+/// A file from [`print()`], in which these settings replace those with the same keys.
+pub(crate) fn with_settings(printed: String, settings: &toml::Table) -> Result<String, Failure> {
+    if settings.is_empty() {
+        return Ok(printed);
+    }
+    let mut all = printed.parse::<toml::Table>().map_err(|it| Failure::new(ExitCode::Error, it.to_string()))?;
+    all.extend(settings.clone());
+    Ok(with_checksum(&config::print(&all)?))
 }
 
 /// Whether a person has changed or written this configuration file.

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::str::FromStr;
 
-use redlatch_base::config::ExplicitSettings;
+use redlatch_base::config::{self, ExplicitSettings};
 use redlatch_base::exit::ExitCode;
 use redlatch_client::Failure;
 use redlatch_journal::founding::{self, Terms};
@@ -138,8 +138,8 @@ struct Rules {
     forbidden: Vec<String>,
 }
 
-/// The digest that a sentinel with exactly these rules computes at its start.
-fn sentinel_policy(rules: &SentinelRules) -> Result<Digest, Failure> {
+/// The text whose digest a sentinel with exactly these rules computes at its start.
+pub(crate) fn sentinel_policy(rules: &SentinelRules) -> Result<String, Failure> {
     let signals = signals(rules);
     let rules = Rules { allowed: rules.allowed.clone(), forbidden: rules.forbidden.clone() };
     let policy = SentinelPolicy {
@@ -148,7 +148,7 @@ fn sentinel_policy(rules: &SentinelRules) -> Result<Digest, Failure> {
         tripwires: Vec::new(),
         signals: signals.iter().map(ExplicitSettings::by).collect::<Result<_, _>>()?,
     };
-    Ok(pins::policy_digest(&policy)?)
+    Ok(config::print(&policy)?)
 }
 
 /// The digest of a party without rules.
@@ -165,7 +165,7 @@ fn roster(plan: &Plan) -> Result<RosterV1, Failure> {
         roster_epoch: RosterEpoch(1),
         nodes: nodes.map(|(party, number)| node(party, number)).collect::<Result<_, _>>()?,
         verifiers: verifiers.collect::<Result<_, _>>()?,
-        sentinel: pinned(plan, PartyRole::Sentinel, sentinel_policy(&plan.sentinel)?)?,
+        sentinel: pinned(plan, PartyRole::Sentinel, Digest::of(sentinel_policy(&plan.sentinel)?.as_bytes()))?,
         actuator: pinned(plan, PartyRole::Actuator, no_policy()?)?,
         builds: BuildsV1 {
             nodes: listed_builds(plan, PartyRole::Node)?,
@@ -322,13 +322,15 @@ mod tests {
         let digest = |allowed: &[&str], forbidden: &[&str]| {
             let texts = |list: &[&str]| -> Vec<String> { list.iter().map(|it| (*it).to_owned()).collect() };
             let (allowed, forbidden) = (texts(allowed), texts(forbidden));
-            sentinel_policy(&SentinelRules { allowed, forbidden, demotes: false }).expect("a digest")
+            Digest::of(
+                sentinel_policy(&SentinelRules { allowed, forbidden, demotes: false }).expect("a text").as_bytes(),
+            )
         };
         let printed = "tripwires = []\nsignals = []\n\n[rules]\n";
         assert_eq!(digest(&[], &[]), Digest::of(printed.as_bytes()));
         let demoting = SentinelRules { demotes: true, ..SentinelRules::default() };
         let printed = b"tripwires = []\n\n[rules]\n\n[[signals]]\nname = \"autonomy/errors\"\n";
-        assert_eq!(sentinel_policy(&demoting).expect("a digest"), Digest::of(printed));
+        assert_eq!(sentinel_policy(&demoting).expect("a text").as_bytes(), printed);
         assert_ne!(digest(&["a:b"], &[]), digest(&["a:b"], &["a:b/c"]));
         assert_eq!(no_policy().expect("a digest"), Digest::of(b""));
     }

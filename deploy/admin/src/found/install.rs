@@ -5,7 +5,8 @@
 //!   NAME.enrol, keys/, tls/tls.key ─┴▶ .install/ (all files, checked) ─▶ renamed into the folder, `bundle` last
 //! ```
 //!
-//! The file of an admission takes the place of the bundle. A later admission renews the certificate.
+//! An admission, or an act that replaces the party, takes the place of the bundle. A later admission renews the
+//! certificate.
 //!
 //! A command that was cut off leaves no file `bundle`, so a repeat writes everything again. A repeat of an installed
 //! bundle writes only what is missing.
@@ -16,7 +17,7 @@ pub(crate) mod public_file;
 mod service;
 
 use std::ffi::OsStr;
-use std::net::{IpAddr, Ipv4Addr, TcpListener, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -30,10 +31,11 @@ use redlatch_base::keys::{COMMAND_TIMEOUT, open_key};
 use redlatch_base::setup;
 use redlatch_client::answer::InstalledParty;
 use redlatch_client::{Failure, Reporter, escape};
+use redlatch_types::records::ORGANISM_REALM;
 
 use super::admission::AdmissionFile;
 use super::configs::runner::Sandbox;
-use super::configs::{self, HostSettings};
+use super::configs::{self, HostSettings, port};
 use super::enrolment::{self, Enrolment, PartyRole};
 use super::provider::Provider;
 use super::system::{BESIDE, System, is_empty, sibling_program};
@@ -170,7 +172,7 @@ impl<'a> Installation<'a> {
         let folder = absolute(&arguments.folder)?;
         let is_repeat = file::read_if_exists(&folder.join(public.name()))? == Some(public.to_bytes());
         let is_admission = matches!(public, PublicFile::Admission(_));
-        let is_installed = ["bundle", "admission"].iter().any(|it| folder.join(it).exists());
+        let is_installed = ["bundle", "admission", "act"].iter().any(|it| folder.join(it).exists());
         let is_renewal = is_admission && is_installed && !is_repeat;
         if is_renewal {
             check_same_organism(&folder, public)?;
@@ -188,7 +190,11 @@ impl<'a> Installation<'a> {
         if !is_repeat {
             public.check_validity(&party)?;
         }
-        if !is_repeat && !is_renewal && !is_empty(&data)? {
+        // The nodes may have refused the first act for this enrolment, while its process was already waiting.
+        let is_second_act = matches!(public, PublicFile::Act(_))
+            && PublicFile::read(&folder.join(public.name()))
+                .is_ok_and(|it| it.genesis() == public.genesis() && it.check_party(&party).is_ok());
+        if !is_repeat && !is_renewal && !is_second_act && !is_empty(&data)? {
             let text = format!("{} has the data of another installation", data.display());
             return Err(Failure::new(ExitCode::Refused, text).hint(
                 "install the bundle that this host has, or choose an empty folder with --data; delete the data only if \
@@ -233,7 +239,13 @@ impl<'a> Installation<'a> {
             advice.extend(it.advice);
         });
         let lacks_source = files.written.iter().any(|it| it == "verifier.toml") && self.arguments.repository.is_empty();
-        let are_all_added = matches!(self.public, PublicFile::Bundle(it) if it.plan.repositories.is_empty());
+        let are_all_added = match self.public {
+            PublicFile::Bundle(it) => it.plan.repositories.is_empty(),
+            PublicFile::Act(it) => {
+                it.genesis.subjects.iter().flat_map(|subject| &subject.scopes).all(|it| it.as_str() == ORGANISM_REALM)
+            }
+            PublicFile::Admission(_) => false,
+        };
         let judges_all = are_all_added && !self.arguments.fetch_from.is_empty();
         let warning = if self.arguments.fetch_from.is_empty() {
             "this verifier rejects every landing until you repeat the command with --repository or --fetch-from"
@@ -299,12 +311,27 @@ impl<'a> Installation<'a> {
             listen: self.listen_address()?,
             repositories,
             git_hosts: self.service.git_hosts.clone(),
-            diagnostics: None,
+            diagnostics: self.gate_diagnostics(),
             ports: Vec::new(),
             brain: self.arguments.brain.clone().unwrap_or_default(),
             authenticator: PathBuf::new(),
         };
         self.public.files(&self.party, &self.folder, &host, self.arguments.certificate.as_deref())
+    }
+
+    /// The first port of an admitted gate that no other gate of this host has. Two replaced gates can get one number.
+    fn gate_diagnostics(&self) -> Option<SocketAddr> {
+        let (PublicFile::Admission(file), PartyRole::Gate) = (self.public, self.party.role) else {
+            return None;
+        };
+        let configured = |folder: PathBuf| {
+            let config: toml::Table = std::fs::read_to_string(folder.join("gate.toml")).ok()?.parse().ok()?;
+            Some(config.get("diagnostics")?.as_str()?.parse::<SocketAddr>().ok()?.port())
+        };
+        let folders = std::fs::read_dir(self.system.settings()).ok()?.flatten().map(|it| it.path());
+        let used = Vec::from_iter(folders.filter(|it| *it != self.folder).filter_map(configured));
+        let usual = port::GATE_DIAGNOSTICS.saturating_add(file.record.number.try_into().ok()?);
+        (usual..u16::MAX).find(|it| !used.contains(it)).map(|it| (Ipv4Addr::LOCALHOST, it).into())
     }
 
     /// The address on which a seat accepts calls. An enrolled host name must lead to an address of this host.
@@ -505,6 +532,9 @@ impl<'a> Installation<'a> {
         }
         if let PublicFile::Admission(file) = self.public {
             return self.next_step_after_admission(file);
+        }
+        if let PublicFile::Act(file) = self.public {
+            return file.next_step(self.party.role);
         }
         let folder = self.folder.display();
         match self.party.role {

@@ -8,12 +8,14 @@
 //!
 //! Every private key is drawn on the host that uses it. Only public files travel.
 
+pub(crate) mod act_file;
 pub(crate) mod admission;
 mod authority;
 pub(crate) mod bundle;
 pub(crate) mod certificates;
 pub(crate) mod check;
 pub(crate) mod configs;
+pub(crate) mod contacts;
 pub(crate) mod enrol;
 pub(crate) mod enrolment;
 pub(crate) mod gather;
@@ -26,6 +28,7 @@ pub(crate) mod plan;
 pub(crate) mod provider;
 pub mod renew;
 mod requests;
+pub mod reset;
 #[cfg(test)]
 pub(crate) mod samples;
 pub mod seal;

@@ -55,7 +55,7 @@ pub struct Install {
     /// The new certificate.
     #[arg(value_name = "CERTIFICATE")]
     pub certificate: PathBuf,
-    /// Folder with the configuration of this host.
+    /// Folder with the configuration of this host. The command also searches the folders below it.
     #[arg(long, value_name = "DIR", default_value = "/etc/redlatch")]
     pub folder: PathBuf,
 }
@@ -116,7 +116,7 @@ fn write_certificates(
     Ok(())
 }
 
-/// Replaces the certificate of this host with a newer one.
+/// Replaces the certificate of this host with a newer one. A repeat writes nothing.
 ///
 /// # Errors
 /// [`Failure`] if the host's processes would refuse it, or if it expires no later.
@@ -129,11 +129,15 @@ pub fn install(arguments: &Install) -> Result<InstalledCertificate, Failure> {
     let mut users = Vec::new();
     for (_, found) in configuration::find(folder) {
         let configuration = found?;
-        let old = read_certificate(&configuration.tls.certificate)?;
-        if old.identity == new.identity {
-            check(path, &new, &old, &configuration.tls, world::now_unix_ms())?;
+        if read_certificate(&configuration.tls.certificate)?.identity == new.identity {
             users.push(configuration);
         }
+    }
+    if users.is_empty() {
+        let below = configuration::find_below(folder).into_iter().filter_map(|(_, found)| found.ok());
+        users.extend(
+            below.filter(|it| read_certificate(&it.tls.certificate).is_ok_and(|old| old.identity == new.identity)),
+        );
     }
     if users.is_empty() {
         let text = format!("no configuration in {} is that of {holder}", folder.display());
@@ -141,7 +145,15 @@ pub fn install(arguments: &Install) -> Result<InstalledCertificate, Failure> {
             .hint("install the certificate on the host of its holder, or name another --folder"));
     }
     // Several configurations may name the same file.
-    let files: BTreeSet<&Path> = users.iter().map(|it| it.tls.certificate.as_path()).collect();
+    let mut files = BTreeSet::new();
+    for Configuration { tls, .. } in &users {
+        let now_ms = world::now_unix_ms();
+        let is_repeat = file::read_file(&tls.certificate)? == bytes && now_ms < new.validity().expires_at_ms;
+        if !is_repeat {
+            check(path, &new, &read_certificate(&tls.certificate)?, tls, now_ms)?;
+            files.insert(tls.certificate.as_path());
+        }
+    }
     for target in &files {
         file::replace_file(target, &bytes, Access::Public)?;
     }
@@ -275,6 +287,7 @@ mod tests {
         let newer = host.issue("anna", 2095);
         host.install(&newer).expect("installed");
         assert_eq!(host.in_use(), newer.as_bytes());
+        assert!(host.install(&newer).expect("a repeat").files.is_empty());
     }
 
     #[test]

@@ -3,31 +3,32 @@
 //! The act keeps the rules and parties that were in force last, also those that a lost act of the root has changed. It
 //! can replace more of them: nodes whose keys are lost, and everything that `redlatch root draft` can.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use redlatch_base::exit::ExitCode;
-use redlatch_base::file::{Access, FileError};
+use redlatch_base::file::FileError;
 use redlatch_client::answer::DraftedAct;
 use redlatch_client::client::random;
 use redlatch_client::in_force::InForce;
-use redlatch_client::snapshot::folder::{Lock, lock_saved};
-use redlatch_client::{Failure, Reporter};
+use redlatch_client::snapshot::folder::{Lock, lock_saved, signed_head};
+use redlatch_client::{Client, Failure, Reporter};
 use redlatch_journal::State;
 use redlatch_journal::authority::Governance;
 use redlatch_model::view;
 use redlatch_tiles::TileFolder;
-use redlatch_types::limits::{EVIDENCE_LEVEL, SERVICE_BUILDS_LEVEL, VOTERS_MIN};
+use redlatch_types::limits::{EVIDENCE_LEVEL, REPLACEMENT_LEVEL, SERVICE_BUILDS_LEVEL, VOTERS_MIN};
 use redlatch_types::records::{ClientIdentityV1, ReplacedPersonsV1, RootActV1, RosterNode, RosterV1, Seat};
 use redlatch_types::{Digest, Envelope, OutboxEpoch, PublicKey, RosterEpoch, Scope, Signed, SigningKey, SubjectId};
 
-use super::collect::{Backup, collected};
+use super::collect::{Backup, check_organism, collected};
 use super::findings::FindingsV1;
 use super::history::{earlier_acts, governance, last_number, no_genesis, recovery};
 use crate::Advised;
 use crate::node::record;
-use crate::root::SIGN_NEXT;
 use crate::root::draft::{Changes, Draft};
+use crate::root::replace::Successors;
+use crate::root::{Replacements, SIGN_NEXT, create_once, drafted};
 
 /// Options of `redlatch recover draft`.
 #[derive(Args, Default)]
@@ -70,11 +71,33 @@ fn replaced_node(text: &str) -> Result<ReplacedNode, String> {
 /// # Errors
 /// [`Failure`] if nothing was collected, or if the nodes would refuse the act.
 pub fn draft_act(arguments: &DraftRecovery, reporter: &Reporter) -> Result<Advised<DraftedAct>, Failure> {
+    write_draft(arguments, None, reporter)
+}
+
+/// Like [`draft_act`], for an act that also replaces lost parties. Their new hosts get addresses and pins from the
+/// configuration of `operator`. No node has to answer, and a repeat is safe.
+///
+/// # Errors
+/// As [`draft_act`], or if an enrolment fits no seat.
+pub fn draft_act_replacing(
+    operator: &Client,
+    arguments: &DraftRecovery,
+    replacements: &Replacements,
+    reporter: &Reporter,
+) -> Result<Advised<DraftedAct>, Failure> {
+    write_draft(arguments, Some((operator, replacements)), reporter)
+}
+
+fn write_draft(
+    arguments: &DraftRecovery,
+    replacing: Option<(&Client, &Replacements)>,
+    reporter: &Reporter,
+) -> Result<Advised<DraftedAct>, Failure> {
     let out = reporter.destination(&arguments.out)?;
     // Check every input first, because deciding the leaves again takes long.
     let _lock = lock_saved(&arguments.folder, Lock::Read, reporter)?;
     collected(&TileFolder::new(&arguments.folder))?;
-    if out.file().is_some_and(std::path::Path::exists) {
+    if replacing.is_none() && out.file().is_some_and(std::path::Path::exists) {
         let path = arguments.out.clone();
         return Err(FileError::Exists { path }.into());
     }
@@ -82,18 +105,66 @@ pub fn draft_act(arguments: &DraftRecovery, reporter: &Reporter) -> Result<Advis
     for node in &arguments.nodes {
         replaced.push((node.name.as_str(), record::read(&node.record)?));
     }
+    let successors = replacing.map(|(operator, request)| read_successors(operator, request, &arguments.folder));
+    let mut successors = successors.transpose()?.unwrap_or_default();
     let (state, findings) = Backup::read(&arguments.folder, reporter)?.into_kept()?;
-    let history = arguments.history;
-    let draft = draft(&state, &findings, &arguments.changes, &replaced, history)?;
+    findings.acts.iter().for_each(|it| successors.learn_act(it));
+    let mut draft = draft_with(&state, &findings, &arguments.changes, &replaced, arguments.history, &successors)?;
+    let rules = InForce::read(&view::in_force(&state.authority).ok_or_else(no_genesis)?)?;
+    draft.setup = replacing.map(|(operator, _)| successors.setup(operator, &rules, &draft.act.roster)).transpose()?;
     check(state, &draft)?;
-    out.create(draft.text().as_bytes(), Access::Public)?;
-    let answer = DraftedAct { act: draft.act.number.into(), file: arguments.out.display().to_string() };
+    create_once(&out, draft.text().as_bytes())?;
+    let mut must_replace = missing_verifiers(&draft.act.roster, &findings, &successors);
+    let mut advice = Vec::from_iter(verifiers_advice(&must_replace, rules.feature_level));
+    let cut_off = successors.cut_off(&draft.act.roster);
+    if !cut_off.is_empty() {
+        advice.push(format!("warning: this act replaces every node, so it must also replace {}", cut_off.join(", ")));
+        must_replace = cut_off;
+    }
+    let answer = DraftedAct { must_replace, ..drafted(&draft, &arguments.out, &successors) };
     let silent = format!(
         "these parties did not say what they know: {}. If you can start one of them, run redlatch recover collect \
          again before the root signs",
         findings.silent.join(", ")
     );
-    Ok(Advised::new(answer).and_if(!findings.silent.is_empty(), silent).and(SIGN_NEXT))
+    Ok(Advised { answer, advice }.and_if(!findings.silent.is_empty(), silent).and(SIGN_NEXT))
+}
+
+/// The backup may know later rosters than the operator.
+fn read_successors(operator: &Client, request: &Replacements, backup: &Path) -> Result<Successors, Failure> {
+    let folder = TileFolder::new(backup);
+    check_organism(backup, &signed_head(&folder)?, operator)?;
+    let mut rosters = operator.rosters().clone();
+    let links = folder.rosters()?;
+    for link in &links {
+        // A link that does not follow changes nothing.
+        let _ = rosters.add_link_among(link, &links);
+    }
+    let mut successors = Successors::read(request, operator)?;
+    successors.learn_rosters(&rosters);
+    Ok(successors)
+}
+
+/// The verifiers that have not answered, and that the act keeps.
+fn missing_verifiers(roster: &RosterV1, findings: &FindingsV1, successors: &Successors) -> Vec<String> {
+    let names = roster.verifiers.iter().map(|it| it.verifier_id.to_string());
+    let kept = names.filter(|name| successors.parties.iter().all(|it| it.name != *name));
+    kept.filter(|name| findings.silent.contains(name)).map(|name| format!("verifier/{name}")).collect()
+}
+
+fn verifiers_advice(missing: &[String], feature_level: u64) -> Option<String> {
+    let step = if feature_level >= REPLACEMENT_LEVEL {
+        "this act must replace it: enrol it on its new host, and draft again with --replace NAME.enrol".to_owned()
+    } else {
+        format!("persons must replace it, which needs three verifiers: the root cannot below level {REPLACEMENT_LEVEL}")
+    };
+    (!missing.is_empty()).then(|| {
+        format!(
+            "warning: no answer from {}. The reset needs three verifiers, and their new key needs all four. If a \
+             verifier has lost its disk or its keys, {step}",
+            missing.join(", ")
+        )
+    })
 }
 
 /// Builds the act that begins the next history after the leaves of `state`.
@@ -107,6 +178,17 @@ pub(super) fn draft(
     changes: &Changes,
     nodes: &[(&str, RosterNode)],
     history: Option<u64>,
+) -> Result<Draft, Failure> {
+    draft_with(state, findings, changes, nodes, history, &Successors::default())
+}
+
+fn draft_with(
+    state: &State,
+    findings: &FindingsV1,
+    changes: &Changes,
+    nodes: &[(&str, RosterNode)],
+    history: Option<u64>,
+    successors: &Successors,
 ) -> Result<Draft, Failure> {
     let kept = governance(state)?;
     let acts = earlier_acts(state, findings)?;
@@ -133,6 +215,7 @@ pub(super) fn draft(
         let revoked = &findings.revoked_keys;
         persons.human_keys.retain(|key| !revoked.contains(&key.id()));
     }
+    successors.seat(&mut act, &kept.roster, findings.kept, kept.feature_level)?;
     let sentinel_after = act.roster.sentinel.key;
     // A lost act may have replaced the sentinel already.
     let old_sentinel = if sentinel_after == sentinel { kept.roster.sentinel.key } else { sentinel };
@@ -145,7 +228,7 @@ pub(super) fn draft(
     (recovery.outbox_epoch, recovery.outbox_root) = outbox(state, kept, findings, &sentinel_after);
     act.recovery_optional = Some(recovery);
     let scope = Scope { organism_epoch: last, ..kept.scope() };
-    Ok(Draft { scope, act })
+    Ok(Draft { scope, act, setup: None })
 }
 
 /// Updates `roster` with the last one that a party knows, and replaces the lost `nodes`.
@@ -322,8 +405,6 @@ pub(super) fn check(mut state: State, draft: &Draft) -> Result<(), Failure> {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
     use redlatch_base::{keys, setup};
     use redlatch_journal::EntryId;
     use redlatch_journal::summary::root_act;

@@ -19,6 +19,7 @@ use redlatch_types::{Canonical, Digest, OrganismId, PublicKey, Scope, VerifierId
 use serde::{Deserialize, Serialize};
 
 use super::additions::{Addition, Additions, Pin};
+use crate::found::act_file::HostSetupV1;
 
 /// The changes in an act. Everything that is not named stays the same.
 #[derive(Args, Default)]
@@ -155,13 +156,13 @@ impl Changes {
         Ok(act)
     }
 
-    /// Builds the act for a recovery, which may change nothing else. The caller adds the recovery itself.
+    /// Builds the act for a recovery or a replacement, which may change nothing else. The caller adds that part.
     ///
     /// # Errors
     /// As from [`Changes::act`]. Also if the act adds builds or repositories.
     pub(crate) fn for_recovery(&self, in_force: &InForce, now: u64) -> Result<RootActV1, Failure> {
         if !self.additions.is_empty() {
-            let text = "an act that begins a new history cannot add builds or repositories";
+            let text = "an act that replaces parties or begins a new history cannot add builds or repositories";
             return Err(Failure::usage(text)
                 .hint("pin the whole list with --sentinel-builds, --actuator-builds or --sentinel-policy"));
         }
@@ -284,8 +285,7 @@ impl Changes {
                     party.added_builds.clear();
                 }
                 if let Some(policy) = policy {
-                    party.policy_digest = policy;
-                    party.added_policies.clear();
+                    party.pin_policy(policy);
                 }
             };
         update(&mut next.sentinel, self.sentinel_key, self.sentinel_builds, self.sentinel_policy);
@@ -368,6 +368,8 @@ fn verifier<'a>(
 pub(crate) struct Draft {
     pub scope: Scope,
     pub(crate) act: RootActV1,
+    /// For the new hosts, if the act replaces parties.
+    pub(crate) setup: Option<HostSetupV1>,
 }
 
 /// The content of the file.
@@ -378,17 +380,21 @@ struct DraftFile {
     organism_epoch: String,
     /// The act's canonical bytes, hexadecimal.
     act: String,
+    /// The same for the setup of new hosts.
+    setup: Option<String>,
 }
 
 impl Draft {
     /// Formats the draft as a text file.
     pub(crate) fn text(&self) -> String {
+        let setup = self.setup.as_ref().map(|it| format!("setup = \"{}\"\n", hex::encode(it.to_canonical())));
         format!(
             "# A draft of a root act. `redlatch root sign` shows its content.\n\
-             organism = \"{}\"\norganism_epoch = \"{}\"\nact = \"{}\"\n",
+             organism = \"{}\"\norganism_epoch = \"{}\"\nact = \"{}\"\n{}",
             self.scope.organism_id.0,
             self.scope.organism_epoch,
-            hex::encode(self.act.to_canonical())
+            hex::encode(self.act.to_canonical()),
+            setup.unwrap_or_default()
         )
     }
 
@@ -409,7 +415,9 @@ impl Draft {
         let act = hex::decode(&carried.act).map_err(|error| format!("act: {error}"))?;
         let organism = carried.organism.parse();
         let epoch = carried.organism_epoch.parse();
+        let setup = |digits: String| HostSetupV1::from_canonical(&hex::decode(digits).ok()?).ok();
         Ok(Draft {
+            setup: carried.setup.map(|it| setup(it).ok_or("setup: it is damaged")).transpose()?,
             scope: Scope {
                 organism_id: OrganismId(organism.map_err(|_| "organism: not a digest")?),
                 organism_epoch: epoch.map_err(|_| "organism_epoch: not a number")?,

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use redlatch_admin::found::seal;
+use redlatch_admin::found::{reset, seal};
 use redlatch_base::{keys, world};
-use redlatch_client::answer::NewKey;
+use redlatch_client::answer::{NewKey, ResetKeys};
 use redlatch_client::propose::{Change, verifiers};
 use redlatch_terminal::output::{self, Format};
 use redlatch_terminal::proposal::Proposal;
@@ -23,6 +23,9 @@ pub(crate) enum KeyCommand {
         #[arg(long, value_name = "URI")]
         token: Option<keys::TokenUri>,
     },
+    /// Give this host's verifier or sentinel new signing keys and an empty store, after it has lost data. Stop it first.
+    /// The old keys and the old store are moved aside.
+    Reset(reset::ResetParty),
     /// Seal the signing keys of this host's party to its TPM, and delete their plain files. A changed boot cannot open them.
     Seal(seal::Seal),
     /// Store sealed keys as plain files again.
@@ -64,6 +67,7 @@ pub(crate) struct Replace {
 pub(crate) async fn run(command: KeyCommand, common: &Common) -> Done {
     match command {
         KeyCommand::New { out, token } => new(&out, token.as_ref(), common.output),
+        KeyCommand::Reset(request) => common.print(&reset::reset(&request)?, reset_text),
         KeyCommand::Seal(request) => Ok(report_written(&seal::seal(&request)?)),
         KeyCommand::Unseal(place) => Ok(report_written(&seal::unseal(&place)?)),
         KeyCommand::Status => status(common).await,
@@ -79,6 +83,13 @@ pub(crate) async fn run(command: KeyCommand, common: &Common) -> Done {
             it.proposal.submit(&change, common).await
         }
     }
+}
+
+fn reset_text(answer: &ResetKeys) -> String {
+    let names = if answer.keys.len() == 1 { &["signing key"][..] } else { &["vote key", "witness key"] };
+    let mut lines = Vec::from_iter(names.iter().zip(&answer.keys).map(|(name, it)| (*name, it.public_key.clone())));
+    lines.push(("moved aside", answer.data.clone()));
+    output::lines(&lines)
 }
 
 /// Names the files, and returns the exit code.

@@ -1,5 +1,6 @@
 //! `install --allow`: creates the firewall of a sentinel or an actuator.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use redlatch_client::{ExitCode, Failure};
@@ -70,6 +71,15 @@ impl FirewallRequest<'_> {
             let caller = if role == PartyRole::Sentinel { PartyRole::Verifier } else { PartyRole::Sentinel };
             let seats = file.plan.parties.iter().filter(|it| it.role == caller);
             stored.seats = seats.map(|it| (it.name.clone(), vec![it.address.clone()])).collect();
+        }
+        if let PublicFile::Act(file) = self.public
+            && stored.bundle != bundle
+        {
+            let addresses = &file.record.setup.addresses;
+            let sentinel = BTreeMap::from([(file.act.roster.sentinel.name.to_string(), addresses.sentinel.clone())]);
+            let seats = if role == PartyRole::Sentinel { &addresses.verifiers } else { &sentinel };
+            let host = |address: &str| Vec::from_iter(firewall::host_and_port(address).map(|(host, _)| host));
+            stored.seats = seats.iter().map(|(name, address)| (name.clone(), host(address))).collect();
         }
         stored.ssh_ports.extend(firewall::ssh_ports_in_use().into_iter().filter(|it| *it != 22));
         Callers { role: role.to_string(), bundle, allow: self.allow.iter().cloned().collect(), ..stored }

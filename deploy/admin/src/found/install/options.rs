@@ -19,7 +19,7 @@ use crate::found::provider::{Provider, REVIEWER, WORKER};
 /// Options of `redlatch install`.
 #[derive(Args, Clone, Default)]
 pub struct Install {
-    /// The bundle that the root has signed, or the file that `redlatch admit` has written.
+    /// The bundle or the act that the root has signed, or the file that `redlatch admit` has written.
     #[arg(value_name = "FILE")]
     pub bundle: PathBuf,
     /// Folder in which this host was enrolled. The command finds an admitted party, and a verifier beside a node, in

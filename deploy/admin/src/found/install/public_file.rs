@@ -1,4 +1,4 @@
-//! The two files from which a party is installed: the bundle of a founding, and the file of an admission.
+//! The files from which a party is installed: the bundle of a founding, an admission, or an act of the root.
 
 use std::path::Path;
 
@@ -8,8 +8,9 @@ use redlatch_client::Failure;
 use redlatch_terminal::output;
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{GenesisV1, fingerprint};
-use redlatch_types::{Canonical, Digest};
+use redlatch_types::{Canonical, Digest, OrganismId};
 
+use crate::found::act_file::{ActFile, ActFileV1, Pinned};
 use crate::found::admission::{AdmissionFile, AdmissionFileV1};
 use crate::found::authority::self_signed;
 use crate::found::bundle::Bundle;
@@ -20,18 +21,25 @@ use crate::found::{certificates, enrol, genesis};
 
 /// Name of the party's certificate in its folder.
 pub(super) const CERTIFICATE: &str = "tls/tls.pem";
+/// Validity of the first certificate of a party that the root has named.
+const FIRST_CERTIFICATE_MS: u64 = 365 * DAY_MS;
 
 /// A file without secrets that tells a party about its organism.
 #[derive(Clone, Debug)]
 pub(crate) enum PublicFile {
     Bundle(Box<Bundle>),
     Admission(Box<AdmissionFile>),
+    Act(Box<ActFile>),
 }
 
 impl PublicFile {
-    /// Reads either file.
+    /// Reads any of these files.
     pub(super) fn read(path: &Path) -> Result<PublicFile, Failure> {
-        Ok(match AdmissionFileV1::from_canonical(&file::read_file(path)?) {
+        let bytes = file::read_file(path)?;
+        if let Ok(record) = ActFileV1::from_canonical(&bytes) {
+            return Ok(PublicFile::Act(Box::new(ActFile::of(record)?)));
+        }
+        Ok(match AdmissionFileV1::from_canonical(&bytes) {
             Ok(record) => PublicFile::Admission(Box::new(AdmissionFile::of(record)?)),
             Err(_) => PublicFile::Bundle(Box::new(Bundle::read(path)?)),
         })
@@ -42,6 +50,7 @@ impl PublicFile {
         match self {
             PublicFile::Bundle(_) => "bundle",
             PublicFile::Admission(_) => "admission",
+            PublicFile::Act(_) => "act",
         }
     }
 
@@ -52,7 +61,7 @@ impl PublicFile {
     /// Who reads its fingerprint out.
     pub(super) fn sender(&self) -> &'static str {
         match self {
-            PublicFile::Bundle(_) => "the root's holder",
+            PublicFile::Bundle(_) | PublicFile::Act(_) => "the root's holder",
             PublicFile::Admission(_) => "the operator",
         }
     }
@@ -61,13 +70,14 @@ impl PublicFile {
         match self {
             PublicFile::Bundle(it) => it.envelope.to_canonical(),
             PublicFile::Admission(it) => it.to_bytes(),
+            PublicFile::Act(it) => it.record.to_canonical(),
         }
     }
 
     pub(crate) fn fingerprint(&self) -> String {
         match self {
             PublicFile::Bundle(it) => it.fingerprint(),
-            PublicFile::Admission(it) => fingerprint(&Digest::of(&it.to_bytes())),
+            PublicFile::Admission(_) | PublicFile::Act(_) => fingerprint(&Digest::of(&self.to_bytes())),
         }
     }
 
@@ -75,6 +85,7 @@ impl PublicFile {
         match self {
             PublicFile::Bundle(it) => &it.genesis,
             PublicFile::Admission(it) => &it.genesis,
+            PublicFile::Act(it) => &it.genesis,
         }
     }
 
@@ -82,6 +93,13 @@ impl PublicFile {
     pub(super) fn check_party(&self, party: &Enrolment) -> Result<(), Failure> {
         match self {
             PublicFile::Bundle(it) => check_enrolled(party, &it.plan),
+            PublicFile::Act(it) if it.seats(party) => Ok(()),
+            PublicFile::Act(_) => {
+                let text =
+                    format!("the act does not name {} with the fingerprint {}", party.party(), party.fingerprint());
+                Err(Failure::new(ExitCode::Refused, text)
+                    .hint("only a replaced party installs an act; name its --folder, or draft an act with --replace"))
+            }
             PublicFile::Admission(it) if it.record.admission.enrolment.0 == party.to_json() => Ok(()),
             PublicFile::Admission(it) => {
                 let admitted = it.record.admission.fingerprint();
@@ -99,6 +117,7 @@ impl PublicFile {
     pub(super) fn check_validity(&self, party: &Enrolment) -> Result<(), Failure> {
         match self {
             PublicFile::Bundle(it) => check_certificate(party, it),
+            PublicFile::Act(_) => Ok(()),
             PublicFile::Admission(it) if world::now_unix_ms() < it.record.admission.expires_at => Ok(()),
             PublicFile::Admission(it) => {
                 let text = format!("the admission has ended at {}", output::time(it.record.admission.expires_at));
@@ -120,6 +139,7 @@ impl PublicFile {
         host: &HostSettings,
         issued: Option<&Path>,
     ) -> Result<Vec<(&'static str, Vec<u8>)>, Failure> {
+        let mut settings = toml::Table::new();
         let (mut files, surroundings) = match self {
             PublicFile::Bundle(it) => {
                 let mut files = vec![
@@ -139,10 +159,25 @@ impl PublicFile {
                 ];
                 (files, it.surroundings())
             }
+            PublicFile::Act(it) => {
+                let setup = &it.record.setup;
+                let expires_at = world::now_unix_ms() + FIRST_CERTIFICATE_MS;
+                let pinned = Pinned::find(party.role, &it.act.roster, &setup.pinned)?;
+                let mut files = vec![
+                    ("genesis.cbor", setup.genesis.to_canonical()),
+                    ("tls/ca.pem", setup.authority.0.clone()),
+                    (CERTIFICATE, own_certificate(it.genesis.organism_id(), party, folder, expires_at)?),
+                    ("tls/roster.cbor", it.act.roster.to_canonical()),
+                ];
+                files.extend(pinned.files);
+                settings = pinned.settings;
+                (files, it.surroundings(party))
+            }
         };
         files.insert(1, ("trust-policy.txt", genesis::policy(self.genesis())?.to_string().into_bytes()));
-        let configs = configs::print(party, &surroundings, host)?.into_iter();
-        files.extend(configs.map(|(name, text)| (name, text.into_bytes())));
+        for (name, text) in configs::print(party, &surroundings, host)? {
+            files.push((name, configs::with_settings(text, &settings)?.into_bytes()));
+        }
         files.push((self.name(), self.to_bytes()));
         Ok(files)
     }
@@ -158,10 +193,7 @@ fn admitted_certificate(
     let organism = admitted.genesis.organism_id();
     let expires_at = admitted.record.admission.expires_at;
     let Some(path) = issued else {
-        let key = enrol::tls_key(&folder.join("tls/tls.key"))?;
-        // Clocks differ, and a certificate counts during its whole last second.
-        let validity = (world::now_unix_ms().saturating_sub(DAY_MS), expires_at.saturating_sub(1_000));
-        return Ok(self_signed(&certificates::identity(organism, party)?, &key, validity)?.into_bytes());
+        return own_certificate(organism, party, folder, expires_at);
     };
     let pem = file::read_file(path)?;
     let leaf = certificates::check(&admitted.record.authority.0, organism, party, &pem)?;
@@ -173,6 +205,19 @@ fn admitted_certificate(
     Ok(pem)
 }
 
+/// A certificate that the party signs itself.
+fn own_certificate(
+    organism: OrganismId,
+    party: &Enrolment,
+    folder: &Path,
+    expires_at: u64,
+) -> Result<Vec<u8>, Failure> {
+    let key = enrol::tls_key(&folder.join("tls/tls.key"))?;
+    // Clocks differ, and a certificate counts during its whole last second.
+    let validity = (world::now_unix_ms().saturating_sub(DAY_MS), expires_at.saturating_sub(1_000));
+    Ok(self_signed(&certificates::identity(organism, party)?, &key, validity)?.into_bytes())
+}
+
 /// Checks that the organism was founded with exactly this enrolment.
 fn check_enrolled(party: &Enrolment, plan: &Plan) -> Result<(), Failure> {
     let name = party.party();
@@ -181,7 +226,8 @@ fn check_enrolled(party: &Enrolment, plan: &Plan) -> Result<(), Failure> {
         Some(enrolled) if enrolled == party => Ok(()),
         Some(_) => refuse(
             format!("{}.enrol differs from what the root has signed for {name}", party.name),
-            "restore the file that was sent to the root's holder, or have a new bundle signed with this one",
+            "restore the file that was sent to the root's holder, or have a new bundle signed with this one; \
+             in a running organism, see docs/runbook/lost-server.md",
         ),
         None => refuse(
             format!("the bundle is for other hosts: it does not name {name}"),

@@ -1,32 +1,41 @@
 //! `redlatch recover` and `redlatch restore`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use redlatch_admin::recover::{self, Collect, DraftRecovery};
 use redlatch_admin::restore;
-use redlatch_base::config::{self, Sources};
+use redlatch_admin::root::Replacements;
+use redlatch_base::config::{self, ENV_FILE, Sources};
 use redlatch_client::answer::{Collected, RestoredStores};
-use redlatch_client::{ExitCode, Failure};
+use redlatch_client::{ExitCode, Failure, environment};
 use redlatch_terminal::{Common, Done, RESERVED, output};
 
 use super::root::draft_text;
 use super::{ask, print};
+
+/// Where `install` writes the configuration of a node.
+const NODE_FILE: &str = "/etc/redlatch/node.toml";
 
 #[derive(Subcommand)]
 pub(crate) enum RecoverCommand {
     /// Ask every survivor what a backup lacks, and store it in the backup. Repeat it when you learn more.
     Collect(Collect),
     /// Draft the act of the root that begins a new history after a backup.
-    Draft(Box<DraftRecovery>),
+    Draft {
+        #[command(flatten)]
+        request: Box<DraftRecovery>,
+        #[command(flatten)]
+        replacements: Replacements,
+    },
 }
 
 #[derive(Args)]
 pub(crate) struct Restore {
     /// Folder with the backup.
     backup: PathBuf,
-    /// The signed act of the root that begins the new history. Pass the node's configuration with --config. A
-    /// development organism (--dir) needs no act.
+    /// The signed act of the root that begins the new history. Pass the node's configuration with --config, unless
+    /// it is /etc/redlatch/node.toml. A development organism (--dir) needs no act.
     act: Option<PathBuf>,
     /// Do not ask for confirmation.
     #[arg(long)]
@@ -40,9 +49,14 @@ pub(crate) async fn run(command: &RecoverCommand, common: &Common) -> Done {
             let collected = recover::collect(|| common.client("operator"), request, reporter).await?;
             print(common, &collected, collected_text)
         }
-        RecoverCommand::Draft(request) => {
+        RecoverCommand::Draft { request, replacements } => {
             output::keep_apart(&request.out);
-            print(common, &recover::draft_act(request, reporter)?, draft_text)
+            let drafted = if replacements.enrolments.is_empty() {
+                recover::draft_act(request, reporter)?
+            } else {
+                recover::draft_act_replacing(&common.client("operator")?, request, replacements, reporter)?
+            };
+            print(common, &drafted, draft_text)
         }
     }
 }
@@ -53,7 +67,9 @@ pub(crate) async fn restore(arguments: &Restore, common: &Common) -> Done {
     let confirm = || Ok(arguments.yes || ask("type `restore` to begin a new history", "restore")?);
     let restored = match (&arguments.act, &common.dir) {
         (Some(act), _) => {
-            let sources = Sources::of_process(common.config.as_deref(), RESERVED)?;
+            let installed =
+                Some(Path::new(NODE_FILE)).filter(|it| it.exists() && environment::variable(ENV_FILE).is_none());
+            let sources = Sources::of_process(common.config.as_deref().or(installed), RESERVED)?;
             restore::node(&config::load(&sources)?, backup, act, reporter, confirm)?
         }
         (None, Some(folder)) => restore::development_organism(folder, backup, reporter, confirm).await?,

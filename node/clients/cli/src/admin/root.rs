@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
-use redlatch_admin::root::{self, DraftAct, SignAct};
+use redlatch_admin::root::{self, DraftAct, Replacements, SignAct};
 use redlatch_client::answer::DraftedAct;
 use redlatch_terminal::{Common, Done, output};
 
@@ -12,7 +12,12 @@ use super::{Confirmation, print};
 #[derive(Subcommand)]
 pub(crate) enum RootCommand {
     /// Draft an act that changes the named settings and keeps all others.
-    Draft(Box<DraftAct>),
+    Draft {
+        #[command(flatten)]
+        request: Box<DraftAct>,
+        #[command(flatten)]
+        replacements: Replacements,
+    },
     /// Show every term of a draft and sign it with the root key. Needs no network.
     Sign {
         #[command(flatten)]
@@ -30,15 +35,18 @@ pub(crate) enum RootCommand {
 
 pub(crate) async fn run(command: &RootCommand, common: &Common) -> Done {
     match command {
-        RootCommand::Draft(request) => {
+        RootCommand::Draft { request, replacements } => {
             output::keep_apart(&request.out);
-            print(common, &root::draft(&common.client("operator")?, request).await?, draft_text)
+            print(common, &root::draft_replacing(&common.client("operator")?, request, replacements).await?, draft_text)
         }
         RootCommand::Sign { request, confirmation } => {
             output::keep_apart(&request.out);
             let signed = root::sign(request, &output::reporter(), |terms| confirmation.ask(terms))?;
             print(common, &signed, |it| {
-                output::lines(&[("act", it.act.to_string()), ("signed by", it.by.clone()), ("file", it.file.clone())])
+                let mut lines =
+                    vec![("act", it.act.to_string()), ("signed by", it.by.clone()), ("file", it.file.clone())];
+                lines.extend(it.fingerprint.clone().map(|text| ("fingerprint", text)));
+                output::lines(&lines)
             })
         }
         RootCommand::Bring { file } => {
@@ -49,5 +57,9 @@ pub(crate) async fn run(command: &RootCommand, common: &Common) -> Done {
 }
 
 pub(super) fn draft_text(answer: &DraftedAct) -> String {
-    output::lines(&[("act", answer.act.to_string()), ("draft", answer.file.clone())])
+    let mut lines = vec![("act", answer.act.to_string()), ("draft", answer.file.clone())];
+    lines.extend(
+        answer.replaced.iter().map(|it| ("replaces", format!("{}, new fingerprint {}", it.party, it.fingerprint))),
+    );
+    output::lines(&lines)
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::Decimal;
+use super::{Decimal, EnrolledParty, NewKey};
 
 /// `governance`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -78,7 +78,7 @@ pub struct Upgrade {
     pub obstacles: Vec<String>,
     /// What to do next.
     pub next: String,
-    /// Features of the level in force that persons have not switched on.
+    /// Features that persons have not switched on, or that the level in force lacks.
     #[serde(default)]
     pub suggestions: Vec<String>,
     /// The release with which parties and packages were compared.
@@ -261,6 +261,13 @@ pub struct DraftedAct {
     pub act: Decimal,
     /// Path of the written file.
     pub file: String,
+    /// The new enrolments of the replaced parties.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replaced: Vec<EnrolledParty>,
+    /// In a recovery: the other parties that the act must replace: silent verifiers, unless they return, or all
+    /// survivors if no node survives.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub must_replace: Vec<String>,
 }
 
 /// `root sign`.
@@ -272,6 +279,18 @@ pub struct SignedAct {
     pub by: String,
     /// Path of the written file.
     pub file: String,
+    /// The file's fingerprint, which the new hosts compare. Only for an act that replaces parties.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fingerprint: Option<String>,
+}
+
+/// `key reset`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct ResetKeys {
+    /// The new keys: a verifier's vote key and witness key, or the sentinel's signing key.
+    pub keys: Vec<NewKey>,
+    /// The data folder. Its old content is beside it, with the ending `.old`.
+    pub data: String,
 }
 
 /// `root bring`.

@@ -121,7 +121,7 @@ impl Client {
     }
 
     /// A head above every leaf so far. The nodes' signatures suffice, because a demotion must not wait for witnesses.
-    async fn fresh_head(&self) -> Result<Verified, Failure> {
+    pub async fn fresh_head(&self) -> Result<Verified, Failure> {
         let size = self.signed_status().await?.record().tree_size;
         let last = At::Position(size.saturating_sub(1));
         let receipt = self.nodes.receipt_for(last, RequiredSigners::Nodes, self.left()).await?;

@@ -9,7 +9,7 @@ use redlatch_base::world;
 use redlatch_journal::registry::SERVED_LEVEL;
 use redlatch_proto::v1;
 use redlatch_proto::v1::verifier_client::VerifierClient;
-use redlatch_types::limits::TEAM_LEVEL;
+use redlatch_types::limits::{REPLACEMENT_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{BuildsV1, CheckV1, PinnedParty, RosterNode, TestProtection};
 
 use crate::answer::{PartyBuild, ReleasedBuilds, Upgrade};
@@ -28,9 +28,10 @@ impl Client {
         let client = &self.for_call().await?;
         let (in_force, parties) = futures::join!(client.in_force(), builds(client));
         let in_force = in_force?;
-        let upgrade = judge(in_force.feature_level, &in_force.roster.builds, parties);
+        let mut upgrade = judge(in_force.feature_level, &in_force.roster.builds, parties);
         let checks = in_force.constitution.checks.iter().filter(|_| in_force.feature_level >= TEAM_LEVEL);
-        Ok(Upgrade { suggestions: checks.filter_map(report_suggestion).collect(), ..upgrade })
+        upgrade.suggestions.extend(checks.filter_map(report_suggestion));
+        Ok(upgrade)
     }
 
     /// Like [`Client::check_upgrade`], but each party and package that differs from the release is in the way too.
@@ -121,6 +122,10 @@ fn judge(feature_level: u64, listed: &BuildsV1, parties: Vec<PartyBuild>) -> Upg
     };
     let troubles = troubled.iter().map(|it| format!("{} {}", it.party, it.note));
     let old = old.iter().map(|it| format!("{} runs a build below level {SERVED_LEVEL}", it.party));
+    let lacking = format!(
+        "reach feature level {REPLACEMENT_LEVEL}, and save a backup: below it the root cannot replace lost verifiers, so \
+         the loss of two ends the organism"
+    );
     Upgrade {
         feature_level: feature_level.into(),
         supported_level: SERVED_LEVEL.into(),
@@ -130,7 +135,7 @@ fn judge(feature_level: u64, listed: &BuildsV1, parties: Vec<PartyBuild>) -> Upg
         obstacles: troubles.chain(old).collect(),
         next,
         parties,
-        suggestions: Vec::new(),
+        suggestions: Vec::from_iter((feature_level < REPLACEMENT_LEVEL).then_some(lacking)),
         release: None,
     }
 }
@@ -207,6 +212,13 @@ mod tests {
         ] {
             assert!(upgrade.obstacles.len() == obstacles && upgrade.next.starts_with(next), "{upgrade:?}");
         }
+    }
+
+    #[test]
+    fn says_that_lower_levels_cannot_replace_lost_verifiers() {
+        let suggestions = |level| judge(level, &BuildsV1::default(), Vec::new()).suggestions.concat();
+        assert!(suggestions(REPLACEMENT_LEVEL - 1).contains("cannot replace lost verifiers"));
+        assert_eq!(suggestions(REPLACEMENT_LEVEL), "");
     }
 
     #[test]

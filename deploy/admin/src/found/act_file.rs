@@ -1,0 +1,212 @@
+//! The file of an act that replaces lost parties: the signed act, and what their new hosts need to know.
+//!
+//! ```text
+//!   root draft --replace ─▶ act, setup ─▶ root sign: shows both ─▶ one file ─▶ install, root bring, restore
+//! ```
+//!
+//! The act fixes the genesis, the new keys, the builds and the policy. Only the file's fingerprint covers the authority
+//! and the other parties' pins and addresses, so a new host compares it with the root's holder.
+
+use minicbor::{Decode, Encode};
+use redlatch_client::Failure;
+use redlatch_terminal::output;
+use redlatch_types::pins::any_build;
+use redlatch_types::records::{AdmissionV1, GenesisV1, PinnedParty, RootActV1, RosterV1};
+use redlatch_types::{Bytes, Digest, Envelope};
+use toml::{Table, Value};
+
+use super::configs::{Addresses, Pins, Surroundings, port};
+use super::enrolment::{Enrolment, PartyRole};
+use super::plan::SentinelRules;
+
+/// What a new host needs beside the act.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub(crate) struct HostSetupV1 {
+    #[n(0)]
+    pub(crate) genesis: Envelope,
+    /// Certificate of the authority, as PEM.
+    #[n(1)]
+    pub(crate) authority: Bytes,
+    /// Addresses of all seats after the act.
+    #[n(2)]
+    pub(crate) addresses: Addresses,
+    /// Pins of the same seats.
+    #[n(3)]
+    pub(crate) pins: Pins,
+    /// See [`Surroundings::repositories`].
+    #[n(4)]
+    pub(crate) repositories: Vec<String>,
+    /// The lists of builds and the policies whose digests the roster pins.
+    #[n(5)]
+    pub(crate) pinned: Vec<Bytes>,
+}
+
+impl HostSetupV1 {
+    /// The terms that the act does not fix, for the root's holder. All values are escaped.
+    pub(crate) fn terms(&self) -> String {
+        let Addresses { peers, nodes, verifiers, sentinel, red_line, hold_line } = &self.addresses;
+        let mut lines = vec![("new hosts trust", format!("ca.pem with SHA-256 {}", Digest::of(&self.authority.0)))];
+        lines.extend(self.pins.iter().map(|(party, pins)| ("new hosts pin", format!("{party} {}", pins.join(" ")))));
+        let named = [peers, nodes, verifiers].into_iter().flatten().map(|(name, address)| (name.as_str(), address));
+        let called = named.chain([("sentinel", sentinel), ("actuator", red_line), ("actuator", hold_line)]);
+        lines.extend(called.map(|(name, address)| ("new hosts call", format!("{name} at {address}"))));
+        output::lines(&lines)
+    }
+}
+
+/// The content of the file.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub(crate) struct ActFileV1 {
+    #[n(0)]
+    pub(crate) act: Envelope,
+    #[n(1)]
+    pub(crate) setup: HostSetupV1,
+}
+
+/// A file whose act and genesis belong together.
+#[derive(Clone, Debug)]
+pub(crate) struct ActFile {
+    pub(crate) record: ActFileV1,
+    pub(crate) genesis: GenesisV1,
+    pub(crate) act: RootActV1,
+}
+
+impl ActFile {
+    pub(crate) fn of(record: ActFileV1) -> Result<ActFile, Failure> {
+        let wrong = |fault: &dyn std::fmt::Display| {
+            Failure::usage(format!("the file of the act is wrong: {fault}"))
+                .hint("copy the file again from the machine of the root")
+        };
+        let genesis = record.setup.genesis.open::<GenesisV1>().map_err(|it| wrong(&it))?.record().clone();
+        let act = record.act.open::<RootActV1>().map_err(|it| wrong(&it))?.record().clone();
+        if record.act.scope.organism_id != genesis.organism_id() {
+            return Err(wrong(&"it has the genesis of another organism"));
+        }
+        Ok(ActFile { record, genesis, act })
+    }
+
+    /// Whether this act gives a seat to exactly this enrolment.
+    pub(crate) fn seats(&self, party: &Enrolment) -> bool {
+        let mut replaced = self.act.replacement().into_iter().flat_map(|it| it.parties);
+        replaced.any(|it| it.name.as_str() == party.name) && is_seated(party, &self.act.roster)
+    }
+
+    /// What the administrator of a new host does after `install`.
+    pub(crate) fn next_step(&self, role: PartyRole) -> String {
+        let start = format!("systemctl enable --now --no-block redlatch-{role}");
+        match (&self.act.recovery_optional, role) {
+            (Some(_), PartyRole::Node) => format!("redlatch restore BACKUP ACT; then {start}"),
+            (Some(_), _) => start,
+            (None, PartyRole::Node) => format!(
+                "if the organism was ever recovered, redlatch restore BACKUP BACKUP/act; then {start}; an operator runs \
+                 redlatch root bring"
+            ),
+            (None, _) => format!("{start}; an operator runs redlatch root bring"),
+        }
+    }
+
+    pub(crate) fn surroundings(&self, party: &Enrolment) -> Surroundings<'_> {
+        let setup = &self.record.setup;
+        let node = self.act.roster.nodes.iter().find(|it| it.name.as_str() == party.name);
+        Surroundings {
+            genesis: &self.genesis,
+            addresses: setup.addresses.clone(),
+            pins: setup.pins.clone(),
+            repositories: &setup.repositories,
+            sentinel_rules: SentinelRules::default(),
+            plan: None,
+            number: node.map_or(0, |it| it.node_id.0),
+            node_ports: [port::NODE_PEERS, port::NODE_CLIENTS],
+            effector_port: None,
+        }
+    }
+}
+
+/// Role, name and admission of each seat that has one.
+pub(crate) fn admissions(roster: &RosterV1) -> Vec<(PartyRole, String, AdmissionV1)> {
+    let nodes = roster.nodes.iter().map(|it| (PartyRole::Node, it.name.to_string(), &it.admission_optional));
+    let verifiers = roster.verifiers.iter();
+    let verifiers = verifiers.map(|it| (PartyRole::Verifier, it.verifier_id.to_string(), &it.admission_optional));
+    let seats = nodes.chain(verifiers).map(|(role, name, admission)| (role, name, admission.as_deref().cloned()));
+    let stop_path = [
+        (PartyRole::Sentinel, roster.sentinel.name.to_string(), roster.sentinel_admission()),
+        (PartyRole::Actuator, roster.actuator.name.to_string(), roster.actuator_admission()),
+    ];
+    seats.chain(stop_path).filter_map(|(role, name, admission)| Some((role, name, admission?))).collect()
+}
+
+/// Whether the roster admits exactly this enrolment.
+pub(crate) fn is_seated(party: &Enrolment, roster: &RosterV1) -> bool {
+    admissions(roster).iter().any(|(.., it)| it.enrolment.0 == party.to_json())
+}
+
+/// What the roster pins for a sentinel or an actuator. Empty for other roles.
+#[derive(Debug, Default)]
+pub(crate) struct Pinned {
+    /// The texts that were used.
+    pub(crate) texts: Vec<Bytes>,
+    /// Files of the party's folder.
+    pub(crate) files: Vec<(&'static str, Vec<u8>)>,
+    /// Keys of the party's configuration.
+    pub(crate) settings: Table,
+}
+
+impl Pinned {
+    /// Finds each text by its digest, so `known` needs no proof.
+    ///
+    /// # Errors
+    /// [`Failure`] if a text is missing.
+    pub(crate) fn find(role: PartyRole, roster: &RosterV1, known: &[Bytes]) -> Result<Pinned, Failure> {
+        let mut pinned = Pinned::default();
+        let seat = match role {
+            PartyRole::Sentinel => &roster.sentinel,
+            PartyRole::Actuator => &roster.actuator,
+            _ => return Ok(pinned),
+        };
+        if seat.latest_builds() != any_build() {
+            let list = pinned.take(known, seat.latest_builds(), &format!("the {role}'s list of builds"))?;
+            pinned.files.push(("builds.txt", list));
+            pinned.settings.insert("builds".to_owned(), "./builds.txt".into());
+        }
+        if role == PartyRole::Sentinel {
+            pinned.add_policy(seat, known)?;
+        }
+        Ok(pinned)
+    }
+
+    /// Turns what `redlatch-sentinel config policy` prints back into settings.
+    fn add_policy(&mut self, sentinel: &PinnedParty, known: &[Bytes]) -> Result<(), Failure> {
+        let unreadable = || Failure::usage("the sentinel's pinned policy is no output of its command `config policy`");
+        let text = self.take(known, sentinel.latest_policy(), "the sentinel's policy")?;
+        let mut policy: Table = String::from_utf8_lossy(&text).parse().map_err(|_| unreadable())?;
+        let Some(Value::Table(mut rules)) = policy.remove("rules") else {
+            return Err(unreadable());
+        };
+        if let Some(digest) = policy.get("cedar").and_then(Value::as_str) {
+            let digest = digest.parse().map_err(|_| unreadable())?;
+            let cedar = self.take(known, digest, "the sentinel's file of Cedar policies")?;
+            self.files.push(("policies.cedar", cedar));
+            rules.insert("policies".to_owned(), "./policies.cedar".into());
+        }
+        let mut entry = |key: &str| Some((key.to_owned(), policy.remove(key)?));
+        // An empty list would keep the administrator from adding entries with `[[…]]`.
+        let has_entries = |(_, list): &(String, Value)| list.as_array().is_some_and(|it| !it.is_empty());
+        rules.extend(entry("tripwires").filter(has_entries));
+        self.settings.extend(entry("signals").filter(has_entries));
+        self.settings.insert("rules".to_owned(), Value::Table(rules));
+        Ok(())
+    }
+
+    fn take(&mut self, known: &[Bytes], digest: Digest, what: &str) -> Result<Vec<u8>, Failure> {
+        let text = known.iter().find(|it| Digest::of(&it.0) == digest).ok_or_else(|| {
+            Failure::usage(format!("the new host needs {what}, whose SHA-256 is {digest}")).hint(
+                "draft the act with --pinned FILE, and name that text or the founding bundle; if the text is lost, \
+                 also pin a new one with --sentinel-builds, --actuator-builds or --sentinel-policy",
+            )
+        })?;
+        self.texts.push(text.clone());
+        Ok(text.0.clone())
+    }
+}

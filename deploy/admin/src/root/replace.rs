@@ -1,0 +1,271 @@
+//! `--replace`: the part of an act that gives the seats of lost parties to new keys.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use redlatch_base::{file, setup};
+use redlatch_client::answer::EnrolledParty;
+use redlatch_client::in_force::InForce;
+use redlatch_client::{Client, ExitCode, Failure};
+use redlatch_link::founding::BUNDLE_FILE;
+use redlatch_types::event::Event;
+use redlatch_types::limits::REPLACEMENT_LEVEL;
+use redlatch_types::records::{AdmissionV1, JournalHeadV1, OrganismKind, RootActV1, RosterNode, RosterV1, Text};
+use redlatch_types::roster_chain::RosterChain;
+use redlatch_types::{Bytes, Canonical, Envelope};
+
+use crate::admit::repositories;
+use crate::found::act_file::{HostSetupV1, Pinned, is_seated};
+use crate::found::bundle::Bundle;
+use crate::found::configs::port;
+use crate::found::enrolment::{self, Enrolment, PartyRole};
+use crate::found::{certificates, contacts, genesis};
+
+/// 9999-12-31. Another act would freeze everything, so the root's admissions never need a renewal. Certificates do.
+const NO_END: u64 = 253_402_300_799_000;
+
+/// The parties that an act replaces.
+#[derive(Args, Default)]
+#[non_exhaustive]
+pub struct Replacements {
+    /// New enrolment of a node, verifier, sentinel or actuator that has lost its keys, under its old name; may be
+    /// repeated. Needs an operator's configuration. The new host installs the signed act.
+    #[arg(long = "replace", value_name = "ENROLMENT")]
+    pub enrolments: Vec<PathBuf>,
+    /// The founding bundle, or a list of builds or a policy for a new sentinel or actuator; may be repeated. Needed
+    /// only if the command asks for it.
+    #[arg(long, value_name = "FILE", requires = "enrolments")]
+    pub pinned: Vec<PathBuf>,
+}
+
+/// The enrolments of the new parties, and what their act needs from earlier rosters.
+#[derive(Default)]
+pub(crate) struct Successors {
+    pub(crate) parties: Vec<Enrolment>,
+    /// Texts that the roster may pin.
+    texts: Vec<Bytes>,
+    /// The highest number that a node has had.
+    last_node: u64,
+}
+
+impl Successors {
+    /// Reads the named files, and the operator's bundle.
+    pub(crate) fn read(request: &Replacements, client: &Client) -> Result<Successors, Failure> {
+        if client.genesis.kind == OrganismKind::Development {
+            return Err(Failure::usage("--replace is for the hosts of a production organism")
+                .hint("in a development organism, use redlatch key replace, --sentinel-key or --actuator-key"));
+        }
+        let parties = request.enrolments.iter().map(|it| enrolment::read(it));
+        let mut successors = Successors::of(parties.collect::<Result<_, _>>()?)?;
+        let own_bundle = Some(client.config().genesis.with_file_name(BUNDLE_FILE)).filter(|it| it.exists());
+        for path in request.pinned.iter().chain(&own_bundle) {
+            successors.learn_file(file::read_file(path)?)?;
+        }
+        successors.learn_rosters(client.rosters());
+        Ok(successors)
+    }
+
+    pub(crate) fn of(mut parties: Vec<Enrolment>) -> Result<Successors, Failure> {
+        parties.sort_by_key(Enrolment::party);
+        parties.dedup();
+        if let Some(pair) = parties.windows(2).find(|it| it[0].party() == it[1].party()) {
+            return Err(Failure::usage(format!("two different enrolments are for {}", pair[0].party())));
+        }
+        Ok(Successors { parties, ..Successors::default() })
+    }
+
+    fn learn_file(&mut self, bytes: Vec<u8>) -> Result<(), Failure> {
+        let Ok(envelope) = Envelope::from_canonical(&bytes) else {
+            self.texts.push(Bytes(bytes));
+            return Ok(());
+        };
+        let plan = Bundle::of(envelope)?.plan;
+        let lists = [PartyRole::Sentinel, PartyRole::Actuator].map(|role| genesis::builds(&plan, role));
+        let texts = lists.into_iter().flatten().chain([genesis::sentinel_policy(&plan.sentinel)?]);
+        self.texts.extend(texts.map(|it| Bytes(it.into_bytes())));
+        Ok(())
+    }
+
+    pub(crate) fn learn_rosters(&mut self, rosters: &RosterChain) {
+        self.last_node = rosters.all_nodes().map(|it| it.node_id.0).fold(self.last_node, u64::max);
+        for link in rosters.links() {
+            if let Ok(Event::RootActed(_, _, act)) = Event::from_canonical(&link.leaf) {
+                self.learn_act(&act);
+            }
+        }
+    }
+
+    /// An act that adds builds or repositories contains the whole new text.
+    pub(crate) fn learn_act(&mut self, envelope: &Envelope) {
+        let Ok(signed) = envelope.open::<RootActV1>() else {
+            return;
+        };
+        let act = signed.record();
+        self.texts.extend(act.added_builds.iter().chain(&act.added_policies).map(|it| it.later.clone()));
+        for earlier in act.recovery_optional.iter().flat_map(|it| &it.earlier_acts) {
+            self.learn_act(earlier);
+        }
+    }
+
+    /// Gives each party its seat, and names all changes since the roster `before`. The act's roster is complete then.
+    ///
+    /// # Errors
+    /// [`Failure`] if the feature level is too low, or if an enrolment fits no seat.
+    pub(crate) fn seat(
+        &self,
+        act: &mut RootActV1,
+        before: &RosterV1,
+        kept: JournalHeadV1,
+        feature_level: u64,
+    ) -> Result<(), Failure> {
+        if feature_level < REPLACEMENT_LEVEL {
+            let text =
+                format!("--replace needs feature level {REPLACEMENT_LEVEL}, and the journal has {feature_level}");
+            let hint = "upgrade every party, and run redlatch raise-level; a recovery needs the leaf of that command";
+            return if self.parties.is_empty() {
+                Ok(())
+            } else {
+                Err(Failure::new(ExitCode::Refused, text).hint(hint))
+            };
+        }
+        let roster = &mut act.roster;
+        let mut sentinel = None;
+        let mut actuator = None;
+        let parties = Vec::from_iter(self.parties.iter().filter(|it| !is_seated(it, roster)));
+        for party in parties {
+            check_keys_are_new(party, roster)?;
+            match party.role {
+                PartyRole::Node => {
+                    let numbers = before.nodes.iter().chain(&roster.nodes).map(|it| it.node_id.0);
+                    let number = numbers.fold(self.last_node, u64::max).saturating_add(1);
+                    seat_node(roster, party, number)?;
+                }
+                PartyRole::Verifier => seat_verifier(roster, party)?,
+                PartyRole::Sentinel if roster.sentinel.name.as_str() == party.name => {
+                    roster.sentinel.key = genesis::key(party, "signing")?;
+                    sentinel = Some(admission(party, port::SENTINEL, None)?);
+                }
+                PartyRole::Actuator if roster.actuator.name.as_str() == party.name => {
+                    roster.actuator.key = genesis::key(party, "signing")?;
+                    actuator = Some(admission(party, port::HOLD_LINE, Some(port::RED_LINE))?);
+                }
+                _ => return Err(no_seat(party)),
+            }
+        }
+        act.kernel.sentinel_identity_binary_policy_digest = roster.sentinel.pin_digest();
+        act.kernel.safety_actuator_identity_binary_policy_digest = roster.actuator.pin_digest();
+        act.name_replacement(before, kept, sentinel, actuator);
+        Ok(())
+    }
+
+    /// What the new hosts need beside the act with this roster.
+    pub(crate) fn setup(&self, client: &Client, rules: &InForce, roster: &RosterV1) -> Result<HostSetupV1, Failure> {
+        let config = client.config();
+        let has_left = |name: &str| {
+            !roster.has_seat(name) && [&roster.sentinel, &roster.actuator].iter().all(|it| it.name.as_str() != name)
+        };
+        Ok(HostSetupV1 {
+            genesis: setup::read_genesis(&config.genesis)?.envelope().clone(),
+            authority: Bytes(file::read_file(&config.tls.authority)?),
+            addresses: contacts::all_addresses(config, roster)?,
+            pins: contacts::pins(config, roster, has_left),
+            repositories: rules.repositories_among(&repositories(rules)).iter().map(ToString::to_string).collect(),
+            pinned: self.pinned_texts(roster)?,
+        })
+    }
+
+    /// Also refuses a sentinel or an actuator that could not start, so that one visit to the root is enough.
+    fn pinned_texts(&self, roster: &RosterV1) -> Result<Vec<Bytes>, Failure> {
+        let mut texts = Vec::new();
+        for party in &self.parties {
+            let pinned = Pinned::find(party.role, roster, &self.texts)?;
+            let list = pinned.files.iter().find(|(name, _)| *name == "builds.txt");
+            if list.is_some_and(|(_, list)| !String::from_utf8_lossy(list).lines().any(|it| it == party.build)) {
+                let text =
+                    format!("{} has enrolled with the build {}, which is not pinned", party.party(), party.build);
+                return Err(Failure::usage(text).hint(format!(
+                    "install the pinned release there and enrol again, or add --{}-builds SHA256 --pinned NEW-LIST",
+                    party.role
+                )));
+            }
+            texts.extend(pinned.texts);
+        }
+        Ok(texts)
+    }
+
+    /// The surviving seats that would never learn of the act, because they know the key of no node after it.
+    pub(crate) fn cut_off(&self, roster: &RosterV1) -> Vec<String> {
+        let survives = |party: &String| self.parties.iter().all(|it| it.party() != *party);
+        if roster.nodes.iter().any(|it| survives(&format!("node/{}", it.name))) {
+            return Vec::new();
+        }
+        let verifiers = roster.verifiers.iter().map(|it| format!("verifier/{}", it.verifier_id));
+        let stop_path = [format!("sentinel/{}", roster.sentinel.name), format!("actuator/{}", roster.actuator.name)];
+        verifiers.chain(stop_path).filter(survives).collect()
+    }
+
+    pub(crate) fn answer(&self) -> Vec<EnrolledParty> {
+        self.parties.iter().map(|it| EnrolledParty { party: it.party(), fingerprint: it.fingerprint() }).collect()
+    }
+}
+
+/// An old key on an empty disk could sign twice.
+fn check_keys_are_new(party: &Enrolment, roster: &RosterV1) -> Result<(), Failure> {
+    let nodes = roster.nodes.iter().flat_map(|it| [it.log_key, it.cosigner_key, it.record_key]);
+    let verifiers = roster.verifiers.iter().flat_map(|it| [it.vote_key, it.witness_key]);
+    let mut used = nodes.chain(verifiers).chain([roster.sentinel.key, roster.actuator.key]).map(|it| it.to_string());
+    if used.any(|key| party.keys.values().any(|it| *it == key)) {
+        return Err(Failure::usage(format!("the enrolment of {} has a key that is in use", party.party()))
+            .hint("run redlatch enrol on the new host, and name the file that it writes"));
+    }
+    Ok(())
+}
+
+fn seat_node(roster: &mut RosterV1, party: &Enrolment, number: u64) -> Result<(), Failure> {
+    let position = roster.nodes.iter().position(|it| it.name.as_str() == party.name).ok_or_else(|| no_seat(party))?;
+    let old = roster.nodes.remove(position);
+    let admission = admission(party, port::NODE_CLIENTS, Some(port::NODE_PEERS))?;
+    roster.nodes.push(RosterNode { admission_optional: Some(Box::new(admission)), ..genesis::node(party, number)? });
+    // No joining node can replace the old one any more.
+    for joining in roster.nodes.iter_mut().filter_map(|it| it.joining_optional.as_mut()) {
+        joining.replaces_optional.take_if(|it| *it == old.node_id);
+    }
+    Ok(())
+}
+
+fn seat_verifier(roster: &mut RosterV1, party: &Enrolment) -> Result<(), Failure> {
+    let mut seats = roster.verifiers.iter_mut();
+    let seat = seats.find(|it| it.verifier_id.as_str() == party.name).ok_or_else(|| no_seat(party))?;
+    let domain = seat.failure_domain.as_str();
+    if domain != party.domain {
+        return Err(Failure::usage(format!("{} must stay in the failure domain {domain}", party.party()))
+            .hint(format!("delete its enrolment on the new host, and repeat redlatch enrol with --domain {domain}")));
+    }
+    seat.vote_key = genesis::key(party, "vote")?;
+    seat.witness_key = genesis::key(party, "witness")?;
+    seat.admission_optional = Some(Box::new(admission(party, port::VERIFIER, None)?));
+    Ok(())
+}
+
+fn admission(party: &Enrolment, port: u16, peer_port: Option<u16>) -> Result<AdmissionV1, Failure> {
+    let at = |port: u16| Text::lossy(&format!("{}:{port}", party.address));
+    Ok(AdmissionV1 {
+        tls_key: Bytes(certificates::public_key(party)?),
+        expires_at: NO_END,
+        enrolment: Bytes(party.to_json()),
+        address: at(port),
+        peer_address: peer_port.map(at).unwrap_or_default(),
+    })
+}
+
+fn no_seat(party: &Enrolment) -> Failure {
+    let name = &party.name;
+    Failure::usage(format!("the roster has no seat for {}", party.party())).hint(if party.role.has_seat() {
+        "enrol the new host under the name of the lost party".to_owned()
+    } else {
+        format!("persons replace this party: redlatch admit {name}.enrol --replaces {name}")
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,82 @@
+//! Tests which enrolments get a seat, and what a new sentinel's host gets.
+
+use redlatch_types::records::AddedPinV1;
+use redlatch_types::{Digest, SigningKey};
+
+use super::*;
+use crate::found::samples;
+use crate::root::draft::Changes;
+
+fn root() -> SigningKey {
+    SigningKey::from_seed([9; 32])
+}
+
+fn act_for(bundle: &Bundle, successors: &Successors, level: u64) -> Result<RootActV1, Failure> {
+    let rules = InForce::of_genesis(bundle.genesis.clone()).expect("a mode");
+    let mut act = Changes::with_reason("burnt").for_recovery(&rules, 0)?;
+    successors.seat(&mut act, &rules.roster, JournalHeadV1 { size: 1, root: Digest::ZERO }, level)?;
+    Ok(act)
+}
+
+#[test]
+fn a_new_node_gets_a_number_that_no_node_has_had() {
+    let parties = vec![samples::party(21, PartyRole::Node, "n3"), samples::party(20, PartyRole::Node, "n1")];
+    let successors = Successors { last_node: 7, ..Successors::of(parties).expect("two parties") };
+    let act = act_for(&samples::bundle(&samples::plan(), &root()), &successors, REPLACEMENT_LEVEL).expect("an act");
+    let nodes = Vec::from_iter(act.roster.nodes.iter().map(|it| (it.name.as_str(), it.node_id.0)));
+    assert_eq!(nodes, [("n2", 2), ("n1", 8), ("n3", 9)]);
+    assert!(successors.cut_off(&act.roster).is_empty());
+    let all = [successors.parties, vec![samples::party(22, PartyRole::Node, "n2")]].concat();
+    assert_eq!(Successors::of(all).expect("three parties").cut_off(&act.roster).len(), 6);
+}
+
+#[test]
+fn refuses_an_enrolment_that_cannot_take_a_seat() {
+    let bundle = samples::bundle(&samples::plan(), &root());
+    let verifier = |number| samples::party(number, PartyRole::Verifier, "v1");
+    for (parties, level, reason) in [
+        (vec![verifier(20)], REPLACEMENT_LEVEL - 1, "needs feature level 11"),
+        (vec![verifier(4)], REPLACEMENT_LEVEL, "a key that is in use"),
+        (vec![verifier(20), verifier(21)], REPLACEMENT_LEVEL, "two different enrolments"),
+        (vec![Enrolment { domain: "site-v2".to_owned(), ..verifier(20) }], REPLACEMENT_LEVEL, "domain site-v1"),
+        (vec![samples::party(20, PartyRole::Sentinel, "second")], REPLACEMENT_LEVEL, "no seat"),
+        (vec![samples::party(20, PartyRole::Runner, "runner")], REPLACEMENT_LEVEL, "no seat"),
+    ] {
+        let refused = Successors::of(parties).and_then(|it| act_for(&bundle, &it, level)).expect_err(reason);
+        assert!(refused.text.contains(reason), "{refused}");
+    }
+}
+
+#[test]
+fn a_new_sentinel_gets_the_latest_builds_and_the_whole_policy() {
+    let old_build = "09".repeat(32);
+    let mut plan = samples::plan();
+    plan.builds.insert("sentinel".to_owned(), vec![old_build.clone()]);
+    let bundle = samples::bundle(&plan, &root());
+    let sentinel = samples::party(20, PartyRole::Sentinel, "sentinel");
+    let list = Bytes(format!("{old_build}\n{}\n", sentinel.build).into_bytes());
+    let mut successors = Successors::of(vec![sentinel]).expect("one party");
+    let mut act = act_for(&bundle, &successors, REPLACEMENT_LEVEL).expect("an act");
+    let refusal = |it: &Successors, act: &RootActV1| it.pinned_texts(&act.roster).expect_err("refused").text;
+    assert!(refusal(&successors, &act).contains("list of builds"));
+    successors.learn_file(bundle.envelope.to_canonical()).expect("a bundle");
+    assert!(refusal(&successors, &act).contains("is not pinned"));
+
+    act.roster.sentinel.added_builds.push(Digest::of(&list.0));
+    let party = act.roster.sentinel.name.clone();
+    act.added_builds.push(AddedPinV1 { party, earlier: Bytes(Vec::new()), later: list.clone() });
+    successors.learn_act(&Envelope::try_seal(bundle.genesis.scope(), &root(), &act).expect("signed"));
+    assert_eq!(successors.pinned_texts(&act.roster).expect("all texts")[0], list);
+
+    let policy = format!("cedar = '{}'\nsignals = []\n[rules]\n[[tripwires]]\nname = 'wire'\n", Digest::of(b"permit"));
+    act.roster.sentinel.pin_policy(Digest::of(policy.as_bytes()));
+    successors.learn_file(policy.into_bytes()).expect("a text");
+    assert!(refusal(&successors, &act).contains("Cedar"));
+    successors.learn_file(b"permit".to_vec()).expect("a text");
+    let texts = successors.pinned_texts(&act.roster).expect("all texts");
+    let pinned = Pinned::find(PartyRole::Sentinel, &act.roster, &texts).expect("all texts");
+    let settings =
+        "builds = './builds.txt'\n[rules]\npolicies = './policies.cedar'\n[[rules.tripwires]]\nname = 'wire'";
+    assert_eq!(pinned.settings, settings.parse::<toml::Table>().expect("TOML"));
+    assert_eq!(pinned.files, [("builds.txt", list.0), ("policies.cedar", b"permit".to_vec())]);
+}
