@@ -13,6 +13,7 @@ use crate::answer::{Decimal, Status};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::inspect::health::Observed;
+use crate::node_status::NODE_TIMEOUT;
 use crate::snapshot::folder::{SignedHead, signed_head};
 
 /// A nightly backup is younger than this, even if one night has failed.
@@ -23,7 +24,8 @@ const AGE_MS_MAX: u64 = 2 * DAY_MS;
 pub async fn report_backup(client: &Client) -> Option<u64> {
     let head = last(client.backup()?, client.genesis.organism_id()).ok().flatten();
     let at_ms = head.filter(|it| it.checkpoint.origin.history >= client.history()).map(|it| it.signed_at_ms);
-    client.send_report(PartyReport { backup_at_ms: at_ms.unwrap_or(0), ..PartyReport::default() }).await;
+    let report = PartyReport { backup_at_ms: at_ms.unwrap_or(0), ..PartyReport::default() };
+    client.nodes.send_report(report, client.left().min(NODE_TIMEOUT)).await;
     at_ms
 }
 
