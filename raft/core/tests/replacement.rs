@@ -92,6 +92,7 @@ pub(super) fn refuses_a_missing_or_false_statement() {
         ("the old vote key", replacing_act(&world, |it| it.verifiers[0].witness_key = other_key)),
         ("the fingerprint of another host", replacing_act(&world, other_host)),
         ("the old node's number", replacing_act(&world, old_number)),
+        ("most nodes", replacing_act(&world, |it| it.nodes = [3, 4, 5].map(|n| roster_node(n, Seat::Voter)).into())),
         ("two domains", replacing_act(&world, two_domains)),
     ] {
         assert_eq!(world.refused(sealed_root_act(&world, &act, ROOT)), Refusal::KernelFloor, "{case}");

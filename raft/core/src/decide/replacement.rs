@@ -23,15 +23,17 @@ pub(super) fn is_stated(governance: &Governance, act: &RootActV1) -> bool {
     // The act then also repeats changes that persons have made, by their own rules.
     let has_lost_leaves = recovery.is_some_and(|it| it.last_seen.size > it.kept.size);
     stated.parties == replaced
-        && recovery.map_or_else(|| new_nodes_have_new_numbers(before, after), |it| it.kept == stated.kept)
+        && recovery.map_or_else(|| raft_can_follow(before, after), |it| it.kept == stated.kept)
         && (stated.sentinel_optional.is_some() || before.sentinel_admission().is_none())
         && (stated.actuator_optional.is_some() || before.actuator_admission().is_none())
         && (has_lost_leaves || replaced.iter().all(|it| is_new_party(it, before, after)))
 }
 
-/// Raft would count an empty disk under an old number as if it had the old log.
-fn new_nodes_have_new_numbers(before: &RosterV1, after: &RosterV1) -> bool {
-    after.nodes.iter().all(|new| before.node(new.node_id).is_none_or(|old| old.record_key == new.record_key))
+/// Raft would count an empty disk under an old number as if it had the old log. Replaced nodes are refused at once, so
+/// the remaining voters must be a majority.
+fn raft_can_follow(before: &RosterV1, after: &RosterV1) -> bool {
+    before.voters().filter(|it| after.node(it.node_id).is_some()).count() >= before.majority()
+        && after.nodes.iter().all(|new| before.node(new.node_id).is_none_or(|old| old.record_key == new.record_key))
 }
 
 /// Whether a new admission describes the party, and no old key stays. With an empty disk, an old key could vote twice.
