@@ -22,6 +22,7 @@ use redlatch_types::{
 
 use crate::evidence::Evidence;
 use crate::persons::Persons;
+use crate::replacement::Replacements;
 use crate::requests::Requests;
 
 /// What a key was enrolled for.
@@ -185,6 +186,7 @@ pub struct Journal {
     /// Landing requests.
     pub requests: Requests,
     pub(crate) evidence: Evidence,
+    pub(crate) replacements: Replacements,
     /// Events of missions.
     pub missions: BTreeMap<u64, MissionEventV1>,
     /// Numbers that the journal has issued.
@@ -217,6 +219,7 @@ impl Journal {
         self.persons.take(position, event);
         self.requests.take(position, event, &self.transactions);
         self.evidence.take(position, event);
+        self.replacements.take(position, event);
         self.take_members(position, event);
         self.take_checks(position, event);
         let intent_step = IntentStep::of(event, &self.transactions);

@@ -39,6 +39,7 @@ pub mod party_faults;
 pub mod persons;
 pub mod policies;
 pub mod recovery;
+pub mod replacement;
 pub mod requests;
 pub mod script;
 pub mod seed;

@@ -28,7 +28,7 @@ use redlatch_sentinel::signals::{SignalConfig, signals};
 use redlatch_sentinel::{SentinelParts, SentinelProcess};
 use redlatch_service::diagnostics::{Readiness, Registry, State};
 use redlatch_service::passphrase::Passphrase;
-use redlatch_service::store::{SimDisk, SyncFailure};
+use redlatch_service::store::{SimDisk, SimStore, SyncFailure};
 use redlatch_types::pins::ReportedPins;
 use redlatch_types::records::{DEMOTION_SIGNAL, PinnedParty};
 use redlatch_types::{Digest, Name};
@@ -42,6 +42,7 @@ use crate::party_faults::{Party, PartyFault, all_parties};
 use crate::planted::PartyDiskBug;
 use crate::process::{Stage, clients_address, credentials, socket};
 use crate::recorded_store::RecordedStore;
+use crate::replacement::Server;
 use crate::trace::{What, Who};
 use crate::world::World;
 
@@ -79,12 +80,28 @@ enum PartyKind {
     Gate,
 }
 
+/// A server with its disk.
+#[derive(Clone)]
+pub(crate) struct Installation {
+    pub(crate) server: Server,
+    pub(crate) disk: SimDisk,
+    /// Whether another server has taken its place.
+    pub(crate) is_replaced: bool,
+}
+
+impl Installation {
+    /// A server with an empty disk.
+    pub(crate) fn new(server: Server) -> Installation {
+        Installation { server, disk: SimDisk::new(), is_replaced: false }
+    }
+}
+
 /// The machine of a party, which outlives the party's process.
 struct PartyHost {
     who: &'static str,
     kind: PartyKind,
     stage: Stage,
-    disk: SimDisk,
+    installation: Mutex<Installation>,
     gate: GateHost,
     inner: Mutex<ProcessState>,
 }
@@ -203,11 +220,11 @@ impl Parties {
                 world::set_clock(self.id(who), ahead_ms, percent);
             }
             PartyFault::FailedSync(who) => {
-                self.host(who).disk.fail_next_sync(SyncFailure::Lost);
+                self.host(who).disk().fail_next_sync(SyncFailure::Lost);
             }
-            PartyFault::FullDisk(who) => self.host(who).disk.set_full(true),
+            PartyFault::FullDisk(who) => self.host(who).disk().set_full(true),
             PartyFault::FreeDisks => {
-                let disks = self.hosts.values().map(|(host, _)| &host.disk);
+                let disks = self.hosts.values().map(|(host, _)| host.disk());
                 disks.for_each(|disk| disk.set_full(false));
             }
             PartyFault::SlowDisk(who, ms) => {
@@ -224,7 +241,7 @@ impl Parties {
         for who in all_parties() {
             self.apply_fault(PartyFault::Clock(who, 0, 100));
             self.apply_fault(PartyFault::SlowDisk(who, 0));
-            self.host(who).disk.cancel_sync_failure();
+            self.host(who).disk().cancel_sync_failure();
         }
         self.apply_fault(PartyFault::StartAll);
     }
@@ -235,9 +252,9 @@ impl Parties {
         self.stage.note(Who::Party(who), What::Killed);
         self.stage.history().faults_ended_us = None;
         Handle::current().kill(self.id(who));
-        host.disk.crash();
+        host.disk().crash();
         if host.loses_last_commit() {
-            host.disk.rollback(1);
+            host.disk().rollback(1);
         }
         *host.lock() = ProcessState::default();
     }
@@ -254,6 +271,14 @@ impl Parties {
         Handle::current().restart(self.id(who));
     }
 
+    /// Kills a party, and puts another server at its address. Returns the previous one.
+    pub(crate) fn install(&self, installation: Installation) -> Installation {
+        let Server { party, generation } = installation.server;
+        self.kill(party);
+        self.stage.note(Who::Party(party), format_args!("moves to its server {generation}"));
+        std::mem::replace(&mut *self.host(party).installation(), installation)
+    }
+
     /// Runs a task on a party's machine, where it shares the party's faults.
     pub(crate) fn spawn(&self, who: Party, task: impl Future<Output = ()> + Send + 'static) {
         Handle::current().get_node(self.id(who)).expect("each party has a machine").spawn(task);
@@ -261,13 +286,13 @@ impl Parties {
 
     /// Number of commits that a party's disk has synced.
     pub fn syncs(&self, who: Party) -> usize {
-        self.host(who).disk.syncs()
+        self.host(who).disk().syncs()
     }
 
     /// Kills a party and restores its disk to the state after `syncs` commits.
     pub fn roll_back(&self, who: Party, syncs: usize) {
         self.kill(who);
-        let disk = &self.host(who).disk;
+        let disk = self.host(who).disk();
         let commits = disk.syncs().saturating_sub(syncs);
         disk.rollback(commits);
         let what = format_args!("its disk goes back by {commits} commits");
@@ -348,7 +373,7 @@ fn create_host(stage: &Stage, who: &'static str, kind: PartyKind, address: &str)
         who,
         kind,
         stage: stage.clone(),
-        disk: SimDisk::new(),
+        installation: Mutex::new(Installation::new(Server { party: who, generation: 0 })),
         gate: GateHost::new(stage),
         inner: Mutex::new(ProcessState::starting()),
     });
@@ -369,6 +394,27 @@ impl PartyHost {
             PartyKind::Verifier => PartyDiskBug::Verifier.planted(),
             PartyKind::Sentinel | PartyKind::Actuator | PartyKind::Gate => false,
         }
+    }
+
+    fn installation(&self) -> MutexGuard<'_, Installation> {
+        self.installation.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn disk(&self) -> SimDisk {
+        self.installation().disk.clone()
+    }
+
+    fn server(&self) -> Server {
+        self.installation().server
+    }
+
+    /// The record of the run gets nothing from the disk of a replaced server.
+    fn recorded(&self, store: SimStore) -> RecordedStore {
+        let mut stage = self.stage.clone();
+        if self.installation().is_replaced {
+            stage.history = Arc::default();
+        }
+        RecordedStore::new(store, self.who, stage)
     }
 
     fn is_up(&self) -> bool {
@@ -397,19 +443,19 @@ impl PartyHost {
         let reason = ended.err().unwrap_or_else(|| "stopped".to_owned());
         let exits = What::Exits { reason: reason.clone() };
         self.stage.note(Who::Party(self.who), exits);
-        self.disk.crash();
+        self.disk().crash();
         *self.lock() = ProcessState { exit: Some(reason), ..ProcessState::default() };
     }
 
     async fn verifier(&self, readiness: Readiness) -> Result<(), String> {
         let organism = &self.stage.organism;
-        let store = self.disk.open().map_err(describe_error)?;
+        let store = self.disk().open().map_err(describe_error)?;
         let parts = VerifierParts {
-            store: RecordedStore::new(store, self.who, self.stage.clone()),
+            store: self.recorded(store),
             genesis: organism.sealed.clone(),
             policy: organism.policy(),
-            vote_key: organism.party_key(self.who),
-            witness_key: organism.party_key(&format!("{} witness", self.who)),
+            vote_key: self.server().key(organism),
+            witness_key: self.server().witness_key(organism),
             passphrase: Passphrase::new(self.who.into()),
             stretch_cost: CHEAP_STRETCH,
             panel: Panel::new(vec![Arc::new(AlwaysApproves)], Duration::from_secs(5)).with_builder(Arc::new(Builder)),
@@ -432,10 +478,10 @@ impl PartyHost {
         let config = RulesConfig { allowed: ALLOWED.map(str::to_owned).to_vec(), ..RulesConfig::default() };
         let demotion = SignalConfig { name: DEMOTION_SIGNAL.to_owned(), ..SignalConfig::default() };
         let parts = SentinelParts {
-            store: self.disk.open().map_err(describe_error)?,
+            store: self.disk().open().map_err(describe_error)?,
             genesis: organism.sealed.clone(),
             policy: organism.policy(),
-            key: organism.party_key(SENTINEL),
+            key: self.server().key(organism),
             runs_as: runs_as(&organism.genesis.roster.sentinel),
             rules: rules(&config).map_err(describe_error)?,
             policies: None,
@@ -457,12 +503,12 @@ impl PartyHost {
 
     async fn actuator(&self, readiness: Readiness) -> Result<(), String> {
         let organism = &self.stage.organism;
-        let store = self.disk.open().map_err(describe_error)?;
+        let store = self.disk().open().map_err(describe_error)?;
         let parts = ActuatorParts {
-            store: RecordedStore::new(store, self.who, self.stage.clone()),
+            store: self.recorded(store),
             genesis: organism.sealed.clone(),
             policy: organism.policy(),
-            key: organism.party_key(ACTUATOR),
+            key: self.server().key(organism),
             runs_as: runs_as(&organism.genesis.roster.actuator),
             credentials: credentials(organism, Role::Actuator, ACTUATOR),
             red_line: socket(RED_LINE),
@@ -479,7 +525,7 @@ impl PartyHost {
 
     async fn gate(&self) -> Result<(), String> {
         self.note_running(String::new());
-        gate::run(self.gate.clone(), self.disk.clone()).await
+        gate::run(self.gate.clone(), self.disk()).await
     }
 }
 

@@ -306,6 +306,16 @@ planted! {
         "nodes_lost" => "reds_outlive_the_journal";
     Node(Node::AnyHistoryJoins) "any-history-joins": "nodes accept a node with the store of a lost history",
         "nodes_lost" => "old_nodes_are_refused";
+    Journal(Journal::ReplacementUnchecked) "replacement-unchecked": "the root replaces a verifier without naming its old keys",
+        "verifiers_lost" => "replaced_keys_are_void";
+    Verifier(Verifier::KeptHeadIgnored) "kept-head-ignored": "a new witness cosigns a journal without the kept head",
+        "verifiers_lost" => "one_history_is_signed";
+    Journal(Journal::DecidedBeforeNewKey) "decided-before-new-key": "persons decide a change before new verifiers have made a key",
+        "verifiers_lost" => "new_verifiers_make_a_key";
+    Journal(Journal::AnybodyActuates) "old-actuator-counts": "the key of a replaced actuator can start a stop",
+        "stop_path_lost" => "replaced_keys_are_void";
+    Sentinel(Sentinel::FormerRedsForgotten) "former-reds-forgotten": "a new sentinel does not raise a RED that only the actuator has",
+        "stop_path_lost" => "reds_outlive_the_sentinel";
 }
 
 /// Defects that break no invariant, and stall an organism. The scenario itself must fail with each of them.

@@ -15,7 +15,7 @@ use redlatch_types::note::Note;
 use redlatch_types::records::RedScope;
 use redlatch_types::{Canonical, Digest, VerifierId};
 
-use crate::history::{BallotSeen, HoldSeen, NonceSeen};
+use crate::history::{BallotSeen, History, HoldSeen, NonceSeen};
 use crate::process::Stage;
 use crate::trace::{What, Who};
 
@@ -41,8 +41,9 @@ impl RecordedStore {
     }
 
     /// The scopes that an actuator with this state denies.
-    fn held_in(&self, state: &[u8]) -> BTreeSet<RedScope> {
-        let sentinel = self.stage.organism.genesis.roster.sentinel.key;
+    fn held_in(&self, state: &[u8], history: &History) -> BTreeSet<RedScope> {
+        let roster = history.journal.replacements.roster.as_ref();
+        let sentinel = roster.unwrap_or(&self.stage.organism.genesis.roster).sentinel.key;
         let hold = Hold::load(Some(state), sentinel);
         hold.held().map(|it| it.scope.clone()).collect()
     }
@@ -103,7 +104,7 @@ impl Store for RecordedStore {
             history.witness(&head, self.who);
         }
         let at_us = self.stage.now_us();
-        let held = held.map(|state| self.held_in(&state));
+        let held = held.map(|state| self.held_in(&state, &history));
         let held = held.map(|scopes| HoldSeen { at_us, scopes });
         history.gate.held.extend(held);
         drop(history);

@@ -12,6 +12,7 @@ use redlatch_types::{Digest, Envelope, NotCanonical, RosterEpoch, Scope};
 
 use crate::history::History;
 use crate::organism::Organism;
+use crate::replacement::Server;
 
 /// What survivors know of a lost journal.
 #[derive(Clone, Debug)]
@@ -20,6 +21,8 @@ pub struct Findings {
     pub state: Authority,
     /// The last signed head. `None` if no head was signed.
     pub last_head: Option<JournalHeadV1>,
+    /// The servers that replace lost parties.
+    pub new_servers: Vec<Server>,
 }
 
 impl Findings {
@@ -30,7 +33,7 @@ impl Findings {
             let (size, root) = (*size, *root);
             Some(JournalHeadV1 { size, root })
         });
-        Findings { state, last_head }
+        Findings { state, last_head, new_servers: Vec::new() }
     }
 }
 
@@ -77,7 +80,7 @@ impl Organism {
             subjects: revoked.map(|(_, it)| it.clone()).collect(),
             revoked_keys: Vec::new(),
         };
-        let act = RootActV1 {
+        let mut act = RootActV1 {
             number: last_number + 1,
             previous_kernel_digest: governance.kernel.digest(),
             kernel: governance.kernel.clone(),
@@ -89,6 +92,7 @@ impl Organism {
             added_policies: Vec::new(),
             recovery_optional: Some(recovery),
         };
+        self.seat_servers(&mut act, kept, &findings.new_servers);
         let scope = Scope { organism_epoch: last_number, ..self.genesis.scope() };
         Some(Envelope::seal(scope, &self.party_key("root"), &act))
     }

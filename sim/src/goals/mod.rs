@@ -170,7 +170,7 @@ fn agent(rng: &mut Rng) -> u64 {
 
 /// A reset of all grounds, once every stop is complete. `None` if nothing is frozen. A reset gives the
 /// stopped subjects only the lowest tier, so they must be promoted afterwards.
-fn reset(state: &Authority) -> Option<NextStep> {
+pub(crate) fn reset(state: &Authority) -> Option<NextStep> {
     if state.pending_latches().next().is_some() {
         return Some(NextStep::Wait);
     }

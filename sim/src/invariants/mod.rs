@@ -30,6 +30,7 @@ mod leader_completeness;
 mod mission_heads_have_no_gaps;
 mod missions_need_proof;
 mod missions_return;
+mod new_verifiers_make_a_key;
 mod nonce_once;
 mod nothing_after_its_end;
 mod nothing_positive_after_latch;
@@ -48,9 +49,11 @@ mod receipts_never_contradict;
 mod red_never_lost;
 mod red_reaches_terminal;
 mod reds_outlive_the_journal;
+mod reds_outlive_the_sentinel;
 mod refusals_stay;
 mod refused_never_happens;
 mod releases_are_tested;
+mod replaced_keys_are_void;
 mod requests_land_once;
 mod revoked_stays_revoked;
 mod runs_happen_once;
@@ -78,7 +81,7 @@ pub struct Invariant {
 }
 
 /// All invariants.
-pub const ALL: [Invariant; 56] = [
+pub const ALL: [Invariant; 59] = [
     election_safety::INVARIANT,
     vote_monotone::INVARIANT,
     committed_immutable::INVARIANT,
@@ -135,6 +138,9 @@ pub const ALL: [Invariant; 56] = [
     bases_have_landed::INVARIANT,
     approvals_bind_changes::INVARIANT,
     refusals_stay::INVARIANT,
+    replaced_keys_are_void::INVARIANT,
+    new_verifiers_make_a_key::INVARIANT,
+    reds_outlive_the_sentinel::INVARIANT,
 ];
 
 /// The invariants that watch each process, in a world with that process.

@@ -59,6 +59,9 @@
 //! | `all_workloads` | landings, checks, missions, runs, calls, releases and admissions ignore REDs of every scope, resets and rollbacks |
 //! | `brain` | three brains share the memory for one, while their disk is slow or full and their process loses power |
 //! | `nodes_lost` | all nodes are lost, or all but one: the organism comes back from a backup |
+//! | `verifiers_lost` | the root replaces two verifiers while a third sleeps; a new witness gets a forged head; the old ones return |
+//! | `stop_path_lost` | the sentinel is lost with an undelivered RED, and the actuator during a stop; the old ones return |
+//! | `servers_lost` | a recovery replaces two verifiers, and the sentinel or the actuator; the old ones return |
 //! | `random` | random faults of nodes, and stops that people reset |
 //!
 //! `organism_faults` and `random` are scripts ([`crate::script`]): you can record, edit and replay them.
@@ -89,6 +92,7 @@ mod queue;
 mod random;
 mod recovery;
 mod relays;
+mod replacement;
 mod rosters;
 mod runs;
 mod upgrades;
@@ -99,7 +103,7 @@ use std::time::Duration;
 use futures::future::LocalBoxFuture;
 use redlatch_types::limits::{
     ADMISSION_LEVEL, APPROVAL_LEVEL, CALL_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, MISSION_LEVEL, PROOF_LEVEL, QUEUE_LEVEL,
-    SCOPE_LEVEL, TEAM_LEVEL, USAGE_LEVEL,
+    REPLACEMENT_LEVEL, SCOPE_LEVEL, TEAM_LEVEL, USAGE_LEVEL,
 };
 
 use crate::liveness::settle;
@@ -159,6 +163,10 @@ const LATE_PUSHES: &str = "late_pushes";
 /// The scenarios with missions.
 const MISSIONS: &str = "missions";
 const MISSION_ACROSS_LEADERS: &str = "mission_across_leaders";
+/// The scenarios in which the root replaces parties.
+const VERIFIERS_LOST: &str = "verifiers_lost";
+const STOP_PATH_LOST: &str = "stop_path_lost";
+const SERVERS_LOST: &str = "servers_lost";
 
 impl Scenario {
     /// The persons who can decide. Most scenarios need decisions and not their discussion, so they have one
@@ -185,13 +193,14 @@ impl Scenario {
             CHECKS | ALL_WORKLOADS | IDLE => SCOPE_LEVEL,
             QUEUE | QUEUE_FAULTS => QUEUE_LEVEL,
             QUEUE_STACKS | QUEUE_APPROVALS => TEAM_LEVEL,
+            VERIFIERS_LOST | STOP_PATH_LOST | SERVERS_LOST => REPLACEMENT_LEVEL,
             _ => PROOF_LEVEL - 1,
         }
     }
 }
 
 /// All scenarios.
-pub const ALL: [Scenario; 58] = [
+pub const ALL: [Scenario; 61] = [
     Scenario { name: "calm", nodes: 3, run: |world, _| Box::pin(calm(world)) },
     Scenario { name: "leader_killed", nodes: 3, run: |world, it| Box::pin(leaders::killed(world, it)) },
     Scenario { name: "split_votes", nodes: 3, run: |world, it| Box::pin(leaders::split_votes(world, it)) },
@@ -301,6 +310,9 @@ pub const ALL: [Scenario; 58] = [
     Scenario { name: ALL_WORKLOADS, nodes: 3, run: |world, _| Box::pin(all_workloads::under_reds(world)) },
     Scenario { name: "brain", nodes: 3, run: |world, _| Box::pin(brain::brain(world)) },
     Scenario { name: "nodes_lost", nodes: 3, run: |world, _| Box::pin(recovery::nodes_lost(world)) },
+    Scenario { name: VERIFIERS_LOST, nodes: 3, run: |world, _| Box::pin(replacement::verifiers_lost(world)) },
+    Scenario { name: STOP_PATH_LOST, nodes: 3, run: |world, _| Box::pin(replacement::stop_path_lost(world)) },
+    Scenario { name: SERVERS_LOST, nodes: 3, run: |world, _| Box::pin(replacement::servers_lost(world)) },
     Scenario { name: "random", nodes: 3, run: |world, it| Box::pin(random::random_faults(world, it)) },
 ];
 

@@ -39,6 +39,7 @@ use crate::parties::Parties;
 use crate::party_faults::{Party, PartyFault, all_parties};
 use crate::process::Raft;
 use crate::recovery::{Draft, Findings, state_after};
+use crate::replacement::Server;
 use crate::workload::{Counts, Workload};
 use crate::world::{Failure, World};
 
@@ -60,7 +61,7 @@ const RESTARTS_MAX: u32 = 90;
 const RED_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// The leaves of a node, with the receipts that prove its roster.
-struct Backup {
+pub(super) struct Backup {
     leaves: Vec<Vec<u8>>,
     rosters: Vec<Receipt>,
 }
@@ -112,8 +113,23 @@ pub(super) async fn nodes_lost(world: &mut World) -> Result<Counts, Failure> {
     final_counts(&parties, &load)
 }
 
+/// The nodes are lost, and restored by an act that also seats these servers.
+pub(super) async fn recover_with(world: &mut World, backup: Backup, servers: Vec<Server>) -> Result<(), Failure> {
+    let mut remains = lose_nodes(world, backup).await?;
+    remains.findings.new_servers = servers;
+    let act = restore_nodes(world, &remains)?;
+    // No running node writes the act's leaves, but the invariants need its keys.
+    let mut state = state_after(&remains.backup.leaves).map_err(unexpected)?;
+    let applied = act.open().ok().and_then(|act| state.begin_history(&act).ok());
+    let applied = applied.ok_or_else(|| Failure::Unexpected("the act begins no history".into()))?;
+    for (position, leaf) in (applied.first_leaf..).zip(&applied.leaves) {
+        world.stage.history().take_leaf(world.stage.now_us(), position, leaf, 0);
+    }
+    Ok(())
+}
+
 impl Backup {
-    fn of(raft: &Raft) -> Result<Backup, Failure> {
+    pub(super) fn of(raft: &Raft) -> Result<Backup, Failure> {
         Ok(Backup { leaves: all_leaves(raft).map_err(unexpected)?, rosters: raft.chain().map_err(unexpected)? })
     }
 
@@ -164,8 +180,8 @@ async fn lose_nodes(world: &mut World, backup: Backup) -> Result<Remains, Failur
     Ok(Remains { backup, findings, last_node, next_head })
 }
 
-/// The root signs an act, and every node gets a new store.
-fn restore_nodes(world: &mut World, remains: &Remains) -> Result<(), Failure> {
+/// The root signs an act, and every node gets a new store. Returns the act.
+fn restore_nodes(world: &mut World, remains: &Remains) -> Result<Envelope, Failure> {
     let backup = &remains.backup;
     let kept = state_after(&backup.leaves).map_err(unexpected)?;
     let (act, draft) = sign_act(world, remains, &kept)?;
@@ -180,7 +196,7 @@ fn restore_nodes(world: &mut World, remains: &Remains) -> Result<(), Failure> {
     }
     world.check_invariants()?;
     world.apply_fault(Fault::StartAll);
-    Ok(())
+    Ok(act)
 }
 
 /// The first act has a number that is too low, and the second one names other leaves. No store begins with them.
@@ -278,7 +294,7 @@ fn all_run(_: &World, parties: &Parties) -> bool {
     all_parties().into_iter().all(|who| parties.exit(who).is_none())
 }
 
-fn quorum_has_key(world: &World) -> bool {
+pub(super) fn quorum_has_key(world: &World) -> bool {
     let has_key = |state: &State| {
         let governance = state.authority.governance.as_ref();
         governance.is_some_and(|it| it.quorum_key.is_some())

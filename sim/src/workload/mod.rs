@@ -23,6 +23,7 @@ mod missions;
 mod people;
 mod persons;
 mod queue;
+mod replacement;
 mod roster;
 pub(crate) mod runs;
 mod sentinel;

@@ -167,7 +167,7 @@ impl Workload {
     }
 
     /// Makes one proposal and everything that it needs. `None` if a step was refused.
-    async fn try_change(&self, payload: ActionPayload, rng: &mut Rng) -> Option<()> {
+    pub(super) async fn try_change(&self, payload: ActionPayload, rng: &mut Rng) -> Option<()> {
         let intent = self.propose_change(payload, rng).await?;
         self.carry_out(intent, rng).await
     }

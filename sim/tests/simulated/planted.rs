@@ -177,6 +177,11 @@ planted! {
     any_change_is_harmless;
     standing_forgotten;
     any_history_joins;
+    replacement_unchecked;
+    kept_head_ignored;
+    decided_before_new_key;
+    old_actuator_counts;
+    former_reds_forgotten;
 }
 
 #[test]

@@ -1,0 +1,47 @@
+//! `new_verifiers_make_a_key`: after the root has replaced a verifier, only a reset takes a positive step until the
+//! quorum has a new key.
+
+use redlatch_promises::acts::Cover;
+
+use super::Invariant;
+use crate::history::{Fact, History};
+
+pub(super) const INVARIANT: Invariant = Invariant {
+    id: "new_verifiers_make_a_key",
+    statement: "only a reset is decided between the replacement of a verifier and the next key ceremony",
+    reason: "until all four verifiers have taken part, one of them may still cosign for the replaced ones",
+    check,
+};
+
+fn check(history: &History) -> Result<(), String> {
+    let journal = &history.journal;
+    let is_reset = |at: &u64| journal.acts.by_position.get(at).is_some_and(|it| matches!(it.cover, Cover::Reset(_)));
+    for (acted_at, _) in journal.replacements.acts.iter().filter(|(_, it)| it.has_verifier) {
+        let ceremony = journal.replacements.ceremonies.range(*acted_at..).next().copied();
+        let mut between = history.facts.range(*acted_at..ceremony.unwrap_or(u64::MAX));
+        if let Some((at, fact)) = between.find(|(at, fact)| matches!(fact, Fact::Positive { .. }) && !is_reset(at)) {
+            return Err(format!("{fact:?} at {at}, but the verifiers of the act at {acted_at} have no key"));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::{Digest, IntentDigest};
+
+    use super::*;
+    use crate::history::Step;
+    use crate::replacement::Replaced;
+
+    #[test]
+    fn accepts_a_commit_only_after_the_ceremony() {
+        let mut history = History::default();
+        history.journal.replacements.acts.insert(5, Replaced { has_verifier: true, ..Replaced::default() });
+        let commit = Fact::Positive { step: Step::Committed, intent: IntentDigest(Digest::ZERO), transaction: None };
+        history.facts.insert(7, commit);
+        assert!(check(&history).is_err());
+        history.journal.replacements.ceremonies.insert(6);
+        assert_eq!(check(&history), Ok(()));
+    }
+}

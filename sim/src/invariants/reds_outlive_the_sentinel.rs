@@ -1,0 +1,58 @@
+//! `reds_outlive_the_sentinel`: if the actuator holds a scope when the root replaces the sentinel, the journal has a
+//! latch of that scope before persons reset.
+//!
+//! The act's own freeze of everything is not enough, because it does not tell persons what was stopped.
+
+use redlatch_types::records::RedScope;
+
+use super::Invariant;
+use crate::history::{Fact, History};
+
+pub(super) const INVARIANT: Invariant = Invariant {
+    id: "reds_outlive_the_sentinel",
+    statement: "a scope that the actuator holds when the sentinel is replaced is latched before the next reset",
+    reason: "persons must not end a stop that they have never seen",
+    check,
+};
+
+fn check(history: &History) -> Result<(), String> {
+    for (acted_at, _) in history.journal.replacements.acts.iter().filter(|(_, it)| it.has_sentinel) {
+        let mut later = history.facts.range(*acted_at..);
+        let Some((reset_at, _)) = later.find(|(_, it)| matches!(it, Fact::Reset(_))) else {
+            continue;
+        };
+        let acted_us = history.written.get(acted_at).copied().unwrap_or_default();
+        let held = history.gate.held.iter().rfind(|it| it.at_us <= acted_us);
+        for scope in held.into_iter().flat_map(|it| &it.scopes).filter(|it| **it != RedScope::Everything) {
+            let mut earlier = history.facts.range(..*reset_at);
+            if !earlier.any(|(_, it)| matches!(it, Fact::Latched { scopes, .. } if scopes.contains(scope))) {
+                return Err(format!("the actuator held {scope}, which has no latch before the reset at {reset_at}"));
+            }
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use redlatch_types::{Digest, GroundNumber, IntentDigest, LatchNumber};
+
+    use super::*;
+    use crate::history::HoldSeen;
+    use crate::replacement::Replaced;
+
+    #[test]
+    fn accepts_a_reset_only_after_the_latch() {
+        let scopes = BTreeSet::from([RedScope::Intent(IntentDigest(Digest::ZERO))]);
+        let mut history = History::default();
+        history.gate.held.push(HoldSeen { at_us: 0, scopes: scopes.clone() });
+        history.journal.replacements.acts.insert(5, Replaced { has_sentinel: true, ..Replaced::default() });
+        history.facts.insert(7, Fact::Reset(BTreeSet::new()));
+        assert!(check(&history).is_err());
+        let latch = Fact::Latched { record: Digest::ZERO, number: LatchNumber(1), ground: GroundNumber(2), scopes };
+        history.facts.insert(6, latch);
+        assert_eq!(check(&history), Ok(()));
+    }
+}

@@ -1,0 +1,149 @@
+//! Acts of the root that replace lost parties, and what the leaves say about them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use redlatch_journal::State;
+use redlatch_types::event::Event;
+use redlatch_types::records::{JournalHeadV1, RootActV1, RosterV1, Text};
+use redlatch_types::{Digest, Envelope, OutboxEpoch, PublicKey, SigningKey};
+
+use crate::organism::{ACTUATOR, Organism, SENTINEL};
+use crate::party_faults::Party;
+
+/// The server of a party. Each server has its own keys, and keeps the party's name and address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Server {
+    /// The party.
+    pub party: Party,
+    /// 0 for the server of the founding.
+    pub generation: u64,
+}
+
+impl Server {
+    /// The key with which the party signs records.
+    pub fn key(self, organism: &Organism) -> SigningKey {
+        organism.party_key(&self.key_name())
+    }
+
+    /// The key with which a verifier cosigns heads.
+    pub fn witness_key(self, organism: &Organism) -> SigningKey {
+        organism.party_key(&format!("{} witness", self.key_name()))
+    }
+
+    fn key_name(self) -> String {
+        match self.generation {
+            0 => self.party.to_owned(),
+            generation => format!("{} {generation}", self.party),
+        }
+    }
+}
+
+impl Organism {
+    /// The act that seats these servers on a running journal. `None` before the genesis.
+    pub fn replacing_act(&self, state: &State, servers: &[Server]) -> Option<RootActV1> {
+        let governance = state.authority.governance.as_ref()?;
+        let mut act = RootActV1 {
+            number: governance.root_acts + 1,
+            previous_kernel_digest: governance.kernel.digest(),
+            kernel: governance.kernel.clone(),
+            roster: RosterV1 { roster_epoch: governance.roster.roster_epoch.next(), ..governance.roster.clone() },
+            old_outbox_root_optional: None,
+            reason: Text::lossy("servers are lost"),
+            persons_optional: None,
+            added_builds: Vec::new(),
+            added_policies: Vec::new(),
+            recovery_optional: None,
+        };
+        self.seat_servers(&mut act, state.kept(), servers);
+        Some(act)
+    }
+
+    /// Puts the keys of these servers into an act. It has no admissions, because the simulated world has no TLS.
+    pub(crate) fn seat_servers(&self, act: &mut RootActV1, kept: JournalHeadV1, servers: &[Server]) {
+        let before = act.roster.clone();
+        for server in servers {
+            let key = server.key(self).public_key();
+            if server.party == SENTINEL {
+                act.roster.sentinel.key = key;
+                act.old_outbox_root_optional = Some(Digest::ZERO);
+                if let Some(recovery) = &mut act.recovery_optional {
+                    recovery.outbox_epoch = OutboxEpoch(0);
+                    recovery.outbox_root = Digest::ZERO;
+                }
+            } else if server.party == ACTUATOR {
+                act.roster.actuator.key = key;
+            }
+            for seat in act.roster.verifiers.iter_mut().filter(|it| it.verifier_id.as_str() == server.party) {
+                seat.vote_key = key;
+                seat.witness_key = server.witness_key(self).public_key();
+            }
+        }
+        act.kernel.sentinel_identity_binary_policy_digest = act.roster.sentinel.pin_digest();
+        act.kernel.safety_actuator_identity_binary_policy_digest = act.roster.actuator.pin_digest();
+        act.name_replacement(&before, kept, None, None);
+    }
+}
+
+/// What an act of the root has replaced. It follows from the rosters, and not from the act's statement.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Replaced {
+    pub(crate) old_keys: BTreeSet<PublicKey>,
+    /// The old keys that the statement names.
+    pub(crate) stated_keys: BTreeSet<PublicKey>,
+    pub(crate) has_verifier: bool,
+    pub(crate) has_sentinel: bool,
+}
+
+/// What the leaves say about the keys of verifiers, sentinel and actuator, by position.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Replacements {
+    pub(crate) acts: BTreeMap<u64, Replaced>,
+    /// Each key that has signed a record in the leaf.
+    pub(crate) signers: BTreeSet<(u64, PublicKey)>,
+    /// The activations of the quorum's key.
+    pub(crate) ceremonies: BTreeSet<u64>,
+    /// The last roster.
+    pub(crate) roster: Option<RosterV1>,
+}
+
+impl Replacements {
+    pub(crate) fn take(&mut self, position: u64, event: &Event) {
+        self.signers.extend(signed_records(event).into_iter().map(|it| (position, it.key)));
+        match event {
+            Event::Bootstrapped(genesis, _) => self.roster = Some(genesis.roster.clone()),
+            Event::QuorumKeyActivated(..) => _ = self.ceremonies.insert(position),
+            Event::RootActed(act, ..) => self.acts.extend(self.roster.as_ref().map(|it| (position, replaced(it, act)))),
+            _ => {}
+        }
+        if let Some(roster) = event.roster() {
+            self.roster = Some(roster.clone());
+        }
+    }
+}
+
+fn replaced(before: &RosterV1, act: &RootActV1) -> Replaced {
+    let keys = |roster: &RosterV1| -> BTreeSet<PublicKey> {
+        let verifiers = roster.verifiers.iter().flat_map(|it| [it.vote_key, it.witness_key]);
+        verifiers.chain([roster.sentinel.key, roster.actuator.key]).collect()
+    };
+    let old_keys = &keys(before) - &keys(&act.roster);
+    Replaced {
+        stated_keys: act.replacement().into_iter().flat_map(|it| it.parties).flat_map(|it| it.old_keys).collect(),
+        has_verifier: before.verifiers.iter().any(|it| old_keys.contains(&it.vote_key)),
+        has_sentinel: old_keys.contains(&before.sentinel.key),
+        old_keys,
+    }
+}
+
+fn signed_records(event: &Event) -> Vec<&Envelope> {
+    match event {
+        Event::Authorized(it) => it.votes().iter().chain([&it.green]).collect(),
+        Event::QuorumKeyActivated(.., confirmations) => confirmations.iter().collect(),
+        Event::StopPathProven(.., pulse, heard) => vec![pulse, heard],
+        Event::RedLatched(.., record)
+        | Event::SafetyPrepared(.., record)
+        | Event::OutboxAcknowledged(_, record)
+        | Event::BootCounted(_, record) => vec![record],
+        _ => Vec::new(),
+    }
+}

@@ -1,0 +1,67 @@
+//! What persons do after the root has replaced a party, and what the lost servers can still sign.
+
+use redlatch_journal::Authority;
+use redlatch_types::command::RawCommand;
+use redlatch_types::records::RedScope;
+
+use super::Workload;
+use crate::goals::terms::{find_grant, restoration};
+use crate::goals::{NextStep, reset};
+use crate::human_decisions::LANDS;
+use crate::organism::{ACTUATOR, agent_name};
+
+impl Workload {
+    /// Proposes a command, and returns whether the journal accepts it.
+    pub(crate) async fn journal_accepts(self, command: RawCommand) -> bool {
+        self.propose_until_answered(command).await.is_some()
+    }
+
+    /// Persons reset every stop, and promote no agent.
+    pub(crate) async fn reset_stops(self) {
+        let mut rng = self.rng(&format!("reset at {}", self.stage.now_us()));
+        self.change_until_done(|state| reset(state).unwrap_or(NextStep::Done), &mut rng).await;
+    }
+
+    /// Persons restore the grant of an agent.
+    pub(crate) async fn restore_grant(self, agent: u64) {
+        self.change_until_done(|state| restoration_of(state, agent), &mut self.rng("restoration")).await;
+    }
+
+    /// Persons try that once. `None` if a step is refused.
+    pub(crate) async fn try_restoration(self, agent: u64) -> Option<()> {
+        let NextStep::Change(payload) = self.wait_for(|state| Some(restoration_of(state, agent))).await else {
+            return None;
+        };
+        self.try_change(payload, &mut self.rng("early restoration")).await
+    }
+
+    /// The founding's verifiers confirm a key in the present epoch. The invariants judge the result.
+    pub(crate) async fn sign_as_old_verifiers(self) {
+        let confirmations = self.wait_for(|state| self.stage.organism.next_key(state)).await;
+        self.propose_until_answered(confirmations).await;
+    }
+
+    /// The founding's sentinel and actuator sign a RED, a test pulse and the pending stop in the present epoch. The
+    /// invariants judge the result.
+    pub(crate) async fn sign_as_old_stop_path(self) {
+        let organism = &self.stage.organism;
+        let mut rng = self.rng("old stop path");
+        let build = |state: &Authority| {
+            let latch = state.pending_latches().next()?.receipt.latch_epoch;
+            let attempt = organism.attempt(state, latch, rng.digest(), rng.digest())?;
+            let mut outbox = organism.outbox();
+            outbox.sign(&RedScope::Everything, state.clock.state_time, &mut rng);
+            let prepare = organism.prepare_stop(&attempt, ACTUATOR);
+            let store = RawCommand::StoreSafetyIntent(Box::new(attempt));
+            Some([store, prepare, outbox.segment()?, organism.prove_stop_path(state)])
+        };
+        for command in self.wait_for(build).await {
+            self.propose_until_answered(command).await;
+        }
+    }
+}
+
+fn restoration_of(state: &Authority, agent: u64) -> NextStep {
+    let grant = state.governance.as_ref().and_then(|it| find_grant(it, &agent_name(agent)));
+    grant.map_or(NextStep::Wait, |it| restoration(it, LANDS))
+}
