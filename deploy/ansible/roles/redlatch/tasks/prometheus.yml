@@ -1,8 +1,5 @@
 - name: Write the configuration of Prometheus
   when: redlatch_prometheus is defined
-  delegate_to: localhost
-  vars:
-    ansible_connection: local
   block:
     - name: Create the folder of public files
       when: redlatch_public is not directory
