@@ -347,9 +347,9 @@ impl Handshaker {
                 Some(slot) => drop(
                     hand_over
                         .send(Connection {
-                            tls: Expiring::new(tls, Some(expiring::until_closed(credentials, leaf, closes_at_ms))),
                             identity,
                             expires_at_ms: leaf.validity().expires_at_ms,
+                            tls: Expiring::new(tls, Some(expiring::until_closed(credentials, leaf, closes_at_ms))),
                             _slot: slot,
                         })
                         .await,
