@@ -236,7 +236,8 @@ impl Story {
         self.retries("olga", "! redlatch --deadline 3 governance");
         commit(&self.machines["robin"], "refused");
         let landing = self.machines["robin"].run(&LAND.replace("--evidence receipt", "--deadline 3"));
-        assert_ne!(landing.code, Some(0), "{landing:#?}");
+        // The last node that the client tries either has a replaced key, or does not answer.
+        assert!(matches!(landing.code, Some(3 | 4)), "{landing:#?}");
         assert_eq!(self.machines[GIT].done(&head), before);
         self.types("ben", "redlatch red raise --scope everything --reason 'no node runs'");
     }

@@ -32,7 +32,7 @@ use redlatch_terminal::screen;
 use redlatch_types::builds::BootPolicy;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::limits::{APPROVAL_LEVEL, REPLACEMENT_LEVEL};
+use redlatch_types::limits::{APPROVAL_LEVEL, REPLACEMENT_LEVEL, VOTERS_MIN};
 use redlatch_types::records::{JournalHeadV1, RootActV1, RosterV1, fingerprint};
 use redlatch_types::{Canonical, Digest, Envelope, Refusal, Signed};
 
@@ -132,6 +132,7 @@ pub async fn draft_replacing(
     let first_run = out.file().and_then(|it| Draft::read(it).ok()?.act.replacement());
     let kept = first_run.map_or(head, |it| it.kept);
     successors.seat(&mut act, &in_force.roster, kept, in_force.feature_level)?;
+    check_voters(&in_force.roster, &act.roster)?;
     if act.roster.sentinel.key != in_force.roster.sentinel.key {
         act.old_outbox_root_optional = Some(in_force.outbox_root.unwrap_or(Digest::ZERO));
     }
@@ -139,6 +140,22 @@ pub async fn draft_replacing(
     let draft = Draft { scope: *status.scope(), act, setup };
     create_once(&out, draft.text().as_bytes())?;
     Ok(Advised::new(drafted(&draft, &arguments.out, &successors)).and(SIGN_NEXT))
+}
+
+/// Refuses before the visit to the root what running nodes would refuse after it.
+fn check_voters(before: &RosterV1, after: &RosterV1) -> Result<(), Failure> {
+    if before.voters().filter(|it| after.node(it.node_id).is_some()).count() < before.majority() {
+        return Err(Failure::new(ExitCode::Refused, "a running journal must keep a majority of its voters")
+            .hint("replace fewer nodes, or use a recovery: docs/runbook/lost-majority.md"));
+    }
+    if after.voters().count() < VOTERS_MIN {
+        return Err(Failure::new(
+            ExitCode::Refused,
+            format!("fewer than {VOTERS_MIN} nodes would vote after this act"),
+        )
+        .hint("first run redlatch node promote for the learner, or replace it in the same act"));
+    }
+    Ok(())
 }
 
 /// The root signs every key in the draft, so the roster must be proven, not just reported by one node.
@@ -329,6 +346,18 @@ mod tests {
     use redlatch_types::records::Seat;
 
     use super::*;
+
+    #[test]
+    fn a_running_journal_keeps_a_majority_and_three_voters() {
+        let before = redlatch_kit::genesis_of_init().roster;
+        let mut after = before.clone();
+        after.nodes[2].node_id.0 = 9;
+        assert_eq!(check_voters(&before, &after), Ok(()));
+        after.nodes[1].seat = Seat::Learner;
+        assert!(check_voters(&before, &after).expect_err("two voters").text.contains("fewer than 3"));
+        after.nodes[1].node_id.0 = 8;
+        assert!(check_voters(&before, &after).expect_err("two new nodes").text.contains("majority"));
+    }
 
     #[test]
     fn an_unproven_roster_may_change_a_vote_but_no_key() {
