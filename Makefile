@@ -2,7 +2,7 @@
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help install build release test test-long test-all suites interop macos demo chaos docs check fix sim explore fuzz bench package ship
+.PHONY: help install build release test test-long test-all suites interop drills macos demo chaos docs check fix sim explore fuzz bench package ship
 
 ARGS ?=
 SEEDS ?=
@@ -40,6 +40,10 @@ suites: ## runs the scripts of tests/suites.txt (ARGS="--changed": only if their
 interop: ## runs only the scripts in tests/interop
 	@deploy/prerequisites.sh --interop
 	@deploy/testing/interop.sh
+
+drills: ## burns and replaces each kind of server, and prints the minutes (ARGS=has_six_servers; DRILLS="e b,c")
+	@deploy/prerequisites.sh --interop
+	@deploy/testing/interop.sh tests/interop/servers.sh $(ARGS) founds is_monitored drills is_monitored
 
 macos: ## type-checks the tool without RocksDB for macOS
 	@deploy/macos.sh

@@ -216,10 +216,13 @@ fn in_shell(organism: &Organism, host: Option<&str>, line: &str) -> Answer {
     let mut line = line.to_owned();
     if let Some(host) = host {
         let folder = folder_of(organism, host).display().to_string();
-        for it in ["redlatch doctor", "redlatch certificate install"] {
+        for it in ["redlatch doctor", "redlatch certificate install", "redlatch key reset"] {
             if line.starts_with(it) {
                 line += " --folder /etc/redlatch";
             }
+        }
+        if line.starts_with("redlatch restore") && !line.contains("--config") {
+            line += " --config /etc/redlatch/node.toml";
         }
         for it in ["/etc/redlatch/keys", "/etc/redlatch", "/var/lib/redlatch"] {
             folders.push((it, folder.clone()));
@@ -310,7 +313,9 @@ fn play(organism: &mut Organism, situations: &[(&'static str, Situation)]) {
 #[test]
 fn every_page_has_a_situation() {
     let situations = [&COMMON[..], &PARTIES, &WORST].concat();
-    let tested: BTreeSet<String> = situations.iter().map(|(name, _)| (*name).to_owned()).collect();
+    let mut tested: BTreeSet<String> = situations.iter().map(|(name, _)| (*name).to_owned()).collect();
+    // This page needs whole servers, so tests/interop/servers/losses.sh has its situation.
+    tested.insert("lost-server".to_owned());
     let folder = std::fs::read_dir(repository().join(PAGES)).expect("readable");
     let pages = folder.map(|it| it.expect("readable").path());
     let pages = pages.filter_map(|it| Some(it.file_stem()?.to_str()?.to_owned()));
@@ -512,13 +517,9 @@ fn lost_verifier(organism: &mut Organism, page: &mut Page) {
     let log = page.repeats(organism, "journalctl -u", |it| it.out.contains("rolled back"));
     page.mentions("rolled back", &log);
     page.types(organism, "systemctl stop");
-    for _ in ["data", "vote key", "witness key"] {
-        page.types(organism, "mv ");
-    }
-    for word in ["VOTE", "WITNESS"] {
-        let created = page.types(organism, "redlatch key new");
-        let key = value(&created, "public key").to_owned();
-        page.values.insert(word, key);
+    let created = page.types(organism, "redlatch key reset");
+    for (word, label) in [("VOTE", "vote key"), ("WITNESS", "witness key")] {
+        page.values.insert(word, value(&created, label).to_owned());
     }
     page.types(organism, "redlatch key replace");
     page.is_approved(organism);
@@ -547,11 +548,8 @@ fn lost_sentinel(organism: &mut Organism, page: &mut Page) {
         (latches.len() > 1 && is_complete).then_some(())
     });
     page.types(organism, "systemctl stop");
-    for _ in ["data", "key"] {
-        page.types(organism, "mv ");
-    }
-    let created = page.types(organism, "redlatch key new");
-    let key = value(&created, "public key").to_owned();
+    let created = page.types(organism, "redlatch key reset");
+    let key = value(&created, "signing key").to_owned();
     page.values.insert("KEY", key);
     page.types(organism, "redlatch root draft");
     page.types(organism, "redlatch root sign");

@@ -26,7 +26,7 @@ jobs:
         target: >-
           ${{ fromJSON((github.event_name == 'pull_request' || github.event_name == 'push')
             && '["test", "test-long", "sim", "suites ARGS=--changed", "docs ARGS=--check", "check", "macos"]'
-            || '["test-all", "check ARGS=advisories"]') }}
+            || '["test-all", "drills", "drills ARGS=has_six_servers", "check ARGS=advisories"]') }}
     runs-on: ubuntu-latest
     timeout-minutes: 240
     # The tests need Debian's packages, and root for their namespaces and servers.

@@ -28,11 +28,13 @@ create_network() {
     export ANSIBLE_SSH_ARGS="-F $work/ssh.config"
 }
 
+mount_disk() { mount -t overlay overlay -o "lowerdir=$DEBIAN_TREE,upperdir=$1/changes,workdir=$1/scratch" "$1/top"; }
+
 create_server() {
     local disk="$work/servers/$1"
     local top="$disk/top"
     mkdir -p "$disk"/{changes,scratch,top}
-    mount -t overlay overlay -o "lowerdir=$DEBIAN_TREE,upperdir=$disk/changes,workdir=$disk/scratch" "$top"
+    mount_disk "$disk"
     # A store refuses an overlay.
     cp -a "$top/var/lib" "$disk/lib"
     rm -f "$top"/etc/{machine-id,resolv.conf,apt/sources.list}
@@ -87,4 +89,24 @@ power_off() {
         for name in ${servers[$server]#* }; do on "$name" -O exit 2>/dev/null || true; done
     done
     for server; do tail --pid "$(cat "$work/servers/$server/pid")" --sleep-interval 0.1 -f /dev/null; done
+}
+
+# Exchanges the disks of stopped servers with those in the folder `burnt`. A server without a disk gets an empty one.
+swap_disks() {
+    local server
+    mkdir -p "$work/burnt"
+    for server; do
+        umount "$work/servers/$server/top"
+        mv "$work/servers/$server" "$work/burnt/next"
+        if [ -d "$work/burnt/$server" ]; then mv "$work/burnt/$server" "$work/servers" && mount_disk "$work/servers/$server"; fi
+        mv "$work/burnt/next" "$work/burnt/$server"
+    done
+}
+
+# Puts empty servers in the place of these.
+burn() {
+    power_off "$@"
+    rm -rf "${@/#/$work/burnt/}"
+    swap_disks "$@"
+    power_on "$@"
 }

@@ -55,8 +55,13 @@ approving() {
     local intent approved=
     while kill -0 "$1" 2>/dev/null; do
         for intent in $(ask '.intents[]? | select(.stage == "frozen").intent' intent list); do
-            [[ $approved == *$intent* ]] || browse anna console.log "$intent"
-            approved+=$intent
+            if [[ $approved == *$intent* ]] || browse anna console.log "$intent"; then
+                approved+=$intent
+            else
+                # A drill burns servers while she approves, so there she tries again.
+                [ -e streaming ] || fail "Anna cannot approve $intent"
+                sleep 5
+            fi
         done
         sleep 1
     done

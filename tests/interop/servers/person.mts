@@ -29,8 +29,12 @@ for (const device of intent ? ["laptop"] : ["laptop", "phone"]) {
   if (intent) {
     await devices.send("WebAuthn.addCredential", { ...id, credential: JSON.parse(readFileSync(file, "utf8")) });
     await page.goto(new URL(`/intents/${intent}`, start).href);
-    await page.click("#approve");
-    await page.waitForSelector('#outcome:has-text("approved")');
+    await page.click("#approve", { timeout: Number(process.env.BUTTON_TIMEOUT_MS ?? 120_000) });
+    const answer = await page.waitForSelector('#outcome:has-text("approved"), #problem:not(:empty)');
+    if ((await answer.getAttribute("id")) === "problem") {
+      console.error(await answer.textContent());
+      process.exitCode = 1;
+    }
   } else {
     await page.fill("#device", device);
     await page.click("#enrol");

@@ -20,7 +20,7 @@ founds() {
     enrol_person anna && enrol_person ben
     printf '%s redlatch_domain=a\n' n3 v3 v4 >faults.ini
     expect 2 'place them in at least 3' play found -i faults.ini
-    expect 0 'servers: at least 7' play found --limit olga,n3,v3,v4
+    expect 0 "servers: at least $(is_six && echo 6 || echo 7)" play found --limit olga,n3,v3,v4
     fingerprint="$(unshare --net redlatch -o json found sign public/founding.toml --root media/a --root media/b \
         --out public/acme.bundle --yes 2>answer | jq -r '.fingerprint | gsub(" "; "")')"
     expect 2 'the fingerprint is not the one' play found --limit olga -e redlatch_fingerprint=1234

@@ -1,6 +1,7 @@
 """Reads what a server has of one party. Changes nothing."""
 
 import hashlib
+import re
 import shutil
 import socket
 import time
@@ -35,10 +36,12 @@ def files(top: Path, name: str) -> dict[str, object]:
     folders = [top, *sorted(it for it in top.glob("*") if it.is_dir())]
     own = next((it for it in folders if (it / f"{name}.enrol").exists()), None)
     geneses = [it / "genesis.cbor" for it in folders if (it / "genesis.cbor").exists()]
+    data = re.search(r"""(?m)^data *= *["'](.*?)["']""", text(top / "node.toml"))
     return {
+        "data": str(top / data[1]) if data else "",
         "folder": str(own or top),
         "enrolment": text(own / f"{name}.enrol") if own else "",
-        "installed": next((str(own / it) for it in ["admission", "bundle"] if own and (own / it).exists()), ""),
+        "installed": next((str(own / it) for it in ["admission", "act", "bundle"] if own and (own / it).exists()), ""),
         "builds": text(own / "builds.txt").split() if own else [],
         "is_connected": bool(own and (own / "forge.toml").exists()),
         "organisms": [hashlib.sha256(it.read_bytes()).hexdigest() for it in geneses],

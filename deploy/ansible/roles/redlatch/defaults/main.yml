@@ -6,3 +6,4 @@ redlatch_wait: 3600
 redlatch_health_wait: 180
 redlatch_install: {}
 redlatch_admit: {}
+redlatch_days: 365

@@ -8,14 +8,16 @@
 - name: Wait for the admission
   delegate_to: "{{ redlatch_operator }}"
   register: redlatch_admitted
+  vars:
+    redlatch_is_lost: "{{ inventory_hostname in redlatch_lost_parties | d([]) }}"
   redlatch.organism.tool:
     words:
       - "{{ redlatch_client }}"
       - [admit, "{{ redlatch_public }}/{{ inventory_hostname }}.enrol"]
       - out: "{{ redlatch_public }}/{{ inventory_hostname }}.admission"
         wait: "{{ redlatch_wait }}"
-        repository: "{{ [redlatch_repository ~ '=' ~ redlatch_url] if redlatch_role == 'gate' else [] }}"
-      - "{{ redlatch_admit }}"
+        repository: "{{ [redlatch_repository ~ '=' ~ redlatch_url] if redlatch_role == 'gate' and not redlatch_is_lost else [] }}"
+      - "{{ {'replaces': inventory_hostname, 'days': redlatch_admit.days | d([])} if redlatch_is_lost else redlatch_admit }}"
 
 - name: Install the admission
   vars:
