@@ -106,8 +106,8 @@ groups:
   - name: redlatch-backup
     rules:
       - alert: RedlatchBackupOld
-        # The second part finds a watcher of the playbooks that has no usable backup.
-        expr: redlatch_health_backup_age_milliseconds > 26 * 3600 * 1000 or (up{group="watchers"} == 1 unless redlatch_health_backup_age_milliseconds)
+        # The second part finds a watcher of the playbooks that reads the organism, and has no usable backup.
+        expr: redlatch_health_backup_age_milliseconds > 26 * 3600 * 1000 or (count without (role, name) (redlatch_health_party_is_down{group="watchers"}) unless redlatch_health_backup_age_milliseconds)
         for: 10m
         annotations:
           summary: "{{ $labels.instance }} has no verified backup from the last 26 hours"

@@ -38,7 +38,7 @@ firing() { query 'ALERTS{alertstate="firing"}' | jq -r .alertname | sort -u | xa
 fires() { [[ $(firing) =~ Redlatch($1) ]]; }
 state() { redlatch --as operator -o json status 2>/dev/null | jq -r .state || true; }
 # No alert of an earlier fault may count for the next one.
-is_quiet() { finds 'sum(redlatch_health_problems_count) == 0 unless on () ALERTS{alertname=~"Redlatch(Unavailable|Stopped|PartyDown)"}'; }
+is_quiet() { finds 'sum(redlatch_health_problems_count{effect!="degraded"}) == 0 unless on () ALERTS{alertname=~"Redlatch(Unavailable|Stopped|PartyDown)"}'; }
 
 start_organism() {
     local pid config address dev watcher targets=
@@ -116,6 +116,7 @@ await finds redlatch_health_backup_age_milliseconds
 row lands hang n3 v4
 await finds 'count(ALERTS{alertname="RedlatchPartyDown", alertstate="firing", name=~"n3|v4"}) == 2'
 await fires MetricsMissing
+await finds 'max_over_time(redlatch_health_problems_count{effect="unavailable"}[20s]) == 0'
 repair
 row pages hang n1 n2
 ! finds 'ALERTS{alertname="RedlatchRepositoryDrifts"}' || fail 'an outage of the nodes looks like a drift'

@@ -104,7 +104,7 @@ fires() {
     local count="count(ALERTS{alertname=\"Redlatch$1\", alertstate=\"firing\"})"
     cat >>test.yml <<END
   - interval: 1m
-    input_series: [{series: '$2', values: $3+0x20 $4}]
+    input_series: [{series: '$2', values: $3x20 $4}]
     promql_expr_test:
       - {eval_time: 20m, expr: '$count'}
       - {eval_time: 35m, expr: '$count', exp_samples: [{labels: "{}", value: 1}]}
@@ -116,7 +116,7 @@ fires WatcherDown redlatch_health_problems_count 0 stale
 fires MetricsMissing 'up{job="redlatch"}' 1 0+0x15
 fires BackupOld redlatch_health_backup_age_milliseconds 90000000 94000000+0x15
 # The watcher comes up, and has no backup.
-fires BackupOld 'up{group="watchers"}' 0 1+0x15
+fires BackupOld 'redlatch_health_party_is_down{group="watchers",name="n1"}' _ '_ 0+0x15'
 fires DiskLow redlatch_disk_low_count 0 1+0x15
 fires PartyCertificateExpires redlatch_health_certificate_expiry_milliseconds 2700000000 2500000000+0x15
 promtool test rules test.yml
