@@ -50,3 +50,11 @@ impl SignedReds {
         self.reds.iter().filter(|it| it.key != current).map(Canonical::to_canonical).collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn has_room_for_all_open_reds_of_a_sentinel() {
+        assert_eq!(super::REDS_MAX, redlatch_watch::outbox::OPEN_MAX);
+    }
+}

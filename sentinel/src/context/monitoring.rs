@@ -253,13 +253,17 @@ impl<S: Store> SentinelContext<S> {
     /// Takes the proof that a test pulse reached the journal. Also compares state time with this
     /// machine's clock.
     pub(super) async fn handle_pulse_proven(self: &Arc<Self>, event: &ProvenEvent) -> Result<(), Stopping> {
-        let Event::StopPathProven(_, known_at, ..) = event.event() else {
+        let Event::StopPathProven(_, known_at, pulse, _) = event.event() else {
             return Ok(());
         };
         let (sent_at, now) = {
             let mut guard = self.state.lock().await?;
             let state = &mut *guard;
             state.state_time = state.state_time.max(*known_at);
+            // The first pulse of a replaced sentinel names the same state time as the first one of its successor.
+            if pulse.key != self.key.public_key() {
+                return Ok(());
+            }
             (state.pulses.handle_event(event), self.now())
         };
         let Some(sent_at) = sent_at else {
