@@ -217,10 +217,15 @@ impl RosterChain {
     /// Checks a link to a roster version that the chain has. The link is either the same change,
     /// perhaps with another proof, or a second change.
     fn check_known_link(&self, position: usize, link: &Receipt) -> Result<Step, RefusedLink> {
-        if self.links[position].leaf == link.leaf {
+        let stored = &self.links[position];
+        if stored.leaf == link.leaf {
             return Ok(Step::Known);
         }
         let before = &self.rosters[position];
+        // Stolen node keys can invent an unwitnessed link. The root's act has superseded its roster, so it proves no fork.
+        if !replaces_parties(stored) && before.follow(stored, RequiredSigners::Quorum).is_err() {
+            return Ok(Step::Known);
+        }
         let after = self.rosters.get(position + 1).unwrap_or(&self.last);
         let epoch = before.roster().roster_epoch;
         match before.follow(link, RequiredSigners::Quorum) {

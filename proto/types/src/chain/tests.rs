@@ -181,6 +181,8 @@ fn only_a_replacement_by_the_root_leads_past_lost_witnesses() {
         assert_eq!(all.iter().all(|it| chain.add_link_among(it, &all).is_ok()), reached == 3);
         assert_eq!(chain.epoch(), RosterEpoch(reached));
     }
+    let witnessed = link(&organism, &changed(roster(&organism, 2, &[1, 2, 4])), &[0, 1], &[0, 1, 2]);
+    assert!(chain.add_link(&witnessed).is_ok(), "an unwitnessed link proves no fork");
     let by_old_witnesses = link(&organism, &changed(roster(&organism, 4, &[1, 2, 3, 4])), &[0, 2], &[0, 1, 2, 3]);
     assert!(chain.add_link(&by_old_witnesses).is_err());
 }
