@@ -1,7 +1,7 @@
 # A whole organism on one machine: nine seats, a runner, and a git gate that guards a repository on your forge.
 # All keys are on this machine, so use it only as a trial. docs/operate/containers.md leads to the first landing.
 #
-# Persons and agents reach the seats at loopback addresses, which other machines cannot reach.
+# Persons and agents reach the seats at ports of 127.0.0.1, which other machines cannot reach.
 # Use HTTPS for the forge. ssh does not work here, because the image has no account for OWNER.
 x-seat: &seat
   image: redlatch
@@ -20,15 +20,15 @@ x-seat: &seat
 services:
   n1:
     <<: *seat
-    ports: ["127.0.0.11:7401:7401"]
+    ports: ["127.0.0.1:7411:7401"]
     volumes: ["./organism/n1/etc:/etc/redlatch", "./organism/n1/data:/var/lib/redlatch"]
   n2:
     <<: *seat
-    ports: ["127.0.0.12:7401:7401"]
+    ports: ["127.0.0.1:7412:7401"]
     volumes: ["./organism/n2/etc:/etc/redlatch", "./organism/n2/data:/var/lib/redlatch"]
   n3:
     <<: *seat
-    ports: ["127.0.0.13:7401:7401"]
+    ports: ["127.0.0.1:7413:7401"]
     volumes: ["./organism/n3/etc:/etc/redlatch", "./organism/n3/data:/var/lib/redlatch"]
   v1:
     <<: *seat
@@ -46,12 +46,12 @@ services:
     <<: *seat
     # A stop comes before the other seats of this machine. The default is 1024.
     cpu_shares: 10240
-    ports: ["127.0.0.14:7600:7600"]
+    ports: ["127.0.0.1:7414:7600"]
     volumes: ["./organism/sentinel/etc:/etc/redlatch", "./organism/sentinel/data:/var/lib/redlatch"]
   actuator:
     <<: *seat
     cpu_shares: 10240
-    ports: ["127.0.0.15:7701:7701"]
+    ports: ["127.0.0.1:7415:7701"]
     volumes: ["./organism/actuator/etc:/etc/redlatch", "./organism/actuator/data:/var/lib/redlatch"]
   gate:
     <<: *seat

@@ -1,3 +1,5 @@
+# Experimental: no pod has run from these manifests yet.
+#
 # One seat of an organism: a node, a verifier, the sentinel or the actuator.
 #
 # Build the image (deploy/container/Containerfile), and push it to a registry that the cluster can read. Give each build

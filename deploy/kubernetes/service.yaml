@@ -1,3 +1,5 @@
+# Experimental: no pod has run from these manifests yet.
+#
 # A relay, a runner or an effector. Push the image as seat.yaml says. Then apply this file once for each service:
 #
 #   sed "s|IMAGE|$image|; s/ROLE/$role/; s/NAME/$name/; s/#$role: //" service.yaml | kubectl apply -f -

@@ -1,3 +1,5 @@
+# Experimental: no pod has run from these manifests yet.
+#
 # What all seats of a namespace share: who may call them, and how many may be away during maintenance. Apply it before
 # the first seat.
 #
