@@ -3,7 +3,7 @@
 use std::panic::catch_unwind;
 
 use redlatch_types::records::{JournalHeadV1, RecoveryV1};
-use redlatch_types::{GroundNumber, NodeId, OrganismId, Scope, SigningKey};
+use redlatch_types::{GroundNumber, NodeId, OrganismId, OutboxEpoch, Scope, SigningKey};
 
 use super::*;
 use crate::Health;
@@ -158,12 +158,20 @@ fn leaves_before_the_new_history_end_no_red() {
 }
 
 #[test]
+fn a_red_of_a_replaced_sentinel_stops_everything_if_its_scope_is_lost() {
+    let mut outbox = outbox();
+    outbox.inherit(OutboxEpoch(5), None, 0, &mut Vec::new());
+    assert_eq!(unlatched(&outbox), [(1, RedScope::Everything)]);
+}
+
+#[test]
 fn every_planted_bug_is_noticed() {
     for bug in Bug::ALL {
         let test: fn() = match bug {
             Bug::StandingForgotten => signs_every_red_in_force_again,
             Bug::LostRedsIgnored => an_outbox_that_lacks_reds_stops_everything,
             Bug::EarlierLeavesCount => leaves_before_the_new_history_end_no_red,
+            Bug::FormerRedsForgotten => a_red_of_a_replaced_sentinel_stops_everything_if_its_scope_is_lost,
         };
         let planted = bug.plant();
         let outcome = catch_unwind(test);
