@@ -32,15 +32,19 @@ services:
     volumes: ["./organism/n3/etc:/etc/redlatch", "./organism/n3/data:/var/lib/redlatch"]
   v1:
     <<: *seat
+    ports: ["127.0.0.1:7421:7500"]
     volumes: ["./organism/v1/etc:/etc/redlatch", "./organism/v1/data:/var/lib/redlatch"]
   v2:
     <<: *seat
+    ports: ["127.0.0.1:7422:7500"]
     volumes: ["./organism/v2/etc:/etc/redlatch", "./organism/v2/data:/var/lib/redlatch"]
   v3:
     <<: *seat
+    ports: ["127.0.0.1:7423:7500"]
     volumes: ["./organism/v3/etc:/etc/redlatch", "./organism/v3/data:/var/lib/redlatch"]
   v4:
     <<: *seat
+    ports: ["127.0.0.1:7424:7500"]
     volumes: ["./organism/v4/etc:/etc/redlatch", "./organism/v4/data:/var/lib/redlatch"]
   sentinel:
     <<: *seat
