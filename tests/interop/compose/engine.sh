@@ -1,4 +1,6 @@
 # A podman of the test's own, and the image. No registry is reachable, so the two base images are stand-ins.
+# compose.sh sets the variables.
+# shellcheck shell=bash disable=SC2154
 
 compose() { docker-compose --host unix:///run/podman.sock --project-directory "$work/trial" "$@"; }
 passes() { "$@" >"$work/answer" 2>&1 || fail "$*: exit code $?"; }

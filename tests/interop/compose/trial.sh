@@ -1,4 +1,6 @@
 # The steps of the manual. Persons and the agent work outside the containers, and use the published ports.
+# compose.sh sets the variables.
+# shellcheck shell=bash disable=SC2154
 
 seats=(n1 n2 n3 v1 v2 v3 v4 sentinel actuator)
 seat() { compose run --rm "$@"; }
