@@ -1,4 +1,5 @@
 # `make drills`: each kind of server burns during a stream of landings, is replaced, and then returns with its old keys.
+# shellcheck shell=bash disable=SC2154 # servers.sh and its other parts set the variables.
 
 # Makes the server d a container on A. Run it before `founds`.
 has_six_servers() {

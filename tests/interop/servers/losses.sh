@@ -1,4 +1,5 @@
 # Servers burn with their keys, and certificates end. The playbooks `replace` and `renew` repair both.
+# shellcheck shell=bash disable=SC2154 # servers.sh and its other parts set the variables.
 
 # Types the command that the play has named, on a machine without a network.
 visit_the_root() {
@@ -62,13 +63,12 @@ processes() {
 }
 
 renews() {
-    local before job name later=$((700 * 86400))
+    local before name later=$((700 * 86400))
     before="$(processes)"
     expect 2 'No server has changed' play renew -e redlatch_days=730
     visit_the_root public/renewal >/dev/null
     play renew -e redlatch_days=730 >/dev/null &
-    job=$!
-    approving $job
+    approving $!
     said 'person-anna.pem to anna'
     expect 0 anna as anna redlatch certificate install public/certificates/person-anna.pem --folder anna/redlatch
     same "$(processes)" "$before" 'the processes after a renewal'

@@ -2,7 +2,8 @@
   when: not ansible_check_mode
   ansible.builtin.debug:
     msg: >-
-      Persons approve {{ redlatch_enrolled.answer.party }} in their console.
+      Persons approve {{ redlatch_enrolled.answer.party }} in their console{{
+      ' twice: its new key, and then its admission' if inventory_hostname in redlatch_lost_parties | d([]) else '' }}.
       Read its fingerprint to them: {{ redlatch_enrolled.answer.fingerprint }}
 
 - name: Wait for the admission

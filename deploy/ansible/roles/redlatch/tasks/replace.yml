@@ -37,7 +37,7 @@
 - name: Restore the journal
   when:
     - redlatch_role == 'node'
-    - (redlatch_seats_act ~ '.restored') is not file
+    - (redlatch_seats_act ~ '.restored') is not exists
     - redlatch_is_recovery or (inventory_hostname in redlatch_lost_seats and not redlatch_has.is_enabled and (redlatch_replacement ~ '/backup/act') is file)
   ansible.builtin.include_tasks: replace/restore.yml
 

@@ -6,7 +6,9 @@
   vars:
     redlatch_name: "{{ redlatch_issued[item] | basename }}"
   ansible.builtin.debug:
-    msg: "Send public/certificates/{{ redlatch_name }} to {{ item }}, who types: redlatch certificate install {{ redlatch_name }} --folder ~/redlatch"
+    msg: >-
+      Send public/certificates/{{ redlatch_name }} to {{ item }}, who types
+      redlatch certificate install {{ redlatch_name }} --folder ~/redlatch, and starts the console again.
 
 - name: Keep the certificates, and end this renewal
   when: redlatch_issued != {}

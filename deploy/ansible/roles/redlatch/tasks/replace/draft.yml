@@ -5,20 +5,23 @@
       - "{{ redlatch_client }}"
       - "{{ ['recover', 'draft', redlatch_replacement ~ '/backup'] if redlatch_is_recovery else ['root', 'draft'] }}"
       - replace: "{{ redlatch_new_enrolments }}"
+        pinned: "{{ q('fileglob', inventory_dir ~ '/' ~ redlatch_bundle, redlatch_public ~ '/*.pinned') }}"
         reason: "lost with their keys: {{ redlatch_lost_seats | join(', ') }}"
         out: "{{ redlatch_seats_act }}.toml"
 
-- name: Refuse an act after which too few verifiers would run
+- name: Refuse an act that replaces too few parties
   when: redlatch_drafted.answer.must_replace is defined
   block:
     - name: Drop the draft
       ansible.builtin.file: {path: "{{ redlatch_seats_act }}.toml", state: absent}
 
-    - name: Name the silent verifiers
+    - name: Name the missing parties
       ansible.builtin.fail:
-        msg: "No answer from {{ redlatch_drafted.answer.must_replace | join(', ') }}. Start each, or reinstall it and add it to redlatch_lost."
+        msg:
+          - "{{ redlatch_drafted.advice[:-1] }}"
+          - To replace {{ redlatch_drafted.answer.must_replace | join(', ') }} too, reinstall each server, and add it to redlatch_lost.
 
 - name: Show the warnings
-  when: redlatch_drafted.advice != []
+  when: redlatch_drafted.advice | length > 1
   ansible.builtin.debug:
-    msg: "{{ redlatch_drafted.advice }}"
+    msg: "{{ redlatch_drafted.advice[:-1] }}"

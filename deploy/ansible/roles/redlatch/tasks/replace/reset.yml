@@ -1,3 +1,13 @@
+# A new sentinel first raises the REDs that others remember, and each would void a waiting reset.
+- name: Wait until the sentinel has completed every stop
+  register: redlatch_reds
+  until: redlatch_reds.answer.outbox.open | d(none) == []
+  retries: "{{ redlatch_health_wait | int // 2 }}"
+  delay: 2
+  redlatch.organism.tool:
+    words: ["{{ redlatch_client }}", red, show]
+    reads: true
+
 - name: Wait until every seat answers, and the stop path is tested
   register: redlatch_after
   until:

@@ -25,7 +25,9 @@
       ansible.builtin.fail:
         msg: The restored stores differ, so no node starts. Repeat this command.
 
-    # A node that has begun the new history must never be restored with this act again.
+    # A node that has begun the new history must never be restored with this act or from this backup again.
     - name: Note that every node is restored
       delegate_to: "{{ redlatch_operator }}"
-      ansible.builtin.copy: {content: "{{ redlatch_restored.answer.digest }}\n", dest: "{{ redlatch_seats_act }}.restored", mode: "0644"}
+      changed_when: true
+      ansible.builtin.command:
+        argv: [mv, "{{ redlatch_replacement }}/backup", "{{ redlatch_seats_act }}.restored"]
