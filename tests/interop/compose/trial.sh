@@ -69,7 +69,7 @@ founds() {
         --token-file relay.token --admin-token-file team.token
     rm trial/organism/gate/etc/team.token
     passes compose up --detach gate runner
-    start console.log as anna console
+    start console.log as anna console --repository "demo=$url"
     for name in "${seats[@]}" gate runner; do await 'exit 0' eval "compose exec $name seat ready; echo exit \$?"; done
     is_green
 }
