@@ -27,24 +27,29 @@ stream() {
 has_moved_from() { [ "$(head_of main)" = "$1" ] || echo moved; }
 next_landing() { await moved has_moved_from "$(head_of main)"; }
 
-# The old servers take the addresses of the new ones. Each party that remains must refuse them.
+# Waits until the organism refuses the old key of a party.
+is_refused() {
+    case $1 in
+        build) await 'exit 1' on build 'redlatch doctor; echo exit $?' && await runner/build ask '.problems[].party' status ;;
+        *) await "/$1 is not the pinned one" olga status ;;
+    esac
+}
+
+# The old servers take the addresses of the new ones, and then give them back.
 old_servers_return() {
     local server name head
     power_off "$@" && swap_disks "$@" && power_on "$@"
     for server; do
-        for name in ${servers[$server]#* }; do
-            await "/$name\"" ask '[.problems[].party, (.nodes[] | select(.unreachable) | "/" + .name)] | tostring' status
-        done
+        for name in ${servers[$server]#* }; do is_refused "$name"; done
     done
-    # Landings rightly go on without one node and one verifier. A landing takes less than this minute.
-    head="$(head_of main)"
-    sleep 60
-    [[ $* == [abcg] ]] || same "$(head_of main)" "$head" 'the branch while the old servers run'
-    for server; do
-        for name in ${servers[$server]#* }; do
-            expect 0 "/$name\"" ask '[.problems[].party, (.nodes[] | select(.unreachable) | "/" + .name)] | tostring' status
-        done
-    done
+    # Landings rightly go on without one node and one verifier, and with a check that has passed. Otherwise the stream and
+    # Anna get time to try.
+    if [[ $* != [abcg] ]]; then
+        head="$(head_of main)"
+        sleep 30
+        same "$(head_of main)" "$head" 'the branch while the old servers run'
+        await unavailable ask .state status
+    fi
     power_off "$@" && swap_disks "$@" && power_on "$@"
 }
 

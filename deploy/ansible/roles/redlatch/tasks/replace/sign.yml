@@ -13,7 +13,7 @@
 
     - name: Choose the newest backup
       when: inventory_hostname == redlatch_operator and redlatch_lacks_backup
-      ansible.builtin.include_tasks: backup.yml
+      ansible.builtin.include_tasks: newest.yml
 
     - name: Ask the survivors for the leaves that the backup lacks
       when: inventory_hostname == redlatch_operator and redlatch_is_recovery
