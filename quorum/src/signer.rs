@@ -38,6 +38,7 @@ use redlatch_service::logs::INTENT_ID;
 use redlatch_service::store::Store;
 use redlatch_service::stored_state::StoredState;
 use redlatch_types::builds::{BootPolicy, Listing};
+use redlatch_types::checkpoint::Stage;
 use redlatch_types::in_force::InForceV1;
 use redlatch_types::records::{ConstitutionV1, FindingsV1, SealSheetV1, Text};
 use redlatch_types::{Canonical, Digest, IntentDigest, Name, Refusal, VerifierId};
@@ -246,10 +247,11 @@ impl<S: Store> Signer<S> {
 
     /// Probes the sources of the evaluators. Never returns.
     pub(crate) async fn probe_sources(self: Arc<Self>, faults: Faults) {
+        let stage = self.policy.now().origin().stage;
         let mut pause = Faults::RETRY_PAUSE;
         loop {
             world::sleep(pause).await;
-            let probes = self.state.lock().await.map(|it| self.panel.probes(&it.added)).unwrap_or_default();
+            let probes = self.state.lock().await.map(|it| self.panel.probes(&it.added, stage)).unwrap_or_default();
             let count = probes.len();
             for (repository, probe) in probes {
                 faults.note(&repository, Probe::Git, probe.await);

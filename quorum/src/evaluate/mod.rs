@@ -49,6 +49,7 @@ use futures::future::BoxFuture;
 #[cfg(not(madsim))]
 use redlatch_link::json;
 use redlatch_types::Name;
+use redlatch_types::checkpoint::Stage;
 use redlatch_types::records::{ActionClass, FindingV1, Text, VoteVerdict};
 
 pub use case::{BallotCount, BallotHistory, Case, Upcoming};
@@ -84,7 +85,7 @@ pub trait Evaluator: Send + Sync + 'static {
     }
 
     /// A probe for each source from which this evaluator fetches. `added` is as for [`Evaluator::repositories`].
-    fn probes(&self, _added: &BTreeMap<Name, Text>) -> Vec<SourceProbe> {
+    fn probes(&self, _added: &BTreeMap<Name, Text>, _stage: Stage) -> Vec<SourceProbe> {
         Vec::new()
     }
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_service::logs::INTENT_ID;
+use redlatch_types::checkpoint::Stage;
 use redlatch_types::records::{ActionClass, FindingV1, FindingsV1, LandingMethod, Text, VoteVerdict};
 use redlatch_types::{Name, VerifierId};
 use tokio::sync::Semaphore;
@@ -166,8 +167,8 @@ impl Panel {
     }
 
     /// A probe for each source of landings.
-    pub(crate) fn probes(&self, added: &BTreeMap<Name, Text>) -> Vec<SourceProbe> {
-        let mut probes = self.evaluators_of(ActionClass::Land).iter().map(|it| it.probes(added));
+    pub(crate) fn probes(&self, added: &BTreeMap<Name, Text>, stage: Stage) -> Vec<SourceProbe> {
+        let mut probes = self.evaluators_of(ActionClass::Land).iter().map(|it| it.probes(added, stage));
         probes.find(|it| !it.is_empty()).unwrap_or_default()
     }
 

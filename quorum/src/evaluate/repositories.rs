@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use redlatch_base::setup::SetupFailure;
+use redlatch_types::checkpoint::Stage;
 use redlatch_types::records::{ActionClass, Text};
 use redlatch_types::{Digest, Name};
 use serde::{Deserialize, Serialize};
@@ -199,14 +200,14 @@ impl Evaluator for PerRepository {
         self.repositories.with_source(added)
     }
 
-    fn probes(&self, added: &BTreeMap<Name, Text>) -> Vec<SourceProbe> {
+    fn probes(&self, added: &BTreeMap<Name, Text>, stage: Stage) -> Vec<SourceProbe> {
         let all = &self.repositories;
         let probe = |name: String| -> Option<SourceProbe> {
             let repository = match name.parse::<Name>() {
                 Ok(name) if !all.is_first(&name) => all.open(&name, added.get(&name)).ok()?,
                 _ => all.first.clone(),
             };
-            Some((name, Box::pin(async move { repository.quarantine.probe().await })))
+            Some((name, Box::pin(async move { repository.quarantine.probe(stage).await })))
         };
         let names = BTreeSet::from_iter(all.with_source(added).unwrap_or_else(|| vec![String::new()]));
         names.into_iter().filter_map(probe).collect()

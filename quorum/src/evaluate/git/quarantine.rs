@@ -11,7 +11,7 @@
 //! An early fetch brings the same refs with the same checks, before the ballot. It runs beside the fetches of ballots, and
 //! a ballot waits for it only if the ballot needs all of its refs.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -19,6 +19,7 @@ use redlatch_base::file::{self, Access};
 use redlatch_base::world;
 use redlatch_link::fetch_checks::checked_fetch;
 use redlatch_types::Digest;
+use redlatch_types::checkpoint::Stage;
 use tokio::sync::Mutex;
 
 use super::HostConfig;
@@ -319,8 +320,13 @@ impl Quarantine {
     }
 
     /// Logs in at the source, and fetches nothing. The error leaves out git's words, which could repeat a token.
-    pub(in crate::evaluate) async fn probe(&self) -> Result<(), String> {
+    pub(in crate::evaluate) async fn probe(&self, stage: Stage) -> Result<(), String> {
         let git = self.git(ObjectFormat::Sha1).await.map_err(|_| "cannot create its clone")?;
+        // `redlatch dev` without `--repo` names a folder that the user creates later, or never.
+        let path = Path::new(&self.config.source);
+        if stage == Stage::Development && path.is_absolute() && !path.exists() && !has_packs(&git) {
+            return Ok(());
+        }
         let git = Git { variables: self.host.variables(None).map_err(|_| "cannot read its token")?, ..git };
         let arguments = ["ls-remote", "--heads", "--", self.config.source.as_str(), "HEAD"];
         let listed = world::timeout(PROBE_TIMEOUT, git.run("ls-remote", &arguments)).await;
@@ -382,5 +388,31 @@ impl Quarantine {
         let arguments = ["init", "--quiet", "--bare", "--template=", &object_format, "--", &bare];
         git.run_in(folder, "init", &arguments).await?;
         Ok(git)
+    }
+}
+
+#[cfg(all(test, not(madsim)))]
+mod tests {
+    use super::super::Symlinks;
+    use super::super::tests::{World, evaluator, expect_approval};
+    use super::*;
+
+    #[tokio::test]
+    async fn a_missing_source_is_a_fault_unless_a_development_organism_has_never_used_it() {
+        let world = World::new();
+        let quarantine = world.quarantine();
+        let hidden = world.source().with_file_name("hidden");
+        std::fs::rename(world.source(), &hidden).expect("renamed");
+        assert_eq!(quarantine.probe(Stage::Development).await, Ok(()));
+        assert!(quarantine.probe(Stage::Production).await.is_err());
+
+        std::fs::rename(&hidden, world.source()).expect("renamed");
+        assert_eq!(quarantine.probe(Stage::Production).await, Ok(()));
+        let old = world.commit(&[("a", b"")], &[]);
+        let new = world.commit(&[("a", b"1")], &[&old]);
+        world.offer(&new);
+        expect_approval(&evaluator(Arc::clone(&quarantine), Symlinks::Reject), &old, &new).await;
+        std::fs::rename(world.source(), &hidden).expect("renamed");
+        assert!(quarantine.probe(Stage::Development).await.is_err());
     }
 }
