@@ -27,20 +27,21 @@ stream() {
 has_moved_from() { [ "$(head_of main)" = "$1" ] || echo moved; }
 next_landing() { await moved has_moved_from "$(head_of main)"; }
 
-# Waits until the organism refuses the old key of a party.
-is_refused() {
-    case $1 in
-        build) await 'exit 1' on build 'redlatch doctor; echo exit $?' && await runner/build ask '.problems[].party' status ;;
-        *) await "/$1 is not the pinned one" olga status ;;
-    esac
+# refusals NODE TIME: prints the keys that Olga refuses now, and those that this node has refused since then.
+refusals() {
+    olga status || true
+    on "$1" "journalctl --unit redlatch-node --since @$2 | grep -o 'the key of .*' | sort -u"
 }
 
 # The old servers take the addresses of the new ones, and then give them back.
 old_servers_return() {
-    local server name head
+    local server name head survivor=n1 since=$EPOCHSECONDS
+    [ "$1" != a ] || survivor=n2
     power_off "$@" && swap_disks "$@" && power_on "$@"
     for server; do
-        for name in ${servers[$server]#* }; do is_refused "$name"; done
+        for name in ${servers[$server]#* } $([ "$server" != d ] || echo demo-gate); do
+            await "/$name is not the pinned one" refusals $survivor "$since"
+        done
     done
     # Landings rightly go on without one node and one verifier, and with a check that has passed. Otherwise the stream and
     # Anna get time to try.
