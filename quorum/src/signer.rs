@@ -38,7 +38,6 @@ use redlatch_service::logs::INTENT_ID;
 use redlatch_service::store::Store;
 use redlatch_service::stored_state::StoredState;
 use redlatch_types::builds::{BootPolicy, Listing};
-use redlatch_types::checkpoint::Stage;
 use redlatch_types::in_force::InForceV1;
 use redlatch_types::records::{ConstitutionV1, FindingsV1, SealSheetV1, Text};
 use redlatch_types::{Canonical, Digest, IntentDigest, Name, Refusal, VerifierId};
