@@ -43,7 +43,7 @@ interop: ## runs only the scripts in tests/interop
 
 drills: ## burns and replaces each kind of server, and prints the minutes (ARGS=has_six_servers; DRILLS="e b,c")
 	@deploy/prerequisites.sh --interop
-	@deploy/testing/interop.sh tests/interop/servers.sh $(ARGS) founds is_monitored drills is_monitored
+	@deploy/testing/interop.sh tests/interop/servers.sh $(ARGS) founds drills survives_a_fire renews passes_an_audit is_monitored
 
 macos: ## type-checks the tool without RocksDB for macOS
 	@deploy/macos.sh

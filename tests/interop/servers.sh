@@ -46,8 +46,8 @@ power_on a b c d e f g
 on build grep -qw memory /sys/fs/cgroup/cgroup.controllers ||
     echo "servers: without the controllers of cgroup v2, NOT tried: the units' weights, and a job's limits of memory, processor and tasks"
 prepare_people
-parts=(refuses_bad_hosts founds lands_by_a_comment changes_nothing replaces_a_node upgrades returns_after_a_power_cut
-    survives_a_fire renews passes_an_audit is_monitored)
+parts=(refuses_bad_hosts founds lands_by_a_comment is_monitored changes_nothing replaces_a_node upgrades
+    returns_after_a_power_cut)
 for part in "${@:-${parts[@]}}"; do
     "$part"
     echo "servers: $part ($SECONDS s)"

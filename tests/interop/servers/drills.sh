@@ -8,15 +8,14 @@ has_six_servers() {
 
 is_six() { grep -q 'v4: {redlatch_domain: a}' inventory.yml; }
 
-# Lands one pull request after the other, until the file `streaming` is gone. A stop ends a request, so the agent asks again.
+# Lands one pull request after the other, while the file `streaming` is empty. After a stop, the agent asks again.
 stream() {
     local name number
-    while [ -e streaming ]; do
+    while [ -e streaming ] && [ ! -s streaming ]; do
         name="stream-$EPOCHSECONDS"
         number="$(ask_to_land "$name")"
         until api agent GET "./pulls/$number/merge" >/dev/null 2>&1; do
             sleep 10
-            [ -e streaming ] || return 0
             if [ "$(ask '.state' status)" = green ] && [ "$(ask '.entries | length' queue)" = 0 ]; then
                 api agent POST "./issues/$number/comments" "{\"body\":\"/land $(head_of "$name")\"}" >/dev/null
             fi
@@ -75,14 +74,15 @@ drills() {
     local losses='b d e f g b,c a' loss
     if is_six; then losses='b e f g b,c a,d'; fi
     touch streaming
-    stream >stream.log 2>&1 &
     {
+        { stream && echo ended; } >stream.log 2>&1 &
         next_landing
         for loss in ${DRILLS:-$losses}; do
             # shellcheck disable=SC2086 # Each server is one argument.
             drill ${loss//,/ }
         done
-        passes_an_audit
+        echo last >streaming
+        await ended cat stream.log
     } &
     BUTTON_TIMEOUT_MS=15000 approving $!
     rm streaming

@@ -16,7 +16,7 @@ names_of() {
 
 # Runs the playbook `replace` for these empty servers. Anna must be approving.
 replace() {
-    local words=(play replace -e "redlatch_lost=$(names_of "$@")" -e "redlatch_packages=${packages:-packages}") fingerprint
+    local words=(play replace -e "redlatch_lost=$(names_of "$@")") fingerprint
     if [[ " $* " == *' d '* ]]; then cp team.token admin.token; fi
     if [ "$*" != g ]; then
         expect 2 'The root must replace' "${words[@]}"
@@ -44,14 +44,20 @@ passes_an_audit() {
 
 # Two nodes, two verifiers, relay, watcher and sentinel burn while a RED is in force.
 survives_a_fire() {
-    burn c d e h
-    expect 2 'n1 still has its keys' play replace -e redlatch_lost=n1,n9,v4 --limit olga,n1,v4,demo-gate,sentinel
+    local history
+    history="$(ask .history status)"
+    expect 0 stored olga red raise --scope subject:guest --reason 'before the fire'
+    await true ask '.outbox.open == []' red show
+    burn b c d e
+    mkdir -p other && touch other/redlatch_0.0.1_all.deb
+    expect 2 'n1 still has its keys' play replace -e redlatch_lost=n1,n9,v4 -e redlatch_packages=other \
+        --limit olga,n1,v4,demo-gate,sentinel
     said 'no party named n9' && said 'sentinel is missing on its host too' && said 'needs admin.token again'
     said 'The other servers have version' && unchanged
-    packages=newer replace c d e h &
+    replace b c d e &
     approving $!
-    grep -q 'This reset ends: .*latch 1' play.log || fail 'the RED is lost, or the persons do not hear of it'
-    same "$(ask .history status)" 1 'the history'
+    grep -q 'This reset ends: .*latch' play.log || fail 'the RED is lost, or the persons do not hear of it'
+    same "$(ask .history status)" $((history + 1)) 'the history'
 }
 
 # Prints the process id of each service that a landing needs.
