@@ -87,12 +87,15 @@ fn advises_a_new_policy_if_receipts_do_not_meet_it() {
 #[test]
 fn lists_the_old_and_new_keys_of_a_replaced_party() {
     use redlatch_kit::{ROOT, World, key, replacing_act, sealed_root_act};
-    let mut world = World::new();
+    let mut world = World::at_level(redlatch_types::limits::REPLACEMENT_LEVEL);
     let old = world.governance().roster.verifiers.remove(0);
-    let new_key = key(160).public_key();
-    let act = replacing_act(&world, |it| it.verifiers[0].vote_key = new_key);
+    let [vote_key, witness_key] = [160, 161].map(|n| key(n).public_key());
+    let act = replacing_act(&world, |it| {
+        it.verifiers[0].vote_key = vote_key;
+        it.verifiers[0].witness_key = witness_key;
+    });
     world.ok(sealed_root_act(&world, &act, ROOT));
     let lines = Vec::from_iter(world.events.iter().flat_map(|it| super::replaced_parties(7, it)));
-    let keys = format!("old keys [{0} {1}], new keys [{new_key} {1}]", old.vote_key, old.witness_key);
+    let keys = format!("old keys [{} {}], new keys [{vote_key} {witness_key}]", old.vote_key, old.witness_key);
     assert_eq!(lines, [format!("verifier/{} in leaf 7: {keys}", old.verifier_id)]);
 }
