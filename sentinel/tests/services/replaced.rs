@@ -234,8 +234,9 @@ async fn a_new_sentinel_raises_each_red_that_the_journal_lacks_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_with_an_unknown_key_counts_only_with_a_valid_link() {
-    let parties = Parties::of(crate::cluster::with_test_pulses()).await;
+    let mut parties = Parties::of(crate::cluster::with_test_pulses()).await;
     let genesis = parties.cluster.genesis();
+    parties.nodes.retain(|name, _| genesis.roster.has_seat(name));
     let mut other_keys = genesis.roster.clone();
     for node in &mut other_keys.nodes {
         node.admission_optional = Some(redlatch_kit::admission("node", node.name.as_str(), &[], u64::MAX));
