@@ -36,7 +36,7 @@ use crate::identity::{PeerIdentity, Role};
 use crate::validity::Validity;
 
 const CALLER: &str = "redlatch-caller";
-const CALLEE: &str = "redlatch-callee";
+const CALLEE: &str = "redlatch-callee-identity";
 
 /// A call, or a later message of its request stream, that has reached a process. It may still be rejected.
 #[derive(Clone, Copy, Debug)]
