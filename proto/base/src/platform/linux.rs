@@ -38,6 +38,11 @@ pub(crate) fn denies_debuggers() -> bool {
     dumpable_behavior() == Ok(DumpableBehavior::NotDumpable)
 }
 
+#[cfg(not(madsim))]
+pub(super) fn allocate(file: &std::fs::File, offset: u64, bytes: u64) -> io::Result<()> {
+    Ok(rustix::fs::fallocate(file, rustix::fs::FallocateFlags::KEEP_SIZE, offset, bytes)?)
+}
+
 pub(super) fn running_executable() -> io::Result<PathBuf> {
     Ok(PathBuf::from("/proc/self/exe"))
 }

@@ -27,6 +27,10 @@ pub(crate) const DENY_DEBUGGERS_HINT: &str =
 const LSOF: &str = "/usr/sbin/lsof";
 const LSOF_TIMEOUT: Duration = Duration::from_secs(10);
 
+pub(super) fn allocate(_: &std::fs::File, _: u64, _: u64) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
 /// Refuses debuggers with `ptrace(PT_DENY_ATTACH)`. The system ends a process that is already being debugged.
 ///
 /// This is weaker than on Linux. A program that macOS allows to use `task_for_pid` can still read the memory, and

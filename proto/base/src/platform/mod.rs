@@ -74,6 +74,15 @@ pub fn abstract_socket(name: &str) -> io::Result<net::SocketAddr> {
     system::abstract_socket(name)
 }
 
+/// Allocates disk space for a range of a file. The range may lie beyond the end, and the file keeps its size.
+///
+/// # Errors
+/// If the disk is full or its file system cannot do that, and always on macOS.
+#[cfg(not(madsim))]
+pub fn allocate(file: &std::fs::File, offset: u64, bytes: u64) -> io::Result<()> {
+    system::allocate(file, offset, bytes)
+}
+
 /// Returns the user who owns the end `peer` of an open loopback TCP connection to `own`.
 ///
 /// `None` means that the user is unknown: the caller must refuse the connection. macOS names only the user of this

@@ -17,6 +17,7 @@ use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use redb::StorageBackend;
+use redlatch_base::platform;
 
 /// redb grows by doubling. So the file reserves twice its length, and this much more.
 const EXTRA_BYTES: u64 = 16 << 20;
@@ -55,7 +56,7 @@ impl ReservedFile {
     fn reserve(&self) {
         let mut sizes = self.sizes();
         while sizes.reserved < 2 * sizes.length + EXTRA_BYTES {
-            if let Err(error) = allocate(&self.file, sizes.reserved) {
+            if let Err(error) = platform::allocate(&self.file, sizes.reserved, STEP_BYTES) {
                 if !std::mem::replace(&mut sizes.has_warned, true) {
                     tracing::warn!(%error, "cannot reserve more disk space for stops: see docs/runbook/full-disk.md");
                 }
@@ -65,17 +66,6 @@ impl ReservedFile {
         }
         sizes.has_warned = false;
     }
-}
-
-#[cfg(target_os = "linux")]
-fn allocate(file: &File, offset: u64) -> io::Result<()> {
-    Ok(rustix::fs::fallocate(file, rustix::fs::FallocateFlags::KEEP_SIZE, offset, STEP_BYTES)?)
-}
-
-/// Other systems run only development organisms, which need no reserve.
-#[cfg(not(target_os = "linux"))]
-fn allocate(_: &File, _: u64) -> io::Result<()> {
-    Ok(())
 }
 
 impl StorageBackend for ReservedFile {
@@ -114,7 +104,7 @@ impl StorageBackend for ReservedFile {
     }
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
 mod tests {
     use std::os::unix::fs::MetadataExt;
 
