@@ -97,7 +97,8 @@ upgrades() {
     lands during &
     approving $!
     wait $job || fail 'the upgrade has failed'
-    same "$(changed_by 'Restart the process' | sed 's/^n.$/node/' | xargs)" 'v3 node node node actuator sentinel demo-gate' 'the order'
+    same "$(changed_by 'Restart the process' | sed 's/^n.$/node/' | xargs)" \
+        'v3 node node node actuator sentinel demo-gate watcher' 'the order'
     said 'another build: verifier/v1, verifier/v2, verifier/v4"'
     expect 0 changed=0 "${upgrade[@]}" --limit olga,n1,sentinel,demo-gate && unchanged
 }
