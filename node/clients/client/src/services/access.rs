@@ -80,7 +80,6 @@ mod tests {
         }
     }
 
-    #[cfg(target_os = "linux")]
     #[test]
     fn creates_no_ref_and_never_repeats_the_address() {
         for format in [ObjectFormat::Sha1, ObjectFormat::Sha256] {
