@@ -103,8 +103,16 @@ impl<'a> Rebuild<'a> {
     /// # Errors
     /// [`BuildError::OtherCommit`], or any error of [`Rebuild::commit`].
     pub async fn check(&self, candidate: &Bytes) -> Result<(), BuildError> {
+        self.restores_undone(candidate).await.map(drop)
+    }
+
+    /// Like [`Rebuild::check`]. Returns whether only [`Rebuild::reapplying_undone`] gives the candidate.
+    ///
+    /// # Errors
+    /// As for [`Rebuild::check`].
+    pub async fn restores_undone(&self, candidate: &Bytes) -> Result<bool, BuildError> {
         match self.build().await {
-            Ok(built) if built == *candidate => return Ok(()),
+            Ok(built) if built == *candidate => return Ok(false),
             Err(error @ BuildError::Git(_)) => return Err(error),
             Ok(_) | Err(_) => {}
         }
@@ -112,7 +120,7 @@ impl<'a> Rebuild<'a> {
         if built != *candidate {
             return Err(BuildError::OtherCommit(hex::encode(built.0)));
         }
-        Ok(())
+        Ok(true)
     }
 
     async fn build(&self) -> Result<Bytes, BuildError> {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use redlatch_link::rebuild::{BuildError, Objects, Rebuild};
-use redlatch_types::records::ChangeApprovalV1;
+use redlatch_types::records::{AuthorityVariant, ChangeApprovalV1};
 use redlatch_types::{Bytes, Digest, Name};
 
 use super::command::Git;
@@ -44,12 +44,17 @@ impl RequestEvaluator {
         let checks = Vec::from_iter(case.checks.iter().map(|(it, _)| it));
         self.fetch(&land.new, &intent.evidence).await?;
         self.fetch(&request.head, &[]).await?;
+        let persons_decide = intent.required_authority_variant == AuthorityVariant::Human;
         // The gate has stated the digest of the review too, so it may differ from what persons have seen.
         for land in [Some(land), intent.approved_review().map(|it| &it.land)].into_iter().flatten() {
             let git = self.fetch(&land.new, &[]).await?;
             let rebuild = Rebuild::new(&git, request, &land.old);
-            match rebuild.check(&land.new).await {
-                Ok(()) => {}
+            match rebuild.restores_undone(&land.new).await {
+                // The journal does not know a rollback below level 11, or one that a recovery has lost.
+                Ok(true) if !persons_decide => {
+                    return Ok(Report::against("the commit restores work that a stop has undone".to_owned()));
+                }
+                Ok(_) => {}
                 Err(fault @ BuildError::Git(_)) => return Err(fault.to_string()),
                 Err(other) => return Ok(Report::against(other.to_string())),
             }

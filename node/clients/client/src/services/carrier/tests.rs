@@ -169,7 +169,7 @@ async fn work_on_a_commit_that_a_relay_has_undone_brings_that_commit_again() {
         assert!(matches!(rebuild.commit().await, Err(BuildError::Conflict(_))), "{method}");
         let built = rebuild.reapplying_undone().commit().await.expect("no conflict");
         assert_eq!(it.files(&built), "Makefile a bad child kept other");
-        assert_eq!(rebuild.check(&built).await, Ok(()));
+        assert_eq!(rebuild.restores_undone(&built).await, Ok(true));
     }
 
     let request = it.request(Rebase, &head);
