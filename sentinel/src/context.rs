@@ -438,7 +438,7 @@ impl<S: Store> SentinelContext<S> {
             Event::SubjectChanged(_) => return self.handle_subject_changed(event).await,
             Event::StopPathProven(..) => return self.handle_pulse_proven(event).await,
             Event::RedLatched(receipt, _, _, red) if red.key != self.key.public_key() => {
-                self.settle_former_red(receipt.sentinel_outbox_root_digest).await?;
+                self.settle_former_red(receipt.sentinel_outbox_root_digest, event.index()).await?;
             }
             Event::RedLatched(..) => failpoint::reach("sentinel.latched"),
             Event::SafetyTerminal(..) => failpoint::reach("sentinel.terminal"),

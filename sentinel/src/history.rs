@@ -26,7 +26,7 @@ use crate::store::{self, KnownV1, Stored, StoredDataError};
 const LOST_CHANGE: u64 = 1;
 
 /// The sentinel's knowledge of the journal when it starts. It is stored with the next leaf. Only the
-/// officers whose last change is lost are stored here.
+/// officers and former REDs that rest on lost leaves are changed here.
 pub(crate) async fn known_at_start<S: Store>(
     store: &S,
     stored: &mut Stored,
@@ -55,7 +55,11 @@ pub(crate) async fn known_at_start<S: Store>(
         0
     };
     let store = store.clone();
-    world::blocking(move || store::keep_officers(&store, &lost_changes)).await?;
+    world::blocking(move || {
+        store::reopen_former_reds(&store, history_start)?;
+        store::keep_officers(&store, &lost_changes)
+    })
+    .await?;
     Ok(KnownV1 {
         next,
         // The REDs of earlier latches are signed again, so these latches do not matter any more.

@@ -24,7 +24,7 @@ use redlatch_service::pins::{ExpectedParty, PartyService, monitor_party};
 use redlatch_service::running::Running;
 use redlatch_service::store::Store;
 use redlatch_service::stored_state::StoredState;
-use redlatch_types::limits::PROOF_LEVEL;
+use redlatch_types::limits::{PROOF_LEVEL, REPLACEMENT_LEVEL};
 use redlatch_types::pins::ReportedPins;
 use redlatch_types::policy::Policy;
 use redlatch_types::records::{GenesisV1, RosterV1};
@@ -263,7 +263,11 @@ async fn load_start_state<S: Store>(
     let new_trust = asks_nodes.then(|| trust.kept().clone());
     let store = parts.store.clone();
     world::blocking(move || store::own(&store, &own, new_trust.as_ref())).await?;
-    if stored.is_new && trust.in_force().roster.replacement().is_some() {
+    let has_replacement = trust.in_force().roster.replacement().is_some();
+    if has_replacement || genesis.feature_level >= REPLACEMENT_LEVEL {
+        dialer.directory().pin_services();
+    }
+    if stored.is_new && has_replacement {
         let store = parts.store.clone();
         world::blocking(move || store::begin_inheriting(&store)).await?;
     }

@@ -222,9 +222,20 @@ pub(crate) fn begin_inheriting<S: Store>(store: &S) -> Result<(), StoredDataErro
     Ok(store.put(FORMER_REDS, INHERITS, &[])?)
 }
 
-/// Stores that a RED of a replaced sentinel is latched, or was raised again.
-pub(crate) fn settle_former_red<S: Store>(store: &S, root: &Digest) -> Result<(), StoredDataError> {
-    Ok(store.put(FORMER_REDS, &root.0, &[])?)
+/// Stores that a RED of a replaced sentinel is latched, or was raised again. That counts while the journal has the leaf
+/// at `position`.
+pub(crate) fn settle_former_red<S: Store>(store: &S, root: &Digest, position: u64) -> Result<(), StoredDataError> {
+    Ok(store.put(FORMER_REDS, &root.0, &position.to_be_bytes())?)
+}
+
+/// Forgets what the leaves from `first_lost` on have settled.
+pub(crate) fn reopen_former_reds<S: Store>(store: &S, first_lost: u64) -> Result<(), StoredDataError> {
+    for (root, position) in store.range(FORMER_REDS, &[], None, usize::MAX)? {
+        if <[u8; 8]>::try_from(position).is_ok_and(|it| u64::from_be_bytes(it) >= first_lost) {
+            store.write(|view| view.delete(FORMER_REDS, &root))?;
+        }
+    }
+    Ok(())
 }
 
 /// Whether this sentinel must still raise a RED of a replaced sentinel.
@@ -284,6 +295,20 @@ mod tests {
     use redlatch_watch::verdict::Stage;
 
     use super::*;
+
+    #[test]
+    fn a_recovery_reopens_the_former_reds_whose_latches_are_lost() {
+        let disk = SimDisk::new();
+        let store = disk.open().unwrap();
+        let kept = Digest::of(b"kept");
+        let lost = Digest::of(b"lost");
+        begin_inheriting(&store).unwrap();
+        settle_former_red(&store, &kept, 9).unwrap();
+        settle_former_red(&store, &lost, 10).unwrap();
+        reopen_former_reds(&store, 10).unwrap();
+        assert!(!must_inherit(&store, &kept).unwrap());
+        assert!(must_inherit(&store, &lost).unwrap());
+    }
 
     fn owner() -> Owner {
         Owner {

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   1. journal:   latches ─────▶ settled
-//!   2. actuator:  signed REDs ─▶ not settled? ─▶ the same RED again
+//!   2. actuator:  signed REDs ─▶ not settled? ─▶ the same RED again; for a gap, RED on everything
 //!   3. verifiers: signed beat ─▶ its last RED is not settled? ─▶ RED on everything
 //! ```
 //!
@@ -22,9 +22,18 @@ use redlatch_watch::outbox::{Head, Memory};
 use super::SentinelContext;
 use crate::{driver, store};
 
+/// Stands for all REDs of which only the number is known. They share one RED on everything in each history.
+/// Otherwise a verifier with the old sentinel's key could stop everything after each reset.
+const UNKNOWN_REDS: Digest = Digest([0xff; 32]);
+/// The position of a leaf that every recovery keeps.
+const FOR_ALL_HISTORIES: u64 = 0;
+/// The position of a leaf that no recovery keeps.
+const FOR_THIS_HISTORY: u64 = u64::MAX;
+
 impl<S: Store> SentinelContext<S> {
     /// Takes the REDs that the actuator remembers. Returns `false` if the journal must be read first.
     pub(crate) async fn inherit_reds(self: &Arc<Self>, reds: &[Vec<u8>]) -> Result<bool, Stopping> {
+        let mut predecessors = Vec::new();
         for bytes in reds {
             let envelope = self.of_former_sentinel(bytes).await?;
             let Some(red) = envelope.and_then(|it| it.open::<SentinelRedOutboxV1>().ok()) else {
@@ -32,7 +41,16 @@ impl<S: Store> SentinelContext<S> {
             };
             let entry = red.record();
             let head = Head { number: entry.outbox_epoch, root: entry.signed_outbox_root_digest };
-            if !self.inherit(head, Some(entry)).await? {
+            if !self.inherit(head, Some(entry), &[Memory::Journal]).await? {
+                return Ok(false);
+            }
+            if head.number.0 > 1 {
+                predecessors
+                    .push(Head { number: OutboxEpoch(head.number.0 - 1), root: entry.previous_outbox_root_digest });
+            }
+        }
+        for head in predecessors {
+            if !self.inherit(head, None, &[Memory::Journal]).await? {
                 return Ok(false);
             }
         }
@@ -45,15 +63,15 @@ impl<S: Store> SentinelContext<S> {
         let beat = envelope.and_then(|it| it.open::<SentinelBeatV1>().ok());
         let head = beat.map(|it| Head { number: it.record().outbox_epoch, root: it.record().outbox_root_digest });
         match head.filter(|it| it.number != OutboxEpoch(0)) {
-            Some(head) => self.inherit(head, None).await,
+            Some(head) => self.inherit(head, None, &[Memory::Journal, Memory::Actuator]).await,
             None => Ok(true),
         }
     }
 
-    /// Records that the former RED with this root needs no repeat.
-    pub(super) async fn settle_former_red(&self, root: Digest) -> Result<(), Stopping> {
+    /// Records that the former RED with this root needs no repeat, while the journal has the leaf at `position`.
+    pub(super) async fn settle_former_red(&self, root: Digest, position: u64) -> Result<(), Stopping> {
         let store = self.store.clone();
-        driver::durable(self, world::blocking(move || store::settle_former_red(&store, &root)).await)
+        driver::durable(self, world::blocking(move || store::settle_former_red(&store, &root, position)).await)
     }
 
     /// Decodes an envelope that names a replaced sentinel of this organism as its signer.
@@ -66,21 +84,34 @@ impl<S: Store> SentinelContext<S> {
         Ok((is_former && envelope.scope.organism_id == self.organism).then_some(envelope))
     }
 
-    async fn inherit(self: &Arc<Self>, red: Head, entry: Option<&SentinelRedOutboxV1>) -> Result<bool, Stopping> {
+    /// Raises a RED again unless it is settled. Returns `false` if one of `awaited` must answer first.
+    async fn inherit(
+        self: &Arc<Self>,
+        red: Head,
+        entry: Option<&SentinelRedOutboxV1>,
+        awaited: &[Memory],
+    ) -> Result<bool, Stopping> {
         let _current = self.current_order.lock().await;
         // Read this before the store. Otherwise an earlier step could settle the RED in between.
         let missing = self.state.lock().await?.outbox.missing_answers();
-        let store = self.store.clone();
-        let is_open = world::blocking(move || store::must_inherit(&store, &red.root)).await;
-        if !is_open.map_err(|error| driver::fatal(&self.alarm, &error))? {
+        if !self.must_inherit(red.root).await? || (entry.is_none() && !self.must_inherit(UNKNOWN_REDS).await?) {
             return Ok(true);
         }
-        if missing.contains(&Memory::Journal) || (entry.is_none() && missing.contains(&Memory::Actuator)) {
+        if awaited.iter().any(|it| missing.contains(it)) {
             return Ok(false);
         }
         tracing::warn!(number = %red.number, "the journal lacks a RED of a replaced sentinel; raising it again");
         self.update(|state, now, out| state.outbox.inherit(red.number, entry, now, out)).await?;
-        self.settle_former_red(red.root).await?;
+        self.settle_former_red(red.root, FOR_ALL_HISTORIES).await?;
+        if entry.is_none() {
+            self.settle_former_red(UNKNOWN_REDS, FOR_THIS_HISTORY).await?;
+        }
         Ok(true)
+    }
+
+    async fn must_inherit(&self, root: Digest) -> Result<bool, Stopping> {
+        let store = self.store.clone();
+        let is_open = world::blocking(move || store::must_inherit(&store, &root)).await;
+        is_open.map_err(|error| driver::fatal(&self.alarm, &error))
     }
 }

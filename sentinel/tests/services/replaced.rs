@@ -230,6 +230,9 @@ async fn a_new_sentinel_raises_each_red_that_the_journal_lacks_once() {
         wait_until("closed", || closed(&parties, head)).await;
     }
     assert_eq!(red_of(&last_latched_red(&parties)).0, Some(RedScope::Everything));
+    let invented = SentinelBeatV1 { outbox_root_digest: Digest::of(b"invented"), ..third };
+    parties.remember("vb", Envelope::seal(parties.scope(), &key(SENTINEL), &invented).to_canonical()).await.unwrap();
+    assert!(closed(&parties, 2).await, "the old key stops everything only once");
 }
 
 #[tokio::test(flavor = "multi_thread")]
