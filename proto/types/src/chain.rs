@@ -21,14 +21,14 @@
 
 use thiserror::Error;
 
-use crate::checkpoint::{Origin, Stage};
+use crate::checkpoint::Origin;
 use crate::codec::Canonical;
 use crate::event::{Event, GovernanceChange};
 use crate::ids::RosterEpoch;
 use crate::in_force::{NotApplied, RootInForce};
 use crate::policy::{Policy, PolicyError, RequiredSigners};
 use crate::receipt::{Receipt, ReceiptError, verify_for};
-use crate::records::{GenesisV1, OrganismKind, RecoveryV1, RosterV1};
+use crate::records::{GenesisV1, RootActV1, RosterV1};
 use crate::sign::Scope;
 
 /// Why a link does not lead to the next roster.
@@ -95,16 +95,8 @@ impl TrustedRoster {
     /// # Errors
     /// [`PolicyError`] if the roster cannot be turned into a policy.
     pub fn of_genesis(genesis: &GenesisV1) -> Result<TrustedRoster, PolicyError> {
-        let origin = Origin {
-            stage: match genesis.kind {
-                OrganismKind::Production => Stage::Production,
-                OrganismKind::Development => Stage::Development,
-            },
-            organism: genesis.organism_id(),
-            history: 0,
-        };
         let root = RootInForce::of_genesis(genesis);
-        TrustedRoster::of_roster(origin, genesis.roster.clone(), root)
+        TrustedRoster::of_roster(genesis.origin(), genesis.roster.clone(), root)
     }
 
     /// Trusts a roster that the caller has checked in another way, for example by applying the
@@ -152,7 +144,7 @@ impl TrustedRoster {
                     NotApplied::NotByTheRoot | NotApplied::OtherPins => BadLink::NotTheRoot,
                 })?;
                 let root = self.root.after(act);
-                let origin = self.origin_after(act.recovery_optional.as_ref())?;
+                let origin = self.origin_after(act)?;
                 let next = TrustedRoster::of_roster(origin, act.roster.clone(), root)?;
                 verify_for(link, &next.policy, required_signers)?;
                 Ok(next)
@@ -167,8 +159,8 @@ impl TrustedRoster {
     }
 
     /// The journal's name after an act of the root.
-    fn origin_after(&self, recovery: Option<&RecoveryV1>) -> Result<Origin, BadLink> {
-        let Some(recovery) = recovery else {
+    fn origin_after(&self, act: &RootActV1) -> Result<Origin, BadLink> {
+        let Some(recovery) = &act.recovery_optional else {
             return Ok(self.origin);
         };
         let trusted = self.origin.history;
@@ -176,7 +168,11 @@ impl TrustedRoster {
         if found <= trusted {
             return Err(BadLink::NotALaterHistory { trusted, found });
         }
-        Ok(Origin { history: found, ..self.origin })
+        let next = self.origin.under(&act.kernel, found);
+        if !self.origin.stage.leads_to(next.stage) {
+            return Err(BadLink::NotTheNextAct);
+        }
+        Ok(next)
     }
 
     fn follow_change(&self, roster: RosterV1) -> Result<TrustedRoster, BadLink> {

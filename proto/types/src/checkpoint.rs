@@ -13,9 +13,13 @@ use thiserror::Error;
 use crate::bytes::Digest;
 use crate::ids::OrganismId;
 use crate::note::{KeyError, KeyName, decode_base64, decode_decimal, encode_base64};
+use crate::records::{GenesisV1, OrganismClass, OrganismKind, SafetyKernelV1};
 
 const PRODUCTION_PREFIX: &str = "redlatch";
 const DEVELOPMENT_PREFIX: &str = "redlatch-dev";
+const ONE_SERVER_PREFIX: &str = "redlatch-one-server";
+/// A position follows this prefix.
+const GROWN_PREFIX: &str = "redlatch-one-server-until-";
 
 /// The text is no checkpoint of a redlatch journal.
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
@@ -37,23 +41,27 @@ pub enum CheckpointError {
 
 /// The text does not name a redlatch journal.
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
-#[error("an origin is redlatch/<organism id>/<history> or redlatch-dev/<organism id>/<history>")]
+#[error("an origin is redlatch/<organism id>/<history>, or begins with redlatch-dev or redlatch-one-server")]
 pub struct OriginError;
 
-/// Whether an organism's journal may authorise real actions.
+/// Whether an organism's journal may authorise real actions, and which leaves come from one server.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub enum Stage {
     /// Receipts need the signatures of nodes and witnesses.
     Production,
     /// A local organism. Its trust policy may have no witnesses.
     Development,
+    /// Like production, but all nodes and witnesses share one server.
+    OneServer,
+    /// Production on separate servers. The leaves before this position were written on one server.
+    Grown(u64),
 }
 
-/// The name of a journal: `redlatch/<organism id>/<history>`, or `redlatch-dev/…`. The nodes' log
-/// keys have this name.
+/// The name of a journal: `redlatch/<organism id>/<history>`, with another first part for each other stage. The
+/// nodes' log keys have this name.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub struct Origin {
-    /// Production or development.
+    /// Production, development or one server.
     pub stage: Stage,
     /// The organism that the journal belongs to.
     pub organism: OrganismId,
@@ -62,7 +70,38 @@ pub struct Origin {
     pub history: u64,
 }
 
+impl GenesisV1 {
+    /// The name of the journal's first history.
+    pub fn origin(&self) -> Origin {
+        let stage = match self.kind {
+            OrganismKind::Development => Stage::Development,
+            OrganismKind::Production if self.kernel.is_one_server() => Stage::OneServer,
+            OrganismKind::Production => Stage::Production,
+        };
+        Origin { stage, organism: self.organism_id(), history: 0 }
+    }
+}
+
 impl Origin {
+    /// The name of the same journal in a history that has this kernel.
+    #[must_use]
+    pub fn under(&self, kernel: &SafetyKernelV1, history: u64) -> Origin {
+        let stage = match self.stage {
+            Stage::OneServer | Stage::Grown(_) => kernel.grown_at().map_or(Stage::OneServer, Stage::Grown),
+            Stage::Production | Stage::Development => self.stage,
+        };
+        Origin { stage, organism: self.organism, history }
+    }
+
+    /// The class under which the leaf at `position` was written.
+    pub fn class_at(&self, position: u64) -> OrganismClass {
+        match self.stage {
+            Stage::OneServer => OrganismClass::OneServer,
+            Stage::Grown(first) if position < first => OrganismClass::OneServer,
+            Stage::Grown(_) | Stage::Production | Stage::Development => OrganismClass::SeparateServers,
+        }
+    }
+
     /// Name of the nodes' log keys. It equals the origin.
     pub fn log_name(&self) -> KeyName {
         KeyName::new(self.to_string()).expect("an origin has no space, plus or control character")
@@ -82,10 +121,17 @@ impl Origin {
 }
 
 impl Stage {
-    fn prefix(self) -> &'static str {
+    /// Whether a later history of the same journal can have the stage `later`.
+    pub fn leads_to(self, later: Stage) -> bool {
+        self == later || matches!((self, later), (Stage::OneServer, Stage::Grown(_)))
+    }
+
+    fn prefix(self) -> String {
         match self {
-            Stage::Production => PRODUCTION_PREFIX,
-            Stage::Development => DEVELOPMENT_PREFIX,
+            Stage::Production => PRODUCTION_PREFIX.to_owned(),
+            Stage::Development => DEVELOPMENT_PREFIX.to_owned(),
+            Stage::OneServer => ONE_SERVER_PREFIX.to_owned(),
+            Stage::Grown(first) => format!("{GROWN_PREFIX}{first}"),
         }
     }
 }
@@ -104,7 +150,11 @@ impl FromStr for Origin {
         let stage = match parts.next() {
             Some(PRODUCTION_PREFIX) => Stage::Production,
             Some(DEVELOPMENT_PREFIX) => Stage::Development,
-            _ => return Err(OriginError),
+            Some(ONE_SERVER_PREFIX) => Stage::OneServer,
+            other => {
+                let first = other.and_then(|it| it.strip_prefix(GROWN_PREFIX)).and_then(decode_decimal);
+                Stage::Grown(first.ok_or(OriginError)?)
+            }
         };
         let organism = parts.next().and_then(|part| part.parse::<Digest>().ok());
         let history = parts.next().and_then(decode_decimal);
@@ -169,7 +219,12 @@ mod tests {
     #[test]
     fn origins_have_one_spelling() {
         let id = Digest::of(b"organism").to_string();
-        for (stage, prefix) in [(Stage::Production, "redlatch"), (Stage::Development, "redlatch-dev")] {
+        for (stage, prefix) in [
+            (Stage::Production, "redlatch"),
+            (Stage::Development, "redlatch-dev"),
+            (Stage::OneServer, "redlatch-one-server"),
+            (Stage::Grown(12), "redlatch-one-server-until-12"),
+        ] {
             let text = format!("{prefix}/{id}/7");
             assert_eq!(origin(stage, 7).to_string(), text);
             assert_eq!(text.parse(), Ok(origin(stage, 7)));
@@ -185,6 +240,8 @@ mod tests {
             format!("redlatch/{}/7", id.to_uppercase()),
             format!("redlatch/{}/7", &id[1..]),
             format!("redlatch-devel/{id}/7"),
+            format!("redlatch-one-server-until-/{id}/7"),
+            format!("redlatch-one-server-until-012/{id}/7"),
             format!("Redlatch/{id}/7"),
             format!(" redlatch/{id}/7"),
         ] {

@@ -83,6 +83,8 @@ pub const SERVICE_BUILDS_LEVEL: u64 = 10;
 pub const TEAM_LEVEL: u64 = 11;
 /// From this feature level on, the root replaces lost verifiers, sentinel and actuator with their TLS keys.
 pub const REPLACEMENT_LEVEL: u64 = 11;
+/// From this feature level on, an organism can be founded on one server.
+pub const ONE_SERVER_LEVEL: u64 = 11;
 /// The highest feature level whose records this build can read.
 pub const LATEST_LEVEL: u64 = TEAM_LEVEL;
 /// Lifetime of an admission.
@@ -155,6 +157,8 @@ pub const RED_EARLY_MAX: usize = 256;
 pub const VERIFIER_SEATS: usize = 4;
 /// Verifiers whose shares make one signature of the group.
 pub const GROUP_SIGNERS: usize = 3;
+/// Fewest failure domains of a decision, unless the organism runs on one server.
+pub const FAILURE_DOMAINS_MIN: u64 = 3;
 /// Nodes of a roster, voters and learners.
 pub const NODES_MAX: usize = 9;
 /// Minimum number of voters in a roster.

@@ -40,7 +40,7 @@ pub use verdict::{AcceptedHead, HeadError, InvalidHead, NotMet, RequiredSigners,
 
 /// Most log lines in a policy, and most members of a group.
 pub const POLICY_MEMBERS_MAX: usize = 32;
-/// Fewest witnesses that must have cosigned. The kernel requires three failure domains.
+/// Fewest witnesses that must have cosigned.
 pub const WITNESS_THRESHOLD_MIN: usize = 3;
 
 /// Why a policy must not be used.

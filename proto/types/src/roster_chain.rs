@@ -254,7 +254,7 @@ impl RosterChain {
     pub fn policy(&self, configured: &Policy) -> Result<Policy, PolicyMismatch> {
         let found = configured.origin();
         let origin = self.origin();
-        let is_same_journal = found.stage == origin.stage && found.organism == origin.organism;
+        let is_same_journal = found.stage.leads_to(origin.stage) && found.organism == origin.organism;
         if !is_same_journal || found.history > origin.history {
             return Err(PolicyMismatch::OtherJournal {
                 policy: found.to_string().into(),

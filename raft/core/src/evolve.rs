@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use redlatch_types::event::{Accepted, Authorized, Basis, Event, Ground, Origination};
 use redlatch_types::limits::{COMPENSATION_WINDOW_MS, DAY_MS, MISSION_LEVEL, REPLACEMENT_LEVEL, SCOPE_LEVEL};
 use redlatch_types::records::{
-    AutonomyEpochV1, AutonomyGrantV1, BootClaimV1, ClientIdentityV1, CommitMarkerV1, ConstitutionV1, GenesisV1,
-    HumanApprovalV1, HumanDeclineV1, HumanKeyV1, Mode, OutcomeKind, OwnerChallengeV1, PartyRole, RecoveryV1,
+    Allowance, AutonomyEpochV1, AutonomyGrantV1, BootClaimV1, ClientIdentityV1, CommitMarkerV1, ConstitutionV1,
+    GenesisV1, HumanApprovalV1, HumanDeclineV1, HumanKeyV1, Mode, OutcomeKind, OwnerChallengeV1, PartyRole, RecoveryV1,
     RepositoryV1, RootActV1, RosterV1, SafetyState, SovereignActionIntentV1, Text,
 };
 use redlatch_types::{
@@ -367,6 +367,9 @@ fn root_acted(state: &mut Authority, act: &RootActV1, ground: &Ground) {
     if governance.roster.verifiers != act.roster.verifiers && !Bug::OldQuorumKeyKept.planted() {
         governance.quorum_key = None;
         governance.epoch.quorum_key_epoch = KeyEpoch(0);
+    }
+    if !act.kernel.allows(Allowance::AgentsAlone) {
+        governance.epoch.active_mode = Mode::HumanGated;
     }
     governance.kernel = act.kernel.clone();
     governance.roster = act.roster.clone();

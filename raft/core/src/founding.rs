@@ -12,9 +12,10 @@ use std::collections::BTreeSet;
 use redlatch_types::builds::BootPolicy;
 use redlatch_types::limits::QUEUE_LEVEL;
 use redlatch_types::records::{
-    ActorKind, AttestationClass, AutonomyActivationReceiptV1, AutonomyGrantV1, CANONICALIZATION_VERSION, CheckV1,
-    ClientIdentityV1, ConstitutionV1, EvidenceRuleV1, GenesisV1, HumanKeyV1, IndependenceSpecV1, Mode, OrganismKind,
-    PolicyClauseV1, ProtectionV1, RelyingPartyV1, RosterV1, SafetyKernelV1, Text, grants_digest,
+    ActorKind, Allowance, AttestationClass, AutonomyActivationReceiptV1, AutonomyGrantV1, CANONICALIZATION_VERSION,
+    CheckV1, ClientIdentityV1, ConstitutionV1, EvidenceRuleV1, GenesisV1, HumanKeyV1, IndependenceSpecV1, KERNEL_NAME,
+    Mode, ONE_SERVER_DOMAIN, OrganismKind, PolicyClauseV1, ProtectionV1, RelyingPartyV1, RosterV1, SafetyKernelV1,
+    Text, grants_digest,
 };
 use redlatch_types::{AutonomyEpoch, Canonical, ConstitutionEpoch, Digest, Name, PublicKey};
 
@@ -90,11 +91,32 @@ pub fn genesis(terms: Terms) -> GenesisV1 {
     }
 }
 
+/// The same genesis in the class "one server", with exactly these allowances. The organism's id changes.
+pub fn on_one_server(mut genesis: GenesisV1, allowances: &[Allowance]) -> GenesisV1 {
+    for verifier in &mut genesis.roster.verifiers {
+        verifier.failure_domain = ONE_SERVER_DOMAIN.parse().expect("the constant must be a valid name");
+    }
+    genesis.kernel.set_one_server(allowances);
+    let constitution = &mut genesis.constitution;
+    constitution.safety_kernel_digest = genesis.kernel.digest();
+    constitution.independence_spec.minimum_failure_domains = genesis.kernel.minimum_failure_domains;
+    constitution.independence_spec.four_voting_verifier_principals = genesis.roster.verifier_seats();
+    let mut previous = Digest::ZERO;
+    for receipt in &mut genesis.activations {
+        receipt.safety_kernel_digest = constitution.safety_kernel_digest;
+        receipt.quorum_policy_digest = constitution.quorum_policy_digest();
+        receipt.target_constitution_digest = constitution.digest();
+        receipt.previous_constitution_digest = previous;
+        previous = receipt.target_constitution_digest;
+    }
+    genesis
+}
+
 fn kernel(terms: &Terms) -> SafetyKernelV1 {
     let roster = &terms.roster;
     let builds: Vec<Digest> = roster.verifiers.iter().map(|v| v.builds_digest).collect();
     SafetyKernelV1 {
-        kernel_id: Name::new("redlatch-kernel-1").expect("the constant must be a valid name"),
+        kernel_id: Name::new(KERNEL_NAME).expect("the constant must be a valid name"),
         verifier_binary_digest: Digest::of(&builds.to_canonical()),
         canonicalization_version: CANONICALIZATION_VERSION,
         pinned_external_root_key: terms.root,

@@ -3,12 +3,13 @@
 
 use super::*;
 use crate::bytes::Digest;
+use crate::checkpoint::Stage;
 use crate::ids::{FailureDomain, Name, NodeId, OutboxEpoch, VerifierId};
 use crate::merkle::definition::{path, root};
 use crate::merkle::leaf_hash;
 use crate::policy::fixtures::Organism;
 use crate::receipt::TlogProof;
-use crate::records::{PinnedParty, RootActV1, RosterNode, RosterVerifier, Seat, Text};
+use crate::records::{PinnedParty, RecoveryV1, RootActV1, RosterNode, RosterVerifier, Seat, Text};
 use crate::sign::{Envelope, Scope, SigningKey};
 
 /// Seed of the first root key.

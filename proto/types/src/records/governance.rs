@@ -20,14 +20,14 @@ use super::served_paths::ServedPathsV1;
 use crate::bytes::{Digest, PublicKey};
 use crate::codec::Canonical;
 use crate::ids::{AutonomyEpoch, ConstitutionEpoch, FailureDomain, GrantId, KeyEpoch, Name, SubjectId, VerifierId};
-use crate::limits::DAY_MS;
+use crate::limits::{DAY_MS, FAILURE_DOMAINS_MIN};
 
 /// The safety kernel: minimum requirements, and pinned keys and builds. Only the offline root key
 /// can change them.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct SafetyKernelV1 {
-    /// Name of the kernel.
+    /// Name of the kernel. Marks after dots state the class and the root's allowances.
     #[n(0)]
     pub kernel_id: Name,
     /// Digest of the lists of verifier builds that may run. There is one list for each seat, in the
@@ -52,7 +52,7 @@ pub struct SafetyKernelV1 {
     /// Minimum number of approvals: three.
     #[n(7)]
     pub minimum_quorum_threshold: u64,
-    /// Minimum number of failure domains: three.
+    /// Minimum number of failure domains: three, or one on one server.
     #[n(8)]
     pub minimum_failure_domains: u64,
     /// Always true: proposer and executor never vote.
@@ -262,13 +262,16 @@ impl ConstitutionV1 {
     }
 
     /// The next constitution after an act of the offline root. It names the new kernel, verifiers
-    /// and sentinel.
+    /// and sentinel. A move to separate servers also raises the number of failure domains.
     #[must_use]
     pub fn after_root_act(&self, act: &RootActV1) -> ConstitutionV1 {
         let mut next = self.successor();
         next.safety_kernel_digest = act.kernel.digest();
         next.independence_spec.four_voting_verifier_principals = act.roster.verifier_seats();
         next.independence_spec.nonvoting_sentinel_id = act.roster.sentinel.name.clone();
+        if next.independence_spec.minimum_failure_domains < FAILURE_DOMAINS_MIN {
+            next.independence_spec.minimum_failure_domains = act.kernel.minimum_failure_domains;
+        }
         next
     }
 

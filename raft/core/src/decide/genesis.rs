@@ -11,7 +11,7 @@ use redlatch_types::{AutonomyEpoch, Canonical, ConstitutionEpoch, Digest, Public
 
 use super::deciders::OrganismAfter;
 use super::payload::key_is_well_formed;
-use super::{later_records, relying_parties, roster, terms};
+use super::{class, later_records, relying_parties, roster, terms};
 use crate::authority::Authority;
 use crate::evolve::evolve;
 use crate::fence::fence;
@@ -48,6 +48,7 @@ pub(super) fn bootstrap(state: &Authority, genesis: &Signed<GenesisV1>) -> Decis
 fn is_sound(genesis: &GenesisV1) -> bool {
     let rules = [
         terms::floors_hold(&genesis.kernel, genesis.kind),
+        class::genesis_holds(genesis),
         terms::pins_match(&genesis.kernel, &genesis.roster),
         roster_is_sound(&genesis.roster),
         terms::constitution_holds(&genesis.constitution, &genesis.kernel, &genesis.roster),

@@ -9,6 +9,7 @@ mod authorize;
 mod boot;
 mod bundled;
 pub(crate) mod claims;
+mod class;
 mod deciders;
 mod effects;
 mod freeze;

@@ -15,7 +15,7 @@ use redlatch_types::sign::check_key;
 use redlatch_types::{Digest, HumanKeyId, PublicKey, Refusal};
 
 use super::deciders::OrganismAfter;
-use super::{bundled, rollback, roster, terms};
+use super::{bundled, class, rollback, roster, terms};
 use crate::authority::{Authority, EffectStage, Governance, TransactionStage};
 use crate::evidence_rules;
 use crate::evolve::evolve;
@@ -131,10 +131,10 @@ fn check_swap(swap: &SwapPayload) -> Result<(), Refusal> {
     ensure(is_well_formed, Refusal::UnlandableCandidate)
 }
 
-/// A mode needs an activation of its own and gate receipts, and the constitution must allow
-/// it.
+/// A mode needs an activation of its own and gate receipts, and the constitution and the root must allow it.
 fn check_mode_change(governance: &Governance, mode: &ModePayload) -> Result<(), Refusal> {
     let allowed = governance.constitution.allowed_autonomy_modes.contains(&mode.mode)
+        && class::allows_mode(&governance.kernel, mode.mode)
         && mode.mode != governance.epoch.active_mode
         && (mode.gate_receipts_digest != Digest::ZERO || Bug::ModeWithoutGates.planted())
         && mode.rollback_plan_digest != Digest::ZERO;

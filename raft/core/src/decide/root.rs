@@ -16,7 +16,7 @@ use super::activate::{key_changes, subject_changes};
 use super::deciders::OrganismAfter;
 use super::payload::{key_can_be_enrolled, subject_can_be_enrolled, subject_can_be_rotated};
 use super::recovery::revoke_again;
-use super::{check_signer, replacement, roster, terms};
+use super::{check_signer, class, replacement, roster, terms};
 use crate::authority::{Authority, Governance};
 use crate::evolve::evolve;
 use crate::fence::fence;
@@ -155,6 +155,7 @@ pub(super) fn is_allowed(governance: &Governance, act: &RootActV1) -> bool {
     let next = Governance { kernel: act.kernel.clone(), ..governance.clone() };
     let constitution = governance.constitution.after_root_act(act);
     terms::floors_hold(&act.kernel, governance.kind)
+        && class::act_holds(governance, act)
         && terms::pins_match(&act.kernel, roster)
         && roster::nodes_are_numbered(&roster.nodes)
         && roster.nodes.len() <= NODES_MAX

@@ -3,7 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_types::limits::{CHECKS_MAX, CHECKS_PER_REPOSITORY_MAX, POLICY_CLAUSES_MAX, SCOPES_MAX, TEAM_LEVEL};
+use redlatch_types::limits::{
+    CHECKS_MAX, CHECKS_PER_REPOSITORY_MAX, FAILURE_DOMAINS_MIN, POLICY_CLAUSES_MAX, SCOPES_MAX, TEAM_LEVEL,
+};
 use redlatch_types::records::{
     AttestationClass, BadBlock, BlockPayload, CANONICALIZATION_VERSION, CheckV1, ConstitutionV1, ForgeRulesV1, Mode,
     OrganismKind, PolicyClauseV1, ProtectionV1, RosterV1, SafetyKernelV1, Tier,
@@ -27,7 +29,7 @@ pub(super) fn floors_hold(kernel: &SafetyKernelV1, kind: OrganismKind) -> bool {
         kind == OrganismKind::Development || !kernel.human_attestation_classes.contains(&AttestationClass::Software);
     kernel.minimum_verifier_seats >= 4
         && kernel.minimum_quorum_threshold >= 3
-        && kernel.minimum_failure_domains >= 3
+        && (kernel.minimum_failure_domains >= FAILURE_DOMAINS_MIN || kernel.is_one_server())
         && kernel.proposer_executor_nonvoting
         && kernel.sentinel_required_and_nonvoting
         && kernel.sentinel_red_absolute_veto
@@ -58,6 +60,7 @@ pub(super) fn constitution_holds(constitution: &ConstitutionV1, kernel: &SafetyK
         && spec.quorum_threshold <= seats.len() as u64
         && spec.minimum_failure_domains >= kernel.minimum_failure_domains
         && spec.minimum_failure_domains <= domains.len() as u64
+        && (domains.len() == 1 || !kernel.is_one_server())
         && spec.proposer_executor_nonvoting
         && spec.nonvoting_sentinel_id == roster.sentinel.name
         && constitution.human_approvals_required >= 1

@@ -1,0 +1,117 @@
+//! Whether an organism runs on one server, and what its root allows.
+//!
+//! Released records get no new members. So the kernel's name has these terms as marks, separated by dots:
+//! `redlatch-kernel-1.one-server.served-passkeys`.
+
+use std::fmt;
+
+use minicbor::{Decode, Encode};
+
+use super::base::words;
+use super::governance::SafetyKernelV1;
+use super::root::RootActV1;
+use crate::ids::Name;
+use crate::limits::FAILURE_DOMAINS_MIN;
+
+/// The name of a kernel without marks.
+pub const KERNEL_NAME: &str = "redlatch-kernel-1";
+/// The failure domain that a founding on one server gives to all verifiers.
+pub const ONE_SERVER_DOMAIN: &str = "one-server";
+
+const ONE_SERVER_MARK: &str = "one-server";
+/// A position follows this mark.
+const GROWTH_MARK: &str = "grown-at-";
+
+words! {
+    /// Whether the parties of an organism fail independently.
+    OrganismClass {
+        /// A decision needs verifiers in three failure domains.
+        1 SeparateServers "separate servers",
+        /// All parties share a server. Its administrator can forge any decision.
+        2 OneServer "one server",
+    }
+}
+
+words! {
+    /// What only the root can allow.
+    Allowance {
+        /// Agents on one server can earn the right to act without persons. On separate servers they always can.
+        1 AgentsAlone "agents-alone",
+        /// Passkeys of a served console can change and reset the organism.
+        2 ServedPasskeys "served-passkeys",
+    }
+}
+
+impl SafetyKernelV1 {
+    /// The organism's class under this kernel.
+    pub fn class(&self) -> OrganismClass {
+        if self.is_one_server() { OrganismClass::OneServer } else { OrganismClass::SeparateServers }
+    }
+
+    /// Whether all parties share one server. Earlier releases accept any name, but never this floor.
+    pub fn is_one_server(&self) -> bool {
+        self.minimum_failure_domains == 1 && self.marks().any(|it| it == ONE_SERVER_MARK)
+    }
+
+    /// The position of the first leaf on separate servers, if the organism began on one server and has grown.
+    pub fn grown_at(&self) -> Option<u64> {
+        self.marks().find_map(|it| it.strip_prefix(GROWTH_MARK)?.parse().ok())
+    }
+
+    /// Whether the root allows this.
+    pub fn allows(&self, allowance: Allowance) -> bool {
+        self.implies(allowance) || self.marks().any(|it| it == allowance.word())
+    }
+
+    /// Gives or removes an allowance. Separate servers keep [`Allowance::AgentsAlone`].
+    pub fn set_allowance(&mut self, allowance: Allowance, is_allowed: bool) {
+        let mut allowances = self.allowances();
+        allowances.retain(|it| *it != allowance);
+        allowances.extend(is_allowed.then_some(allowance));
+        self.set_marks(self.grown_at(), &allowances);
+    }
+
+    /// Makes this the kernel of a founding on one server, with exactly these allowances.
+    pub fn set_one_server(&mut self, allowances: &[Allowance]) {
+        self.minimum_failure_domains = 1;
+        self.set_marks(None, allowances);
+    }
+
+    fn implies(&self, allowance: Allowance) -> bool {
+        allowance == Allowance::AgentsAlone && self.minimum_failure_domains >= FAILURE_DOMAINS_MIN
+    }
+
+    fn allowances(&self) -> Vec<Allowance> {
+        Allowance::ALL.iter().copied().filter(|it| self.allows(*it)).collect()
+    }
+
+    fn marks(&self) -> impl Iterator<Item = &str> {
+        self.kernel_id.as_str().split('.').skip(1)
+    }
+
+    /// Writes the name for the present floor of failure domains.
+    fn set_marks(&mut self, grown_at: Option<u64>, allowances: &[Allowance]) {
+        let mut parts = vec![KERNEL_NAME.to_owned()];
+        if self.minimum_failure_domains < FAILURE_DOMAINS_MIN {
+            parts.push(ONE_SERVER_MARK.to_owned());
+        } else {
+            parts.extend(grown_at.map(|it| format!("{GROWTH_MARK}{it}")));
+        }
+        let marked = Allowance::ALL.iter().copied().filter(|it| allowances.contains(it) && !self.implies(*it));
+        parts.extend(marked.map(|it| it.word().to_owned()));
+        self.kernel_id = Name::new(&parts.join(".")).expect("the longest marks fit into a name");
+    }
+}
+
+impl RootActV1 {
+    /// Makes this recovery the move from one server to separate servers. The allowances stay. An act without a recovery
+    /// does not change.
+    pub fn grow(&mut self) {
+        let Some(recovery) = &self.recovery_optional else {
+            return;
+        };
+        let allowances = self.kernel.allowances();
+        self.kernel.minimum_failure_domains = self.kernel.minimum_failure_domains.max(FAILURE_DOMAINS_MIN);
+        self.kernel.set_marks(Some(recovery.kept.size), &allowances);
+    }
+}
