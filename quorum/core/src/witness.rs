@@ -304,7 +304,10 @@ impl Witness {
     fn check_origin(&self, found: Origin) -> Result<(), HeadError> {
         let known = self.last.as_ref().map_or(found, |last| last.head.origin);
         let history = if Bug::OldHistoryWitnessed.planted() { found.history } else { self.history() };
-        let expected = Origin { history, ..known };
+        // The move to separate servers changes the stage, together with the history.
+        let may_grow = history > known.history && known.stage.leads_to(found.stage);
+        let stage = if may_grow { found.stage } else { known.stage };
+        let expected = Origin { stage, history, ..known };
         if expected == found {
             return Ok(());
         }

@@ -15,7 +15,6 @@ use minicbor::{Decode, Encode};
 use redlatch_journal::State;
 use redlatch_journal::authority::Governance;
 use redlatch_types::chain::TrustedRoster;
-use redlatch_types::checkpoint::Origin;
 use redlatch_types::event::Event;
 use redlatch_types::policy::PolicyError;
 use redlatch_types::records::GenesisV1;
@@ -139,8 +138,7 @@ pub(crate) fn stored<E: Engine>(engine: &E) -> Result<Option<(State, Digest)>, S
 /// # Errors
 /// [`PolicyError`] if the roster cannot be turned into a policy.
 pub(crate) fn trust_in(genesis: &GenesisV1, governance: &Governance) -> Result<TrustedRoster, PolicyError> {
-    let first = TrustedRoster::of_genesis(genesis)?;
-    let origin = Origin { history: governance.history, ..*first.policy().origin() };
+    let origin = genesis.origin().under(&governance.kernel, governance.history);
     TrustedRoster::of_roster(origin, governance.roster.clone(), governance.root_in_force())
 }
 

@@ -16,7 +16,7 @@ use redlatch_journal::founding::{self, Terms};
 use redlatch_journal::registry::SERVED_LEVEL;
 use redlatch_journal::{EntryId, State};
 use redlatch_service::pins::{self, SentinelPolicy};
-use redlatch_types::checkpoint::{Origin, Stage};
+use redlatch_types::checkpoint::Origin;
 use redlatch_types::command::RawCommand;
 use redlatch_types::pins::any_build;
 use redlatch_types::policy::Policy;
@@ -90,14 +90,7 @@ pub(crate) fn try_genesis(sealed: &Envelope) -> Result<(), Failure> {
 
 /// The origin of a new journal, which was never restored.
 pub fn origin(genesis: &GenesisV1) -> Origin {
-    Origin {
-        stage: match genesis.kind {
-            OrganismKind::Production => Stage::Production,
-            OrganismKind::Development => Stage::Development,
-        },
-        organism: genesis.organism_id(),
-        history: 0,
-    }
+    genesis.origin()
 }
 
 /// The trust policy: a majority of the nodes, and three of the four verifiers as witnesses, must sign.

@@ -183,7 +183,12 @@ impl Backup {
     /// The policies by which a head of a history may be signed: those of the backup's roster, of `rosters`, and of the
     /// rosters in the leaves of survivors.
     fn policies(&self, history: u64, rosters: &[RosterV1], tail: &Tail) -> Vec<Policy> {
-        let origin = Origin { history, ..self.origin };
+        let mut origin = Origin { history, ..self.origin };
+        for event in tail.events() {
+            if let Event::RootActed(act, ..) = event {
+                origin = origin.under(&act.kernel, history);
+            }
+        }
         let governance = self.replay.state().authority.governance.as_ref();
         let own = governance.map(|it| it.roster.clone());
         let later = tail.events().filter_map(|event| event.roster().cloned());

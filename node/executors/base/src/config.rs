@@ -17,7 +17,7 @@ use redlatch_link::nodes::{self, Nodes};
 use redlatch_service::store::{DataFolder, RedbStore, StoreError};
 use redlatch_terminal::output::note;
 use redlatch_types::checkpoint::{Origin, Stage};
-use redlatch_types::records::{ActorKind, ClientIdentityV1, GenesisV1, OrganismKind};
+use redlatch_types::records::{ActorKind, ClientIdentityV1, GenesisV1};
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{Digest, Name, OrganismId, SigningKey, SubjectId};
 
@@ -140,7 +140,7 @@ impl LoadedGate {
             return Err(gate_config_error("the certificate and the genesis belong to different organisms"));
         }
         let policy = setup::read_policy(&config.policy)?;
-        check_policy(policy.origin(), organism, stage_of(&genesis))?;
+        check_policy(policy.origin(), organism, genesis.origin().stage)?;
         let key = keys::load_key(&config.signing_key)?;
         let repository =
             Name::new(&config.repository).map_err(|error| gate_config_error(&format!("repository: {error}")))?;
@@ -211,10 +211,11 @@ fn check_policy(policy: &Origin, organism: OrganismId, stage: Stage) -> Result<(
     if policy.organism != organism {
         return Err(gate_config_error("the trust policy belongs to another organism than the genesis"));
     }
-    if policy.stage != stage {
+    if !stage.leads_to(policy.stage) {
         let word = |stage| match stage {
             Stage::Production => "production",
             Stage::Development => "development",
+            Stage::OneServer | Stage::Grown(_) => "one-server",
         };
         return Err(gate_config_error(&format!(
             "the trust policy is for a {} organism, but the genesis is for a {} organism",
@@ -327,13 +328,6 @@ pub fn read(path: &Path) -> Result<GateConfig, Failure> {
     Ok(config)
 }
 
-fn stage_of(genesis: &GenesisV1) -> Stage {
-    match genesis.kind {
-        OrganismKind::Production => Stage::Production,
-        OrganismKind::Development => Stage::Development,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -343,6 +337,8 @@ mod tests {
         let (organism, other) = (OrganismId(Digest::ZERO), OrganismId(Digest([1; 32])));
         let policy = Origin { stage: Stage::Development, organism, history: 0 };
         assert_eq!(check_policy(&policy, organism, Stage::Development), Ok(()));
+        let on_one_server = |stage| check_policy(&Origin { stage, ..policy }, organism, Stage::OneServer);
+        assert!(on_one_server(Stage::Grown(7)).is_ok() && on_one_server(Stage::Production).is_err());
         let fault = |organism, stage| {
             let failure = check_policy(&policy, organism, stage).expect_err("must differ");
             failure.to_string()

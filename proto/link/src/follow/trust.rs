@@ -17,7 +17,6 @@
 //! new history ([`Trust::in_history`]). Until then the policy refuses its heads.
 
 use minicbor::{Decode, Encode};
-use redlatch_types::checkpoint::Origin;
 use redlatch_types::event::Event;
 use redlatch_types::in_force::{Applied, HistoryStartV1, InForceV1, KeptLeaves, NewHistory, NotApplied};
 use redlatch_types::policy::{Policy, PolicyError};
@@ -80,7 +79,7 @@ impl Trust {
             is_ahead: !configured.has_keys_of(&genesis.roster),
             history_start: None,
         });
-        let origin = Origin { history: stored.history(), ..*configured.origin() };
+        let origin = configured.origin().under(&stored.in_force.kernel, stored.history());
         if configured.origin().history < origin.history {
             stored.is_ahead = false;
         }
@@ -127,7 +126,7 @@ impl Trust {
     /// # Errors
     /// [`PolicyError`] if no policy can be made from the roster of the act.
     pub fn in_history(&self, begun: NewHistory) -> Result<Trust, PolicyError> {
-        let origin = Origin { history: begun.start.recovery.history, ..*self.policy.origin() };
+        let origin = self.policy.origin().under(&begun.in_force.kernel, begun.start.recovery.history);
         let roster = &begun.in_force.roster;
         let is_ahead = self.stored.is_ahead && *self.policy.origin() == origin && !self.policy.has_keys_of(roster);
         let policy = if is_ahead { self.policy.clone() } else { self.policy.for_roster(&origin, roster)? };
