@@ -22,6 +22,7 @@ pub mod dev;
 pub mod doctor;
 pub mod firewall;
 pub mod found;
+mod instance;
 
 #[cfg(feature = "host")]
 pub mod node;

@@ -131,7 +131,7 @@ impl Newcomer {
 
     fn admission(&self, expires_at: u64) -> Result<AdmissionV1, Failure> {
         let party = &self.enrolment;
-        let at = |port: u16| Text::lossy(&format!("{}:{port}", party.address));
+        let at = |port: u16| Text::lossy(&format!("{}:{}", party.address, party.port(port)));
         let [peer_address, address] = match party.role {
             PartyRole::Node => self.node_ports.map(at),
             PartyRole::Verifier => [Text::default(), at(port::VERIFIER)],

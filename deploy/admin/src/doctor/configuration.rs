@@ -19,6 +19,7 @@ use redlatch_types::receipt::Receipt;
 use redlatch_types::roster_chain::RosterChain;
 use serde_json::Value;
 
+use crate::instance::with_unit_of;
 use crate::services::{EFFECTOR_FILE, FORGE_FILE};
 
 /// Timeout for following the changes of the roster.
@@ -199,7 +200,7 @@ impl Configuration {
             "gate.toml" => return Some((format!("redlatch-gate@{}", folder.strip_prefix("gate-")?), "git")),
             _ => self.kind.service?,
         };
-        Some((service.to_owned(), service))
+        Some((with_unit_of(self.path.parent()?, service), service))
     }
 
     /// Variable and file of each private key that the unit passes to the process.

@@ -76,10 +76,11 @@ impl AdmissionFile {
         self.record.to_canonical()
     }
 
-    pub(crate) fn surroundings(&self) -> Surroundings<'_> {
+    pub(crate) fn surroundings(&self, port_offset: u16) -> Surroundings<'_> {
         let record = &self.record;
         let admission = &self.record.admission;
-        let port_of = |address: &Text| address.as_str().rsplit_once(':')?.1.parse().ok();
+        let port_of =
+            |address: &Text| address.as_str().rsplit_once(':')?.1.parse::<u16>().ok()?.checked_sub(port_offset);
         Surroundings {
             genesis: &self.genesis,
             addresses: record.addresses.clone(),

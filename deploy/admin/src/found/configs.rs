@@ -80,7 +80,7 @@ pub(crate) mod port {
 /// `host:port` of all seats with this role, by name.
 fn seat_addresses(plan: &Plan, role: PartyRole, port: u16) -> BTreeMap<String, String> {
     let seats = plan.parties.iter().filter(|party| party.role == role);
-    seats.map(|party| (party.name.clone(), format!("{}:{port}", party.address))).collect()
+    seats.map(|party| (party.name.clone(), format!("{}:{}", party.address, party.port(port)))).collect()
 }
 
 /// Configures the node `name`.
@@ -195,7 +195,7 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) plan: Option<&'a Plan>,
     /// Number of an admitted node, or how many gates there were before an admitted gate.
     pub(crate) number: u64,
-    /// The ports of a node: for other nodes, and for clients.
+    /// The ports of a node, without its offset: for other nodes, and for clients.
     pub(crate) node_ports: [u16; 2],
     /// The port of a gate that is an effector.
     pub(crate) effector_port: Option<u16>,
@@ -257,27 +257,28 @@ pub(super) fn render(
     let name = party.name.as_str();
     Ok(match party.role {
         PartyRole::Node => {
-            let [peers, clients] = host.listeners(surroundings.node_ports);
-            let listen = Listen { peers, clients, diagnostics: host.diagnostics_or(port::NODE_DIAGNOSTICS) };
+            let [peers, clients] = host.listeners(surroundings.node_ports.map(|it| party.port(it)));
+            let listen =
+                Listen { peers, clients, diagnostics: host.diagnostics_or(party.port(port::NODE_DIAGNOSTICS)) };
             let made = NodeConfig { number: surroundings.number, ..node(name, files, addresses, listen) };
             vec![("node.toml", config::print(&made)?)]
         }
         PartyRole::Verifier => {
-            let [ballots] = host.listeners([port::VERIFIER]);
-            let listen = [ballots, host.diagnostics_or(port::VERIFIER_DIAGNOSTICS)];
+            let [ballots] = host.listeners([party.port(port::VERIFIER)]);
+            let listen = [ballots, host.diagnostics_or(party.port(port::VERIFIER_DIAGNOSTICS))];
             let candidates = candidates(surroundings, host)?;
             let made = verifiers::config(name, files, addresses, surroundings.genesis, candidates, listen);
             vec![("verifier.toml", with_advice(&config::print(&made)?))]
         }
         PartyRole::Sentinel => {
-            let [service] = host.listeners([port::SENTINEL]);
-            let listen = [service, host.diagnostics_or(port::SENTINEL_DIAGNOSTICS)];
+            let [service] = host.listeners([party.port(port::SENTINEL)]);
+            let listen = [service, host.diagnostics_or(party.port(port::SENTINEL_DIAGNOSTICS))];
             let made = stops::sentinel(files, addresses, surroundings.sentinel_rules.clone(), listen);
             vec![("sentinel.toml", config::print(&made)?)]
         }
         PartyRole::Actuator => {
-            let [red, hold] = host.listeners([port::RED_LINE, port::HOLD_LINE]);
-            let listen = [red, hold, host.diagnostics_or(port::ACTUATOR_DIAGNOSTICS)];
+            let [red, hold] = host.listeners([party.port(port::RED_LINE), party.port(port::HOLD_LINE)]);
+            let listen = [red, hold, host.diagnostics_or(party.port(port::ACTUATOR_DIAGNOSTICS))];
             vec![("actuator.toml", config::print(&stops::actuator(files, addresses, listen))?)]
         }
         PartyRole::Gate => {
@@ -289,7 +290,7 @@ pub(super) fn render(
             vec![("client.toml", config::print(&made)?)]
         }
         PartyRole::Brain => vec![(BRAIN_FILE, print_brain(files, surroundings, host)?)],
-        PartyRole::Runner | PartyRole::Agent => print_runner(client(files, addresses, host), host)?,
+        PartyRole::Runner | PartyRole::Agent => print_runner(party, client(files, addresses, host), host)?,
         PartyRole::Person => vec![("client.toml", config::print(&client(files, addresses, host))?)],
     })
 }
@@ -348,8 +349,12 @@ fn sources(host: &HostSettings) -> BTreeMap<String, RepositoryAddress> {
 }
 
 /// The files of a runner or an agent: for the tool, and for the service if the host has one.
-fn print_runner(client: ClientConfig, host: &HostSettings) -> Result<Vec<(&'static str, String)>, Failure> {
-    let diagnostics = host.diagnostics_or(port::RUNNER_DIAGNOSTICS);
+fn print_runner(
+    party: &Enrolment,
+    client: ClientConfig,
+    host: &HostSettings,
+) -> Result<Vec<(&'static str, String)>, Failure> {
+    let diagnostics = host.diagnostics_or(party.port(port::RUNNER_DIAGNOSTICS));
     let mut printed = vec![("client.toml", config::print(&client)?)];
     if let Some((state, sandbox)) = host.runner.clone() {
         let service = runner::config(ClientConfig { state, ..client }, sandbox, diagnostics);

@@ -30,6 +30,7 @@ use super::certificates;
 use super::enrolment::{self, Enrolment, PartyRole};
 use super::system::{System, run, sibling_program};
 use crate::Advised;
+use crate::instance::Instance;
 
 /// Options of `redlatch enrol`.
 #[derive(Args)]
@@ -39,6 +40,7 @@ pub struct Enrol {
     /// Name of the party: a-z 0-9 . _ -
     pub name: String,
     /// Folder for the keys and the public file. If a node has the default folder, a verifier gets its subfolder `verifier`.
+    /// In /etc/redlatch/ROLE@NAME, a party that shares its server gets an account and a unit of its own.
     #[arg(long, value_name = "DIR", default_value = "/etc/redlatch")]
     pub folder: PathBuf,
     /// Host name or IP address at which the other parties reach this host, without a port. Only for nodes, verifiers,
@@ -70,11 +72,23 @@ pub fn enrol(request: &Enrol) -> Result<Advised<Enrolled>, Failure> {
 /// # Errors
 /// As [`enrol`], or if the token fails.
 pub fn enrol_with_token(request: &Enrol, token: Option<&TokenUri>) -> Result<Advised<Enrolled>, Failure> {
+    enrol_with_ports(request, token, 0)
+}
+
+/// Like [`enrol_with_token`]. The party adds `port_offset` to its usual ports, so parties of one role can share a server.
+///
+/// # Errors
+/// As [`enrol_with_token`], or if the party cannot have this offset.
+pub fn enrol_with_ports(
+    request: &Enrol,
+    token: Option<&TokenUri>,
+    port_offset: u16,
+) -> Result<Advised<Enrolled>, Failure> {
     if token.is_some() && !request.role.has_seat() {
         let text = format!("the role {} cannot keep its key in a token", request.role);
         return Err(Failure::new(ExitCode::Usage, text).hint("repeat the command without --token"));
     }
-    let (enrolment, file) = create(request, token)?;
+    let (enrolment, file) = create(request, token, port_offset)?;
     let name = &enrolment.name;
     let file = file.display();
     let answer = Enrolled { party: enrolment.party(), file: file.to_string(), fingerprint: enrolment.fingerprint() };
@@ -106,18 +120,20 @@ pub(crate) fn enrol_locally(role: PartyRole, name: &str, folder: &Path, host: Ip
         program: None,
         request: None,
     };
-    let (enrolment, _) = create(&arguments, None)?;
+    let (enrolment, _) = create(&arguments, None, 0)?;
     Ok(enrolment)
 }
 
 /// Creates what is missing. Returns the enrolment and its file.
-fn create(arguments: &Enrol, token: Option<&TokenUri>) -> Result<(Enrolment, PathBuf), Failure> {
+fn create(arguments: &Enrol, token: Option<&TokenUri>, port_offset: u16) -> Result<(Enrolment, PathBuf), Failure> {
     let role = arguments.role;
     let system = System::local();
     let folder = &system.folder_for(role, &arguments.folder);
     enrolment::check_name(&arguments.name)
         .map_err(|why| Failure::new(ExitCode::Usage, why).hint("choose a short name, for example n1 or anna"))?;
-    let mut enrolment = Enrolment::new(role, &arguments.name);
+    let mut enrolment = Enrolment { port_offset, ..Enrolment::new(role, &arguments.name) };
+    enrolment.check_port_offset().map_err(Failure::usage)?;
+    check_instance(folder, role)?;
     add_place(&mut enrolment, arguments)?;
     let file = folder.join(format!("{}.enrol", enrolment.name));
     if role == PartyRole::Gate
@@ -149,6 +165,16 @@ fn create(arguments: &Enrol, token: Option<&TokenUri>) -> Result<(Enrolment, Pat
         file::replace_file(&folder.join(format!("{}.csr", enrolment.name)), text.as_bytes(), Access::Public)?;
     }
     Ok((enrolment, file))
+}
+
+/// Refuses the folder of an instance whose unit could not run this party.
+fn check_instance(folder: &Path, role: PartyRole) -> Result<(), Failure> {
+    let checked = match Instance::of(folder) {
+        Some(it) if it.role != role.to_string() => Err(format!("{} is for the role {}", folder.display(), it.role)),
+        Some(it) => it.check(),
+        None => Ok(()),
+    };
+    checked.map_err(|why| Failure::usage(why).hint("choose another --folder, such as /etc/redlatch/verifier@v4"))
 }
 
 /// Adds address, failure domain and build. Seats need them, and subjects have none.
@@ -307,6 +333,7 @@ fn write(path: &Path, enrolment: &Enrolment) -> Result<(), Failure> {
     let differences = [
         ("address", found.address != enrolment.address),
         ("failure domain", found.domain != enrolment.domain),
+        ("port offset", found.port_offset != enrolment.port_offset),
         ("build", found.build != enrolment.build),
         ("keys", found.keys != enrolment.keys || found.tls_key != enrolment.tls_key),
         ("name", found.party() != enrolment.party()),
@@ -352,7 +379,7 @@ mod tests {
     }
 
     fn refused(arguments: &Enrol) -> String {
-        let failure = create(arguments, None).expect_err("it must be refused");
+        let failure = create(arguments, None, 0).expect_err("it must be refused");
         assert_eq!(failure.code, ExitCode::Usage, "{failure}");
         failure.to_string()
     }
@@ -361,7 +388,7 @@ mod tests {
     fn draws_private_keys_and_leaves_one_public_file() {
         let folder = tempfile::tempdir().expect("a folder");
         let arguments = node(folder.path());
-        let (enrolment, file) = create(&arguments, None).expect("enrolled");
+        let (enrolment, file) = create(&arguments, None, 0).expect("enrolled");
         assert_eq!(enrolment.check(), Ok(()));
         assert_eq!(enrolment.address, "n1.example.com");
         assert_eq!(enrolment::read(&file).as_ref(), Ok(&enrolment));
@@ -375,12 +402,12 @@ mod tests {
     fn a_repeated_enrolment_keeps_the_keys() {
         let folder = tempfile::tempdir().expect("a folder");
         let arguments = node(folder.path());
-        let (first, file) = create(&arguments, None).expect("enrolled");
-        assert_eq!(create(&arguments, None).expect("the same").0, first);
+        let (first, file) = create(&arguments, None, 0).expect("enrolled");
+        assert_eq!(create(&arguments, None, 0).expect("the same").0, first);
         // As if the command had been killed before it wrote the last files.
         std::fs::remove_file(&file).expect("removed");
         std::fs::remove_file(arguments.folder.join("keys/record.key")).expect("removed");
-        let (finished, _) = create(&arguments, None).expect("finished");
+        let (finished, _) = create(&arguments, None, 0).expect("finished");
         assert_eq!(finished.keys["log"], first.keys["log"]);
         assert_ne!(finished.keys["record"], first.keys["record"]);
         assert_eq!(finished.tls_key, first.tls_key);
@@ -389,7 +416,7 @@ mod tests {
     #[test]
     fn refuses_another_party_in_the_same_folder() {
         let folder = tempfile::tempdir().expect("a folder");
-        create(&node(folder.path()), None).expect("enrolled");
+        create(&node(folder.path()), None, 0).expect("enrolled");
         let text = refused(&person(folder.path()));
         assert!(text.contains("node/n1") && text.contains("person/anna"), "{text}");
         let renamed = Enrol { name: "n2".to_owned(), ..node(folder.path()) };
@@ -399,7 +426,7 @@ mod tests {
     #[test]
     fn refuses_to_change_a_finished_enrolment() {
         let folder = tempfile::tempdir().expect("a folder");
-        create(&node(folder.path()), None).expect("enrolled");
+        create(&node(folder.path()), None, 0).expect("enrolled");
         let moved = Enrol { address: Some("other.example.com".to_owned()), ..node(folder.path()) };
         assert!(refused(&moved).contains("another address"));
     }
@@ -408,7 +435,7 @@ mod tests {
     fn refuses_a_key_that_others_can_read() {
         let folder = tempfile::tempdir().expect("a folder");
         let arguments = node(folder.path());
-        create(&arguments, None).expect("enrolled");
+        create(&arguments, None, 0).expect("enrolled");
         for name in ["keys/log.key", "tls/tls.key"] {
             let path = arguments.folder.join(name);
             let set = |mode| std::fs::set_permissions(&path, PermissionsExt::from_mode(mode));
@@ -423,9 +450,9 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let arguments = Enrol { role: PartyRole::Verifier, name: "v1".to_owned(), ..node(folder.path()) };
         let path = arguments.folder.join("keys/share.passphrase");
-        create(&arguments, None).expect("enrolled");
+        create(&arguments, None, 0).expect("enrolled");
         let first = file::read_private(&path).expect("private");
-        create(&arguments, None).expect("the same");
+        create(&arguments, None, 0).expect("the same");
         assert_eq!(file::read_private(&path).expect("private"), first);
     }
 

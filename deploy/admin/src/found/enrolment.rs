@@ -27,6 +27,8 @@ const P256_KEY_BYTES: usize = 91;
 /// Lengths of a domain, and of one of its labels (RFC 1035 §2.3.4).
 const DOMAIN_LEN_MAX: usize = 253;
 const LABEL_LEN_MAX: usize = 63;
+/// With these offsets, no port of one role is a port of another.
+const PORT_OFFSETS: [u16; 5] = [0, 10, 20, 30, 40];
 
 /// What a party does in the organism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum)]
@@ -124,6 +126,9 @@ pub(crate) struct Enrolment {
     /// What a seat shares with others that may fail together, for example a data centre. Empty for subjects.
     #[serde(default)]
     pub(crate) domain: String,
+    /// What a seat or a runner adds to its usual ports. An earlier enrolment lacks this key, and keeps its fingerprint.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) port_offset: u16,
     /// SHA-256 of the program that a seat runs, hexadecimal. Empty for subjects.
     #[serde(default)]
     pub build: String,
@@ -131,6 +136,10 @@ pub(crate) struct Enrolment {
     pub keys: BTreeMap<String, String>,
     /// The public TLS key (SubjectPublicKeyInfo), base64.
     pub(crate) tls_key: String,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 impl Enrolment {
@@ -142,6 +151,7 @@ impl Enrolment {
             name: name.to_owned(),
             address: String::new(),
             domain: String::new(),
+            port_offset: 0,
             build: String::new(),
             keys: BTreeMap::new(),
             tls_key: String::new(),
@@ -151,6 +161,21 @@ impl Enrolment {
     /// Role and name, for example `node/n1`.
     pub(crate) fn party(&self) -> String {
         format!("{}/{}", self.role, self.name)
+    }
+
+    /// The port that this party has in place of the usual one.
+    pub(crate) fn port(&self, usual: u16) -> u16 {
+        usual.saturating_add(self.port_offset)
+    }
+
+    pub(super) fn check_port_offset(&self) -> Result<(), String> {
+        if self.port_offset != 0 && !self.role.has_seat() && self.role != PartyRole::Runner {
+            return Err(format!("the role {} has no port offset: leave it out", self.role));
+        }
+        if !PORT_OFFSETS.contains(&self.port_offset) {
+            return Err(format!("the port offset is {}: choose one of {PORT_OFFSETS:?}", self.port_offset));
+        }
+        Ok(())
     }
 
     /// A short text over the whole content, which two people compare by voice: 24 hexadecimal digits in groups of four.
@@ -187,6 +212,7 @@ impl Enrolment {
                 return Err(Mistake::of(field)(text));
             }
         }
+        self.check_port_offset().map_err(Mistake::of("port_offset"))?;
         self.check_keys()
     }
 
@@ -390,10 +416,21 @@ pub(crate) mod tests {
             name: name.to_owned(),
             address: of_seat(format!("{name}.example.com")),
             domain: of_seat(format!("domain-{number}")),
+            port_offset: 0,
             build: of_seat("ab".repeat(32)),
             keys: keys.map(|(seed, name)| ((*name).to_owned(), key(seed))).collect(),
             tls_key: BASE64_STANDARD.encode(tls_key),
         }
+    }
+
+    #[test]
+    fn only_an_enrolment_with_a_port_offset_names_one() {
+        let usual = party(PartyRole::Verifier, "v4", 1);
+        assert!(!String::from_utf8_lossy(&usual.to_json()).contains("port_offset"));
+        let shifted = Enrolment { port_offset: 10, ..usual };
+        let text = print(&shifted).expect("printed");
+        assert_eq!(parse(text.as_bytes()), Ok(shifted));
+        assert!(refused(&text.replace("port_offset = 10", "port_offset = 1")).contains("choose one of"));
     }
 
     fn refused(text: &str) -> String {

@@ -40,6 +40,7 @@ use super::enrolment::{self, Enrolment, PartyRole};
 use super::provider::Provider;
 use super::system::{BESIDE, System, is_empty, sibling_program};
 use crate::Advised;
+use crate::instance::with_unit_of;
 use allow::FirewallRequest;
 pub use options::Install;
 use options::absolute;
@@ -80,6 +81,7 @@ pub fn install(
     let public = PublicFile::read(&request.bundle)?;
     let system = System::local();
     let (request, beside) = requests(&system, request, &public);
+    system.create_account(&absolute(&request.folder)?)?;
     let installation = Installation::new(&system, &request, &public)?;
     let beside = beside.as_ref().map(|it| Installation::new(&system, it, &public)).transpose()?;
     installation.confirm(reporter, confirm)?;
@@ -266,7 +268,7 @@ impl<'a> Installation<'a> {
             Failure::new(ExitCode::Usage, text).hint("correct what the message names, then repeat this command")
         });
         let problem = problem.or(firewall.err());
-        let next = format!("next: {}", self.next_step());
+        let next = format!("next: {}", with_unit_of(&self.folder, &self.next_step()));
         let party = Advised { answer, advice }
             .and_if(lacks_source && !judges_all, warning)
             .and_if(problem.is_none() && !self.arguments.agree, next);
@@ -365,6 +367,7 @@ impl<'a> Installation<'a> {
     fn write(&self) -> Result<InstalledFiles, Failure> {
         let contents = self.files()?;
         let mut prepared = self.service.prepare()?;
+        prepared.extend(self.system.write_units(&self.folder)?);
         // The drop-in would hide data in the default folder.
         if self.service.account.is_some() && self.folder.ends_with(BESIDE) && self.data != Path::new(DATA) {
             prepared.extend(self.system.write_drop_in()?);

@@ -38,7 +38,7 @@ mod system;
 mod terms;
 
 pub use configs::Repository;
-pub use enrol::{Enrol, enrol, enrol_with_token};
+pub use enrol::{Enrol, enrol, enrol_with_ports, enrol_with_token};
 pub use enrolment::PartyRole;
 pub use gather::{Gather, gather};
 pub use install::{Install, Installed, install};

@@ -25,6 +25,7 @@ use super::enrolment::{self, Enrolment};
 use super::requests;
 use crate::Advised;
 use crate::doctor::configuration::{self, Configuration};
+use crate::instance::with_unit_of;
 
 /// The longest validity of a certificate.
 const DAYS_MAX: i64 = 3_650;
@@ -166,7 +167,7 @@ pub fn install(arguments: &Install) -> Result<InstalledCertificate, Failure> {
 }
 
 fn reload(configuration: &Configuration) -> Option<String> {
-    configuration.kind.reload.map(str::to_owned)
+    Some(with_unit_of(configuration.path.parent()?, configuration.kind.reload?))
 }
 
 /// Refuses a certificate that the running process would refuse at its reload, or that is no newer than the old one.

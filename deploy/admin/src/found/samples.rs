@@ -40,6 +40,7 @@ pub(crate) fn party(number: u8, role: PartyRole, name: &str) -> Enrolment {
         name: name.to_owned(),
         address: of_seat(format!("{name}.example")),
         domain: of_seat(format!("site-{name}")),
+        port_offset: 0,
         build: of_seat("0a".repeat(32)),
         keys: keys.collect(),
         tls_key: BASE64_STANDARD.encode(tls.subject_public_key_info()),

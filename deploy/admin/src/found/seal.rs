@@ -18,6 +18,7 @@ use redlatch_client::Failure;
 
 use super::enrolment::PartyRole;
 use super::system::run;
+use crate::instance::with_unit_of;
 
 const UNITS: &str = "/etc/systemd/system";
 
@@ -65,7 +66,7 @@ impl Place {
         let signing = role.key_names().iter().map(|it| (format!("{it}.key"), keys.join(format!("{it}.key"))));
         let share = (role == PartyRole::Verifier).then(|| ("share".to_owned(), keys.join("share.passphrase")));
         // systemd reads this name after beside-a-node.conf, which resets the credentials.
-        let drop_in = self.units.join(format!("redlatch-{role}.service.d/sealed.conf"));
+        let drop_in = self.units.join(with_unit_of(&self.folder, &format!("redlatch-{role}.service.d/sealed.conf")));
         Ok(Secrets { files: signing.chain(share).collect(), drop_in })
     }
 

@@ -13,6 +13,7 @@ use redlatch_base::file::{self, Access};
 use redlatch_client::{Failure, environment};
 
 use super::enrolment::PartyRole;
+use crate::instance::Instance;
 use crate::services::{accounts, ids_of, stdout_of};
 
 /// The folder of a verifier beside a node, below [`System::settings`].
@@ -50,6 +51,10 @@ impl System {
 
     /// The state folder and the data folder of the unit that reads `folder`. `None` if no unit reads it.
     pub(super) fn unit_folders(&self, role: PartyRole, folder: &Path) -> Option<(PathBuf, PathBuf)> {
+        if let Some(instance) = self.instance(folder) {
+            let state = self.root.join("var/lib").join(instance.account());
+            return Some((state.clone(), state.join("data")));
+        }
         let (state, data) = match (role, folder.strip_prefix(self.settings()).ok()?.to_str()?) {
             (PartyRole::Gate, "effector") => ("redlatch-effector", None),
             (PartyRole::Gate, name) if !name.contains('/') => ("redlatch-gate", Some(name.strip_prefix("gate-")?)),
@@ -59,6 +64,42 @@ impl System {
         };
         let state = self.root.join("var/lib").join(state);
         Some((state.clone(), data.map(|it| state.join(it)).unwrap_or(state)))
+    }
+
+    /// The instance that has this folder.
+    pub(super) fn instance(&self, folder: &Path) -> Option<Instance> {
+        Instance::of(folder).filter(|_| folder.starts_with(self.settings()))
+    }
+
+    /// Creates the account of the instance that is enrolled in `folder`, unless it exists.
+    pub(super) fn create_account(&self, folder: &Path) -> Result<(), Failure> {
+        let Some(instance) = self.instance(folder).filter(|_| self.is_privileged && folder.join("keys").exists())
+        else {
+            return Ok(());
+        };
+        instance.check().map_err(Failure::usage)?;
+        let path = self.root.join(format!("etc/sysusers.d/{}.conf", instance.account()));
+        write_if_changed(&path, &instance.sysusers())?;
+        if ids_of(&self.passwd(), &instance.account()).is_none() {
+            run(Command::new("systemd-sysusers").arg(path), b"")?;
+        }
+        Ok(())
+    }
+
+    /// Writes the units of the instance in `folder`. Returns the changed files.
+    pub(super) fn write_units(&self, folder: &Path) -> Result<Vec<PathBuf>, Failure> {
+        let mut written = Vec::new();
+        if let Some(instance) = self.instance(folder).filter(|_| self.is_privileged) {
+            // systemd searches the usual folders for a program without a path.
+            let mut programs = sibling_program(&format!("redlatch-{}", instance.role));
+            programs.pop();
+            for (name, text) in instance.units(&programs) {
+                let path = self.root.join("etc/systemd/system").join(name);
+                written.extend(write_if_changed(&path, &text)?.then_some(path));
+            }
+            self.reload_units()?;
+        }
+        Ok(written)
     }
 
     /// The account that a package has created, if this process may act for it.
@@ -87,11 +128,26 @@ impl System {
             run(Command::new("install").arg("-d").args(path.parent()), b"")?;
             file::create_file(&path, include_bytes!("../../../systemd/beside-a-node.conf"), Access::Public)?;
         }
+        self.reload_units()?;
+        Ok(is_new.then_some(path))
+    }
+
+    fn reload_units(&self) -> Result<(), Failure> {
         if self.root.join("run/systemd/system").exists() {
             run(Command::new("systemctl").arg("daemon-reload"), b"")?;
         }
-        Ok(is_new.then_some(path))
+        Ok(())
     }
+}
+
+/// Writes a public file of root. Returns whether that is a change.
+fn write_if_changed(path: &Path, text: &str) -> Result<bool, Failure> {
+    if file::read_if_exists(path)?.is_some_and(|it| it == text.as_bytes()) {
+        return Ok(false);
+    }
+    run(Command::new("install").arg("-d").args(path.parent()), b"")?;
+    file::replace_file(path, text.as_bytes(), Access::Public)?;
+    Ok(true)
 }
 
 /// The account of a service.

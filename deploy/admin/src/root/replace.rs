@@ -248,7 +248,7 @@ fn seat_verifier(roster: &mut RosterV1, party: &Enrolment) -> Result<(), Failure
 }
 
 fn admission(party: &Enrolment, port: u16, peer_port: Option<u16>) -> Result<AdmissionV1, Failure> {
-    let at = |port: u16| Text::lossy(&format!("{}:{port}", party.address));
+    let at = |port: u16| Text::lossy(&format!("{}:{}", party.address, party.port(port)));
     Ok(AdmissionV1 {
         tls_key: Bytes(certificates::public_key(party)?),
         expires_at: NO_END,

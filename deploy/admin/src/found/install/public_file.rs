@@ -157,7 +157,7 @@ impl PublicFile {
                     (CERTIFICATE, admitted_certificate(it, party, folder, issued)?),
                     ("tls/roster.cbor", it.roster.to_canonical()),
                 ];
-                (files, it.surroundings())
+                (files, it.surroundings(party.port_offset))
             }
             PublicFile::Act(it) => {
                 let setup = &it.record.setup;

@@ -52,12 +52,13 @@ impl Service {
     ) -> Result<Service, Failure> {
         let folder = absolute(&arguments.folder)?;
         let is_gate = role == PartyRole::Gate;
+        let instance = system.instance(&folder).map(|it| it.account());
         let account = system.unit_folders(role, &folder).and_then(|(home, _)| match role {
             PartyRole::Gate if folder.ends_with("effector") => system.account("redlatch-effector", &home),
             PartyRole::Gate if arguments.connect.is_some() => system.account("redlatch-relay", &home),
             PartyRole::Gate => system.owner(&folder, &home).or_else(|| system.owner(arguments.repo.as_ref()?, &home)),
             _ if provider.is_some() => system.account("redlatch-runner", &home),
-            _ => system.account(&format!("redlatch-{role}"), &home),
+            _ => system.account(&instance.unwrap_or_else(|| format!("redlatch-{role}")), &home),
         });
         if let Some(account) = &account {
             account.check_free(&account.home)?;

@@ -549,3 +549,24 @@ fn the_owner_of_a_repository_gets_neither_the_group_nor_the_session_of_root() {
         assert_eq!(String::from_utf8_lossy(&output.stdout), format!("{gid}\n"));
     }
 }
+
+#[test]
+fn an_instance_gets_its_own_unit_data_and_ports() {
+    let mut host = Host::new(PartyRole::Verifier);
+    host.party.port_offset = 10;
+    host.enrol(&host.party);
+    let mut plan = host.bundle.plan.clone();
+    plan.parties[3] = host.party.clone();
+    host.bundle = bundle(&plan, world::now_unix_ms());
+    let (arguments, uid) = host.packaged("redlatch-verifier-v1", &host.path("etc/redlatch/verifier@v1"));
+    host.install_with(&arguments).expect("installed");
+    host.assert_private(uid, &["var/lib/redlatch-verifier-v1"]);
+    let config = host.text("etc/redlatch/verifier@v1/verifier.toml");
+    for text in ["192.0.2.1:7510", "127.0.0.1:7511", "/redlatch-verifier-v1/data"] {
+        assert!(config.contains(text), "{text}: {config}");
+    }
+    assert!(host.text("etc/systemd/system/redlatch-verifier@v1.service").contains("User=redlatch-verifier-v1"));
+    assert_eq!(host.install_with(&arguments).expect("repeated"), InstalledFiles::default());
+    let others = configs::Surroundings::of_bundle(&host.bundle).expect("valid keys");
+    assert_eq!(others.addresses.verifiers["v1"], "192.0.2.1:7510");
+}

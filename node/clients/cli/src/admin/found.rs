@@ -30,6 +30,9 @@ pub(crate) struct EnrolCommand {
     /// nodes, verifiers, sentinel and actuator.
     #[arg(long, value_name = "URI")]
     token: Option<TokenUri>,
+    /// Add 10, 20, 30 or 40 to the party's ports, because its server has another party of the same role.
+    #[arg(long, value_name = "NUMBER", default_value_t = 0)]
+    port_offset: u16,
 }
 
 #[derive(Subcommand)]
@@ -83,7 +86,7 @@ pub(crate) fn init(arguments: &Init, common: &Common) -> Done {
 }
 
 pub(crate) fn enrol(command: &EnrolCommand, common: &Common) -> Done {
-    print(common, &found::enrol_with_token(&command.request, command.token.as_ref())?, |it| {
+    print(common, &found::enrol_with_ports(&command.request, command.token.as_ref(), command.port_offset)?, |it| {
         output::lines(&[
             ("party", it.party.clone()),
             ("file", it.file.clone()),
