@@ -1,7 +1,6 @@
 //! Whether this node could do a leader's work: the boot policy allows its build, it has space for new work, and it
 //! reaches the sentinel and enough verifiers. A leader that cannot hands over to a node that can.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 
 use futures::FutureExt;
@@ -9,8 +8,6 @@ use futures::future::join_all;
 use redlatch_base::build_id::build_id;
 use redlatch_model::builds;
 use redlatch_raft::engine::Engine;
-use redlatch_types::limits::GROUP_SIGNERS;
-use redlatch_types::records::RosterVerifier;
 
 use crate::context::NodeContext;
 use crate::coordinator::Party;
@@ -26,21 +23,15 @@ pub(crate) async fn hand_over_when_unfit<E: Engine>(context: Arc<NodeContext<E>>
 async fn is_fit<E: Engine>(node: Weak<NodeContext<E>>) -> Option<bool> {
     let context = node.upgrade()?;
     let parties = context.parties.get()?;
-    let verifiers = context.raft.read(|state| {
+    let (kernel, verifiers) = context.raft.read(|state| {
         let governance = state.authority.governance.as_ref()?;
-        Some(governance.roster.verifiers.clone())
+        Some((governance.kernel.clone(), governance.roster.verifiers.clone()))
     })?;
     let voters = verifiers.iter().map(|it| Party::Verifier(it.verifier_id.clone())).collect::<Vec<_>>();
     let probes = voters.iter().map(|it| parties.reaches(it));
     let (has_sentinel, reached) = futures::join!(parties.reaches(&Party::Sentinel), join_all(probes));
     let reached = verifiers.iter().zip(reached).filter(|(_, is_reached)| *is_reached);
-    let has_quorum = can_decide(reached.map(|(verifier, _)| verifier));
+    let has_quorum = kernel.has_enough_signers(&Vec::from_iter(reached.map(|(verifier, _)| verifier)));
     let is_refused = context.raft.read(|state| builds::refuses_node(&state.authority, build_id()));
     Some(!is_refused && has_sentinel && has_quorum && context.disk.full().is_none())
-}
-
-/// A decision needs verifiers of three failure domains.
-fn can_decide<'a>(verifiers: impl Iterator<Item = &'a RosterVerifier>) -> bool {
-    let domains: BTreeSet<_> = verifiers.map(|it| &it.failure_domain).collect();
-    domains.len() >= GROUP_SIGNERS
 }

@@ -7,6 +7,7 @@ use redlatch_client::answer::{AuditedBranch, AuditedCheck, AuditedCommit, Audite
 use redlatch_client::audit::Audit;
 use redlatch_terminal::{Common, Done, output};
 use redlatch_types::Name;
+use redlatch_types::checkpoint::{Origin, Stage};
 
 #[derive(Args)]
 pub(crate) struct AuditArguments {
@@ -41,6 +42,7 @@ fn text(answer: &AuditedBranch) -> String {
         ("since", answer.since.clone().unwrap_or_else(|| "its creation".to_owned())),
         ("head", answer.head.clone()),
     ];
+    pairs.extend(class(&answer.origin).map(|it| ("class", it)));
     pairs.extend(answer.seen_at.clone().map(|it| ("seen at", it)));
     let commit = |it: &AuditedCommit| format!("{} {}", it.commit, it.summary).trim_end().to_owned();
     for it in &answer.moves {
@@ -63,6 +65,15 @@ fn text(answer: &AuditedBranch) -> String {
     output::table(&["MARKER", "MOVE", "TO", "ASKED BY", "DECIDED BY", "CHECKS"], &rows) + "\n" + &output::lines(&pairs)
 }
 
+/// The class in words, if the journal began on one server.
+fn class(origin: &str) -> Option<String> {
+    match origin.parse::<Origin>().ok()?.stage {
+        Stage::OneServer => Some("one server".to_owned()),
+        Stage::Grown(first) => Some(format!("one server before leaf {first}, then separate servers")),
+        Stage::Production | Stage::Development => None,
+    }
+}
+
 fn row(it: &AuditedMove) -> Vec<String> {
     let short = |id: &str| id.chars().take(12).collect::<String>();
     let asked = it.asker.clone().or(it.proposer.clone()).unwrap_or_default();
@@ -73,6 +84,9 @@ fn row(it: &AuditedMove) -> Vec<String> {
     }
     if let Some(review) = &it.review {
         decided += &format!(", in review {} ({} verifiers confirm)", short(review), it.confirmations);
+    }
+    if it.one_server {
+        decided += ", on one server";
     }
     let other = it.other_evidence.iter().map(|id| format!("evidence {} without a receipt", short(id)));
     let checks = Vec::from_iter(it.checks.iter().map(check).chain(other)).join(", ");

@@ -114,6 +114,9 @@ fn text(answer: &Valid) -> String {
         ("seen at", answer.seen_at.clone()),
         ("event", describe::word(&answer.event_view)),
     ];
+    if answer.one_server {
+        pairs.insert(1, ("class", "one server, whose administrator could have forged this leaf".to_owned()));
+    }
     let fields = describe::fields(&answer.event_view);
     for (key, text) in &fields {
         pairs.push((key.as_str(), text.clone()));

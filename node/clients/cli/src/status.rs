@@ -100,7 +100,13 @@ fn text(report: &Status) -> String {
 
 /// Everything that concerns the whole organism.
 fn summary(report: &Status) -> String {
-    let kind = if report.development { " (development)" } else { "" };
+    let kind = if report.development {
+        " (development)"
+    } else if report.one_server {
+        " (one server)"
+    } else {
+        ""
+    };
     let history = match report.begun_by {
         None => report.history.to_string(),
         Some(act) => format!("{}, begun by act {act} of the root", report.history),

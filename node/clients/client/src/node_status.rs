@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1::{self, ClusterResponse};
+use redlatch_types::checkpoint::Stage;
 use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
 
 use crate::answer::{Decimal, Drift, Node, PendingRollback, Status, UnlistedBuild};
@@ -185,6 +186,7 @@ fn summary(client: &Client, nodes: Vec<Node>, answers: &[Result<ClusterResponse,
         organism: client.genesis.organism_id().to_string(),
         organism_name: client.genesis.organism_name.to_string(),
         development: newest.development,
+        one_server: client.rosters().origin().stage == Stage::OneServer,
         mode: newest.active_mode,
         autonomy_epoch: newest.autonomy_epoch.into(),
         quorum_key_epoch: newest.quorum_key_epoch.into(),

@@ -9,6 +9,7 @@ use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
 use redlatch_types::policy::{Policy, RequiredSigners};
 use redlatch_types::receipt::{Receipt, ReceiptError, Verified, verify_for};
+use redlatch_types::records::OrganismClass;
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, IntentDigest, LatchNumber, MarkerNumber, TickNumber, proven};
 
@@ -118,6 +119,7 @@ fn valid(verified: &Verified, event: Option<&Event>) -> Valid {
         valid: true,
         proves: "history only".to_owned(),
         origin: verified.origin.to_string(),
+        one_server: verified.origin.class_at(verified.index) == OrganismClass::OneServer,
         position: verified.index.into(),
         tree_size: verified.size.into(),
         root: verified.root.to_string(),

@@ -3,6 +3,7 @@
 //! Released records get no new members. So the kernel's name has these terms as marks, separated by dots:
 //! `redlatch-kernel-1.one-server.served-passkeys`.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use minicbor::{Decode, Encode};
@@ -10,8 +11,9 @@ use minicbor::{Decode, Encode};
 use super::base::words;
 use super::governance::SafetyKernelV1;
 use super::root::RootActV1;
+use super::roster::RosterVerifier;
 use crate::ids::Name;
-use crate::limits::FAILURE_DOMAINS_MIN;
+use crate::limits::{FAILURE_DOMAINS_MIN, GROUP_SIGNERS};
 
 /// The name of a kernel without marks.
 pub const KERNEL_NAME: &str = "redlatch-kernel-1";
@@ -56,6 +58,12 @@ impl SafetyKernelV1 {
     /// The position of the first leaf on separate servers, if the organism began on one server and has grown.
     pub fn grown_at(&self) -> Option<u64> {
         self.marks().find_map(|it| it.strip_prefix(GROWTH_MARK)?.parse().ok())
+    }
+
+    /// Whether these verifiers could sign a decision: three of them, and on separate servers from three domains.
+    pub fn has_enough_signers(&self, verifiers: &[&RosterVerifier]) -> bool {
+        let domains = BTreeSet::from_iter(verifiers.iter().map(|it| &it.failure_domain));
+        verifiers.len() >= GROUP_SIGNERS && (self.is_one_server() || domains.len() >= GROUP_SIGNERS)
     }
 
     /// Whether the root allows this.

@@ -82,12 +82,11 @@ fn decided_by(decision: &Decision) -> String {
     let mut names: Vec<String> = names.cloned().collect();
     if !decision.signers.is_empty() {
         let domains: BTreeSet<&str> = approving(decision).map(|it| &*it.failure_domain).collect();
-        names.push(format!(
-            "{} of {} approve, from {} failure domains",
-            approving(decision).count(),
-            decision.votes.len(),
-            domains.len()
-        ));
+        let place = match domains.len() {
+            1 => "on one server".to_owned(),
+            count => format!("from {count} failure domains"),
+        };
+        names.push(format!("{} of {} approve, {place}", approving(decision).count(), decision.votes.len(),));
     }
     if names.is_empty() {
         decision.decided_by.clone()

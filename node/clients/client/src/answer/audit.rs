@@ -11,6 +11,9 @@ pub struct AuditedBranch {
     pub proven: bool,
     /// Name of the journal.
     pub origin: String,
+    /// Whether the organism runs on one server, or has decided one of `moves` there. Absent if false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub one_server: bool,
     /// Name of the repository.
     pub repository: Option<String>,
     /// Full name of the ref.
@@ -46,6 +49,9 @@ pub struct AuditedMove {
     pub new: String,
     /// The commit marker: a number that grows with each COMMIT.
     pub marker: Decimal,
+    /// Whether the move was decided on one server. Absent if false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub one_server: bool,
     /// For a rollback, the intent of the undone landing.
     pub intent: String,
     /// For a rollback that is not done, the intent with which persons have reverted or kept the landing.

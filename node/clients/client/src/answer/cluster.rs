@@ -125,6 +125,9 @@ pub struct Status {
     pub organism_name: String,
     /// Whether it is a development organism.
     pub development: bool,
+    /// Whether its class is "one server". Absent if false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub one_server: bool,
     /// The state of the whole organism.
     pub state: State,
     /// The reasons for `state`, and what else needs attention. The worst comes first.

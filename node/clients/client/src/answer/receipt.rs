@@ -20,6 +20,9 @@ pub struct Valid {
     pub proves: String,
     /// Name of the journal.
     pub origin: String,
+    /// Whether the leaf was written on one server. Absent if false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub one_server: bool,
     /// Position of the leaf in the journal.
     pub position: Decimal,
     /// Number of leaves under the signed head.

@@ -263,11 +263,12 @@ structures! {
     InstalledParty { party, organism, fingerprint, folder, written, kept, checked }
     Invalid { valid, reason }
     AuditedBranch {
-        proven, origin, repository, reference, since, head, seen_at, moves, unproven, problems, limits, replaced
+        proven, origin, repository, reference, since, head, seen_at, moves, unproven, problems, limits, replaced,
+        one_server
     }
     AuditedMove {
         kind, old, new, marker, intent, closed_by, committed_at, proposer, asker, pull_request, decided_by, deciders,
-        dissenters, review, confirmations, checks, other_evidence, commits
+        dissenters, review, confirmations, checks, other_evidence, commits, one_server
     }
     AuditedCheck { name, state, runner, command, redefined, weakened, failed_tries }
     AuditedCommit { commit, summary }
@@ -356,7 +357,7 @@ structures! {
     }
     IntentLeaf { proven, leaf }
     Status {
-        organism, organism_name, development, state, mode, autonomy_epoch, quorum_key_epoch, roster_epoch,
+        organism, organism_name, development, one_server, state, mode, autonomy_epoch, quorum_key_epoch, roster_epoch,
         constitution_epoch, feature_level, live_intents, live_transactions, stop_path_age_ms, stop_path_proven, stops,
         rollbacks, nodes, parties, verifiers, certificates, history, begun_by, backup_age_ms, reported_backups, hints, unchecked_repositories,
         drifts, unsettled, unlisted_builds, problems, protections
@@ -436,7 +437,7 @@ structures! {
     Collected { backup, kept, lost, last_red, open_reds, answered, silent }
     RestoredStores { history, leaves, digest, old_stores }
     SignedFounding { organism, root, file, fingerprint }
-    Valid { valid, proves, origin, position, tree_size, root, seen_at, group, event_view }
+    Valid { valid, proves, origin, one_server, position, tree_size, root, seen_at, group, event_view }
     Vote { verifier, failure_domain, state, verdict, refusal, findings }
     Diagnosis { folder, healthy, troubles, warnings, peers }
     Trouble { severity, place, what, next }

@@ -17,6 +17,7 @@ mod tests;
 use std::path::PathBuf;
 
 use redlatch_base::exit::ExitCode;
+use redlatch_types::checkpoint::Stage;
 use redlatch_types::event::Event;
 use redlatch_types::policy::Policy;
 use redlatch_types::records::{GitRef, Text};
@@ -39,6 +40,8 @@ const LIMITS: [&str; 2] = [
     "a later stop, which may have ordered a rollback: redlatch status shows stops",
     "that this clone is up to date: an older branch with its older receipts passes too",
 ];
+
+const ONE_SERVER_LIMIT: &str = "that the administrator of the one server has forged no decision";
 
 /// What to audit.
 #[derive(Clone, Debug)]
@@ -120,7 +123,11 @@ impl Audit {
         let branch =
             repositories.pop_first().map(|repository| GitRef { repository, reference: Text::lossy(&answer.reference) });
         answer.repository = branch.as_ref().map(|it| it.repository.to_string());
-        compare::compare(&graph, &branch.map(|it| leaves.moves(&it)).unwrap_or_default(), &mut answer);
+        compare::compare(&graph, &branch.map(|it| leaves.moves(&it, policy.origin())).unwrap_or_default(), &mut answer);
+        answer.one_server = policy.origin().stage == Stage::OneServer || answer.moves.iter().any(|it| it.one_server);
+        if answer.one_server {
+            answer.limits.push(ONE_SERVER_LIMIT.to_owned());
+        }
         Ok(answer)
     }
 

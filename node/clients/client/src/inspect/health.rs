@@ -263,7 +263,8 @@ fn of_organism(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Probl
     }));
     let is_down = |name: &str| parties::is_down(parties, "verifier", name);
     if let Some(names) = landings::lacking_verifiers(rules, is_down) {
-        let text = format!("too few verifiers run: {GROUP_SIGNERS} in different failure domains are needed");
+        let apart = if rules.kernel.is_one_server() { "" } else { " in different failure domains" };
+        let text = format!("too few verifiers run: {GROUP_SIGNERS}{apart} are needed");
         let next = format!("Start {names}, or run redlatch doctor on their hosts");
         problems.push(Problem::unavailable(text, next));
     }

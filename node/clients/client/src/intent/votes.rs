@@ -112,6 +112,7 @@ fn approvals_of(floors: Floors, votes: &[Vote]) -> String {
     let domains = floors.domains - missing.domains;
     let from = match domains {
         0 => String::new(),
+        _ if floors.domains == 1 => ", on one server".to_owned(),
         domains => format!(", from {domains} of {} failure domains", floors.domains),
     };
     format!("{approvals} of {} approvals{from}", floors.threshold)

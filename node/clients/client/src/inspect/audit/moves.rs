@@ -5,10 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use redlatch_types::checkpoint::Origin;
 use redlatch_types::event::{Authorized, Basis, Event};
 use redlatch_types::records::{
-    ActionPayload, AgentQuorumDecisionV1, CommitMarkerV1, EffectOutcomeV1, GitRef, LandPayload, NoteKind, OutcomeKind,
-    QueueChange, RollbackOrderV1, RollbackPlan, SovereignActionIntentV1, VoteVerdict,
+    ActionPayload, AgentQuorumDecisionV1, CommitMarkerV1, EffectOutcomeV1, GitRef, LandPayload, NoteKind,
+    OrganismClass, OutcomeKind, QueueChange, RollbackOrderV1, RollbackPlan, SovereignActionIntentV1, VoteVerdict,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, Name, TransactionId};
@@ -94,9 +95,10 @@ impl Leaves {
     ///
     /// Each outcome raises the branch's version, and each landing names the version before it. So a landing shows that
     /// receipts are missing, even if the hidden moves end where they began.
-    pub(super) fn moves(&self, branch: &GitRef) -> Vec<Move> {
+    pub(super) fn moves(&self, branch: &GitRef, origin: &Origin) -> Vec<Move> {
         let orders = self.orders.iter().filter(|(_, it)| it.resource.git_ref() == Some(branch));
-        let mut moves: BTreeMap<u64, Move> = orders.map(|(position, it)| self.rollback(*position, it)).collect();
+        let mut moves: BTreeMap<u64, Move> =
+            orders.map(|(position, it)| self.rollback(*position, it, origin)).collect();
         let rollbacks = Vec::from_iter(moves.iter().filter(|(_, it)| it.kind != Kind::Ordered).map(|(at, _)| *at));
         // The outcomes so far, without rollbacks, and with those that are reported as missing.
         let mut counted = 0;
@@ -109,6 +111,7 @@ impl Leaves {
             let Some(outcome) = self.outcomes.get(&marker.transaction_id) else { continue };
             if outcome.is_done {
                 let mut moved = self.decided(marker, intent, land, decision);
+                moved.view.one_server = origin.class_at(*position) == OrganismClass::OneServer;
                 let earlier_rollbacks = rollbacks.partition_point(|it| it < position) as u64;
                 let version = counted + earlier_rollbacks;
                 let missing = intent.expected_store_version.saturating_sub(version);
@@ -132,7 +135,8 @@ impl Leaves {
     }
 
     /// The move of an order, with the position of its outcome. An order that is not done keeps its own position.
-    fn rollback(&self, position: u64, order: &RollbackOrderV1) -> (u64, Move) {
+    fn rollback(&self, position: u64, order: &RollbackOrderV1, origin: &Origin) -> (u64, Move) {
+        let one_server = origin.class_at(position) == OrganismClass::OneServer;
         // Only the nodes sign for an order. The witnessed outcome binds the order by its digest.
         let is_done = |it: &&Outcome| it.is_done && it.answered.is_none_or(|answered| answered == order.digest());
         let (position, kind, head) = match self.outcomes.get(&order.transaction_id).filter(is_done) {
@@ -146,6 +150,7 @@ impl Leaves {
             old: hex::encode(&order.new.0),
             new: hex::encode(&head.0),
             marker: order.marker.0.into(),
+            one_server,
             intent: order.intent_digest.to_string(),
             decided_by: "stop".to_owned(),
             deciders: vec![format!("latch {}", order.latch_epoch)],

@@ -99,3 +99,21 @@ fn lists_the_old_and_new_keys_of_a_replaced_party() {
     let keys = format!("old keys [{} {}], new keys [{vote_key} {witness_key}]", old.vote_key, old.witness_key);
     assert_eq!(lines, [format!("verifier/{} in leaf 7: {keys}", old.verifier_id)]);
 }
+
+#[test]
+fn a_landing_from_before_the_growth_still_says_one_server() {
+    use redlatch_kit::{MAIN, NO_COMMIT, World, id};
+    use redlatch_types::checkpoint::{Origin, Stage};
+    use redlatch_types::records::{GitRef, Text};
+    let mut world = World::new();
+    world.land(MAIN, NO_COMMIT, 1);
+    let stage = Stage::Grown(world.state.kept().size);
+    world.land(MAIN, 1, 2);
+    let origin = Origin { stage, organism: world.scope().organism_id, history: 1 };
+    let mut leaves = super::Leaves::default();
+    for (position, event) in (0..).zip(world.events) {
+        leaves.add(position, event);
+    }
+    let moves = leaves.moves(&GitRef { repository: id("repo"), reference: Text::lossy(MAIN) }, &origin);
+    assert_eq!(Vec::from_iter(moves.iter().map(|it| it.view.one_server)), [true, false]);
+}

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use redlatch_gate::push::BRANCHES;
 use redlatch_types::Name;
-use redlatch_types::limits::GROUP_SIGNERS;
 use redlatch_types::records::{ActorKind, ClientIdentityV1, Mode};
 
 use super::parties::{Party, is_down};
@@ -133,11 +132,10 @@ fn unjudged(
     Some(Problem::new(effect, text, next))
 }
 
-/// The names of the verifiers that are out, if the others are in too few failure domains to decide or witness.
+/// The names of the verifiers that are out, if the others cannot decide or witness.
 pub(super) fn lacking_verifiers(rules: &InForce, is_out: impl Fn(&str) -> bool) -> Option<String> {
     let verifiers = rules.roster.verifiers.iter();
     let (out, able): (Vec<_>, Vec<_>) = verifiers.partition(|it| is_out(it.verifier_id.as_str()));
-    let domains = BTreeSet::from_iter(able.iter().map(|it| &it.failure_domain));
     let names = Vec::from_iter(out.iter().map(|it| it.verifier_id.as_str()));
-    (domains.len() < GROUP_SIGNERS).then(|| names.join(", "))
+    (!rules.kernel.has_enough_signers(&able)).then(|| names.join(", "))
 }

@@ -201,6 +201,20 @@ fn verifiers_of_three_domains_must_run_vote_and_judge() {
 }
 
 #[test]
+fn any_three_verifiers_suffice_on_one_server() {
+    let on_one_server = |facts: &mut Facts| {
+        facts.rules.kernel.set_one_server(&[]);
+        facts.rules.roster.verifiers.iter_mut().for_each(|it| it.failure_domain = id("one-server"));
+        facts.silence("verifier/vb");
+    };
+    expect(State::Green, "verifier vb: silent", on_one_server);
+    unavailable("too few verifiers run: 3 are needed", |it| {
+        on_one_server(it);
+        it.silence("verifier/vc");
+    });
+}
+
+#[test]
 fn believes_the_nodes_about_what_keeps_landings_back() {
     unavailable("no majority", |it| it.status.nodes[0].role.clear());
     unavailable("is full", |it| it.status.nodes[0].disk = "disk full".into());
