@@ -12,6 +12,7 @@
 //! it. An act that only adds builds or repositories freezes nothing.
 
 mod additions;
+mod allowances;
 pub(crate) mod draft;
 pub(crate) mod replace;
 
@@ -40,6 +41,7 @@ use crate::advised::{Advised, check_confirmed};
 use crate::found::act_file::{ActFileV1, HostSetupV1, is_seated};
 use additions::{Addition, Pin};
 pub use additions::{Additions, Build};
+pub use allowances::Allowances;
 use draft::Draft;
 pub use draft::{Changes, PersonKey};
 pub use replace::Replacements;
@@ -78,13 +80,33 @@ pub(crate) const SIGN_NEXT: &str =
 /// # Errors
 /// [`Failure`] if the roster is not proven, or if a change cannot be made.
 pub async fn draft(client: &Client, arguments: &DraftAct) -> Result<Advised<DraftedAct>, Failure> {
+    draft_allowing(client, arguments, &Allowances::default()).await
+}
+
+/// Like [`draft()`], for an act that also changes the root's allowances.
+///
+/// # Errors
+/// As [`draft()`], or if a named allowance would not change.
+pub async fn draft_allowing(
+    client: &Client,
+    arguments: &DraftAct,
+    allowances: &Allowances,
+) -> Result<Advised<DraftedAct>, Failure> {
     let out = client.reporter().destination(&arguments.out)?;
     let client = client.for_call().await?;
     let in_force = proven_rules(&client).await?;
     let status = client.signed_status().await?;
     let changes = &arguments.changes;
     let additions = changes.additions.read(&in_force.roster)?;
-    let mut act = changes.act(&in_force, &additions, status.record().state_time)?;
+    let now = status.record().state_time;
+    let mut act = if allowances.is_empty() {
+        changes.act(&in_force, &additions, now)?
+    } else if additions.is_empty() {
+        changes.for_recovery(&in_force, now)?
+    } else {
+        return Err(Failure::usage("an act that adds builds or repositories cannot change an allowance"));
+    };
+    allowances.apply(&mut act.kernel)?;
     // Only a sentinel that the act's statement names raises the REDs of its predecessor again.
     if in_force.feature_level >= REPLACEMENT_LEVEL && act.roster.sentinel.key != in_force.roster.sentinel.key {
         act.name_replacement(&in_force.roster, last_head(&client).await?, None, None);

@@ -11,9 +11,9 @@ use redlatch_journal::registry::{ADMISSION_LEVEL, Classification, FEATURE_LEVEL,
 use redlatch_proto::v1;
 use redlatch_types::event::Ground;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, AuthorityVariant, AutonomyEpochV1, AutonomyGrantV1, ClientIdentityV1, ConstitutionV1,
-    EvidenceRuleV1, GenesisV1, HumanKeyV1, Ingress, ORGANISM_REALM, RepositoryV1, ResetPayload, RosterV1,
-    SafetyKernelV1, SafetyState,
+    ActionPayload, ActorKind, Allowance, AuthorityVariant, AutonomyEpochV1, AutonomyGrantV1, ClientIdentityV1,
+    ConstitutionV1, EvidenceRuleV1, GenesisV1, HumanKeyV1, Ingress, ORGANISM_REALM, RepositoryV1, ResetPayload,
+    RosterV1, SafetyKernelV1, SafetyState,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest, GrantId, KeyEpoch, Name, NotCanonical, Refusal, SubjectId};
@@ -94,6 +94,12 @@ impl InForce {
             })
         };
         read().map_err(unreadable)
+    }
+
+    /// The act that the root must sign before any mode above HUMAN_GATED, as a command.
+    pub(crate) fn missing_allowance(&self) -> Option<&'static str> {
+        let is_missing = !self.kernel.allows(Allowance::AgentsAlone);
+        is_missing.then_some("redlatch root draft --allow agents-alone --reason TEXT --out DRAFT")
     }
 
     /// The rules that a genesis puts into force. `None` if it activates no mode.

@@ -6,6 +6,7 @@
 //! read and not a digest.
 
 mod checks;
+mod class;
 mod evidence;
 mod queue;
 mod terms;

@@ -564,7 +564,7 @@ fn replaced_persons(it: &ReplacedPersonsV1) -> Vec<Term> {
 
 fn kernel(it: &SafetyKernelV1) -> Vec<Term> {
     let SafetyKernelV1 {
-        kernel_id,
+        kernel_id: _,
         verifier_binary_digest,
         canonicalization_version,
         pinned_external_root_key,
@@ -589,8 +589,7 @@ fn kernel(it: &SafetyKernelV1) -> Vec<Term> {
         builds::BootPolicy::Alarm => "allows",
         builds::BootPolicy::Refuse => "refuses",
     };
-    vec![
-        term("kernel", kernel_id),
+    let floors = vec![
         term("root key", pinned_external_root_key),
         term("persons' keys kept in", classes),
         term("verified boot", format!("{verified_boot_policy_digest} ({boot} unlisted builds)")),
@@ -608,7 +607,8 @@ fn kernel(it: &SafetyKernelV1) -> Vec<Term> {
         term("RED is an absolute veto", yes_or_no(*sentinel_red_absolute_veto)),
         term("outbox kept from rollback", yes_or_no(*sentinel_outbox_antirollback_required)),
         term("nothing without the sentinel", yes_or_no(*required_sentinel_unavailable_fail_closed)),
-    ]
+    ];
+    [super::class::terms(it), floors].concat()
 }
 
 fn party(role: &'static str, it: &PinnedParty) -> Vec<Term> {

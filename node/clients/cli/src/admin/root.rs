@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
-use redlatch_admin::root::{self, DraftAct, Replacements, SignAct};
+use redlatch_admin::root::{self, Allowances, DraftAct, Replacements, SignAct};
 use redlatch_client::answer::DraftedAct;
 use redlatch_terminal::{Common, Done, output};
 
@@ -17,6 +17,8 @@ pub(crate) enum RootCommand {
         request: Box<DraftAct>,
         #[command(flatten)]
         replacements: Replacements,
+        #[command(flatten)]
+        allowances: Allowances,
     },
     /// Show every term of a draft and sign it with the root key. Needs no network.
     Sign {
@@ -35,9 +37,15 @@ pub(crate) enum RootCommand {
 
 pub(crate) async fn run(command: &RootCommand, common: &Common) -> Done {
     match command {
-        RootCommand::Draft { request, replacements } => {
+        RootCommand::Draft { request, replacements, allowances } => {
             output::keep_apart(&request.out);
-            print(common, &root::draft_replacing(&common.client("operator")?, request, replacements).await?, draft_text)
+            let client = common.client("operator")?;
+            let drafted = if allowances.is_empty() {
+                root::draft_replacing(&client, request, replacements).await?
+            } else {
+                root::draft_allowing(&client, request, allowances).await?
+            };
+            print(common, &drafted, draft_text)
         }
         RootCommand::Sign { request, confirmation } => {
             output::keep_apart(&request.out);

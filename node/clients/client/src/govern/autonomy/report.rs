@@ -151,6 +151,8 @@ impl Context<'_> {
         let canary = stored.canary_optional.filter(|it| !it.has_ended(self.now));
         if is_stopped {
             Err("a stop covers it".to_owned())
+        } else if self.rules.missing_allowance().is_some() {
+            Err("the root has not allowed that on one server".to_owned())
         } else if grant.mode < mode {
             Err(format!("it needs a grant for {mode}"))
         } else if grant.max_tier < tier {
@@ -224,7 +226,8 @@ impl Context<'_> {
             let has_reviewer = self.rows.iter().any(|it| it.role == CaseRole::Reviewer && it.missing.is_empty());
             let may_rise =
                 grant.mode > self.rules.epoch.active_mode && (grant.mode < Mode::FullAutonomy || has_reviewer);
-            may_rise.then(|| format!("redlatch propose mode {}", grant.mode))
+            let act = self.rules.missing_allowance().map(str::to_owned);
+            may_rise.then(|| act.unwrap_or_else(|| format!("redlatch propose mode {}", grant.mode)))
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use redlatch_base::exit::ExitCode;
 use redlatch_base::file;
 use redlatch_types::records::{ActionClass, ActionPayload, Mode, ModePayload};
 use redlatch_types::time::rfc3339;
@@ -24,6 +25,10 @@ pub(super) fn activation(
     let needs_files = mode > in_force.epoch.active_mode && in_force.evidence_rule().is_none();
     if mode == in_force.epoch.active_mode && evidence.is_empty() {
         return Err(Failure::usage(format!("{mode} is in force already")));
+    }
+    if let Some(command) = in_force.missing_allowance().filter(|_| mode > Mode::HumanGated) {
+        let text = "on one server, persons decide every action until the root allows more";
+        return Err(Failure::new(ExitCode::Refused, text).hint(command));
     }
     let mut digests = evidence.iter().map(|it| file::digest_file(it)).collect::<Result<Vec<Digest>, _>>()?;
     digests.sort();
@@ -67,5 +72,19 @@ pub(super) async fn report_delays(client: &Client, payload: &ActionPayload, in_f
         client
             .reporter()
             .notice("warning: this change would void a mode that waits for its delay: see redlatch autonomy");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_the_act_that_a_higher_mode_needs_on_one_server() {
+        let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).unwrap();
+        rules.kernel.set_one_server(&[]);
+        let failure = activation(Mode::FullAutonomy, &[], None, &rules).unwrap_err();
+        assert!(failure.to_string().contains("--allow agents-alone"), "{failure}");
+        assert!(activation(Mode::HumanGated, &[], None, &rules).is_ok());
     }
 }

@@ -1,0 +1,63 @@
+//! `--allow` and `--forbid`: the part of an act that changes the root's allowances.
+
+use clap::Args;
+use redlatch_client::Failure;
+use redlatch_types::records::{Allowance, SafetyKernelV1};
+
+/// The allowances that an act gives or removes.
+#[derive(Args, Default)]
+#[non_exhaustive]
+pub struct Allowances {
+    /// With agents-alone, agents on one server can earn the right to act without persons. With served-passkeys, the
+    /// passkeys of a served console can change and reset the organism. May be repeated.
+    #[arg(long, value_name = "ALLOWANCE", conflicts_with = "enrolments")]
+    pub allow: Vec<Allowance>,
+    /// Remove an allowance; may be repeated. Without agents-alone, the mode returns to HUMAN_GATED.
+    #[arg(long, value_name = "ALLOWANCE", conflicts_with = "enrolments")]
+    pub forbid: Vec<Allowance>,
+}
+
+impl Allowances {
+    /// Whether no allowance is named.
+    pub fn is_empty(&self) -> bool {
+        self.allow.is_empty() && self.forbid.is_empty()
+    }
+
+    /// Changes the kernel. The act freezes everything, so each named allowance must really change.
+    pub(super) fn apply(&self, kernel: &mut SafetyKernelV1) -> Result<(), Failure> {
+        if self.forbid.contains(&Allowance::AgentsAlone) && !kernel.is_one_server() {
+            return Err(Failure::usage("on separate servers, persons choose whether agents act alone")
+                .hint("redlatch propose mode HUMAN_GATED"));
+        }
+        let before = kernel.clone();
+        for (named, is_allowed, word) in [(&self.allow, true, "allowed"), (&self.forbid, false, "forbidden")] {
+            for allowance in named {
+                if before.allows(*allowance) == is_allowed {
+                    return Err(Failure::usage(format!("{allowance} is {word} already")));
+                }
+                kernel.set_allowance(*allowance, is_allowed);
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn changes_only_the_named_allowances_and_refuses_a_repeat() {
+        let mut kernel = redlatch_kit::genesis_of_init().kernel;
+        let forbidding = Allowances { allow: Vec::new(), forbid: vec![Allowance::AgentsAlone] };
+        assert!(forbidding.apply(&mut kernel).unwrap_err().to_string().contains("propose mode"));
+        kernel.set_one_server(&[Allowance::ServedPasskeys]);
+        let founded = kernel.clone();
+        let allowing = Allowances { allow: vec![Allowance::AgentsAlone], forbid: Vec::new() };
+        allowing.apply(&mut kernel).unwrap();
+        assert_eq!(kernel.kernel_id.as_str(), "redlatch-kernel-1.one-server.agents-alone.served-passkeys");
+        assert!(allowing.apply(&mut kernel).unwrap_err().to_string().contains("allowed already"));
+        forbidding.apply(&mut kernel).unwrap();
+        assert_eq!(kernel, founded);
+    }
+}
