@@ -18,6 +18,7 @@ mod calls;
 mod chain;
 mod changes;
 mod checks;
+mod class;
 mod codec;
 mod deciders;
 mod declined_work;

@@ -330,6 +330,39 @@ fn follows_a_recovery_from_every_roster_of_the_earlier_history() {
 }
 
 #[test]
+fn a_policy_for_separate_servers_refuses_a_receipt_of_one_server() {
+    let organism = Organism::new(Stage::OneServer, 3, 4);
+    let receipt = link(&organism, &changed(roster(&organism, 2, &[1, 2, 3])), &[0, 1], &[0, 1, 2]);
+    assert!(verify_for(&receipt, &organism.policy(), RequiredSigners::Quorum).is_ok());
+    for stage in [Stage::Production, Stage::Grown(0)] {
+        let same_keys = Organism::new(stage, 3, 4).policy();
+        assert!(matches!(verify_for(&receipt, &same_keys, RequiredSigners::Quorum), Err(ReceiptError::NotMet(_))));
+    }
+    assert_eq!(Policy::of_roster(&organism.origin, &organism.node_keys(), &[]), Err(PolicyError::WitnessesRequired));
+}
+
+#[test]
+fn follows_the_growth_and_never_back() {
+    let small = Organism::new(Stage::OneServer, 4, 4);
+    let grown = Organism::new(Stage::Grown(1), 4, 4);
+    let signed_in = |organism: &Organism, act: &RootActV1| {
+        link(&recovered(organism), &acted(scope(organism, LAST), ROOT, act), &[0, 2], &[0, 1, 2])
+    };
+    let mut act = recovery(&small);
+    act.kernel.set_one_server(&[]);
+    let back = trust(&grown, roster(&grown, 1, &[1, 2, 3])).follow(&signed_in(&small, &act), RequiredSigners::Quorum);
+    assert!(matches!(back, Err(BadLink::NotTheNextAct)), "{back:?}");
+
+    act.grow();
+    let first = trust(&small, roster(&small, 1, &[1, 2, 3]));
+    let mut chain = crate::roster_chain::RosterChain::from(first.clone());
+    assert!(chain.add_link(&signed_in(&small, &act)).is_err());
+    chain.add_link(&signed_in(&grown, &act)).expect("the root has signed the growth");
+    let policy = chain.policy(first.policy()).expect("the founding's policy must follow");
+    assert_eq!([0, 1].map(|it| policy.origin().class_at(it).word()), ["one server", "separate servers"]);
+}
+
+#[test]
 fn a_second_recovery_leads_past_the_first_one() {
     let organism = Organism::new(Stage::Development, 4, 0);
     let first = acted(scope(&organism, LAST), ROOT, &recovery(&organism));

@@ -3,7 +3,7 @@
 
 use redlatch_types::OutboxEpoch;
 use redlatch_types::checkpoint::Stage;
-use redlatch_types::policy::NodeKeys;
+use redlatch_types::policy::{NodeKeys, WitnessKey};
 
 use super::*;
 
@@ -22,11 +22,15 @@ fn origin(history: u64) -> Origin {
 }
 
 fn policy(history: u64) -> Policy {
+    policy_of(origin(history), &[])
+}
+
+fn policy_of(origin: Origin, witnesses: &[WitnessKey]) -> Policy {
     let node = |n: u8| {
         let [log, cosigner] = history::keys(n).map(|key| key.public_key());
         NodeKeys { label: format!("n{n}"), log, cosigner }
     };
-    Policy::of_roster(&origin(history), &[1, 2, 3].map(node), &[]).expect("a policy")
+    Policy::of_roster(&origin, &[1, 2, 3].map(node), witnesses).expect("a policy")
 }
 
 /// The journal of history 0.
@@ -93,6 +97,22 @@ fn refuses_the_earlier_history_after_it_has_entered_a_new_one() {
     assert!(!cosigns_the_old_history());
     let _planted = Bug::OldHistoryWitnessed.plant();
     assert!(cosigns_the_old_history());
+}
+
+#[test]
+fn follows_the_growth_only_into_a_new_history() {
+    let witnesses = [4, 5, 6, 7].map(|n| WitnessKey { label: format!("v{n}"), key: history::keys(n)[1].public_key() });
+    let cosigns = |witness: &mut Witness, stage, history, old_size: u64| {
+        let origin = Origin { stage, ..origin(history) };
+        let presented = History::new(origin, SIZE, SIZE, [1, 2]).presented(old_size, old_size + 10);
+        matches!(witness.present(&policy_of(origin, &witnesses), presented), Ok(Witnessing::Cosign(_)))
+    };
+    let mut witness = Witness::default();
+    assert!(cosigns(&mut witness, Stage::OneServer, 0, 0));
+    assert!(!cosigns(&mut witness, Stage::Grown(10), 0, 10));
+    enter(&mut witness, &recovery(10, 10));
+    assert!(!cosigns(&mut witness, Stage::Production, 1, 10));
+    assert!(cosigns(&mut witness, Stage::Grown(10), 1, 10));
 }
 
 #[test]

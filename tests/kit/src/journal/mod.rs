@@ -193,8 +193,13 @@ impl World {
 
     /// The same world with other parties.
     pub fn with_parties(parties: Parties, feature_level: u64) -> World {
+        World::founded_by(&genesis_at(parties, feature_level))
+    }
+
+    /// The same world after another genesis.
+    pub fn founded_by(genesis: &GenesisV1) -> World {
         let mut world = World::before_genesis();
-        world.ok(seal_genesis(&genesis_at(parties, feature_level)));
+        world.ok(seal_genesis(genesis));
         world.tick(START + 1_000);
         let confirmations = world.key_confirmations(|_, _| {});
         world.ok(RawCommand::ActivateQuorumKey(confirmations));
@@ -486,7 +491,7 @@ impl World {
             sentinel_verdict_digest: green.digest(),
             evidence_rollout_rollback_digest: intent.metric_evidence_rollout_rollback_digest,
             quorum_threshold: 3,
-            minimum_failure_domains: 3,
+            minimum_failure_domains: if governance.kernel.is_one_server() { 1 } else { 3 },
             quorum_policy_digest: governance.quorum_policy_digest(),
             independence_spec_digest: governance.constitution.independence_spec.digest(),
             applicable_grant_id: intent.applicable_grant_id.unwrap(),

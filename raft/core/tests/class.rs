@@ -1,0 +1,153 @@
+//! The class "one server": its floors, the root's allowance for agents, and the growth.
+
+use redlatch_journal::development::genesis_at;
+use redlatch_journal::founding::on_one_server;
+use redlatch_journal::replay::decide_again;
+use redlatch_journal::summary::root_act as root_act_text;
+use redlatch_types::checkpoint::Stage;
+use redlatch_types::command::RawCommand;
+use redlatch_types::limits::ONE_SERVER_LEVEL;
+use redlatch_types::records::*;
+use redlatch_types::*;
+
+use super::world::*;
+
+fn trial() -> GenesisV1 {
+    genesis_at(parties(), ONE_SERVER_LEVEL)
+}
+
+fn founded(genesis: GenesisV1, allowance: Allowance) -> World {
+    let mut world = World::founded_by(&on_one_server(genesis, &[allowance]));
+    world.ok(world.pulse(world.now()));
+    world
+}
+
+fn autonomous_mode() -> ActionPayload {
+    ActionPayload::ModeActivate(ModePayload {
+        mode: Mode::PolicyAutonomous,
+        activates_at: 0,
+        gate_receipts_digest: digest("evidence"),
+        rollback_plan_digest: digest("rollback"),
+    })
+}
+
+fn allow_agents(world: &mut World, is_allowed: bool) {
+    let mut act = next_root_act(world);
+    act.kernel.set_allowance(Allowance::AgentsAlone, is_allowed);
+    assert_eq!(root_act_text(&world.scope(), &act).contains("never act alone"), !is_allowed);
+    world.ok(sealed_root_act(world, &act, ROOT));
+    world.ok(world.pulse(world.now()));
+    world.make_change(reset(&[act.number]));
+}
+
+/// The move to three servers. The first one keeps a node, two verifiers and the sentinel.
+fn growth(world: &World, change: impl FnOnce(&mut RootActV1)) -> Signed<RootActV1> {
+    let recovery = recovery_act(world, |_| {});
+    let mut act = recovery.record().clone();
+    act.roster.nodes = [1, 4, 5].map(|n| roster_node(n, Seat::Voter)).into();
+    for (seat, (n, domain)) in act.roster.verifiers.iter_mut().zip([(160, "b"), (162, "c")]) {
+        seat.vote_key = key(n).public_key();
+        seat.witness_key = key(n + 1).public_key();
+        seat.failure_domain = id(domain);
+    }
+    act.roster.actuator.key = key(164).public_key();
+    act.grow();
+    change(&mut act);
+    act.kernel.safety_actuator_identity_binary_policy_digest = act.roster.actuator.pin_digest();
+    act.name_replacement(&world.governance().roster, world.state.kept(), None, None);
+    Envelope::seal(*recovery.scope(), &key(ROOT), &act).open().expect("signed")
+}
+
+#[test]
+fn a_founding_on_one_server_keeps_the_rules_of_production() {
+    let mut file_keys = production(trial());
+    file_keys.kernel.human_attestation_classes.push(AttestationClass::Software);
+    for (case, genesis) in [
+        ("a key in a file", file_keys),
+        ("a lower level", production(genesis_at(parties(), ONE_SERVER_LEVEL - 1))),
+        ("an autonomous mode", trial()),
+    ] {
+        let command = seal_genesis(&on_one_server(genesis, &[]));
+        assert_eq!(World::before_genesis().refused(command), Refusal::BadGenesis, "{case}");
+    }
+    assert_eq!(on_one_server(production(trial()), &[]).origin().stage, Stage::OneServer);
+}
+
+#[test]
+fn persons_decide_on_one_server_unless_the_root_allows_more() {
+    let mut world = founded(production(trial()), Allowance::ServedPasskeys);
+    assert_eq!(world.refused_change(autonomous_mode()), Refusal::KernelFloor);
+    allow_agents(&mut world, true);
+    world.make_change(autonomous_mode());
+    allow_agents(&mut world, false);
+    assert_eq!(world.governance().epoch.active_mode, Mode::HumanGated);
+    assert_eq!(world.refused_change(autonomous_mode()), Refusal::KernelFloor);
+    decide_again(&world.leaves).expect("an auditor must get the same leaves");
+}
+
+#[test]
+fn three_verifiers_decide_and_claim_only_one_domain() {
+    let mut world = founded(trial(), Allowance::AgentsAlone);
+    let intent = world.freeze_landing(MAIN, NO_COMMIT, 1);
+    let by_two = world.authorization(intent, &approvals()[..2]);
+    world.refused(RawCommand::Authorize(Box::new(by_two)));
+    world.authorize(intent);
+    let mut act = next_root_act(&world);
+    act.roster.verifiers[0].failure_domain = id("elsewhere");
+    assert_eq!(world.refused(sealed_root_act(&world, &act, ROOT)), Refusal::KernelFloor);
+}
+
+#[test]
+fn a_growth_needs_new_keys_outside_the_first_server() {
+    let world = founded(production(trial()), Allowance::ServedPasskeys);
+    for (case, act) in [
+        ("two old nodes", growth(&world, |it| it.roster.nodes[1] = roster_node(2, Seat::Voter))),
+        ("old keys in two domains", growth(&world, |it| it.roster.verifiers[3].failure_domain = id("d"))),
+        ("the old stop path", growth(&world, |it| it.roster.actuator.key = key(ACTUATOR).public_key())),
+        ("two domains", growth(&world, |it| it.roster.verifiers[1].failure_domain = id("b"))),
+        ("no mark", growth(&world, |it| it.kernel.kernel_id = id(KERNEL_NAME))),
+        ("an earlier position", growth(&world, |it| it.kernel.kernel_id = id("redlatch-kernel-1.grown-at-1"))),
+    ] {
+        assert_eq!(world.state.clone().begin_history(&act).err(), Some(Refusal::KernelFloor), "{case}");
+    }
+}
+
+#[test]
+fn a_growth_keeps_grants_and_mode_and_raises_the_floors_for_good() {
+    let mut world = founded(trial(), Allowance::AgentsAlone);
+    let before = world.governance();
+    let size = world.state.kept().size;
+    let act = growth(&world, |_| {});
+    world.state.begin_history(&act).expect("the act must follow");
+    let after = world.governance();
+    assert_eq!((after.kernel.class(), after.kernel.grown_at()), (OrganismClass::SeparateServers, Some(size)));
+    assert_eq!(after.constitution.independence_spec.minimum_failure_domains, 3);
+    assert_eq!(after.epoch.active_mode, Mode::PolicyAutonomous);
+    assert!(after.grants.keys().eq(before.grants.keys()));
+
+    let mut back = next_root_act(&world);
+    back.kernel.set_one_server(&[]);
+    back.roster.verifiers.iter_mut().for_each(|it| it.failure_domain = id(ONE_SERVER_DOMAIN));
+    let mut unmarked = next_root_act(&world);
+    unmarked.kernel.kernel_id = id(KERNEL_NAME);
+    for act in [back, unmarked] {
+        assert_eq!(world.refused(sealed_root_act(&world, &act, ROOT)), Refusal::KernelFloor);
+    }
+    world.ok(sealed_root_act(&world, &next_root_act(&world), ROOT));
+}
+
+#[test]
+fn a_backup_from_before_the_growth_does_not_lead_back() {
+    let mut world = founded(production(trial()), Allowance::ServedPasskeys);
+    let grown = growth(&world, |_| {});
+    let recovery = recovery_act(&world, |it| {
+        it.history = 2;
+        it.last_number = 10 * LAST_NUMBER;
+        it.root_acts = grown.record().number;
+        it.earlier_acts = vec![grown.envelope().clone()];
+    });
+    let act = RootActV1 { previous_kernel_digest: grown.record().kernel.digest(), ..recovery.record().clone() };
+    let act = Envelope::seal(*recovery.scope(), &key(ROOT), &act).open().expect("signed");
+    assert_eq!(world.state.begin_history(&act).err(), Some(Refusal::KernelFloor));
+    recover(&mut world, |_| {}).expect("a restore keeps the class");
+}
