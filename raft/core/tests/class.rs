@@ -34,7 +34,7 @@ fn autonomous_mode() -> ActionPayload {
 fn allow_agents(world: &mut World, is_allowed: bool) {
     let mut act = next_root_act(world);
     act.kernel.set_allowance(Allowance::AgentsAlone, is_allowed);
-    assert_eq!(root_act_text(&world.scope(), &act).contains("never act alone"), !is_allowed);
+    assert_eq!(root_act_text(&act).contains("never act alone"), !is_allowed);
     world.ok(sealed_root_act(world, &act, ROOT));
     world.ok(world.pulse(world.now()));
     world.make_change(reset(&[act.number]));

@@ -198,3 +198,22 @@ async fn both_processes_follow_the_roster_to_new_nodes() {
         assert!(parties.cluster.received("latch_red", node) > 0, "n{node}");
     }
 }
+
+#[test]
+fn a_follower_keeps_the_origin_of_the_growth_after_a_restart() {
+    use redlatch_types::checkpoint::Stage;
+    use redlatch_types::in_force::{HistoryStartV1, NewHistory};
+    let genesis = redlatch_journal::founding::on_one_server(redlatch_kit::production_genesis(), &[]);
+    let configured = Policy::of(&genesis.origin(), &genesis.roster).unwrap();
+    let first = Trust::resume(configured.clone(), &genesis, None).unwrap();
+    let mut act = redlatch_kit::recovery_act(&redlatch_kit::World::new(), |_| {}).record().clone();
+    act.grow();
+    let mut in_force = first.in_force().clone();
+    in_force.kernel = act.kernel;
+    let recovery = act.recovery_optional.unwrap();
+    let stage = Stage::Grown(recovery.kept.size);
+    let start = HistoryStartV1 { recovery, sentinel: genesis.roster.sentinel.key, latch_gaps: Default::default() };
+    let grown = first.in_history(NewHistory { start, in_force }).unwrap();
+    assert_eq!(grown.policy().origin().stage, stage);
+    assert_eq!(Trust::resume(configured, &genesis, Some(grown.kept().clone())).unwrap(), grown);
+}
