@@ -87,7 +87,9 @@ impl Writer<'_> {
             let kind = match (field.get("serde.with"), field.get("serde.skip_serializing_if"), field.of.parts()) {
                 (Some("super::as_text" | "super::as_mission"), None, _) => "text".to_owned(),
                 (None, Some("Option::is_none"), (_, [inner])) => self.kind(inner, &mut about)? + ", or left out",
-                (None, Some("Vec::is_empty"), _) => self.kind(&field.of, &mut about)? + ", or left out",
+                (None, Some("Vec::is_empty" | "std::ops::Not::not"), _) => {
+                    self.kind(&field.of, &mut about)? + ", or left out"
+                }
                 (None, None, _) => self.kind(&field.of, &mut about)?,
                 _ => return Err(format!("the generator does not understand how {} is written", field.name).into()),
             };

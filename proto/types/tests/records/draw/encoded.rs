@@ -578,5 +578,5 @@ words! {
     RatificationLabel SentinelLine OutcomeKind GateVerdict OrganismKind SafetyState
     AttestationClass Seat ScopeState EffectState TransactionVariant Verdict StepPhase ProofMethod
     BranchKind MissionDisposition RunPhase RunEnd Stall ReviewVerdict DutyKind CaseRole ReleaseChannel
-    DeclineRelation LandingMethod RequestEnd SeatRole NoteKind TestProtection PartyRole
+    DeclineRelation LandingMethod RequestEnd SeatRole NoteKind TestProtection PartyRole OrganismClass Allowance
 }
