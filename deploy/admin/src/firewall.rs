@@ -214,10 +214,10 @@ pub(crate) async fn trouble(folder: &Path) -> Option<Trouble> {
                 Some(unit) => {
                     (Severity::Soon, format!("{unit} is stopped or disabled"), "repeat `redlatch install` with --allow")
                 }
-                None if host::has_update_failed() => (
+                None if host::has_update_failed(folder) => (
                     Severity::Soon,
                     "the timer's update has failed".to_owned(),
-                    "read `journalctl -u redlatch-firewall`",
+                    "read `journalctl -u 'redlatch-firewall*'`",
                 ),
                 None => return None,
             },

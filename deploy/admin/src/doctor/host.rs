@@ -16,6 +16,7 @@ use super::access;
 use super::account::{self, Account, LOCAL_TIMEOUT};
 use super::configuration::Configuration;
 use super::judge::{DataFacts, FailedCheck, HostFacts, Listener, ListenerState, Readiness, StartCheck};
+use crate::instance::Instance;
 use crate::services::{self, ids_of};
 
 /// Checks the files of a configuration, and its addresses. Returns the credentials if they can be used.
@@ -33,12 +34,16 @@ pub(super) fn inspect(configuration: &Configuration) -> (HostFacts, Option<Crede
     }
     failed.extend(records(configuration));
     let data = configuration.file(configuration.kind.data);
+    let instance = configuration.path.parent().and_then(Instance::of);
+    let named = |name: fn(&Instance) -> String| {
+        configuration.kind.service.map(|shipped| instance.as_ref().map_or_else(|| shipped.to_owned(), name))
+    };
     let facts = HostFacts {
         place: configuration.kind.file.to_owned(),
-        service: configuration.kind.service,
+        service: named(Instance::unit),
         failed,
         certificate: credentials.as_ref().map(Credentials::validity),
-        data: data.map(|path| data_facts(&path, configuration.kind.service)),
+        data: data.map(|path| data_facts(&path, named(Instance::account).as_deref())),
         listeners: listeners(configuration),
         readiness: None,
         start: None,
@@ -125,7 +130,7 @@ fn records(configuration: &Configuration) -> Vec<FailedCheck> {
     failed
 }
 
-fn data_facts(path: &Path, service: Option<&'static str>) -> DataFacts {
+fn data_facts(path: &Path, service: Option<&str>) -> DataFacts {
     let mut facts = DataFacts { path: path.to_owned(), ..DataFacts::default() };
     let found = fs::metadata(path).ok();
     facts.is_blocked = found.as_ref().is_some_and(|it| !it.is_dir());

@@ -19,7 +19,7 @@ pub(super) struct HostFacts {
     /// Name of the configuration file.
     pub(super) place: String,
     /// The service, for example `redlatch-node`. `None` if nothing has to run.
-    pub(super) service: Option<&'static str>,
+    pub(super) service: Option<String>,
     /// Checks of files that failed.
     pub(super) failed: Vec<FailedCheck>,
     /// The own certificate, if it can be used.
@@ -224,7 +224,7 @@ fn start(facts: &HostFacts) -> Option<Trouble> {
 }
 
 fn readiness(facts: &HostFacts) -> Vec<Trouble> {
-    match (&facts.readiness, facts.service) {
+    match (&facts.readiness, &facts.service) {
         (None, _) => Vec::new(),
         (Some(Readiness::Silent(why)), Some(service)) => {
             let what = format!("{service} does not run, or does not answer: {why}");

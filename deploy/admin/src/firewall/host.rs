@@ -11,6 +11,7 @@ use redlatch_base::file;
 use redlatch_client::{ExitCode, Failure, environment};
 
 use super::rules::{Needs, Network, Servers};
+use crate::instance::Instance;
 use crate::services::{ids_of, stdout_of};
 
 const UNITS: [&str; 2] = ["redlatch-firewall-boot.service", "redlatch-firewall.timer"];
@@ -39,7 +40,12 @@ pub(super) fn needs(root: &Path, folder: &Path, seen_ssh_ports: &BTreeSet<u16>) 
         check_owner(&folder.join(name))?;
         Ok(String::from_utf8_lossy(&file::read_if_exists(&folder.join(name))?.unwrap_or_default()).into_owned())
     };
+    let account = folder.parent().and_then(Instance::of).map(|it| {
+        let name = it.account();
+        ids_of(&passwd, &name).map(|(uid, _)| uid).ok_or_else(|| unusable(folder, format!("{name} is no account")))
+    });
     Ok(Needs {
+        account: account.transpose()?,
         ssh_ports: ssh.iter().filter_map(|it| port(it)).chain([22]).chain(seen_ssh_ports.clone()).collect(),
         resolvers: servers(&settings(root, RESOLVER_FILES, &["nameserver"]), &RESOLVER_ACCOUNTS),
         time_servers,
@@ -94,15 +100,24 @@ pub(super) fn check_owner(path: &Path) -> Result<(), Failure> {
 }
 
 /// The units that are stopped or disabled. `None` if no unit reads this folder.
-pub(super) fn idle_units(folder: &Path) -> Option<Vec<&'static str>> {
+pub(super) fn idle_units(folder: &Path) -> Option<Vec<String>> {
     let has_systemd = ["/run/systemd/system", "/etc/systemd/system"].iter().all(|it| Path::new(it).exists());
-    let is_idle = |unit: &&str| ["is-enabled", "is-active"].iter().any(|it| run("systemctl", &[it, unit], "").is_err());
-    (has_systemd && folder == Path::new("/etc/redlatch")).then(|| UNITS.into_iter().filter(is_idle).collect())
+    let is_idle = |unit: &String| {
+        ["is-enabled", "is-active"].iter().any(|it| run("systemctl", &[*it, unit.as_str()], "").is_err())
+    };
+    let has_units =
+        folder == Path::new("/etc/redlatch") || Instance::of(folder).is_some_and(|it| it.folder() == folder);
+    (has_systemd && has_units).then(|| UNITS.iter().map(|it| unit_of(folder, it)).filter(is_idle).collect())
+}
+
+/// The name that a shipped unit has for the party in `folder`.
+fn unit_of(folder: &Path, shipped: &str) -> String {
+    Instance::of(folder).map_or_else(|| shipped.to_owned(), |it| it.copy_of(shipped))
 }
 
 /// Whether the timer's last update of the rules has failed.
-pub(super) fn has_update_failed() -> bool {
-    run("systemctl", &["is-failed", "redlatch-firewall.service"], "").is_ok()
+pub(super) fn has_update_failed(folder: &Path) -> bool {
+    run("systemctl", &["is-failed", &unit_of(folder, "redlatch-firewall.service")], "").is_ok()
 }
 
 /// Refuses a network namespace that lacks an address of the process. The rules would cut off other processes there.
@@ -116,10 +131,10 @@ pub(super) fn check_local(address: IpAddr) -> Result<(), Failure> {
 }
 
 /// Enables and starts the idle units, and returns them. `None` if no unit reads this folder.
-pub(crate) fn enable_units(folder: &Path) -> Result<Option<Vec<&'static str>>, Failure> {
+pub(crate) fn enable_units(folder: &Path) -> Result<Option<Vec<String>>, Failure> {
     let idle = idle_units(folder);
     for unit in idle.iter().flatten() {
-        run("systemctl", &["enable", "--now", unit], "").map_err(|error| {
+        run("systemctl", &["enable", "--now", unit.as_str()], "").map_err(|error| {
             Failure::new(ExitCode::Error, format!("cannot start {unit}: {error}"))
                 .hint("install this release's package of the sentinel or the actuator, and repeat the command")
         })?;

@@ -64,6 +64,8 @@ pub(super) struct Needs {
     pub time_servers: Servers,
     pub own_input: String,
     pub own_output: String,
+    /// The party's account, if other parties share its server.
+    pub account: Option<u32>,
 }
 
 pub(super) fn render(openings: &[Opening], names: &Names, needs: &Needs) -> String {
@@ -88,6 +90,16 @@ pub(super) fn render(openings: &[Opening], names: &Names, needs: &Needs) -> Stri
         output += &format!("tcp sport {port} tcp flags & ack == ack accept\n");
     }
     let Needs { own_input, own_output, .. } = needs;
+    if let Some(account) = needs.account {
+        let listeners = openings.iter().filter(|it| it.line == Line::Incoming);
+        return format!(
+            include_str!("shared.nft"),
+            account = account,
+            closed = Vec::from_iter(listeners.map(|it| format!("tcp dport {} drop", it.port))).join("\n"),
+            input = input + own_input,
+            output = output + own_output
+        );
+    }
     format!(
         include_str!("chains.nft"),
         neighbours = NEIGHBOURS,

@@ -62,6 +62,24 @@ fn opens_the_red_line_to_a_replaced_partner() {
 }
 
 #[test]
+fn on_a_shared_server_the_rules_restrict_only_the_party() {
+    let root = tempfile::tempdir().expect("a folder");
+    let folder = root.path().join("etc/redlatch/actuator@a/firewall");
+    file::create_private_folder(&folder).expect("created");
+    let needs = || host::needs(root.path(), &folder, &BTreeSet::new());
+    assert!(needs().is_err(), "no account");
+    let passwd = root.path().join("etc/passwd");
+    file::replace_file(&passwd, b"redlatch-actuator-a:x:106:9::/:\n", Access::Private).expect("written");
+    let opening = |line, port| Opening { line, hosts: ["192.0.2.1".to_owned()].into(), port };
+    let openings = [opening(Line::Red, 7700), opening(Line::Incoming, 7701)];
+    let rules = rules::render(&openings, &Names::new(), &needs().expect("readable"));
+    // Not even a neighbour reaches the RED line.
+    let order =
+        ["7700 accept", "7700 drop", "iifname", "7701 drop", "skuid 106 jump"].map(|it| rules.find(it).expect(it));
+    assert!(order.is_sorted() && !rules.contains("policy drop"), "{rules}");
+}
+
+#[test]
 fn only_valid_addresses_reach_the_rules() {
     let hosts = ["[2001:db8::8]", "192.0.2.0/33", "192.0.2.1 accept", "name"].map(str::to_owned).into();
     let rules = rules_with(&[], &[Opening { line: Line::Red, hosts, port: 7700 }]);

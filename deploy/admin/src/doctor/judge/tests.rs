@@ -9,7 +9,7 @@ const DAY_MS: u64 = 86_400_000;
 fn facts() -> HostFacts {
     HostFacts {
         place: "node.toml".to_owned(),
-        service: Some("redlatch-node"),
+        service: Some("redlatch-node".to_owned()),
         certificate: Some(Validity { starts_at_ms: 0, expires_at_ms: 400 * DAY_MS, refused_reload: String::new() }),
         data: Some(DataFacts {
             path: "/data".into(),

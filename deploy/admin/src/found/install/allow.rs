@@ -57,7 +57,7 @@ impl FirewallRequest<'_> {
         }
         let mut written = wanted.apply()?;
         let units = firewall::enable_units(self.folder)?;
-        written.extend(units.iter().flatten().map(|it| (*it).to_owned()));
+        written.extend(units.iter().flatten().cloned());
         Ok(Advised::new(written).and_if(units.is_none(), NO_UNITS))
     }
 
