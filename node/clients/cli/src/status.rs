@@ -117,6 +117,7 @@ fn summary(report: &Status) -> String {
         ("history", history),
     ];
     pairs.extend(journal_lines(report));
+    pairs.extend(report.shared_servers.iter().map(|(host, all)| ("server", format!("{host} runs {}", all.join(", ")))));
     if let Some(age) = report.backup_age_ms {
         pairs.push(("backup", format!("{} h ago", age.0 / HOUR_MS)));
     }

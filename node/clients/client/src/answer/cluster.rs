@@ -183,6 +183,9 @@ pub struct Status {
     /// For each named check, a sentence that says how it protects its tests.
     #[serde(default)]
     pub protections: Vec<String>,
+    /// The nodes, verifiers, sentinel and actuator that share a server, by its address. Only an operator knows all addresses.
+    #[serde(default)]
+    pub shared_servers: BTreeMap<String, Vec<String>>,
     /// Where a repository differs from the journal, or may come to differ.
     #[serde(default)]
     pub drifts: Vec<Drift>,

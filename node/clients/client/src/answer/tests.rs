@@ -360,7 +360,7 @@ structures! {
         organism, organism_name, development, one_server, state, mode, autonomy_epoch, quorum_key_epoch, roster_epoch,
         constitution_epoch, feature_level, live_intents, live_transactions, stop_path_age_ms, stop_path_proven, stops,
         rollbacks, nodes, parties, verifiers, certificates, history, begun_by, backup_age_ms, reported_backups, hints, unchecked_repositories,
-        drifts, unsettled, unlisted_builds, problems, protections
+        drifts, unsettled, unlisted_builds, problems, protections, shared_servers
     }
     Problem { effect, party, repository, text, next }
     UnlistedBuild { role, name, build_id, is_certain }

@@ -8,6 +8,7 @@ mod ends;
 mod evidence;
 mod hints;
 mod pins;
+mod servers;
 mod verifiers;
 
 use redlatch_base::world;
@@ -142,6 +143,7 @@ async fn add_backup_and_hints(client: &Client, report: &mut Status) -> Option<In
         if !report.development {
             report.hints.extend(evidence::hints(in_force));
             report.hints.extend(builds::hint(in_force));
+            report.shared_servers = servers::shared(client.config(), roster);
         }
         report.hints.extend(client.config().trial_warnings(in_force));
         let has_checks = |name: &&Name| in_force.constitution.checks.iter().any(|it| it.repository == **name);

@@ -1,0 +1,53 @@
+//! Finds the seats that share a server. They have the same host in their addresses.
+
+use std::collections::BTreeMap;
+
+use redlatch_types::records::{AdmissionV1, RosterV1};
+
+use crate::config::ClientConfig;
+
+/// The seats of each host that has several. An admitted address overrides a configured one, because seats move.
+pub(super) fn shared(config: &ClientConfig, roster: &RosterV1) -> BTreeMap<String, Vec<String>> {
+    let mut servers: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let mut add = |party: String, admission: Option<&AdmissionV1>, configured: Option<&String>| {
+        let address = admission.map(|it| it.address.as_str()).or(configured.map(String::as_str));
+        if let Some((host, _)) = address.and_then(|it| it.rsplit_once(':')) {
+            servers.entry(host.to_owned()).or_default().push(party);
+        }
+    };
+    for it in &roster.nodes {
+        add(format!("node/{}", it.name), it.admission_optional.as_deref(), config.nodes.get(it.name.as_str()));
+    }
+    for it in &roster.verifiers {
+        let name = it.verifier_id.as_str();
+        add(format!("verifier/{name}"), it.admission_optional.as_deref(), config.verifiers.get(name));
+    }
+    add(format!("sentinel/{}", roster.sentinel.name), roster.sentinel_admission().as_ref(), Some(&config.sentinel));
+    add(format!("actuator/{}", roster.actuator.name), roster.actuator_admission().as_ref(), Some(&config.actuator));
+    servers.retain(|_, parties| parties.len() > 1);
+    servers
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::Bytes;
+    use redlatch_types::records::Text;
+
+    use super::*;
+
+    #[test]
+    fn a_seat_that_has_moved_no_longer_shares_its_configured_server() {
+        let mut roster = redlatch_kit::genesis_of_init().roster;
+        let nodes = [(roster.nodes[0].name.to_string(), "a:7401".to_owned())].into();
+        let config = ClientConfig { nodes, sentinel: "a:7600".to_owned(), ..ClientConfig::default() };
+        assert_eq!(shared(&config, &roster)["a"].len(), 2);
+        roster.nodes[0].admission_optional = Some(Box::new(AdmissionV1 {
+            tls_key: Bytes(Vec::new()),
+            expires_at: 0,
+            enrolment: Bytes(Vec::new()),
+            address: Text::lossy("b:7401"),
+            peer_address: Text::default(),
+        }));
+        assert!(shared(&config, &roster).is_empty());
+    }
+}
