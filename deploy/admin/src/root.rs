@@ -135,6 +135,10 @@ pub async fn draft_replacing(
     arguments: &DraftAct,
     replacements: &Replacements,
 ) -> Result<Advised<DraftedAct>, Failure> {
+    if replacements.grow.is_some() {
+        return Err(Failure::usage("--grow moves most nodes, which a running journal cannot do")
+            .hint("use the playbook grow, or redlatch recover draft: see docs/operate/growing.md"));
+    }
     if replacements.enrolments.is_empty() {
         return draft(client, arguments).await;
     }

@@ -18,7 +18,7 @@ use redlatch_journal::authority::Governance;
 use redlatch_model::view;
 use redlatch_tiles::TileFolder;
 use redlatch_types::limits::{EVIDENCE_LEVEL, REPLACEMENT_LEVEL, SERVICE_BUILDS_LEVEL, VOTERS_MIN};
-use redlatch_types::records::{ClientIdentityV1, ReplacedPersonsV1, RootActV1, RosterNode, RosterV1, Seat};
+use redlatch_types::records::{Allowance, ClientIdentityV1, ReplacedPersonsV1, RootActV1, RosterNode, RosterV1, Seat};
 use redlatch_types::{Digest, Envelope, OutboxEpoch, PublicKey, RosterEpoch, Scope, Signed, SigningKey, SubjectId};
 
 use super::collect::{Backup, check_organism, collected};
@@ -29,6 +29,10 @@ use crate::node::record;
 use crate::root::draft::{Changes, Draft};
 use crate::root::replace::Successors;
 use crate::root::{Replacements, SIGN_NEXT, create_once, drafted};
+
+/// The growth keeps this allowance, because persons with only a phone must approve its reset.
+const SERVED_PASSKEYS_STAY: &str = "warning: an intruder on the console's server can still get any change signed. Once \
+    persons have local consoles, end that with redlatch root draft --forbid served-passkeys";
 
 /// Options of `redlatch recover draft`.
 #[derive(Args, Default)]
@@ -116,6 +120,9 @@ fn write_draft(
     create_once(&out, draft.text().as_bytes())?;
     let mut must_replace = missing_verifiers(&draft.act.roster, &findings, &successors);
     let mut advice = Vec::from_iter(verifiers_advice(&must_replace, rules.feature_level));
+    if successors.growth.is_some() && draft.act.kernel.allows(Allowance::ServedPasskeys) {
+        advice.push(SERVED_PASSKEYS_STAY.to_owned());
+    }
     let cut_off = successors.cut_off(&draft.act.roster);
     if !cut_off.is_empty() {
         advice.push(format!("warning: this act replaces every node, so it must also replace {}", cut_off.join(", ")));
@@ -227,6 +234,9 @@ fn draft_with(
     recovery.history = history.unwrap_or(recovery.history);
     (recovery.outbox_epoch, recovery.outbox_root) = outbox(state, kept, findings, &sentinel_after);
     act.recovery_optional = Some(recovery);
+    if successors.growth.is_some() {
+        act.grow();
+    }
     let scope = Scope { organism_epoch: last, ..kept.scope() };
     Ok(Draft { scope, act, setup: None })
 }
@@ -407,13 +417,14 @@ pub(super) fn check(mut state: State, draft: &Draft) -> Result<(), Failure> {
 mod tests {
     use redlatch_base::{keys, setup};
     use redlatch_journal::EntryId;
+    use redlatch_journal::founding::on_one_server;
     use redlatch_journal::summary::root_act;
     use redlatch_types::command::RawCommand;
     use redlatch_types::records::HumanKeyV1;
     use redlatch_types::{Canonical, NodeId};
 
     use super::*;
-    use crate::found::init;
+    use crate::found::{init, samples};
     use redlatch_terminal::screen;
 
     /// The state of a new organism in `folder`, the key of its root, and findings without a loss.
@@ -442,6 +453,25 @@ mod tests {
     fn subject(state: &State, name: &str) -> ClientIdentityV1 {
         let governance = governance(state).expect("a genesis");
         governance.subjects[&name.parse().expect("a name")].clone()
+    }
+
+    #[test]
+    fn the_nodes_accept_the_drafted_growth_to_three_servers() {
+        let root = SigningKey::from_seed([9; 32]);
+        let genesis = on_one_server(samples::bundle(&samples::plan(), &root).genesis, &[]);
+        let command = RawCommand::Bootstrap(Envelope::seal(genesis.scope(), &root, &genesis)).to_canonical();
+        let mut state = State::new();
+        state.apply(EntryId::default(), &[command]);
+        let mut findings = FindingsV1::new(0, state.kept());
+        findings.highest = state.highest_number();
+        let moving = samples::plan().parties.into_iter();
+        let moving = moving.filter(|it| ["n2", "n3", "v2", "v3", "actuator"].contains(&it.name.as_str()));
+        let moved = moving.zip(20..).map(|(it, number)| samples::party(number, it.role, &it.name));
+        let mut successors = Successors::of(moved.collect()).expect("five parties");
+        successors.growth = "a".parse().ok();
+        let draft = draft_with(&state, &findings, &Changes::with_reason("growth"), &[], None, &successors);
+        let after = begin(&state, &draft.expect("sound"), &root);
+        assert_eq!(after.kernel.grown_at(), Some(findings.kept.size));
     }
 
     #[test]

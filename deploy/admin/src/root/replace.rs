@@ -1,5 +1,7 @@
 //! `--replace`: the part of an act that gives the seats of lost parties to new keys.
 
+mod growth;
+
 use std::path::PathBuf;
 
 use clap::Args;
@@ -12,7 +14,7 @@ use redlatch_types::event::Event;
 use redlatch_types::limits::REPLACEMENT_LEVEL;
 use redlatch_types::records::{AdmissionV1, JournalHeadV1, OrganismKind, RootActV1, RosterNode, RosterV1, Text};
 use redlatch_types::roster_chain::RosterChain;
-use redlatch_types::{Bytes, Canonical, Envelope};
+use redlatch_types::{Bytes, Canonical, Envelope, FailureDomain};
 
 use crate::admit::repositories;
 use crate::found::act_file::{HostSetupV1, Pinned, is_seated};
@@ -36,6 +38,10 @@ pub struct Replacements {
     /// only if the command asks for it.
     #[arg(long, value_name = "FILE", requires = "enrolments")]
     pub pinned: Vec<PathBuf>,
+    /// Move from one server to separate servers. The verifiers that stay on the first server get this failure domain.
+    /// Most nodes move, so this needs `recover draft`.
+    #[arg(long, value_name = "DOMAIN", requires = "enrolments")]
+    pub grow: Option<FailureDomain>,
 }
 
 /// The enrolments of the new parties, and what their act needs from earlier rosters.
@@ -46,6 +52,8 @@ pub(crate) struct Successors {
     texts: Vec<Bytes>,
     /// The highest number that a node has had.
     last_node: u64,
+    /// The failure domain of the first server, if the organism grows.
+    pub(crate) growth: Option<FailureDomain>,
 }
 
 impl Successors {
@@ -57,6 +65,7 @@ impl Successors {
         }
         let parties = request.enrolments.iter().map(|it| enrolment::read(it));
         let mut successors = Successors::of(parties.collect::<Result<_, _>>()?)?;
+        successors.growth.clone_from(&request.grow);
         let own_bundle = Some(client.config().genesis.with_file_name(BUNDLE_FILE)).filter(|it| it.exists());
         for path in request.pinned.iter().chain(&own_bundle) {
             successors.learn_file(file::read_file(path)?)?;
@@ -128,6 +137,7 @@ impl Successors {
                 Err(Failure::new(ExitCode::Refused, text).hint(hint))
             };
         }
+        self.name_domains(act)?;
         let roster = &mut act.roster;
         let mut sentinel = None;
         let mut actuator = None;
@@ -158,16 +168,36 @@ impl Successors {
         Ok(())
     }
 
+    /// Gives each verifier its failure domain after the growth. No other replacement changes a domain.
+    fn name_domains(&self, act: &mut RootActV1) -> Result<(), Failure> {
+        let Some(first_domain) = &self.growth else {
+            return Ok(());
+        };
+        if !act.kernel.is_one_server() {
+            return Err(Failure::usage("the organism already runs on separate servers").hint("leave out --grow"));
+        }
+        for seat in &mut act.roster.verifiers {
+            let successor = self.parties.iter().find(|it| it.name == seat.verifier_id.as_str());
+            seat.failure_domain =
+                successor.and_then(|it| it.domain.parse().ok()).unwrap_or_else(|| first_domain.clone());
+        }
+        Ok(())
+    }
+
     /// What the new hosts need beside the act with this roster.
     pub(crate) fn setup(&self, client: &Client, rules: &InForce, roster: &RosterV1) -> Result<HostSetupV1, Failure> {
         let config = client.config();
         let has_left = |name: &str| {
             !roster.has_seat(name) && [&roster.sentinel, &roster.actuator].iter().all(|it| it.name.as_str() != name)
         };
+        let addresses = contacts::all_addresses(config, roster)?;
+        if self.growth.is_some() {
+            growth::check_separate(roster, &addresses)?;
+        }
         Ok(HostSetupV1 {
             genesis: setup::read_genesis(&config.genesis)?.envelope().clone(),
             authority: Bytes(file::read_file(&config.tls.authority)?),
-            addresses: contacts::all_addresses(config, roster)?,
+            addresses,
             pins: contacts::pins(config, roster, has_left),
             repositories: rules.repositories_among(&repositories(rules)).iter().map(ToString::to_string).collect(),
             pinned: self.pinned_texts(roster)?,

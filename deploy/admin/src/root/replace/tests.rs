@@ -31,6 +31,20 @@ fn a_new_node_gets_a_number_that_no_node_has_had() {
 }
 
 #[test]
+fn only_the_growth_from_one_server_changes_failure_domains() {
+    let mut bundle = samples::bundle(&samples::plan(), &root());
+    let moved = vec![samples::party(20, PartyRole::Verifier, "v2"), samples::party(21, PartyRole::Verifier, "v3")];
+    let successors = Successors { growth: "a".parse().ok(), ..Successors::of(moved).expect("two parties") };
+    let refused = act_for(&bundle, &successors, REPLACEMENT_LEVEL).expect_err("separate servers");
+    assert!(refused.text.contains("already runs"), "{refused}");
+    bundle.genesis = redlatch_journal::founding::on_one_server(bundle.genesis, &[]);
+    let act = act_for(&bundle, &successors, REPLACEMENT_LEVEL).expect("an act");
+    let domains = Vec::from_iter(act.roster.verifiers.iter().map(|it| it.failure_domain.as_str()));
+    assert_eq!(domains, ["a", "site-v2", "site-v3", "a"]);
+    assert!(act_for(&bundle, &Successors { growth: None, ..successors }, REPLACEMENT_LEVEL).is_err());
+}
+
+#[test]
 fn refuses_an_enrolment_that_cannot_take_a_seat() {
     let bundle = samples::bundle(&samples::plan(), &root());
     let verifier = |number| samples::party(number, PartyRole::Verifier, "v1");
