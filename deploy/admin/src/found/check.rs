@@ -17,6 +17,7 @@ use redlatch_types::{Digest, Name};
 
 use super::configs::stops::own_resources;
 use super::enrolment::{Enrolment, PartyRole};
+use super::layout::is_one_server;
 use super::plan::{Passkey, Plan};
 
 /// Approvals of verifiers that a decision needs, and their failure domains (the kernel's minimum).
@@ -63,15 +64,13 @@ fn number_problems(plan: &Plan) -> Vec<String> {
     let domains: BTreeSet<&str> = plan.of_role(PartyRole::Verifier).map(|it| it.domain.as_str()).collect();
     if verifiers != VERIFIERS {
         problems.push(format!("the plan has {verifiers} verifiers: enrol exactly 4"));
-    } else if domains.len() < VOTES_REQUIRED {
+    } else if domains.len() < VOTES_REQUIRED && !is_one_server(plan) {
         problems.push(format!("the 4 verifiers are in {} failure domains: place them in at least 3", domains.len()));
     }
     for role in [PartyRole::Sentinel, PartyRole::Actuator] {
         let found = count(role);
         if found != 1 {
-            problems.push(format!(
-                "the plan has {found} parties with the role {role}: enrol exactly one, on a host of its own"
-            ));
+            problems.push(format!("the plan has {found} parties with the role {role}: enrol exactly one"));
         }
     }
     let mut needed = vec![PartyRole::Operator];
@@ -142,11 +141,29 @@ fn shared_problems(plan: &Plan) -> Vec<String> {
         ));
     }
     let seats = plan.parties.iter().filter(|it| it.role.has_seat());
-    for (address, parties) in shared(seats.map(|it| (it.address.as_str(), it.party()))) {
-        problems
-            .push(format!("{} have the same address {address}: each needs a host of its own", parties.join(" and ")));
+    for (index, first) in seats.clone().enumerate() {
+        for second in seats.clone().skip(index + 1).filter(|it| it.address == first.address) {
+            problems.extend(sharing_remedy(plan, first, second).map(|remedy| {
+                format!("{} and {} have the same address {}: {remedy}", first.party(), second.party(), first.address)
+            }));
+        }
     }
     problems
+}
+
+/// What must change about two seats on one server. `None` if they may share it.
+fn sharing_remedy(plan: &Plan, first: &Enrolment, second: &Enrolment) -> Option<&'static str> {
+    let are_both = |roles: &[PartyRole]| roles.contains(&first.role) && roles.contains(&second.role);
+    let must_be_apart = are_both(&[PartyRole::Node]) || are_both(&[PartyRole::Sentinel, PartyRole::Actuator]);
+    if must_be_apart && !is_one_server(plan) {
+        Some("each needs a host of its own")
+    } else if first.domain != second.domain {
+        Some("they fail together, so give them the same --domain")
+    } else if first.role == second.role && first.port_offset == second.port_offset {
+        Some("enrol one of them with another --port-offset")
+    } else {
+        None
+    }
 }
 
 /// Lists of builds that a party would not start with.
@@ -401,7 +418,7 @@ fn split(names: impl IntoIterator<Item = String>, may_be_missing: impl Fn(&str) 
 
 /// Whether these processes can decide: a majority of all nodes, three verifiers in three failure domains, the sentinel
 /// and the actuator.
-fn can_decide(all_nodes: usize, present: &[&Enrolment]) -> bool {
+pub(super) fn can_decide(all_nodes: usize, present: &[&Enrolment]) -> bool {
     let of_role = |role: PartyRole| present.iter().filter(move |it| it.role == role);
     let domains: BTreeSet<&str> = of_role(PartyRole::Verifier).map(|it| it.domain.as_str()).collect();
     2 * of_role(PartyRole::Node).count() > all_nodes

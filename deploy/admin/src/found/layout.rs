@@ -1,11 +1,14 @@
 //! Says how many servers a plan needs, which losses it survives, and what it gives up.
 //!
-//! An enrolment names a failure domain, but no server. So the number of servers is a lower bound.
+//! Seats with the same address share a server. Two addresses may also lead to one server, so the number of servers is a
+//! lower bound.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::check::tolerances;
-use super::enrolment::PartyRole;
+use redlatch_types::records::ONE_SERVER_DOMAIN;
+
+use super::check::{can_decide, tolerances};
+use super::enrolment::{Enrolment, PartyRole};
 use super::plan::Plan;
 
 /// The numbers of nodes and of verifiers in each failure domain that has any.
@@ -22,18 +25,77 @@ fn domains(plan: &Plan) -> BTreeMap<&str, (usize, usize)> {
     domains
 }
 
+/// The seats at each address.
+fn servers(plan: &Plan) -> BTreeMap<&str, Vec<&Enrolment>> {
+    let mut servers: BTreeMap<&str, Vec<&Enrolment>> = BTreeMap::new();
+    for seat in plan.parties.iter().filter(|it| it.role.has_seat()) {
+        servers.entry(&seat.address).or_default().push(seat);
+    }
+    servers
+}
+
+/// Whether the plan founds an organism of the class "one server".
+pub(crate) fn is_one_server(plan: &Plan) -> bool {
+    let servers = servers(plan);
+    servers.len() == 1 && servers.values().flatten().all(|it| it.domain == ONE_SERVER_DOMAIN)
+}
+
+/// The seats of one server, and what its loss or an intruder costs.
+fn costs(plan: &Plan, address: &str, seats: &[&Enrolment]) -> [(&'static str, String); 3] {
+    let count = |role| seats.iter().filter(|it| it.role == role).count();
+    let votes = count(PartyRole::Verifier);
+    let has_sentinel = count(PartyRole::Sentinel) > 0;
+    let has_actuator = count(PartyRole::Actuator) > 0;
+    let others = Vec::from_iter(plan.parties.iter().filter(|it| it.address != address));
+    let loss = if has_sentinel {
+        "nothing lands, and no RED can be raised"
+    } else if has_actuator || votes > 1 {
+        "nothing lands, and a RED still latches"
+    } else if can_decide(plan.of_role(PartyRole::Node).count(), &others) {
+        "decisions and stops go on"
+    } else {
+        "verifiers decide nothing, and persons can still approve and stop"
+    };
+    let powers = [
+        (count(PartyRole::Node) > 0, "has one node".to_owned()),
+        (votes > 0, format!("has {votes} of the 3 votes that decide")),
+        (has_sentinel, "can ignore an order to stop".to_owned()),
+        (has_actuator, "can hide a stop from the hold line".to_owned()),
+    ];
+    let powers = Vec::from_iter(powers.into_iter().filter_map(|(has, text)| has.then_some(text))).join(", ");
+    [
+        ("server", format!("{address} runs {}", Vec::from_iter(seats.iter().map(|it| it.party())).join(", "))),
+        ("without it", loss.to_owned()),
+        ("an intruder", format!("{powers}, and can cause a stop")),
+    ]
+}
+
 /// The layout of a plan without problems, as labelled sentences.
 pub(super) fn summary(plan: &Plan) -> Vec<(&'static str, String)> {
+    if is_one_server(plan) {
+        let costs = "one server: its loss needs a restore, and an intruder there can forge any decision";
+        return vec![("servers", costs.to_owned())];
+    }
     let domains = domains(plan);
     let all_nodes = plan.of_role(PartyRole::Node).count();
     let names = |test: &dyn Fn((usize, usize)) -> bool| {
         Vec::from_iter(domains.iter().filter(|(_, it)| test(**it)).map(|(name, _)| *name)).join(", ")
     };
-    let servers = format!(
-        "at least {}: {} for nodes and verifiers, and one each for the sentinel, the actuator and a runner",
-        domains.len() + 3,
+    let servers = servers(plan);
+    let stop_path = plan.of_role(PartyRole::Sentinel).chain(plan.of_role(PartyRole::Actuator));
+    let alone = stop_path.filter(|it| servers[it.address.as_str()].len() == 1);
+    let alone = Vec::from_iter(alone.map(|it| format!("the {}", it.role)));
+    let rest = if alone.is_empty() {
+        "for the runners".to_owned()
+    } else {
+        format!("each for {} and a runner", alone.join(", "))
+    };
+    let number = format!(
+        "at least {}: {} for nodes and verifiers, and one {rest}",
+        domains.len() + alone.len() + 1,
         domains.len()
     );
+    let shared = servers.iter().filter(|(_, seats)| seats.len() > 1);
     let sentences = [
         ("survives", "the journal goes on without any one of the domains", names(&|(nodes, _)| 2 * nodes < all_nodes)),
         (
@@ -48,14 +110,18 @@ pub(super) fn summary(plan: &Plan) -> Vec<(&'static str, String)> {
         ),
     ];
     let true_ones = sentences.into_iter().filter(|(_, _, names)| !names.is_empty());
-    [("servers", servers)]
+    [("servers", number)]
         .into_iter()
+        .chain(shared.flat_map(|(address, seats)| costs(plan, address, seats)))
         .chain(true_ones.map(|(label, text, names)| (label, format!("{text} {names}"))))
         .collect()
 }
 
 /// What the plan gives up, compared with seven servers.
 pub(super) fn warnings(plan: &Plan) -> Vec<String> {
+    if is_one_server(plan) {
+        return Vec::new();
+    }
     let domains = domains(plan);
     let all_nodes = plan.of_role(PartyRole::Node).count();
     let mut warnings = Vec::new();
@@ -104,6 +170,48 @@ pub(super) mod tests {
         let mut plan = complete();
         plan.parties.iter_mut().zip(letters.chars()).for_each(|(party, letter)| party.domain = letter.to_string());
         plan
+    }
+
+    /// Like [`placed`], with one server for each domain.
+    fn on_servers(letters: &str) -> Plan {
+        let mut plan = placed(letters);
+        plan.parties.iter_mut().for_each(|it| it.address.clone_from(&it.domain));
+        plan.parties[6].port_offset = 10;
+        plan
+    }
+
+    #[test]
+    fn says_what_each_of_three_servers_costs() {
+        let plan = on_servers("abcabcbac");
+        assert_eq!(problems(&plan), [""; 0]);
+        let lines = summary(&plan);
+        let expected = [
+            "at least 4",
+            "a runs node/n1, verifier/v1, sentinel/sentinel",
+            "no RED can be raised",
+            "can ignore an order to stop",
+            "b runs node/n2, verifier/v2, verifier/v4",
+            "nothing lands",
+            "has 2 of the 3 votes",
+            "c runs",
+            "a RED still latches",
+            "hold line",
+        ];
+        for (index, text) in expected.into_iter().enumerate() {
+            assert!(lines[index].1.contains(text), "{text}: {lines:?}");
+        }
+    }
+
+    #[test]
+    fn refuses_seats_that_may_not_share_a_server() {
+        let refuses = |plan: &Plan, reason: &str| assert!(problems(plan).concat().contains(reason), "{reason}");
+        refuses(&on_servers("abcabcbaa"), "a host of its own");
+        refuses(&on_servers("abbabcbac"), "a host of its own");
+        let mut plan = on_servers("abcabcbac");
+        plan.parties[6].port_offset = 0;
+        refuses(&plan, "another --port-offset");
+        plan.parties[6].domain = "d".to_owned();
+        refuses(&plan, "the same --domain");
     }
 
     #[test]
