@@ -3,6 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
+use redlatch_base::file::{self, Access};
+use redlatch_client::config::ClientConfig;
 use redlatch_tests::browser::{Authenticator, Browser, Page};
 use redlatch_tests::cluster::{STEP_TIMEOUT, free_port};
 use redlatch_tests::organism::Organism;
@@ -94,7 +96,7 @@ impl Fixture {
         let port = free_port();
         // The test has a port of its own, so that it can run beside a person's console.
         let printed = organism.tool(&["constitution"]).out;
-        let edited = printed.replace("localhost:7480", &format!("localhost:{port}"));
+        let edited = printed.replace("localhost:7480", &format!("localhost:{port}\", \"https://localhost:{port}"));
         assert_ne!(edited, printed);
         let file = organism.file("constitution.toml", &edited);
         organism.propose_and_approve(&["constitution", &file]);
@@ -210,6 +212,91 @@ fn a_person_decides_and_stops_in_a_browser() {
     page.wait_for_text("#strip", "verifier v3: silent");
     the_button_stops_everything(&fixture.organism, &page, &console);
     console.stop();
+
+    a_protected_shared_page_refuses_to_start(&fixture.organism);
+    let console = serve(&fixture);
+    a_person_resets_and_stops_on_a_phone(&fixture.organism, &console, phone);
+    console.stop();
+}
+
+#[track_caller]
+fn a_protected_shared_page_refuses_to_start(organism: &Organism) {
+    let file = organism.organism_folder().join("clients/deputy/client.toml");
+    let config = std::fs::read_to_string(&file).expect("readable");
+    assert!(config.contains("[tls]\n"), "{config}");
+    std::fs::write(&file, config.replace("[tls]\n", "[tls]\nprotect_pages = true\n")).expect("writable");
+    let watch = ["--as", "deputy", "console", "watch", "--listen", "0.0.0.0:0", "--origin", "http://localhost"];
+    organism.tool(&watch).assert_exit(2, &["tls.protect_pages"]);
+}
+
+/// Starts the served console as the operator, with the client key of the person `approver`.
+fn serve(fixture: &Fixture) -> Console {
+    let dir = fixture.organism.organism_folder();
+    let folder = fixture.folder.process("served");
+    let person = ClientConfig::read(&dir.join("clients/approver/client.toml")).expect("valid");
+    let key = redlatch_admin::invite::person_key(&folder, &redlatch_kit::id("approver"));
+    file::create_private_folder(key.parent().expect("a folder")).expect("created");
+    std::fs::copy(&person.signing_key, key).expect("copied");
+    let origin = format!("https://localhost:{}", fixture.port);
+    let listen = format!("127.0.0.1:{}", fixture.port);
+    let arguments = ["--as", "operator", "console", "serve", "--listen", &listen, "--origin", &origin];
+    let without_tls = || {
+        let mut tool = command(&binary("redlatch"));
+        tool.arg("--dir").arg(&dir).args(arguments).arg("--folder").arg(&folder);
+        tool
+    };
+    Answer::of(&mut without_tls()).assert_exit(2, &["never starts without TLS"]);
+    let mut tool = without_tls();
+    let tls = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");
+    for (option, pem) in [("tls-certificate", tls.cert.pem()), ("tls-key", tls.signing_key.serialize_pem())] {
+        let path = fixture.folder.path().join(option);
+        file::create_file(&path, pem.as_bytes(), Access::Private).expect("written");
+        tool.arg(format!("--{option}")).arg(path);
+    }
+    let process = Process::start(&mut tool, &fixture.folder.path().join("served.log"));
+    eventually("the console listens", STEP_TIMEOUT, || process.output().contains("persons log in").then_some(()));
+    Console { process, start_url: format!("{origin}/stops"), origin }
+}
+
+#[track_caller]
+fn a_person_resets_and_stops_on_a_phone(organism: &Organism, console: &Console, mut passkey: Value) {
+    let browser = Browser::start_with(&["--ignore-certificate-errors"]);
+    let page = browser.page();
+    page.use_phone_screen();
+    let fits = || assert_eq!(page.evaluate("document.documentElement.scrollWidth"), 390);
+    // An invitation makes a passkey that the browser finds without its id.
+    passkey["isResidentCredential"] = true.into();
+    passkey["userHandle"] = "AQ==".into();
+    passkey["signCount"] = 100.into();
+    connect(&page, &passkey);
+    page.open(&console.start_url);
+    fits();
+    page.click_and_leave("#login");
+    page.wait_for("the stop is complete", "document.querySelector('#propose')");
+    fits();
+
+    open_intent(&page, console, &organism.propose(&["reset", "--cause", "repaired"]));
+    fits();
+    page.click("#approve");
+    page.wait_for_text("#state", "in force");
+
+    page.open(&console.start_url);
+    page.click("#red > summary");
+    page.type_into("#red-reason", "seen on the train");
+    fits();
+    page.click("#raise-red");
+    page.wait_for_text("#live", "seen on the train");
+    let shown = organism.tool(&["-o", "json", "red", "show"]).json();
+    let latches = shown["latches"].as_array().expect("a list");
+    assert!(!latches.is_empty() && latches.iter().all(|it| it["ordered_by"] == "approver"), "{shown}");
+
+    page.type_into("#cause", "a false alarm");
+    page.click_and_leave("#propose");
+    page.wait_for_text(".byline", "approver");
+
+    page.open(&console.start_url);
+    page.click_and_leave("#logout");
+    page.wait_for_text("main", "Log in to redlatch");
 }
 
 #[track_caller]

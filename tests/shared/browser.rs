@@ -245,6 +245,13 @@ impl Page<'_> {
         eventually(&format!("{selector} can be clicked"), TIMEOUT, || (self.evaluate(&script) == true).then_some(()));
     }
 
+    /// Clicks an element whose script loads another page. The browser may refuse a call while it changes pages.
+    #[track_caller]
+    pub fn click_and_leave(&self, selector: &str) {
+        self.click(selector);
+        while self.browser.pipes.borrow_mut().next_message()["method"] != "Page.frameNavigated" {}
+    }
+
     /// Focuses a field and types a text.
     #[track_caller]
     pub fn type_into(&self, selector: &str, text: &str) {
@@ -296,6 +303,12 @@ impl Page<'_> {
     pub fn add_credential(&self, authenticator: &Authenticator, credential: &Value) {
         let parameters = json!({"authenticatorId": authenticator.0, "credential": credential});
         self.call("WebAuthn.addCredential", &parameters);
+    }
+
+    /// Makes the window as narrow as a phone.
+    pub fn use_phone_screen(&self) {
+        let size = json!({"width": 390, "height": 800, "deviceScaleFactor": 1, "mobile": false});
+        self.call("Emulation.setDeviceMetricsOverride", &size);
     }
 
     /// Renews a picture of the documentation, if the variable [`PICTURES`] names its folder. There is

@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::builds::BootPolicy;
-use redlatch_types::limits::QUEUE_LEVEL;
+use redlatch_types::limits::{QUEUE_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{
     ActorKind, Allowance, AttestationClass, AutonomyActivationReceiptV1, AutonomyGrantV1, CANONICALIZATION_VERSION,
     CheckV1, ClientIdentityV1, ConstitutionV1, EvidenceRuleV1, GenesisV1, HumanKeyV1, IndependenceSpecV1, KERNEL_NAME,
@@ -68,7 +68,10 @@ pub struct Terms {
 
 /// Builds the genesis.
 pub fn genesis(terms: Terms) -> GenesisV1 {
-    let kernel = kernel(&terms);
+    let mut kernel = kernel(&terms);
+    if terms.feature_level >= TEAM_LEVEL && needs_served_passkeys(&terms.human_keys, terms.human_approvals_required) {
+        kernel.set_allowance(Allowance::ServedPasskeys, true);
+    }
     let constitution = constitution(&terms, &kernel);
     let activations = activations(&terms, &kernel, &constitution);
     let mut subjects = terms.subjects;
@@ -110,6 +113,13 @@ pub fn on_one_server(mut genesis: GenesisV1, allowances: &[Allowance]) -> Genesi
         previous = receipt.target_constitution_digest;
     }
     genesis
+}
+
+/// Whether these persons could change the organism only with passkeys of a served console. The genesis then allows that.
+pub fn needs_served_passkeys(keys: &[HumanKeyV1], approvals: u64) -> bool {
+    let is_local = |key: &HumanKeyV1| key.relying_party_optional.as_ref().is_none_or(|it| it.as_str() == "localhost");
+    let local = BTreeSet::from_iter(keys.iter().filter(|it| is_local(it)).map(|it| &it.subject_id));
+    (local.len() as u64) < approvals && !keys.iter().all(is_local)
 }
 
 fn kernel(terms: &Terms) -> SafetyKernelV1 {

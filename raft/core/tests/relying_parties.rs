@@ -4,6 +4,7 @@ use redlatch_journal::admit::SignedApproval;
 use redlatch_journal::check_approval;
 use redlatch_journal::development::{BROWSER_ORIGIN, WEBAUTHN_ORIGIN, WEBAUTHN_RP_ID, genesis_at};
 use redlatch_journal::registry::APPROVAL_LEVEL;
+use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -143,4 +144,67 @@ fn a_genesis_lists_relying_parties_only_from_their_feature_level_on() {
     let mut world = World::before_genesis();
     assert_eq!(world.refused(seal_genesis(&below)), Refusal::BadGenesis);
     world.ok(seal_genesis(&record));
+}
+
+const SERVED_SITE: &str = "ci.test";
+const SERVED_ORIGIN: &str = "https://ci.test";
+
+/// A world in which Bob also has a passkey of a served console.
+fn world_with_phone(level: u64) -> World {
+    let mut world = World::with_proven_stop_path(level);
+    let change = world.amendment(|c| c.relying_parties.push(relying_party(SERVED_SITE, &[SERVED_ORIGIN])));
+    world.make_change(change);
+    let key = HumanKeyV1 { relying_party_optional: Some(Text::lossy(SERVED_SITE)), ..browser_key() };
+    world.make_change(key_change(KeyPayload::Enrol(key)));
+    world
+}
+
+fn approve_on_phone(world: &mut World, digest: IntentDigest) -> Result<(), Refusal> {
+    let challenge = world.challenge(digest, &bob());
+    let mut phone = Person { name: "bob", client_key: BROWSER, authenticator: authenticator(BROWSER) };
+    let approval = world.approve_at(challenge, &mut phone, SERVED_SITE, SERVED_ORIGIN);
+    check_approval(&world.state.authority, &SignedApproval::check(approval).expect("a valid signature")).map(drop)
+}
+
+#[test]
+fn a_served_passkey_decides_a_landing_and_no_change_of_the_organism() {
+    for (level, expected) in [(TEAM_LEVEL - 1, Ok(())), (TEAM_LEVEL, Err(Refusal::ApproverExcluded))] {
+        let mut world = world_with_phone(level);
+        let change = world.freeze_revocation("other");
+        assert_eq!(approve_on_phone(&mut world, change), expected);
+        let proposal = ProposalV1 {
+            applicable_grant_id: None,
+            asks_persons_optional: Some(true),
+            ..world.proposal("agent", MAIN, NO_COMMIT, 1)
+        };
+        let command = world.freeze_command(AGENT, "agent", &proposal);
+        let landing = world.freeze(command);
+        assert_eq!(approve_on_phone(&mut world, landing), Ok(()));
+    }
+}
+
+#[test]
+fn a_served_passkey_resets_only_if_the_root_allows_it() {
+    for (is_allowed, expected) in [(false, Err(Refusal::ApproverExcluded)), (true, Ok(()))] {
+        let mut world = world_with_phone(TEAM_LEVEL);
+        let mut act = next_root_act(&world);
+        act.kernel.set_allowance(Allowance::ServedPasskeys, is_allowed);
+        world.ok(sealed_root_act(&world, &act, ROOT));
+        let digest = world.freeze_change(reset(&[1]));
+        assert_eq!(approve_on_phone(&mut world, digest), expected);
+    }
+}
+
+#[test]
+fn refuses_to_leave_only_served_passkeys_that_cannot_govern() {
+    let mut world = world_with_phone(TEAM_LEVEL);
+    let change = world.amendment(|c| c.webauthn_origins.clear());
+    assert_eq!(world.refused_change(change), Refusal::KernelFloor);
+}
+
+#[test]
+fn a_founding_allows_served_passkeys_only_if_too_few_persons_have_others() {
+    let phone = HumanKeyV1 { relying_party_optional: Some(Text::lossy(SERVED_SITE)), ..human_key("alice", 71) };
+    let keys = [browser_key(), phone];
+    assert_eq!([1, 2].map(|it| redlatch_journal::founding::needs_served_passkeys(&keys, it)), [false, true]);
 }

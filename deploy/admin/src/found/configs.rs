@@ -384,6 +384,9 @@ fn files(party: &Enrolment, surroundings: &Surroundings<'_>, host: &HostSettings
             authority: "./tls/ca.pem".into(),
             pins: surroundings.pins.clone(),
             roster: only_if(surroundings.plan.is_none(), "./tls/roster.cbor"),
+            // An earlier founding may still run builds that do not know this key.
+            protect_pages: surroundings.genesis.feature_level >= redlatch_types::limits::TEAM_LEVEL
+                && matches!(party.role, PartyRole::Agent | PartyRole::Operator | PartyRole::Person),
         },
     }
 }

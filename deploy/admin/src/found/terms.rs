@@ -14,6 +14,11 @@ use super::{genesis, layout};
 /// [`Failure`] if the record of a passkey cannot be read.
 pub(super) fn of(plan: &Plan, created_at: u64) -> Result<String, Failure> {
     let sites = plan.relying_parties.values().flatten();
+    let keys = Vec::from_iter(plan.passkeys.iter().filter_map(|it| it.key()));
+    let mut sites = list(sites);
+    if redlatch_journal::founding::needs_served_passkeys(&keys, plan.approvals) {
+        sites += "; passkeys of a served console MAY CHANGE AND RESET the organism";
+    }
     let tolerances = tolerances(plan);
     let created_at = output::time(created_at);
     let facts = output::lines(&[
@@ -29,7 +34,7 @@ pub(super) fn of(plan: &Plan, created_at: u64) -> Result<String, Failure> {
         ("sentinel forbids", list(&plan.sentinel.forbidden)),
         ("sentinel demotes", if plan.sentinel.demotes { "agents with too many errors" } else { "no agent" }.to_owned()),
         ("passkeys", list(&plan.passkey_classes)),
-        ("persons approve at", list(sites)),
+        ("persons approve at", sites),
         ("certificates", format!("valid for {} days", plan.certificate_days)),
     ]);
     let mut layout = layout::summary(plan);

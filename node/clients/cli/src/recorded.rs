@@ -3,9 +3,10 @@
 use clap::ArgMatches;
 
 /// The commands that ignore the record, each with its subcommands.
-const IGNORING: [&str; 18] = [
+const IGNORING: [&str; 19] = [
     // Hooks and services run in a folder that another party may have chosen.
     "console watch",
+    "console serve",
     "effect serve",
     "hook",
     "mcp",

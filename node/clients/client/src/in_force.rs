@@ -11,9 +11,9 @@ use redlatch_journal::registry::{ADMISSION_LEVEL, Classification, FEATURE_LEVEL,
 use redlatch_proto::v1;
 use redlatch_types::event::Ground;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, Allowance, AuthorityVariant, AutonomyEpochV1, AutonomyGrantV1, ClientIdentityV1,
-    ConstitutionV1, EvidenceRuleV1, GenesisV1, HumanKeyV1, Ingress, ORGANISM_REALM, RepositoryV1, ResetPayload,
-    RosterV1, SafetyKernelV1, SafetyState,
+    ActionClass, ActionPayload, ActorKind, Allowance, AuthorityVariant, AutonomyEpochV1, AutonomyGrantV1,
+    ClientIdentityV1, ConstitutionV1, EvidenceRuleV1, GenesisV1, HumanKeyV1, Ingress, ORGANISM_REALM, RepositoryV1,
+    ResetPayload, RosterV1, SafetyKernelV1, SafetyState,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest, GrantId, KeyEpoch, Name, NotCanonical, Refusal, SubjectId};
@@ -142,6 +142,11 @@ impl InForce {
         key.revoked_at_optional.is_none()
             && self.constitution.relying_party_of(key).is_some()
             && classes.contains(&key.attestation_class)
+    }
+
+    /// Whether the key is usable, and may decide this class of actions.
+    pub fn may_decide(&self, key: &HumanKeyV1, class: ActionClass) -> bool {
+        self.is_usable(key) && self.constitution.lets_decide(key, class, &self.kernel, self.feature_level)
     }
 
     /// The subject's grant that a proposal of this action should name at state time `now`. `None` if no grant reaches

@@ -102,7 +102,7 @@ async fn open_question(
         let digest = parse(&digest, "intent")?;
         let click: Click = read_json(&body)?;
         let answer = click.answer()?;
-        let client = context.common.current_client("approver").await?;
+        let client = context.current_client().await?;
         let person = Person::new(&client).await?;
         // Check everything that can fail before a challenge is opened. A person gets only a few for one intent.
         let intent = fetch_intent(&client, digest).await?;
@@ -139,7 +139,7 @@ async fn send_answer(
             return Err(Failure::new(ExitCode::Refused, text).hint("press the button again"));
         };
         click.check_text(&question.challenge.canonical_summary.0)?;
-        let client = context.common.current_client("approver").await?;
+        let client = context.current_client().await?;
         let person = Person::new(&client).await?;
         if answer == Answer::Approve {
             check_approvable(&client, digest, &question.intent).await?;

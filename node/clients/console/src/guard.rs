@@ -36,14 +36,14 @@ const START: &str = "/start";
 /// Header in which scripts repeat the page's token.
 const TOKEN_HEADER: &str = "x-redlatch-token";
 /// Longest body of a request.
-const BODY_BYTES_MAX: usize = 64 * 1024;
+pub(super) const BODY_BYTES_MAX: usize = 64 * 1024;
 /// How many requests are answered at the same time.
 const REQUESTS_MAX: usize = 64;
 /// What a person needs for a stop. These requests are answered however many others run.
 const STOP_PATHS: [&str; 4] = ["/", "/assets/style.css", "/assets/live.js", "/red"];
 
 /// Headers of every response.
-const RESPONSE_HEADERS: [(&str, &str); 5] = [
+pub(super) const RESPONSE_HEADERS: [(&str, &str); 5] = [
     (
         "content-security-policy",
         "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
@@ -76,7 +76,7 @@ struct Session {
 
 /// Why a request is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Refused {
+pub(super) enum Refused {
     ForeignHost,
     NoSession,
     ForeignOrigin,
@@ -120,7 +120,7 @@ impl Guard {
 
     /// Applies all rules to a request.
     fn check(&self, method: &Method, headers: &HeaderMap) -> Result<(), Refused> {
-        let is_change = !matches!(*method, Method::GET | Method::HEAD);
+        let is_change = is_change(method);
         if !is_own_host(headers, &self.origin) {
             return Err(Refused::ForeignHost);
         }
@@ -185,7 +185,7 @@ impl Guard {
 }
 
 impl Refused {
-    fn failure(self, origin: &str) -> Failure {
+    pub(super) fn failure(self, origin: &str) -> Failure {
         let (text, hint) = match self {
             Refused::ForeignHost => ("this address is not the console's own", format!("open {origin}")),
             Refused::NoSession => (
@@ -267,27 +267,35 @@ fn only<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
 
 /// Whether the request names the console's own host. A name that an attacker points at this computer (DNS rebinding)
 /// is another host.
-fn is_own_host(headers: &HeaderMap, origin: &str) -> bool {
+pub(super) fn is_own_host(headers: &HeaderMap, origin: &str) -> bool {
     let own = origin.split_once("://").map(|(_, host)| host);
     own.is_some() && only(headers, "host") == own
 }
 
-fn is_own_origin(headers: &HeaderMap, origin: &str) -> bool {
+pub(super) fn is_own_origin(headers: &HeaderMap, origin: &str) -> bool {
     only(headers, "origin") == Some(origin)
 }
 
-fn has_token(headers: &HeaderMap, token: &str) -> bool {
+pub(super) fn has_token(headers: &HeaderMap, token: &str) -> bool {
     only(headers, TOKEN_HEADER).is_some_and(|it| is_same_secret(it, token))
 }
 
 /// Whether any cookie of this name has the value. Another server on this computer can add cookies of the same name.
 fn has_cookie(headers: &HeaderMap, name: &str, value: &str) -> bool {
+    cookies(headers).any(|(its_name, its_value)| its_name == name && is_same_secret(its_value, value))
+}
+
+/// The name and the value of each cookie.
+pub(super) fn cookies(headers: &HeaderMap) -> impl Iterator<Item = (&str, &str)> {
     let lines = headers.get_all(header::COOKIE).iter();
-    let mut cookies = lines
+    lines
         .filter_map(|line| line.to_str().ok())
         .flat_map(|line| line.split(';'))
-        .filter_map(|cookie| cookie.trim().split_once('='));
-    cookies.any(|(its_name, its_value)| its_name == name && is_same_secret(its_value, value))
+        .filter_map(|cookie| cookie.trim().split_once('='))
+}
+
+pub(super) fn is_change(method: &Method) -> bool {
+    !matches!(*method, Method::GET | Method::HEAD)
 }
 
 fn has_start_key(uri: &Uri, key: &str) -> bool {
@@ -296,7 +304,7 @@ fn has_start_key(uri: &Uri, key: &str) -> bool {
 }
 
 /// Compares digests, so that the time of the comparison says nothing about the secret.
-fn is_same_secret(given: &str, secret: &str) -> bool {
+pub(super) fn is_same_secret(given: &str, secret: &str) -> bool {
     Digest::of(given.as_bytes()) == Digest::of(secret.as_bytes())
 }
 

@@ -1,4 +1,4 @@
-//! `redlatch-console`, the pages on which a person sees what waits, decides, and stops. Each person runs their own.
+//! `redlatch-console`, the pages on which a person sees what waits, decides, and stops.
 //!
 //! ```text
 //!   browser ══ loopback, guard ══▶ console ── the person's own client key, mutual TLS ──▶ nodes, sentinel
@@ -11,7 +11,8 @@
 //!
 //! The console renders the text that a person signs from an intent that it has proven itself. So the person trusts only
 //! their own computer. `console watch` serves one page for a whole company. That server could show one text and let
-//! people sign another, so it has no route on which anything can be signed or stopped.
+//! people sign another, so it has no route on which anything can be signed or stopped. A team that trusts its
+//! server runs `console serve`, which has all pages behind a login.
 //!
 //! This crate must not depend on RocksDB or openraft, because persons build it on their laptops.
 
@@ -37,8 +38,10 @@ mod queue;
 mod reopen;
 mod request;
 mod same_user;
+mod served;
 mod shared_page;
 mod stop;
+mod visitor;
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -53,8 +56,8 @@ use futures::future::join_all;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, FileError};
 use redlatch_base::world;
-use redlatch_client::Failure;
 use redlatch_client::answer::Serving;
+use redlatch_client::{Client, Failure};
 use redlatch_terminal::output::{self, note};
 use redlatch_terminal::{Common, Done};
 use tempfile::TempDir;
@@ -68,7 +71,9 @@ use history::SharedHistory;
 use live::LiveView;
 use notify::NotifySettings;
 use same_user::SameUserListener;
+use served::ServedConsole;
 use shared_page::SharedPage;
+use visitor::Visitor;
 
 /// How long the first page may wait for the nodes.
 const FIRST_VIEW_TIMEOUT: Duration = Duration::from_secs(5);
@@ -97,15 +102,18 @@ enum ConsoleCommand {
     Enrol(enrol::Enrol),
     /// Serve a page for a whole company. It shows and notifies, and cannot decide or stop.
     Watch(SharedPage),
+    /// Serve the console over TLS, so that persons decide and stop on their phones. They must trust this server.
+    Serve(ServedConsole),
 }
 
 /// What the routes of a console share.
+#[derive(Clone)]
 pub(crate) struct ConsoleContext {
     /// Opens a client for each action, so that changed files count at once.
     pub(crate) common: Common,
     /// Address of the console, for example `http://localhost:7480`.
     pub(crate) origin: String,
-    pub(crate) clones: Clones,
+    pub(crate) clones: Arc<Clones>,
     pub(crate) brain: Arc<brain::Answers>,
     pub(crate) history: SharedHistory,
     pub(crate) cases: Arc<SharedCases>,
@@ -114,21 +122,23 @@ pub(crate) struct ConsoleContext {
     /// What scripts send back with each change.
     token: Option<String>,
     live: watch::Receiver<Arc<LiveView>>,
-    _temporary_cache: Option<TempDir>,
+    /// The person who has logged in, if this is the served console.
+    pub(crate) visitor: Option<Arc<Visitor>>,
+    _temporary_cache: Option<Arc<TempDir>>,
 }
 
 /// The routes of one part of the console.
 pub(crate) type Routes = Router<Arc<ConsoleContext>>;
 
 impl ConsoleContext {
-    /// Begins to read the history. Returns the sender of the live views too.
+    /// Begins to read the history. Returns the sender of the live views too. Without a token, the pages only show.
     fn start(
         common: &Common,
         origin: String,
-        guard: &Guard,
+        token: Option<String>,
         repositories: Vec<(String, String)>,
     ) -> Result<(Arc<ConsoleContext>, watch::Sender<Arc<LiveView>>), Failure> {
-        let (cache, _temporary_cache) = cache_folder(&common.client("approver")?.config().state)?;
+        let (cache, temporary) = cache_folder(&common.client("approver")?.config().state)?;
         let history = SharedHistory::default();
         let (views, live) = watch::channel(Arc::default());
         world::spawn(history.clone().follow(common.clone(), cache.clone()));
@@ -137,14 +147,15 @@ impl ConsoleContext {
         let context = ConsoleContext {
             common: common.clone(),
             origin,
-            clones: Clones::new(cache, repositories),
+            clones: Arc::new(Clones::new(cache, repositories)),
             brain: Arc::default(),
             history,
             cases,
-            shows_only: guard.token().is_none(),
-            token: guard.token(),
+            shows_only: token.is_none(),
+            token,
             live,
-            _temporary_cache,
+            visitor: None,
+            _temporary_cache: temporary.map(Arc::new),
         };
         Ok((Arc::new(context), views))
     }
@@ -158,7 +169,31 @@ impl ConsoleContext {
 
     /// The latest view of the organism.
     pub(crate) fn live(&self) -> Arc<LiveView> {
-        Arc::clone(&self.live.borrow())
+        let shared = Arc::clone(&self.live.borrow());
+        match &self.visitor {
+            Some(visitor) => visitor.view(shared),
+            None => shared,
+        }
+    }
+
+    /// The same console, for one session of a person.
+    fn for_visitor(&self, visitor: Visitor, token: String) -> Arc<ConsoleContext> {
+        let visitor = Some(Arc::new(visitor));
+        Arc::new(ConsoleContext { visitor, token: Some(token), shows_only: false, ..self.clone() })
+    }
+
+    /// A client that signs as the person who uses the page. Asks no node.
+    pub(crate) fn client(&self) -> Result<Client, Failure> {
+        let client = self.common.client("approver")?;
+        Ok(match &self.visitor {
+            Some(visitor) => client.with_signing_key(visitor.key.clone()),
+            None => client,
+        })
+    }
+
+    /// Like [`ConsoleContext::client`], after it has followed the changes of the roster.
+    pub(crate) async fn current_client(&self) -> Result<Client, Failure> {
+        self.client()?.for_call().await
     }
 }
 
@@ -211,6 +246,7 @@ pub async fn run(arguments: Console, common: &Common) -> Done {
         None => run_own(port, repositories, notify, common).await,
         Some(ConsoleCommand::Enrol(arguments)) => enrol::run(&arguments, common.output).await,
         Some(ConsoleCommand::Watch(arguments)) => arguments.run(common).await,
+        Some(ConsoleCommand::Serve(arguments)) => Box::pin(arguments.run(common)).await,
     }
 }
 
@@ -223,7 +259,7 @@ async fn run_own(port: u16, repositories: Vec<(String, String)>, mut notify: Not
     let origin = origin_of(&listeners, port);
     notify.origin = origin.clone();
     let guard = Arc::new(Guard::of_person(origin.clone()));
-    let (context, views) = ConsoleContext::start(common, origin, &guard, repositories)?;
+    let (context, views) = ConsoleContext::start(common, origin, guard.token(), repositories)?;
     let live = views.subscribe();
     let url = guard.start_url().unwrap_or_default();
     announce(common, url, "only you should open this address")?;
@@ -355,7 +391,8 @@ mod tests {
         Arc::new(ConsoleContext {
             common,
             origin: "http://localhost:7480".to_owned(),
-            clones: Clones::new(PathBuf::new(), Vec::new()),
+            clones: Arc::new(Clones::new(PathBuf::new(), Vec::new())),
+            visitor: None,
             brain: Arc::default(),
             history: SharedHistory::default(),
             cases: Arc::default(),

@@ -33,7 +33,7 @@ async fn mark(State(context): Context, Path(digest): Path<String>, body: Bytes) 
     json_answer(complete(async {
         let intent = parse(&digest, "intent")?;
         let form = read_json::<Form>(&body)?;
-        let client = context.common.client("approver")?;
+        let client = context.client()?;
         client.mark_wrong(intent, form.cause.trim()).await?;
         let is_shown = || context.history.read().index.action(&intent).is_some_and(|it| it.mark.is_some());
         let shown = async {

@@ -111,7 +111,7 @@ async fn unsigned_answer(
 async fn signing_options(State(context): Context, Path(id): Path<String>, body: Bytes) -> Response {
     json_answer(complete(async {
         let click: Click = read_json(&body)?;
-        let client = context.common.current_client("approver").await?;
+        let client = context.current_client().await?;
         let person = Person::new(&client).await?;
         let (_, value, _) = unsigned_answer(&client, &id, &click).await?;
         let keys = person.usable_keys();
@@ -128,7 +128,7 @@ async fn submit_answer(State(context): Context, Path(id): Path<String>, body: By
             let text = "the answer is not signed, and nothing was recorded";
             Failure::new(ExitCode::Usage, text).hint("press the button again")
         })?;
-        let client = context.common.current_client("approver").await?;
+        let client = context.current_client().await?;
         let person = Person::new(&client).await?;
         let (mut answer, value, mission) = unsigned_answer(&client, &id, &click).await?;
         let assertion = SoftAssertion::from(signed);

@@ -4,26 +4,28 @@
 //! the address in the strip again and again, and replaces each element of the page that has the id of one in the answer.
 //! The text that a person signs is never such an element.
 
-use axum::Router;
 use axum::extract::Path;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use axum::{Extension, Router};
 use http::{StatusCode, header};
 use maud::{DOCTYPE, Markup, html};
 use redlatch_base::exit::ExitCode;
 use redlatch_client::{Failure, escape};
+use redlatch_journal::development::WEBAUTHN_ORIGIN;
 
 use super::ConsoleContext;
 use super::html::{Tone, plain, problem, scopes, sentence};
 use super::live::{Condition, LiveView};
 
 /// Name, type and content of each file at `/assets/NAME`.
-const ASSETS: [(&str, &str, &str); 6] = [
+const ASSETS: [(&str, &str, &str); 7] = [
     ("style.css", "text/css", include_str!("assets/style.css")),
     ("live.js", "text/javascript", include_str!("assets/live.js")),
     ("ceremony.js", "text/javascript", include_str!("assets/ceremony.js")),
     ("comments.js", "text/javascript", include_str!("assets/comments.js")),
     ("decide.js", "text/javascript", include_str!("assets/decide.js")),
+    ("login.js", "text/javascript", include_str!("assets/login.js")),
     ("enrol.js", "text/javascript", include_str!("assets/enrol.js")),
 ];
 
@@ -75,6 +77,10 @@ pub(super) fn page(context: &ConsoleContext, title: &str, live: &str, body: Mark
             @if context.shows_only {
                 p { "This page only shows. To decide or to stop, run " code { "redlatch console" } " on your own computer." }
             }
+            @if context.visitor.is_some() {
+                p { "You trust this server to show the text that your passkey signs." }
+                form #logout-form { button #logout type="submit" { "Log out" } }
+            }
         }
     };
     document(context.token.as_deref(), title, frame).into_response()
@@ -118,6 +124,7 @@ fn strip(view: &LiveView, live: &str) -> Markup {
         div #strip .(tone.class()) data-live=(live) {
             a href=(path) { (word) }
             span.detail { (sentence(&detail)) }
+            @if view.status.one_server { span { "one server" } }
             @if !view.status.mode.is_empty() { span { "mode " (plain(&view.status.mode)) } }
             span {
                 @match view.read_at.map(|it| it.elapsed().as_secs()) {
@@ -155,13 +162,13 @@ pub(super) fn refusal(failure: &Failure, again: Option<&str>) -> Response {
     (status(failure), bare_page(None, FAILED, body)).into_response()
 }
 
-/// A failure as the answer to a script: `{"error": text, "hint": text}`.
+/// A failure as the answer to a script: `{"error": text, "hint": text}`. The response keeps the failure for the log.
 pub(super) fn json_problem(failure: &Failure) -> Response {
     let body = serde_json::json!({
         "error": escape::lines(&failure.text),
         "hint": failure.hint.as_deref().map(escape::lines),
     });
-    (status(failure), json(&body)).into_response()
+    (status(failure), Extension(failure.clone()), json(&body)).into_response()
 }
 
 /// The answer to a script.
@@ -320,11 +327,13 @@ fn stop_button() -> Markup {
     }
 }
 
-/// A link to a page that the shared page does not have. There it leads to the reader's own console.
+/// A link to a page that the shared page does not have. There it leads to the reader's own console, or else
+/// to the served one.
 pub(super) fn console_link(context: &ConsoleContext, path: &str, text: Markup) -> Markup {
     let view = context.live();
     let mut listed = view.origins.iter().flatten().map(String::as_str);
-    let console = if context.shows_only { listed.find(|it| it.starts_with("http://localhost:")) } else { Some("") };
+    let own = listed.clone().find(|it| it.starts_with("http://localhost:"));
+    let console = if context.shows_only { own.or_else(|| listed.find(|it| *it != WEBAUTHN_ORIGIN)) } else { Some("") };
     html! {
         @match console {
             Some(origin) => a href={ (origin) (path) } { (text) },
@@ -348,6 +357,14 @@ mod tests {
             let shown = strip(&view, STRIP).0;
             assert!(shown.contains("Unknown") && !shown.contains("Running"), "{shown}");
         }
+    }
+
+    #[test]
+    fn the_strip_names_the_class_one_server() {
+        let mut view = crate::live::tests::running();
+        assert!(!strip(&view, STRIP).0.contains("one server"));
+        view.status.one_server = true;
+        assert!(strip(&view, STRIP).0.contains("one server"));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use redlatch_client::Failure;
 use redlatch_client::approve::person::Person;
 use redlatch_journal::development::authenticator::SoftAssertion;
 use redlatch_types::Digest;
-use redlatch_types::records::{AttestationClass, ConstitutionV1, HumanKeyV1};
+use redlatch_types::records::{Allowance, AttestationClass, ConstitutionV1, HumanKeyV1};
 use serde_json::Value;
 
 use crate::ceremony::signature_options;
@@ -30,6 +30,14 @@ pub(super) fn usable<'a>(
     let constitution = &person.in_force().constitution;
     if let Some(found) = of_origin(keys, constitution, origin) {
         return Ok(found);
+    }
+    let is_limited =
+        |key: &&HumanKeyV1| constitution.is_served(key) && relying_party(key, constitution, origin).is_some();
+    if !person.in_force().kernel.allows(Allowance::ServedPasskeys) && person.usable_keys().iter().any(is_limited) {
+        let text = format!("the root has not allowed a passkey of {origin} to change or reset the organism");
+        return Err(
+            Failure::new(ExitCode::Refused, text).hint("decide this with redlatch console on your own computer")
+        );
     }
     let passkeys = keys.iter().filter(|key| is_passkey(key));
     let places = passkeys.filter_map(|key| constitution.relying_party_of(key));
@@ -81,7 +89,7 @@ fn of_origin<'a>(
 }
 
 /// The relying party of a passkey that works at this origin.
-fn relying_party<'a>(key: &HumanKeyV1, constitution: &'a ConstitutionV1, origin: &str) -> Option<&'a str> {
+pub(super) fn relying_party<'a>(key: &HumanKeyV1, constitution: &'a ConstitutionV1, origin: &str) -> Option<&'a str> {
     let (rp_id, origins) = constitution.relying_party_of(key)?;
     let works_here = is_passkey(key) && origins.iter().any(|it| it.as_str() == origin);
     works_here.then(|| rp_id.as_str())

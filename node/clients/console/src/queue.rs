@@ -27,7 +27,7 @@ async fn remove(State(context): Context, Path(id): Path<String>, body: Bytes) ->
     json_answer(complete(async {
         let id = parse(&id, "request")?;
         let form = read_json::<Removal>(&body)?;
-        let removed = context.common.client("approver")?.remove_request(id, &form.cause).await?;
+        let removed = context.client()?.remove_request(id, &form.cause).await?;
         Ok(json!({ "outcome": format!("The request has left the queue: {}", removed.summary) }))
     }))
 }
@@ -37,7 +37,7 @@ async fn send_back(State(context): Context, Path(id): Path<String>, body: Bytes)
     json_answer(complete(async {
         let id = parse(&id, "request")?;
         let comments = read_json::<Vec<String>>(&body)?;
-        context.common.client("approver")?.send_back(id, &comments).await?;
+        context.client()?.send_back(id, &comments).await?;
         Ok(json!({ "outcome": "sent back: the agent gets all that you wrote", "ended": true }))
     }))
 }

@@ -1,6 +1,10 @@
 //! After a stop, a person proposes the reset, and then the return of the grants. Other persons decide both.
 //!
 //! The page names the grounds or grants that it has shown. So a proposal never covers a stop that came later.
+//!
+//! A proposer never approves. If too few other persons exist, an operator must propose, and the served console is one.
+
+use std::collections::BTreeSet;
 
 use axum::Router;
 use axum::body::Bytes;
@@ -11,11 +15,14 @@ use redlatch_client::in_force::InForce;
 use redlatch_client::propose::propose_once;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_journal::decide::names_every_ground;
-use redlatch_types::records::{ActionPayload, GrantPayload, ResetPayload, RestorationPayload, RestoredGrant, Text};
+use redlatch_types::records::{
+    ActionClass, ActionPayload, GrantPayload, ResetPayload, RestorationPayload, RestoredGrant, Text,
+};
 use redlatch_types::{Digest, IntentDigest};
 use serde::Deserialize;
 use serde_json::json;
 
+use crate::live::LiveView;
 use crate::page::{json_answer, read_json};
 use crate::request::{Context, complete};
 use crate::{ConsoleContext, Routes};
@@ -52,10 +59,29 @@ fn propose(
 ) -> Response {
     json_answer(complete(async {
         let form = read_json(body)?;
-        let client = context.common.current_client("approver").await?;
-        let intent = propose_once(&client, payload(&form, &client.in_force().await?)?).await?;
+        let mut client = context.current_client().await?;
+        let rules = client.in_force().await?;
+        let payload = payload(&form, &rules)?;
+        if context.visitor.is_some() && other_approvers(&context.live(), &rules, payload.class()).is_none() {
+            client = context.common.current_client("approver").await?;
+        }
+        let intent = propose_once(&client, payload).await?;
         Ok(json!({ "page": format!("/intents/{intent}") }))
     }))
+}
+
+/// The persons who could approve a proposal of the page's person. `None` if they are too few.
+pub(crate) fn other_approvers<'a>(
+    view: &LiveView,
+    rules: &'a InForce,
+    class: ActionClass,
+) -> Option<BTreeSet<&'a str>> {
+    let enrolled = rules.subjects.iter().filter(|it| it.revoked_at_optional.is_none());
+    let able = enrolled.filter(|person| {
+        rules.human_keys.iter().any(|key| key.subject_id == person.subject_id && rules.may_decide(key, class))
+    });
+    let others = BTreeSet::from_iter(able.map(|it| it.subject_id.as_str()).filter(|it| !view.is_mine(it)));
+    (others.len() as u64 >= rules.constitution.human_approvals_required.max(1)).then_some(others)
 }
 
 fn usage(text: impl Into<String>) -> Failure {
@@ -124,6 +150,15 @@ mod tests {
     use redlatch_types::{GroundNumber, LatchNumber};
 
     use super::*;
+
+    #[test]
+    fn an_operator_proposes_only_if_too_few_other_persons_could_approve() {
+        let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).unwrap();
+        let view = LiveView { person: Some("approver".to_owned()), ..LiveView::default() };
+        assert_eq!(other_approvers(&view, &rules, ActionClass::ResetFrozen), Some(BTreeSet::from(["deputy"])));
+        rules.constitution.human_approvals_required = 2;
+        assert_eq!(other_approvers(&view, &rules, ActionClass::ResetFrozen), None);
+    }
 
     #[test]
     fn a_reset_covers_no_stop_that_the_person_has_not_chosen() {

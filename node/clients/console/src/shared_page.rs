@@ -58,12 +58,18 @@ impl SharedPage {
             return Err(Failure::new(ExitCode::Usage, "with TLS, --origin must begin with https://"));
         }
         let token = self.token_file.as_deref().map(serving::token).transpose()?;
+        let missing = serving::missing_protections(self.listen, token.is_some(), tls.is_some());
+        if !missing.is_empty() && common.client("approver")?.config().tls.protect_pages {
+            let text = format!("`tls.protect_pages` forbids a page on {} without a login and TLS", self.listen);
+            return Err(Failure::new(ExitCode::Usage, text)
+                .hint("pass --token-file, --tls-certificate and --tls-key, or listen on 127.0.0.1"));
+        }
         let listener = listen(self.listen, "--listen").await?;
-        for warning in serving::missing_protections(self.listen, token.is_some(), tls.is_some()) {
+        for warning in missing {
             note(&format!("WARNING: this page {warning}"));
         }
         let guard = Arc::new(Guard::of_shared_page(self.origin.clone(), token));
-        let (context, views) = ConsoleContext::start(common, self.origin.clone(), &guard, Vec::new())?;
+        let (context, views) = ConsoleContext::start(common, self.origin.clone(), None, Vec::new())?;
         let login = self
             .token_file
             .map(|it| format!("; log in with any name, and the token in {} as the password", it.display()));

@@ -1,4 +1,4 @@
-//! The button that stops. It is on every page of a person's own console.
+//! The button that stops. It is on every page on which a person can act.
 //!
 //! A page keeps the id of its order until the sentinel has answered. So a repeated order never raises a second RED.
 
@@ -38,7 +38,7 @@ async fn raise(State(context): State<Arc<ConsoleContext>>, body: Bytes) -> Respo
 async fn order_red(context: &ConsoleContext, body: &[u8]) -> Result<Value, Failure> {
     let order = read_order(body)?;
     // Ask no node first: a stop must work while the whole cluster is down.
-    let client = context.common.client("approver")?;
+    let client = context.client()?;
     let raised = red::submit_order(&client, &order).await;
     let number = raised.map_err(with_next_step)?;
     let outcome = format!(

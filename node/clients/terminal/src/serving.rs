@@ -4,9 +4,9 @@ pub mod refusals;
 
 use std::convert::Infallible;
 use std::io::ErrorKind;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use axum::body::Body;
@@ -97,12 +97,28 @@ pub async fn accept<F: Future<Output = Response> + Send>(
     lifetime: Duration,
     answer: impl Fn(Request, SocketAddr) -> F + Clone + Send + Sync + 'static,
 ) -> Infallible {
+    accept_fairly(listener, tls, lifetime, usize::MAX, answer).await
+}
+
+/// Like [`accept`], but closes a new connection if its address has `per_address_max` open ones.
+pub async fn accept_fairly<F: Future<Output = Response> + Send>(
+    listener: TcpListener,
+    tls: Option<TlsAcceptor>,
+    lifetime: Duration,
+    per_address_max: usize,
+    answer: impl Fn(Request, SocketAddr) -> F + Clone + Send + Sync + 'static,
+) -> Infallible {
+    let mut callers = Callers::default();
     let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let log = Arc::new(RefusalLog::default());
     loop {
         let place = Arc::clone(&places).acquire_owned().await;
         let Ok((stream, peer)) = listener.accept().await else {
             world::sleep(ACCEPT_PAUSE).await;
+            continue;
+        };
+        let Some(caller) = callers.admit(peer.ip(), per_address_max) else {
+            log.record("a connection", Some(peer.ip()), "this address has too many connections");
             continue;
         };
         let tls = tls.clone();
@@ -124,8 +140,29 @@ pub async fn accept<F: Future<Output = Response> + Send>(
             if let Some(cause) = refusal {
                 log.record("a connection", Some(peer.ip()), &cause);
             }
-            drop(place);
+            drop((caller, place));
         }));
+    }
+}
+
+/// The address of each open connection.
+#[derive(Default)]
+struct Callers(Vec<Weak<IpAddr>>);
+
+impl Callers {
+    /// Counts a connection until the result is dropped. `None` if its address has `max` already.
+    fn admit(&mut self, peer: IpAddr, max: usize) -> Option<Arc<IpAddr>> {
+        let address = Arc::new(match peer.to_canonical() {
+            // One computer can use all addresses of its /64 network.
+            IpAddr::V6(it) => IpAddr::V6(Ipv6Addr::from_bits(it.to_bits() & (u128::MAX << 64))),
+            other => other,
+        });
+        self.0.retain(|it| it.strong_count() > 0);
+        if self.0.iter().filter_map(Weak::upgrade).filter(|it| *it == address).count() >= max {
+            return None;
+        }
+        self.0.push(Arc::downgrade(&address));
+        Some(address)
     }
 }
 
@@ -162,6 +199,17 @@ pub fn missing_protections(listen: SocketAddr, has_token: bool, has_tls: bool) -
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn one_address_cannot_take_all_connections() {
+        let mut callers = Callers::default();
+        let mut admit = |peer: &str| callers.admit(peer.parse().unwrap(), 1);
+        let open = [admit("192.0.2.1").unwrap(), admit("2001:db8::1").unwrap()];
+        assert!(admit("::ffff:192.0.2.1").is_none() && admit("2001:db8::2").is_none());
+        assert!(admit("192.0.2.2").is_some() && admit("2001:db8:1::1").is_some());
+        drop(open);
+        assert!(admit("192.0.2.1").is_some());
+    }
 
     #[test]
     fn warns_of_each_missing_protection_beyond_loopback() {

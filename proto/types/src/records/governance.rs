@@ -10,6 +10,7 @@ use super::action::GitRef;
 use super::base::{ActionClass, Mode, RiskClass, Text, Tier, words};
 use super::block::BlockV1;
 use super::check::CheckV1;
+use super::class::Allowance;
 use super::clause::PolicyClauseV1;
 use super::evidence::EvidenceRuleV1;
 use super::forge::ForgeRulesV1;
@@ -20,7 +21,7 @@ use super::served_paths::ServedPathsV1;
 use crate::bytes::{Digest, PublicKey};
 use crate::codec::Canonical;
 use crate::ids::{AutonomyEpoch, ConstitutionEpoch, FailureDomain, GrantId, KeyEpoch, Name, SubjectId, VerifierId};
-use crate::limits::{DAY_MS, FAILURE_DOMAINS_MIN};
+use crate::limits::{DAY_MS, FAILURE_DOMAINS_MIN, TEAM_LEVEL};
 
 /// The safety kernel: minimum requirements, and pinned keys and builds. Only the offline root key
 /// can change them.
@@ -249,6 +250,19 @@ impl ConstitutionV1 {
             }
         };
         (!origins.is_empty()).then_some((rp_id, origins.as_slice()))
+    }
+
+    /// Whether a server shows the pages on which this key signs. A browser uses a key of `localhost` only for pages of
+    /// the person's own computer.
+    pub fn is_served(&self, key: &HumanKeyV1) -> bool {
+        key.relying_party_optional.as_ref().unwrap_or(&self.webauthn_rp_id).as_str() != "localhost"
+    }
+
+    /// Whether the key's scopes and its relying party let it decide this class of actions. A server could show one text
+    /// and have another signed, so a served key changes the organism only if the root allows that.
+    pub fn lets_decide(&self, key: &HumanKeyV1, class: ActionClass, kernel: &SafetyKernelV1, level: u64) -> bool {
+        let is_limited = level >= TEAM_LEVEL && self.is_served(key) && !kernel.allows(Allowance::ServedPasskeys);
+        key.scopes.contains(&class) && (class.is_external() || !is_limited)
     }
 
     /// The next constitution, without a change.

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::SubjectId;
-use redlatch_types::limits::APPROVALS_PER_INTENT_MAX;
+use redlatch_types::limits::{APPROVALS_PER_INTENT_MAX, TEAM_LEVEL};
 use redlatch_types::records::{
     ActionClass, ActorKind, ClientIdentityV1, ConstitutionV1, HumanKeyV1, ORGANISM_REALM, SafetyKernelV1,
 };
@@ -76,11 +76,14 @@ impl<'a> OrganismAfter<'a> {
     fn can_approve(&self, key: &HumanKeyV1) -> bool {
         key.revoked_at_optional.is_none()
             && self.kernel.human_attestation_classes.contains(&key.attestation_class)
-            && RECOVERY_ACTIONS.iter().all(|action| key.scopes.contains(action))
+            && RECOVERY_ACTIONS
+                .iter()
+                .all(|it| self.constitution.lets_decide(key, *it, self.kernel, self.feature_level))
             && self.constitution.relying_party_of(key).is_some()
             && self
                 .governance
                 .enrolled(&key.subject_id)
+                .filter(|subject| self.feature_level < TEAM_LEVEL || subject.has_scope(ORGANISM_REALM))
                 .is_some_and(|subject| can_hold_keys(subject, self.feature_level))
             && self.removed_subject != Some(&key.subject_id)
             && self.removed_key != Some(key)

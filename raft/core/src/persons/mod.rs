@@ -1,17 +1,20 @@
 //! Which persons may answer about an intent or a mission, with which keys, and how many must approve.
 
 mod assertion;
+mod tally;
 
 use std::collections::BTreeSet;
 
+use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{ActionPayload, ClientIdentityV1, HumanKeyV1, RedScope, SovereignActionIntentV1};
 use redlatch_types::{Refusal, SubjectId};
 
 pub use assertion::explain_answer;
 pub(crate) use assertion::{check_assertion, check_person_signed, to_sign};
+pub(crate) use tally::{Tally, members_among};
 
 use crate::authority::{Authority, Governance};
-use crate::guard::require;
+use crate::guard::{ensure, require};
 use crate::planted::Bug;
 use crate::registry::APPROVAL_LEVEL;
 
@@ -30,10 +33,23 @@ pub(crate) fn is_usable_key(governance: &Governance, key: &HumanKeyV1) -> bool {
 
 /// Whether the key is live, may decide this action, and is of a kind that is allowed.
 pub(crate) fn may_approve(governance: &Governance, intent: &SovereignActionIntentV1, key: &HumanKeyV1) -> bool {
-    intent.classes().all(|it| key.scopes.contains(&it)) && is_usable_key(governance, key)
+    let Governance { constitution, kernel, feature_level, .. } = governance;
+    intent.classes().all(|it| constitution.lets_decide(key, it, kernel, *feature_level))
+        && is_usable_key(governance, key)
 }
 
-/// Refuses an approver who proposed the action, called for it, or is its subject.
+/// Whether the person's scopes include the realm of the action. Below [`TEAM_LEVEL`], scopes bind no approval.
+fn is_in_scope(governance: &Governance, intent: &SovereignActionIntentV1, person: &SubjectId) -> bool {
+    governance.feature_level < TEAM_LEVEL
+        || governance.enrolled(person).is_some_and(|it| it.has_scope(intent.payload.resource().realm()))
+}
+
+/// Whether the intent names the person as an owner.
+pub(crate) fn is_owner(intent: &SovereignActionIntentV1, person: &SubjectId) -> bool {
+    intent.needed_owners().iter().any(|it| it.persons.contains(person))
+}
+
+/// Refuses an approver who proposed the action, called for it, is its subject, or lacks its scope.
 /// All clients of a person count as that person.
 pub(crate) fn check_approver(
     governance: &Governance,
@@ -46,7 +62,10 @@ pub(crate) fn check_approver(
         .ok_or(Refusal::ApproverExcluded)?;
     let concerned = governance.subjects.values().any(|s| s.person() == approver && intent.involves(&s.subject_id));
     let excluded = concerned || intent.involves(approver);
-    require(!excluded, Refusal::ApproverExcluded, Bug::ProposerApproves)
+    require(!excluded, Refusal::ApproverExcluded, Bug::ProposerApproves)?;
+    // Owners answer about their own rules without the organism's scope. They then count only as owners.
+    let is_about_own_rule = || !intent.action.is_external() && is_owner(intent, approver);
+    ensure(is_in_scope(governance, intent, approver) || is_about_own_rule(), Refusal::OutsideScope)
 }
 
 /// The persons who could approve the intent, if no stop named them.

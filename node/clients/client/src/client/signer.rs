@@ -27,6 +27,15 @@ impl Client {
         Client { ingress, ..self.clone() }
     }
 
+    /// A client with the same connections, which signs with the key in this file. The journal and the sentinel know a
+    /// caller by that key.
+    #[must_use]
+    pub fn with_signing_key(&self, file: std::path::PathBuf) -> Client {
+        let mut client = self.clone();
+        std::sync::Arc::make_mut(&mut client.config).signing_key = file;
+        client
+    }
+
     /// A client with the same connections, which follows the changes of the roster and does not store them.
     #[must_use]
     pub fn without_storing(&self) -> Client {

@@ -182,9 +182,7 @@ fn usable_keys(rules: &InForce) -> BTreeMap<&SubjectId, Vec<&HumanKeyV1>> {
     let persons = subjects.filter(|it| *it.person() == it.subject_id);
     let enrolled: BTreeSet<&SubjectId> = persons.map(|it| &it.subject_id).collect();
     let can_approve = |key: &&HumanKeyV1| {
-        rules.is_usable(key)
-            && RECOVERY_ACTIONS.iter().all(|it| key.scopes.contains(it))
-            && enrolled.contains(&key.subject_id)
+        RECOVERY_ACTIONS.iter().all(|it| rules.may_decide(key, *it)) && enrolled.contains(&key.subject_id)
     };
     let mut keys: BTreeMap<&SubjectId, Vec<&HumanKeyV1>> = BTreeMap::new();
     for key in rules.human_keys.iter().filter(can_approve) {

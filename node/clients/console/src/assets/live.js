@@ -6,6 +6,7 @@ const PENDING_INTERVAL_MS = 500;
 const LIVE_TIMEOUT_MS = 10 * 1000;
 // Longer than the console waits for any answer.
 const POST_TIMEOUT_MS = 90 * 1000;
+const IS_LOCAL = location.protocol === "http:";
 const ORDER_KEY = "redlatch-order";
 // After this time the same reason means a new stop, because people may have reopened the earlier one.
 const ORDER_REPEAT_MS = 10 * 60 * 1000;
@@ -34,14 +35,18 @@ async function ask(path, options) {
     response = await fetch(path, options);
     text = await response.text();
   } catch {
-    throw new Error("The console does not answer. See whether it still runs in its terminal.");
+    const next = IS_LOCAL ? "See whether it still runs in its terminal" : "Check your connection";
+    throw new Error(`The console does not answer. ${next}.`);
   }
   if (response.ok) {
     return text;
   }
+  if (response.status === 401) {
+    throw new Error("You are logged out. Load the page again to log in.");
+  }
   const answer = response.headers.get("content-type") === "application/json" ? JSON.parse(text) : {};
   const restarted = "The console was started again. Open the new address that it printed in its terminal";
-  const other = response.status === 403 ? restarted : `The console answered with ${response.status}`;
+  const other = response.status === 403 && IS_LOCAL ? restarted : `The console answered with ${response.status}`;
   const sentences = [answer.error ?? other, answer.hint].filter(Boolean);
   throw new Error(sentences.map((it) => it.replace(/^(?!redlatch)./, (first) => first.toUpperCase())).join(". "));
 }
@@ -232,6 +237,15 @@ async function propose(form) {
   }
 }
 
+async function logOut() {
+  try {
+    await postJson("/logout");
+    location.replace("/");
+  } catch (error) {
+    setText("stop-outcome", error.message);
+  }
+}
+
 // ---- RED.
 
 // The latest order without an answer. Some browsers store nothing, and a stop must work there too.
@@ -309,7 +323,7 @@ function prepareRed(red) {
 
 document.addEventListener("submit", (event) => {
   event.preventDefault();
-  const send = { "red-form": raiseRed, search }[event.target.id] ?? propose;
+  const send = { "red-form": raiseRed, "logout-form": logOut, search }[event.target.id] ?? propose;
   send(event.target);
 });
 document.querySelectorAll("#red").forEach(prepareRed);

@@ -26,10 +26,10 @@ impl Source {
     fn new(format: &str) -> Source {
         let folder = tempfile::tempdir().unwrap();
         let mut context = Arc::into_inner(crate::tests::context(false, Default::default())).unwrap();
-        context.clones = Clones::new(
+        context.clones = Arc::new(Clones::new(
             folder.path().join(".git/console"),
             vec![("demo".to_owned(), folder.path().display().to_string())],
-        );
+        ));
         let branch = GitRef { repository: redlatch_kit::id("demo"), reference: Text::lossy("refs/heads/main") };
         let mut source =
             Source { folder, context, range: Range { branch, old: Bytes(Vec::new()), new: Bytes(Vec::new()) } };
@@ -174,7 +174,7 @@ async fn what_cannot_be_shown_counts_as_unread() {
 fn a_path_cannot_add_a_command() {
     let mut source = Source::new("sha1");
     source.context.clones =
-        Clones::new(Default::default(), vec![("demo".to_owned(), "ssh://host/a'; reboot".to_owned())]);
+        Arc::new(Clones::new(Default::default(), vec![("demo".to_owned(), "ssh://host/a'; reboot".to_owned())]));
     let command = source.range.reading_command(&source.context);
     assert!(command.starts_with(r"git fetch -- 'ssh://host/a'\''; reboot' "), "{command}");
 }

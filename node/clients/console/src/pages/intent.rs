@@ -56,7 +56,7 @@ pub(super) async fn show(State(context): Context, Path(digest): Path<String>) ->
 pub(super) async fn live(State(context): Context, Path(digest): Path<String>, uri: Uri) -> Response {
     let parts = async {
         let has_concerns = Query::of(&uri).require("concerns")?;
-        let client = context.common.current_client("approver").await?;
+        let client = context.current_client().await?;
         let it = Standing::fetch(&context, &client, parse(&digest, "intent")?).await?;
         // First, so that the last update has all that ended the updates.
         let next = it.live_address(has_concerns);
@@ -67,7 +67,7 @@ pub(super) async fn live(State(context): Context, Path(digest): Path<String>, ur
 }
 
 async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Response, Failure> {
-    let client = context.common.current_client("approver").await?;
+    let client = context.current_client().await?;
     let standing = Standing::fetch(context, &client, digest).await?;
     let intent = &standing.intent;
     let in_force = client.in_force().await?;

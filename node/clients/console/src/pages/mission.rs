@@ -94,7 +94,7 @@ fn live_address(report: &MissionReport, head: u64) -> String {
 }
 
 async fn page_of(context: &ConsoleContext, id: &str) -> Result<Response, Failure> {
-    let client = context.common.current_client("approver").await?;
+    let client = context.current_client().await?;
     let number = number(id)?;
     // The question comes first. So an answer never covers an event that the timeline lacks.
     let facts = MissionFacts::fetch(&client, number).await;

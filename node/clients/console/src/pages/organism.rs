@@ -38,6 +38,9 @@ pub(super) fn parts(context: &ConsoleContext) -> Markup {
             }
             @if let Some(rules) = &view.rules { h2 { "Agents" } (agents(&view, rules)) }
             h2 { "Services" }
+            @if view.status.one_server {
+                p { "This organism runs on one server. It protects against agents, and not against that server's administrator." }
+            }
             (table(["Party", "Role", "Health", "Note"], parties))
             @if let Some(rules) = &view.rules { h2 { "Persons and operators" } (persons(rules)) }
             h2 { "What has gone stale" }

@@ -1,7 +1,5 @@
 //! The stops: who has stopped what, why and when, what was undone, and the way back.
 
-use std::collections::BTreeSet;
-
 use maud::{Markup, html};
 use redlatch_client::answer::View;
 use redlatch_client::in_force::InForce;
@@ -208,7 +206,7 @@ fn way_back(context: &ConsoleContext, view: &LiveView) -> Markup {
                 p { "A reset reopens the scope. Its grants return at tier A0, and you can then propose their earlier tiers here." }
                 @for it in &rules.grounds { (choice(it.number, html! { "Stop " (it.number) ": " (sentence(&scopes(&it.scopes))) })) }
                 label { "What went wrong, and how was it repaired?" input #cause type="text" required maxlength="500" autocomplete="off"; }
-                (submit(view, rules, ActionClass::ResetFrozen, "Propose the reset"))
+                (submit(context, view, rules, ActionClass::ResetFrozen, "Propose the reset"))
             }
         } @else if !lowered.is_empty() && reopen::last_reset(context).is_ok() {
             form.card data-propose="/stops/restore" {
@@ -216,7 +214,7 @@ fn way_back(context: &ConsoleContext, view: &LiveView) -> Markup {
                 p { "A reset has lowered these grants. The proposal names the latest reset as its evidence." }
                 @if rules.constitution.evidence_optional.is_some() { p { "Tier A3 and above also need " a href="/autonomy" { "cases that meet the rule" } "." } }
                 @for it in &lowered { (choice(it.grant_id, html! { strong { (plain(&it.subject_id)) } " back to " (it.tier) ", grant " (short_id(it.grant_id)) })) }
-                (submit(view, rules, ActionClass::GrantChange, "Propose the return"))
+                (submit(context, view, rules, ActionClass::GrantChange, "Propose the return"))
             }
         }
     }
@@ -228,9 +226,7 @@ fn choice(value: impl ToString, text: Markup) -> Markup {
 }
 
 /// The button, the persons who could approve, and the proposals that wait already.
-fn submit(view: &LiveView, rules: &InForce, class: ActionClass, text: &str) -> Markup {
-    let keys = rules.human_keys.iter().filter(|it| rules.is_usable(it) && it.scopes.contains(&class));
-    let others = BTreeSet::from_iter(keys.map(|it| it.subject_id.as_str()).filter(|it| !view.is_mine(it)));
+fn submit(context: &ConsoleContext, view: &LiveView, rules: &InForce, class: ActionClass, text: &str) -> Markup {
     let required = rules.constitution.human_approvals_required.max(1);
     let command = if class == ActionClass::ResetFrozen { "reset --cause TEXT" } else { "grant restore" };
     html! {
@@ -239,10 +235,12 @@ fn submit(view: &LiveView, rules: &InForce, class: ActionClass, text: &str) -> M
         }
         @if !are_stops_complete(view, rules) {
             p.warning { "A stop is not complete yet. If that lasts, see whether the " a href="/organism" { "actuator" } " runs." }
-        } @else if (others.len() as u64) < required {
-            p.warning { "Too few other persons could approve your proposal. Let an operator run " code { "redlatch propose " (command) } ", and approve that." }
-        } @else {
+        } @else if let Some(others) = reopen::other_approvers(view, rules, class) {
             p { button.yes #propose type="submit" { (text) } " " span.quiet { "Then " (required) " of these must approve: " (list(others)) } }
+        } @else if context.visitor.is_some() {
+            p { button.yes #propose type="submit" { (text) } " " span.quiet { "Your approval is needed too, so the console proposes in its own name." } }
+        } @else {
+            p.warning { "Too few other persons could approve your proposal. Let an operator run " code { "redlatch propose " (command) } ", and approve that." }
         }
         p #problem role="alert" {}
     }

@@ -102,7 +102,7 @@ impl<'a> Person<'a> {
     /// The person's keys that may decide this action.
     pub fn keys(&self, action: ActionClass) -> Vec<&HumanKeyV1> {
         let mut keys = self.usable_keys();
-        keys.retain(|key| key.scopes.contains(&action));
+        keys.retain(|key| self.in_force.may_decide(key, action));
         keys
     }
 

@@ -1,0 +1,60 @@
+//! The rules for every request to the served console, with or without a login.
+//!
+//! Only refused requests count against the rate, and a valid one always passes. Nothing here can be guessed, so a
+//! lockout would only let a caller keep the persons at its address from a stop.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{DefaultBodyLimit, Request, State};
+use axum::middleware::{self, Next};
+use axum::response::Response;
+use http::{HeaderValue, StatusCode, header};
+use redlatch_client::Failure;
+use redlatch_terminal::serving::refusals::{REFUSALS_MAX, RefusalLog, WINDOW, method_and_path};
+
+use crate::guard::{BODY_BYTES_MAX, RESPONSE_HEADERS, Refused, is_change, is_own_host, is_own_origin};
+use crate::page::json_problem;
+
+/// Browsers refuse plain HTTP at this name for a year, and no other site can embed an answer.
+const PUBLIC_HEADERS: [(&str, &str); 2] =
+    [("strict-transport-security", "max-age=31536000"), ("cross-origin-resource-policy", "same-origin")];
+
+/// Marks an answer to a person with a session. If the journal refuses that person, it does not count against the rate.
+#[derive(Clone)]
+pub(super) struct LoggedIn;
+
+struct PublicGuard {
+    origin: String,
+    refusals: RefusalLog,
+}
+
+/// Puts the rules before all routes, and the security headers on all responses.
+pub(super) fn protect(routes: Router, origin: String) -> Router {
+    let guard = Arc::new(PublicGuard { origin, refusals: RefusalLog::default() });
+    routes.layer(DefaultBodyLimit::max(BODY_BYTES_MAX)).layer(middleware::from_fn_with_state(guard, answer))
+}
+
+async fn answer(State(guard): State<Arc<PublicGuard>>, request: Request, next: Next) -> Response {
+    let asked = method_and_path(&request);
+    let peer = request.extensions().get::<IpAddr>().copied();
+    let mut response = if !is_own_host(request.headers(), &guard.origin) {
+        json_problem(&Refused::ForeignHost.failure(&guard.origin))
+    } else if is_change(request.method()) && !is_own_origin(request.headers(), &guard.origin) {
+        json_problem(&Refused::ForeignOrigin.failure(&guard.origin))
+    } else {
+        next.run(request).await
+    };
+    if response.status() == StatusCode::FORBIDDEN && response.extensions().get::<LoggedIn>().is_none() {
+        let cause = response.extensions().get::<Failure>().map_or("not allowed", |it| it.text.as_str());
+        if guard.refusals.record(&asked, peer, &redlatch_client::escape::value(cause)) > REFUSALS_MAX {
+            *response.status_mut() = StatusCode::TOO_MANY_REQUESTS;
+            response.headers_mut().insert(header::RETRY_AFTER, WINDOW.as_secs().into());
+        }
+    }
+    for (name, value) in RESPONSE_HEADERS.into_iter().chain(PUBLIC_HEADERS) {
+        response.headers_mut().insert(name, HeaderValue::from_static(value));
+    }
+    response
+}

@@ -1,0 +1,148 @@
+//! Checks logins, and keeps the sessions in memory. Times are seconds since the console has started.
+//!
+//! A login signs the HMAC of a ticket under a secret of this process. So the console stores nothing for an unknown
+//! caller, and no caller can make a login sign the challenge of an approval.
+
+use std::collections::BTreeMap;
+
+use axum::Router;
+use hmac::{Hmac, Mac};
+use redlatch_client::client::random;
+use redlatch_client::in_force::InForce;
+use redlatch_client::{ExitCode, Failure};
+use redlatch_journal::webauthn::{self, Assertion, Credential, CredentialKey};
+use redlatch_types::records::HumanKeyV1;
+use redlatch_types::{Digest, HumanKeyId, SubjectId};
+use serde::{Deserialize, Serialize};
+use sha2::Sha256;
+
+use crate::guard::is_same_secret;
+use crate::passkey::relying_party;
+
+/// How long a person may take for a login.
+pub(super) const TICKET_SECONDS: u64 = 5 * 60;
+/// How long a session lasts. Use does not extend it.
+pub(super) const SESSION_SECONDS: u64 = 12 * 60 * 60;
+/// How many sessions one person may have. One more ends that person's oldest session.
+pub(super) const SESSIONS_PER_PERSON_MAX: usize = 8;
+
+/// Names one attempt to log in. The page sends it back with the signature.
+#[derive(Deserialize, Serialize)]
+pub(super) struct Ticket {
+    pub(super) issued_at: u64,
+    nonce: String,
+}
+
+impl Ticket {
+    pub(super) fn new(now: u64) -> Ticket {
+        Ticket { issued_at: now, nonce: random().to_string() }
+    }
+}
+
+/// One browser of one person.
+#[derive(Clone)]
+pub(super) struct Session {
+    pub(super) cookie: String,
+    /// What scripts send back with each change.
+    pub(super) token: String,
+    pub(super) pages: Router,
+    person: SubjectId,
+    passkey: HumanKeyId,
+    opened_at: u64,
+}
+
+/// All sessions of one origin.
+pub(super) struct Sessions {
+    origin: String,
+    secret: Digest,
+    /// The challenges of recent logins, each with its time of issue.
+    spent: BTreeMap<Digest, u64>,
+    /// The oldest first.
+    open: Vec<Session>,
+}
+
+impl Sessions {
+    pub(super) fn new(origin: String) -> Sessions {
+        Sessions { origin, secret: random(), spent: BTreeMap::new(), open: Vec::new() }
+    }
+
+    /// What the passkey signs for this ticket.
+    pub(super) fn challenge(&self, ticket: &Ticket) -> Digest {
+        let mut mac = Hmac::<Sha256>::new_from_slice(&self.secret.0).expect("HMAC accepts keys of any length");
+        mac.update(&ticket.issued_at.to_be_bytes());
+        mac.update(ticket.nonce.as_bytes());
+        Digest(mac.finalize().into_bytes().into())
+    }
+
+    /// Checks a login, and spends its ticket. Returns the passkey that has signed.
+    ///
+    /// # Errors
+    /// [`Failure`] if the ticket is old or spent, or if no enrolled passkey has signed it at this origin.
+    pub(super) fn check_login<'a>(
+        &mut self,
+        rules: &'a InForce,
+        ticket: &Ticket,
+        assertion: &Assertion<'_>,
+        now: u64,
+    ) -> Result<&'a HumanKeyV1, Failure> {
+        let is_fresh = |issued_at: u64| now.saturating_sub(issued_at) < TICKET_SECONDS;
+        let challenge = self.challenge(ticket);
+        if !is_fresh(ticket.issued_at) || self.spent.contains_key(&challenge) {
+            return Err(Failure::new(ExitCode::Refused, "this login has expired").hint("press the button again"));
+        }
+        let key = self.signer(rules, &challenge, assertion).ok_or_else(|| {
+            Failure::new(ExitCode::Refused, "this passkey cannot log in here")
+                .hint("choose the passkey from your invitation; a new one works once persons have approved it")
+        })?;
+        self.spent.retain(|_, issued_at| is_fresh(*issued_at));
+        self.spent.insert(challenge, ticket.issued_at);
+        Ok(key)
+    }
+
+    fn signer<'a>(&self, rules: &'a InForce, challenge: &Digest, assertion: &Assertion<'_>) -> Option<&'a HumanKeyV1> {
+        let key = rules.human_keys.iter().find(|it| it.credential_id.0 == assertion.credential_id)?;
+        let public_key = CredentialKey::from_cose(&key.public_key.0).ok()?;
+        let credential = Credential {
+            id: &key.credential_id.0,
+            key: &public_key,
+            rp_id: self.site_of(rules, key)?,
+            origins: &[self.origin.as_str()],
+            counter: key.counter,
+            backup_eligible: key.backup_eligible,
+        };
+        webauthn::verify(&credential, challenge, assertion).is_ok().then_some(key)
+    }
+
+    /// The relying party of a passkey that may log in now.
+    fn site_of<'a>(&self, rules: &'a InForce, key: &HumanKeyV1) -> Option<&'a str> {
+        let is_enrolled =
+            rules.subjects.iter().any(|it| it.subject_id == key.subject_id && it.revoked_at_optional.is_none());
+        relying_party(key, &rules.constitution, &self.origin).filter(|_| is_enrolled && rules.is_usable(key))
+    }
+
+    /// Opens a session. Returns the value of its cookie.
+    pub(super) fn open(&mut self, key: &HumanKeyV1, token: String, pages: Router, now: u64) -> String {
+        let is_own = |it: &Session| it.person == key.subject_id;
+        if self.open.iter().filter(|it| is_own(it)).count() >= SESSIONS_PER_PERSON_MAX
+            && let Some(oldest) = self.open.iter().position(is_own)
+        {
+            self.open.remove(oldest);
+        }
+        let cookie = random().to_string();
+        let person = key.subject_id.clone();
+        self.open.push(Session { cookie: cookie.clone(), token, pages, person, passkey: key.id(), opened_at: now });
+        cookie
+    }
+
+    /// The session with this cookie, if its passkey could still log in.
+    pub(super) fn find(&mut self, rules: &InForce, cookie: &str, now: u64) -> Option<Session> {
+        self.open.retain(|it| now.saturating_sub(it.opened_at) < SESSION_SECONDS);
+        let session = self.open.iter().find(|it| is_same_secret(cookie, &it.cookie))?;
+        let key = rules.human_keys.iter().find(|it| it.id() == session.passkey)?;
+        self.site_of(rules, key).map(|_| session.clone())
+    }
+
+    pub(super) fn close(&mut self, session: &Session) {
+        self.open.retain(|it| it.cookie != session.cookie);
+    }
+}
