@@ -170,16 +170,17 @@ fn approve_on_phone(world: &mut World, digest: IntentDigest) -> Result<(), Refus
 fn a_served_passkey_decides_a_landing_and_no_change_of_the_organism() {
     for (level, expected) in [(TEAM_LEVEL - 1, Ok(())), (TEAM_LEVEL, Err(Refusal::ApproverExcluded))] {
         let mut world = world_with_phone(level);
-        let change = world.freeze_revocation("other");
-        assert_eq!(approve_on_phone(&mut world, change), expected);
         let proposal = ProposalV1 {
             applicable_grant_id: None,
             asks_persons_optional: Some(true),
             ..world.proposal("agent", MAIN, NO_COMMIT, 1)
         };
+        world.make_change(revoke(&world, "agent"));
         let command = world.freeze_command(AGENT, "agent", &proposal);
         let landing = world.freeze(command);
         assert_eq!(approve_on_phone(&mut world, landing), Ok(()));
+        let change = world.freeze_revocation("other");
+        assert_eq!(approve_on_phone(&mut world, change), expected);
     }
 }
 

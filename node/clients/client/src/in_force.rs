@@ -149,6 +149,18 @@ impl InForce {
         self.is_usable(key) && self.constitution.lets_decide(key, class, &self.kernel, self.feature_level)
     }
 
+    /// What to do before the level rises, if a key would then lose the right to reset.
+    pub(crate) fn served_passkeys_suggestion(&self) -> Option<String> {
+        let class = ActionClass::ResetFrozen;
+        let mut able = self.human_keys.iter().filter(|it| self.may_decide(it, class));
+        let limited = able.find(|it| !self.constitution.lets_decide(it, class, &self.kernel, FEATURE_LEVEL))?;
+        Some(format!(
+            "at level {FEATURE_LEVEL}, a passkey of {} cannot change or reset the organism, because its site is not \
+             localhost; enrol a local one, or have the root sign redlatch root draft --allow served-passkeys",
+            limited.subject_id
+        ))
+    }
+
     /// The subject's grant that a proposal of this action should name at state time `now`. `None` if no grant reaches
     /// the action. Persons then decide, where the mode lets them.
     pub fn grant(&self, subject: &SubjectId, payload: &ActionPayload, now: u64) -> Option<&AutonomyGrantV1> {

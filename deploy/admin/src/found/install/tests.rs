@@ -182,6 +182,7 @@ fn subjects_can_use_their_configurations() {
     assert_eq!(client.nodes["n1"], "n1.example:7401");
     assert_eq!(client.actuator, "actuator.example:7701");
     assert!(client.signing_key.is_file() && client.tls.certificate.is_file());
+    assert!(client.tls.protect_pages);
     let host = Host::new(PartyRole::Gate);
     host.install();
     let gate: GateConfig = host.config("gate.toml");

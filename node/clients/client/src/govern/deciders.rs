@@ -240,6 +240,19 @@ mod tests {
     }
 
     #[test]
+    fn warns_of_a_served_passkey_before_it_loses_the_right_to_govern() {
+        use redlatch_types::limits::TEAM_LEVEL;
+
+        let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
+        rules.feature_level = TEAM_LEVEL - 1;
+        assert_eq!(rules.served_passkeys_suggestion(), None);
+        rules.constitution.webauthn_rp_id = redlatch_types::records::Text::lossy("ci.example");
+        assert!(rules.served_passkeys_suggestion().is_some() && !approvers(&rules).is_empty());
+        rules.feature_level = TEAM_LEVEL;
+        assert!(approvers(&rules).is_empty());
+    }
+
+    #[test]
     fn counts_only_persons_whose_keys_have_a_relying_party() {
         let mut rules = crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let deputy = |it: &&mut HumanKeyV1| it.subject_id.as_str() == "deputy";

@@ -31,6 +31,7 @@ impl Client {
         let mut upgrade = judge(in_force.feature_level, &in_force.roster.builds, parties);
         let checks = in_force.constitution.checks.iter().filter(|_| in_force.feature_level >= TEAM_LEVEL);
         upgrade.suggestions.extend(checks.filter_map(report_suggestion));
+        upgrade.suggestions.extend(in_force.served_passkeys_suggestion());
         Ok(upgrade)
     }
 
