@@ -458,7 +458,7 @@ mod tests {
     #[test]
     fn the_nodes_accept_the_drafted_growth_to_three_servers() {
         let root = SigningKey::from_seed([9; 32]);
-        let genesis = on_one_server(samples::bundle(&samples::plan(), &root).genesis, &[]);
+        let genesis = on_one_server(samples::bundle(&samples::plan(), &root).genesis, &[Allowance::ServedPasskeys]);
         let command = RawCommand::Bootstrap(Envelope::seal(genesis.scope(), &root, &genesis)).to_canonical();
         let mut state = State::new();
         state.apply(EntryId::default(), &[command]);
