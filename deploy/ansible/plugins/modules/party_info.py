@@ -32,17 +32,26 @@ def resolves(name: str) -> bool:
         return False
 
 
+def enrolled(path: Path) -> dict[str, object]:
+    values = dict(re.findall(r'(?m)^(role|port_offset) = "?(\w+)', path.read_text()))
+    return {"name": path.stem, "role": values.get("role"), "port_offset": int(values.get("port_offset", 0))}
+
+
 def files(top: Path, name: str) -> dict[str, object]:
     folders = [top, *sorted(it for it in top.glob("*") if it.is_dir())]
     own = next((it for it in folders if (it / f"{name}.enrol").exists()), None)
     geneses = [it / "genesis.cbor" for it in folders if (it / "genesis.cbor").exists()]
-    data = re.search(r"""(?m)^data *= *["'](.*?)["']""", text(top / "node.toml"))
+    data = re.search(r"""(?m)^data *= *["'](.*?)["']""", text((own or top) / "node.toml"))
     return {
-        "data": str(top / data[1]) if data else "",
+        "data": str((own or top) / data[1]) if data else "",
         "folder": str(own or top),
         "enrolment": text(own / f"{name}.enrol") if own else "",
         "installed": next((str(own / it) for it in ["admission", "act", "bundle"] if own and (own / it).exists()), ""),
         "builds": text(own / "builds.txt").split() if own else [],
+        "enrolled": [enrolled(it) for folder in folders for it in folder.glob("*.enrol")],
+        "instances": [it.name for it in folders[1:] if "@" in it.name],
+        # `redlatch server found` has set up this server.
+        "is_first_server": (top / "server/bundle").exists(),
         "is_connected": bool(own and (own / "forge.toml").exists()),
         "organisms": [hashlib.sha256(it.read_bytes()).hexdigest() for it in geneses],
     }

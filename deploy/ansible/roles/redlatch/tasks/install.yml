@@ -15,6 +15,8 @@
       - "{{ redlatch_file }}"
       - folder: "{{ redlatch_enrolled.answer.file | d(redlatch_has.folder ~ '/') | dirname }}"
         allow: "{{ [redlatch_people, redlatch_callers | map('extract', redlatch_addresses) | list] if redlatch_has_firewall else [] }}"
+        # The first server resolves its own name to loopback.
+        listen: "{{ '0.0.0.0' if redlatch_has.is_first_server and inventory_hostname in redlatch_seats and 'listen' not in redlatch_install else [] }}"
       - "{{ redlatch_install }}"
       - "{{ ['--connect', redlatch_url, '--', '--yes'] if redlatch_connect is defined else [] }}"
       - "{{ redlatch_connect | d({}) }}"
@@ -35,7 +37,7 @@
   when:
     - redlatch_unit != '' and not (redlatch_has.is_enabled and redlatch_has.is_started)
     - not redlatch_starts_later | d(false)
-    - not ansible_check_mode or redlatch_package in redlatch_has.packages
+    - not ansible_check_mode or (redlatch_package in redlatch_has.packages and redlatch_port_offset is undefined)
   ansible.builtin.systemd:
     name: "{{ redlatch_unit }}"
     enabled: true

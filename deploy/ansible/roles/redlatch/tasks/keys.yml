@@ -6,6 +6,7 @@
       effector: /effector
       agent: "{{ '/watcher' if 'watchers' in group_names else '' }}"
       verifier: "{{ '/verifier' if redlatch_neighbours | intersect(groups.nodes) else '' }}"
+    redlatch_subfolder: "{{ '/' ~ redlatch_role ~ '@' ~ inventory_hostname if redlatch_port_offset is defined else redlatch_below[redlatch_role] | d('') }}"
   block:
     - name: Drop an enrolment with another address or domain, and keep its keys
       when:
@@ -21,7 +22,8 @@
       redlatch.organism.tool:
         words:
           - [enrol, "{{ redlatch_role }}", "{{ inventory_hostname }}"]
-          - folder: "{{ redlatch_has.folder ~ ('' if redlatch_has.enrolment else redlatch_below[redlatch_role] | d('')) }}"
+          - folder: "{{ redlatch_has.folder ~ ('' if redlatch_has.enrolment else redlatch_subfolder) }}"
+            port-offset: "{{ redlatch_port_offset | d([]) }}"
           - "{{ redlatch_place }}"
 
 - name: Fetch the public enrolment

@@ -47,6 +47,12 @@
       {%- endfor -%}
       {{ found }}
 
+- name: Find the units of a crowded server
+  when:
+    - redlatch_role in redlatch_instance_roles
+    - ('@' in redlatch_has.folder) if redlatch_has.enrolment else redlatch_is_crowded
+  ansible.builtin.include_tasks: instance.yml
+
 - name: Check each host
   vars:
     redlatch_faults: "{{ lookup('template', 'faults.j2') | d('', true) | trim }}"

@@ -15,6 +15,8 @@
 
 # The module apt takes one file at a time, but these packages must change together.
 - name: Install the packages
+  vars:
+    redlatch_has_filter: "{{ 'sentinel' in redlatch_roles_here or 'actuator' in redlatch_roles_here or redlatch_prometheus is defined }}"
   environment: {DEBIAN_FRONTEND: noninteractive}
   changed_when: true
   ansible.builtin.shell:
@@ -23,6 +25,6 @@
       set -e -- ./{{ redlatch_wanted | join('.deb ./') }}.deb
       [ -z "$(dpkg --audit)" ] || dpkg --install "$@" || dpkg --configure --pending || true
       install="apt-get install --yes --allow-downgrades --no-remove -o DPkg::Lock::Timeout=300"
-      install="$install {{ 'nftables' if (redlatch_role in ['sentinel', 'actuator'] or redlatch_prometheus is defined) and not redlatch_has.packages else '' }}"
+      install="$install {{ 'nftables' if redlatch_has_filter and not redlatch_has.packages else '' }}"
       $install "$@" || { apt-get update && $install "$@"; }
       rm "$@"

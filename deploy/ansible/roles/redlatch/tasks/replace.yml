@@ -28,6 +28,10 @@
     - name: Install
       ansible.builtin.include_tasks: install.yml
 
+- name: Stop the parties that leave the first server
+  when: inventory_hostname == redlatch_first | d('')
+  ansible.builtin.include_tasks: grow/stop.yml
+
 - name: Submit the act
   when: inventory_hostname == redlatch_operator and not redlatch_is_recovery
   redlatch.organism.tool:

@@ -10,13 +10,18 @@
   loop: "{{ redlatch_neighbours | intersect(redlatch_seats) }}"
   changed_when: false
   ansible.builtin.command: >-
-    {{ hostvars[item].redlatch_unit }}
+    {{ hostvars[item].redlatch_package }}
     --config {{ hostvars[item].ansible_facts.redlatch_found.folder }}/{{ hostvars[item].redlatch_role }}.toml config check
 
 # A party that was down may wait for another one that is down.
 - name: Restart the process
   changed_when: true
   ansible.builtin.command: timeout {{ redlatch_health_wait }} systemctl restart {{ '--no-block' if redlatch_has.is_down else '' }} {{ redlatch_unit }}
+
+- name: Restart the console of the first server  # noqa: command-instead-of-module
+  when: redlatch_has.is_first_server and 'watchers' in group_names
+  changed_when: true
+  ansible.builtin.command: systemctl try-restart --no-block redlatch-console
 
 - name: Name the restart in check mode
   when: ansible_check_mode

@@ -19,7 +19,8 @@
           systemctl stop redlatch-backup.timer
           mkdir -p redlatch-{watcher,backup}.service.d
           printf '[Service]\nEnvironment=ORIGIN=%s\n' "$origin" >redlatch-watcher.service.d/origin.conf
-          ln -sf /usr/share/redlatch/beside-a-watcher.conf redlatch-backup.service.d
+          # The first server has its own backup, which also leaves the server.
+          [ -e /etc/redlatch/server/bundle ] || ln -sf /usr/share/redlatch/beside-a-watcher.conf redlatch-backup.service.d
           systemctl enable redlatch-backup.timer
           systemctl restart redlatch-watcher redlatch-backup.timer
           echo changed

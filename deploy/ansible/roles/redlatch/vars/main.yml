@@ -27,6 +27,15 @@ redlatch_ending: "{{ (redlatch_tool_packages | first | basename)[8:] }}"
 redlatch_version: "{{ redlatch_ending.split('_')[1] }}"
 redlatch_outdated: >-
   {{ redlatch_has.packages | difference(redlatch_has.versions | dict2items | selectattr('value', '==', redlatch_version) | map(attribute='key')) }}
+# The roles that get a folder, an account and a unit for each party, if their server is crowded.
+redlatch_instance_roles: [node, verifier, sentinel, actuator, runner]
+redlatch_roles_here: "{{ redlatch_neighbours | map('extract', hostvars, 'redlatch_role') | list }}"
+redlatch_is_crowded: >-
+  {{ redlatch_has.instances != [] or (redlatch_neighbours | length > 1
+     and (redlatch_roles_here | intersect(['sentinel', 'actuator', 'runner']) | length > 0 or redlatch_roles_here.count('verifier') > 1)) }}
+# For the playbook grow, on the first server: ROLE@NAME of each party that moves.
+redlatch_leaving: >-
+  {{ redlatch_has.instances | difference(redlatch_neighbours | map('extract', hostvars, ['ansible_facts', 'redlatch_found', 'folder']) | map('basename')) }}
 # For the playbook replace.
 redlatch_lost_names: "{{ [redlatch_lost | d([])] | flatten | join(',') | regex_findall('[^, ]+') }}"
 redlatch_lost_seats: "{{ redlatch_lost_parties | select('in', redlatch_seats) | list }}"

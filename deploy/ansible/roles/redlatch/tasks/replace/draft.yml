@@ -6,7 +6,8 @@
       - "{{ ['recover', 'draft', redlatch_replacement ~ '/backup'] if redlatch_is_recovery else ['root', 'draft'] }}"
       - replace: "{{ redlatch_new_enrolments }}"
         pinned: "{{ q('fileglob', inventory_dir ~ '/' ~ redlatch_bundle, redlatch_public ~ '/*.pinned') }}"
-        reason: "lost with their keys: {{ redlatch_lost_seats | join(', ') }}"
+        grow: "{{ redlatch_first_domain | d([]) }}"
+        reason: "{{ 'moved to new servers' if redlatch_first_domain is defined else 'lost with their keys' }}: {{ redlatch_lost_seats | join(', ') }}"
         out: "{{ redlatch_seats_act }}.toml"
 
 - name: Refuse an act that replaces too few parties

@@ -18,4 +18,4 @@
     mkdir -m 700 {{ redlatch_copy }}
     tar -xof {{ redlatch_parcel }} -C {{ redlatch_copy }}
     rm {{ redlatch_parcel }}
-    systemctl stop redlatch-node
+    systemctl stop {{ redlatch_unit }}
