@@ -46,7 +46,6 @@ use redlatch_types::{Canonical, IntentDigest, Refusal, TransactionId};
 use tokio::sync::Notify;
 
 use crate::context::NodeContext;
-use crate::view::persons_required;
 
 use advice::AdviceRequests;
 pub(crate) use ballot::long_ballot_ms;
@@ -284,7 +283,7 @@ fn decision_step(
     let enough = match variant {
         AuthorityVariant::AgentQuorum => return Some(Due::Ballot),
         AuthorityVariant::Human if intent.is_review() => false,
-        AuthorityVariant::Human => support.approvers(authority, digest) as u64 >= persons_required(authority),
+        AuthorityVariant::Human => support.approvers(authority, digest) as u64 >= authority.approvals_needed(*digest),
         AuthorityVariant::Policy => !support.receipts(digest).is_empty(),
     };
     enough.then_some(Due::Approvals(variant))

@@ -116,6 +116,7 @@ fn read_case<S: Store>(
             ended_keys: ended_keys(view)?,
             checks: Vec::new(),
             blocks: Vec::new(),
+            path_rules: Default::default(),
             allows_submodules: false,
             protection: None,
             past: count_history(view, &frozen, known)?,
@@ -138,6 +139,7 @@ pub(crate) fn with_rules<S: Store>(
     let protection = constitution.protection_of(&land.resource.repository);
     case.allows_submodules = protection.allows_submodules;
     case.protection = Some(protection).filter(|it| !it.ref_prefixes.is_empty());
+    case.path_rules = constitution.path_rules(&land.resource.repository);
     case.blocks = constitution.ratified_blocks(&land.resource.repository).cloned().collect();
     for check in constitution.possible_checks_of(&land.resource) {
         let mut keys = BTreeSet::new();

@@ -298,7 +298,7 @@ impl<S: Store> Verifier for VerifierService<S> {
         let call_permit = call_permit(&request);
         let signer = Arc::clone(&self.0.signer);
         let asked = request.into_inner();
-        let advise = async move { signer.advise(&asked.intent, &asked.freeze_receipt).await };
+        let advise = async move { signer.advise(&asked.intent, &asked.freeze_receipt, asked.wants_confirmation).await };
         advised(run_to_completion(call_permit, advise).await?).map(Response::new)
     }
 

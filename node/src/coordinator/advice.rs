@@ -122,7 +122,7 @@ async fn ask_all<E: Engine>(
     let Some((intent, verifiers)) = known else {
         return;
     };
-    let request = v1::AdviseRequest { intent, freeze_receipt };
+    let request = v1::AdviseRequest { intent, freeze_receipt, wants_confirmation: false };
     let asked = verifiers.iter().map(|verifier| ask(context, parties, digest, verifier, &request));
     join_all(asked).await;
 }

@@ -1,4 +1,4 @@
-//! Asks the verifiers to confirm that an intent lands the change that persons have approved.
+//! Asks the verifiers to confirm that an intent lands the change that persons have approved, and names all its owners.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use super::PartyClients;
 use super::parties::Response;
 use crate::context::NodeContext;
 
-/// The confirmations that the intent needs, which is none without a review. `None` if there are too few.
+/// The confirmations that the intent needs, which is none without a review or owned paths. `None` if there are too few.
 pub(super) async fn collect<E: Engine>(
     context: &NodeContext<E>,
     parties: &PartyClients,
@@ -22,14 +22,16 @@ pub(super) async fn collect<E: Engine>(
 ) -> Option<Vec<Envelope>> {
     let needed = context.raft.read(|state| {
         let (live, rules) = state.authority.intents.get(&digest).zip(state.authority.governance.as_ref())?;
-        live.intent.approved_review()?;
+        if live.intent.approved_review().is_none() && !rules.constitution.has_owned_paths(&live.intent.payload) {
+            return None;
+        }
         let spec = rules.constitution.independence_spec.clone();
         Some((live.intent.to_canonical(), rules.roster.verifiers.clone(), spec, rules.scope()))
     });
     let Some((intent, verifiers, spec, scope)) = needed else {
         return Some(Vec::new());
     };
-    let request = &v1::AdviseRequest { intent, freeze_receipt: freeze_receipt.to_owned() };
+    let request = &v1::AdviseRequest { intent, freeze_receipt: freeze_receipt.to_owned(), wants_confirmation: true };
     let mut answers = FuturesUnordered::new();
     for verifier in &verifiers {
         answers.push(async move { (verifier, parties.advise(&verifier.verifier_id, request.clone()).await) });
@@ -53,7 +55,9 @@ pub(super) async fn collect<E: Engine>(
             return Some(confirmations);
         }
     }
-    context.progress.note(&digest, "too few verifiers have confirmed that the commit is the approved change");
+    context
+        .progress
+        .note(&digest, "too few verifiers have confirmed that the commit is the approved change, with its owners");
     if willing < spec.quorum_threshold {
         context.progress.abstained(&digest, Refusal::CandidateMismatch);
     }

@@ -24,7 +24,7 @@ use tonic::Status;
 use super::{NodeContext, digest, earlier, read};
 use crate::answer;
 use crate::coordinator::{counted_vote, long_ballot_ms, unopened_vote};
-use crate::view::{self, persons_required};
+use crate::view;
 
 /// How long the leader waits for missing findings. Clients that follow a decision wait one second
 /// for the whole answer.
@@ -76,7 +76,7 @@ fn support_note<E: Engine>(context: &NodeContext<E>, intent: &IntentDigest) -> O
         let frozen = live.stage == IntentStage::Frozen && !view::is_void(&state.authority, live);
         frozen.then(|| {
             let variant = live.intent.required_authority_variant;
-            (variant, persons_required(&state.authority), kind)
+            (variant, state.authority.approvals_needed(*intent), kind)
         })
     })?;
     match variant {

@@ -25,7 +25,6 @@ use tonic::Status;
 
 use super::{NodeContext, digest};
 use crate::answer;
-use crate::view::persons_required;
 
 /// Time limit for the journal to record an answer.
 const RECORD_DEADLINE: Duration = Duration::from_secs(10);
@@ -75,7 +74,7 @@ pub(super) async fn support<E: Engine>(
         let authority = &state.authority;
         let persons = context.support().approvers(authority, &intent);
         let ended = !authority.intents.contains_key(&intent);
-        (persons, persons_required(authority), ended)
+        (persons, authority.approvals_needed(intent), ended)
     });
     Ok(v1::SupportResponse {
         refusal: String::new(),

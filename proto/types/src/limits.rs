@@ -232,6 +232,13 @@ pub const SERVED_PATHS_MAX: usize = 64;
 /// Bytes of the served paths of all repositories.
 pub const SERVED_BYTES_MAX: usize = 32 * 1_024;
 
+/// Bytes of all rules about owners together.
+pub const OWNER_RULES_BYTES_MAX: usize = 32 * 1_024;
+/// Different groups of owners, counted for each realm. An intent has one note for each group that it needs.
+pub const OWNER_GROUPS_MAX: usize = 64;
+/// Bytes of the text that names one group of owners. A note must have room for it.
+pub const OWNERS_TEXT_BYTES_MAX: usize = 280;
+
 /// The feature level of protected refs, relays and the adoption of a head.
 pub const FORGE_LEVEL: u64 = 9;
 

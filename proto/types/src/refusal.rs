@@ -201,6 +201,12 @@ refusals! {
     52 NotMeasured "not_measured"
         "The evidence that the constitution's rule requires is missing, too weak or no longer valid."
         "`redlatch autonomy` shows what is missing; a release needs `redlatch release new`.";
+    53 OutsideScope "outside_scope"
+        "The person's scopes do not include the realm of this action."
+        "Have a person with that scope answer, or add it with `redlatch propose subject scopes`.";
+    54 NoApprover "no_approver"
+        "Too few persons or owners could approve: they lack the scope or a key, or they are the proposer."
+        "Give persons the scopes that `redlatch upgrade check` lists, name more owners, or let another subject propose.";
 }
 
 impl fmt::Display for Refusal {

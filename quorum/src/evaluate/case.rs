@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use redlatch_ballot::FrozenIntent;
-use redlatch_types::records::{AutonomyGrantV1, BlockV1, CheckV1, ProtectionV1, SovereignActionIntentV1, Text};
+use redlatch_types::records::{
+    AutonomyGrantV1, BlockV1, CheckV1, PathRules, ProtectionV1, SovereignActionIntentV1, Text,
+};
 use redlatch_types::{Digest, Name, PublicKey};
 
 /// One intent to judge. All of it is proven or this verifier's own data. Nothing relies on a single node.
@@ -24,6 +26,8 @@ pub struct Case {
     pub checks: Vec<(CheckV1, BTreeSet<PublicKey>)>,
     /// The ratified blocks of a landing's repository.
     pub blocks: Vec<BlockV1>,
+    /// Who owns the paths of a landing's repository.
+    pub path_rules: PathRules,
     /// Whether the constitution allows submodule entries in a landing's repository.
     pub allows_submodules: bool,
     /// Which refs of a landing's repository are protected. `None` stands for all of them.
@@ -45,6 +49,7 @@ impl Case {
             admitted_runners: BTreeSet::new(),
             checks: Vec::new(),
             blocks: Vec::new(),
+            path_rules: PathRules::default(),
             allows_submodules: false,
             protection: None,
             past: BallotHistory::default(),

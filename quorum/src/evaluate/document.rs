@@ -157,7 +157,7 @@ fn intent(it: &SovereignActionIntentV1) -> Value {
 
 /// An earlier try that has failed is no warning, so a policy that refuses warnings must not see it.
 fn is_warning((_, it): &(redlatch_types::Name, OldTestsV1)) -> bool {
-    it.are_weakened()
+    it.are_weakened() && !it.names_owners()
 }
 
 fn weakened_check((name, it): &(redlatch_types::Name, OldTestsV1)) -> Value {

@@ -50,7 +50,7 @@ pub struct Panel {
     /// For all classes that are not in `classes`.
     evaluators: Vec<Arc<dyn Evaluator>>,
     classes: BTreeMap<ActionClass, Vec<Arc<dyn Evaluator>>>,
-    /// Builds the commit of a landing request again. Without it, the panel rejects every commit that a gate has built.
+    /// Builds the commit of a landing request again, and finds its owners. Without it, the panel rejects such landings.
     builder: Option<Arc<dyn Evaluator>>,
     deadline: Duration,
     slots: Arc<Semaphore>,
@@ -215,7 +215,8 @@ impl Panel {
         let slots = if case.intent().action.is_operational() { &self.slots } else { &self.governance_slots };
         let _slot = slots.acquire().await;
         let is_built = case.intent().request_optional.as_ref().is_some_and(|it| it.method != LandingMethod::Exact);
-        let builder = if is_built { self.builder.as_ref() } else { None };
+        let needs_builder = is_built || case.path_rules.has_owners();
+        let builder = if needs_builder { self.builder.as_ref() } else { None };
         let running = evaluators.iter().chain(builder).map(|it| {
             let deadline = it.deadline().unwrap_or(self.deadline);
             let evaluation = run_evaluator(Arc::clone(it), Arc::clone(case), deadline);
@@ -229,8 +230,8 @@ impl Panel {
             }
         });
         let (mut findings, mut objections): (Vec<_>, Vec<_>) = join_all(running).await.into_iter().unzip();
-        if is_built && self.builder.is_none() {
-            findings.push(no_evaluator("a commit that a gate has built"));
+        if needs_builder && self.builder.is_none() {
+            findings.push(no_evaluator(if is_built { "a commit that a gate has built" } else { "owned paths" }));
             objections.push(Some(Objection::Fault));
         }
         let objections = objections.into_iter().flatten().collect();

@@ -7,6 +7,7 @@
 //!
 //! Advice is no vote. It needs no key, is neither signed nor stored, and must not reveal a vote. So intents that the
 //! quorum decides get none. An intent whose change persons have approved gets a signed confirmation in place of advice.
+//! The leader also asks for one before persons decide a landing in a repository with owned paths.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, PoisonError};
@@ -68,7 +69,12 @@ impl AdviceMemory {
 
 impl<S: Store> Signer<S> {
     /// Returns the findings on an intent that persons decide. Refuses every other intent.
-    pub(crate) async fn advise(&self, intent: &[u8], receipt: &str) -> Result<Advice, VoteError> {
+    pub(crate) async fn advise(
+        &self,
+        intent: &[u8],
+        receipt: &str,
+        wants_confirmation: bool,
+    ) -> Result<Advice, VoteError> {
         self.check_build()?;
         let policy = self.policy.now();
         let frozen = freeze::frozen(&policy, receipt, intent).map_err(|error| {
@@ -80,7 +86,7 @@ impl<S: Store> Signer<S> {
             state.verifier.check_advisable(&frozen)?;
         }
         let frozen = Arc::new(frozen);
-        if frozen.intent().approved_review().is_some() {
+        if wants_confirmation || frozen.intent().approved_review().is_some() {
             return self.confirm(frozen).await;
         }
         if !self.panel.can_advise(frozen.intent().action) {
@@ -101,6 +107,11 @@ impl<S: Store> Signer<S> {
     }
 
     async fn confirm(&self, frozen: Arc<FrozenIntent>) -> Result<Advice, VoteError> {
+        // An earlier constitution may lack the rules about owners.
+        let constitution = self.state.lock().await?.constitution.clone();
+        if constitution.is_none_or(|it| it.digest() != frozen.intent().constitution_digest) {
+            return Err(VoteError::Unavailable("this verifier has another constitution than the intent"));
+        }
         let case = self.advice_case(frozen).await?;
         let findings = self.panel.confirm(&case, &self.verifier_id).await.map_err(|fault| {
             tracing::warn!({ INTENT_ID } = %case.frozen.digest(), fault, "cannot confirm an approved change yet");

@@ -14,7 +14,11 @@ use crate::quorum::{Client, NAMES, Quorum, packet};
 const CONCURRENT_ADVICE: u8 = 4;
 
 async fn advice(client: &mut Client, intent: &SovereignActionIntentV1, receipt: &str) -> Wire {
-    let request = v1::AdviseRequest { intent: intent.to_canonical(), freeze_receipt: receipt.to_owned() };
+    let request = v1::AdviseRequest {
+        intent: intent.to_canonical(),
+        freeze_receipt: receipt.to_owned(),
+        wants_confirmation: false,
+    };
     let answer = client.advise(request).await.unwrap();
     answer.into_inner().result.unwrap()
 }

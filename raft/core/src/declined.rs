@@ -11,7 +11,7 @@
 //! Functions return `Option<()>` only to leave early with `?`. `None` is no error.
 
 use redlatch_types::event::Origination;
-use redlatch_types::limits::{SCOPE_LEVEL, TEAM_LEVEL};
+use redlatch_types::limits::{OWNER_RULES_BYTES_MAX, SCOPE_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{
     AuthorityVariant, ChangedLinesV1, ContentsV1, DeclineRelation, DeclinerV1, EarlierDeclineV1, LandPayload,
     OutcomeKind, ProposalV1, RollbackOrderV1, SovereignActionIntentV1,
@@ -26,6 +26,8 @@ use crate::planted::Bug;
 
 /// The name in the place of a person, if a stop has undone the work.
 const SENTINEL_NAME: &str = "sentinel";
+/// A list of touched rules has a digest and one byte for each rule, and a rule has more than 16 bytes.
+const OWNED_LIST_BYTES_MAX: usize = OWNER_RULES_BYTES_MAX / 16;
 
 /// Why persons must decide a landing. `None` if no refusal or failed rollback concerns it.
 fn earlier_decline(
@@ -76,10 +78,11 @@ pub(crate) fn check_proposal(state: &Authority, proposal: &ProposalV1) -> Result
 
 /// Checks the form of what a commit brings.
 pub(crate) fn check_contents(state: &Authority, contents: &ContentsV1, commit: &Bytes) -> Result<(), Refusal> {
-    // Malformed lines, and all lines below their level, count as an id of the wrong length.
-    let has_lines = state.feature_level() >= TEAM_LEVEL && contents.lines().is_some();
-    let ancestors = if has_lines { contents.ancestor_ids() } else { contents.ancestors_optional.as_deref() };
-    let ancestors = ancestors.unwrap_or_default();
+    // A tagged element counts as an id of the wrong length if it is malformed, or below its level.
+    let has_owned = contents.owned_list().is_some_and(|it| it.len() <= OWNED_LIST_BYTES_MAX);
+    let tagged = usize::from(contents.lines().is_some()) + usize::from(has_owned);
+    let listed = contents.ancestors_optional.as_deref().unwrap_or_default();
+    let ancestors = if state.feature_level() >= TEAM_LEVEL { &listed[..listed.len() - tagged] } else { listed };
     // Each ancestor has two ids: its commit and its tree.
     ensure(ancestors.len() <= 2 * ContentsV1::ANCESTORS_MAX, Refusal::LimitExceeded)?;
     let mut ids = ancestors.iter().chain([&contents.tree]).chain(&contents.rebased_from_optional);

@@ -23,7 +23,7 @@
 //!   readers       replay, evidence                        rebuild the state from leaves
 //!   dispatchers   state, decide, evolve                   hand each command and event to its feature
 //!   features      mission, summary, evidence_rules,       the rules of one topic each
-//!                 checks, gates, declined
+//!                 checks, gates, declined, owners
 //!   helpers       fence, scope, persons, client, heads,   the checks and changes that features share
 //!                 updates, rules_digests, guard
 //!   data          authority, admit, index, tiles,         the state with every feature's part, and what
@@ -58,6 +58,7 @@ mod guard;
 mod heads;
 pub mod index;
 pub mod mission;
+mod owners;
 mod persons;
 pub mod planted;
 pub mod queue;

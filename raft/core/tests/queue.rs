@@ -7,6 +7,7 @@ pub(super) mod ends;
 mod forges;
 pub(super) mod lasting;
 pub(super) mod order;
+mod owners;
 pub(super) mod parties;
 pub(super) mod refusals;
 pub(super) mod reviews;

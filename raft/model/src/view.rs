@@ -351,7 +351,7 @@ fn live_intent(
     let intent = &live.intent;
     let stage = if is_void(authority, live) { VOID_STAGE } else { live_stage(authority, digest)? };
     let required = match intent.required_authority_variant {
-        AuthorityVariant::Human => persons_required(authority),
+        AuthorityVariant::Human => authority.approvals_needed(*digest),
         AuthorityVariant::Policy | AuthorityVariant::AgentQuorum => 0,
     };
     Some(v1::LiveIntent {
@@ -367,6 +367,7 @@ fn live_intent(
         approvers,
         required: u32::try_from(required).unwrap_or(u32::MAX),
         decliners: persons(authority.declines_of(*digest).map(|(person, _)| person)),
+        awaited: Some(v1::Awaited { persons: persons(&authority.awaited_persons(*digest)) }),
     })
 }
 

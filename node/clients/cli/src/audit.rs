@@ -82,6 +82,9 @@ fn row(it: &AuditedMove) -> Vec<String> {
     if !it.dissenters.is_empty() {
         decided += &format!(", against {}", it.dissenters.join(" "));
     }
+    if !it.owners.is_empty() {
+        decided += &format!(", as owners ({})", it.owners.join("; "));
+    }
     if let Some(review) = &it.review {
         decided += &format!(", in review {} ({} verifiers confirm)", short(review), it.confirmations);
     }

@@ -5,6 +5,7 @@ use std::fmt;
 use minicbor::{Decode, Encode};
 
 use super::base::words;
+use super::owned_paths::PathRules;
 use crate::bytes::Bytes;
 use crate::codec::Canonical;
 use crate::ids::{IntentDigest, SubjectId};
@@ -12,6 +13,8 @@ use crate::limits::{CHANGED_FILES_MAX, CHANGED_LINES_MAX};
 
 /// Marks the element of a list of ancestors that holds the changed lines. It is longer than any id.
 const LINES_TAG: &[u8] = b"redlatch/v1/changed-lines-of-a-landing\0";
+/// Marks the element that lists the touched rules about owners. It follows the ids, and precedes the lines.
+const OWNED_TAG: &[u8] = b"redlatch/v1/owned-paths-of-a-landing\0";
 
 /// The git objects that a landing brings. The journal cannot read git, so the proposer lists them. The gate compares the
 /// list with the repository before it moves a ref without persons.
@@ -23,7 +26,7 @@ pub struct ContentsV1 {
     pub tree: Bytes,
     /// The ids of the candidate's ancestors that are new to the branch, and of their trees. `None` if the proposer
     /// cannot list them all. From feature level 11 on, the last element can be a tag followed by an encoded
-    /// `ChangedLinesV1`.
+    /// `ChangedLinesV1`. Another tagged element after the ids can list the touched rules about owners.
     #[n(1)]
     pub ancestors_optional: Option<Vec<Bytes>>,
     /// The commit that the proposer has rebased to make the candidate. A decline of the landing also binds that one.
@@ -43,6 +46,26 @@ impl ContentsV1 {
 
     /// The listed ancestors: each commit and then its tree, the newest commit first.
     pub fn ancestor_ids(&self) -> Option<&[Bytes]> {
+        let listed = self.without_lines()?;
+        listed.get(..listed.len() - usize::from(self.owned_list().is_some()))
+    }
+
+    /// The encoded list of the touched rules about owners. [`PathRules::listed_in`] reads it.
+    pub fn owned_list(&self) -> Option<&[u8]> {
+        self.without_lines()?.last()?.0.strip_prefix(OWNED_TAG)
+    }
+
+    /// Lists the rules that these changed paths touch, if the ancestors are known.
+    #[must_use]
+    pub fn with_owned(mut self, rules: &PathRules, changed: &[String]) -> ContentsV1 {
+        let ids = self.ancestor_ids().unwrap_or_default().len();
+        if let Some(ancestors) = &mut self.ancestors_optional {
+            ancestors.insert(ids, Bytes([OWNED_TAG, &rules.list(changed)].concat()));
+        }
+        self
+    }
+
+    fn without_lines(&self) -> Option<&[Bytes]> {
         let listed = self.ancestors_optional.as_deref()?;
         Some(match listed.split_last() {
             Some((last, ids)) if last.0.starts_with(LINES_TAG) => ids,

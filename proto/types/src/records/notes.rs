@@ -36,6 +36,8 @@ words! {
         4 Retried "retried",
         /// The change exceeds a size limit of the verifiers.
         5 TooLarge "too_large",
+        /// These owners must approve. Calls and changes of the organism can have this note too.
+        6 Owners "owners",
     }
 }
 
@@ -68,6 +70,7 @@ impl NoteKind {
             NoteKind::FailedTry => "earlier try of check",
             NoteKind::Retried => "RETRIED check",
             NoteKind::TooLarge => "EXCEEDS the verifiers' limit on",
+            NoteKind::Owners => "NEEDS owners in",
         }
     }
 
@@ -126,6 +129,11 @@ impl fmt::Display for LandingNote {
 }
 
 impl OldTestsV1 {
+    /// Whether this entry of an intent is a note about owners, and so says nothing about a check.
+    pub fn names_owners(&self) -> bool {
+        self.paths_digest == NoteKind::Owners.tag()
+    }
+
     fn change_note(&self) -> Option<LandingNote> {
         Some(LandingNote::new(NoteKind::Weakened, self.change_optional.as_ref()?.as_str(), None))
     }
@@ -162,7 +170,7 @@ impl GateReceiptV1 {
 }
 
 impl SovereignActionIntentV1 {
-    /// The notes about a landing, each with the name of its check, or of the exceeded limit.
+    /// The notes about a landing, each with the name of its check, of the exceeded limit, or of the owners' realm.
     pub fn notes(&self) -> Vec<(&Name, LandingNote)> {
         let of_entry = |entry: &OldTestsV1| match LandingNote::of_entry(entry) {
             Some(note) => vec![note],

@@ -15,6 +15,7 @@ mod hosts;
 mod names;
 mod objects;
 mod old_tests;
+mod owners;
 mod quarantine;
 mod request;
 mod rules;

@@ -1,5 +1,5 @@
 //! Evaluator `request`: builds the commit of a landing request again, and compares it with the one that the gate has
-//! built. No setting turns it off.
+//! built. It also checks that any landing names the owners of its paths. No setting turns it off.
 
 use std::io::{Seek, Write};
 use std::process::Output;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use redlatch_link::rebuild::{BuildError, Objects, Rebuild};
-use redlatch_types::records::{AuthorityVariant, ChangeApprovalV1};
+use redlatch_types::records::{AuthorityVariant, ChangeApprovalV1, LandingMethod};
 use redlatch_types::{Bytes, Digest, Name};
 
 use super::command::Git;
@@ -36,6 +36,18 @@ impl RequestEvaluator {
     }
 
     async fn judge(&self, case: &Case) -> Result<Report, String> {
+        let is_built = case.intent().request_optional.as_ref().is_some_and(|it| it.method != LandingMethod::Exact);
+        let mut report = if is_built { self.judge_build(case).await? } else { Report::default() };
+        if report.against.is_empty() && case.path_rules.has_owners() {
+            match self.0.missing_owners(case).await? {
+                Some(objection) => report.against.push(objection),
+                None => report.seen.push("the intent names the owners of all changed paths".to_owned()),
+            }
+        }
+        Ok(report)
+    }
+
+    async fn judge_build(&self, case: &Case) -> Result<Report, String> {
         let intent = case.intent();
         let land = intent.payload.land().ok_or("no request")?;
         let request = intent.request_optional.as_ref().ok_or("no request")?;

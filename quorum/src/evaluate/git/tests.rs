@@ -5,6 +5,7 @@ mod early;
 mod flaws;
 mod lines;
 mod old_tests;
+mod owners;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

@@ -24,7 +24,7 @@ use crate::planted::Bug;
 use crate::queue::{Entry, approves_change};
 use crate::registry::{Classification, classify, registry_digest};
 use crate::rules_digests::RulesDigests;
-use crate::{declined, evidence_rules};
+use crate::{declined, evidence_rules, owners};
 
 /// Freezes the intent. A latch does not stop this, because frozen bytes permit nothing. If it did,
 /// no subject could propose the reset that ends a freeze.
@@ -63,11 +63,13 @@ pub(super) fn compose(
     crate::gates::check_landing(state, governance, proposal)?;
     let mut checked = check_landing(state, governance, subject, proposal, may_be_review)?;
     checked.weakened.extend(entry.and_then(|it| state.size_note(it)));
+    checked.weakened.extend(owners::notes(governance, proposal));
     let earlier_decline = declined::check_proposal(state, proposal)?;
     let needs_persons = !checked.redefined.is_empty()
         || checked.weakened.iter().any(|(_, it)| it.are_weakened())
         || !proposal.waived_checks.is_empty()
         || earlier_decline.is_some()
+        || owners::needs_persons(governance, &proposal.payload, classified.variant)
         || entry.is_some_and(|it| it.review.is_some());
     let classified =
         if needs_persons { Classification { variant: AuthorityVariant::Human, ..classified } } else { classified };
@@ -90,6 +92,7 @@ pub(super) fn compose(
         ..IntentParts::of(state, governance, subject, (proposal, event_id), &classified, grant).build()
     };
     effects::check(state, governance, &intent)?;
+    owners::check_intent(governance, &intent)?;
     Ok(intent)
 }
 

@@ -53,6 +53,7 @@ fn is_sound(genesis: &GenesisV1) -> bool {
         roster_is_sound(&genesis.roster),
         terms::constitution_holds(&genesis.constitution, &genesis.kernel, &genesis.roster),
         human_keys_are_sound(genesis),
+        genesis.constitution.owner_rules().is_empty(),
         (1..=FEATURE_LEVEL).contains(&genesis.feature_level),
         later_records::genesis_is_readable(genesis),
         relying_parties::are_sound(&genesis.constitution),

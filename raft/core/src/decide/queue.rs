@@ -181,6 +181,9 @@ impl<'a> Call<'a> {
             };
             require(is_requested, Refusal::CandidateMismatch, Bug::GateSwapsTheCommit)?;
             declined::check_contents(self.state, contents, commit)?;
+            // The rules about owners have changed during the build, so the gate builds again.
+            let paths = self.governance.constitution.path_rules(&land.resource.repository);
+            ensure(contents.owned_list().is_none() || paths.listed_in(contents).is_some(), Refusal::WrongState)?;
             // Otherwise a gate could hide that persons have declined the head.
             let lists_head = *commit == land.new || contents.ancestors_optional.iter().all(|it| it.contains(&land.new));
             ensure(lists_head, Refusal::CandidateMismatch)?;

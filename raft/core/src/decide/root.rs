@@ -197,6 +197,7 @@ pub(super) fn raise_feature_level(state: &Authority, supports: &[Signed<FeatureS
         return Err(Refusal::FeatureLevel);
     }
     // A level may count fewer subjects as approvers.
+    crate::owners::check_level(governance, level)?;
     let before = OrganismAfter::unchanged(governance);
     let organism_after = OrganismAfter { feature_level: level, ..before };
     let keeps_deciders = organism_after.can_be_governed() || !before.can_be_governed();

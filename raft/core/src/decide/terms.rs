@@ -64,8 +64,9 @@ pub(super) fn constitution_holds(constitution: &ConstitutionV1, kernel: &SafetyK
         && spec.proposer_executor_nonvoting
         && spec.nonvoting_sentinel_id == roster.sentinel.name
         && constitution.human_approvals_required >= 1
-        && constitution.policy_clauses.len() <= POLICY_CLAUSES_MAX
-        && constitution.policy_clauses.iter().all(clause_holds)
+        && constitution.plain_clauses().count() <= POLICY_CLAUSES_MAX
+        && constitution.plain_clauses().all(clause_holds)
+        && constitution.check_owner_rules().is_ok()
         && constitution.mission_refs.len() <= SCOPES_MAX
         && constitution.reserved_resources.len() <= SCOPES_MAX
         && checks_hold(&Vec::from_iter(constitution.all_checks()))
@@ -128,6 +129,7 @@ pub(super) fn amendment_holds(governance: &Governance, next: &ConstitutionV1) ->
             || Bug::FloorsLowered.planted())
         && relying_parties_hold(governance, next)
         && options_hold(governance, next)
+        && (governance.feature_level >= TEAM_LEVEL || next.owner_rules().is_empty())
 }
 
 /// Whether the feature level knows the options of the checks. Earlier builds take an option for an invalid path.

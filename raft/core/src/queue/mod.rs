@@ -57,8 +57,7 @@ impl Authority {
 
     /// Whether enough persons have approved an intent.
     fn is_approved(&self, intent: IntentDigest) -> bool {
-        let required = self.governance.as_ref().map(|it| it.constitution.human_approvals_required.max(1));
-        required.is_some_and(|it| self.approvals_of(intent).count() as u64 >= it)
+        self.approvals_of(intent).count() as u64 >= self.approvals_needed(intent)
     }
 }
 

@@ -22,8 +22,7 @@ use super::{Built, Entry};
 use crate::authority::{Authority, EffectStage, Governance, IntentStage};
 use crate::checks::{CheckJob, CheckResult};
 use crate::planted::Bug;
-use crate::scope::Act;
-use crate::{declined, mission, persons};
+use crate::{declined, mission};
 
 /// What a request needs next.
 ///
@@ -280,11 +279,7 @@ impl Planner<'_> {
     }
 
     fn persons(&self, digest: IntentDigest) -> Step {
-        let intent = self.state.intents.get(&digest).into_iter();
-        let able = intent.flat_map(|it| persons::able_persons(self.governance, &it.intent));
-        let free = able.filter(|it| self.state.stop_of(Act::Consent(it, None)).is_none());
-        let silent = free.filter(|person| self.state.answers_of(digest).all(|(it, _)| it != *person));
-        Step::Persons(digest, silent.cloned().collect())
+        Step::Persons(digest, self.state.awaited_persons(digest))
     }
 
     /// The step of an entry that is built on the head, and that holds up no other entry.

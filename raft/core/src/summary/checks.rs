@@ -42,7 +42,8 @@ pub(super) fn notes(intent: &SovereignActionIntentV1) -> Vec<Term> {
 
 /// Whether a landing has a warning of feature level 11. The texts of earlier levels must stay as they are.
 pub(super) fn has_tagged_warning(intent: &SovereignActionIntentV1) -> bool {
-    intent.has_tagged_notes() && intent.notes().iter().any(|(_, it)| it.kind.is_warning())
+    intent.has_tagged_notes()
+        && intent.notes().iter().any(|(_, it)| it.kind.is_warning() && it.kind != NoteKind::Owners)
 }
 
 fn check_terms(it: &CheckTermsV1) -> Vec<Term> {

@@ -11,14 +11,14 @@ fn set_rules(world: &mut World, mapped_to: &str, approvals: u32) {
     world.make_change(world.amendment(|it| it.forges = vec![rules]));
 }
 
-fn relayed(approvals: u32) -> World {
+pub(super) fn relayed(approvals: u32) -> World {
     let mut world = World::with_queue();
     world.ok(world.gate_report(&GateReportV1 { is_relay: true, ..GateReportV1::first(id("repo")) }, GATE));
     set_rules(&mut world, "agent", approvals);
     world
 }
 
-fn for_account(account_id: u64, subject: &str, is_mapped: bool) -> impl Fn(&mut LandingRequestV1) {
+pub(super) fn for_account(account_id: u64, subject: &str, is_mapped: bool) -> impl Fn(&mut LandingRequestV1) {
     move |it| {
         let (account, subject_id) = (Text::lossy("ann"), id(subject));
         it.asker_optional = Some(AskerV1 { account_id, account, subject_id, is_mapped, asked_at: 1, order_id: 1 });

@@ -70,6 +70,8 @@ pub struct AuditedMove {
     pub deciders: Vec<String>,
     /// The verifiers whose counted vote is no approval.
     pub dissenters: Vec<String>,
+    /// The groups of owners that the landing has needed, such as `1 of anna, ben`.
+    pub owners: Vec<String>,
     /// The review in which persons have approved the change.
     pub review: Option<String>,
     /// How many verifiers have confirmed that the commit is that change.

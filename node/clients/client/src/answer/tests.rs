@@ -260,6 +260,7 @@ structures! {
     Finding { evaluator, verdict, sentences }
     Hold { held, sentinel, seen_outbox_epoch }
     Installed { installed }
+    Invited { party, link, expires_at }
     InstalledParty { party, organism, fingerprint, folder, written, kept, checked }
     Invalid { valid, reason }
     AuditedBranch {
@@ -268,7 +269,7 @@ structures! {
     }
     AuditedMove {
         kind, old, new, marker, intent, closed_by, committed_at, proposer, asker, pull_request, decided_by, deciders,
-        dissenters, review, confirmations, checks, other_evidence, commits, one_server
+        dissenters, owners, review, confirmations, checks, other_evidence, commits, one_server
     }
     AuditedCheck { name, state, runner, command, redefined, weakened, failed_tries }
     AuditedCommit { commit, summary }

@@ -276,6 +276,7 @@ fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> Decision {
     let earlier = earlier.map(|it| format!("persons decide: {it}"));
     let noted = facts.intent.notes().into_iter().map(|(name, it)| match it.kind {
         NoteKind::FailedTry => format!("check {name} has {it}"),
+        NoteKind::Owners => format!("owners in {name} decide: {it}"),
         NoteKind::TooLarge => format!("persons decide: {it}"),
         _ => format!("persons decide: check {name}: {it}"),
     });

@@ -3,7 +3,7 @@
 use futures::FutureExt;
 use redlatch_link::changed_lines;
 use redlatch_types::Bytes;
-use redlatch_types::records::{ChangedLinesV1, ContentsV1};
+use redlatch_types::records::{ChangedLinesV1, ContentsV1, PathRules};
 
 use crate::git::{Git, GitError, ObjectId};
 
@@ -91,6 +91,25 @@ impl Git {
         // Each call of git blocks, so the future never waits.
         let listed = changed_lines::between(self, old, new).now_or_never().ok_or(GitError::Unreadable("diff-tree"))?;
         listed.map_err(|stderr| GitError::Failed { command: "diff-tree".to_owned(), stderr })
+    }
+
+    /// Adds the rules about owners that the change from `base` to `new` touches. A moved file changes both of its paths.
+    /// Without a base there is no list, so the landing needs all owners.
+    pub(crate) fn list_owned(
+        &self,
+        contents: ContentsV1,
+        rules: &PathRules,
+        base: &Bytes,
+        new: &Bytes,
+    ) -> Result<ContentsV1, GitError> {
+        if base.0.is_empty() || !rules.has_owners() {
+            return Ok(contents);
+        }
+        let [base, new] = [base, new].map(|it| hex::encode(&it.0));
+        let diff = ["diff-tree", "-r", "-z", "--name-only", "--no-renames", "--ignore-submodules=none", &base, &new];
+        let listed = self.run(&diff)?;
+        let changed = Vec::from_iter(String::from_utf8_lossy(&listed).split_terminator('\0').map(str::to_owned));
+        Ok(contents.with_owned(rules, &changed))
     }
 
     /// Whether `commit` brings only the listed commits and trees, and changes exactly the listed lines.

@@ -359,6 +359,9 @@ impl Carried<'_> {
                 };
                 if self.rules.feature_level >= TEAM_LEVEL {
                     contents = contents.with_lines(git.changed_lines(&onto, &commit)?.as_ref());
+                    let owned = self.rules.constitution.path_rules(&request.land.resource.repository);
+                    let below = request.base_optional.as_ref().map_or(&onto, |it| &it.head);
+                    contents = git.list_owned(contents, &owned, below, &commit)?;
                 }
                 BuildResult::Commit(commit, contents, change)
             }

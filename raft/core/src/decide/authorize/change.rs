@@ -1,4 +1,5 @@
 //! The approval of a change decides an intent only if verifiers confirm that the intent lands that change.
+//! Where paths have owners, verifiers also confirm that a landing names all its owners.
 
 use std::collections::BTreeSet;
 
@@ -10,14 +11,14 @@ use crate::authority::Governance;
 use crate::guard::{check_scope, ensure, require};
 use crate::planted::Bug;
 
-/// Refuses a review, and an approved change with fewer confirmations than a decision of the quorum has votes.
+/// Refuses a review, and such a landing with fewer confirmations than a decision of the quorum has votes.
 pub(super) fn check(
     governance: &Governance,
     intent: &SovereignActionIntentV1,
     submitted: &HumanAuthorization,
 ) -> Result<(), Refusal> {
     require(!intent.is_review(), Refusal::WrongState, Bug::ReviewIsDecided)?;
-    if intent.approved_review().is_none() {
+    if intent.approved_review().is_none() && !governance.constitution.has_owned_paths(&intent.payload) {
         return ensure(submitted.confirmations.is_empty(), Refusal::NotCanonical);
     }
     let mut verifiers = BTreeSet::new();

@@ -20,7 +20,7 @@ use crate::authority::{Authority, Governance, Intent, IntentStage};
 use crate::client::{ClientCheck, check_client, origination};
 use crate::fence::fence;
 use crate::guard::{Decision, governance, require};
-use crate::persons::{able_persons, approvals_required, check_approver, check_assertion, may_approve, to_sign};
+use crate::persons::{Tally, able_persons, check_approver, check_assertion, may_approve, to_sign};
 use crate::planted::Bug;
 use crate::scope::Act;
 use crate::summary::summary;
@@ -134,7 +134,7 @@ pub(super) fn can_be_approved(
 ) -> bool {
     let able = able_persons(governance, intent);
     let left = able.difference(decliners).filter(|it| fence(state, Act::Consent(it, Some(intent))).is_ok());
-    left.count() as u64 >= approvals_required(governance, intent)
+    Tally::of(governance, intent, &Vec::from_iter(left.copied())).is_complete()
 }
 
 /// Decides the intent if enough persons approved. Each person counts once.
@@ -152,8 +152,11 @@ pub(super) fn decide(
     let challenge_ids = approvals.iter().map(|(_, a)| a.challenge_id).collect();
     approvals.sort_by(|(a, _), (b, _)| a.cmp(b));
     let persons: BTreeSet<&SubjectId> = approvals.iter().map(|(person, _)| person).collect();
-    let counted = if Bug::PersonCountsTwice.planted() { approvals.len() } else { persons.len() };
-    if (counted as u64) < approvals_required(governance, &live.intent) {
+    let mut counted = Vec::from_iter(approvals.iter().map(|(person, _)| person));
+    if !Bug::PersonCountsTwice.planted() {
+        counted.dedup();
+    }
+    if !Tally::of(governance, &live.intent, &counted).is_complete() {
         return Err(Refusal::InsufficientQuorum);
     }
     let decision = HumanDecisionV1 {

@@ -22,7 +22,7 @@ use crate::authority::{Authority, Governance, Intent, RecordedAnswer};
 use crate::decide::queue::ended_with;
 use crate::fence::fence;
 use crate::guard::{Decision, governance};
-use crate::persons::{check_approver, may_approve};
+use crate::persons::{check_approver, is_owner, may_approve};
 use crate::planted::Bug;
 use crate::scope::Act;
 
@@ -90,12 +90,14 @@ fn check_new(
 }
 
 /// Whether the journal can record one more approval, or one more decline. Each has a limit of its
-/// own, so declines never keep out an approval. A person can always take back an approval.
+/// own, so declines never keep out an approval. A person can always take back an approval, and an owner
+/// can always answer.
 fn has_room(state: &Authority, intent: IntentDigest, person: &SubjectId, declines: bool) -> bool {
     let same_answers =
         state.answers_of(intent).filter(|(it, answer)| **it != *person && answer.decline_reason.is_some() == declines);
     let takes_back = declines && state.approvals_of(intent).any(|(it, _)| it == person);
-    takes_back || same_answers.count() < APPROVALS_PER_INTENT_MAX
+    let owns_it = state.intents.get(&intent).is_some_and(|it| is_owner(&it.intent, person));
+    takes_back || owns_it || same_answers.count() < APPROVALS_PER_INTENT_MAX
 }
 
 /// The recorded answer to the same challenge, with its intent.

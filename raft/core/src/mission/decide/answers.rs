@@ -1,11 +1,12 @@
 //! Answers of persons. An answer permits no action, so only a RED that names the person refuses a yes.
 //!
-//! A *founder* is a person whose key may decide `land`. The brief can also name contacts.
-//! They confirm scope and acceptance, and decide nothing else.
+//! A *founder* is a person whose key may decide `land`, and who has the scopes of the mission's realms. The brief can also
+//! name contacts. They confirm scope and acceptance, and decide nothing else.
 
+use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{
-    ActionClass, BranchKind, MissionAnswerV1, MissionBasis, MissionChange, MissionDecision, MissionDisposition,
-    ProofMethod, RunChange, StepPhase, Text,
+    ActionClass, ActorKind, BranchKind, MissionAnswerV1, MissionBasis, MissionChange, MissionDecision,
+    MissionDisposition, ProofMethod, RunChange, StepPhase, Text,
 };
 use redlatch_types::{Refusal, SubjectId};
 
@@ -65,14 +66,29 @@ fn decide(live: &LiveMission<'_>, person: &SubjectId, answer: &MissionAnswerV1) 
             close::without_success(live, *disposition)
         }
         MissionDecision::WaiveCleanup(disposition) => {
+            check_founder(live, person)?;
             check_end(live, person, &answer.reason, *disposition)?;
             close::closed(live, *disposition, &[])
         }
     }
 }
 
-/// Whether the person is enrolled and has a key that may decide `land`.
+/// Whether the person decides for this mission.
 pub(super) fn is_founder(live: &LiveMission<'_>, person: &SubjectId) -> bool {
+    decides_landings(live, person) && has_scopes(live, person)
+}
+
+/// Whether the person has the scope of each place of the mission that is a gate's realm.
+fn has_scopes(live: &LiveMission<'_>, person: &SubjectId) -> bool {
+    let subjects = live.governance.subjects.values();
+    let gates = subjects.filter(|it| it.actor_kind == ActorKind::Gate && it.revoked_at_optional.is_none());
+    let mut realms = gates.flat_map(|it| &it.scopes).filter(|it| live.mission.scope.places.contains(it));
+    live.governance.feature_level < TEAM_LEVEL
+        || live.governance.enrolled(person).is_some_and(|own| realms.all(|it| own.scopes.contains(it)))
+}
+
+/// Whether the person is enrolled and has a key that may decide `land`.
+fn decides_landings(live: &LiveMission<'_>, person: &SubjectId) -> bool {
     let is_enrolled = live.governance.enrolled(person).is_some();
     let mut keys = live.governance.human_keys.values().map(|it| &it.key);
     is_enrolled
@@ -82,13 +98,15 @@ pub(super) fn is_founder(live: &LiveMission<'_>, person: &SubjectId) -> bool {
 }
 
 fn check_founder(live: &LiveMission<'_>, person: &SubjectId) -> Result<(), Refusal> {
-    require(is_founder(live, person), Refusal::ApproverExcluded, Bug::ContactDecides)
+    require(decides_landings(live, person), Refusal::ApproverExcluded, Bug::ContactDecides)?;
+    ensure(has_scopes(live, person), Refusal::OutsideScope)
 }
 
 /// Refuses persons who are neither founders nor contacts of the mission.
 fn check_confirmer(live: &LiveMission<'_>, person: &SubjectId) -> Result<(), Refusal> {
     let is_contact = live.mission.scope.contacts.contains(person);
-    ensure(is_contact || is_founder(live, person), Refusal::ApproverExcluded)
+    ensure(is_contact || decides_landings(live, person), Refusal::ApproverExcluded)?;
+    ensure(is_contact || has_scopes(live, person), Refusal::OutsideScope)
 }
 
 fn check_reason(reason: &Text) -> Result<(), Refusal> {
@@ -155,7 +173,8 @@ fn check_end(
     reason: &Text,
     disposition: MissionDisposition,
 ) -> Result<(), Refusal> {
-    check_founder(live, person)?;
+    // An end is a stop, so it needs no scope.
+    require(decides_landings(live, person), Refusal::ApproverExcluded, Bug::ContactDecides)?;
     check_reason(reason)?;
     let missions = live.state.missions.iter();
     let mut others = missions.flat_map(|it| it.live.values());

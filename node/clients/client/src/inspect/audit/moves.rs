@@ -186,6 +186,7 @@ impl Leaves {
             decided_by: decided_by.to_owned(),
             deciders,
             dissenters,
+            owners: intent.needed_owners().iter().map(ToString::to_string).collect(),
             review: intent.approved_review().map(|it| it.intent_digest.to_string()),
             confirmations: Decimal(decision.confirmations.len() as u64),
             checks: self.checks_of(intent),

@@ -6,7 +6,9 @@ use redlatch_link::rebuild::{BuildError, Rebuild};
 use redlatch_types::Bytes;
 use redlatch_types::limits::CHANGED_LINES_MAX;
 use redlatch_types::records::LandingMethod::{self, Exact, Merge, Rebase, Squash};
-use redlatch_types::records::{ChangedLinesV1, CheckTermsV1, CheckV1, RequestedV1};
+use redlatch_types::records::{
+    ChangedLinesV1, CheckTermsV1, CheckV1, Owned, OwnerRule, Owners, PathRules, RequestedV1,
+};
 
 use super::*;
 use crate::git::{Git, ObjectFormat};
@@ -235,6 +237,23 @@ async fn an_exact_commit_is_built_on_any_head_that_it_contains() {
     let head = it.write("c", "");
     assert_eq!(it.build(Exact, &head, &parent).await, Ok(head.clone()));
     assert!(matches!(it.build(Exact, &head, &head).await, Err(BuildError::Conflict(_))));
+}
+
+#[test]
+fn a_rename_touches_the_rules_of_both_paths() {
+    let it = History::new(ObjectFormat::Sha1);
+    let rules = PathRules::new(["/a", "/moved", "/other"].map(|pattern| OwnerRule {
+        realm: "repo".parse().expect("a name"),
+        owned: Owned::Paths(Text::lossy(pattern)),
+        owners: Owners::new(1, ["anna".parse().expect("a name")]),
+    }));
+    it.run(&["mv", "a", "moved"]);
+    let new = it.write("unowned", "text");
+    let plain = it.git.contents(&it.git.named_commit("HEAD").expect("a commit").0, None).expect("git runs");
+    let listed = it.git.list_owned(plain.clone(), &rules, &it.root, &new).expect("git runs");
+    assert_eq!(rules.listed_in(&listed), Some(rules.with_owners().take(2).collect()));
+    assert_eq!(listed.ancestor_ids(), plain.ancestor_ids());
+    assert_eq!(PathRules::default().listed_in(&listed), None);
 }
 
 #[test]

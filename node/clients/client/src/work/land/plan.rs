@@ -35,6 +35,9 @@ impl Caller {
         let payload = &proposal.payload;
         let clauses = &self.rules.constitution.policy_clauses;
         let action = classify(proposal.ingress, payload, mode, FEATURE_LEVEL, clauses).ok()?;
+        if action.variant == AuthorityVariant::Policy && self.rules.constitution.has_owned_paths(payload) {
+            return Some(AuthorityVariant::Human);
+        }
         Some(match proposal.applicable_grant_id {
             None if proposal.asks_persons_optional.is_some() => AuthorityVariant::Human,
             Some(_) => action.variant,

@@ -126,6 +126,7 @@ fn notes(intent: &SovereignActionIntentV1) -> Vec<Markup> {
                 NoteKind::FailedTry => { "The check " (name) " has failed " (counted(texts.len(), "time")) " on the same files." }
                 NoteKind::Retried => { "The check " (name) " was retried." }
                 NoteKind::TooLarge => { "This change is larger than the verifiers accept alone." }
+                NoteKind::Owners => { "This change needs owners in " (name) "." }
             }
             @if kind.is_warning() { @for it in &texts { div { (quoted(it.as_str())) } } }
         }

@@ -238,6 +238,8 @@ impl<'a> Proposer<'a> {
         if self.caller.rules.feature_level < TEAM_LEVEL {
             return Ok(contents);
         }
+        let owned = self.caller.rules.constitution.path_rules(&land.resource.repository);
+        let contents = git.list_owned(contents, &owned, land.base_commit(self.checked.base.as_ref()), &land.new)?;
         // A partial clone may lack the files. Without lines, persons decide if the repository has refused work.
         Ok(contents.with_lines(git.changed_lines(&land.old, &land.new).ok().flatten().as_ref()))
     }
@@ -266,8 +268,12 @@ impl<'a> Proposer<'a> {
         if plan.arguments.ask || pause.is_some() {
             self.ask_persons(&mut proposal, now)?;
         }
-        let variant =
-            if self.checked.is_for_persons { Some(AuthorityVariant::Human) } else { self.caller.variant(&proposal) };
+        let owning = rules.constitution.rules_owning(&proposal.payload, proposal.contents_optional.as_deref());
+        for rule in &owning {
+            client.reporter().notice(crate::escape::line(&format!("persons decide: the owners of {rule}")));
+        }
+        let is_for_persons = self.checked.is_for_persons || !owning.is_empty();
+        let variant = if is_for_persons { Some(AuthorityVariant::Human) } else { self.caller.variant(&proposal) };
         let lacks_receipts = plan.evidence.iter().all(|it| it.receipt.is_none());
         let has_grant = proposal.applicable_grant_id.is_some();
         if variant == Some(AuthorityVariant::Policy) && has_grant && lacks_receipts {
@@ -283,7 +289,7 @@ impl<'a> Proposer<'a> {
                 signer.freeze(stamp, request, &proposal)
             })
             .await?;
-        let has_authority = has_grant || self.checked.is_for_persons || proposal.asks_persons_optional.is_some();
+        let has_authority = has_grant || is_for_persons || proposal.asks_persons_optional.is_some();
         let explain = |refusal| freeze_failure(refusal, plan.arguments.mission.is_some(), has_authority);
         accepted_intent(submitted, explain)
     }

@@ -1,0 +1,208 @@
+//! Finds the rules about owners that a landing or a call touches.
+//!
+//! The journal cannot read git. So the gate or the proposer lists the touched rules, and verifiers compute them again.
+
+use std::collections::BTreeSet;
+
+use super::action::ActionPayload;
+use super::declined::ContentsV1;
+use super::governance::ConstitutionV1;
+use super::owners::{Owned, OwnerRule};
+use crate::bytes::Digest;
+use crate::ids::Name;
+use crate::pattern::Pattern;
+
+/// A pattern of a CODEOWNERS file, as GitHub reads it.
+#[derive(Debug, Clone)]
+pub(super) struct OwnedPattern {
+    globs: Vec<Pattern>,
+    /// Every matching path begins with this text.
+    start: String,
+    /// Every matching path contains this text. The test is much faster than the globs.
+    literal: String,
+}
+
+impl OwnedPattern {
+    /// `None` if GitHub would skip the pattern, or if it could match no path.
+    pub(super) fn new(text: &str) -> Option<OwnedPattern> {
+        if text.starts_with('!') || text.contains(['[', ']', '\\']) {
+            return None;
+        }
+        let is_folder = text.ends_with('/');
+        let body = text.strip_suffix('/').unwrap_or(text);
+        // A pattern without an inner or leading slash matches in every folder.
+        let above = if body.contains('/') { "" } else { "**/" };
+        let names = Vec::from_iter(body.strip_prefix('/').unwrap_or(body).split('/').map(with_single_stars));
+        let glob = format!("{above}{}", names.join("/"));
+        let mut globs = Vec::new();
+        if !is_folder {
+            globs.push(Pattern::new(&glob).ok()?);
+        }
+        // Unlike in .gitignore, `docs/*` does not cover the files of nested folders.
+        if is_folder || names.last().is_some_and(|it| it != "*") {
+            globs.push(Pattern::new(&format!("{glob}/**")).ok()?);
+        }
+        let start = glob.split(['*', '?']).next()?.to_owned();
+        let literal = glob.split(['*', '?', '/']).max_by_key(|it| it.len())?.to_owned();
+        Some(OwnedPattern { globs, start, literal })
+    }
+
+    fn matches(&self, path: &str) -> bool {
+        path.starts_with(&self.start) && path.contains(&self.literal) && self.globs.iter().any(|it| it.matches(path))
+    }
+}
+
+/// Two stars cross folders only as a whole name.
+fn with_single_stars(name: &str) -> String {
+    let mut letters = Vec::from_iter(name.chars());
+    letters.dedup_by(|next, last| name != "**" && *next == '*' && *last == '*');
+    String::from_iter(letters)
+}
+
+/// The rules for the paths of one repository, in their order.
+#[derive(Debug, Clone, Default)]
+pub struct PathRules(Vec<(OwnedPattern, OwnerRule)>);
+
+impl PathRules {
+    /// Takes the valid rules for paths. A constitution in force has no invalid ones.
+    pub fn new(rules: impl IntoIterator<Item = OwnerRule>) -> PathRules {
+        let with_pattern = |rule: OwnerRule| {
+            let Owned::Paths(text) = &rule.owned else { return None };
+            Some((OwnedPattern::new(text.as_str())?, rule))
+        };
+        PathRules(rules.into_iter().filter_map(with_pattern).collect())
+    }
+
+    /// The rules that name persons.
+    pub fn with_owners(&self) -> impl Iterator<Item = &OwnerRule> {
+        self.0.iter().map(|(_, rule)| rule).filter(|it| !it.owners.persons.is_empty())
+    }
+
+    /// Whether any path has owners.
+    pub fn has_owners(&self) -> bool {
+        self.with_owners().next().is_some()
+    }
+
+    /// The last rule that matches a file. It may name no persons.
+    pub fn rule_of(&self, path: &str) -> Option<&OwnerRule> {
+        self.index_of(path).map(|index| &self.0[index].1)
+    }
+
+    fn index_of(&self, path: &str) -> Option<usize> {
+        self.0.iter().rposition(|(pattern, _)| pattern.matches(path))
+    }
+
+    /// Binds a list of touched rules to these patterns, in this order.
+    fn digest(&self) -> Digest {
+        Digest::of(String::from_iter(self.0.iter().map(|(_, rule)| format!("{}\n", rule.owned))).as_bytes())
+    }
+
+    /// The digest of the patterns, and one byte for each rule: 1 if the rule has a changed path.
+    pub(super) fn list(&self, changed: &[String]) -> Vec<u8> {
+        let touched = BTreeSet::from_iter(changed.iter().filter_map(|it| self.index_of(it)));
+        self.digest().0.into_iter().chain((0..self.0.len()).map(|it| u8::from(touched.contains(&it)))).collect()
+    }
+
+    /// The rules that a landing lists as touched. `None` without a list for exactly these patterns.
+    pub fn listed_in(&self, contents: &ContentsV1) -> Option<Vec<&OwnerRule>> {
+        let flags = contents.owned_list()?.strip_prefix(&self.digest().0[..]).filter(|it| it.len() == self.0.len())?;
+        Some(self.0.iter().zip(flags).filter(|(_, flag)| **flag != 0).map(|((_, rule), _)| rule).collect())
+    }
+
+    /// The rules that may lose a file if `next` replaces these rules: `next` lacks them, or has another rule behind them
+    /// whose pattern may overlap.
+    pub fn narrowed_by(&self, next: &PathRules) -> Vec<&OwnerRule> {
+        let last_place = |rules: &PathRules, owned: &Owned| rules.0.iter().rposition(|(_, it)| it.owned == *owned);
+        let earlier_places = Vec::from_iter(next.0.iter().map(|(_, it)| last_place(self, &it.owned)));
+        let is_narrowed = |index: usize, pattern: &OwnedPattern, rule: &OwnerRule| {
+            let Some(kept) = next.0.iter().rposition(|(_, it)| it == rule) else { return true };
+            next.0.iter().zip(&earlier_places).skip(kept + 1).any(|((later, _), earlier_place)| {
+                let may_overlap = later.start.starts_with(&pattern.start) || pattern.start.starts_with(&later.start);
+                may_overlap && earlier_place.is_none_or(|it| it <= index)
+            })
+        };
+        let narrowed = self.0.iter().enumerate().filter(|(index, (pattern, rule))| is_narrowed(*index, pattern, rule));
+        narrowed.map(|(_, (_, rule))| rule).collect()
+    }
+}
+
+impl ConstitutionV1 {
+    /// The rules for the paths of a repository.
+    pub fn path_rules(&self, repository: &Name) -> PathRules {
+        PathRules::new(self.owner_rules().into_iter().filter(|it| it.realm == *repository))
+    }
+
+    /// Whether the action is a landing in a repository that has owned paths. Verifiers then check who must approve it.
+    pub fn has_owned_paths(&self, payload: &ActionPayload) -> bool {
+        payload.land().is_some_and(|it| self.path_rules(&it.resource.repository).has_owners())
+    }
+
+    /// The rules whose owners must approve an action outside the journal. A landing without a list touches every path.
+    pub fn rules_owning(&self, payload: &ActionPayload, contents: Option<&ContentsV1>) -> Vec<OwnerRule> {
+        let resource = payload.resource();
+        let mut rules = self.owner_rules();
+        rules.retain(|rule| match &rule.owned {
+            _ if rule.realm.as_str() != resource.realm() => false,
+            Owned::Realm => true,
+            Owned::Resources(prefix) => resource.path().starts_with(prefix.as_str()),
+            Owned::Paths(_) => false,
+        });
+        if let Some(land) = payload.land() {
+            let paths = self.path_rules(&land.resource.repository);
+            let touched = contents.and_then(|it| paths.listed_in(it)).unwrap_or_else(|| paths.with_owners().collect());
+            rules.extend(touched.into_iter().filter(|it| !it.owners.persons.is_empty()).cloned());
+        }
+        rules
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::records::{Owners, Text};
+
+    fn rules(patterns: &str) -> PathRules {
+        PathRules::new(patterns.split(' ').map(|it| OwnerRule {
+            realm: "repo".parse().unwrap(),
+            owned: Owned::Paths(Text::lossy(it)),
+            owners: Owners::new(1, ["anna".parse().unwrap()]),
+        }))
+    }
+
+    #[test]
+    fn matches_paths_as_github_does() {
+        for (pattern, matching, others) in [
+            ("*", "a a/b/c", ""),
+            ("*.js", "a.js b/a.js", "a.jsx a.JS"),
+            ("/build/logs/", "build/logs/a build/logs/a/b", "build/logs a/build/logs/b"),
+            ("docs/*", "docs/a.md", "docs/a/b.md a/docs/b.md"),
+            ("apps/", "apps/a b/apps/a/c", "apps myapps/a"),
+            ("**/logs", "logs/a a/b/logs/c logs", "blogs/a"),
+            ("/a/**/b", "a/b a/x/y/b a/b/c", "a/xb"),
+            ("/a**b", "ab axb", "a/b"),
+            ("/*", "a", "a/b"),
+        ] {
+            let rules = rules(pattern);
+            assert!(matching.split_whitespace().all(|it| rules.rule_of(it).is_some()), "{pattern}");
+            assert!(others.split_whitespace().all(|it| rules.rule_of(it).is_none()), "{pattern}");
+        }
+        for invalid in ["", "/", "!a", "[ab]", "a//b", "../a"] {
+            assert!(OwnedPattern::new(invalid).is_none(), "{invalid}");
+        }
+    }
+
+    #[test]
+    fn a_rule_is_narrowed_if_it_goes_or_another_one_moves_behind_it() {
+        let current = rules("/src/ /src/pay/ /docs/");
+        for (next, expected) in [
+            ("* /docs/ /src/ /src/pay/ /web/", ""),
+            ("/src/ /src/pay/", "/docs/"),
+            ("/src/pay/ /src/ /docs/", "/src/pay/"),
+            ("/src/ /src/pay/ /docs/ /src/a", "/src/"),
+            ("/src/ /src/pay/ *.rs /docs/", "/src/ /src/pay/"),
+        ] {
+            let narrowed = Vec::from_iter(current.narrowed_by(&rules(next)).iter().map(|it| it.owned.to_string()));
+            assert_eq!(narrowed.join(" "), expected, "{next}");
+        }
+    }
+}

@@ -1,0 +1,288 @@
+//! Owners: who must approve the actions in a realm, on a resource or on a path, and how many of them.
+//!
+//! ```text
+//!   persons ──OwnerRule──▶ constitution ──▶ journal ──notes of the intent──▶ the text that persons sign
+//! ```
+//!
+//! Released programs build constitutions, so each rule is a marked policy clause. Such a clause has no action class, so
+//! it decides nothing, and every build refuses it below feature level 11.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use super::action::ORGANISM_REALM;
+use super::base::{ActionClass, ActorKind, Text};
+use super::clause::PolicyClauseV1;
+use super::genesis::ClientIdentityV1;
+use super::governance::{ConstitutionV1, ResourceScope};
+use super::human::HumanKeyV1;
+use super::intent::SovereignActionIntentV1;
+use super::notes::{LandingNote, NoteKind};
+use super::owned_paths::OwnedPattern;
+use crate::codec::Canonical;
+use crate::ids::{Name, SubjectId};
+use crate::limits::{OWNER_GROUPS_MAX, OWNER_RULES_BYTES_MAX, OWNERS_TEXT_BYTES_MAX};
+
+/// What persons own in a realm.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Owned {
+    /// Every action in the repository or the effector's realm.
+    Realm,
+    /// The resources with this prefix, such as `calls/refunds` or `refs/tags/`.
+    Resources(Text),
+    /// The files that match this pattern of a CODEOWNERS file. The last matching rule owns a file.
+    Paths(Text),
+}
+
+/// A group of persons, and how many of them must approve.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Owners {
+    /// The number of approvals. It is 0 only without persons.
+    pub approvals: u64,
+    /// The persons, ascending. A rule for paths without persons takes these paths from earlier rules.
+    pub persons: Vec<SubjectId>,
+}
+
+/// One rule about owners.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OwnerRule {
+    /// The repository, or the realm of an effector.
+    pub realm: Name,
+    /// What the rule covers there.
+    pub owned: Owned,
+    /// Who must approve.
+    pub owners: Owners,
+}
+
+/// Why rules about owners are refused.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum BadOwners {
+    /// The realm is the organism.
+    #[error("the organism has no owners: name a repository, or the realm of an effector")]
+    Organism,
+    /// A pattern cannot be read.
+    #[error("{0:?} is not a pattern for owners: remove a leading `!`, `[ ]`, `\\`, and empty, `.` or `..` parts")]
+    Pattern(String),
+    /// A prefix is empty.
+    #[error("an empty prefix covers no resource: write one such as calls/refunds")]
+    Prefix,
+    /// The number of approvals is impossible.
+    #[error("a rule needs at least one approval, and at most one of each owner")]
+    Approvals,
+    /// The persons are too many, or do not ascend.
+    #[error("a rule lists each owner once, in ascending order, and in at most {OWNERS_TEXT_BYTES_MAX} bytes")]
+    Persons,
+    /// An amendment or an intent could no longer contain the rules.
+    #[error("all rules together can have {OWNER_RULES_BYTES_MAX} bytes and {OWNER_GROUPS_MAX} groups of owners")]
+    Size,
+}
+
+impl Owners {
+    /// So many of these persons, who may be in any order.
+    pub fn new(approvals: u64, persons: impl IntoIterator<Item = SubjectId>) -> Owners {
+        let persons = Vec::from_iter(BTreeSet::from_iter(persons));
+        Owners { approvals: if persons.is_empty() { 0 } else { approvals }, persons }
+    }
+
+    /// Whether a note has room for all names.
+    pub fn fits_a_note(&self) -> bool {
+        self.to_string().len() <= OWNERS_TEXT_BYTES_MAX
+    }
+
+    /// Reads the start of a note. The list ends with the first name that has no comma.
+    fn of_note(text: &str) -> Option<Owners> {
+        let (approvals, rest) = text.split_once(" of ")?;
+        let count = rest.split(' ').take_while(|it| it.ends_with(',')).count() + 1;
+        let persons = rest.split(' ').take(count).map(|it| it.trim_end_matches(',').parse().ok());
+        Some(Owners { approvals: approvals.parse().ok()?, persons: persons.collect::<Option<_>>()? })
+    }
+}
+
+impl OwnerRule {
+    /// Checks the form of the rule.
+    ///
+    /// # Errors
+    /// [`BadOwners`] with the first fault.
+    pub fn validate(&self) -> Result<(), BadOwners> {
+        let Owners { approvals, persons } = &self.owners;
+        let frees_paths = matches!(self.owned, Owned::Paths(_)) && persons.is_empty() && *approvals == 0;
+        if self.realm.as_str() == ORGANISM_REALM {
+            return Err(BadOwners::Organism);
+        }
+        if !frees_paths && !(1..=persons.len() as u64).contains(approvals) {
+            return Err(BadOwners::Approvals);
+        }
+        if !persons.is_sorted_by(|a, b| a < b) || !self.owners.fits_a_note() {
+            return Err(BadOwners::Persons);
+        }
+        match &self.owned {
+            Owned::Resources(prefix) if prefix.as_str().is_empty() => Err(BadOwners::Prefix),
+            Owned::Paths(it) if OwnedPattern::new(it.as_str()).is_none() => Err(BadOwners::Pattern(it.to_string())),
+            Owned::Realm | Owned::Resources(_) | Owned::Paths(_) => Ok(()),
+        }
+    }
+
+    /// The note of an intent that needs these owners.
+    pub fn note(&self) -> LandingNote {
+        LandingNote::new(NoteKind::Owners, &format!("{} for {}", self.owners, self.owned), None)
+    }
+
+    fn clause(&self) -> PolicyClauseV1 {
+        let (kind, text) = match &self.owned {
+            Owned::Realm => ("realm", Text::default()),
+            Owned::Resources(prefix) => ("resources", prefix.clone()),
+            Owned::Paths(pattern) => ("paths", pattern.clone()),
+        };
+        PolicyClauseV1 {
+            clause_id: Name::new(&format!("owners/{kind}/{}", self.owners.approvals)).expect("a valid name"),
+            action_classes: Vec::new(),
+            risk_domains: Vec::new(),
+            resource_environment_scope: vec![ResourceScope { repository: self.realm.clone(), ref_prefix: text }],
+            required_gates: self.owners.persons.iter().map(|it| it.0.clone()).collect(),
+            runners: Vec::new(),
+        }
+    }
+}
+
+impl PolicyClauseV1 {
+    /// The rule about owners that this entry holds. `None` for a clause of the policy.
+    pub fn owner_rule(&self) -> Option<OwnerRule> {
+        let (kind, approvals) = self.clause_id.as_str().strip_prefix("owners/")?.split_once('/')?;
+        let ResourceScope { repository, ref_prefix } = self.resource_environment_scope.first()?.clone();
+        let owned = match kind {
+            "realm" => Owned::Realm,
+            "resources" => Owned::Resources(ref_prefix),
+            "paths" => Owned::Paths(ref_prefix),
+            _ => return None,
+        };
+        let persons = self.required_gates.iter().cloned().map(SubjectId).collect();
+        let owners = Owners { approvals: approvals.parse().ok()?, persons };
+        Some(OwnerRule { realm: repository, owned, owners }).filter(|it| it.clause() == *self)
+    }
+}
+
+impl ConstitutionV1 {
+    /// The rules about owners of all realms, in their order.
+    pub fn owner_rules(&self) -> Vec<OwnerRule> {
+        self.policy_clauses.iter().filter_map(PolicyClauseV1::owner_rule).collect()
+    }
+
+    /// The clauses of the policy, without the rules about owners.
+    pub fn plain_clauses(&self) -> impl Iterator<Item = &PolicyClauseV1> {
+        self.policy_clauses.iter().filter(|it| it.owner_rule().is_none())
+    }
+
+    /// Replaces the rules about owners of all realms.
+    pub fn set_owner_rules(&mut self, rules: &[OwnerRule]) {
+        self.policy_clauses.retain(|it| it.owner_rule().is_none());
+        self.policy_clauses.extend(rules.iter().map(OwnerRule::clause));
+    }
+
+    /// Checks the form and the size of the rules about owners.
+    ///
+    /// # Errors
+    /// [`BadOwners`] with the first fault.
+    pub fn check_owner_rules(&self) -> Result<(), BadOwners> {
+        let rules = self.owner_rules();
+        let bytes: usize = rules.iter().map(|it| it.clause().to_canonical().len()).sum();
+        let groups = BTreeSet::from_iter(rules.iter().map(|it| (&it.realm, &it.owners)));
+        if bytes > OWNER_RULES_BYTES_MAX || groups.len() > OWNER_GROUPS_MAX {
+            return Err(BadOwners::Size);
+        }
+        rules.iter().try_for_each(OwnerRule::validate)
+    }
+
+    /// The realms in which an action has too few approvers only because of their scopes, ascending. It looks at the
+    /// organism and at the realm of each gate.
+    pub fn realms_without_approvers(&self, subjects: &[&ClientIdentityV1], usable_keys: &[&HumanKeyV1]) -> Vec<Name> {
+        let required = self.human_approvals_required.max(1);
+        let enrolled = || subjects.iter().filter(|it| it.revoked_at_optional.is_none());
+        let lacks_approvers = |realm: &Name, class: &ActionClass| {
+            let holders = usable_keys.iter().filter(|key| key.scopes.contains(class));
+            let holders = BTreeSet::from_iter(holders.map(|key| &key.subject_id));
+            let able = || enrolled().filter(|it| *it.person() == it.subject_id && holders.contains(&it.subject_id));
+            let in_scope = able().filter(|it| it.scopes.contains(realm)).count() as u64;
+            let happens_there = class.is_external() != (realm.as_str() == ORGANISM_REALM);
+            happens_there && in_scope < required && able().count() as u64 >= required
+        };
+        let of_gates = enrolled().filter(|it| it.actor_kind == ActorKind::Gate).flat_map(|it| it.scopes.clone());
+        let realms = BTreeSet::from_iter(of_gates.chain(Name::new(ORGANISM_REALM)));
+        realms.into_iter().filter(|realm| ActionClass::ALL.iter().any(|it| lacks_approvers(realm, it))).collect()
+    }
+}
+
+impl ClientIdentityV1 {
+    /// Whether the subject may act in this realm.
+    pub fn has_scope(&self, realm: &str) -> bool {
+        self.scopes.iter().any(|it| it.as_str() == realm)
+    }
+}
+
+impl SovereignActionIntentV1 {
+    /// The groups of owners that must all approve. No approval satisfies a note that cannot be read.
+    pub fn needed_owners(&self) -> Vec<Owners> {
+        let notes = self.notes().into_iter().filter(|(_, it)| it.kind == NoteKind::Owners);
+        let read = notes.map(|(_, it)| Owners::of_note(it.text.as_str()));
+        read.map(|it| it.unwrap_or(Owners { approvals: 1, persons: Vec::new() })).collect()
+    }
+}
+
+/// Intents contain this text, so it must never change.
+impl fmt::Display for Owners {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.persons.is_empty() {
+            return f.write_str("no owners");
+        }
+        write!(f, "{} of {}", self.approvals, Vec::from_iter(self.persons.iter().map(|it| it.as_str())).join(", "))
+    }
+}
+
+/// Intents contain this text, so it must never change.
+impl fmt::Display for Owned {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Owned::Realm => f.write_str("all actions"),
+            Owned::Resources(prefix) => write!(f, "the resources {prefix}"),
+            Owned::Paths(pattern) if pattern.as_str().contains(' ') => write!(f, "\"{pattern}\""),
+            Owned::Paths(pattern) => write!(f, "{pattern}"),
+        }
+    }
+}
+
+impl fmt::Display for OwnerRule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} in {}: {}", self.owned, self.realm, self.owners)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rule(owned: Owned, approvals: u64, persons: &[&str]) -> OwnerRule {
+        let owners = Owners::new(approvals, persons.iter().map(|it| it.parse().unwrap()));
+        OwnerRule { realm: "repo".parse().unwrap(), owned, owners }
+    }
+
+    #[test]
+    fn a_clause_and_a_note_keep_their_owners_whatever_the_names_are() {
+        let long = Text::lossy(&"eve, ".repeat(200));
+        for owned in [Owned::Realm, Owned::Resources(long.clone()), Owned::Paths(long)] {
+            let rule = rule(owned, 2, &["of", "for", "anna"]);
+            assert_eq!(Owners::of_note(rule.note().text.as_str()).as_ref(), Some(&rule.owners));
+            assert_eq!(PolicyClauseV1 { action_classes: vec![ActionClass::Land], ..rule.clause() }.owner_rule(), None);
+            assert_eq!(rule.clause().owner_rule(), Some(rule));
+        }
+    }
+
+    #[test]
+    fn refuses_a_rule_that_binds_no_person_or_cannot_be_met() {
+        assert_eq!(rule(Owned::Paths(Text::lossy("/a")), 0, &[]).validate(), Ok(()));
+        for (approvals, persons) in [(0, &["anna"][..]), (2, &["anna"][..]), (0, &[][..])] {
+            assert_eq!(rule(Owned::Realm, approvals, persons).validate(), Err(BadOwners::Approvals));
+        }
+        let names = ["a", "b", "c", "d", "e", "f"].map(|it| it.repeat(50));
+        assert_eq!(rule(Owned::Realm, 1, &names.each_ref().map(String::as_str)).validate(), Err(BadOwners::Persons));
+        assert_eq!(rule(Owned::Resources(Text::default()), 1, &["anna"]).validate(), Err(BadOwners::Prefix));
+    }
+}

@@ -1,0 +1,205 @@
+//! Finds the owners who must approve an action. docs/ARCHITECTURE.md has the rules.
+//!
+//! The freeze writes them into the intent. Another rule or person voids the intent, so no later step looks again.
+
+use std::collections::BTreeSet;
+
+use redlatch_types::limits::TEAM_LEVEL;
+use redlatch_types::records::{
+    ActionPayload, ActorKind, AuthorityVariant, ClientIdentityV1, ConstitutionV1, KeyPayload, OldTestsV1, Owned,
+    OwnerRule, Owners, ProposalV1, SovereignActionIntentV1, SubjectPayload,
+};
+use redlatch_types::{IntentDigest, Name, Refusal, SubjectId};
+
+use crate::authority::{Authority, Governance, IntentStage};
+use crate::guard::ensure;
+use crate::persons::{Tally, able_persons, is_usable_key, may_approve, members_among};
+use crate::scope::Act;
+
+impl Authority {
+    /// What a live intent lacks after its recorded approvals.
+    fn tally(&self, digest: IntentDigest) -> Option<Tally> {
+        let approvers = Vec::from_iter(self.approvals_of(digest).map(|(person, _)| person));
+        Some(Tally::of(self.governance.as_ref()?, &self.intents.get(&digest)?.intent, &approvers))
+    }
+
+    /// How many approvals an intent needs at least, with the recorded ones. They suffice exactly if they are so many.
+    pub fn approvals_needed(&self, digest: IntentDigest) -> u64 {
+        let usual = self.governance.as_ref().map_or(u64::MAX, |it| it.constitution.human_approvals_required.max(1));
+        let recorded = self.approvals_of(digest).count() as u64;
+        let tally = self.tally(digest).filter(|_| self.feature_level() >= TEAM_LEVEL);
+        tally.map_or(usual, |it| recorded.saturating_add(it.missing()))
+    }
+
+    /// The persons who have not answered about an undecided intent, and whose approval would still help, ascending.
+    pub fn awaited_persons(&self, digest: IntentDigest) -> Vec<SubjectId> {
+        let undecided = self.intents.get(&digest).filter(|it| it.stage == IntentStage::Frozen).map(|it| &it.intent);
+        let intent = undecided.filter(|it| it.required_authority_variant == AuthorityVariant::Human);
+        let Some((intent, governance)) = intent.zip(self.governance.as_ref()) else {
+            return Vec::new();
+        };
+        let tally = self.tally(digest);
+        let mut persons = able_persons(governance, intent);
+        persons.retain(|person| {
+            tally.as_ref().is_some_and(|it| it.awaits(person))
+                && self.stop_of(Act::Consent(person, Some(intent))).is_none()
+                && self.answers_of(digest).all(|(it, _)| it != *person)
+        });
+        persons.into_iter().cloned().collect()
+    }
+}
+
+/// One note for each group of owners that must approve a proposal.
+pub(crate) fn notes(governance: &Governance, proposal: &ProposalV1) -> Vec<(Name, OldTestsV1)> {
+    let payload = &proposal.payload;
+    let mut rules = if payload.class().is_external() {
+        governance.constitution.rules_owning(payload, proposal.contents_optional.as_deref())
+    } else {
+        RulesInForce::of(governance).concerned_by(payload)
+    };
+    let mut groups = BTreeSet::new();
+    rules.retain(|it| groups.insert((it.realm.clone(), it.owners.clone())));
+    rules.iter().map(|it| (it.realm.clone(), it.note().entry())).collect()
+}
+
+/// Whether persons decide an action even if it needs no owner. Only persons name owners. A policy asks no verifier, so
+/// it would believe the proposer's list of touched paths.
+pub(crate) fn needs_persons(governance: &Governance, payload: &ActionPayload, variant: AuthorityVariant) -> bool {
+    let current = &governance.constitution;
+    let changes_rules = matches!(payload, ActionPayload::ConstitutionAmend(it)
+        if governance.feature_level >= TEAM_LEVEL && it.constitution.owner_rules() != current.owner_rules());
+    changes_rules || (variant == AuthorityVariant::Policy && current.has_owned_paths(payload))
+}
+
+/// Refuses an intent that its owners cannot approve, and a new rule that its owners could not use or change again.
+pub(crate) fn check_intent(governance: &Governance, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
+    let needed = intent.needed_owners();
+    if !needed.is_empty() {
+        let able = able_persons(governance, intent);
+        ensure(needed.iter().all(|it| members_among(it, able.iter().copied()) >= it.approvals), Refusal::NoApprover)?;
+    }
+    let ActionPayload::ConstitutionAmend(amendment) = &intent.payload else { return Ok(()) };
+    let keys = governance.human_keys.values().map(|it| &it.key).filter(|it| may_approve(governance, intent, it));
+    let holders = BTreeSet::from_iter(keys.map(|it| &it.subject_id));
+    let current = governance.constitution.owner_rules();
+    for rule in amendment.constitution.owner_rules().iter().filter(|it| !current.contains(it)) {
+        let enrolled = rule.owners.persons.iter().filter_map(|it| governance.enrolled(it));
+        let persons = Vec::from_iter(enrolled.filter(|it| is_person(it)));
+        let able = persons.iter().filter(|it| it.scopes.contains(&rule.realm) && holders.contains(&it.subject_id));
+        let are_enough = able.count() as u64 >= rule.owners.approvals;
+        ensure(persons.len() == rule.owners.persons.len() && are_enough, Refusal::NoApprover)?;
+    }
+    Ok(())
+}
+
+fn is_person(subject: &ClientIdentityV1) -> bool {
+    subject.actor_kind == ActorKind::Human && *subject.person() == subject.subject_id
+}
+
+/// Refuses the feature level at which scopes bind approvals, while an action would then lack approvers.
+pub(crate) fn check_level(governance: &Governance, next_level: u64) -> Result<(), Refusal> {
+    let subjects = Vec::from_iter(governance.subjects.values());
+    let keys = governance.human_keys.values().map(|it| &it.key).filter(|it| is_usable_key(governance, it));
+    let lacking = governance.constitution.realms_without_approvers(&subjects, &Vec::from_iter(keys));
+    ensure(next_level < TEAM_LEVEL || lacking.is_empty(), Refusal::NoApprover)
+}
+
+/// Says which rules a change of the organism concerns.
+struct RulesInForce<'a> {
+    governance: &'a Governance,
+    rules: Vec<OwnerRule>,
+}
+
+impl<'a> RulesInForce<'a> {
+    fn of(governance: &'a Governance) -> RulesInForce<'a> {
+        RulesInForce { governance, rules: governance.constitution.owner_rules() }
+    }
+
+    /// The concerned rules without their revoked owners, so that the remaining persons can repair a rule.
+    fn concerned_by(&self, payload: &ActionPayload) -> Vec<OwnerRule> {
+        let parts = payload.parts();
+        let mut rules = Vec::from_iter(parts.iter().chain([payload]).flat_map(|it| self.of_part(it)));
+        for OwnerRule { owners, .. } in &mut rules {
+            owners.persons.retain(|it| self.is_enrolled(it));
+            owners.approvals = owners.approvals.min(owners.persons.len() as u64);
+        }
+        rules.retain(|it| it.owners.approvals > 0);
+        rules
+    }
+
+    fn of_part(&self, payload: &ActionPayload) -> Vec<OwnerRule> {
+        if let ActionPayload::ConstitutionAmend(amendment) = payload {
+            let realms = BTreeSet::from_iter(self.rules.iter().map(|it| &it.realm));
+            realms.into_iter().flat_map(|it| self.of_amendment(it, &amendment.constitution)).collect()
+        } else if let ActionPayload::SubjectChange(change) = payload {
+            self.of_subject_change(change)
+        } else if let ActionPayload::AdoptHead(moved) = payload {
+            self.of_realm(&moved.resource.repository)
+        } else if let ActionPayload::KeyChange(change) = payload
+            && let KeyPayload::Enrol(key) | KeyPayload::Rotate(_, key) = &**change
+        {
+            // The holder of the new key approves in the owner's name.
+            self.matching(|it| it.owners.persons.contains(&key.subject_id))
+        } else {
+            Vec::new()
+        }
+    }
+
+    fn of_amendment(&self, realm: &Name, next: &ConstitutionV1) -> Vec<OwnerRule> {
+        let current = &self.governance.constitution;
+        // A push to a free ref needs no approval.
+        if next.protection_of(realm).ref_prefixes != current.protection_of(realm).ref_prefixes {
+            return self.matching(|it| it.realm == *realm);
+        }
+        let kept = next.owner_rules();
+        let mut rules = self.matching(|it| it.realm == *realm && !kept.contains(it));
+        rules.extend(current.path_rules(realm).narrowed_by(&next.path_rules(realm)).into_iter().cloned());
+        // The accounts say whose request is their own.
+        if next.forge_rules_of(realm).accounts != current.forge_rules_of(realm).accounts {
+            rules.extend(self.of_realm(realm));
+        }
+        rules
+    }
+
+    fn of_subject_change(&self, change: &SubjectPayload) -> Vec<OwnerRule> {
+        if let SubjectPayload::Revoke(revoked) = change {
+            return self.matching(|OwnerRule { owners, .. }| {
+                let remaining = owners.persons.iter().filter(|it| *it != revoked && self.is_enrolled(it));
+                owners.persons.contains(revoked) && (remaining.count() as u64) < owners.approvals
+            });
+        }
+        let Some(next) = change.record(|it| self.governance.enrolled(it)) else { return Vec::new() };
+        let known = self.governance.enrolled(&next.subject_id);
+        let gained = next.scopes.iter().filter(|realm| known.is_none_or(|it| !it.scopes.contains(realm)));
+        let mut rules = Vec::from_iter(gained.flat_map(|it| self.of_realm(it)));
+        // Without the scope, an owner could no longer approve what is theirs.
+        rules.extend(self.matching(|rule| {
+            let loses_realm =
+                known.is_some_and(|it| it.scopes.contains(&rule.realm)) && !next.scopes.contains(&rule.realm);
+            loses_realm && rule.owners.persons.contains(&next.subject_id)
+        }));
+        rules
+    }
+
+    /// The owners of a whole realm. If it has none, any one owner of a part speaks for the realm.
+    fn of_realm(&self, realm: &Name) -> Vec<OwnerRule> {
+        let whole = self.matching(|it| it.realm == *realm && it.owned == Owned::Realm);
+        if !whole.is_empty() {
+            return whole;
+        }
+        let persons = self.rules.iter().filter(|it| it.realm == *realm).flat_map(|it| &it.owners.persons);
+        let mut owners = Owners::new(1, persons.filter(|it| self.is_enrolled(it)).cloned());
+        while !owners.fits_a_note() {
+            owners.persons.pop();
+        }
+        vec![OwnerRule { realm: realm.clone(), owned: Owned::Realm, owners }]
+    }
+
+    fn matching(&self, is_concerned: impl Fn(&OwnerRule) -> bool) -> Vec<OwnerRule> {
+        self.rules.iter().filter(|it| is_concerned(it)).cloned().collect()
+    }
+
+    fn is_enrolled(&self, person: &SubjectId) -> bool {
+        self.governance.enrolled(person).is_some()
+    }
+}

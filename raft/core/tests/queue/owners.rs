@@ -1,0 +1,256 @@
+//! Feature level 11: scopes bind approvals, and every way to land or to change a rule respects owners.
+
+use super::super::calls;
+use super::*;
+
+fn rule(owned: Owned, persons: &[&str]) -> OwnerRule {
+    OwnerRule { realm: id("repo"), owned, owners: Owners::new(1, persons.iter().map(|it| id(it))) }
+}
+
+fn paths(pattern: &str, persons: &[&str]) -> OwnerRule {
+    rule(Owned::Paths(Text::lossy(pattern)), persons)
+}
+
+fn with_rules(rules: &[OwnerRule]) -> World {
+    let mut world = World::with_team();
+    world.make_change(world.amendment(|it| it.set_owner_rules(rules)));
+    world
+}
+
+/// Bob owns `pay` without its notes, and Alice owns `web`.
+fn with_paths() -> World {
+    with_rules(&[paths("/pay/", &["bob"]), paths("/pay/notes", &[]), paths("/web/", &["alice"])])
+}
+
+fn rescope(subject: &str, scopes: &[&str]) -> ActionPayload {
+    let change = SubjectPayload::Rescope(id(subject), scopes.iter().map(|it| id(it)).collect());
+    ActionPayload::SubjectChange(Box::new(change))
+}
+
+fn listing(world: &World, contents: ContentsV1, changed: &str) -> ContentsV1 {
+    let rules = world.governance().constitution.path_rules(&id("repo"));
+    contents.with_owned(&rules, &Vec::from_iter(changed.split(' ').map(str::to_owned)))
+}
+
+/// The gate builds a request, and lists these changed paths.
+fn build(world: &mut World, request: Digest, changed: &str) {
+    world.carry_to(request, "build");
+    let act = world.build_act(request, |it| {
+        if let BuildResult::Commit(_, contents, _) = &mut it.result {
+            *contents = listing(world, contents.clone(), changed);
+        }
+    });
+    world.send("gate", &act).unwrap();
+}
+
+/// A checked landing outside the queue, with the agent's grant.
+fn direct(world: &mut World, changed: Option<&str>) -> IntentDigest {
+    let mut proposal = world.checked(world.proposal("agent", MAIN, BASE, BASE + 2), |_| {});
+    proposal.contents_optional = changed.map(|it| Box::new(listing(world, contents_of(BASE + 2, 2, 0), it)));
+    world.freeze_as("agent", &proposal).unwrap()
+}
+
+fn approve(world: &mut World, intent: IntentDigest, mut person: Person) {
+    let challenge = world.challenge(intent, &person);
+    world.ok(record(&world.approve(challenge, &mut person)));
+}
+
+fn alice_approves(world: &mut World, intent: IntentDigest) {
+    let alice = world.take_alice();
+    approve(world, intent, alice);
+}
+
+fn decide(world: &mut World, intent: IntentDigest, confirmers: &[u8]) -> Result<(), Refusal> {
+    let command = world.confirmed(intent, intent, confirmers);
+    world.apply(command).reply.map(drop)
+}
+
+/// The owners that an intent names, or else its authority.
+fn deciders(world: &World, digest: IntentDigest) -> String {
+    let intent = world.intent(digest);
+    let owners = Vec::from_iter(intent.needed_owners().iter().map(ToString::to_string));
+    assert!(owners.is_empty() || intent.required_authority_variant == AuthorityVariant::Human);
+    if owners.is_empty() { intent.required_authority_variant.to_string() } else { owners.join("; ") }
+}
+
+#[test]
+fn a_person_answers_only_within_their_scopes_and_can_still_end_a_mission() {
+    let mut world = World::with_team();
+    world.make_change(rescope("bob", &["organism"]));
+    let call = world.freeze_as("agent", &calls::proposal(&world, calls::call("calls/refunds"), None)).unwrap();
+    let challenge = world.challenge_command(call, &bob());
+    assert_eq!(world.apply(challenge).reply, Err(Refusal::OutsideScope));
+    assert_eq!(world.state.authority.awaited_persons(call), [id::<SubjectId>("alice")]);
+    let mission = world.propose_mission(brief());
+    let close = MissionDecision::Close(MissionDisposition::Cancelled);
+    for (decision, expected) in [(MissionDecision::Confirm, Err(Refusal::OutsideScope)), (close, Ok(()))] {
+        let answer = world.mission_answer(mission, &mut bob(), decision);
+        assert_eq!(world.apply(RawCommand::AnswerMission(Box::new(answer))).reply.map(drop), expected);
+    }
+    assert_replays(&world);
+}
+
+#[test]
+fn the_last_person_who_can_reset_keeps_the_scope_of_the_organism() {
+    let mut world = World::with_team();
+    world.make_change(rescope("bob", &["repo"]));
+    assert_eq!(world.refused_change(rescope("alice", &["repo"])), Refusal::KernelFloor);
+}
+
+#[test]
+fn the_level_rises_only_with_an_approver_for_each_realm_and_voids_approvals_outside_a_scope() {
+    let mut world = World::with_queue();
+    let owned = world.amendment(|it| it.set_owner_rules(&[rule(Owned::Realm, &["bob"])]));
+    assert_eq!(world.refused_change(owned), Refusal::KernelFloor);
+    for person in ["alice", "bob"] {
+        world.make_change(rescope(person, &["organism"]));
+    }
+    let raise = RawCommand::RaiseFeatureLevel((1..=3).map(|it| feature_support(&world, it, TEAM_LEVEL)).collect());
+    assert_eq!(world.refused(raise), Refusal::NoApprover);
+    world.make_change(rescope("alice", &["organism", "repo"]));
+    let call = world.freeze_as("agent", &calls::proposal(&world, calls::call("calls/refunds"), None)).unwrap();
+    approve(&mut world, call, bob());
+    world.raise_level(TEAM_LEVEL);
+    assert_eq!(decide(&mut world, call, &[]), Err(Refusal::InsufficientQuorum));
+}
+
+#[test]
+fn an_owned_path_goes_to_its_owners_in_spite_of_a_grant_and_an_unlisted_landing_to_all() {
+    let both = "1 of bob; 1 of alice";
+    for (changed, expected) in [
+        (Some("a pay/notes"), "AGENT_QUORUM"),
+        (Some("a pay/a"), "1 of bob"),
+        (Some("web/a pay/a"), both),
+        (None, both),
+    ] {
+        let mut world = with_paths();
+        let intent = direct(&mut world, changed);
+        assert_eq!(deciders(&world, intent), expected);
+    }
+}
+
+#[test]
+fn a_landing_needs_its_owners_and_three_verifiers_who_confirm_them() {
+    let mut world = with_paths();
+    let intent = direct(&mut world, Some("pay/a"));
+    let text = redlatch_journal::summary::summary(&world.intent(intent), &intent);
+    assert!(text.contains("NEEDS owners in: repo: 1 of bob for /pay/\n"), "{text}");
+    alice_approves(&mut world, intent);
+    assert_eq!(world.state.authority.approvals_needed(intent), 2);
+    assert_eq!(decide(&mut world, intent, &CONFIRMERS), Err(Refusal::InsufficientQuorum));
+    approve(&mut world, intent, bob());
+    for too_few in [0, 2] {
+        assert_eq!(decide(&mut world, intent, &CONFIRMERS[..too_few]), Err(Refusal::InsufficientQuorum));
+    }
+    assert_eq!(decide(&mut world, intent, &CONFIRMERS), Ok(()));
+    assert_replays(&world);
+}
+
+#[test]
+fn no_policy_decides_where_paths_have_owners_and_verifiers_confirm_an_empty_list_too() {
+    let mut world = with_paths();
+    world.make_change(world.amendment(|it| it.policy_clauses.push(landing_clause())));
+    let intent = direct(&mut world, Some("a"));
+    assert_eq!(deciders(&world, intent), "HUMAN");
+    alice_approves(&mut world, intent);
+    assert_eq!(decide(&mut world, intent, &[]), Err(Refusal::InsufficientQuorum));
+}
+
+#[test]
+fn a_review_waits_for_its_owners_and_covers_no_further_owner() {
+    let mut world = with_paths();
+    let [owned, free] = [2, 4].map(|it| world.ask("agent", it));
+    build(&mut world, owned, "web/a");
+    world.carry_to(owned, "persons");
+    assert_eq!(world.step_of(owned), Some(Step::Persons(world.intent_of(owned), vec![id("alice")])));
+    build(&mut world, free, "a");
+    assert!(!world.carry_to(free, "landed").contains("persons"));
+    build(&mut world, owned, "web/a pay/a");
+    world.carry_to(owned, "persons");
+    world.carry(owned).unwrap();
+    let review = world.intent_of(owned);
+    assert_eq!(world.step_of(owned), Some(Step::Persons(review, vec![id("bob")])));
+    approve(&mut world, review, bob());
+    world.carry_to(owned, "landed");
+    assert_replays(&world);
+}
+
+#[test]
+fn owners_decide_the_landing_of_a_mission_and_a_call_on_their_resource() {
+    let mut world = with_rules(&[paths("*", &["bob"]), rule(Owned::Resources(Text::lossy("calls/pay")), &["bob"])]);
+    for (resource, expected) in [("calls/pay/refund", "1 of bob"), ("calls/mail", "HUMAN")] {
+        let call = world.freeze_as("agent", &calls::proposal(&world, calls::call(resource), None)).unwrap();
+        assert_eq!(deciders(&world, call), expected);
+    }
+    let mission_id_optional = Some(world.start_mission(brief()).id());
+    let checked = world.checked(world.proposal("agent", MAIN, BASE, BASE + 2), |_| {});
+    let landing = world.freeze_as("agent", &ProposalV1 { mission_id_optional, ..checked }).unwrap();
+    assert_eq!(deciders(&world, landing), "1 of bob");
+}
+
+#[test]
+fn a_change_that_could_take_a_path_from_its_owners_needs_them() {
+    let mut world = with_paths();
+    let rules = world.governance().constitution.owner_rules();
+    let adding = |rule| world.amendment(|it| it.set_owner_rules(&[rules.clone(), vec![rule]].concat()));
+    let of_key = |change| ActionPayload::KeyChange(Box::new(change));
+    let ref_prefixes = vec![Text::lossy("refs/tags/")];
+    let only_tags = ProtectionV1 { repository: id("repo"), ref_prefixes, allows_submodules: false };
+    let adoption = LandPayload { resource: main_ref(), old: object(BASE), new: object(9) };
+    let cases = [
+        (adding(paths("/docs/", &["alice"])), "HUMAN"),
+        (adding(paths("/pay/keys", &[])), "1 of bob"),
+        (world.amendment(|it| it.set_owner_rules(&rules[1..])), "1 of bob"),
+        (world.amendment(|it| it.protections = vec![only_tags]), "1 of bob; 1 of alice"),
+        (of_key(KeyPayload::Enrol(human_key("bob", NEW_KEY))), "1 of bob"),
+        (of_key(KeyPayload::Revoke(human_key("bob", DEPUTY).id())), "HUMAN"),
+        (ActionPayload::SubjectChange(Box::new(SubjectPayload::Revoke(id("bob")))), "1 of bob"),
+        (rescope("bob", &["organism"]), "1 of bob"),
+        (rescope("agent", &["repo", "web"]), "HUMAN"),
+        (enrol(new_subject("sam", NEW_KEY)), "1 of alice, bob"),
+        (ActionPayload::AdoptHead(adoption), "1 of alice, bob"),
+        (reset(&[1]), "HUMAN"),
+    ];
+    for (index, (change, expected)) in cases.into_iter().enumerate() {
+        let intent = world.freeze_change(change);
+        assert_eq!(deciders(&world, intent), expected, "case {index}");
+    }
+}
+
+#[test]
+fn an_owner_without_the_scope_of_the_organism_consents_to_a_new_rule_but_does_not_decide_it() {
+    let mut world = with_rules(&[rule(Owned::Realm, &["bob"])]);
+    world.make_change(rescope("bob", &["repo"]));
+    let intent = world.freeze_change(world.amendment(|it| it.set_owner_rules(&[])));
+    approve(&mut world, intent, bob());
+    assert_eq!(decide(&mut world, intent, &[]), Err(Refusal::InsufficientQuorum));
+    alice_approves(&mut world, intent);
+    assert_eq!(decide(&mut world, intent, &[]), Ok(()));
+}
+
+#[test]
+fn refuses_owners_who_could_not_approve() {
+    let mut world = with_rules(&[rule(Owned::Realm, &["alice"])]);
+    for stranger in ["agent", "unknown"] {
+        let change = world.amendment(|it| it.set_owner_rules(&[rule(Owned::Realm, &["alice", stranger])]));
+        assert_eq!(world.refused_change(change), Refusal::NoApprover);
+    }
+    let own = world.ask("alice", 2);
+    world.carry_to(own, "refused");
+    assert_eq!(world.end_of(own).refusal_optional, Some(Refusal::NoApprover));
+}
+
+#[test]
+fn an_unmapped_account_needs_a_second_person_if_there_is_one() {
+    for (scopes, awaited) in [(&["organism", "repo"][..], 1), (&["organism"][..], 0)] {
+        let mut world = forges::relayed(0);
+        world.raise_level(TEAM_LEVEL);
+        world.make_change(rescope("bob", scopes));
+        let request = world.ask_with("gate", 2, forges::for_account(13, "agent", false)).unwrap();
+        world.carry_to(request, "persons");
+        world.carry(request).unwrap();
+        assert_eq!(world.state.authority.awaited_persons(world.intent_of(request)).len(), awaited);
+        world.latch(Outbox::new().red(&world, &id("subject:bob")));
+        assert_eq!(world.phase(request) == "persons", awaited > 0, "a stop of Bob must not replace his approval");
+    }
+}
