@@ -176,6 +176,19 @@ fn a_review_waits_for_its_owners_and_covers_no_further_owner() {
 }
 
 #[test]
+fn a_gate_cannot_avoid_the_verifiers_by_calling_a_change_too_large() {
+    let mut world = with_paths();
+    let request = world.ask_with("agent", 2, |it| it.method = LandingMethod::Exact).unwrap();
+    build(&mut world, request, "a");
+    world.carry_to(request, "authorize");
+    world.send("gate", &QueueActV1::TooLarge(request, world.intent_of(request), Text::lossy("2 MB"))).unwrap();
+    assert!(world.carry_to(request, "authorize").contains("persons"));
+    let intent = world.intent_of(request);
+    assert_eq!(decide(&mut world, intent, &[]), Err(Refusal::InsufficientQuorum));
+    assert_eq!(decide(&mut world, intent, &CONFIRMERS), Ok(()));
+}
+
+#[test]
 fn owners_decide_the_landing_of_a_mission_and_a_call_on_their_resource() {
     let mut world = with_rules(&[paths("*", &["bob"]), rule(Owned::Resources(Text::lossy("calls/pay")), &["bob"])]);
     for (resource, expected) in [("calls/pay/refund", "1 of bob"), ("calls/mail", "HUMAN")] {
