@@ -245,6 +245,7 @@ fn two_commands_lead_from_a_clone_to_its_first_landing() {
     assert_eq!(clone.landed("topic"), commit);
 
     names::a_new_agent_finds_the_gated_copy_and_learns_that_it_has_no_grant(&clone);
+    names::an_attached_agent_lands_under_its_own_name(&clone);
     names::a_subject_names_its_only_grant(&clone);
     names::attach_and_a_red_name_the_recorded_organism(&clone);
 

@@ -55,6 +55,17 @@ pub(super) fn a_new_agent_finds_the_gated_copy_and_learns_that_it_has_no_grant(c
     assert!(text(&end["summary"]).contains("no grant") && text(&end["next"]).contains("--ask"), "{end:#}");
 }
 
+/// The clone has a commit with the title `sam` that has not landed on `topic`.
+pub(super) fn an_attached_agent_lands_under_its_own_name(clone: &Checkout) {
+    Answer::of(&mut plain(clone, ".", "attach cursor")).assert_exit(0, &["admitting the agent cursor"]);
+    let servers = std::fs::read_to_string(clone.folder.join(".cursor/mcp.json")).expect("written");
+    assert!(servers.contains("--as") && servers.contains(r#""cursor""#), "{servers}");
+    clone.json("cursor", "land --ref topic");
+    eventually("the queue shows name and title", STEP_TIMEOUT, || {
+        clone.run("queue").out.lines().any(|it| it.contains(" cursor ") && it.contains(r#""sam""#)).then_some(())
+    });
+}
+
 /// The agent has no grant afterwards.
 pub(super) fn a_subject_names_its_only_grant(clone: &Checkout) {
     let has_grant = || {
@@ -78,6 +89,21 @@ pub(super) fn attach_and_a_red_name_the_recorded_organism(clone: &Checkout) {
     Answer::of(&mut plain(clone, ".", "attach claude")).assert_exit(0, &[]);
     let servers = std::fs::read_to_string(clone.folder.join(".mcp.json")).expect("written");
     assert!(servers.contains("--dir") && servers.contains(&folder), "{servers}");
+
+    let grants = clone.json("operator", "governance")["grants"].to_string();
+    assert!(!grants.contains("claude"), "the first agent has no grant to copy: {grants}");
+
+    clone.json("operator", "red raise --scope subject:claude --reason drill");
+    clone.commit("after-the-stop", "");
+    let land = |agent, line| Answer::of(&mut clone.command(agent, line));
+    eventually("the stop is complete", STEP_TIMEOUT, || {
+        clone.run("journal tail").out.contains("safety_terminal").then_some(())
+    });
+    land("claude", "land --ref topic --ask").assert_exit(3, &["frozen"]);
+    eventually("the other agent lands", STEP_TIMEOUT, || {
+        (land("cursor", "land --ref topic").code == Some(0)).then_some(())
+    });
+    Answer::of(&mut plain(clone, ".", "attach gemini")).assert_exit(0, &["shares the name `agent`", "a stop"]);
 
     for line in ["red raise --scope everything --reason drill", "red show"] {
         Answer::of(&mut plain(clone, ".", line)).assert_exit(0, &[&folder, "for production, pass --config"]);

@@ -57,7 +57,10 @@ const EDGES: [(&str, &[&str]); 41] = [
         ],
     ),
     ("redlatch-terminal", &["types", "base", "journal", "client"]),
-    ("redlatch-console", &["types", "proto", "base", "link", "journal", "gate", "model", "client", "terminal"]),
+    (
+        "redlatch-console",
+        &["types", "proto", "base", "link", "journal", "gate", "model", "client", "terminal", "admin"],
+    ),
     ("redlatch-effector", &["types", "proto", "base", "link", "service", "gate", "client", "executor", "terminal"]),
     ("redlatch-door", &["types", "base", "link", "client", "terminal"]),
     ("redlatch-executor", &["types", "proto", "base", "link", "service", "gate", "client", "terminal"]),

@@ -30,13 +30,13 @@ use redlatch_client::in_force::InForce;
 use redlatch_client::intent::cause::Circumstances;
 use redlatch_client::propose::{await_change, propose_once};
 use redlatch_client::{Client, Failure, FollowUp, Reporter};
-use redlatch_types::SubjectId;
-use redlatch_types::records::{AdmissionV1, OrganismKind};
+use redlatch_types::records::{ActionPayload, AdmissionV1, OrganismKind};
 use redlatch_types::time::rfc3339;
+use redlatch_types::{Name, SubjectId};
 
 use crate::Advised;
 use crate::found::admission::AdmissionFile;
-use crate::found::enrolment::PartyRole;
+use crate::found::enrolment::{Enrolment, PartyRole};
 use crate::found::gather::{self, Public};
 use crate::found::genesis;
 use crate::found::install::public_file::PublicFile;
@@ -124,6 +124,36 @@ pub async fn admit(client: &Client, arguments: &Admit, folder: Option<&Path>) ->
         fingerprint: public.fingerprint(),
     };
     Ok(Advised::new(answer).and(format!("next: {next}")))
+}
+
+/// What an invited newcomer needs next.
+pub(crate) enum NextStep {
+    Propose(Box<ActionPayload>),
+    /// The newcomer is admitted, and a host installs this file.
+    Install(Vec<u8>),
+}
+
+/// One step of [`admit`] for an invited subject. A subject that comes with its admitted keys gets a renewal. The same
+/// `invited_at` gives the same change.
+pub(crate) fn next_step(
+    client: &Client,
+    party: Enrolment,
+    realms: impl IntoIterator<Item = Name>,
+    rules: &InForce,
+    invited_at: u64,
+) -> Result<NextStep, Failure> {
+    rules.check_admission_level("an invitation")?;
+    // A gap in the configuration must show before persons decide.
+    public_file::contacts(client, None, party.role)?;
+    let renew = change::admission_of(&party, rules).is_some_and(|it| it.enrolment.0 == party.to_json());
+    let repositories = realms.into_iter().filter(|_| !renew).map(|it| (it, None)).collect();
+    let options = Options { repositories, renew, ..Options::default() };
+    let newcomer = Newcomer::new(party, Vec::new());
+    let (admission, payload) = change::of(&newcomer, &options, rules, client.rosters(), invited_at)?;
+    Ok(match payload {
+        Some(payload) => NextStep::Propose(Box::new(payload)),
+        None => NextStep::Install(public_file::of(client, None, &newcomer.enrolment, rules, admission)?.to_bytes()),
+    })
 }
 
 /// Waits for an admission. Every stop holds it, so this names the stops during the wait, and in a failure.

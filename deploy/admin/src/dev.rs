@@ -4,6 +4,7 @@
 //! stops them. If one process ends, the others continue, as in a real cluster. Ctrl-C or a closed terminal stops all of
 //! them. Closing only standard output stops nothing, so a script can read the addresses and let the processes run.
 
+mod agents;
 mod brain;
 mod child;
 mod copy;
@@ -45,6 +46,7 @@ use crate::services::binary;
 use kinds::{BRAIN, EFFECTOR, RELAY, RUNNER};
 use process::{POLL_INTERVAL, run_tool};
 
+pub use agents::own_agent;
 pub use child::{Child, stop_now};
 pub use kinds::nodes;
 pub use process::{Process, Program};
@@ -233,7 +235,10 @@ async fn add_effector(folder: &Path, actions: &Path) -> Result<(), Failure> {
     let own = folder.join(EFFECTOR.place).join(EFFECTOR.role);
     if !own.join(EFFECTOR_FILE).exists() {
         let realm = format!("{EFFECTOR_REALM}={}", init::configs::listen()?.clients);
-        run_tool(folder, &["admit", name, "--new", name, "--realm", &realm, "--for", "agent"]).await?;
+        let attached = agents::attached(folder).await?;
+        let mut arguments = vec!["admit", name, "--new", name, "--realm", &realm, "--for", "agent"];
+        arguments.extend(attached.iter().flat_map(|it| ["--for", it.as_str()]));
+        run_tool(folder, &arguments).await?;
     }
     let link = own.join("actions");
     let credentials = own.join("credentials");

@@ -23,6 +23,7 @@ pub mod doctor;
 pub mod firewall;
 pub mod found;
 mod instance;
+pub mod invite;
 
 #[cfg(feature = "host")]
 pub mod node;

@@ -127,7 +127,7 @@ async def withdraws_what_waits_for_persons(agent: Agent) -> None:
 
 
 async def stops_at_a_red(agent: Agent) -> None:
-    person("red", "raise", "--scope", "subject:agent", "--reason", "drill")
+    person("red", "raise", "--scope", "subject:claude", "--reason", "drill")
     commit("late.test", "true")
     assert (await agent.follow("land", {}))["state"] == "stopped"
     assert (await agent.follow("status", {}))["state"] == "stopped"

@@ -12,7 +12,7 @@
 //! bundle writes only what is missing.
 
 mod allow;
-mod options;
+pub(crate) mod options;
 pub(crate) mod public_file;
 mod service;
 

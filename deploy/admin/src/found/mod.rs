@@ -34,7 +34,7 @@ pub(crate) mod samples;
 pub mod seal;
 mod sign;
 pub(crate) mod start;
-mod system;
+pub(crate) mod system;
 mod terms;
 
 pub use configs::Repository;

@@ -26,14 +26,14 @@ const STORE: &str =
     r#"umask 077; mkdir -p "${1%/*}"; cat >"$1.part"; sync "$1.part"; mv -f "$1.part" "$1"; sync "${1%/*}""#;
 
 /// The file tree of a host.
-pub(super) struct System {
+pub(crate) struct System {
     pub(super) root: PathBuf,
     /// Whether this process may act for other accounts.
     pub(super) is_privileged: bool,
 }
 
 impl System {
-    pub(super) fn local() -> System {
+    pub(crate) fn local() -> System {
         System { root: "/".into(), is_privileged: rustix::process::geteuid().is_root() }
     }
 
@@ -113,7 +113,7 @@ impl System {
     }
 
     /// The owner of a file, if that is another account, and this process may act for it.
-    pub(super) fn owner(&self, path: &Path, home: &Path) -> Option<Account> {
+    pub(crate) fn owner(&self, path: &Path, home: &Path) -> Option<Account> {
         let found = path.metadata().ok().filter(|it| self.is_privileged && it.uid() != own_uid())?;
         // The owner need not be a member of the file's group.
         let gid = accounts(&self.passwd()).find_map(|(_, uid, gid)| (uid == found.uid()).then_some(gid));
@@ -151,7 +151,7 @@ fn write_if_changed(path: &Path, text: &str) -> Result<bool, Failure> {
 }
 
 /// The account of a service.
-pub(super) struct Account {
+pub(crate) struct Account {
     uid: u32,
     gid: u32,
     /// The state folder of its unit.
@@ -212,7 +212,7 @@ impl Account {
     }
 
     /// Writes a private file below a folder of this account.
-    pub(super) fn store(&self, path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+    pub(crate) fn store(&self, path: &Path, bytes: &[u8]) -> Result<(), Failure> {
         run(self.command("sh").args(["-ec", STORE, "sh"]).arg(path), bytes)
     }
 

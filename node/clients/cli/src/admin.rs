@@ -2,6 +2,7 @@
 
 pub(crate) mod found;
 pub(crate) mod host;
+pub(crate) mod invite;
 #[cfg(feature = "host")]
 pub(crate) mod node;
 #[cfg(feature = "host")]

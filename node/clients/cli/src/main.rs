@@ -81,6 +81,10 @@ enum Command {
     },
     /// Add an agent, runner, person, git gate, node or verifier, from the file that `enrol` has written.
     Admit(admit::Admit),
+    /// Print a link with which a person, or the host of an agent or runner, asks to join.
+    Invite(redlatch_admin::invite::Invite),
+    /// Join with the link of an invitation: create this host's keys, wait for persons, and install.
+    Join(redlatch_admin::invite::Join),
     /// Install the configuration of this host's party from a signed bundle, or from the file of its admission.
     Install(found::Install),
     /// Update the firewall that `install --allow` has created.
@@ -333,6 +337,8 @@ async fn run(Arguments { common, command }: Arguments) -> Done {
         Command::Enrol(arguments) => admin::found::enrol(&arguments, &common),
         Command::Found { command } => admin::found::run(&command, &common).await,
         Command::Admit(arguments) => admin::found::admit(&arguments, &common).await,
+        Command::Invite(arguments) => admin::invite::invite(&arguments, &common),
+        Command::Join(arguments) => admin::invite::join(&arguments, &common).await,
         Command::Install(arguments) => admin::host::install(&arguments, &common).await,
         Command::Firewall(arguments) => admin::host::firewall(&arguments).await,
         Command::Block { command } => block::run(command, &common).await,
@@ -343,7 +349,7 @@ async fn run(Arguments { common, command }: Arguments) -> Done {
         Command::Certificate { command } => admin::host::certificate(&command, &common),
         Command::Status(arguments) => status::run(&arguments, &common).await,
         Command::Manifest => manifest::run(&common).await,
-        Command::Attach(arguments) => arguments.run(&common).await,
+        Command::Attach(arguments) => admin::invite::attach(&arguments, &common).await,
         Command::Mcp(arguments) => arguments.run(&common).await,
         Command::Serve(arguments) => arguments.run(&common).await,
         Command::Hook(arguments) => arguments.run(&common).await,

@@ -1,5 +1,7 @@
 //! `redlatch queue`.
 
+use std::collections::BTreeMap;
+
 use clap::{Args, Subcommand};
 use redlatch_client::answer::QueueEntry;
 use redlatch_client::intent::NOT_WANTED;
@@ -57,9 +59,15 @@ pub(crate) async fn run(arguments: QueueArguments, common: &Common) -> Done {
     let entry = match arguments.command {
         None => {
             let queue = client.queue().await?;
-            let ended = if common.output == Format::Json { Vec::new() } else { client.ended_requests().await };
-            let ended = if ended.is_empty() { String::new() } else { format!("\nrecently ended:\n{}", table(&ended)) };
-            return common.print(&queue, |it| table(&it.entries) + &ended);
+            let mut text = String::new();
+            if common.output != Format::Json {
+                text = table(&queue.entries, &client.commit_titles(&queue.entries).await);
+                let ended = client.ended_requests().await;
+                if !ended.is_empty() {
+                    text += &format!("\nrecently ended:\n{}", table(&ended, &client.commit_titles(&ended).await));
+                }
+            }
+            return common.print(&queue, |_| text);
         }
         Some(QueueCommand::Show { request }) => client.landing_request(client.find_request(&request).await?).await,
         Some(QueueCommand::Remove { request, reason, may_ask_again: false }) => {
@@ -78,7 +86,7 @@ pub(crate) async fn run(arguments: QueueArguments, common: &Common) -> Done {
     print(&entry?, common)
 }
 
-fn table(entries: &[QueueEntry]) -> String {
+fn table(entries: &[QueueEntry], titles: &BTreeMap<String, String>) -> String {
     if entries.is_empty() {
         return "the queue is empty\n".to_owned();
     }
@@ -88,9 +96,14 @@ fn table(entries: &[QueueEntry]) -> String {
         let change = format!("{} {}", it.method, short(&it.head));
         let intent = it.intent.as_deref().unwrap_or("-");
         let state = it.summary.lines().next().unwrap_or_default().to_owned();
-        vec![short(&it.request), it.agent.clone(), branch, change, short(intent), state]
+        // The quotes show where the agent's own words end.
+        let title = titles.get(&it.head).map_or("-".to_owned(), |it| format!("\"{}\"", it.replace('"', "'")));
+        vec![short(&it.request), it.agent.clone(), title, branch, change, short(intent), state]
     };
-    output::table(&["REQUEST", "AGENT", "REF", "CHANGE", "INTENT", "STATE"], &Vec::from_iter(entries.iter().map(row)))
+    output::table(
+        &["REQUEST", "AGENT", "TITLE", "REF", "CHANGE", "INTENT", "STATE"],
+        &Vec::from_iter(entries.iter().map(row)),
+    )
 }
 
 /// Prints one request.

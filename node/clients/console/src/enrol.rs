@@ -8,7 +8,7 @@
 //! The command needs no client and no node, and it enrols nothing itself: persons decide about each record.
 
 mod folder;
-mod session;
+pub(crate) mod session;
 #[cfg(test)]
 mod tests;
 
@@ -109,7 +109,7 @@ pub(super) async fn run(arguments: &Enrol, format: Format) -> Done {
 fn report(session: &Session, format: Format) -> Done {
     let records = session.folder.written.iter();
     let answer = EnrolledPasskeys {
-        person: session.person.to_string(),
+        person: session.creation.person.to_string(),
         records: records.map(|(path, _)| path.display().to_string()).collect(),
     };
     if answer.records.is_empty() {
@@ -150,7 +150,7 @@ fn main_part(session: &Session) -> Markup {
     let needs_second = session.folder.keys.len() == 1;
     html! {
         h1 { "Create your passkeys" }
-        dl { (fact("person", session.person.as_str())) }
+        dl { (fact("person", session.creation.person.as_str())) }
         p {
             "With a passkey you approve what cannot be undone. It stays on your device, which asks for your finger, \
              your face or a PIN. redlatch gets the public half only."
@@ -195,7 +195,7 @@ async fn start(State(enrolment): State<Arc<Enrolment>>, body: Bytes) -> Response
 }
 
 async fn registered(State(enrolment): State<Arc<Enrolment>>, body: Bytes) -> Response {
-    json_answer(read_json(&body).and_then(|it: NewPasskey| enrolment.session().registered(&it)))
+    json_answer(read_json(&body).and_then(|it: NewPasskey| enrolment.session().creation.registered(&it)))
 }
 
 async fn signed(State(enrolment): State<Arc<Enrolment>>, body: Bytes) -> Response {

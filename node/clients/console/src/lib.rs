@@ -27,6 +27,7 @@ mod enrol;
 mod guard;
 mod history;
 mod html;
+mod join;
 mod live;
 mod mark;
 mod mission_decision;

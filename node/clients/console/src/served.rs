@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use axum::Router;
 use clap::Args;
-use redlatch_admin::invite::{CONSOLE_FOLDER, person_key};
+use redlatch_admin::invite::{CONSOLE_FOLDER, Invitations, person_key, propose_claims};
 use redlatch_base::{keys, world};
 use redlatch_client::{ExitCode, Failure};
 use redlatch_journal::decide::origin_is_sound;
@@ -78,7 +78,9 @@ impl ServedConsole {
             Some((context, _)) => (behind_login(context, self.folder.clone()), "persons log in with their passkeys"),
             None => (not_founded(), "only invitations work, because the file of --config is missing"),
         };
-        let invitations = join::routes(common.clone(), &self.folder, &self.origin)?;
+        let store = Invitations::of_console(&self.folder);
+        store.set_origin(&self.origin)?;
+        let invitations = join::routes(store.clone(), &self.origin);
         let routes = public::protect(pages.merge(invitations).merge(page::assets::<()>()), self.origin.clone());
         announce(common, self.origin, about)?;
         let accepting = serving::accept_fairly(
@@ -99,7 +101,8 @@ impl ServedConsole {
             };
             let notifying = notify::run(settings, views.subscribe());
             let warning = warn_unlisted_origin(views.subscribe(), &context.origin);
-            futures::join!(live::follow(common.clone(), views), notifying, warning).0
+            let proposing = propose_claims(&store, || common.client("operator"));
+            futures::join!(live::follow(common.clone(), views), notifying, warning, proposing).0
         };
         let background = async { futures::join!(accepting, Box::pin(reading)).0 };
         tokio::select! {

@@ -41,6 +41,11 @@ struct Edits {
 }
 
 impl Attach {
+    /// The name for this agent in a development organism. `None` with `--undo`.
+    pub fn default_agent_name(&self) -> Option<&'static str> {
+        (!self.undo).then(|| self.host.layout().name)
+    }
+
     /// Edits the files of the project in the current folder. If one cannot be edited, none changes.
     ///
     /// # Errors

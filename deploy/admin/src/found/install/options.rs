@@ -228,7 +228,7 @@ fn is_ssh(url: &str) -> bool {
 }
 
 /// Parses `NAME=PATH-OR-URL`. Makes a path absolute, because the process runs in another folder.
-pub(super) fn repository(text: &str) -> Result<Repository, String> {
+pub(crate) fn repository(text: &str) -> Result<Repository, String> {
     let (name, source) = text.split_once('=').unwrap_or((text, ""));
     let source = if source.is_empty() || source.contains(':') {
         PathBuf::from(source)

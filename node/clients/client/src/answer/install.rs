@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// `install`: the files of one party on its host.
+/// `install` and `join`: the files of one party on its host.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct InstalledParty {
     /// Role and name, for example `node/n1`.
@@ -19,6 +19,17 @@ pub struct InstalledParty {
     pub kept: Vec<String>,
     /// Whether the process accepts its configuration. `None` if the program is not on this host.
     pub checked: Option<bool>,
+}
+
+/// `invite`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct Invited {
+    /// Role and name, for example `agent/sam`.
+    pub party: String,
+    /// The link. It works once.
+    pub link: String,
+    /// When an unused link expires.
+    pub expires_at: String,
 }
 
 /// `attach`.

@@ -63,7 +63,7 @@ pub use governance::{
     SeatedVerifier, SignedAct, Upgrade,
 };
 pub use host::{AskedPeer, Diagnosis, InstalledCertificate, IssuedCertificate, IssuedCertificates, Severity, Trouble};
-pub use install::{Attached, InstalledParty};
+pub use install::{Attached, InstalledParty, Invited};
 pub use intent::{
     Approved, Attested, Claimed, CreatedAuthenticator, Declined, EnrolledPasskeys, GateClaim, GateClaims, GateIdentity,
     Installed, Landed, Level, LiveIntent, LiveIntents, Location, NewKey, OpenClaims, Proposed, Reported, Submitted,
@@ -166,6 +166,7 @@ answers![
     GrowthReport,
     Installed,
     InstalledParty,
+    Invited,
     InstalledCertificate,
     Invalid,
     IssuedCertificates,

@@ -1,6 +1,7 @@
 //! The landing queue: lists requests, and ends them. [`Carrier`] is the gate's part, and [`crate::land`] the agent's.
 
 mod ended;
+mod titles;
 
 use std::time::Duration;
 

@@ -27,7 +27,7 @@ const ALGORITHMS: [i32; 3] = [-7, -8, -257];
 
 /// What the browser returns for a new passkey.
 #[derive(Deserialize)]
-pub(super) struct NewPasskey {
+pub(crate) struct NewPasskey {
     #[serde(rename = "clientDataJSON")]
     pub(super) client_data_json: Base64Url,
     #[serde(rename = "authenticatorData")]
@@ -36,10 +36,15 @@ pub(super) struct NewPasskey {
 
 /// The enrolment of one person.
 pub(super) struct Session {
-    pub(super) person: SubjectId,
-    pub(super) rp_id: String,
-    pub(super) origin: String,
+    pub(super) creation: Creation,
     pub(super) folder: Folder,
+}
+
+/// Creates a person's passkeys, one at a time.
+pub(crate) struct Creation {
+    pub(super) person: SubjectId,
+    rp_id: String,
+    origin: String,
     /// The person's name for authenticators. It is new for each session: an authenticator replaces a passkey with the
     /// same name, and it may hold one for another organism on this machine.
     user: Digest,
@@ -56,7 +61,7 @@ struct Attempt {
 
 impl Session {
     pub(super) fn new(person: SubjectId, rp_id: String, origin: String, folder: Folder) -> Session {
-        Session { person, rp_id, origin, folder, user: random(), attempt: None }
+        Session { creation: Creation::new(person, rp_id, origin), folder }
     }
 
     /// Whether the person has enough passkeys.
@@ -64,11 +69,29 @@ impl Session {
         self.folder.keys.len() >= PASSKEYS_PER_PERSON
     }
 
+    /// As [`Creation::start`], for a device that has none of the folder's passkeys.
+    pub(super) fn start(&mut self, device: &str) -> Result<Value, Failure> {
+        self.creation.start(device, &self.folder.keys)
+    }
+
+    /// As [`Creation::signed`], and writes the record.
+    pub(super) fn signed(&mut self, trial: &SoftAssertion) -> Result<HumanKeyV1, Failure> {
+        let key = self.creation.signed(trial)?;
+        self.folder.add(key.clone())?;
+        Ok(key)
+    }
+}
+
+impl Creation {
+    pub(crate) fn new(person: SubjectId, rp_id: String, origin: String) -> Creation {
+        Creation { person, rp_id, origin, user: random(), attempt: None }
+    }
+
     /// Starts with a new passkey. Returns the options for `navigator.credentials.create`.
     ///
     /// # Errors
     /// [`Failure`] if the device's name cannot be used.
-    pub(super) fn start(&mut self, device: &str) -> Result<Value, Failure> {
+    pub(crate) fn start(&mut self, device: &str, existing: &[HumanKeyV1]) -> Result<Value, Failure> {
         let usage = |text: String| Failure::new(ExitCode::Usage, text).hint("type a short name, such as Anna's phone");
         let device = Text::new(device.trim())
             .map_err(|error| usage(format!("the name of the device cannot be used: {error}")))?;
@@ -77,14 +100,13 @@ impl Session {
         }
         let challenge = random();
         self.attempt = Some(Attempt { device, challenge, registration: None });
-        Ok(self.creation_options(&challenge))
+        Ok(self.creation_options(&challenge, existing))
     }
 
-    fn creation_options(&self, challenge: &Digest) -> Value {
+    fn creation_options(&self, challenge: &Digest, existing: &[HumanKeyV1]) -> Value {
         let person = self.person.as_str();
         let algorithms = ALGORITHMS.map(|alg| json!({ "type": "public-key", "alg": alg }));
-        let keys = self.folder.keys.iter();
-        let existing: Vec<Value> = keys.map(|key| descriptor(&key.credential_id.0)).collect();
+        let existing: Vec<Value> = existing.iter().map(|key| descriptor(&key.credential_id.0)).collect();
         json!({
             "challenge": base64url(challenge.as_bytes()),
             "rp": { "id": self.rp_id, "name": "redlatch" },
@@ -104,7 +126,7 @@ impl Session {
     ///
     /// # Errors
     /// [`Failure`] with the rule that the passkey breaks.
-    pub(super) fn registered(&mut self, passkey: &NewPasskey) -> Result<Value, Failure> {
+    pub(crate) fn registered(&mut self, passkey: &NewPasskey) -> Result<Value, Failure> {
         let attempt = self.attempt.take().filter(|it| it.registration.is_none());
         let attempt = attempt.ok_or_else(out_of_order)?;
         let registration = read_registration(
@@ -122,11 +144,11 @@ impl Session {
         Ok(options)
     }
 
-    /// Checks the trial signature, and writes the passkey's public record. Returns the record.
+    /// Checks the trial signature, and returns the passkey's public record.
     ///
     /// # Errors
-    /// [`Failure`] with the rule that the signature breaks, or if the file cannot be written.
-    pub(super) fn signed(&mut self, trial: &SoftAssertion) -> Result<HumanKeyV1, Failure> {
+    /// [`Failure`] with the rule that the signature breaks.
+    pub(crate) fn signed(&mut self, trial: &SoftAssertion) -> Result<HumanKeyV1, Failure> {
         let Some(Attempt { device, challenge, registration: Some(registration) }) = self.attempt.take() else {
             return Err(out_of_order());
         };
@@ -140,9 +162,7 @@ impl Session {
         };
         let assertion = trial.as_assertion();
         let verified = verify(&credential, &challenge, &assertion).map_err(|reason| not_accepted(&reason))?;
-        let key = self.record(device, &registration, &assertion, &verified);
-        self.folder.add(key.clone())?;
-        Ok(key)
+        Ok(self.record(device, &registration, &assertion, &verified))
     }
 
     /// The record that enrols the passkey for every action.

@@ -29,6 +29,9 @@ pub(super) fn content(context: &ConsoleContext, intent: &SovereignActionIntentV1
     let (before, after) = sides(&intent.payload, rules);
     let rows = changed(&before, &after);
     let body = html! {
+        @for code in codes(&intent.payload) {
+            p.warning.compare { "Ask the newcomer for their code, by voice or in person. Approve only if it is " code { (code) } }
+        }
         @if let ActionPayload::ResetFrozen(it) = &intent.payload { (reset(context, intent, it, rules)) }
         @else if !knows_before { p.quiet { "The rules have changed since this was proposed, so the page shows only its own terms." } }
         @else if !rows.is_empty() { div #rules { (table(["Term", "Before", "After"], rows.into_iter().map(cells))) } }
@@ -46,6 +49,24 @@ pub(super) fn content(context: &ConsoleContext, intent: &SovereignActionIntentV1
         concerns,
         body,
         ..Content::default()
+    }
+}
+
+/// The fingerprints of the passkeys and the enrolment that the action admits.
+fn codes(payload: &ActionPayload) -> Vec<String> {
+    match payload {
+        ActionPayload::KeyChange(change) => match &**change {
+            KeyPayload::Enrol(key) | KeyPayload::Rotate(_, key) => vec![key.fingerprint()],
+            KeyPayload::Revoke(_) => Vec::new(),
+        },
+        ActionPayload::SubjectChange(change) => match &**change {
+            SubjectPayload::Admit(admit) => {
+                let of_host = admit.subject.admission_optional.iter().map(|it| it.fingerprint());
+                of_host.chain(admit.human_keys.iter().map(|it| it.fingerprint())).collect()
+            }
+            _ => Vec::new(),
+        },
+        _ => Vec::new(),
     }
 }
 

@@ -1,0 +1,149 @@
+//! Gives each agent that `redlatch attach` connects a name of its own, so that a RED can stop it alone.
+//!
+//! The new agent gets the scopes and the grant that the subject `agent` has at that moment, and never more.
+
+use std::path::Path;
+
+use redlatch_base::config::{self, Sources};
+use redlatch_base::file::{self, Access};
+use redlatch_client::in_force::InForce;
+use redlatch_client::propose::propose_once;
+use redlatch_client::{Client, ExitCode, Failure, Reporter};
+use redlatch_terminal::{Common, output};
+use redlatch_types::records::{
+    ActionPayload, AutonomyGrantV1, ClientIdentityV1, GrantPayload, OrganismKind, PromotionPayload, Tier,
+};
+use redlatch_types::{Digest, SubjectId};
+
+use super::grow;
+use super::process::run_tool;
+use crate::approvers;
+use crate::found::enrolment::check_name;
+
+/// The agent of every development organism.
+const FIRST_AGENT: &str = "agent";
+/// The folder with one file for each attached agent. The file is empty until the agent is complete.
+const ATTACHED: &str = "attached";
+
+/// The options with which an attached agent acts. In a development organism, its name is that of `--as`, or else
+/// `default_name`. Admits the agent if it is new.
+///
+/// # Errors
+/// [`Failure`] if the admission fails. A repeat continues.
+pub async fn own_agent(common: &Common, default_name: &str) -> Result<Common, Failure> {
+    let Some(folder) = common.dir.as_deref().filter(|it| common.config.is_none() && it.join("DEVELOPMENT").exists())
+    else {
+        return Ok(common.clone());
+    };
+    let name = common.subject.as_deref().unwrap_or(default_name);
+    let named = Common { subject: Some(name.to_owned()), ..common.clone() };
+    let record = folder.join(ATTACHED).join(name);
+    let is_unfinished = record.metadata().is_ok_and(|it| it.len() == 0);
+    if folder.join("clients").join(name).join("client.toml").exists() && !is_unfinished {
+        return Ok(named);
+    }
+    check_name(name).map_err(Failure::usage)?;
+    let (client, rules) = match ready_operator(folder).await {
+        Ok(ready) => ready,
+        Err(failure) if common.subject.is_none() => {
+            output::note(&format!(
+                "warning: this agent shares the name `{FIRST_AGENT}`, because {name} cannot be admitted now: {}",
+                failure.text
+            ));
+            return Ok(common.clone());
+        }
+        Err(failure) => return Err(failure),
+    };
+    output::note(&format!("admitting the agent {name}; for a second one of its kind, add --as NAME"));
+    file::create_private_folder(&folder.join(ATTACHED))?;
+    file::replace_file(&record, b"", Access::Public)?;
+    let scopes = enrolled(&rules, FIRST_AGENT).into_iter().flat_map(|it| &it.scopes);
+    let mut arguments = vec!["admit", name, "--new", "agent"];
+    arguments.extend(scopes.flat_map(|it| ["--repository", it.as_str()]));
+    run_tool(folder, &arguments).await?;
+    copy_addresses(folder, name)?;
+    if rules.evidence_rule().is_some() {
+        output::note(&format!(
+            "persons decide the landings of {name} until it has earned a grant: see redlatch autonomy"
+        ));
+    } else {
+        copy_grant(folder, &client, name).await?;
+    }
+    file::replace_file(&record, b"complete\n", Access::Public)?;
+    Ok(named)
+}
+
+/// The names of the attached agents that are not revoked.
+pub(super) async fn attached(folder: &Path) -> Result<Vec<String>, Failure> {
+    let Ok(files) = std::fs::read_dir(folder.join(ATTACHED)) else { return Ok(Vec::new()) };
+    let rules = Common::of_folder(folder).current_client("operator").await?.in_force().await?;
+    let names = files.flatten().filter_map(|it| it.file_name().into_string().ok());
+    Ok(names.filter(|it| enrolled(&rules, it).is_some()).collect())
+}
+
+fn enrolled<'a>(rules: &'a InForce, name: &str) -> Option<&'a ClientIdentityV1> {
+    rules.subjects.iter().find(|it| it.subject_id.as_str() == name && it.revoked_at_optional.is_none())
+}
+
+/// The operator and the rules, if the keys in the folder can admit an agent now.
+async fn ready_operator(folder: &Path) -> Result<(Client, InForce), Failure> {
+    let client = Common::of_folder(folder).current_client("operator").await?.with_reporter(Reporter::default());
+    let rules = client.in_force().await?;
+    rules.check_admission_level("an admission")?;
+    let persons = approvers::in_folder(folder, &client).len() as u64;
+    let can_approve = persons >= rules.constitution.human_approvals_required.max(1);
+    let obstacle = if !rules.grounds.is_empty() {
+        "a stop is in force"
+    } else if client.genesis.kind != OrganismKind::Development || !can_approve {
+        "persons must approve redlatch admit NAME --new agent with their passkeys"
+    } else {
+        return Ok((client, rules));
+    };
+    Err(Failure::new(ExitCode::Refused, obstacle))
+}
+
+/// Tells the new agent where the first one finds the repositories and the brain.
+fn copy_addresses(folder: &Path, name: &str) -> Result<(), Failure> {
+    let path = |name: &str| folder.join("clients").join(name).join("client.toml");
+    let first: toml::Table = config::load(&Sources::none().file(&path(FIRST_AGENT)))?;
+    let mut own: toml::Table = config::load(&Sources::none().file(&path(name)))?;
+    own.extend(first.into_iter().filter(|(key, _)| key == "repositories" || key == "brain"));
+    Ok(file::replace_file(&path(name), config::print(&own)?.as_bytes(), Access::Public)?)
+}
+
+/// The journal raises a grant by one tier at a time.
+async fn copy_grant(folder: &Path, operator: &Client, name: &str) -> Result<(), Failure> {
+    let agent: SubjectId = name.parse().map_err(|_| Failure::usage("the name is invalid"))?;
+    let notice = file::digest_file(&folder.join("DEVELOPMENT"))?;
+    loop {
+        let client = operator.for_call().await?;
+        let now = client.signed_status().await?.record().state_time;
+        let Some(promotion) = next_promotion(&client.in_force().await?, &agent, notice, now) else { return Ok(()) };
+        let payload = ActionPayload::GrantChange(Box::new(GrantPayload::Promote(promotion)));
+        grow::decide(folder, &client, propose_once(&client, payload).await?).await?;
+    }
+}
+
+/// `None` if the agent has reached the tier of the first agent.
+fn next_promotion(rules: &InForce, agent: &SubjectId, notice: Digest, now: u64) -> Option<PromotionPayload> {
+    let highest = |name: &str| {
+        let grants = rules.grants.iter().map(|(it, _)| it);
+        grants.filter(|it| it.subject_id.as_str() == name && it.expires_at > now).max_by_key(|it| it.max_tier)
+    };
+    let model = highest(FIRST_AGENT)?;
+    let old = highest(agent.as_str());
+    let reached = old.map_or(Tier::A0, |it| it.max_tier);
+    let grant = AutonomyGrantV1 {
+        subject_id: agent.clone(),
+        max_tier: Tier::ALL.iter().copied().find(|it| *it > reached && *it <= model.max_tier)?,
+        promotion_receipt_id: Digest::ZERO,
+        issued_at: now,
+        constitution_epoch: rules.constitution.constitution_epoch,
+        autonomy_epoch: rules.epoch.autonomy_epoch.next(),
+        delegate_subject_ids: Vec::new(),
+        restorable_tier_optional: None,
+        ..old.unwrap_or(model).clone()
+    };
+    let replaces_optional = old.map(AutonomyGrantV1::id);
+    Some(PromotionPayload { grant, replaces_optional, dataset_digest: notice, rollback_digest: notice })
+}

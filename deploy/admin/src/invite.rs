@@ -1,0 +1,157 @@
+//! Invitations: a person joins with one link, and a host with one command.
+//!
+//! ```text
+//!   invite ─▶ link ─▶ the newcomer sends a public key to the served console, once ─▶ the console proposes
+//!                                └── the code, by another channel ──▶ persons compare it, and decide
+//! ```
+//!
+//! The journal knows no invitations. A link only makes the console propose what an operator could propose by hand.
+
+mod change;
+mod join;
+mod propose;
+mod store;
+#[cfg(test)]
+mod tests;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use redlatch_base::world;
+use redlatch_client::answer::Invited;
+use redlatch_client::{Failure, Reporter};
+use redlatch_types::limits::HOUR_MS;
+use redlatch_types::records::HumanKeyV1;
+use redlatch_types::time::rfc3339;
+use redlatch_types::{Name, SubjectId};
+
+use crate::Advised;
+use crate::found::enrolment::check_name;
+pub use join::{Join, join};
+pub use propose::propose_claims;
+use store::Claim;
+pub use store::{Invitation, Invitations, InvitedRole, Stage, person_key};
+
+/// The default folder of the served console.
+pub const CONSOLE_FOLDER: &str = "/var/lib/redlatch-console";
+/// Default validity of a link.
+const HOURS: u64 = 24;
+const HOURS_MAX: u64 = 7 * 24;
+/// Pause between two searches for the passkey of a first person.
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
+
+/// Options of `redlatch invite`.
+#[derive(Args)]
+#[non_exhaustive]
+pub struct Invite {
+    /// Who joins.
+    pub role: InvitedRole,
+    /// The newcomer's name: a-z 0-9 . _ -. An enrolled person gets one more passkey, and a host renews its admission.
+    pub name: String,
+    /// Repository or realm in which the newcomer acts; may be repeated. Default: the only repository, or all for a
+    /// person.
+    #[arg(long = "repository", value_name = "NAME")]
+    pub repositories: Vec<Name>,
+    /// Hours for which the link works, at most 168.
+    #[arg(long, value_name = "HOURS", default_value_t = HOURS)]
+    pub hours: u64,
+    /// Folder of the served console.
+    #[arg(long, value_name = "DIR", default_value = CONSOLE_FOLDER)]
+    pub folder: PathBuf,
+}
+
+impl Invite {
+    /// A request without options.
+    pub fn new(role: InvitedRole, name: &str, folder: &Path) -> Invite {
+        Invite { role, name: name.to_owned(), repositories: Vec::new(), hours: HOURS, folder: folder.to_owned() }
+    }
+
+    /// Stores the invitation in place of an earlier one for this name. Returns it with its link.
+    fn create(&self, origin: &str) -> Result<(Invitation, String), Failure> {
+        check_name(&self.name).map_err(Failure::usage)?;
+        if !(1..=HOURS_MAX).contains(&self.hours) {
+            return Err(Failure::usage(format!("--hours must be between 1 and {HOURS_MAX}")));
+        }
+        let secret = redlatch_client::client::random().to_string();
+        let created_at = world::now_unix_ms();
+        let invitation = Invitation {
+            id: store::id_of(&secret),
+            role: self.role,
+            name: self.name.clone(),
+            repositories: self.repositories.iter().map(ToString::to_string).collect(),
+            created_at,
+            expires_at: created_at + self.hours * HOUR_MS,
+        };
+        Invitations::of_console(&self.folder).add(&invitation)?;
+        // A browser sends no fragment, so the secret reaches no log and no preview of a chat.
+        Ok((invitation, format!("{origin}{}{secret}", join::LINK_PATH)))
+    }
+}
+
+/// Creates an invitation on the host of the served console.
+///
+/// # Errors
+/// [`Failure`] if the request is invalid, or if no served console has used the folder.
+pub fn invite(request: &Invite) -> Result<Advised<Invited>, Failure> {
+    let (invitation, link) = request.create(&Invitations::of_console(&request.folder).origin()?)?;
+    let name = &request.name;
+    let step = match request.role {
+        InvitedRole::Person => format!("send the link to {name}"),
+        InvitedRole::Agent | InvitedRole::Runner => format!("on the host of {name}, run redlatch join '{link}'"),
+    };
+    let answer = Invited { party: invitation.party(), link, expires_at: rfc3339(invitation.expires_at) };
+    Ok(Advised::new(answer).and(format!("next: {step}; persons then compare the code, and approve on their console")))
+}
+
+/// Invites the persons of a founding, and returns one passkey of each. `confirm` gets a person and a code, and says
+/// whether that person sees this code. If not, the person gets a new link. A repeat keeps the passkeys that exist.
+///
+/// # Errors
+/// [`Failure`] if the folder cannot be used, if a link expires, or from `confirm`.
+pub async fn first_passkeys(
+    folder: &Path,
+    origin: &str,
+    persons: &[SubjectId],
+    reporter: &Reporter,
+    mut confirm: impl FnMut(&SubjectId, &str) -> Result<bool, Failure>,
+) -> Result<Vec<HumanKeyV1>, Failure> {
+    let store = Invitations::of_console(folder);
+    let invite = |person: &SubjectId| {
+        let (invitation, link) = Invite::new(InvitedRole::Person, person.as_str(), folder).create(origin)?;
+        reporter.notice(format!("invitation for {person}: {link}"));
+        Ok::<_, Failure>(invitation)
+    };
+    let passkey = |invitation: &Invitation| match store.claim_of(invitation) {
+        Ok(Some(Claim::Passkey(key))) if key.app_host_identity.as_str() == origin => Some(*key),
+        _ => None,
+    };
+    let mut invitations = Vec::new();
+    for person in persons {
+        let earlier = store.all().into_iter().find(|it| it.name == person.as_str() && passkey(it).is_some());
+        invitations.push(earlier.map_or_else(|| invite(person), Ok)?);
+    }
+    let mut passkeys = Vec::new();
+    for (person, mut invitation) in persons.iter().zip(invitations) {
+        passkeys.push(loop {
+            match passkey(&invitation) {
+                Some(key) if confirm(person, &key.fingerprint())? => break key,
+                Some(_) => {
+                    reporter.notice(format!("the code differs, so that passkey is dropped: {person} gets a new link"));
+                    invitation = invite(person)?;
+                }
+                None => {
+                    invitation.check_unexpired(world::now_unix_ms())?;
+                    world::sleep(POLL_INTERVAL).await;
+                }
+            }
+        });
+    }
+    Ok(passkeys)
+}
+
+/// Whether a person has typed this code. Blanks and capitals do not matter.
+pub fn is_same_code(typed: &str, code: &str) -> bool {
+    let digits = |text: &str| String::from_iter(text.split_whitespace());
+    digits(typed).eq_ignore_ascii_case(&digits(code))
+}

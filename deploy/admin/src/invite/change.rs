@@ -1,0 +1,91 @@
+//! The next change that an invited person needs. Pure.
+
+use std::collections::BTreeSet;
+
+use redlatch_client::in_force::InForce;
+use redlatch_client::{ExitCode, Failure};
+use redlatch_types::records::{
+    ActionPayload, ActorKind, AdmitPayload, ClientIdentityV1, HumanKeyV1, KeyPayload, ORGANISM_REALM, SubjectPayload,
+    Text,
+};
+use redlatch_types::{Digest, Name, PublicKey, SubjectId};
+
+use super::store::Invitation;
+use crate::admit::repositories;
+
+/// A new person needs one change. An enrolled person needs the passkey, and then a client with `console_key`, unless
+/// they have that client. Returns `None` if all is in force.
+pub(super) fn of_person(
+    invitation: &Invitation,
+    passkey: &HumanKeyV1,
+    console_key: PublicKey,
+    rules: &InForce,
+) -> Result<Option<ActionPayload>, Failure> {
+    let name = &passkey.subject_id;
+    let refused = |text: String| Failure::new(ExitCode::Refused, text);
+    if rules.constitution.relying_party_of(passkey).is_none() {
+        return Err(refused(format!("the constitution does not list {}", passkey.app_host_identity))
+            .hint("add it to the relying parties with redlatch propose constitution"));
+    }
+    let client = |subject_id: SubjectId, scopes| ClientIdentityV1 {
+        actor_kind: ActorKind::Human,
+        public_key: console_key,
+        app_host_identity: Text::lossy("redlatch invite"),
+        enrollment_evidence: Digest::of(passkey.fingerprint().as_bytes()),
+        scopes,
+        issuer: subject_id.clone(),
+        created_at: invitation.created_at,
+        revoked_at_optional: None,
+        person_optional: (subject_id != *name).then(|| name.clone()),
+        admission_optional: None,
+        subject_id,
+    };
+    let find = |id: &SubjectId| rules.subjects.iter().find(|it| it.subject_id == *id);
+    let is_own = |it: &ClientIdentityV1| {
+        it.actor_kind == ActorKind::Human && it.person() == name && it.revoked_at_optional.is_none()
+    };
+    let Some(person) = find(name) else {
+        return Ok(Some(admit(client(name.clone(), scopes(invitation, rules)?), vec![passkey.clone()])));
+    };
+    if !is_own(person) {
+        return Err(refused(format!("the organism has or had another party named {name}")).hint("choose a new name"));
+    }
+    if !invitation.repositories.is_empty() && scopes(invitation, rules)? != person.scopes {
+        return Err(refused(format!("{name} is enrolled with other scopes"))
+            .hint("invite without --repository; redlatch propose subject scopes changes them"));
+    }
+    if rules.human_keys.iter().all(|it| it.id() != passkey.id()) {
+        return Ok(Some(ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(passkey.clone())))));
+    }
+    if rules.subjects.iter().any(|it| is_own(it) && it.public_key == console_key) {
+        return Ok(None);
+    }
+    // A name is never used twice.
+    let names = std::iter::once(format!("{name}-phone")).chain((2..).map(|it: u32| format!("{name}-phone-{it}")));
+    let unused = names.map_while(|it| it.parse::<SubjectId>().ok()).find(|it| find(it).is_none());
+    let unused = unused.ok_or_else(|| refused(format!("the name {name}-phone is too long")))?;
+    Ok(Some(admit(client(unused, person.scopes.clone()), Vec::new())))
+}
+
+fn admit(subject: ClientIdentityV1, human_keys: Vec<HumanKeyV1>) -> ActionPayload {
+    let admitted = AdmitPayload { subject, human_keys, grant_optional: None };
+    ActionPayload::SubjectChange(Box::new(SubjectPayload::Admit(Box::new(admitted))))
+}
+
+/// The organism, and the named repositories and realms, or else all of them.
+fn scopes(invitation: &Invitation, rules: &InForce) -> Result<Vec<Name>, Failure> {
+    let named = named_realms(invitation, rules)?;
+    let mut scopes = if named.is_empty() { repositories(rules) } else { named };
+    scopes.extend(Name::new(ORGANISM_REALM).ok());
+    Ok(Vec::from_iter(scopes))
+}
+
+/// The repositories and realms that the inviter has named.
+pub(super) fn named_realms(invitation: &Invitation, rules: &InForce) -> Result<BTreeSet<Name>, Failure> {
+    let known = repositories(rules);
+    let find = |name: &String| {
+        let found = known.iter().find(|it| it.as_str() == name).cloned();
+        found.ok_or_else(|| Failure::usage(format!("the organism has no repository named {name}")))
+    };
+    invitation.repositories.iter().map(find).collect()
+}

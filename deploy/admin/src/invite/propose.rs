@@ -1,0 +1,140 @@
+//! The served console proposes the newcomer of each used link, and follows that proposal to its end.
+//!
+//! The console proposes again only if another change of the organism has voided the intent. A decline, a RED or the
+//! expiry ends the invitation, even while the console is down.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use redlatch_base::file;
+use redlatch_base::keys::open_or_create_key;
+use redlatch_base::world::{self, Monotonic};
+use redlatch_client::in_force::InForce;
+use redlatch_client::propose::{await_change, propose_once};
+use redlatch_client::{Client, ExitCode, Failure, FailureCause, Refusal, Reporter};
+use redlatch_types::{IntentDigest, PublicKey, SubjectId};
+
+use super::change;
+use super::store::{Claim, Invitation, Invitations, Progress, Stage, person_key};
+use crate::admit::{self, NextStep};
+
+/// Pause between two searches for used links, and between two steps for one link.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How long one step waits for persons.
+const STEP_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// Runs for ever. `open` returns the console's own client.
+pub async fn propose_claims(store: &Invitations, open: impl Fn() -> Result<Client, Failure>) -> Infallible {
+    let mut started = BTreeSet::new();
+    let mut running = FuturesUnordered::new();
+    loop {
+        for invitation in store.all() {
+            if waiting(store, &invitation).is_some() && started.insert(invitation.id.clone()) {
+                running.push(follow(store, invitation, &open));
+            }
+        }
+        let work = async {
+            while let Some(id) = running.next().await {
+                started.remove(&id);
+            }
+            std::future::pending::<()>().await;
+        };
+        let _ = world::timeout(POLL_INTERVAL, work).await;
+    }
+}
+
+/// The progress of an invitation that needs the console.
+fn waiting(store: &Invitations, invitation: &Invitation) -> Option<Progress> {
+    if invitation.is_over(world::now_unix_ms()) {
+        return None;
+    }
+    store.progress(invitation).ok().filter(|it| matches!(it.stage, Stage::Waiting(_)))
+}
+
+/// Takes one step, and stores the result. Returns the invitation's id.
+async fn follow(store: &Invitations, invitation: Invitation, open: &impl Fn() -> Result<Client, Failure>) -> String {
+    if let (Some(mut progress), Ok(client)) = (waiting(store, &invitation), open()) {
+        let client = client.with_reporter(Reporter::default());
+        match step(store, &invitation, &client, &mut progress).await {
+            Ok(()) => {}
+            Err(failure) if is_temporary(&failure) => {}
+            Err(failure) => progress.stage = Stage::Ended(failure.to_string()),
+        }
+        // Without this result the console would forget its intent, and could miss a decline.
+        while store.set_progress(&invitation, &progress).is_err() {
+            world::sleep(POLL_INTERVAL).await;
+        }
+    }
+    invitation.id
+}
+
+fn is_temporary(failure: &Failure) -> bool {
+    matches!(failure.code, ExitCode::Unavailable | ExitCode::Indeterminate) || is_voided(failure)
+}
+
+/// An intent is unknown if a node is behind, or if a recovery has dropped it.
+fn is_voided(failure: &Failure) -> bool {
+    matches!(failure.refusal, Some(Refusal::EpochFenced | Refusal::UnknownIntent))
+        || failure.cause == Some(FailureCause::EpochEnded)
+}
+
+/// Waits for the end of the last intent, and proposes what is still missing.
+async fn step(
+    store: &Invitations,
+    invitation: &Invitation,
+    client: &Client,
+    progress: &mut Progress,
+) -> Result<(), Failure> {
+    let damaged = || Failure::new(ExitCode::Error, "the invitation's files are damaged");
+    if let Some(intent) = &progress.proposed {
+        let intent: IntentDigest = intent.parse().map_err(|_| damaged())?;
+        let ended = await_change(&client.for_call().await?, intent, Monotonic::now().plus(STEP_TIMEOUT)).await;
+        ended.or_else(|failure| if is_voided(&failure) { Ok(()) } else { Err(failure) })?;
+    }
+    let client = client.for_call().await?;
+    let rules = client.in_force().await?;
+    let is_replaced = store.all().iter().all(|it| it.id != invitation.id);
+    if is_replaced {
+        return Ok(());
+    }
+    let next = match store.claim_of(invitation)?.ok_or_else(damaged)? {
+        Claim::Passkey(passkey) => {
+            let key = console_key(store, &passkey.subject_id, &rules)?;
+            let change = change::of_person(invitation, &passkey, key, &rules)?;
+            change.map_or(NextStep::Install(Vec::new()), |it| NextStep::Propose(Box::new(it)))
+        }
+        Claim::Host(party) => {
+            let realms = change::named_realms(invitation, &rules)?;
+            admit::next_step(&client, *party, realms, &rules, invitation.created_at)?
+        }
+    };
+    progress.stage = match next {
+        NextStep::Install(file) => Stage::Joined(BASE64_STANDARD.encode(file)),
+        NextStep::Propose(_) if !rules.grounds.is_empty() => {
+            Stage::Waiting("waiting for the reset of a stop, because every stop holds an admission".to_owned())
+        }
+        NextStep::Propose(payload) => {
+            progress.proposed = Some(propose_once(&client, *payload).await?.to_string());
+            Stage::Waiting("waiting for persons, who approve on their console".to_owned())
+        }
+    };
+    Ok(())
+}
+
+/// The key with which the console acts for a person. Generates one if it is missing or revoked.
+fn console_key(store: &Invitations, person: &SubjectId, rules: &InForce) -> Result<PublicKey, Failure> {
+    let path = person_key(&store.console, person);
+    file::create_private_folder(path.parent().unwrap_or(&store.console))?;
+    let open = || open_or_create_key(&path, None, "", &mut world::rng()).map(|it| it.public_key());
+    let key = open()?;
+    if rules.subjects.iter().any(|it| it.public_key == key && it.revoked_at_optional.is_some()) {
+        std::fs::remove_file(&path).map_err(file::FileError::io("remove", &path))?;
+        return Ok(open()?);
+    }
+    Ok(key)
+}

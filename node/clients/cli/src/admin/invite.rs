@@ -1,0 +1,30 @@
+//! `redlatch invite` and `redlatch join`, and the name that `redlatch attach` gives to an agent.
+
+use redlatch_admin::dev;
+use redlatch_admin::found::Installed;
+use redlatch_admin::invite::{self, Invite, Join};
+use redlatch_client::Unsuccessful;
+use redlatch_door::Attach;
+use redlatch_terminal::{Common, Done, output};
+
+pub(crate) fn invite(request: &Invite, common: &Common) -> Done {
+    super::print(common, &invite::invite(request)?, |it| {
+        output::lines(&[("invited", it.party.clone()), ("link", it.link.clone()), ("expires", it.expires_at.clone())])
+    })
+}
+
+pub(crate) async fn join(request: &Join, common: &Common) -> Done {
+    let Installed { party, problem } = invite::join(request, &output::reporter()).await?;
+    let done = common.print_result(Unsuccessful::unless(problem, party.answer), |it| {
+        output::lines(&[("joined", it.party.clone()), ("organism", it.organism.clone()), ("folder", it.folder.clone())])
+    });
+    party.advice.iter().for_each(|it| output::note(it));
+    done
+}
+
+pub(crate) async fn attach(request: &Attach, common: &Common) -> Done {
+    match request.default_agent_name() {
+        Some(name) => request.run(&dev::own_agent(common, name).await?).await,
+        None => request.run(common).await,
+    }
+}

@@ -1,0 +1,77 @@
+//! The titles of requested commits. The journal has only their ids, so git must supply them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::Duration;
+
+use redlatch_link::fetch_checks::checked_fetch;
+
+use crate::answer::QueueEntry;
+use crate::checkout::source;
+use crate::client::Client;
+use crate::git::{Git, ObjectId};
+
+/// A list does not wait longer for one call of git. A test must not depend on the speed of its machine.
+const GIT_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 600 } else { 3 });
+const OUTPUT_BYTES_MAX: u64 = 1 << 20;
+
+impl Client {
+    /// The shortened title of each requested commit, by its id. Reads the current clone, and then the configured
+    /// repository. Leaves out the commits that git does not find soon. Agents have written these texts.
+    pub async fn commit_titles(&self, entries: &[QueueEntry]) -> BTreeMap<String, String> {
+        let heads = Vec::from_iter(entries.iter().map(|it| it.head.as_str()));
+        let mut titles = read(&Git::in_folder(Path::new(".")), &heads).await;
+        for repository in BTreeSet::from_iter(entries.iter().map(|it| &it.repository)) {
+            let Some(address) = self.config().address_of(repository) else { continue };
+            let missing = entries.iter().filter(|it| it.repository == *repository && !titles.contains_key(&it.head));
+            let missing = Vec::from_iter(missing.map(|it| it.head.as_str()));
+            titles.extend(match source::folder(address) {
+                Some(folder) => read(&Git::in_folder(&folder), &missing).await,
+                None => fetch(address, &missing).await.unwrap_or_default(),
+            });
+        }
+        titles
+    }
+}
+
+async fn read(git: &Git, commits: &[&str]) -> BTreeMap<String, String> {
+    if commits.is_empty() {
+        return BTreeMap::new();
+    }
+    let list = ["rev-list", "--no-walk", "--ignore-missing", "--format=%H %<(50,trunc)%s", "--end-of-options"];
+    let listed = git.run_limited(&[&list[..], commits].concat(), OUTPUT_BYTES_MAX, GIT_TIMEOUT).await;
+    let (listed, _) = listed.unwrap_or_default();
+    let listed = String::from_utf8_lossy(&listed);
+    let lines = listed.lines().filter_map(|it| it.split_once(' ')).filter(|(id, _)| commits.contains(id));
+    lines.map(|(id, title)| (id.to_owned(), title.trim_end().to_owned())).collect()
+}
+
+/// Fetches the commits without their files and parents, into a temporary repository.
+async fn fetch(address: &str, commits: &[&str]) -> Option<BTreeMap<String, String>> {
+    let (_, format) = ObjectId::of_bytes(&hex::decode(commits.first()?).ok()?)?;
+    let folder = tempfile::tempdir().ok()?;
+    let git = Git::init(folder.path(), format).ok()?;
+    let mut arguments = checked_fetch(&["--quiet", "--depth=1", "--filter=tree:0", "--end-of-options", address]);
+    arguments.extend(commits);
+    git.for_remote().run_limited(&arguments, OUTPUT_BYTES_MAX, GIT_TIMEOUT).await.ok()?;
+    Some(read(&git, commits).await)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::git::ObjectFormat;
+
+    #[tokio::test]
+    async fn finds_a_title_nearby_or_at_a_url_and_skips_a_missing_commit() {
+        let folder = tempfile::tempdir().unwrap();
+        let git = Git::init(folder.path(), ObjectFormat::Sha1).unwrap();
+        let commit = "-c user.name=a -c user.email=a@example.com commit -q --allow-empty -m Title -m Body";
+        git.run(&Vec::from_iter(commit.split(' '))).unwrap();
+        git.run(&["config", "uploadpack.allowFilter", "true"]).unwrap();
+        let id = git.line(&["rev-parse", "HEAD"]).unwrap();
+        let expected = BTreeMap::from([(id.clone(), "Title".to_owned())]);
+        assert_eq!(read(&git, &[&"1".repeat(40), &id]).await, expected);
+        assert_eq!(fetch(&format!("file://{}", folder.path().display()), &[&id]).await, Some(expected));
+    }
+}

@@ -1,0 +1,82 @@
+//! A person and the hosts of agents join through the served console.
+
+use super::*;
+
+const REFUSED: i32 = 3;
+const UNAVAILABLE: i32 = 4;
+
+fn invite(fixture: &Fixture, role: &str, name: &str) -> String {
+    let folder = fixture.folder.process("served").display().to_string();
+    let invited = fixture.organism.tool(&["-o", "json", "invite", role, name, "--folder", &folder]);
+    invited.json()["link"].as_str().expect("a link").to_owned()
+}
+
+fn join(fixture: &Fixture, link: &str, host: &str, wait_s: &str) -> Answer {
+    let mut tool = command(&binary("redlatch"));
+    tool.env("SSL_CERT_FILE", fixture.folder.path().join("tls-certificate")).env("NO_PROXY", "localhost");
+    Answer::of(tool.args(["join", link, "--wait", wait_s, "--folder", &fixture.organism.path(host)]))
+}
+
+/// Waits for the intent that has this code.
+fn intent_with(organism: &Organism, code: &str) -> String {
+    eventually("the console proposes the newcomer", STEP_TIMEOUT, || {
+        let listed = organism.tool(&["-o", "json", "intent", "list"]).json();
+        let frozen = listed["intents"].as_array()?.iter().filter(|it| it["stage"] == "frozen");
+        let mut intents = frozen.filter_map(|it| it["intent"].as_str());
+        intents.find(|it| organism.tool(&["intent", "show", it]).out.contains(code)).map(str::to_owned)
+    })
+}
+
+/// Invites an agent, and uses the link without waiting. Returns the link and the code.
+fn ask_to_join(fixture: &Fixture, name: &str) -> (String, String) {
+    let link = invite(fixture, "agent", name);
+    let cut_off = join(fixture, &link, name, "0");
+    cut_off.assert_exit(UNAVAILABLE, &["it continues"]);
+    let code = cut_off.err.lines().find_map(|it| it.strip_prefix(&format!("code of agent/{name}: ")));
+    (link, code.expect("a code").to_owned())
+}
+
+#[test]
+fn a_person_and_an_agent_join_with_one_link_and_one_approval_each() {
+    let fixture = Fixture::start();
+    let organism = &fixture.organism;
+    let console = serve(&fixture);
+    let (sam, code_of_sam) = ask_to_join(&fixture, "sam");
+    join(&fixture, &sam, "second-host", "0").assert_exit(REFUSED, &["already used"]);
+    let voided = intent_with(organism, &code_of_sam);
+
+    let browser = Browser::start_with(&["--ignore-certificate-errors"]);
+    let page = browser.page();
+    page.use_phone_screen();
+    page.add_authenticator(true);
+    page.open(&invite(&fixture, "person", "dora"));
+    page.wait_for_text("h1", "dora");
+    page.click("#enrol");
+    page.wait_for_text("#outcome", "Your passkey works");
+    assert_eq!(page.evaluate("document.documentElement.scrollWidth"), 390);
+    let intent = intent_with(organism, &page.text("#code"));
+    let subjects = organism.tool(&["-o", "json", "governance"]).json()["subjects"].to_string();
+    assert!(!subjects.contains("dora") && !subjects.contains("sam"), "a link alone enrols nothing: {subjects}");
+    organism.approve("deputy", &intent).assert_exit(0, &[]);
+    page.wait_for_text("#outcome", "You are enrolled");
+
+    // Dora's admission has voided the first intent for Sam. She approves the second one.
+    let intent = eventually("another intent", STEP_TIMEOUT, || {
+        Some(intent_with(organism, &code_of_sam)).filter(|it| *it != voided)
+    });
+    open_intent(&page, &console, &intent);
+    // The console's view of the passkeys can be a moment old.
+    page.evaluate("void setInterval(() => document.querySelector('#login').click(), 500)");
+    page.wait_for_text(".compare", &code_of_sam);
+    page.wait_for("the page has loaded", "document.readyState === 'complete'");
+    page.click("#approve");
+    join(&fixture, &sam, "sam", "600").assert_exit(0, &["agent/sam"]);
+    let config = organism.path("sam/client.toml");
+    Answer::of(command(&binary("redlatch")).args(["--config", &config, "intent", "list"])).assert_exit(0, &[]);
+
+    let (zoe, code_of_zoe) = ask_to_join(&fixture, "zoe");
+    let intent = intent_with(organism, &code_of_zoe);
+    organism.tool_as("operator", &[], &["intent", "withdraw", "--intent", &intent]).assert_exit(0, &[]);
+    join(&fixture, &zoe, "zoe", "600").assert_exit(REFUSED, &["was not admitted"]);
+    console.stop();
+}
