@@ -65,8 +65,9 @@ fn a_person_and_an_agent_join_with_one_link_and_one_approval_each() {
         Some(intent_with(organism, &code_of_sam)).filter(|it| *it != voided)
     });
     open_intent(&page, &console, &intent);
-    // The console's view of the passkeys can be a moment old.
-    page.evaluate("void setInterval(() => document.querySelector('#login').click(), 500)");
+    // The console's view of the passkeys can be a moment old, so a refused login is repeated.
+    page.evaluate("void (showProblem = () => setTimeout(() => document.querySelector('#login').click(), 500))");
+    page.click_and_leave("#login");
     page.wait_for_text(".compare", &code_of_sam);
     page.wait_for("the page has loaded", "document.readyState === 'complete'");
     page.click("#approve");

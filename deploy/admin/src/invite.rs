@@ -149,9 +149,3 @@ pub async fn first_passkeys(
     }
     Ok(passkeys)
 }
-
-/// Whether a person has typed this code. Blanks and capitals do not matter.
-pub fn is_same_code(typed: &str, code: &str) -> bool {
-    let digits = |text: &str| String::from_iter(text.split_whitespace());
-    digits(typed).eq_ignore_ascii_case(&digits(code))
-}

@@ -82,8 +82,7 @@ async fn a_founding_takes_only_confirmed_passkeys_and_keeps_them_for_a_repeat() 
         Ok(codes.len() == 2)
     });
     let first = first.await.unwrap();
-    let typed = first[0].fingerprint().replace(' ', "").to_uppercase();
-    assert!(!is_same_code(&typed, &codes[0]) && is_same_code(&typed, &codes[1]) && !is_same_code("", &codes[1]));
+    assert!(first[0].fingerprint() == codes[1] && codes[0] != codes[1]);
     assert_eq!(first_passkeys(folder.path(), ORIGIN, &persons, &opens_each_link, |_, _| Ok(true)).await, Ok(first));
 }
 
