@@ -13,7 +13,7 @@ nodes:
 verifiers:
   hosts: {v1: *a, v2: *b, v3: *c, v4: *b}
   vars:
-    redlatch_install: &source
+    redlatch_install:
       repository: demo=https://git.example.com/team/demo.git
       fetch-from: https://git.example.com/team/
       token-file: reader.token
@@ -26,7 +26,10 @@ runners:
     r1: {ansible_host: build.example.com}
     r2: {ansible_host: build.example.com}
   vars:
-    redlatch_install: {<<: *source, token-file: runner.token}
+    redlatch_install:
+      repository: demo=https://git.example.com/team/demo.git
+      fetch-from: https://git.example.com/team/
+      token-file: runner.token
 gates:
   hosts:
     relay: {ansible_host: ci.example.com, redlatch_repository: demo, redlatch_url: "https://git.example.com/team/demo.git"}

@@ -50,7 +50,7 @@
 - name: Find the units of a crowded server
   when:
     - redlatch_role in redlatch_instance_roles
-    - ('@' in redlatch_has.folder) if redlatch_has.enrolment else redlatch_is_crowded
+    - ('@' in redlatch_has.folder if redlatch_has.enrolment else redlatch_is_crowded)
   ansible.builtin.include_tasks: instance.yml
 
 - name: Check each host
