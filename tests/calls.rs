@@ -434,6 +434,7 @@ fn a_grant_lets_verifiers_decide_unless_the_constitution_reserves_the_resource()
     }
     assert_eq!(ops.starts("granted"), 1);
     ops.propose("checked --arg word=other");
+    only_a_person_with_the_scope_decides_an_owned_call(&ops);
 
     let reserve = |prefix: &str| {
         organism.file(
@@ -446,6 +447,21 @@ fn a_grant_lets_verifiers_decide_unless_the_constitution_reserves_the_resource()
         .assert_exit(USAGE, &["would reserve nothing"]);
     organism.propose_and_approve(&["constitution", &reserve("ops:calls/plain")]);
     ops.propose("plain --arg word=reserved");
+}
+
+/// Needs a grant for `calls/plain`, and leaves no owners.
+fn only_a_person_with_the_scope_decides_an_owned_call(ops: &Ops) {
+    let organism = &ops.organism;
+    let decide = |line: &str| {
+        organism.approve("deputy", &organism.propose(&Vec::from_iter(line.split(' ')))).assert_exit(0, &[]);
+    };
+    decide("subject scopes approver organism");
+    decide("owners --realm ops --resource calls/plain --person deputy");
+    let intent = ops.propose("plain --arg word=owned");
+    organism.approve("approver", &intent).assert_exit(REFUSED, &["outside_scope"]);
+    organism.approve("deputy", &intent).assert_exit(0, &["1 of deputy"]);
+    ops.wait(&intent).assert_exit(0, &[]);
+    decide("owners --realm ops --resource calls/plain --remove");
 }
 
 #[test]

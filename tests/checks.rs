@@ -7,6 +7,7 @@ mod forge_ci;
 mod heads;
 mod interrupted;
 mod names;
+mod owners;
 mod projects;
 mod queue;
 mod releases;

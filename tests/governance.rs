@@ -259,6 +259,16 @@ fn claim_once_and_report_unknown(organism: &Organism, effector: &[(&str, &str)],
     report().json()["transaction"].as_str().expect("an id").to_owned()
 }
 
+/// Runs the commands that `upgrade check` suggests for a realm that no person has.
+fn give_persons_the_missing_scopes(organism: &Organism) {
+    let suggested = organism.tool(&["-o", "json", "upgrade", "check"]).json()["suggestions"].to_string();
+    for (person, other) in [("approver", "deputy"), ("deputy", "approver")] {
+        let change = ["subject", "scopes", person, "demo", "organism", "stage"];
+        assert!(suggested.contains(&change.join(" ")), "{suggested}");
+        organism.approve(other, &organism.propose(&change)).assert_exit(0, &[]);
+    }
+}
+
 #[test]
 fn a_release_is_approved_by_a_person_and_claimed_once() {
     let mut organism = Organism::start("release");
@@ -268,6 +278,7 @@ fn a_release_is_approved_by_a_person_and_claimed_once() {
         let enrol = ["subject", "enrol", name, "--kind", kind, "--key", &key];
         organism.propose_and_approve(&[&enrol[..], &["--scope", "stage"]].concat());
     }
+    give_persons_the_missing_scopes(&organism);
     // A rotation without a scope keeps the old scopes.
     let key = organism.new_key("effector-next");
     organism.propose_and_approve(&["subject", "rotate", "effector", "--key", &key]);

@@ -7,6 +7,13 @@ use super::*;
 const REVIEWER: u64 = 3;
 
 impl Team {
+    /// The account may belong to either person, so both approve.
+    fn approve_for_an_unmapped_account(&self) {
+        let review = self.organism.waiting_intent();
+        self.organism.approve("approver", &review).assert_exit(0, &["(user2), not mapped", "needs more approvals"]);
+        self.organism.approve("deputy", &review).assert_exit(0, &[]);
+    }
+
     /// Waits until the relay's comment has these words.
     #[track_caller]
     fn wait_for_comment(&self, words: &str) {
@@ -46,7 +53,7 @@ fn land_by_comment(is_gitlab: bool) {
     forge.stored().say(AUTHOR, "/land");
     team.wait_for_comment("waits for persons");
     forge.stored().lists.values_mut().for_each(|it| it.retain(|it| it["user"]["id"] != REVIEWER));
-    team.organism.approve("approver", &team.organism.waiting_intent()).assert_exit(0, &[]);
+    team.approve_for_an_unmapped_account();
     team.wait_for_comment("has 0 of 1 approvals");
 
     forge.stored().say(AUTHOR, "/land");
@@ -56,7 +63,7 @@ fn land_by_comment(is_gitlab: bool) {
     team.wait_for_comment("waits for persons");
     drop(relay);
 
-    team.organism.approve("approver", &team.organism.waiting_intent()).assert_exit(0, &["(user2), not mapped"]);
+    team.approve_for_an_unmapped_account();
     let _relay = team.relay("relay.log", "gate relay");
     eventually("the pull request is closed", STEP_TIMEOUT, || forge.stored().pull.is_closed.then_some(()));
     let landed = team.organism.head().filter(|it| *it != head).expect("a squashed commit");

@@ -1,14 +1,15 @@
 //! Approves intents in a development organism, whose persons have their authenticators in its folder.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use redlatch_client::approve::Approve;
+use redlatch_client::approve::{Approve, fetch_intent};
 use redlatch_client::in_force::InForce;
 use redlatch_client::{Client, Failure, Reporter, authenticator};
-use redlatch_terminal::Common;
-use redlatch_types::records::ActorKind;
+use redlatch_terminal::{Common, output};
+use redlatch_types::records::{ActorKind, ORGANISM_REALM, Owners};
 use redlatch_types::{IntentDigest, SubjectId};
 
 /// How long an approval may take to come into force.
@@ -16,16 +17,17 @@ pub(crate) const APPROVAL_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The founding persons whose authenticators are files.
 pub(crate) fn in_folder(organism: &Path, client: &Client) -> Vec<SubjectId> {
-    let has_file = |it: &SubjectId| {
-        let folder = organism.join("clients").join(it.as_str());
-        folder.join(authenticator::FILE).exists()
-    };
     let subjects = client.genesis.subjects.iter();
     let persons = subjects.filter(|it| it.actor_kind == ActorKind::Human);
-    persons.map(|it| it.subject_id.clone()).filter(has_file).collect()
+    persons.map(|it| it.subject_id.clone()).filter(|it| has_authenticator(organism, it)).collect()
 }
 
-/// Approves an intent in the name of as many of these persons as the rules require. Does nothing without a folder.
+fn has_authenticator(organism: &Path, person: &SubjectId) -> bool {
+    organism.join("clients").join(person.as_str()).join(authenticator::FILE).exists()
+}
+
+/// Approves an intent in the name of as many of these persons as the rules require, and of the owners that it needs.
+/// Does nothing without a folder.
 pub(crate) async fn approve(
     organism: Option<&Path>,
     deadline: Duration,
@@ -33,18 +35,45 @@ pub(crate) async fn approve(
     intent: IntentDigest,
     rules: &InForce,
 ) -> Result<(), Failure> {
-    let Some(organism) = organism else {
+    let (Some(organism), Some(first)) = (organism, persons.first()) else {
         return Ok(());
     };
-    let required = usize::try_from(rules.constitution.human_approvals_required).unwrap_or(usize::MAX);
+    let client_of = |person: &SubjectId| {
+        let client = Common::of_folder(organism).client(person.as_str());
+        client.map(|it| it.with_deadline(deadline).with_reporter(Reporter::default()))
+    };
+    let mut groups = Vec::new();
+    if !rules.constitution.owner_rules().is_empty() {
+        groups = fetch_intent(&client_of(first)?.for_call().await?, intent).await?.needed_owners();
+    }
+    let owners = groups.iter().flat_map(|it| &it.persons).filter(|it| has_authenticator(organism, it));
+    let present = BTreeSet::from_iter(owners.chain(persons.iter().copied()).cloned());
+    for group in groups.iter().filter(|it| approvals_of(&present, it) < it.approvals) {
+        output::note(&format!("this change waits for {group}, who approve {intent} in their console"));
+    }
+    let in_scope = present.iter().filter(|it| rules.answers_in(it.as_str(), ORGANISM_REALM)).cloned();
+    groups.push(Owners::new(rules.constitution.human_approvals_required, in_scope));
+    let chosen = necessary(&present, &groups);
     let request = Approve { intent, wait: APPROVAL_TIMEOUT, event_id: None };
-    let approvals = persons.iter().take(required).map(async |person| {
-        let client = Common::of_folder(organism)
-            .client(person.as_str())?
-            .with_deadline(deadline)
-            .with_reporter(Reporter::default());
+    let approvals = chosen.iter().map(async |person| {
+        let client = client_of(person)?;
         // The closure confirms without asking.
         client.approve(&request, |_: &_, _: &_| Ok(true)).await
     });
     try_join_all(approvals).await.map(drop)
+}
+
+/// Leaves out each person that no group needs, the last one first. An approval after the decision would fail.
+fn necessary(present: &BTreeSet<SubjectId>, groups: &[Owners]) -> BTreeSet<SubjectId> {
+    let mut chosen = present.clone();
+    for person in present.iter().rev() {
+        if groups.iter().all(|it| !it.persons.contains(person) || approvals_of(&chosen, it) > it.approvals) {
+            chosen.remove(person);
+        }
+    }
+    chosen
+}
+
+fn approvals_of(persons: &BTreeSet<SubjectId>, group: &Owners) -> u64 {
+    group.persons.iter().filter(|it| persons.contains(*it)).count() as u64
 }

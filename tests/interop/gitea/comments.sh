@@ -73,6 +73,7 @@ each_method_lands() {
     say team "$3" /land
     told "$3" 'waits for persons'
     expect 0 '(team), not mapped' redlatch --as approver approve --yes "$(json '.entries[0].intent' queue)"
+    expect 0 'the change is approved' redlatch --as deputy approve --yes "$(json '.entries[0].intent' queue)"
     merged "$3"
 }
 

@@ -16,6 +16,8 @@ prepare_people() {
     package packages 1800000000
     dpkg-deb --extract packages/redlatch_*.deb tool
     cp tool/usr/share/doc/redlatch/examples/inventory.yml .
+    # Only Anna runs a console, and an unmapped account would need Ben too.
+    sed -i "s/{others: guest}/{others: guest, account: $(api agent GET user | jq .id)=guest}/" inventory.yml
     # By default, Ansible spends a third of a processor on waiting.
     printf '%s\n' '[defaults]' 'internal_poll_interval = 0.02' >ansible.cfg
     cp agent.token runner.token && cp team.token admin.token

@@ -150,6 +150,12 @@ fn text(rules: &Governed) -> String {
     part(&headings, rules.grants.iter().map(grant_row).collect());
     let repositories = rules.repositories.iter().map(|it| vec![it.repository.clone(), it.url.clone()]);
     part(&["REPOSITORY", "URL"], repositories.collect());
+    let owners = rules.owners.iter().map(|it| {
+        let resource = it.resource.as_ref().map(|prefix| format!("the resources {prefix}"));
+        let owned = it.path.clone().or(resource).unwrap_or_else(|| "all actions".to_owned());
+        vec![it.realm.clone(), owned, it.approvals.to_string(), it.persons.join(" ")]
+    });
+    part(&["REALM", "OWNED", "APPROVALS", "OWNERS"], owners.collect());
     let keys = rules
         .human_keys
         .iter()

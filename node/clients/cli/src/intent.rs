@@ -109,7 +109,7 @@ fn list_text(answer: &LiveIntents) -> String {
         return "no live intents\n".to_owned();
     }
     let rows: Vec<Vec<String>> = answer.intents.iter().map(row).collect();
-    let headings = ["INTENT", "STAGE", "DECIDED BY", "APPROVALS", "UNTIL", "PROPOSER", "RESOURCE", "WHAT"];
+    let headings = ["INTENT", "STAGE", "DECIDED BY", "APPROVALS", "UNTIL", "PROPOSER", "RESOURCE", "WHAT", "WAITS FOR"];
     let more = if answer.is_cut { "older intents may be missing: upgrade the nodes\n" } else { "" };
     output::table(&headings, &rows) + more
 }
@@ -131,6 +131,7 @@ fn row(intent: &LiveIntent) -> Vec<String> {
         intent.proposer.clone(),
         intent.resource.clone(),
         shorten(change, CHANGE_CHARS_MAX),
+        intent.awaited.as_ref().filter(|_| intent.waits_for_persons()).map(|it| it.join(" ")).unwrap_or_default(),
     ]
 }
 
@@ -151,6 +152,7 @@ mod tests {
             approvers: vec!["approver".to_owned()],
             required: 2,
             decliners: Vec::new(),
+            awaited: Some(vec!["deputy".to_owned()]),
             expires_at: output::time(0),
         }
     }
@@ -160,7 +162,7 @@ mod tests {
         let intents = vec![intent("frozen")];
         let shown = list_text(&LiveIntents { intents, is_cut: true });
         assert!(shown.contains("may be missing"), "{shown}");
-        let words = ["1 of 2", "m\\u{430}in", "land: from 0b to 1c", "1970-01-01"];
+        let words = ["1 of 2", "deputy", "m\\u{430}in", "land: from 0b to 1c", "1970-01-01"];
         assert!(words.iter().all(|it| shown.contains(it)), "{shown}");
         for stage in ["committed", "void"] {
             assert_eq!(row(&intent(stage))[3], "", "{stage}");

@@ -2,6 +2,7 @@
 
 mod check;
 mod evidence;
+mod owners;
 
 use std::path::PathBuf;
 
@@ -83,6 +84,8 @@ enum Kind {
         #[arg(long, value_name = "NAME")]
         repository: Option<Name>,
     },
+    /// Decide who must approve a repository, a path or a call: read a CODEOWNERS file, or set one rule.
+    Owners(Box<owners::OwnersChange>),
     /// Decide which paths of a repository the brain's service reads and shows. The list replaces the present one.
     Brain {
         /// A file, a folder or a pattern with *, ** and ?; may be repeated. '**' is every path.
@@ -357,6 +360,7 @@ impl Propose {
                 let repository = repository.map(|it| it.to_string()).unwrap_or_default();
                 Change::Forge(propose::ForgeRules { repository, accounts, others, approvals })
             }
+            Kind::Owners(it) => it.change()?,
             Kind::Brain { paths, repository, .. } => Change::Serve(propose::ServedPaths {
                 repository: repository.map(|it| it.to_string()).unwrap_or_default(),
                 paths,

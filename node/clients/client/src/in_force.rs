@@ -10,6 +10,7 @@ use redlatch_journal::evidence::Canary;
 use redlatch_journal::registry::{ADMISSION_LEVEL, Classification, FEATURE_LEVEL, classify};
 use redlatch_proto::v1;
 use redlatch_types::event::Ground;
+use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{
     ActionClass, ActionPayload, ActorKind, Allowance, AuthorityVariant, AutonomyEpochV1, AutonomyGrantV1,
     ClientIdentityV1, ConstitutionV1, EvidenceRuleV1, GenesisV1, HumanKeyV1, Ingress, ORGANISM_REALM, RepositoryV1,
@@ -249,12 +250,28 @@ impl InForce {
         realms.into_iter().filter(is_repository).cloned().collect()
     }
 
-    /// The repositories that have a gate, ascending.
-    pub(crate) fn gated_repositories(&self) -> Vec<&Name> {
+    /// Whether a person's scopes let them approve and decline in this realm.
+    pub fn answers_in(&self, person: &str, realm: &str) -> bool {
+        self.feature_level < TEAM_LEVEL
+            || self.subjects.iter().any(|it| it.subject_id.as_str() == person && it.has_scope(realm))
+    }
+
+    /// The realms that too few persons have in their scopes.
+    pub(crate) fn realms_without_approvers(&self) -> Vec<Name> {
+        let keys = Vec::from_iter(self.human_keys.iter().filter(|it| self.is_usable(it)));
+        self.constitution.realms_without_approvers(&Vec::from_iter(&self.subjects), &keys)
+    }
+
+    /// The realms that have a git gate or an effector.
+    pub(crate) fn gated_realms(&self) -> BTreeSet<&Name> {
         let gates =
             self.subjects.iter().filter(|it| it.actor_kind == ActorKind::Gate && it.revoked_at_optional.is_none());
-        let realms = gates.flat_map(|it| &it.scopes).filter(|it| self.effector_address(it).is_none());
-        Vec::from_iter(BTreeSet::from_iter(realms))
+        gates.flat_map(|it| &it.scopes).collect()
+    }
+
+    /// The repositories that have a gate, ascending.
+    pub(crate) fn gated_repositories(&self) -> Vec<&Name> {
+        self.gated_realms().into_iter().filter(|it| self.effector_address(it).is_none()).collect()
     }
 
     /// The gated repository with this name, or the only one if the name is empty.

@@ -179,12 +179,19 @@ impl LiveView {
             && !self.is_mine(&intent.proposer)
             && !intent.approvers.contains(person)
             && !intent.decliners.contains(person)
+            // An older node does not tell, and then every person may answer.
+            && intent.awaited.as_ref().is_none_or(|it| it.persons.contains(person))
     }
 }
 
 /// Whether persons have to decide an intent.
 pub(crate) fn waits_for_people(intent: &v1::LiveIntent) -> bool {
     intent.stage == "frozen" && intent.variant == AuthorityVariant::Human.word() && !is_approved_landing(intent)
+}
+
+/// The persons whose approval would still help. Empty if the node is too old to tell.
+pub(crate) fn awaited(intent: &v1::LiveIntent) -> &[String] {
+    intent.awaited.as_ref().map(|it| it.persons.as_slice()).unwrap_or_default()
 }
 
 /// Whether a landing has all its approvals. A review then stays frozen, and the final intent has the same approvers.

@@ -40,7 +40,7 @@ use tokio::sync::watch;
 use zeroize::Zeroizing;
 
 use super::live::missions::ListedMission;
-use super::live::{LiveView, waits_for_people};
+use super::live::{LiveView, awaited, waits_for_people};
 use queue::{Message, Queue};
 
 /// Timeout of one attempt.
@@ -95,6 +95,8 @@ struct WaitingApproval<'a> {
     risk: &'a str,
     approvers: &'a [String],
     required: u32,
+    /// The persons whose approval is asked.
+    persons: &'a [String],
     expires_at: String,
     link: String,
 }
@@ -354,7 +356,7 @@ fn mission_body(number: &str, mission: &ListedMission, origin: &str) -> Vec<u8> 
     let agent = data.agent;
     let next = if data.next == "unready" { "repair a worker, or waive its readiness" } else { data.next };
     let cause = mission.stall.map_or_else(String::new, |it| format!(", because {}", stall_words(it).0));
-    let sentence = format!("mission {number} of {agent} waits for persons to {next}{cause}");
+    let sentence = addressed(data.persons, format!("mission {number} of {agent} waits for persons to {next}{cause}"));
     body("mission.waiting", chat_text(&sentence, &data.link), data)
 }
 
@@ -368,13 +370,14 @@ fn approval_body(digest: &str, intent: &v1::LiveIntent, origin: &str) -> Vec<u8>
         risk: &intent.risk,
         approvers: &intent.approvers,
         required: intent.required,
+        persons: awaited(intent),
         expires_at: output::time(intent.expires_at_ms),
         link: format!("{origin}/intents/{digest}"),
     };
     let proposer = data.proposer;
     let action = data.action;
     let resource = data.resource;
-    let sentence = format!("{proposer} waits for approval of {action} on {resource}");
+    let sentence = addressed(data.persons, format!("{proposer} waits for approval of {action} on {resource}"));
     body("approval.waiting", chat_text(&sentence, &data.link), data)
 }
 
@@ -382,6 +385,11 @@ fn red_body(latch: u64, stop: &str, origin: &str) -> Vec<u8> {
     let data = LatchedRed { latch: latch.to_string(), stop, link: format!("{origin}/") };
     let sentence = format!("a RED has stopped work, {stop}");
     body("red.latched", chat_text(&sentence, &data.link), data)
+}
+
+/// Puts the names first, before any text that an agent has chosen.
+fn addressed(persons: &[String], sentence: String) -> String {
+    if persons.is_empty() { sentence } else { format!("for {}: {sentence}", persons.join(", ")) }
 }
 
 /// One line for a chat. Slack reads `<…>` as a link or a mention, and an agent chooses the name of a branch.

@@ -16,7 +16,7 @@ use redlatch_client::propose::propose_once;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_journal::decide::names_every_ground;
 use redlatch_types::records::{
-    ActionClass, ActionPayload, GrantPayload, ResetPayload, RestorationPayload, RestoredGrant, Text,
+    ActionClass, ActionPayload, GrantPayload, ORGANISM_REALM, ResetPayload, RestorationPayload, RestoredGrant, Text,
 };
 use redlatch_types::{Digest, IntentDigest};
 use serde::Deserialize;
@@ -77,7 +77,8 @@ pub(crate) fn other_approvers<'a>(
     class: ActionClass,
 ) -> Option<BTreeSet<&'a str>> {
     let enrolled = rules.subjects.iter().filter(|it| it.revoked_at_optional.is_none());
-    let able = enrolled.filter(|person| {
+    let in_scope = enrolled.filter(|it| rules.answers_in(it.subject_id.as_str(), ORGANISM_REALM));
+    let able = in_scope.filter(|person| {
         rules.human_keys.iter().any(|key| key.subject_id == person.subject_id && rules.may_decide(key, class))
     });
     let others = BTreeSet::from_iter(able.map(|it| it.subject_id.as_str()).filter(|it| !view.is_mine(it)));

@@ -191,6 +191,9 @@ fn independence(it: &IndependenceSpecV1) -> Vec<Term> {
 }
 
 fn clause(it: &PolicyClauseV1) -> Vec<Term> {
+    if let Some(rule) = it.owner_rule() {
+        return vec![term("owners of", rule)];
+    }
     let PolicyClauseV1 { clause_id, action_classes, risk_domains, resource_environment_scope, required_gates, runners } =
         it;
     vec![

@@ -34,6 +34,24 @@ pub struct Governed {
     pub deciders: Vec<GovernedDecider>,
     /// The repositories that persons have added.
     pub repositories: Vec<GovernedRepository>,
+    /// The rules about owners, in their order.
+    #[serde(default)]
+    pub owners: Vec<GovernedOwners>,
+}
+
+/// A rule about owners. Without a path and a resource, it covers every action in its realm.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct GovernedOwners {
+    /// The repository, or the realm of an effector.
+    pub realm: String,
+    /// The pattern of the owned files, as in CODEOWNERS.
+    pub path: Option<String>,
+    /// The prefix of the owned resources.
+    pub resource: Option<String>,
+    /// How many owners must approve.
+    pub approvals: Decimal,
+    /// The owners. If empty, the files have none.
+    pub persons: Vec<String>,
 }
 
 /// A repository that persons have added.

@@ -62,6 +62,8 @@ pub struct LiveIntent {
     pub required: u32,
     /// The persons who have declined.
     pub decliners: Vec<String>,
+    /// The persons whose approval would still help. `null` if the node is too old to tell.
+    pub awaited: Option<Vec<String>>,
     /// When it expires.
     pub expires_at: String,
 }

@@ -59,8 +59,8 @@ pub use failure::{Failed, FailureView};
 pub use founding::{Enrolled, EnrolledParty, FoundingPlan, Missing, SignedFounding};
 pub use governance::{
     Admitted, AppliedAct, DraftedAct, Governed, GovernedDecider, GovernedGrant, GovernedGround, GovernedKey,
-    GovernedNode, GovernedRepository, GovernedSubject, KeyStatus, PartyBuild, ReleasedBuilds, ResetKeys,
-    SeatedVerifier, SignedAct, Upgrade,
+    GovernedNode, GovernedOwners, GovernedRepository, GovernedSubject, KeyStatus, PartyBuild, ReleasedBuilds,
+    ResetKeys, SeatedVerifier, SignedAct, Upgrade,
 };
 pub use host::{AskedPeer, Diagnosis, InstalledCertificate, IssuedCertificate, IssuedCertificates, Severity, Trouble};
 pub use install::{Attached, InstalledParty, Invited};

@@ -392,7 +392,8 @@ structures! {
     Level { feature_level }
     LiveIntents { intents, is_cut }
     LiveIntent {
-        intent, stage, decided_by, action, change, resource, proposer, risk, approvers, required, decliners, expires_at
+        intent, stage, decided_by, action, change, resource, proposer, risk, approvers, required, decliners, expires_at,
+        awaited
     }
     LiveMissions { missions, pending_records }
     LiveMission {
@@ -423,8 +424,9 @@ structures! {
     SeatedVerifier { verifier, seat, domain, vote_key, may_be_down }
     Governed {
         mode, autonomy_epoch, constitution_epoch, roster_epoch, persons_required, nodes, subjects, grants, human_keys,
-        grounds, deciders, repositories
+        grounds, deciders, repositories, owners
     }
+    GovernedOwners { realm, path, resource, approvals, persons }
     GovernedNode { node, number, seat }
     GovernedSubject { subject, kind, scopes, person, revoked, admitted_until }
     GovernedGrant { grant, subject, tier, mode, actions, budget, committed, expires_at, resources, daily_budget, restorable_tier }

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::SubjectId;
+use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{
     ActionClass, ActionPayload, ActorKind, AttestationClass, ClientIdentityV1, HumanKeyV1, KeyPayload, ORGANISM_REALM,
     SubjectPayload,
@@ -69,7 +70,20 @@ pub(crate) fn notes(rules: &InForce, change: &ActionPayload) -> Vec<String> {
         .into_iter()
         .map(|person| format!("warning: after this change, {person} has one key; {SECOND_KEY}"));
     let notes = new_person.into_iter().chain(dependence);
-    notes.chain(single_key).collect()
+    let realms = new_realms_without_approvers(rules, change).into_iter().map(|realm| {
+        format!("warning: after this change, too few persons can approve in {realm}: see redlatch upgrade check")
+    });
+    notes.chain(single_key).chain(realms).collect()
+}
+
+/// The realms that too few persons have in their scopes after the change, and enough had before.
+fn new_realms_without_approvers(rules: &InForce, change: &ActionPayload) -> Vec<String> {
+    if rules.feature_level < TEAM_LEVEL {
+        return Vec::new();
+    }
+    let before = rules.realms_without_approvers();
+    let lacking = after(rules, change).realms_without_approvers();
+    lacking.iter().filter(|it| !before.contains(it)).map(ToString::to_string).collect()
 }
 
 /// Persons who need a second key after the change, and did not before.
@@ -132,6 +146,11 @@ fn after(rules: &InForce, change: &ActionPayload) -> InForce {
             if let SubjectPayload::Admit(it) = &**change {
                 after.human_keys.extend(it.human_keys.iter().cloned());
             }
+            if let SubjectPayload::AddRepository(added) = &**change {
+                for user in after.subjects.iter_mut().filter(|it| added.subjects.contains(&it.subject_id)) {
+                    user.scopes.push(added.repository.name.clone());
+                }
+            }
             let subject = change.record(|id| rules.subjects.iter().find(|it| it.subject_id == *id));
             let name = match (&**change, &subject) {
                 (SubjectPayload::Revoke(name), _) => name,
@@ -179,6 +198,7 @@ fn approvers(rules: &InForce) -> BTreeSet<&SubjectId> {
 /// The journal counts such clients only below `APPROVAL_LEVEL`.
 fn usable_keys(rules: &InForce) -> BTreeMap<&SubjectId, Vec<&HumanKeyV1>> {
     let subjects = rules.subjects.iter().filter(|it| is_active(it));
+    let subjects = subjects.filter(|it| rules.feature_level < TEAM_LEVEL || it.has_scope(ORGANISM_REALM));
     let persons = subjects.filter(|it| *it.person() == it.subject_id);
     let enrolled: BTreeSet<&SubjectId> = persons.map(|it| &it.subject_id).collect();
     let can_approve = |key: &&HumanKeyV1| {
@@ -274,6 +294,19 @@ mod tests {
         let deputy = subjects.find(|it| it.subject_id.as_str() == "deputy");
         deputy.expect("a person").person_optional = Some("approver".parse().expect("a name"));
         assert_eq!(approvers(&rules).len(), 1);
+    }
+
+    #[test]
+    fn warns_of_scopes_that_leave_too_few_approvers() {
+        let mut rules = crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
+        for (subject, warning) in [("gate", "can approve in ops"), ("deputy", "cannot decide without approver")] {
+            let moved = SubjectPayload::Rescope(redlatch_kit::id(subject), vec![redlatch_kit::id("ops")]);
+            let change = ActionPayload::SubjectChange(Box::new(moved));
+            for level in [TEAM_LEVEL - 1, TEAM_LEVEL] {
+                rules.feature_level = level;
+                assert_eq!(notes(&rules, &change).concat().contains(warning), level == TEAM_LEVEL, "{subject}");
+            }
+        }
     }
 
     #[test]

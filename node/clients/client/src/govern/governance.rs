@@ -4,16 +4,17 @@
 //! A decider is a person who can approve changes to the organism.
 
 mod level;
+mod scopes;
 mod upgrade;
 
 use redlatch_ballot::missing::Tolerance;
 use redlatch_ballot::tally::Floors;
-use redlatch_types::records::AutonomyGrantV1;
+use redlatch_types::records::{AutonomyGrantV1, Owned, OwnerRule};
 use redlatch_types::time::rfc3339;
 
 use crate::answer::{
-    Governed, GovernedDecider, GovernedGrant, GovernedGround, GovernedKey, GovernedNode, GovernedRepository,
-    GovernedSubject, KeyStatus, SeatedVerifier,
+    Governed, GovernedDecider, GovernedGrant, GovernedGround, GovernedKey, GovernedNode, GovernedOwners,
+    GovernedRepository, GovernedSubject, KeyStatus, SeatedVerifier,
 };
 use crate::client::Client;
 use crate::failure::Failure;
@@ -91,6 +92,22 @@ fn answer(in_force: &InForce) -> Governed {
         human_keys: keys.collect(),
         grounds: grounds.collect(),
         deciders: deciders.collect(),
+        owners: in_force.constitution.owner_rules().iter().map(owners_answer).collect(),
+    }
+}
+
+fn owners_answer(rule: &OwnerRule) -> GovernedOwners {
+    let (path, resource) = match &rule.owned {
+        Owned::Realm => (None, None),
+        Owned::Paths(pattern) => (Some(pattern.to_string()), None),
+        Owned::Resources(prefix) => (None, Some(prefix.to_string())),
+    };
+    GovernedOwners {
+        realm: rule.realm.to_string(),
+        path,
+        resource,
+        approvals: rule.owners.approvals.into(),
+        persons: texts(&rule.owners.persons),
     }
 }
 

@@ -21,6 +21,7 @@ mod evidence;
 mod forge;
 pub mod grants;
 mod mode;
+mod owners;
 mod refs;
 mod served_paths;
 mod test_paths;
@@ -69,6 +70,7 @@ pub use ci::Ci;
 pub use defining_paths::usual_paths;
 pub use evidence::{Evidence, Spec};
 pub use forge::ForgeRules;
+pub use owners::{OwnersEdit, Ownership, find_codeowners};
 pub use refs::{Adoption, Protection};
 pub use served_paths::ServedPaths;
 pub use test_paths::usual_test_paths;
@@ -311,6 +313,7 @@ async fn payload(client: &Client, change: &Change, in_force: &InForce, now: u64)
         Change::RatifyBlock(it) => it.ratification(in_force, reporter)?,
         Change::ArchiveBlock(of, name) => block::archival(of.as_ref(), name, in_force)?,
         Change::Forge(it) => amend(it.amended(in_force, now)?),
+        Change::Owners(it) => amend(it.amended(in_force, now, reporter)?),
         Change::Protect(it) => amend(it.amended(in_force, now, reporter)?),
         Change::Serve(it) => amend(it.amended(in_force, now)?),
         Change::Reset { cause, grounds } => ActionPayload::ResetFrozen(reset(cause, grounds, in_force, reporter)?),

@@ -37,6 +37,7 @@ fn live_intent(it: v1::LiveIntent) -> LiveIntent {
         approvers: it.approvers,
         required: it.required,
         decliners: it.decliners,
+        awaited: it.awaited.map(|awaited| awaited.persons),
         expires_at: rfc3339(it.expires_at_ms),
     }
 }

@@ -144,6 +144,15 @@ fn announces_each_question_of_a_mission_once() {
 }
 
 #[test]
+fn a_message_addresses_the_persons_who_can_approve() {
+    let persons = vec!["anna".to_owned(), "ben".to_owned()];
+    let intent = v1::LiveIntent { awaited: Some(v1::Awaited { persons }), ..waiting() };
+    let body: Value = serde_json::from_slice(&approval_body("ab", &intent, ORIGIN)).expect("JSON");
+    assert_eq!(body["data"]["persons"], serde_json::json!(["anna", "ben"]));
+    assert!(body["text"].to_string().contains("redlatch: for anna, ben: agent waits"), "{body}");
+}
+
+#[test]
 fn the_text_for_a_chat_has_no_link_or_mention_of_an_agent() {
     let intent = v1::LiveIntent {
         proposer: "robin".to_owned(),

@@ -13,7 +13,7 @@ use super::{missions, stops};
 use crate::ConsoleContext;
 use crate::history::index::Outcome;
 use crate::html::{Tone, age, badge, list, plain, quoted_title, raised_risk, sentence, spaced, time_left};
-use crate::live::{LiveView, is_approved_landing, waits_for_people};
+use crate::live::{LiveView, awaited, is_approved_landing, waits_for_people};
 use crate::page::{console_link, page, update};
 use crate::request::Context;
 
@@ -126,6 +126,7 @@ fn intent(
                 "by " strong { (plain(&intent.proposer)) }
                 span.about {
                     @if waits_for_people(intent) { (intent.approvers.len()) " of " (intent.required) " approved" } @else { (plain(&intent.stage)) }
+                    @if waits_for_people(intent) && !awaited(intent).is_empty() { " · waits for " (list(awaited(intent))) }
                     (raised_risk(&intent.risk))
                 }
                 @if !intent.decliners.is_empty() { (badge(Tone::Bad, &format!("declined by {}", list(&intent.decliners)))) }
@@ -167,6 +168,15 @@ mod tests {
         assert!(shown(&view).await.contains("Nothing waits for you."));
         view.problem = Some("no node answers".to_owned());
         assert!(!shown(&view).await.contains("Nothing waits"));
+    }
+
+    #[tokio::test]
+    async fn an_intent_waits_only_for_the_persons_who_can_help() {
+        for (owner, heading) in [("alice", "Waits for you"), ("bob", "Waits for other persons")] {
+            let owned = v1::LiveIntent { awaited: Some(v1::Awaited { persons: vec![owner.to_owned()] }), ..waiting() };
+            let page = shown(&LiveView { intents: vec![owned], ..running() }).await;
+            assert!(page.contains(heading) && page.contains(&format!("waits for {owner}")), "{page}");
+        }
     }
 
     #[tokio::test]

@@ -42,7 +42,7 @@ pub(super) fn parts(context: &ConsoleContext) -> Markup {
                 p { "This organism runs on one server. It protects against agents, and not against that server's administrator." }
             }
             (table(["Party", "Role", "Health", "Note"], parties))
-            @if let Some(rules) = &view.rules { h2 { "Persons and operators" } (persons(rules)) }
+            @if let Some(rules) = &view.rules { h2 { "Persons and operators" } (persons(rules)) (owners(rules)) }
             h2 { "What has gone stale" }
             (gardens(&view.work.gardens))
             details #manifest { summary { "Manifest" } (table(["Fact", "Value", "Freshness", "Source"], facts)) }
@@ -123,6 +123,14 @@ fn grant(grant: &AutonomyGrantV1, used: u64, rules: &InForce, now: u64) -> [Mark
             span.about { (time(grant.expires_at)) }
         },
     ]
+}
+
+fn owners(rules: &InForce) -> Markup {
+    let all = rules.constitution.owner_rules();
+    let rows = all
+        .iter()
+        .map(|it| [html! { (plain(&it.realm)) }, html! { code { (plain(&it.owned)) } }, html! { (plain(&it.owners)) }]);
+    html! { @if !all.is_empty() { h2 { "Owners" } (table(["Realm", "Owned", "Must approve"], rows)) } }
 }
 
 fn persons(rules: &InForce) -> Markup {

@@ -4,13 +4,13 @@
 //! nodes.
 
 use redlatch_base::exit::ExitCode;
-use redlatch_types::Envelope;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
 use redlatch_types::limits::ADMISSION_LEVEL;
 use redlatch_types::records::FeatureSupportV1;
+use redlatch_types::{Envelope, Refusal};
 
-use super::upgrade;
+use super::{scopes, upgrade};
 use crate::answer::Level;
 use crate::client::Client;
 use crate::failure::{Failure, refused, unexpected_answer};
@@ -50,7 +50,15 @@ impl Client {
         }
         let command = RawCommand::RaiseFeatureLevel(supports);
         let submitted = client.submit(&command).await?;
-        let level = match submitted.accepted().map_err(refused)? {
+        let explained = |refusal: Refusal| {
+            let obstacles = scopes::obstacles(&in_force);
+            if obstacles.is_empty() || !matches!(refusal, Refusal::NoApprover | Refusal::KernelFloor) {
+                return refused(refusal);
+            }
+            Failure::of_refusal(refusal, format!("refused: {}: {}", refusal.code(), obstacles.join("; ")))
+                .hint("redlatch upgrade check proposes what the persons lack")
+        };
+        let level = match submitted.accepted().map_err(explained)? {
             Accepted::FeatureLevelRaised(level) => level,
             other => return Err(unexpected_answer(&other)),
         };

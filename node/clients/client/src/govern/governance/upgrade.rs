@@ -12,9 +12,11 @@ use redlatch_proto::v1::verifier_client::VerifierClient;
 use redlatch_types::limits::{REPLACEMENT_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{BuildsV1, CheckV1, PinnedParty, RosterNode, TestProtection};
 
+use super::scopes;
 use crate::answer::{PartyBuild, ReleasedBuilds, Upgrade};
 use crate::client::Client;
 use crate::failure::Failure;
+use crate::in_force::InForce;
 
 /// Timeout for one party.
 const PARTY_TIMEOUT: Duration = Duration::from_secs(3);
@@ -32,13 +34,24 @@ impl Client {
         let checks = in_force.constitution.checks.iter().filter(|_| in_force.feature_level >= TEAM_LEVEL);
         upgrade.suggestions.extend(checks.filter_map(report_suggestion));
         upgrade.suggestions.extend(in_force.served_passkeys_suggestion());
-        Ok(upgrade)
+        Ok(with_scopes(upgrade, &in_force))
     }
 
     /// Like [`Client::check_upgrade`], but each party and package that differs from the release is in the way too.
     pub async fn check_upgrade_to(&self, release: ReleasedBuilds) -> Result<Upgrade, Failure> {
         Ok(compare(self.check_upgrade().await?, release))
     }
+}
+
+/// Adds what persons could no longer approve. That is in the way only of the last step, `raise-level`.
+fn with_scopes(mut upgrade: Upgrade, rules: &InForce) -> Upgrade {
+    let obstacles = scopes::obstacles(rules);
+    if upgrade.obstacles.is_empty() && !obstacles.is_empty() {
+        "run the suggested commands for enough persons, and have each change approved".clone_into(&mut upgrade.next);
+    }
+    upgrade.obstacles.extend(obstacles);
+    upgrade.suggestions.extend(scopes::suggestions(rules));
+    upgrade
 }
 
 /// How to switch on the report of a check that has none.
@@ -220,6 +233,16 @@ mod tests {
         let suggestions = |level| judge(level, &BuildsV1::default(), Vec::new()).suggestions.concat();
         assert!(suggestions(REPLACEMENT_LEVEL - 1).contains("cannot replace lost verifiers"));
         assert_eq!(suggestions(REPLACEMENT_LEVEL), "");
+    }
+
+    #[test]
+    fn missing_scopes_come_after_the_packages_and_before_the_level() {
+        let rules = scopes::tests::with_ops(10, &["gate"]);
+        let check = |build| with_scopes(judge(10, &BuildsV1::default(), vec![running("node/n1", build)]), &rules);
+        assert!(check(10).next.starts_with("install the new package on the host"));
+        let upgrade = check(SERVED_LEVEL);
+        assert!(upgrade.next.contains("suggested commands") && upgrade.obstacles[0].ends_with("in ops"));
+        assert!(upgrade.suggestions.concat().contains("propose subject scopes deputy"));
     }
 
     #[test]

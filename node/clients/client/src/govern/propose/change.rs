@@ -102,6 +102,8 @@ pub enum Change {
     ReplaceVerifier(Replace),
     /// Change the lists of builds.
     Builds(Builds),
+    /// Change who must approve in a repository, or in the realm of an effector.
+    Owners(super::Ownership),
 }
 
 /// A first grant (tier A1 at most), or the next tier of an existing one.
@@ -185,6 +187,7 @@ impl Change {
                 of("block archive").texts("repository", repository.as_slice()).text("name", name)
             }
             Change::Forge(it) => it.content(),
+            Change::Owners(it) => it.content(),
             Change::Protect(it) => it.content(),
             Change::Serve(it) => it.content(),
             Change::Adopt(it) => {

@@ -166,7 +166,7 @@ pub(super) fn edited(
 /// Says which prefixes and patterns of a constitution match nothing.
 fn flaws(constitution: &ConstitutionV1) -> Vec<String> {
     let mission_refs = &constitution.mission_refs;
-    let clauses = &constitution.policy_clauses;
+    let clauses = Vec::from_iter(constitution.plain_clauses());
     let known = || clauses.iter().flat_map(|it| &it.resource_environment_scope).chain(mission_refs);
     let of_missions = parse::flaws(mission_refs, &[ActionClass::Land], known());
     let of_missions = of_missions.iter().map(|it| format!("mission_refs: {it}"));
@@ -201,7 +201,7 @@ impl Edited {
             webauthn_origins: texts_of(&constitution.webauthn_origins),
             objectives_non_goals: texts_of(&constitution.objectives_non_goals),
             amendment_rules: texts_of(&constitution.amendment_rules),
-            policy_clauses: constitution.policy_clauses.iter().map(Clause::of).collect(),
+            policy_clauses: constitution.plain_clauses().map(Clause::of).collect(),
             relying_parties: constitution.relying_parties.iter().map(RelyingParty::of).collect(),
             mission_refs: scopes_of(&constitution.mission_refs),
             reserved_resources: scopes_of(&constitution.reserved_resources),
@@ -231,6 +231,7 @@ impl Edited {
         next.amendment_rules = texts(&self.amendment_rules)?;
         let clauses = self.policy_clauses.iter().map(Clause::read);
         next.policy_clauses = clauses.collect::<Result<_, _>>()?;
+        next.set_owner_rules(&current.owner_rules());
         let relying_parties = self.relying_parties.iter().map(RelyingParty::read);
         next.relying_parties = relying_parties.collect::<Result<_, _>>()?;
         let mission_refs = self.mission_refs.iter().map(|it| parse::scope(it));
@@ -322,7 +323,7 @@ fn public_key(text: &str) -> Result<PublicKey, String> {
 #[cfg(test)]
 mod tests {
     use redlatch_base::file::{self, Access};
-    use redlatch_types::records::{CheckTermsV1, CheckV1, ProtectionV1, ServedPathsV1};
+    use redlatch_types::records::{CheckTermsV1, CheckV1, Owned, OwnerRule, Owners, ProtectionV1, ServedPathsV1};
 
     use super::*;
 
@@ -347,6 +348,17 @@ mod tests {
         assert_eq!(next.constitution_epoch, current.constitution_epoch.next());
         assert_eq!(next.previous_constitution_digest, current.digest());
         assert_eq!(Edited::of(&next), Edited::of(&current));
+    }
+
+    #[test]
+    fn keeps_the_owners_and_shows_them_as_no_clause() {
+        let mut current = current();
+        let owners = Owners::new(1, [redlatch_kit::id("deputy")]);
+        let rules = [OwnerRule { realm: redlatch_kit::id("demo"), owned: Owned::Realm, owners }];
+        current.set_owner_rules(&rules);
+        let edited = Edited::of(&current);
+        assert!(edited.policy_clauses.is_empty() && flaws(&current).is_empty());
+        assert_eq!(edited.apply(&current, 0).expect("read").owner_rules(), rules);
     }
 
     #[test]

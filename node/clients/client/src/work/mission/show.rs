@@ -199,6 +199,10 @@ pub(super) fn services(next: &str, state: &Mission, rules: &InForce) -> Vec<Subj
 pub fn persons(next: &str, mission: &Mission, rules: &InForce) -> Vec<String> {
     let keys = rules.human_keys.iter();
     let founders = keys.filter(|it| rules.is_usable(it) && it.scopes.contains(&ActionClass::Land));
+    let mut realms = rules.gated_realms();
+    realms.retain(|it| mission.scope.places.contains(it));
+    let founders =
+        founders.filter(|key| realms.iter().all(|it| rules.answers_in(key.subject_id.as_str(), it.as_str())));
     let contract = mission.current_contract();
     let is_acceptance = contract.is_some_and(|it| it.phase == StepPhase::Acceptance);
     let contacts: &[SubjectId] = if next == "confirm" || is_acceptance { &mission.scope.contacts } else { &[] };

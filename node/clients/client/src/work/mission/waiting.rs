@@ -137,6 +137,9 @@ impl Situation<'_> {
 
     /// The persons who may decide the intent, and have not answered yet.
     fn deciders(&self, intent: &LiveIntent) -> Vec<String> {
+        if let Some(awaited) = &intent.awaited {
+            return awaited.clone();
+        }
         let proposer = self.rules.subjects.iter().find(|it| it.subject_id.as_str() == intent.proposer);
         let keys = self.rules.human_keys.iter().filter(|key| {
             self.rules.is_usable(key)

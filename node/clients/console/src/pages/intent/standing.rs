@@ -16,7 +16,7 @@ use crate::ConsoleContext;
 use crate::decision::UNDECIDED;
 use crate::history::index::Outcome;
 use crate::html::{Tone, badge, list, plain, quoted, row, sentence, short_id, spaced, time_left};
-use crate::live::is_approved_landing;
+use crate::live::{awaited, is_approved_landing};
 use crate::page::STRIP;
 use crate::pages::actions;
 
@@ -115,7 +115,15 @@ impl<'a> Standing<'a> {
 
     /// Whether the console's person can answer.
     pub(super) fn is_open(&self) -> bool {
-        self.waits_for_persons() && !self.context.live().is_mine(&self.report.proposer)
+        self.waits_for_persons() && !self.context.live().is_mine(&self.report.proposer) && !self.is_outside_scopes()
+    }
+
+    /// Whether the console's person lacks the realm. Owners answer about their own rules without it.
+    fn is_outside_scopes(&self) -> bool {
+        let view = self.context.live();
+        let (Some(rules), Some(person)) = (&view.rules, &view.person) else { return false };
+        let is_owner = self.intent.needed_owners().iter().flat_map(|it| &it.persons).any(|it| it.as_str() == person);
+        !is_owner && !rules.answers_in(person, self.intent.payload.resource().realm())
     }
 
     /// The address that the page polls: its own while the intent may change, or else only that of the strip.
@@ -289,9 +297,11 @@ impl<'a> Standing<'a> {
                         @if let Some(it) = &self.live {
                             (it.approvers.len()) " of " (it.required) " approved"
                             @if !it.approvers.is_empty() { " (" (list(&it.approvers)) ")" } " · "
+                            @if !awaited(it).is_empty() { "waits for " (list(awaited(it))) " · " }
                         }
                         (time_left(intent.expires_at))
-                        @if !self.is_open() { " · You have proposed this, so another person must approve it." }
+                        @if self.is_outside_scopes() { " · This is outside your scopes, so other persons decide it." }
+                        @else if !self.is_open() { " · You have proposed this, so another person must approve it." }
                         @else if intent.request_optional.is_some() { " · One decline ends the request." }
                     }
                 } @else if let Some(it) = self.spent_by {
@@ -455,6 +465,16 @@ mod tests {
         standing.intent.change_optional = Some(Box::new(ChangeApprovalV1::Approved(Digest::ZERO, review)));
         standing.live = None;
         assert!(!standing.is_open() && !standing.objections(false).0.contains("No advice"));
+    }
+
+    #[test]
+    fn offers_no_answer_to_a_person_without_the_scope() {
+        let mut view = crate::live::tests::running();
+        view.person = Some("deputy".to_owned());
+        view.rules = redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).map(Into::into);
+        let context = crate::tests::context(false, view);
+        let standing = undecided(&context);
+        assert!(!standing.is_open() && standing.prospect().0.contains("outside your scopes"));
     }
 
     #[test]

@@ -36,6 +36,16 @@ fn names_the_branch_that_an_undone_landing_has_opened() {
 }
 
 #[test]
+fn asks_only_the_persons_who_have_the_repository_in_their_scopes() {
+    let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
+    rules.subjects.iter_mut().find(|it| it.subject_id.as_str() == "approver").expect("a person").scopes.clear();
+    let mut state = mission(true).state;
+    state.scope.places = vec![redlatch_kit::id("demo"), redlatch_kit::id("laptop")];
+    state.scope.contacts.clear();
+    assert_eq!(persons("unready", &state, &rules), ["deputy"]);
+}
+
+#[test]
 fn names_the_options_that_a_runner_needs() {
     let options = |method, target| {
         runner_options(&ContractV1 {

@@ -1,0 +1,60 @@
+//! The options of `redlatch propose owners`.
+
+use std::path::{Path, PathBuf};
+
+use clap::{ArgGroup, Args};
+use redlatch_client::Failure;
+use redlatch_client::propose::{Change, OwnersEdit, Ownership, find_codeowners};
+use redlatch_types::records::{Owned, Text};
+use redlatch_types::{Name, SubjectId};
+
+#[derive(Args)]
+#[command(group(ArgGroup::new("rule").args(["persons", "remove"])))]
+pub(super) struct OwnersChange {
+    /// A CODEOWNERS file, which replaces all rules for paths. Default: the one of this clone that GitHub would use.
+    #[arg(conflicts_with_all = ["persons", "remove", "path", "resource"])]
+    file: Option<PathBuf>,
+    /// The persons behind an account, a team or an address in the file; may be repeated. @NAME= leaves it out. Default:
+    /// @anna is the person anna.
+    #[arg(long = "map", value_name = "@NAME=PERSONS", conflicts_with_all = ["persons", "remove", "path", "resource"])]
+    mappings: Vec<String>,
+    /// Read no file, and set one rule with this owner; may be repeated. Without --path or --resource, the rule covers
+    /// every action in the repository or realm.
+    #[arg(long = "person", value_name = "NAME")]
+    persons: Vec<SubjectId>,
+    /// The rule covers the files that match this pattern, written as in CODEOWNERS.
+    #[arg(long, value_name = "PATTERN", value_parser = text, requires = "rule", conflicts_with = "resource")]
+    path: Option<Text>,
+    /// The rule covers the resources with this prefix, such as calls/refunds or refs/tags/.
+    #[arg(long, value_name = "PREFIX", value_parser = text, requires = "rule")]
+    resource: Option<Text>,
+    /// How many owners of a rule must approve.
+    #[arg(long, value_name = "NUMBER", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
+    approvals: u64,
+    /// Remove the rule.
+    #[arg(long, conflicts_with = "approvals")]
+    remove: bool,
+    /// The repository, or the realm of an effector. Default: the only repository.
+    #[arg(long, visible_alias = "realm", value_name = "NAME")]
+    repository: Option<Name>,
+}
+
+impl OwnersChange {
+    pub(super) fn change(self) -> Result<Change, Failure> {
+        let owned = self.path.map(Owned::Paths).or(self.resource.map(Owned::Resources)).unwrap_or(Owned::Realm);
+        let mut ownership = Ownership::new(if self.remove {
+            OwnersEdit::Remove(owned)
+        } else if self.persons.is_empty() {
+            OwnersEdit::Import(self.file.map_or_else(|| find_codeowners(Path::new(".")), Ok)?, self.mappings)
+        } else {
+            OwnersEdit::Set(owned, self.persons)
+        });
+        ownership.realm = self.repository;
+        ownership.approvals = self.approvals;
+        Ok(Change::Owners(ownership))
+    }
+}
+
+fn text(typed: &str) -> Result<Text, String> {
+    Text::new(typed).map_err(|it| it.to_string())
+}

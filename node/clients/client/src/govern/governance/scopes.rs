@@ -1,0 +1,114 @@
+//! What persons can no longer approve once their scopes bind approvals, and the commands that keep it. Pure.
+
+use std::collections::BTreeSet;
+
+use redlatch_types::Name;
+use redlatch_types::limits::{ADMISSION_LEVEL, TEAM_LEVEL};
+use redlatch_types::records::{ActionClass, ClientIdentityV1, HumanKeyV1, ORGANISM_REALM};
+
+use crate::in_force::InForce;
+
+/// Why the journal would refuse the level at which scopes bind approvals.
+pub(super) fn obstacles(rules: &InForce) -> Vec<String> {
+    if rules.feature_level >= TEAM_LEVEL {
+        return Vec::new();
+    }
+    let mut realms = BTreeSet::from_iter(rules.realms_without_approvers());
+    let are_enough = |level| {
+        let able = key_holders(rules).filter(|it| has_governing_key(rules, it, level));
+        able.count() as u64 >= rules.constitution.human_approvals_required.max(1)
+    };
+    if are_enough(rules.feature_level) && !are_enough(TEAM_LEVEL) {
+        realms.extend(Name::new(ORGANISM_REALM).ok());
+    }
+    realms.iter().map(|it| format!("at level {TEAM_LEVEL}, too few persons could approve in {it}")).collect()
+}
+
+/// A command for each person who loses a realm at that level. From then on, a narrow scope is a choice, so only the
+/// realms without approvers count.
+pub(super) fn suggestions(rules: &InForce) -> Vec<String> {
+    let mut realms = BTreeSet::from_iter(rules.realms_without_approvers());
+    if rules.feature_level < TEAM_LEVEL {
+        realms.extend(rules.gated_realms().into_iter().cloned().chain(Name::new(ORGANISM_REALM).ok()));
+    }
+    let mut texts = Vec::new();
+    for person in key_holders(rules) {
+        let name = &person.subject_id;
+        let missing = Vec::from_iter(realms.iter().map(Name::as_str).filter(|it| !person.has_scope(it)));
+        if !missing.is_empty() {
+            let all = Vec::from_iter(person.scopes.iter().map(Name::as_str).chain(missing.iter().copied()));
+            let command = if rules.feature_level < ADMISSION_LEVEL {
+                format!("rotate {name} --key NEW-KEY --scope {}", all.join(" --scope "))
+            } else {
+                format!("scopes {name} {}", all.join(" "))
+            };
+            let missing = missing.join(", ");
+            texts.push(format!(
+                "let {name} approve in {missing} at level {TEAM_LEVEL}: redlatch propose subject {command}"
+            ));
+        }
+        if has_governing_key(rules, person, rules.feature_level) && !has_governing_key(rules, person, TEAM_LEVEL) {
+            texts.push(format!(
+                "let {name} change and reset the organism at level {TEAM_LEVEL}, with a passkey for localhost: redlatch \
+                 console enrol"
+            ));
+        }
+    }
+    texts
+}
+
+/// The enrolled persons who have a usable key.
+fn key_holders(rules: &InForce) -> impl Iterator<Item = &ClientIdentityV1> {
+    let holders =
+        BTreeSet::from_iter(rules.human_keys.iter().filter(|it| rules.is_usable(it)).map(|it| &it.subject_id));
+    let enrolled = rules.subjects.iter().filter(|it| it.revoked_at_optional.is_none());
+    enrolled.filter(move |it| *it.person() == it.subject_id && holders.contains(&it.subject_id))
+}
+
+fn has_governing_key(rules: &InForce, person: &ClientIdentityV1, level: u64) -> bool {
+    let may_reset =
+        |key: &HumanKeyV1| rules.constitution.lets_decide(key, ActionClass::ResetFrozen, &rules.kernel, level);
+    rules.human_keys.iter().any(|it| it.subject_id == person.subject_id && rules.is_usable(it) && may_reset(it))
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use redlatch_kit::id;
+    use redlatch_types::records::Text;
+
+    use super::*;
+
+    /// An organism of this level in which only these subjects have the realm `ops`.
+    pub(in crate::govern::governance) fn with_ops(feature_level: u64, names: &[&str]) -> InForce {
+        let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
+        for subject in rules.subjects.iter_mut().filter(|it| names.contains(&it.subject_id.as_str())) {
+            subject.scopes.push(id("ops"));
+        }
+        InForce { feature_level, ..rules }
+    }
+
+    #[test]
+    fn proposes_each_scope_that_a_person_loses_and_later_only_the_necessary_ones() {
+        for (level, names, expected) in [
+            (10, &[][..], (0, 0)),
+            (10, &["gate"][..], (1, 2)),
+            (10, &["gate", "deputy"][..], (0, 1)),
+            (11, &["gate"][..], (0, 2)),
+            (11, &["gate", "deputy"][..], (0, 0)),
+        ] {
+            let rules = with_ops(level, names);
+            assert_eq!((obstacles(&rules).len(), suggestions(&rules).len()), expected, "{level} {names:?}");
+        }
+        let command = |level| suggestions(&with_ops(level, &["gate", "deputy"])).concat();
+        assert!(command(10).ends_with("redlatch propose subject scopes approver demo organism ops"));
+        assert!(command(8).ends_with("rotate approver --key NEW-KEY --scope demo --scope organism --scope ops"));
+    }
+
+    #[test]
+    fn names_the_persons_who_have_only_passkeys_of_a_served_origin() {
+        let mut rules = with_ops(10, &[]);
+        rules.constitution.webauthn_rp_id = Text::lossy("ops.example");
+        assert_eq!(obstacles(&rules), ["at level 11, too few persons could approve in organism"]);
+        assert!(suggestions(&rules)[0].contains("a passkey for localhost"));
+    }
+}

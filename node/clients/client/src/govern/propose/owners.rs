@@ -1,0 +1,305 @@
+//! Proposes who must approve the actions in a realm, on a resource or on a path.
+
+mod codeowners;
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use redlatch_base::file;
+use redlatch_types::limits::TEAM_LEVEL;
+use redlatch_types::records::{ActorKind, CALLS, ConstitutionV1, Owned, OwnerRule, Owners, PathRules, RELEASES, Text};
+use redlatch_types::{Digest, Name, Refusal, SubjectId};
+
+use super::parse;
+use crate::client::request::Content;
+use crate::failure::{Failure, refused};
+use crate::git::Git;
+use crate::in_force::InForce;
+use crate::progress::Reporter;
+
+use codeowners::Handles;
+
+/// Where GitHub looks for the file, in its order.
+const LOCATIONS: [&str; 3] = [".github/CODEOWNERS", "CODEOWNERS", "docs/CODEOWNERS"];
+/// GitHub ignores a larger file.
+const CODEOWNERS_BYTES_MAX: u64 = 3_000_000;
+
+/// A change of the owners in one realm.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Ownership {
+    /// The repository, or the realm of an effector. `None` if the organism has only one repository.
+    pub realm: Option<Name>,
+    /// How many owners of each rule must approve.
+    pub approvals: u64,
+    /// What changes.
+    pub edit: OwnersEdit,
+}
+
+/// Which rules about owners change.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum OwnersEdit {
+    /// Replace all rules for paths with this CODEOWNERS file. Each text maps a name in it: `@team=anna,ben`.
+    Import(PathBuf, Vec<String>),
+    /// Add a rule, or give it other persons.
+    Set(Owned, Vec<SubjectId>),
+    /// Remove a rule.
+    Remove(Owned),
+}
+
+/// The CODEOWNERS file that GitHub would use, in the clone that contains this folder.
+///
+/// # Errors
+/// [`Failure`] if the clone has no such file.
+pub fn find_codeowners(folder: &Path) -> Result<PathBuf, Failure> {
+    let top = Git::in_folder(folder).line(&["rev-parse", "--show-toplevel"]);
+    let top = top.map_or_else(|_| folder.to_owned(), PathBuf::from);
+    LOCATIONS.iter().map(|it| top.join(it)).find(|it| it.is_file()).ok_or_else(|| {
+        Failure::usage(format!("{} has none of the files {}", top.display(), LOCATIONS.join(", ")))
+            .hint("run this in a clone, name the file, or name the owners with --person")
+    })
+}
+
+impl Ownership {
+    /// A change in the only repository, where one owner approves.
+    pub fn new(edit: OwnersEdit) -> Ownership {
+        Ownership { realm: None, approvals: 1, edit }
+    }
+
+    pub(super) fn content(&self) -> Content {
+        let content = Content::of("propose owners").texts("realm", &self.realm).text("approvals", self.approvals);
+        match &self.edit {
+            OwnersEdit::Import(path, mappings) => content.files("file", [path]).texts("map", mappings),
+            OwnersEdit::Set(owned, persons) => content.text("owned", owned).texts("persons", persons),
+            OwnersEdit::Remove(owned) => content.text("remove", owned),
+        }
+    }
+
+    /// The next constitution, with these owners. Reports each rule that comes or goes.
+    pub(super) fn amended(&self, in_force: &InForce, now: u64, reporter: &Reporter) -> Result<ConstitutionV1, Failure> {
+        if in_force.feature_level < TEAM_LEVEL {
+            return Err(refused(Refusal::FeatureLevel).hint("redlatch upgrade check shows the next step"));
+        }
+        let current = in_force.constitution.owner_rules();
+        let rules = self.edited(in_force, reporter)?;
+        if rules == current {
+            return Err(Failure::usage("this changes no rule about owners").hint("redlatch governance lists them"));
+        }
+        for rule in current.iter().filter(|it| !rules.contains(it)) {
+            reporter.notice(format!("removes {rule}"));
+        }
+        let added = Vec::from_iter(rules.iter().filter(|it| !current.contains(it)));
+        for rule in &added {
+            check_rule(rule, in_force)?;
+            reporter.notice(format!("adds {rule}"));
+        }
+        let without_spare = added.iter().filter(|it| it.owners.approvals == it.owners.persons.len() as u64);
+        for person in BTreeSet::from_iter(without_spare.flat_map(|it| &it.owners.persons)) {
+            reporter.notice(format!("warning: a rule needs {person}, who cannot approve their own requests"));
+        }
+        self.warn_of_unmatched(&added, reporter);
+        let mut next = ConstitutionV1 {
+            old_runtime_approval_digest: Digest::ZERO,
+            effective_at: now,
+            ..in_force.constitution.successor()
+        };
+        next.set_owner_rules(&rules);
+        next.check_owner_rules().map_err(|it| Failure::usage(it.to_string()))?;
+        Ok(next)
+    }
+
+    /// The rules of all realms after this change. A changed rule keeps its place, because the order of paths counts.
+    fn edited(&self, in_force: &InForce, reporter: &Reporter) -> Result<Vec<OwnerRule>, Failure> {
+        let realm = match (&self.realm, &in_force.gated_repositories()[..]) {
+            (Some(named), _) => named.clone(),
+            (None, &[only]) => only.clone(),
+            (None, _) => return Err(Failure::usage("name the repository or the realm with --repository")),
+        };
+        let mut rules = in_force.constitution.owner_rules();
+        match &self.edit {
+            OwnersEdit::Import(path, mappings) => {
+                let handles = Handles::new(persons(in_force), mappings).map_err(Failure::usage)?;
+                let bytes = file::read_at_most(path, CODEOWNERS_BYTES_MAX)?;
+                let import = codeowners::read(&String::from_utf8_lossy(&bytes), &handles, &realm, self.approvals);
+                for warning in &import.warnings {
+                    reporter.notice(format!("warning: {warning}"));
+                }
+                if !import.unmapped.is_empty() {
+                    let text = format!("cannot map these parts of {}: {}", path.display(), import.unmapped.join(", "));
+                    return Err(Failure::usage(text)
+                        .hint("name the persons with --map @NAME=anna,ben, or leave a name out with --map @NAME="));
+                }
+                let is_replaced = |it: &OwnerRule| it.realm == realm && matches!(it.owned, Owned::Paths(_));
+                let place = rules.iter().position(is_replaced).unwrap_or(rules.len());
+                rules.retain(|it| !is_replaced(it));
+                rules.splice(place..place, import.rules);
+            }
+            OwnersEdit::Set(owned, persons) => {
+                let owners = Owners::new(self.approvals, persons.iter().cloned());
+                match rules.iter().rposition(|it| it.realm == realm && it.owned == *owned) {
+                    Some(place) => rules[place].owners = owners,
+                    None => rules.push(OwnerRule { realm, owned: owned.clone(), owners }),
+                }
+            }
+            OwnersEdit::Remove(owned) => rules.retain(|it| it.realm != realm || it.owned != *owned),
+        }
+        Ok(rules)
+    }
+
+    /// Compares new patterns with the clone that has the file, or else with the current folder's clone.
+    fn warn_of_unmatched(&self, added: &[&OwnerRule], reporter: &Reporter) {
+        let folder = match &self.edit {
+            OwnersEdit::Import(path, _) => path.parent().filter(|it| it.is_dir()),
+            OwnersEdit::Set(Owned::Paths(_), _) => None,
+            OwnersEdit::Set(..) | OwnersEdit::Remove(_) => return,
+        };
+        let git = Git::in_folder(folder.unwrap_or(Path::new(".")));
+        let Ok(files) = git.run(&["ls-tree", "-r", "-z", "--name-only", "--full-tree", "HEAD"]) else { return };
+        let files = String::from_utf8_lossy(&files);
+        for &rule in added {
+            let alone = PathRules::new([rule.clone()]);
+            if files.split_terminator('\0').all(|it| alone.rule_of(it).is_none()) {
+                reporter.notice(format!("warning: {} matches no file of this clone today", rule.owned));
+            }
+        }
+    }
+}
+
+/// The enrolled persons, without their further clients.
+fn persons(in_force: &InForce) -> Vec<SubjectId> {
+    let enrolled = in_force.subjects.iter().filter(|it| it.revoked_at_optional.is_none());
+    let persons = enrolled.filter(|it| it.actor_kind == ActorKind::Human && *it.person() == it.subject_id);
+    persons.map(|it| it.subject_id.clone()).collect()
+}
+
+/// Refuses a new rule that would cover nothing, or that names an owner who could not approve.
+fn check_rule(rule: &OwnerRule, in_force: &InForce) -> Result<(), Failure> {
+    let invalid = |why: String| Failure::usage(format!("{rule}: {why}"));
+    let realm = &rule.realm;
+    rule.validate().map_err(|it| invalid(it.to_string()))?;
+    if !in_force.gated_realms().contains(realm) {
+        return Err(invalid(format!("{realm} has no git gate and no effector")).hint("redlatch governance lists them"));
+    }
+    match &rule.owned {
+        Owned::Paths(_) if in_force.effector_address(realm).is_some() => {
+            return Err(invalid("an effector has no files".to_owned()).hint("name a call with --resource calls/NAME"));
+        }
+        Owned::Resources(prefix) => check_prefix(prefix, realm, in_force).map_err(invalid)?,
+        Owned::Realm | Owned::Paths(_) => {}
+    }
+    let known = persons(in_force);
+    for person in &rule.owners.persons {
+        if !known.contains(person) {
+            return Err(invalid(format!("{person} is no enrolled person")).hint("redlatch governance lists them"));
+        }
+        if !in_force.answers_in(person.as_str(), realm.as_str()) {
+            return Err(invalid(format!("{person} lacks the scope {realm}"))
+                .hint("add it first, with redlatch propose subject scopes"));
+        }
+    }
+    Ok(())
+}
+
+/// A realm without an address may belong to a script with resources of any name, unless a grant or a rule shows that
+/// it is a repository.
+fn check_prefix(prefix: &Text, realm: &Name, in_force: &InForce) -> Result<(), String> {
+    let prefix = prefix.as_str();
+    let has_checks = in_force.constitution.all_checks().any(|it| it.repository == *realm);
+    let mut granted = in_force.grants.iter().flat_map(|(it, _)| &it.resource_environment_scope);
+    let is_repository = has_checks
+        || in_force.constitution.change_approvals.contains(realm)
+        || in_force.repositories.iter().any(|it| it.name == *realm)
+        || granted.any(|it| it.repository == *realm && it.ref_prefix.as_str().starts_with("refs/"));
+    let beginnings: &[&str] = if in_force.effector_address(realm).is_some() {
+        &[CALLS, RELEASES]
+    } else if is_repository {
+        &["refs/"]
+    } else {
+        &[""]
+    };
+    if prefix.contains('*') {
+        return Err("a prefix has no wildcards".to_owned());
+    }
+    if !beginnings.iter().any(|it| prefix.starts_with(it)) {
+        return Err(format!("the resources of {realm} begin with {}", beginnings.join(" or ")));
+    }
+    if prefix.starts_with("refs/") {
+        parse::ref_prefixes(&[prefix.to_owned()])?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_kit::id;
+    use redlatch_types::records::{EFFECTOR_SCHEME, RepositoryV1};
+
+    use super::*;
+
+    fn organism() -> InForce {
+        InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode")
+    }
+
+    fn paths(pattern: &str) -> Owned {
+        Owned::Paths(Text::lossy(pattern))
+    }
+
+    fn set(owned: Owned, person: &str) -> Ownership {
+        Ownership::new(OwnersEdit::Set(owned, vec![id(person)]))
+    }
+
+    /// Puts a change into force, and returns all rules.
+    fn apply(rules: &mut InForce, change: &Ownership) -> Result<Vec<String>, String> {
+        rules.constitution = change.amended(rules, 0, &Reporter::default()).map_err(|it| it.text)?;
+        Ok(rules.constitution.owner_rules().iter().map(ToString::to_string).collect())
+    }
+
+    #[test]
+    fn an_import_takes_the_file_that_github_takes_and_replaces_only_paths() {
+        let folder = tempfile::tempdir().expect("a folder");
+        Git::in_folder(folder.path()).run(&["init", "-q"]).expect("a clone");
+        assert!(find_codeowners(folder.path()).is_err());
+        for location in ["docs/CODEOWNERS", "CODEOWNERS", ".github/CODEOWNERS"] {
+            let path = folder.path().join(location);
+            std::fs::create_dir_all(path.parent().expect("a folder")).expect("writable");
+            std::fs::write(&path, "/a @deputy\n/b @deputy").expect("writable");
+            let found = find_codeowners(&folder.path().join("docs")).expect("a file");
+            assert_eq!(found, path.canonicalize().expect("it exists"));
+        }
+        let import = Ownership::new(OwnersEdit::Import(folder.path().join("CODEOWNERS"), Vec::new()));
+        let mut rules = organism();
+        for change in [&set(paths("/old"), "deputy"), &set(Owned::Realm, "deputy"), &import] {
+            apply(&mut rules, change).expect("valid");
+        }
+        assert!(apply(&mut rules, &import).expect_err("the same").contains("changes no rule"));
+        let all = apply(&mut rules, &set(paths("/a"), "approver")).expect("valid");
+        assert_eq!(all, ["/a in demo: 1 of approver", "/b in demo: 1 of deputy", "all actions in demo: 1 of deputy"]);
+        assert_eq!(apply(&mut rules, &Ownership::new(OwnersEdit::Remove(Owned::Realm))).expect("valid"), all[..2]);
+    }
+
+    #[test]
+    fn refuses_a_rule_that_covers_nothing_or_that_its_owner_cannot_approve() {
+        let mut rules = organism();
+        let url = Text::lossy(&format!("{EFFECTOR_SCHEME}ops.example:7810"));
+        rules.repositories.push(RepositoryV1 { name: id("ops"), url });
+        rules.subjects.iter_mut().find(|it| it.actor_kind == ActorKind::Gate).expect("a gate").scopes.push(id("ops"));
+        let resources = |prefix: &str| Owned::Resources(Text::lossy(prefix));
+        for (realm, owned, person, cause) in [
+            ("demo", Owned::Realm, "agent", "no enrolled person"),
+            ("demo", paths("!a"), "deputy", "not a pattern"),
+            ("demo", resources("main"), "deputy", "begin with refs/"),
+            ("dmeo", Owned::Realm, "deputy", "no git gate"),
+            ("ops", paths("/a"), "deputy", "no files"),
+            ("ops", resources("refunds"), "deputy", "begin with calls/"),
+            ("ops", resources("calls/*"), "deputy", "no wildcards"),
+            ("ops", resources("calls/refunds"), "deputy", "lacks the scope ops"),
+        ] {
+            let change = Ownership { realm: Some(id(realm)), ..set(owned, person) };
+            let text = apply(&mut rules, &change).expect_err(cause);
+            assert!(text.contains(cause), "{text}");
+        }
+        rules.feature_level = TEAM_LEVEL - 1;
+        assert!(apply(&mut rules, &set(Owned::Realm, "deputy")).expect_err("too early").contains("feature_level"));
+    }
+}
