@@ -76,7 +76,10 @@ END
     cat > "$root/DEBIAN/prerm" <<END
 #!/bin/sh
 set -e
-if [ "\$1" = remove ] && [ -z "\$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then systemctl disable --now ${*/%/.service} ${more_units:-}; fi
+if [ "\$1" = remove ] && [ -z "\$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then
+    systemctl disable --now ${*/%/.service} ${more_units:-}
+    systemctl stop '$1@*' ${more_units:+"'redlatch-console*' 'redlatch-backup*'"}
+fi
 END
     chmod 755 "$root/DEBIAN/postinst" "$root/DEBIAN/prerm"
 }
@@ -140,7 +143,7 @@ cp -r --no-preserve=mode docs "$root/usr/share/doc/redlatch"
 install -d "$root/usr/share/ansible/collections/ansible_collections/redlatch"
 cp -r --no-preserve=mode deploy/ansible "$root/usr/share/ansible/collections/ansible_collections/redlatch/organism"
 put 644 usr/share/doc/redlatch/examples deploy/ansible/inventory.yml
-package redlatch ", git (>= 1:2.36)"$'\nSuggests: ansible-core' "authority between agents and what cannot be undone: command-line tool and gate"
+package redlatch ", git (>= 1:2.36)"$'\nSuggests: ansible-core, certbot' "authority between agents and what cannot be undone: command-line tool and gate"
 
 for process in "${processes[@]}"; do
     name="redlatch-$process" needs=", redlatch (= $version), systemd (>= 250)"

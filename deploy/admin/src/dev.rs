@@ -17,7 +17,7 @@ mod process;
 mod processes;
 mod project;
 mod record;
-mod survey;
+pub(crate) mod survey;
 mod toolchains;
 pub mod trial;
 

@@ -32,6 +32,8 @@ pub mod recover;
 #[cfg(feature = "host")]
 pub mod restore;
 pub mod root;
+#[cfg(feature = "host")]
+pub mod server;
 mod services;
 
 pub use advised::Advised;

@@ -35,7 +35,7 @@ use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{APPROVAL_LEVEL, REPLACEMENT_LEVEL, VOTERS_MIN};
 use redlatch_types::records::{JournalHeadV1, RootActV1, RosterV1, fingerprint};
-use redlatch_types::{Canonical, Digest, Envelope, Refusal, Signed};
+use redlatch_types::{Canonical, Digest, Envelope, Refusal, Signed, SigningKey};
 
 use crate::advised::{Advised, check_confirmed};
 use crate::found::act_file::{ActFileV1, HostSetupV1, is_seated};
@@ -264,9 +264,19 @@ pub fn sign(
     reporter: &Reporter,
     confirm: impl FnOnce(&str) -> Result<bool, Failure>,
 ) -> Result<Advised<SignedAct>, Failure> {
+    sign_with(arguments, || Ok(keys::open_key(&arguments.key, keys::COMMAND_TIMEOUT)?), reporter, confirm)
+}
+
+/// Like [`sign`], with the key from `open_key` in place of the request's file.
+pub(crate) fn sign_with(
+    arguments: &SignAct,
+    open_key: impl FnOnce() -> Result<SigningKey, Failure>,
+    reporter: &Reporter,
+    confirm: impl FnOnce(&str) -> Result<bool, Failure>,
+) -> Result<Advised<SignedAct>, Failure> {
     let out = reporter.destination(&arguments.out)?;
     let draft = Draft::read(&arguments.file)?;
-    let key = keys::open_key(&arguments.key, keys::COMMAND_TIMEOUT)?;
+    let key = open_key()?;
     let summary = format!(
         "organism: {}\norganism epoch: {}\n{}",
         draft.scope.organism_id.0,

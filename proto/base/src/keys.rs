@@ -5,6 +5,7 @@
 //!
 //! The key of the root or of a service can be in a PKCS #11 token. Its file then holds only a reference to it.
 
+pub mod backup;
 mod token;
 mod uri;
 
@@ -218,8 +219,13 @@ fn read(path: &Path) -> Result<KeyFile, KeyError> {
         let reference = KeyReference::parse(text).ok_or_else(|| KeyError::BadReference(path.to_owned()))?;
         return Ok(KeyFile::Reference(Box::new(reference)));
     }
-    let key = ed25519_dalek::SigningKey::from_pkcs8_pem(text.trim()).map_err(|_| refuse())?;
-    Ok(KeyFile::Secret(SigningKey::from_seed(*Zeroizing::new(key.to_bytes()))))
+    parse_pem(text).map(KeyFile::Secret).ok_or_else(refuse)
+}
+
+/// Reads the text of a key's file. `None` if it is no private key.
+pub fn parse_pem(text: &str) -> Option<SigningKey> {
+    let key = ed25519_dalek::SigningKey::from_pkcs8_pem(text.trim()).ok()?;
+    Some(SigningKey::from_seed(*Zeroizing::new(key.to_bytes())))
 }
 
 /// Generates a key and writes it, durably, to a new file.
@@ -250,7 +256,11 @@ pub fn store_key(path: &Path, key: &SigningKey) -> Result<(), KeyError> {
     Ok(file::create_file(path, pem(key)?.as_bytes(), Access::Private)?)
 }
 
-fn pem(key: &SigningKey) -> Result<Zeroizing<String>, KeyError> {
+/// The text of a key's file.
+///
+/// # Errors
+/// [`KeyError::Unprintable`] for a key in a token.
+pub fn pem(key: &SigningKey) -> Result<Zeroizing<String>, KeyError> {
     if key.is_external() {
         return Err(KeyError::Unprintable);
     }

@@ -75,6 +75,24 @@ impl Survey {
         Survey { commands: files.commands(), names: files.names(), trees: Vec::new() }
     }
 
+    /// The usual check and its setup. Each may be empty.
+    pub(crate) fn usual_commands(&self) -> (String, String) {
+        (self.commands.check.clone(), self.commands.setup.clone())
+    }
+
+    /// The sandbox for a runner service, which has only the system's programs.
+    pub(crate) fn sandbox_of_service(&self, check: &Check) -> Sandbox {
+        let variables = |name: &str| match name {
+            "PATH" => Some("/usr/local/bin:/usr/bin:/bin".to_owned()),
+            "HOME" => Some("/nonexistent".to_owned()),
+            _ => None,
+        };
+        let host = Host { variables: &variables, trees: &[], names: &self.names, organism: Path::new("/etc/redlatch") };
+        let Sandbox { cache, environment, .. } = host.sandbox(&check.command, &check.setup, false);
+        let setup_network = !check.setup.is_empty() && check.setup_hosts.is_empty();
+        Sandbox { setup_network, cache, environment, ..Sandbox::default() }
+    }
+
     pub(super) fn host<'a>(&'a self, organism: &'a Path) -> Host<'a> {
         Host { variables: &environment::text, trees: &self.trees, names: &self.names, organism }
     }

@@ -14,7 +14,7 @@
 mod allow;
 pub(crate) mod options;
 pub(crate) mod public_file;
-mod service;
+pub(crate) mod service;
 
 use std::ffi::OsStr;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, ToSocketAddrs};

@@ -24,6 +24,7 @@ pub mod init;
 pub(crate) mod install;
 mod layout;
 mod media;
+pub(crate) mod one_server;
 pub(crate) mod plan;
 pub(crate) mod provider;
 pub mod renew;

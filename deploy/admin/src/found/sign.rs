@@ -17,7 +17,8 @@ use redlatch_base::keys::TokenUri;
 use redlatch_base::world;
 use redlatch_client::answer::SignedFounding;
 use redlatch_client::{Failure, client, escape};
-use redlatch_types::records::{GenesisV1, PartyCertificate};
+use redlatch_journal::founding::on_one_server;
+use redlatch_types::records::{Allowance, GenesisV1, PartyCertificate};
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Envelope, Signed, SigningKey};
 
@@ -26,7 +27,7 @@ use super::bundle::Bundle;
 use super::certificates::{self, DAY_MS};
 use super::media::Media;
 use super::plan::{self, Plan};
-use super::{check, genesis, requests, terms};
+use super::{check, genesis, layout, requests, terms};
 use crate::advised::{Advised, check_confirmed};
 
 /// 2026-01-01. A clock before this date is wrong.
@@ -187,7 +188,11 @@ fn check_clock(now: u64, plan: &Path) -> Result<(), Failure> {
 
 /// Makes and signs the genesis. The organism's id is fixed from here on.
 fn signed_genesis(plan: &Plan, root: &SigningKey, now: u64) -> Result<Signed<GenesisV1>, Failure> {
-    let made = genesis::of(plan, root.public_key(), now, client::random())?;
+    let mut made = genesis::of(plan, root.public_key(), now, client::random())?;
+    if layout::is_one_server(plan) {
+        let served = Some(Allowance::ServedPasskeys).filter(|it| made.kernel.allows(*it));
+        made = on_one_server(made, served.as_slice());
+    }
     let signed = genesis::sign(&made, root)?.open();
     signed.map_err(|error| Failure::new(ExitCode::Error, error.to_string()))
 }

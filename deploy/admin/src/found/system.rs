@@ -103,7 +103,7 @@ impl System {
     }
 
     /// The account that a package has created, if this process may act for it.
-    pub(super) fn account(&self, name: &str, home: &Path) -> Option<Account> {
+    pub(crate) fn account(&self, name: &str, home: &Path) -> Option<Account> {
         let (uid, gid) = ids_of(&self.passwd(), name).filter(|_| self.is_privileged)?;
         Some(Account { uid, gid, home: home.to_owned() })
     }
@@ -180,7 +180,7 @@ impl Account {
     }
 
     /// Makes this account the only user of a file or tree of root.
-    pub(super) fn take(&self, path: &Path) -> Result<(), Failure> {
+    pub(crate) fn take(&self, path: &Path) -> Result<(), Failure> {
         if self.owns(path) || self.uid == own_uid() {
             return Ok(());
         }
@@ -201,7 +201,7 @@ impl Account {
     }
 
     /// A command of this account. It inherits only the variables with which it finds programs and servers.
-    pub(super) fn command(&self, program: impl AsRef<Path>) -> Command {
+    pub(crate) fn command(&self, program: impl AsRef<Path>) -> Command {
         const INHERITED: [&str; 6] = ["PATH", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "SSL_CERT_FILE", "SSL_CERT_DIR"];
         let inherited = environment::all().filter(|(name, _)| INHERITED.iter().any(|it| name.eq_ignore_ascii_case(it)));
         // The new session keeps the account away from root's terminal.
@@ -217,7 +217,7 @@ impl Account {
     }
 
     /// Makes the account's git read a configuration file. Returns whether that is a change.
-    pub(super) fn include_in_git(&self, path: &Path) -> Result<bool, Failure> {
+    pub(crate) fn include_in_git(&self, path: &Path) -> Result<bool, Failure> {
         let git = |verb: &[&str]| {
             run(self.command("git").args(["config", "--global"]).args(verb).arg("include.path").arg(path), b"")
         };
@@ -239,7 +239,7 @@ fn own_uid() -> u32 {
     rustix::process::geteuid().as_raw()
 }
 
-pub(super) fn run(command: &mut Command, input: &[u8]) -> Result<(), Failure> {
+pub(crate) fn run(command: &mut Command, input: &[u8]) -> Result<(), Failure> {
     let started = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
     let done = started.and_then(|mut child| {
         let written = child.stdin.take().map_or(Ok(()), |mut it| it.write_all(input));

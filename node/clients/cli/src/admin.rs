@@ -8,6 +8,8 @@ pub(crate) mod node;
 #[cfg(feature = "host")]
 pub(crate) mod recover;
 pub(crate) mod root;
+#[cfg(feature = "host")]
+pub(crate) mod server;
 
 use clap::Args;
 use redlatch_admin::Advised;

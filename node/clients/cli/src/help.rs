@@ -30,7 +30,7 @@ const GROUPS: [(&str, &[&str]); 11] = [
     ("Decide and stop", &["console", "approve", "decline", "red", "propose"]),
     ("Inspect", &["status", "doctor", "governance", "constitution", "autonomy", "manifest"]),
     ("Audit", &["audit", "receipt", "journal", "trust-policy"]),
-    ("Set up a production organism", &["invite", "join", "enrol", "found", "admit", "install", "gate"]),
+    ("Set up a production organism", &["server", "invite", "join", "enrol", "found", "admit", "install", "gate"]),
     ("Maintain", &["node", "key", "certificate", "firewall", "upgrade", "raise-level"]),
     ("Back up and recover", &["snapshot", "recover", "restore", "root"]),
     ("Test and measure", &["chaos", "bench"]),

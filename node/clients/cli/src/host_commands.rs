@@ -8,6 +8,11 @@ use crate::admin;
 
 #[derive(Subcommand)]
 pub(crate) enum HostCommand {
+    /// Run a whole organism on one server: found, back up, restore or remove it.
+    Server {
+        #[command(subcommand)]
+        command: admin::server::ServerCommand,
+    },
     /// Prepare a recovery after the loss of a majority of the nodes.
     Recover {
         #[command(subcommand)]
@@ -36,6 +41,7 @@ pub(crate) enum HostCommand {
 
 pub(crate) async fn run(command: HostCommand, common: &Common) -> Done {
     match command {
+        HostCommand::Server { command } => admin::server::run(&command).await,
         HostCommand::Recover { command } => admin::recover::run(&command, common).await,
         HostCommand::Restore(arguments) => admin::recover::restore(&arguments, common).await,
         HostCommand::Gate { command } => redlatch_hooks::run(&command, common).await,

@@ -223,7 +223,7 @@ enum Command {
     Host(host_commands::HostCommand),
     /// A command that this build does not have.
     #[cfg(not(feature = "host"))]
-    #[command(name = "gate", aliases = ["bench", "chaos", "demo", "node", "recover", "restore"], hide = true, disable_help_flag = true)]
+    #[command(name = "gate", aliases = ["bench", "chaos", "demo", "node", "recover", "restore", "server"], hide = true, disable_help_flag = true)]
     OfHost {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         _words: Vec<OsString>,

@@ -3,7 +3,7 @@
 use clap::ArgMatches;
 
 /// The commands that ignore the record, each with its subcommands.
-const IGNORING: [&str; 21] = [
+const IGNORING: [&str; 22] = [
     // Hooks and services run in a folder that another party may have chosen.
     "console watch",
     "console serve",
@@ -25,6 +25,7 @@ const IGNORING: [&str; 21] = [
     "install",
     "invite",
     "join",
+    "server",
     // A forgotten `--config` must not install a development gate in a production repository.
     "gate",
     // This command replaces the journal of the organism.

@@ -284,7 +284,7 @@ fn read(source: &Path) -> Result<Zeroizing<Vec<u8>>, Failure> {
 }
 
 /// Git's settings for one server. Unlike git's helper `store`, this helper keeps a token that the server rejects once.
-fn git_settings(host: &GitHost, role: PartyRole) -> String {
+pub(crate) fn git_settings(host: &GitHost, role: PartyRole) -> String {
     let quoted = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n"));
     let word = |path: &Path| format!("'{}'", path.to_string_lossy().replace('\'', r"'\''"));
     let server = quoted(&host.prefix.split('/').take(3).collect::<Vec<_>>().join("/"));

@@ -38,7 +38,11 @@ pub(super) fn reported(observed: &Observed, now_ms: u64) -> BTreeMap<String, Dec
 /// The warning, if no recent backup is known.
 pub(super) fn hint(status: &Status) -> Option<String> {
     let mut ages = status.reported_backups.values().chain(&status.backup_age_ms);
-    let text = "no backup of the last two days is known: see docs/operate/backup.md";
+    let text = if status.one_server {
+        "no backup has left this server in the last two days: run redlatch server found --backup-command COMMAND"
+    } else {
+        "no backup of the last two days is known: see docs/operate/backup.md"
+    };
     ages.all(|it| it.0 > AGE_MS_MAX).then(|| text.to_owned())
 }
 

@@ -1,0 +1,98 @@
+//! `redlatch server backup`: the journal, and an encrypted archive of all else that a new server needs.
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use redlatch_base::file::{self, Access, FileError};
+use redlatch_base::{keys, world};
+use redlatch_client::{Client, ClientConfig, ExitCode, Failure, Reporter, status};
+use redlatch_types::PublicKey;
+use zeroize::Zeroizing;
+
+use super::host::{self, BACKUP, COPIED, PARTIES, TOKEN};
+use super::settings::ServerSettings;
+use super::{parties, root_key, units};
+use crate::found::system::System;
+use crate::invite::CONSOLE_FOLDER;
+
+/// The archive's name in the backup's folder.
+pub(super) const ARCHIVE: &str = "server.sealed";
+
+/// Saves and verifies the journal, and runs the server's backup command.
+///
+/// # Errors
+/// [`Failure`] if a step fails. `status` then goes on counting the age of the last copy.
+pub async fn back_up(reporter: &Reporter) -> Result<(), Failure> {
+    let _lock = host::enter()?;
+    // After a night without power, the timer fires while the nodes start.
+    let settings = ServerSettings::read_existing()?;
+    host::retry(async || host::operator().await?.in_force().await).await?;
+    save(&settings, reporter).await
+}
+
+pub(super) async fn save(settings: &ServerSettings, reporter: &Reporter) -> Result<(), Failure> {
+    let folder = Path::new(BACKUP);
+    host::call("systemctl", &["start", units::SAVE])?;
+    let kernel = host::operator().await?.in_force().await?.kernel;
+    if kernel.is_one_server() {
+        let owner = System::local().owner(folder, folder);
+        let owner = owner.ok_or_else(|| Failure::new(ExitCode::Error, format!("no service has written {BACKUP}")))?;
+        owner.store(&folder.join(ARCHIVE), &encrypted_archive(&kernel.pinned_external_root_key)?)?;
+    }
+    let Some(command) = settings.backup_command.as_ref().filter(|it| !it.is_empty()) else {
+        reporter.notice(format!("warning: the backup is only in {BACKUP}: run redlatch server found --backup-command"));
+        return Ok(());
+    };
+    copy(command, folder, Path::new(COPIED))?;
+    status::report_backup(&Client::open(ClientConfig { backup: COPIED.into(), ..host::operator_config()? })?).await;
+    reporter.notice("the backup command has copied the backup");
+    Ok(())
+}
+
+/// Runs the backup command. Only after its success does `copied` get the backup's signed head.
+pub(super) fn copy(command: &str, folder: &Path, copied: &Path) -> Result<(), Failure> {
+    let mut shell = Command::new("bash");
+    shell.args(["-o", "pipefail", "-ec", command, "bash"]).arg(folder).current_dir("/").stdin(Stdio::null());
+    host::run_visibly("the backup command", &mut shell)?;
+    std::fs::create_dir_all(copied).map_err(FileError::io("create", copied))?;
+    for name in ["genesis", "rosters", "checkpoint"] {
+        // The copy is public, so root follows no link of the folder's owner.
+        if folder.join(name).symlink_metadata().is_ok_and(|it| it.is_file()) {
+            file::replace_file(&copied.join(name), &file::read_file(&folder.join(name))?, Access::Public)?;
+        }
+    }
+    Ok(())
+}
+
+fn encrypted_archive(root: &PublicKey) -> Result<Vec<u8>, Failure> {
+    let key = file::read_private(&root_key::backup_key_file(root))
+        .map_err(|it| Failure::from(it).hint("run redlatch server found, which asks for the present root key"))?;
+    let encrypted = keys::backup::encrypt(&key, &archive(Path::new("/"))?, &mut world::rng());
+    let readable = encrypted.filter(|it| it.len() as u64 <= file::FILE_BYTES_MAX);
+    readable
+        .ok_or_else(|| Failure::new(ExitCode::Error, format!("the backup key is damaged, or {PARTIES} is too large")))
+}
+
+/// The settings and keys below `top`, without the forge's tokens and the parties that a restore replaces.
+pub(super) fn archive(top: &Path) -> Result<Zeroizing<Vec<u8>>, Failure> {
+    let mut tar = Command::new("tar");
+    tar.arg("--create").arg("--directory").arg(top).args(["--exclude", "git.token*", "--exclude", TOKEN]);
+    for party in parties::instances().iter().filter(|it| it.is_replaced_by_restore()) {
+        tar.arg("--exclude").args(party.folder.file_name());
+    }
+    tar.args([PARTIES, &format!("{CONSOLE_FOLDER}/persons")].map(|it| it.trim_start_matches('/')));
+    let output = tar.output().map_err(FileError::io("run", Path::new("tar")))?;
+    let bytes = Zeroizing::new(output.stdout);
+    if !output.status.success() {
+        return Err(Failure::new(ExitCode::Error, String::from_utf8_lossy(&output.stderr).trim()));
+    }
+    Ok(bytes)
+}
+
+/// Keeps the backup of a removed organism, which a new journal would not continue.
+pub(super) fn set_aside() -> Result<(), Failure> {
+    if !Path::new(BACKUP).exists() {
+        return Ok(());
+    }
+    host::call("mv", &["-T", BACKUP, &format!("{BACKUP}-{}", world::now_unix_ms())])
+}

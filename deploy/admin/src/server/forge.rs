@@ -1,0 +1,172 @@
+//! The repository on its forge: the tokens, its first rules, and its protection.
+
+use std::io::Write;
+use std::path::Path;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use redlatch_base::file::{self, Access, FileError};
+use redlatch_client::git::Git;
+use redlatch_client::propose::{CHECK_SECONDS, Check, Protection};
+use redlatch_client::{Failure, Reporter};
+use redlatch_types::limits::TEAM_LEVEL;
+use redlatch_types::records::{CheckOptions, ForgeRulesV1, TestProtection};
+use tempfile::{NamedTempFile, TempDir};
+use zeroize::Zeroizing;
+
+use super::Dialogue;
+use super::host::{self, FORGE_AUTHORITY, PARTIES, TOKEN, own_file};
+use super::parties::{self, GUEST, RUNNERS};
+use super::settings::{ServerSettings, invalid};
+use crate::dev::survey::Survey;
+use crate::found::configs::runner::Sandbox;
+use crate::found::configs::verifiers::GitHost;
+use crate::found::install::service::git_settings;
+use crate::found::one_server::RepositoryRules;
+use crate::found::system::{Account, run};
+use crate::found::{Install, PartyRole};
+use crate::invite::CONSOLE_FOLDER;
+use crate::services::binary;
+
+pub(super) const RELAY: &str = "the relay's account";
+pub(super) const ADMINISTRATOR: &str = "the repository's administrator";
+
+pub(super) fn ask_token(dialogue: &impl Dialogue, owner: &str) -> Result<Zeroizing<String>, Failure> {
+    let token = dialogue.ask_secret(&format!("token of {owner}"), "\n")?;
+    if token.is_empty() || !token.chars().all(|it| it.is_ascii_graphic()) {
+        return Err(Failure::usage(format!("the token of {owner} is empty, or has blanks")));
+    }
+    Ok(token)
+}
+
+pub(super) fn store_token(token: &str) -> Result<(), Failure> {
+    Ok(file::replace_file(&own_file(TOKEN), token.as_bytes(), Access::Private)?)
+}
+
+/// Fetches the head of the default branch, which also tests the URL and the token.
+pub(super) fn fetch(settings: &ServerSettings, token: &str) -> Result<TempDir, Failure> {
+    fetch_with(settings, token, "--depth=1")
+}
+
+/// Clones the repository into the subfolder `clone`, with this option of git.
+pub(super) fn fetch_with(settings: &ServerSettings, token: &str, option: &str) -> Result<TempDir, Failure> {
+    let folder = tempfile::tempdir().map_err(FileError::io("create a folder in", Path::new("/tmp")))?;
+    let clone = folder.path().join("clone");
+    file::create_private_folder(&clone)?;
+    let login = BASE64_STANDARD.encode(format!("x-access-token:{token}"));
+    // Other accounts can read a command line, but no environment.
+    let mut git = Git::in_folder(&clone)
+        .for_remote()
+        .with("GIT_CONFIG_COUNT", "1")
+        .with("GIT_CONFIG_KEY_0", "http.extraHeader")
+        .with("GIT_CONFIG_VALUE_0", format!("Authorization: Basic {login}"));
+    if own_file(FORGE_AUTHORITY).exists() {
+        git = git.with("GIT_SSL_CAINFO", own_file(FORGE_AUTHORITY));
+    }
+    let url = settings.url();
+    git.run(&["-c", "http.followRedirects=false", "clone", "-q", "--bare", option, "--template=", url, "."]).map_err(
+        |error| {
+            Failure::usage(format!("cannot fetch {url}: {error}"))
+                .hint("check the token, and the URL with its ending .git; name a private authority with --authority")
+        },
+    )?;
+    Ok(folder)
+}
+
+/// The check of the project in this clone, and what its runners need.
+pub(super) fn first_check(settings: &ServerSettings, clone: &Path) -> Result<(Check, Sandbox), Failure> {
+    let survey = Survey::of(&clone.to_string_lossy());
+    let (command, setup) = survey.usual_commands();
+    let check = Check {
+        repository: settings.realm(),
+        name: "test".to_owned(),
+        command: settings.check.clone().unwrap_or(command),
+        setup: settings.setup.clone().unwrap_or(setup),
+        setup_hosts: settings.setup_host.clone(),
+        time_limit: CHECK_SECONDS,
+        runners: RUNNERS.map(str::to_owned).into(),
+        ..Check::default()
+    };
+    if check.command.is_empty() {
+        return Err(Failure::usage("cannot tell from the repository's files how its tests run")
+            .hint("name the command, such as --check \"make test\""));
+    }
+    let sandbox = survey.sandbox_of_service(&check);
+    Ok((check, sandbox))
+}
+
+/// The rules of the genesis, so that the founding needs no approval.
+pub(super) fn rules(settings: &ServerSettings, check: Check, refs: Vec<String>) -> Result<RepositoryRules, Failure> {
+    let check = check.with_options(CheckOptions::new(TestProtection::Report, None)).with_defaults(TEAM_LEVEL);
+    let protection = Protection { repository: settings.realm(), refs, submodules: false };
+    Ok(RepositoryRules {
+        check: check.record().map_err(Failure::usage)?,
+        protection: protection.record().map_err(Failure::usage)?,
+        forge: ForgeRulesV1 {
+            repository: settings.realm().parse().map_err(invalid)?,
+            accounts: settings.accounts().map_err(Failure::usage)?,
+            others_optional: GUEST.parse().ok(),
+            approvals: 0,
+        },
+    })
+}
+
+/// Protects the repository, and installs its git gate.
+pub(super) fn connect(settings: &ServerSettings, admin_token: &str, reporter: &Reporter) -> Result<(), Failure> {
+    let token = in_memory(admin_token)?;
+    let files = [
+        ("token-file", own_file(TOKEN)),
+        ("admin-token-file", token.path().to_owned()),
+        ("authority", own_file(FORGE_AUTHORITY)),
+    ];
+    let files = files.iter().filter(|(_, it)| it.exists()).map(|(option, it)| format!("--{option}={}", it.display()));
+    let kind = settings.forge.iter().map(|it| format!("--forge={it}"));
+    let request = Install {
+        connect: Some(settings.url().to_owned()),
+        connect_options: files.chain(kind).chain(["--yes".to_owned()]).collect(),
+        ..parties::gate(settings).request(settings)
+    };
+    parties::install(&request, reporter)
+}
+
+/// Gives the repository of the git gate in this folder back.
+pub(super) fn disconnect(folder: &Path, admin_token: &str) -> Result<(), Failure> {
+    let relay = relay()?;
+    let token = in_memory(admin_token)?;
+    relay.take(token.path())?;
+    let mut command = relay.command(binary("redlatch")?);
+    command.arg("--config").arg(folder.join("gate.toml"));
+    run(command.args(["gate", "disconnect", "--yes", "--admin-token-file"]).arg(token.path()), b"")
+}
+
+pub(super) fn relay() -> Result<Account, Failure> {
+    host::account("redlatch-relay", "/var/lib/redlatch-gate")
+}
+
+pub(super) fn console() -> Result<Account, Failure> {
+    host::account("redlatch-console", CONSOLE_FOLDER)
+}
+
+fn in_memory(token: &str) -> Result<NamedTempFile, FileError> {
+    let written = NamedTempFile::new_in("/run").and_then(|mut it| it.write_all(token.as_bytes()).map(|()| it));
+    written.map_err(FileError::io("write a file in", Path::new("/run")))
+}
+
+/// Lets the console fetch the changes that it shows.
+pub(super) fn log_in_console(settings: &ServerSettings) -> Result<(), Failure> {
+    let account = console()?;
+    let folder = Path::new(PARTIES).join("console");
+    let give = |name: &str, bytes: &[u8]| {
+        let path = folder.join(name);
+        file::replace_file(&path, bytes, Access::Private)?;
+        account.take(&path).map(|()| path)
+    };
+    let authority = file::read_if_exists(&own_file(FORGE_AUTHORITY))?;
+    let login = GitHost {
+        prefix: settings.url().to_owned(),
+        token_file: give("git.token", &file::read_private(&own_file(TOKEN))?)?,
+        authority: authority.map(|it| give("git-ca.pem", &it)).transpose()?.unwrap_or_default(),
+        ..GitHost::default()
+    };
+    account.include_in_git(&give("gitconfig", git_settings(&login, PartyRole::Operator).as_bytes())?).map(drop)
+}

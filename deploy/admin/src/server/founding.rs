@@ -1,0 +1,214 @@
+//! `redlatch server found`: founds the organism, continues an interrupted founding, or repairs and restarts the server.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use redlatch_base::file::{self, Access};
+use redlatch_client::git::Git;
+use redlatch_client::{Client, ClientConfig, ExitCode, Failure, Reporter};
+use redlatch_terminal::output;
+use redlatch_types::{Canonical, SubjectId};
+use zeroize::Zeroizing;
+
+use super::host::{
+    self, AUTHORITY, BUNDLE, FORGE_AUTHORITY, OWN, PARTIES, READY_TIMEOUT, RESTORING, SANDBOX, own_file,
+};
+use super::settings::{ServerSettings, invalid};
+use super::{Dialogue, backup, forge, parties, root_key, units};
+use crate::advised::check_confirmed;
+use crate::found::one_server::{self, RepositoryRules};
+use crate::found::{Agree, PartyRole, Start, agree, start};
+use crate::invite::{self, CONSOLE_FOLDER};
+use crate::services::FORGE_FILE;
+
+/// Exists once the journal has begun. A server that has lost its data must not begin a second journal.
+const BEGUN: &str = "begun";
+
+/// Options of `redlatch server found`.
+#[derive(Args)]
+pub struct FoundServer {
+    #[command(flatten)]
+    settings: ServerSettings,
+    /// File with the authority that issued the forge's certificate. Default: the authorities of the system.
+    #[arg(long, value_name = "PEM")]
+    authority: Option<PathBuf>,
+    /// Ask for the forge's tokens again, and repair the protection of the repository.
+    #[arg(long)]
+    new_tokens: bool,
+}
+
+/// Does what is missing until this server runs its organism.
+///
+/// # Errors
+/// [`Failure`] of the first step that fails. A repeat continues there.
+pub async fn found(request: &FoundServer, dialogue: &impl Dialogue, reporter: &Reporter) -> Result<(), Failure> {
+    let _lock = host::enter()?;
+    let is_signed = own_file(BUNDLE).exists();
+    if !is_signed {
+        dialogue.check_hand_out()?;
+    }
+    let settings = remember(request, is_signed).await?;
+    let is_connected = is_signed && parties::gate(&settings).folder.join(FORGE_FILE).exists();
+    let must_connect = request.new_tokens || !is_connected;
+    let admin_token = must_connect.then(|| ask_tokens(&settings, is_connected, dialogue)).transpose()?;
+    match &admin_token {
+        Some(token) if !is_signed => {
+            let rules = confirm_terms(&settings, token, dialogue, reporter)?;
+            units::prepare(&settings)?;
+            sign(&settings, rules, dialogue, reporter).await?;
+        }
+        _ => units::prepare(&settings)?,
+    }
+    reporter.notice("starting the services");
+    parties::install_all(&settings)?;
+    forge::log_in_console(&settings)?;
+    units::restart_seats()?;
+    if !own_file(BEGUN).exists() {
+        Box::pin(begin(&settings)).await?;
+    }
+    let rules = host::retry(async || host::operator().await?.in_force().await).await?;
+    let connected = admin_token.map_or(Ok(()), |it| forge::connect(&settings, &it, reporter));
+    // A wrong token must not leave a working server without its services.
+    if connected.is_ok() || is_connected {
+        units::start_services(&settings).await?;
+    }
+    connected?;
+    let root = rules.kernel.pinned_external_root_key;
+    if !root_key::backup_key_file(&root).exists() {
+        let key = root_key::ask(dialogue, reporter)?;
+        if key.public_key() != root {
+            return Err(Failure::usage(format!("backups need the present root key, whose public key is {root}")));
+        }
+        root_key::store_backup_key(&key)?;
+    }
+    Box::pin(finish(&settings, reporter)).await
+}
+
+/// Checks server and options, and stores the options for a repeat.
+async fn remember(request: &FoundServer, is_signed: bool) -> Result<ServerSettings, Failure> {
+    if Path::new(RESTORING).exists() {
+        return Err(Failure::new(ExitCode::Refused, "a restore is unfinished").hint("repeat redlatch server restore"));
+    }
+    let stored = ServerSettings::read()?;
+    if stored.is_none() {
+        host::check_unused()?;
+        units::check_port(&request.settings)?;
+    }
+    let settings = stored.unwrap_or_default().updated(&request.settings, is_signed)?;
+    parties::all(&settings)?;
+    host::check_programs()?;
+    host::check_not_grown().await?;
+    host::call("mkdir", &["-p", PARTIES])?;
+    file::create_private_folder(Path::new(OWN))?;
+    if let Some(path) = &request.authority {
+        file::replace_file(&own_file(FORGE_AUTHORITY), &file::read_file(path)?, Access::Public)?;
+    }
+    settings.store()?;
+    Ok(settings)
+}
+
+/// Stores the relay's token, and returns the administrator's.
+fn ask_tokens(
+    settings: &ServerSettings,
+    is_connected: bool,
+    dialogue: &impl Dialogue,
+) -> Result<Zeroizing<String>, Failure> {
+    let relay = forge::ask_token(dialogue, forge::RELAY)?;
+    let administrator = forge::ask_token(dialogue, forge::ADMINISTRATOR)?;
+    if relay == administrator {
+        return Err(Failure::usage("both tokens are the same").hint("give the relay a forge account of its own"));
+    }
+    // Before the first connection, the relay's account may have no access yet.
+    if is_connected {
+        forge::fetch(settings, &relay)?;
+    }
+    forge::store_token(&relay)?;
+    Ok(administrator)
+}
+
+/// Reads the repository, and shows what the root will sign.
+fn confirm_terms(
+    settings: &ServerSettings,
+    token: &str,
+    dialogue: &impl Dialogue,
+    reporter: &Reporter,
+) -> Result<RepositoryRules, Failure> {
+    let fetched = forge::fetch(settings, token)?;
+    let clone = fetched.path().join("clone");
+    let (check, sandbox) = forge::first_check(settings, &clone)?;
+    let mut refs = settings.protect.clone();
+    if refs.is_empty() {
+        refs.push(Git::of_directory(&clone).line(&["symbolic-ref", "HEAD"]).map_err(invalid)?);
+    }
+    let autonomy = if settings.allow_autonomy { "can earn the right to land alone" } else { "never land alone" };
+    reporter.notice(output::lines(&[
+        ("class", "one server: it protects against agents, and not against its administrator".to_owned()),
+        ("persons", format!("{} decide, and change the rules, at {}", settings.person.join(", "), settings.origin())),
+        ("agents", autonomy.to_owned()),
+        ("repository", settings.url().to_owned()),
+        ("protected", format!("only the relay will move the refs that begin with {}", refs.join(", "))),
+        ("check", check.command.clone()),
+        ("setup", if check.setup.is_empty() { "none".to_owned() } else { check.setup.clone() }),
+    ]));
+    let rules = forge::rules(settings, check, refs)?;
+    check_confirmed(dialogue.confirm("found", "to go on")?, "founded")?;
+    file::replace_file(&own_file(SANDBOX), toml::to_string(&sandbox).map_err(invalid)?.as_bytes(), Access::Public)?;
+    Ok(rules)
+}
+
+/// Enrols all parties, and signs them. The bundle is stored last, so no organism has a root key that was never saved.
+async fn sign(
+    settings: &ServerSettings,
+    rules: RepositoryRules,
+    dialogue: &impl Dialogue,
+    reporter: &Reporter,
+) -> Result<(), Failure> {
+    let parties = parties::all(settings)?.iter().map(|it| it.enrol(settings)).collect::<Result<_, _>>()?;
+    units::restart_console(settings).await?;
+    let origin = settings.origin();
+    let compare = |person: &SubjectId, code: &str| {
+        dialogue.ask(&format!("code that {person} sees")).map(|typed| invite::is_same_code(&typed, code))
+    };
+    let passkeys =
+        invite::first_passkeys(Path::new(CONSOLE_FOLDER), &origin, &persons(settings)?, reporter, compare).await?;
+    let plan = one_server::plan(&settings.realm(), settings.host(), &origin, parties, &passkeys);
+    root_key::lock_memory(reporter);
+    let root = root_key::generate();
+    let bundle = one_server::sign(&plan, rules, settings.allow_autonomy, &root, &own_file(AUTHORITY))?;
+    root_key::hand_out(&root, dialogue, reporter)?;
+    root_key::store_backup_key(&root)?;
+    backup::set_aside()?;
+    Ok(file::create_file(&own_file(BUNDLE), &bundle.envelope.to_canonical(), Access::Public)?)
+}
+
+fn persons(settings: &ServerSettings) -> Result<Vec<SubjectId>, Failure> {
+    settings.person.iter().map(|it| it.parse().map_err(invalid)).collect()
+}
+
+/// Gives the console the persons' client keys, agrees with them, and begins the journal.
+async fn begin(settings: &ServerSettings) -> Result<(), Failure> {
+    let request = Agree { bundle: own_file(BUNDLE) };
+    for person in persons(settings)? {
+        let signing_key = parties::subject(PartyRole::Person, person.as_str()).folder.join("keys/signing.key");
+        let copy = invite::person_key(Path::new(CONSOLE_FOLDER), &person);
+        forge::console()?.store(&copy, &file::read_private(&signing_key)?)?;
+        let client = Client::open(ClientConfig { signing_key, ..host::operator_config()? })?;
+        host::retry(async || agree(&client.clone(), &request).await).await?;
+    }
+    let operator = Client::open(host::operator_config()?)?;
+    start(&operator, &Start { bundle: request.bundle, wait: READY_TIMEOUT.as_secs() }).await?;
+    Ok(file::create_file(&own_file(BEGUN), b"", Access::Public)?)
+}
+
+/// Waits until the organism works, and backs it up.
+pub(super) async fn finish(settings: &ServerSettings, reporter: &Reporter) -> Result<(), Failure> {
+    if !settings.has_runners() {
+        reporter.notice("no check runs until r1 and r2 run on another machine: docs/operate/one-server.md");
+    }
+    for problem in host::await_health(settings.has_runners()).await? {
+        reporter.notice(format!("warning: {}. {}", problem.text, problem.next));
+    }
+    backup::save(settings, reporter).await?;
+    reporter.notice(format!("ready: {}", settings.origin()));
+    Ok(())
+}

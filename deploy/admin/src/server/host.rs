@@ -1,0 +1,188 @@
+//! The server itself: its folders, its programs, and the operator's view of its organism.
+
+use std::fs::{File, OpenOptions};
+use std::io::Write;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use redlatch_base::file::{self, FileError};
+use redlatch_base::world::{self, Monotonic};
+use redlatch_client::answer::{Drift, Problem, State};
+use redlatch_client::{Client, ClientConfig, ExitCode, Failure};
+use redlatch_types::records::ONE_SERVER_DOMAIN;
+
+use crate::found::system::{Account, System, run};
+use crate::services::binary;
+
+pub(super) const PARTIES: &str = "/etc/redlatch";
+/// Only root can enter this folder. It has the files below.
+pub(super) const OWN: &str = "/etc/redlatch/server";
+pub(super) const SETTINGS: &str = "server.toml";
+pub(super) const BUNDLE: &str = "bundle";
+pub(super) const AUTHORITY: &str = "authority";
+pub(super) const TOKEN: &str = "relay.token";
+pub(super) const FORGE_AUTHORITY: &str = "forge-ca.pem";
+/// The section `[sandbox]` of the runners.
+pub(super) const SANDBOX: &str = "sandbox.toml";
+pub(super) const WEBHOOK_SECRET: &str = "webhook.secret";
+
+pub(super) const OPERATOR_CONFIG: &str = "/etc/redlatch/operator/client.toml";
+pub(super) const BACKUP: &str = "/var/lib/redlatch-backup/organism";
+/// The signed head of the last backup that has left the server. The watcher reports its age.
+pub(super) const COPIED: &str = "/var/lib/redlatch-copied";
+/// Exists while a restore is unfinished.
+pub(super) const RESTORING: &str = "/var/lib/redlatch-restoring";
+
+pub(super) const READY_TIMEOUT: Duration = Duration::from_secs(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const HOSTS_MARK: &str = " # redlatch server";
+
+pub(super) fn own_file(name: &str) -> PathBuf {
+    Path::new(OWN).join(name)
+}
+
+/// Checks the caller, and keeps a second command out until the file is dropped.
+pub(super) fn enter() -> Result<File, Failure> {
+    if !rustix::process::geteuid().is_root() || !Path::new("/run/systemd/system").exists() {
+        return Err(Failure::usage("this command needs root, on a server that runs systemd")
+            .hint("use sudo; to try redlatch on another machine, run redlatch dev"));
+    }
+    // The services must read their configurations.
+    rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
+    let path = Path::new("/run/redlatch-server.lock");
+    let lock = OpenOptions::new().append(true).create(true).mode(0o600).open(path);
+    let lock = lock.map_err(FileError::io("open", path))?;
+    lock.try_lock().map_err(|_| Failure::new(ExitCode::Unavailable, "another redlatch server command is running"))?;
+    Ok(lock)
+}
+
+/// Refuses programs that the units cannot run, or that another account could replace.
+pub(super) fn check_programs() -> Result<(), Failure> {
+    const HINT: &str = "install all packages of redlatch, or run make install as root";
+    for ending in ["", "-node", "-verifier", "-sentinel", "-actuator", "-runner"] {
+        let path = binary(&format!("redlatch{ending}")).map_err(|it| it.hint(HINT))?;
+        let is_of_root = |it: &Path| it.metadata().is_ok_and(|it| it.uid() == 0 && it.mode() & 0o002 == 0);
+        if !path.ancestors().all(is_of_root) || !["/usr", "/opt"].iter().any(|it| path.starts_with(it)) {
+            let text = format!("{} must belong to root, below /usr or /opt", path.display());
+            return Err(Failure::usage(text).hint(HINT));
+        }
+    }
+    ["git", "bwrap"]
+        .iter()
+        .try_for_each(|program| call(program, &["--version"]).map_err(|it| it.hint("run apt install git bubblewrap")))
+}
+
+/// Refuses a server on which a party is enrolled.
+pub(super) fn check_unused() -> Result<(), Failure> {
+    match entries(PARTIES).into_iter().chain([PARTIES.into()]).find(|it| it.join("keys/party").exists()) {
+        Some(it) => Err(Failure::new(ExitCode::Refused, format!("{} already has a party's keys", it.display()))
+            .hint("use a new server; redlatch server remove deletes an organism that was founded here")),
+        None => Ok(()),
+    }
+}
+
+pub(super) fn entries(folder: &str) -> Vec<PathBuf> {
+    std::fs::read_dir(folder).into_iter().flatten().flatten().map(|it| it.path()).collect()
+}
+
+pub(super) fn call(program: &str, words: &[&str]) -> Result<(), Failure> {
+    run(Command::new(program).args(words), b"")
+}
+
+/// Runs a program that talks to the administrator. Standard output is reserved for the root's key.
+pub(super) fn run_visibly(name: &str, command: &mut Command) -> Result<(), Failure> {
+    let cause = match command.stdout(Stdio::from(std::io::stderr())).status() {
+        Ok(status) if status.success() => return Ok(()),
+        Ok(status) => status.to_string(),
+        Err(error) => error.to_string(),
+    };
+    Err(Failure::new(ExitCode::Error, format!("{name} has failed: {cause}")))
+}
+
+pub(super) fn delete(path: impl AsRef<Path>) -> Result<(), Failure> {
+    run(Command::new("rm").args(["-rf", "--one-file-system", "--"]).arg(path.as_ref()), b"")
+}
+
+pub(super) fn account(name: &str, home: &str) -> Result<Account, Failure> {
+    let found = System::local().account(name, Path::new(home));
+    found.ok_or_else(|| Failure::new(ExitCode::Error, format!("the account {name} is missing")))
+}
+
+/// Lets the parties reach each other under the server's name, whatever DNS and an outer firewall do. `None` undoes it.
+pub(super) fn set_local_name(name: Option<&str>) -> Result<(), Failure> {
+    let path = Path::new("/etc/hosts");
+    let old = String::from_utf8_lossy(&file::read_file(path)?).into_owned();
+    let new = with_local_name(&old, name);
+    // A container mounts this file, so it cannot be replaced there.
+    if new != old && file::replace_file(path, new.as_bytes(), file::Access::Public).is_err() {
+        let written = OpenOptions::new().write(true).open(path).and_then(|mut it| {
+            it.write_all(new.as_bytes())?;
+            it.set_len(new.len() as u64)
+        });
+        written.map_err(FileError::io("write", path))?;
+    }
+    Ok(())
+}
+
+pub(super) fn with_local_name(hosts: &str, name: Option<&str>) -> String {
+    let kept = hosts.lines().filter(|it| !it.ends_with(HOSTS_MARK)).map(str::to_owned);
+    kept.chain(name.map(|it| format!("127.0.0.1 {it}{HOSTS_MARK}"))).map(|it| it + "\n").collect()
+}
+
+pub(super) fn operator_config() -> Result<ClientConfig, Failure> {
+    ClientConfig::read(Path::new(OPERATOR_CONFIG))
+}
+
+/// The operator's client, with the newest roster that it can prove.
+pub(super) async fn operator() -> Result<Client, Failure> {
+    Client::open(operator_config()?)?.for_call().await
+}
+
+/// Refuses to treat a part of a grown organism as the whole.
+pub(super) async fn check_not_grown() -> Result<(), Failure> {
+    if !Path::new(OPERATOR_CONFIG).exists() {
+        return Ok(());
+    }
+    let client = operator().await?;
+    let mut verifiers = client.rosters().roster().verifiers.iter();
+    // The playbook `grow` writes this file.
+    if !own_file("grown").exists() && verifiers.all(|it| it.failure_domain.as_str() == ONE_SERVER_DOMAIN) {
+        return Ok(());
+    }
+    Err(Failure::new(ExitCode::Refused, "this organism has grown to separate servers")
+        .hint("use the playbooks: docs/operate/ansible.md"))
+}
+
+/// Repeats a step while the services start. Returns its last failure after [`READY_TIMEOUT`].
+pub(super) async fn retry<T>(step: impl AsyncFn() -> Result<T, Failure>) -> Result<T, Failure> {
+    let started = Monotonic::now();
+    loop {
+        let result = step().await;
+        if result.is_ok() || started.elapsed() > READY_TIMEOUT {
+            return result
+                .map_err(|it| it.hint("read journalctl -u 'redlatch-*', and repeat the command: it continues"));
+        }
+        world::sleep(POLL_INTERVAL).await;
+    }
+}
+
+pub(super) fn require(holds: bool, otherwise: &str) -> Result<(), Failure> {
+    if holds { Ok(()) } else { Err(Failure::new(ExitCode::Unavailable, otherwise)) }
+}
+
+/// Waits for all that needs no person: the seats, and also relay and runners if `with_services`. Returns the remaining
+/// problems.
+pub(super) async fn await_health(with_services: bool) -> Result<Vec<Problem>, Failure> {
+    retry(async || {
+        let status = operator().await?.status().await?;
+        let problems = Vec::from_iter(status.problems.iter().map(|it| it.text.as_str())).join("; ");
+        let is_complete = status.nodes.iter().all(|it| it.unreachable.is_none() && !it.witnesses_missing);
+        let is_ready = is_complete && status.stop_path_proven;
+        let works = status.state != State::Unavailable || !with_services || status.drifts.iter().any(Drift::is_known);
+        require(is_ready && works, &format!("the organism is not ready: {problems}"))?;
+        Ok(status.problems)
+    })
+    .await
+}

@@ -1,0 +1,158 @@
+//! The parties of one server, and how each is enrolled and installed.
+
+use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+
+use redlatch_base::file::{self, Access};
+use redlatch_client::{Failure, Reporter};
+use redlatch_types::records::ONE_SERVER_DOMAIN;
+
+use super::host::{self, BUNDLE, FORGE_AUTHORITY, PARTIES, SANDBOX, TOKEN, own_file};
+use super::settings::{ServerSettings, invalid};
+use crate::found::enrolment::{self, Enrolment, PartyRole};
+use crate::found::{self, Enrol, Install, Repository, configs};
+use crate::instance::Instance;
+use crate::invite::CONSOLE_FOLDER;
+
+pub(super) const RUNNERS: [&str; 2] = ["r1", "r2"];
+/// The agent in whose name unmapped forge accounts ask.
+pub(super) const GUEST: &str = "guest";
+/// Distance between the ports of two parties with one role.
+const PORT_STEP: usize = 10;
+
+pub(super) struct Party {
+    pub(super) role: PartyRole,
+    pub(super) name: String,
+    pub(super) folder: PathBuf,
+    pub(super) port_offset: u16,
+}
+
+/// The parties that have a unit `redlatch-ROLE@NAME`.
+pub(super) fn instances() -> Vec<Party> {
+    let groups: [(PartyRole, &[&str]); 5] = [
+        (PartyRole::Node, &["n1", "n2", "n3"]),
+        (PartyRole::Verifier, &["v1", "v2", "v3", "v4"]),
+        (PartyRole::Sentinel, &["sentinel"]),
+        (PartyRole::Actuator, &["actuator"]),
+        (PartyRole::Runner, &RUNNERS),
+    ];
+    let mut parties = Vec::new();
+    for (role, names) in groups {
+        for (name, port_offset) in names.iter().zip((0..).step_by(PORT_STEP)) {
+            parties.push(Party { port_offset, ..Party::new(role, name, &format!("{role}@{name}")) });
+        }
+    }
+    parties
+}
+
+/// The parties that only need a `client.toml`.
+pub(super) fn clients() -> [Party; 3] {
+    [(PartyRole::Operator, "operator"), (PartyRole::Operator, "console"), (PartyRole::Agent, "watcher")]
+        .map(|(role, name)| Party::new(role, name, name))
+}
+
+pub(super) fn gate(settings: &ServerSettings) -> Party {
+    Party::new(PartyRole::Gate, "relay", &format!("gate-{}", settings.realm()))
+}
+
+/// A person or an agent who has no machine of their own.
+pub(super) fn subject(role: PartyRole, name: &str) -> Party {
+    Party::new(role, name, &format!("server/subjects/{role}-{name}"))
+}
+
+/// Every party of the genesis.
+pub(super) fn all(settings: &ServerSettings) -> Result<Vec<Party>, Failure> {
+    let mut parties = instances();
+    parties.extend(clients());
+    parties.extend([gate(settings), subject(PartyRole::Agent, GUEST)]);
+    parties.extend(settings.person.iter().map(|it| subject(PartyRole::Person, it)));
+    let accounts = settings.accounts().map_err(Failure::usage)?;
+    parties.extend(accounts.iter().map(|(_, it)| subject(PartyRole::Agent, it.as_str())));
+    let mut names = BTreeSet::new();
+    if let Some(second) = parties.iter().find(|it| !names.insert(it.name.clone())) {
+        return Err(Failure::usage(format!("two parties would have the name {}: choose another", second.name)));
+    }
+    Ok(parties)
+}
+
+impl Party {
+    fn new(role: PartyRole, name: &str, folder: &str) -> Party {
+        Party { role, name: name.to_owned(), folder: Path::new(PARTIES).join(folder), port_offset: 0 }
+    }
+
+    pub(super) fn instance(&self) -> Instance {
+        Instance::new(&self.role.to_string(), &self.name)
+    }
+
+    pub(super) fn enrolment_file(&self) -> PathBuf {
+        self.folder.join(format!("{}.enrol", self.name))
+    }
+
+    /// Whether a restore gives the party new keys. Its old keys on an empty disk could sign twice.
+    pub(super) fn is_replaced_by_restore(&self) -> bool {
+        self.role.has_seat() && self.role != PartyRole::Node
+    }
+
+    /// Keeps the keys of an earlier attempt, whose name or build may have been different.
+    pub(super) fn enrol(&self, settings: &ServerSettings) -> Result<Enrolment, Failure> {
+        host::delete(self.enrolment_file())?;
+        let is_seat = self.role.has_seat();
+        let request = Enrol {
+            role: self.role,
+            name: self.name.clone(),
+            folder: self.folder.clone(),
+            address: is_seat.then(|| settings.host().to_owned()),
+            domain: ONE_SERVER_DOMAIN.parse().ok().filter(|_| is_seat),
+            program: None,
+            request: None,
+        };
+        found::enrol_with_ports(&request, None, self.port_offset)?;
+        enrolment::read(&self.enrolment_file())
+    }
+
+    /// The request that installs the party from its newest public file.
+    pub(super) fn request(&self, settings: &ServerSettings) -> Install {
+        let later = ["admission", "act"].iter().map(|it| self.folder.join(it)).find(|it| it.exists());
+        let fetches = matches!(self.role, PartyRole::Verifier | PartyRole::Runner);
+        let repository = Repository { name: settings.realm(), source: settings.url().into() };
+        Install {
+            bundle: later.unwrap_or_else(|| own_file(BUNDLE)),
+            folder: self.folder.clone(),
+            data: (self.name == "console").then(|| Path::new(CONSOLE_FOLDER).join("state")),
+            listen: self.role.has_seat().then_some(Ipv4Addr::UNSPECIFIED.into()),
+            repository: Vec::from_iter((fetches || self.role == PartyRole::Operator).then_some(repository)),
+            token_file: fetches.then(|| own_file(TOKEN)),
+            authority: Some(own_file(FORGE_AUTHORITY)).filter(|it| fetches && it.exists()),
+            ..Install::default()
+        }
+    }
+}
+
+/// The public file has never left this server, so its fingerprint needs no comparison.
+pub(super) fn install(request: &Install, reporter: &Reporter) -> Result<(), Failure> {
+    found::install(request, reporter, |_| Ok(true))?.problem.map_or(Ok(()), Err)
+}
+
+/// Installs or repairs every party but the git gate.
+pub(super) fn install_all(settings: &ServerSettings) -> Result<(), Failure> {
+    for party in clients().into_iter().chain(instances()) {
+        install(&party.request(settings), &Reporter::default())?;
+        if party.role == PartyRole::Runner {
+            add_sandbox(&party.folder.join("runner.toml"))?;
+        }
+    }
+    Ok(())
+}
+
+/// Gives a runner the settings that the project needs, unless the administrator has edited its file.
+fn add_sandbox(path: &Path) -> Result<(), Failure> {
+    let text = |path: &Path| file::read_file(path).map(|it| String::from_utf8_lossy(&it).into_owned());
+    let installed = text(path)?;
+    if !configs::is_edited(installed.as_bytes()) {
+        let sandbox: toml::Table = text(&own_file(SANDBOX))?.parse().map_err(invalid)?;
+        let section = toml::Table::from_iter([("sandbox".to_owned(), toml::Value::Table(sandbox))]);
+        file::replace_file(path, configs::with_settings(installed, &section)?.as_bytes(), Access::Public)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,66 @@
+//! `redlatch server remove`: gives the repositories back, and deletes the organism. Only the last backup stays.
+
+use std::path::Path;
+
+use clap::Args;
+use redlatch_client::{Failure, Reporter};
+
+use super::host::{self, BACKUP, COPIED, OPERATOR_CONFIG, OWN, PARTIES, RESTORING};
+use super::parties;
+use super::settings::ServerSettings;
+use super::units::{self, PROFILE, UNITS};
+use super::{Dialogue, forge};
+use crate::advised::check_confirmed;
+use crate::services::FORGE_FILE;
+
+/// Options of `redlatch server remove`.
+#[derive(Args)]
+pub struct RemoveServer {
+    /// Leave the forge as it is, because another server continues this organism.
+    #[arg(long)]
+    keep_protection: bool,
+}
+
+/// Undoes `found` or `restore`, also an unfinished one.
+///
+/// # Errors
+/// [`Failure`] of the first step that fails. A repeat continues there.
+pub async fn remove(request: &RemoveServer, dialogue: &impl Dialogue, reporter: &Reporter) -> Result<(), Failure> {
+    let _lock = host::enter()?;
+    if !Path::new(OWN).exists() && !Path::new(RESTORING).exists() {
+        reporter.notice("this server has no organism");
+        return Ok(());
+    }
+    host::check_not_grown().await?;
+    check_confirmed(dialogue.confirm("remove", "to delete this server's journal and keys")?, "removed")?;
+    let mut folders = host::entries(PARTIES);
+    folders.retain(|it| it.file_name().is_some_and(|name| name.to_string_lossy().starts_with("gate-")));
+    for gate in folders.iter().filter(|_| !request.keep_protection) {
+        // An interrupted connection has only the second file.
+        if [FORGE_FILE, "forge-undo.json"].iter().any(|it| gate.join(it).exists()) {
+            reporter.notice(format!("giving back the repository of {}", gate.display()));
+            forge::disconnect(gate, &forge::ask_token(dialogue, forge::ADMINISTRATOR)?)?;
+        }
+    }
+    remove_units()?;
+    // A repeat must not find half of the operator's files.
+    host::delete(OPERATOR_CONFIG)?;
+    folders.extend(parties::instances().into_iter().chain(parties::clients()).map(|it| it.folder));
+    folders.iter().try_for_each(host::delete)?;
+    units::accounts().iter().filter(|(_, home)| !BACKUP.starts_with(home)).try_for_each(|(_, it)| host::delete(it))?;
+    host::set_local_name(None)?;
+    [PROFILE, COPIED, RESTORING, OWN].iter().try_for_each(host::delete)?;
+    reporter.notice(format!("removed; the locked accounts and {BACKUP} stay. Delete this server's token on the forge"));
+    Ok(())
+}
+
+fn remove_units() -> Result<(), Failure> {
+    let mut names = Vec::from(units::texts(&ServerSettings::default(), Path::new("")).map(|(it, _)| it.to_owned()));
+    names.extend(parties::instances().iter().flat_map(|it| it.instance().units(Path::new(""))).map(|(it, _)| it));
+    names.retain(|it| Path::new(UNITS).join(it).exists());
+    if !names.is_empty() {
+        units::systemctl(&["disable", "--now"], &names)?;
+    }
+    names.iter().try_for_each(|it| host::delete(Path::new(UNITS).join(it)))?;
+    host::call("systemctl", &["daemon-reload"])
+}

@@ -1,0 +1,240 @@
+//! `redlatch server restore`: an ordinary recovery of all parties at once, on a new server with the old name.
+//!
+//! The nodes keep their keys, so the hosts of agents and runners learn of the act by themselves.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use clap::Args;
+use redlatch_base::config::{self, Sources};
+use redlatch_base::file::{self, Access};
+use redlatch_base::keys;
+use redlatch_base::world::Monotonic;
+use redlatch_client::answer::View;
+use redlatch_client::client::time_limit;
+use redlatch_client::git::{Git, listed_refs};
+use redlatch_client::propose::{Adoption, Change, Terms, await_change};
+use redlatch_client::snapshot::folder::signed_head;
+use redlatch_client::{Client, ExitCode, Failure, Reporter};
+use redlatch_model::config::NodeConfig;
+use redlatch_tiles::TileFolder;
+use redlatch_types::checkpoint::Stage;
+use redlatch_types::event::GroundCause;
+use redlatch_types::records::{GitRef, Text};
+use redlatch_types::{Name, SigningKey};
+
+use super::host::{self, AUTHORITY, PARTIES, RESTORING, TOKEN, own_file};
+use super::settings::{ServerSettings, absolute, invalid};
+use super::{Dialogue, backup, forge, founding, parties, root_key, units};
+use crate::found::system::run;
+use crate::found::{Install, PartyRole, enrolment, one_server};
+use crate::recover::{self, Collect, DraftRecovery};
+use crate::root::{self, Changes, Replacements, SignAct};
+use crate::services::FORGE_FILE;
+
+const REASON: &str = "restored from a backup on a new server";
+/// The files of an unfinished restore. The backup's copy goes once every node has its store.
+const COPY: &str = "backup";
+const ACT: &str = "act";
+
+/// Options of `redlatch server restore`.
+#[derive(Args)]
+pub struct RestoreServer {
+    /// The folder that the backup command has copied.
+    folder: PathBuf,
+    /// File with the console's certificate chain. Default: as on the lost server.
+    #[arg(long, value_name = "PEM", requires = "tls_key", value_parser = absolute)]
+    tls_certificate: Option<PathBuf>,
+    /// File with the key of that certificate.
+    #[arg(long, value_name = "PEM", requires = "tls_certificate", value_parser = absolute)]
+    tls_key: Option<PathBuf>,
+}
+
+fn work_file(name: &str) -> PathBuf {
+    Path::new(RESTORING).join(name)
+}
+
+/// Continues the organism of a lost server on this one, and waits until persons have approved the reset.
+///
+/// # Errors
+/// [`Failure`] of the first step that fails. A repeat continues there.
+pub async fn restore(request: &RestoreServer, dialogue: &impl Dialogue, reporter: &Reporter) -> Result<(), Failure> {
+    let _lock = host::enter()?;
+    host::check_programs()?;
+    if !Path::new(RESTORING).exists() {
+        host::check_unused()?;
+    }
+    let root = (!work_file(ACT).exists()).then(|| unpack(&request.folder, dialogue, reporter)).transpose()?;
+    let given = ServerSettings {
+        tls_certificate: request.tls_certificate.clone(),
+        tls_key: request.tls_key.clone(),
+        ..ServerSettings::default()
+    };
+    let is_signed = true;
+    let settings = ServerSettings::read_existing()?.updated(&given, is_signed)?;
+    settings.store()?;
+    units::prepare(&settings)?;
+    if let Some(root) = root {
+        reporter.notice("Revoke the relay's old token on the forge. With it, the old server could still land.");
+        replace_token(&settings, dialogue)?;
+        Box::pin(sign_act(&settings, root, dialogue, reporter)).await?;
+    }
+    if work_file(COPY).exists() {
+        install(&settings)?;
+    }
+    reporter.notice("starting the services");
+    units::restart_seats()?;
+    let with_services = false;
+    host::await_health(with_services).await?;
+    units::restart_console(&settings).await?;
+    Box::pin(reset(&settings, reporter)).await?;
+    units::start_services(&settings).await?;
+    host::delete(RESTORING)?;
+    let adopted = Box::pin(adopt(&settings, reporter)).await;
+    adopted.map_err(|it| it.hint("the organism is restored; run redlatch status, and then redlatch server backup"))?;
+    let finished = Box::pin(founding::finish(&settings, reporter)).await;
+    finished.map_err(|it| it.hint("the organism is restored; remove this cause, and run redlatch server backup"))
+}
+
+/// Writes nothing unless the root's key authenticates the archive.
+fn unpack(folder: &Path, dialogue: &impl Dialogue, reporter: &Reporter) -> Result<SigningKey, Failure> {
+    if signed_head(&TileFolder::new(folder))?.checkpoint.origin.stage != Stage::OneServer {
+        return Err(Failure::usage("this is no backup of one server").hint("see docs/runbook/lost-server.md"));
+    }
+    let encrypted = file::read_file(&folder.join(backup::ARCHIVE))?;
+    let root = root_key::ask(dialogue, reporter)?;
+    let archive = keys::backup::decrypt(&keys::backup::derive_key(&root)[..], &encrypted).ok_or_else(|| {
+        Failure::new(ExitCode::Refused, format!("this is another root's key, or {} is damaged", backup::ARCHIVE))
+    })?;
+    file::create_private_folder(Path::new(RESTORING))?;
+    host::delete(work_file(COPY))?;
+    run(Command::new("cp").args(["-rLT", "--"]).arg(folder).arg(work_file(COPY)), b"")?;
+    // The archive names the owners of its files.
+    units::create_accounts()?;
+    run(Command::new("tar").args(["--extract", "--directory", "/"]), &archive)?;
+    host::call("sync", &["--file-system", PARTIES, RESTORING])?;
+    Ok(root)
+}
+
+fn replace_token(settings: &ServerSettings, dialogue: &impl Dialogue) -> Result<(), Failure> {
+    let token = forge::ask_token(dialogue, forge::RELAY)?;
+    forge::fetch(settings, &token)?;
+    forge::store_token(&token)?;
+    // A git gate on another forge must not send this token there.
+    let forge_url = format!("\"{}/", Vec::from_iter(settings.url().split('/').take(3)).join("/"));
+    for folder in host::entries(PARTIES) {
+        let config = std::fs::read_to_string(folder.join(FORGE_FILE)).unwrap_or_default();
+        for path in ["git.token", "git.token.2"].map(|it| folder.join(it)) {
+            if config.contains(&forge_url) && config.contains(&format!("\"{}\"", path.display())) {
+                forge::relay()?.store(&path, token.as_bytes())?;
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn sign_act(
+    settings: &ServerSettings,
+    key: SigningKey,
+    dialogue: &impl Dialogue,
+    reporter: &Reporter,
+) -> Result<(), Failure> {
+    let mut replacements = Replacements::default();
+    for party in parties::instances().iter().filter(|it| it.is_replaced_by_restore()) {
+        party.enrol(settings)?;
+        replacements.enrolments.push(party.enrolment_file());
+    }
+    let operator = || Client::open(host::operator_config()?);
+    let folder = work_file(COPY);
+    // No party runs, so their silence needs no report.
+    recover::collect(operator, &Collect { folder: folder.clone(), ..Collect::default() }, &Reporter::default()).await?;
+    let out = work_file("draft");
+    host::delete(&out)?;
+    let draft = DraftRecovery { folder, out, changes: Changes::with_reason(REASON), ..DraftRecovery::default() };
+    recover::draft_act_replacing(&operator()?, &draft, &replacements, reporter)?;
+    let confirm = |terms: &str| {
+        reporter.notice(terms);
+        reporter.notice("Every stop, revocation and refusal after this backup is lost. The old server must stay off.");
+        dialogue.confirm("sign", "to begin a new history")
+    };
+    let request = SignAct { file: draft.out, key: PathBuf::new(), out: work_file(ACT) };
+    root::sign_with(&request, || Ok(key), reporter, confirm).map(drop)
+}
+
+/// Installs all parties, and gives each node its store.
+fn install(settings: &ServerSettings) -> Result<(), Failure> {
+    let quiet = &Reporter::default();
+    let organism = Client::open(host::operator_config()?)?.genesis.organism_id();
+    for party in parties::instances().iter().filter(|it| it.is_replaced_by_restore()) {
+        parties::install(&Install { bundle: work_file(ACT), ..party.request(settings) }, quiet)?;
+        let pem = one_server::certify(&own_file(AUTHORITY), organism, &enrolment::read(&party.enrolment_file())?)?;
+        file::replace_file(&party.folder.join("tls/tls.pem"), pem.as_bytes(), Access::Public)?;
+    }
+    parties::install_all(settings)?;
+    forge::log_in_console(settings)?;
+    for node in parties::instances().iter().filter(|it| it.role == PartyRole::Node) {
+        let node: NodeConfig = config::load(&Sources::none().file(&node.folder.join("node.toml")))?;
+        crate::restore::node(&node, &work_file(COPY), &work_file(ACT), quiet, || Ok(true))?;
+    }
+    backup::set_aside()?;
+    run(Command::new("mv").arg(work_file(COPY)).arg(work_file("restored")), b"")?;
+    Ok(file::sync_folder(&work_file(ACT))?)
+}
+
+/// Asks the persons to end the act's stop, and waits for the verifiers' new key.
+async fn reset(settings: &ServerSettings, reporter: &Reporter) -> Result<(), Failure> {
+    // A new sentinel first raises the REDs that it inherits, and each would void a waiting reset.
+    host::retry(async || {
+        let outbox = host::operator().await?.stops().await?.outbox;
+        host::require(matches!(outbox, View::Seen(it) if it.open.is_empty()), "the sentinel has an open stop")
+    })
+    .await?;
+    let client = host::operator().await?;
+    if client.in_force().await?.grounds.iter().any(|it| matches!(it.cause, GroundCause::RootAct(_))) {
+        let change = Change::Reset { cause: REASON.to_owned(), grounds: Vec::new() };
+        ask_persons(&change, "the reset", settings, reporter).await?;
+    }
+    host::retry(async || {
+        let (key, _) = host::operator().await?.key_status().await?;
+        host::require(key.confirmed, "the verifiers have not made their new key")
+    })
+    .await
+}
+
+/// Asks the persons to accept each protected branch that has moved since the backup.
+async fn adopt(settings: &ServerSettings, reporter: &Reporter) -> Result<(), Failure> {
+    let token = file::read_private(&own_file(TOKEN))?;
+    let fetched = forge::fetch_with(settings, &String::from_utf8_lossy(&token), "--no-tags")?;
+    let clone = fetched.path().join("clone");
+    let repository: Name = settings.realm().parse().map_err(invalid)?;
+    let client = host::operator().await?;
+    let protection = client.in_force().await?.constitution.protection_of(&repository);
+    let refs = listed_refs(&Git::of_directory(&clone).run(&["ls-remote", "--heads", "."])?);
+    for (reference, head) in refs.into_iter().filter(|(it, _)| protection.covers(it)) {
+        let resource = GitRef { repository: repository.clone(), reference: Text::lossy(&reference) };
+        if client.nodes.resource(resource.id(), client.deadline()).await?.head.is_none_or(|it| it == head) {
+            continue;
+        }
+        let change = Change::Adopt(Adoption {
+            reference: reference.clone(),
+            repository: Some(repository.clone()),
+            repo: clone.display().to_string(),
+            source: clone.clone(),
+        });
+        ask_persons(&change, &format!("the present head of {reference}"), settings, reporter).await?;
+    }
+    Ok(())
+}
+
+async fn ask_persons(
+    change: &Change,
+    what: &str,
+    settings: &ServerSettings,
+    reporter: &Reporter,
+) -> Result<(), Failure> {
+    let client = host::operator().await?.with_reporter(reporter.clone());
+    let intent = client.propose(change, Terms::default()).await?.answer.intent;
+    reporter.notice(format!("waiting for persons, who approve {what} at {}", settings.origin()));
+    client.restart_deadline();
+    await_change(&client, intent, Monotonic::now().plus(time_limit(Terms::default().ttl))).await
+}

@@ -1,0 +1,135 @@
+//! Tests of all that needs no systemd. `tests/interop/one-server.sh` tests the rest.
+
+use std::fs;
+use std::path::Path;
+
+use redlatch_client::propose::{CHECK_SECONDS, Check};
+use redlatch_types::records::{Allowance, HumanKeyV1, ONE_SERVER_DOMAIN, Text};
+
+use super::settings::ServerSettings;
+use super::{backup, forge, host, parties, root_key, units};
+use crate::found::check::tests::passkey;
+use crate::found::{one_server, samples};
+
+fn given(text: &str) -> ServerSettings {
+    toml::from_str(text).unwrap()
+}
+
+fn founded() -> ServerSettings {
+    given("name='ci.example'\nrepository='https://git.example/team/Demo.git'\nperson=['anna','ben']\nagent=['robin=7']")
+}
+
+#[test]
+fn a_repeat_changes_only_what_the_root_has_not_signed() {
+    for same in [given(""), founded()] {
+        assert_eq!(founded().updated(&same, true), Ok(founded()));
+    }
+    assert!(!founded().updated(&given("runners='elsewhere'"), true).unwrap().has_runners());
+    for signed in ["allow-autonomy=true", "person=['anna','eve']", "name='other.example'", "check='true'"] {
+        assert!(founded().updated(&given(signed), false).is_ok(), "{signed}");
+        assert!(founded().updated(&given(signed), true).is_err(), "{signed}");
+    }
+}
+
+#[test]
+fn refuses_options_that_cannot_work() {
+    for wrong in [
+        "name='192.0.2.1'",
+        "person=['anna']",
+        "person=['anna','anna']",
+        "person=['anna','console']",
+        "person=['anna','../ben']",
+        "agent=['robin']",
+        "agent=['robin=1','kim=1']",
+        "repository='https://me:secret@git.example/team/demo.git'",
+        "repository='http://git.example/team/demo.git'",
+        r#"notify="https://chat.example\nUser=root""#,
+    ] {
+        assert!(founded().updated(&given(wrong), false).and_then(|it| parties::all(&it)).is_err(), "{wrong}");
+    }
+}
+
+#[test]
+fn the_nodes_accept_a_genesis_with_all_rules_and_autonomy_only_on_request() {
+    let settings = founded();
+    let enrolments = parties::all(&settings).unwrap().into_iter().zip(0..).map(|(party, number)| {
+        let mut enrolment = samples::party(number, party.role, &party.name);
+        if party.role.has_seat() {
+            enrolment.domain = ONE_SERVER_DOMAIN.to_owned();
+        }
+        enrolment
+    });
+    let keys = [passkey("anna", 1), passkey("ben", 2)]
+        .map(|it| HumanKeyV1 { relying_party_optional: Some(Text::lossy("ci.example")), ..it });
+    let plan = one_server::plan("demo", "ci.example", &settings.origin(), enrolments.collect(), &keys);
+    let check = Check {
+        repository: settings.realm(),
+        name: "test".to_owned(),
+        command: "make test".to_owned(),
+        time_limit: CHECK_SECONDS,
+        runners: vec!["r1".to_owned()],
+        ..Check::default()
+    };
+    let folder = tempfile::tempdir().unwrap();
+    for allows_autonomy in [false, true] {
+        let rules = forge::rules(&settings, check.clone(), vec!["refs/heads/main".to_owned()]).unwrap();
+        let made =
+            one_server::sign(&plan, rules, allows_autonomy, &root_key::generate(), folder.path()).unwrap().genesis;
+        assert!(made.kernel.is_one_server() && made.kernel.evidence_rule_required);
+        assert_eq!(made.kernel.allows(Allowance::AgentsAlone), allows_autonomy);
+        assert_eq!(made.constitution.forges[0].accounts, settings.accounts().unwrap());
+        assert_eq!(made.constitution.evidence_optional.unwrap().runners.len(), 2);
+    }
+}
+
+#[test]
+fn each_unit_has_its_account_and_the_installed_program() {
+    let settings = ServerSettings { notify: Some("https://chat.example/a%2F".to_owned()), ..founded() };
+    let [relay, console, watcher, save, ..] = units::texts(&settings, Path::new("/opt/redlatch"));
+    for (name, text) in [&relay, &console, &watcher, &save] {
+        assert!(text.contains(&format!("\nUser={}\n", name.trim_end_matches(".service"))), "{text}");
+        assert!(text.contains("\nProtectSystem=strict\n") && !text.contains("/usr/bin/"), "{text}");
+    }
+    assert!(console.1.contains("--notify https://chat.example/a%%2F "));
+    assert!(watcher.1.contains(host::COPIED) && save.1.contains("watcher/client.toml snapshot save --read-only"));
+}
+
+#[test]
+fn the_local_name_is_added_once_and_removed() {
+    let added = host::with_local_name("127.0.0.1 localhost", Some("ci.example"));
+    assert!(added.contains("\n127.0.0.1 ci.example "));
+    assert_eq!(host::with_local_name(&added, Some("ci.example")), added);
+    assert_eq!(host::with_local_name(&added, None), "127.0.0.1 localhost\n");
+}
+
+#[test]
+fn a_backup_counts_only_after_its_command_has_succeeded() {
+    let folder = tempfile::tempdir().unwrap();
+    let copied = folder.path().join("copied");
+    fs::write(folder.path().join("checkpoint"), "head").unwrap();
+    assert!(backup::copy("false | true", folder.path(), &copied).is_err() && !copied.exists());
+    backup::copy(r#"test -f "$1/checkpoint""#, folder.path(), &copied).unwrap();
+    assert_eq!(fs::read(copied.join("checkpoint")).unwrap(), b"head");
+}
+
+#[test]
+fn the_archive_has_no_token_and_no_key_of_a_replaced_party() {
+    let top = tempfile::tempdir().unwrap();
+    let person = crate::invite::person_key(Path::new("var/lib/redlatch-console"), &"anna".parse().unwrap());
+    let files = [
+        (person.to_str().unwrap(), true),
+        ("etc/redlatch/node@n1/keys/log.key", true),
+        ("etc/redlatch/verifier@v4/keys/vote.key", false),
+        ("etc/redlatch/sentinel@sentinel/keys/signing.key", false),
+        ("etc/redlatch/gate-demo/git.token.2", false),
+        ("etc/redlatch/server/relay.token", false),
+    ];
+    for path in files.map(|(it, _)| top.path().join(it)) {
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, "secret").unwrap();
+    }
+    let archive = backup::archive(top.path()).unwrap();
+    for (path, is_saved) in files {
+        assert_eq!(String::from_utf8_lossy(&archive).contains(path), is_saved, "{path}");
+    }
+}

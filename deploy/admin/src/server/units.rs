@@ -1,0 +1,171 @@
+//! The accounts and units that `install` does not create: those of relay, console, watcher and backup.
+//!
+//! They come from the shipped units, so a server needs no file of a package.
+
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::path::Path;
+use std::process::Command;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use redlatch_base::file::{self, Access};
+use redlatch_client::Failure;
+use redlatch_client::client::random;
+
+use super::host::{self, COPIED, OPERATOR_CONFIG, OWN, READY_TIMEOUT, WEBHOOK_SECRET, call, own_file};
+use super::parties;
+use super::settings::ServerSettings;
+use crate::found::PartyRole;
+use crate::found::system::run;
+use crate::invite::CONSOLE_FOLDER;
+use crate::services::binary;
+
+pub(super) const UNITS: &str = "/etc/systemd/system";
+pub(super) const PROFILE: &str = "/etc/profile.d/redlatch.sh";
+pub(super) const CONSOLE: &str = "redlatch-console.service";
+pub(super) const SAVE: &str = "redlatch-backup.service";
+const RELAY: &str = "redlatch-relay.service";
+const WATCHER: &str = "redlatch-watcher.service";
+const TIMER: &str = "redlatch-backup.timer";
+const COPY: &str = "redlatch-backup-copy.service";
+
+/// Name and home folder of each account.
+pub(super) fn accounts() -> Vec<(String, String)> {
+    let names = ["console", "watcher", "backup"].map(|it| format!("redlatch-{it}"));
+    let names = names.into_iter().chain(parties::instances().into_iter().map(|it| it.instance().account()));
+    let relay = ("redlatch-relay".to_owned(), "/var/lib/redlatch-gate".to_owned());
+    names.map(|it| (it.clone(), format!("/var/lib/{it}"))).chain([relay]).collect()
+}
+
+pub(super) fn create_accounts() -> Result<(), Failure> {
+    let lines = Vec::from_iter(accounts().iter().map(|(name, home)| format!("u {name} - {name} {home}\n")));
+    run(Command::new("systemd-sysusers").arg("-"), lines.concat().as_bytes())?;
+    call("install", &["-d", "-m700", "-o", "redlatch-console", "-g", "redlatch-console", CONSOLE_FOLDER])
+}
+
+/// Name and text of each unit. `tool` is the path of `redlatch`.
+pub(super) fn texts(settings: &ServerSettings, tool: &Path) -> [(&'static str, String); 6] {
+    let relay = include_str!("../../../systemd/redlatch-relay.service");
+    let (_, hardening) = relay.split_once("StateDirectoryMode=0700\n").unwrap_or_default();
+    let hardening = hardening.replace("CapabilityBoundingSet=", "CapabilityBoundingSet=CAP_NET_BIND_SERVICE");
+    let save = include_str!("../../../systemd/redlatch-backup.service");
+    let save = save[save.find("\n[Unit]").unwrap_or(0)..]
+        .replace("DynamicUser=yes\n", "")
+        .replace("/etc/redlatch/", "/etc/redlatch/watcher/")
+        .replace("snapshot save", "snapshot save --read-only");
+    let timer = include_str!("../../../systemd/redlatch-backup.timer");
+    let units = [
+        (RELAY, relay.to_owned()),
+        (CONSOLE, console(settings) + &hardening),
+        (WATCHER, include_str!("../../../systemd/redlatch-watcher.service").replace(host::BACKUP, COPIED)),
+        (SAVE, save),
+        (COPY, include_str!("backup-copy.service").to_owned()),
+        (TIMER, timer.replace("[Timer]\n", &format!("[Timer]\nUnit={COPY}\n"))),
+    ];
+    units.map(|(name, text)| (name, text.replace("=/usr/bin/redlatch ", &format!("={} ", tool.display()))))
+}
+
+fn console(settings: &ServerSettings) -> String {
+    let escaped = |text: &str| text.replace('%', "%%");
+    let [certificate, key] = settings.tls_files().map(|it| escaped(&it.to_string_lossy()));
+    let webhook = settings.notify.as_deref().filter(|it| !it.is_empty());
+    let webhook = webhook.map(|it| format!(" --notify {} --notify-secret %d/{WEBHOOK_SECRET}", escaped(it)));
+    format!(
+        include_str!("console.service"),
+        port = settings.console_port(),
+        origin = settings.origin(),
+        webhook = webhook.unwrap_or_default(),
+        certificate = certificate,
+        key = key,
+    )
+}
+
+/// Writes the units, and gets all that the console needs to start.
+pub(super) fn prepare(settings: &ServerSettings) -> Result<(), Failure> {
+    get_certificate(settings)?;
+    create_accounts()?;
+    host::set_local_name(Some(settings.host()))?;
+    if !own_file(WEBHOOK_SECRET).exists() {
+        let secret = format!("whsec_{}", BASE64_STANDARD.encode(random().0));
+        file::create_file(&own_file(WEBHOOK_SECRET), secret.as_bytes(), Access::Private)?;
+    }
+    for (name, text) in texts(settings, &binary("redlatch")?) {
+        file::replace_file(&Path::new(UNITS).join(name), text.as_bytes(), Access::Public)?;
+    }
+    let profile = format!("if [ -r {OWN} ]; then export REDLATCH_CONFIG={OPERATOR_CONFIG}; fi\n");
+    file::replace_file(Path::new(PROFILE), profile.as_bytes(), Access::Public)?;
+    call("systemctl", &["daemon-reload"])
+}
+
+/// Certbot asks for the agreement to its authority's terms, and later renews the certificate by itself.
+fn get_certificate(settings: &ServerSettings) -> Result<(), Failure> {
+    const HINT: &str = "name the console's certificate with --tls-certificate and --tls-key";
+    let files = settings.tls_files();
+    if settings.tls_key.is_none() && !files.iter().all(|it| it.exists()) {
+        let mut certbot = Command::new("certbot");
+        certbot.args(["certonly", "--standalone", "--domain", settings.host(), "--cert-name", settings.host()]);
+        certbot.arg("--deploy-hook").arg(format!("systemctl try-restart '{CONSOLE}*'"));
+        host::run_visibly("certbot", &mut certbot)
+            .map_err(|it| it.hint(format!("install certbot and open port 80, or {HINT}")))?;
+    }
+    match files.iter().find(|it| !it.is_file()) {
+        Some(missing) => Err(Failure::usage(format!("there is no file {}", missing.display())).hint(HINT)),
+        None => Ok(()),
+    }
+}
+
+pub(super) fn systemctl(verb: &[&str], units: &[String]) -> Result<(), Failure> {
+    run(Command::new("systemctl").args(verb).args(units), b"")
+}
+
+fn units_of(test: impl Fn(PartyRole) -> bool) -> Vec<String> {
+    parties::instances().iter().filter(|it| test(it.role)).map(|it| it.instance().unit()).collect()
+}
+
+/// Refuses a port that another program uses.
+pub(super) fn check_port(settings: &ServerSettings) -> Result<(), Failure> {
+    let port = settings.console_port();
+    TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).map(drop).map_err(|error| {
+        Failure::usage(format!("the console cannot use port {port}: {error}")).hint("free it, or found with --port")
+    })
+}
+
+/// Restarts the console, and waits until it listens.
+pub(super) async fn restart_console(settings: &ServerSettings) -> Result<(), Failure> {
+    let port = settings.console_port();
+    call("systemctl", &["stop", CONSOLE])?;
+    check_port(settings)?;
+    call("systemctl", &["enable", "--now", CONSOLE])?;
+    // An exit ends the wait, because a restart would not help.
+    let is_running = || call("systemctl", &["is-active", CONSOLE]).is_ok();
+    let listens = || TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_ok();
+    host::retry(async || host::require(listens() || !is_running(), "the console does not listen")).await?;
+    host::require(is_running(), "the console has exited: read journalctl -u redlatch-console")
+}
+
+/// Stops the services, and starts the seats again with the installed programs and settings.
+pub(super) fn restart_seats() -> Result<(), Failure> {
+    let seats = units_of(PartyRole::has_seat);
+    call("systemctl", &["stop", RELAY, WATCHER])?;
+    systemctl(&["stop"], &units_of(|it| it == PartyRole::Runner))?;
+    systemctl(&["stop"], &seats)?;
+    systemctl(&["enable", "--now", "--no-block"], &seats)
+}
+
+/// Starts the services that need a journal.
+pub(super) async fn start_services(settings: &ServerSettings) -> Result<(), Failure> {
+    restart_console(settings).await?;
+    let mut units = Vec::from([RELAY, WATCHER, TIMER].map(str::to_owned));
+    let runners = units_of(|it| it == PartyRole::Runner);
+    if settings.has_runners() {
+        units.extend(runners);
+    } else {
+        systemctl(&["disable"], &runners)?;
+    }
+    let seconds = READY_TIMEOUT.as_secs().to_string();
+    host::run_visibly(
+        "systemctl",
+        Command::new("timeout").arg(seconds).args(["systemctl", "-q", "enable", "--now"]).args(units),
+    )
+    .map_err(|it| it.hint("read journalctl -u 'redlatch-r*', and repeat the command: it continues"))
+}

@@ -1,0 +1,126 @@
+//! `redlatch server`. Questions and progress go to standard error, because standard output has only the root's key.
+
+use std::fs::File;
+use std::io::{self, IsTerminal, Write};
+use std::os::fd::AsFd;
+use std::os::unix::fs::FileTypeExt;
+use std::process::Command;
+
+use clap::{Args, Subcommand};
+use redlatch_admin::server::{self, Dialogue, FoundServer, RemoveServer, RestoreServer, Secret};
+use redlatch_client::{ExitCode, Failure};
+use redlatch_terminal::{Done, output};
+
+/// Longest answer, in bytes.
+const ANSWER_BYTES_MAX: usize = 4_096;
+
+#[derive(Subcommand)]
+pub(crate) enum ServerCommand {
+    /// Found an organism on this server, and print its root key once. A repeat continues, repairs and restarts.
+    Found {
+        #[command(flatten)]
+        request: Box<FoundServer>,
+        #[command(flatten)]
+        terminal: Terminal,
+    },
+    /// Back up this server now, as its timer does every night.
+    Backup,
+    /// Continue the organism of a lost server here, from its backup and the root key.
+    Restore {
+        #[command(flatten)]
+        request: RestoreServer,
+        #[command(flatten)]
+        terminal: Terminal,
+    },
+    /// Give the repositories back to the forge, and delete this server's organism.
+    Remove {
+        #[command(flatten)]
+        request: RemoveServer,
+        #[command(flatten)]
+        terminal: Terminal,
+    },
+}
+
+#[derive(Args)]
+pub(crate) struct Terminal {
+    /// Ask for no confirmation. Tokens, codes and keys are still read from standard input.
+    #[arg(long)]
+    yes: bool,
+}
+
+pub(crate) async fn run(command: &ServerCommand) -> Done {
+    let reporter = &output::reporter();
+    match command {
+        ServerCommand::Found { request, terminal } => Box::pin(server::found(request, terminal, reporter)).await?,
+        ServerCommand::Backup => Box::pin(server::back_up(reporter)).await?,
+        ServerCommand::Restore { request, terminal } => Box::pin(server::restore(request, terminal, reporter)).await?,
+        ServerCommand::Remove { request, terminal } => Box::pin(server::remove(request, terminal, reporter)).await?,
+    }
+    Ok(0)
+}
+
+fn read(question: &str, end: &str) -> Result<Secret, Failure> {
+    let _ = write!(io::stderr(), "{question}:{}", if io::stdin().is_terminal() { " " } else { "\n" });
+    let mut text = Secret::new(String::with_capacity(ANSWER_BYTES_MAX));
+    while !text.contains(end) && text.len() < ANSWER_BYTES_MAX && io::stdin().read_line(&mut text).unwrap_or(0) > 0 {}
+    if text.is_empty() {
+        return Err(Failure::usage(format!("the input has ended at: {question}")).hint("repeat the command"));
+    }
+    Ok(Secret::new(text.trim().to_owned()))
+}
+
+/// Whether the output goes to a reader, and neither to a file nor to `/dev/null`.
+fn has_reader(output: &File) -> bool {
+    output.is_terminal() || output.metadata().is_ok_and(|it| it.file_type().is_fifo() || it.file_type().is_socket())
+}
+
+impl Dialogue for Terminal {
+    fn ask(&self, question: &str) -> Result<Secret, Failure> {
+        read(question, "\n")
+    }
+
+    fn ask_secret(&self, question: &str, end: &str) -> Result<Secret, Failure> {
+        let set = |mode: &str| io::stdin().is_terminal() && Command::new("stty").arg(mode).status().is_ok();
+        set("-echo");
+        let answer = read(question, end);
+        if set("echo") {
+            let _ = writeln!(io::stderr());
+        }
+        answer
+    }
+
+    fn confirm(&self, word: &str, purpose: &str) -> Result<bool, Failure> {
+        Ok(self.yes || *self.ask(&format!("type `{word}` {purpose}"))? == word)
+    }
+
+    fn check_hand_out(&self) -> Result<(), Failure> {
+        let output = io::stdout().as_fd().try_clone_to_owned().map(File::from);
+        // Systemd sets this variable if it logs the output.
+        let is_logged =
+            !io::stdout().is_terminal() && redlatch_client::environment::variable("JOURNAL_STREAM").is_some();
+        if !is_logged && output.is_ok_and(|it| has_reader(&it)) {
+            return Ok(());
+        }
+        Err(Failure::usage("standard output gets the root key, which must not reach this server's disk")
+            .hint("run the command in a terminal, or redirect the output of ssh on your own machine"))
+    }
+
+    fn hand_out(&self, pem: &str) -> Result<(), Failure> {
+        let written = io::stdout().write_all(pem.as_bytes()).and_then(|()| io::stdout().flush());
+        written.map_err(|error| Failure::new(ExitCode::Error, format!("cannot print the root key: {error}")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::fd::OwnedFd;
+
+    use super::*;
+
+    #[test]
+    fn the_root_key_goes_to_no_file() {
+        let (_reader, writer) = io::pipe().unwrap();
+        assert!(has_reader(&File::from(OwnedFd::from(writer))));
+        assert!(!has_reader(&tempfile::tempfile().unwrap()) && !has_reader(&File::open("/dev/null").unwrap()));
+    }
+}
