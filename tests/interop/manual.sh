@@ -22,10 +22,10 @@ cp "$here/servers/person.mts" "$work" && ln -s "$AGENT_CLIENTS/node_modules" "$w
 printf '#!/bin/sh\nexec node %q "$@"\n' "$work/person.mjs" | install /dev/stdin "$work/person"
 PATH="$work:$scripts:$PATH:$(dirname "$(command -v redlatch)")/examples"
 
-# laptop.md needs a second computer.
+# laptop.md needs a second computer, and one-server.md has a suite of its own.
 shopt -s extglob
 follow=("$python" -B "$scripts/follow.py")
 if [ "${1-}" = --show ]; then follow+=(--show) && shift; fi
-[ "$#" -gt 0 ] || set -- README.md docs/start/!(laptop).md docs/guides/*.md
+[ "$#" -gt 0 ] || set -- README.md docs/start/!(laptop|one-server).md docs/guides/*.md
 # A page often waits, so several run at once. Only people.md may use the console's fixed port.
 printf '%s\n' "$@" | xargs -P "${PAGES_AT_ONCE:-2}" -n 1 "${follow[@]}"
