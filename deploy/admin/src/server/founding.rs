@@ -167,7 +167,7 @@ async fn sign(
     units::restart_console(settings).await?;
     let origin = settings.origin();
     let compare = |person: &SubjectId, code: &str| {
-        dialogue.ask(&format!("code that {person} sees")).map(|typed| invite::is_same_code(&typed, code))
+        dialogue.ask(&format!("code that {person} sees")).map(|typed| is_same_code(&typed, code))
     };
     let passkeys =
         invite::first_passkeys(Path::new(CONSOLE_FOLDER), &origin, &persons(settings)?, reporter, compare).await?;
@@ -179,6 +179,12 @@ async fn sign(
     root_key::store_backup_key(&root)?;
     backup::set_aside()?;
     Ok(file::create_file(&own_file(BUNDLE), &bundle.envelope.to_canonical(), Access::Public)?)
+}
+
+/// Blanks and capitals do not matter.
+pub(super) fn is_same_code(typed: &str, code: &str) -> bool {
+    let digits = |text: &str| String::from_iter(text.split_whitespace());
+    digits(typed).eq_ignore_ascii_case(&digits(code))
 }
 
 fn persons(settings: &ServerSettings) -> Result<Vec<SubjectId>, Failure> {

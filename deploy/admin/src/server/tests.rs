@@ -7,7 +7,7 @@ use redlatch_client::propose::{CHECK_SECONDS, Check};
 use redlatch_types::records::{Allowance, HumanKeyV1, ONE_SERVER_DOMAIN, Text};
 
 use super::settings::ServerSettings;
-use super::{backup, forge, host, parties, root_key, units};
+use super::{backup, forge, founding, host, parties, root_key, units};
 use crate::found::check::tests::passkey;
 use crate::found::{one_server, samples};
 
@@ -79,6 +79,13 @@ fn the_nodes_accept_a_genesis_with_all_rules_and_autonomy_only_on_request() {
         assert_eq!(made.kernel.allows(Allowance::AgentsAlone), allows_autonomy);
         assert_eq!(made.constitution.forges[0].accounts, settings.accounts().unwrap());
         assert_eq!(made.constitution.evidence_optional.unwrap().runners.len(), 2);
+    }
+}
+
+#[test]
+fn only_the_whole_code_confirms_a_passkey() {
+    for (typed, is_same) in [("0A1B2c3d", true), ("0a1b", false), ("", false), ("0a1b 2c3e", false)] {
+        assert_eq!(founding::is_same_code(typed, "0a1b 2c3d"), is_same, "{typed}");
     }
 }
 
