@@ -26,7 +26,7 @@ pub(super) fn fetch(clone: &Checkout) {
 
 /// Waits until the audit passes with these kinds of moves, and returns the moves.
 #[track_caller]
-fn until_proven(clone: &Checkout, kinds: &str) -> Vec<Value> {
+pub(super) fn until_proven(clone: &Checkout, kinds: &str) -> Vec<Value> {
     eventually(kinds, STEP_TIMEOUT, || {
         fetch(clone);
         let answer = audit(clone, "-o json");

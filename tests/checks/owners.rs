@@ -54,7 +54,8 @@ fn another_person_cannot_approve_a_rename_for_the_owner(organism: &Organism, clo
     assert_eq!(awaiting(clone, &["deputy"]), review);
     organism.approve("deputy", &review).assert_exit(0, &[]);
     landing.assert_exit(0, &[]);
-    assert_eq!(clone.landed("main"), clone.git("rev-parse HEAD"));
+    let moves = audit::until_proven(clone, "landing landing landing landing");
+    assert_eq!([&moves[2]["owners"], &moves[3]["owners"]], [&json!([]), &json!(["1 of deputy"])]);
 }
 
 fn only_the_owner_gives_up_a_rule_or_widens_a_scope(organism: &Organism, clone: &Checkout) {

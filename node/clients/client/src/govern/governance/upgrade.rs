@@ -47,7 +47,7 @@ impl Client {
 fn with_scopes(mut upgrade: Upgrade, rules: &InForce) -> Upgrade {
     let obstacles = scopes::obstacles(rules);
     if upgrade.obstacles.is_empty() && !obstacles.is_empty() {
-        "run the suggested commands for enough persons, and have each change approved".clone_into(&mut upgrade.next);
+        upgrade.next = String::from("run the suggested commands of redlatch upgrade check, and have each one approved");
     }
     upgrade.obstacles.extend(obstacles);
     upgrade.suggestions.extend(scopes::suggestions(rules));
