@@ -23,3 +23,10 @@
     - name: Finish
       when: redlatch_has_begun | d(false)
       ansible.builtin.include_role: {name: redlatch.organism.redlatch, tasks_from: replaced}
+
+    - name: Say what the first server still has
+      when: redlatch_has_begun | d(false)
+      ansible.builtin.debug:
+        msg:
+          - Give each moved runner the tools of your checks, and the settings in /etc/redlatch/server/sandbox.toml of the first server.
+          - "WARNING: phones still depend on the first server. See step 5 of docs/operate/growing.md."

@@ -55,7 +55,7 @@
         rm -rf /etc/systemd/system/redlatch-"$it".* /etc/systemd/system/redlatch-firewall*@"${it#*@}".* /etc/redlatch/"$it"
     done
     systemctl daemon-reload
-    systemctl start redlatch-backup.service
+    systemctl start redlatch-backup-copy.service || systemctl start redlatch-backup.service
 
 - name: Finish an interrupted installation, and give sentinel and actuator their firewalls
   when: (inventory_hostname in redlatch_lost and inventory_hostname not in redlatch_seats) or redlatch_role in ['sentinel', 'actuator']
