@@ -155,6 +155,8 @@ pub struct Journal {
     pub intent_steps: BTreeMap<u64, IntentStep>,
     /// Decisions.
     pub decisions: BTreeMap<u64, DecisionSeen>,
+    /// Whether the genesis has the class "one server". No scenario grows.
+    pub is_on_one_server: bool,
     /// Steps of stops.
     pub stops: BTreeMap<u64, Stop>,
     /// Requests to freeze an intent.
@@ -229,6 +231,7 @@ impl Journal {
         match event {
             Event::Bootstrapped(genesis, _) => {
                 self.clock.insert(position, genesis.created_at);
+                self.is_on_one_server = genesis.kernel.is_one_server();
                 self.enrol(&genesis.roster);
                 for subject in &genesis.subjects {
                     self.enrol_client(position, subject);

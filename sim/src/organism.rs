@@ -11,11 +11,11 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use redlatch_journal::Authority;
 use redlatch_journal::authority::Governance;
 use redlatch_journal::development::authenticator::SoftAuthenticator;
 use redlatch_journal::development::{Parties, Subject, genesis_at};
 use redlatch_journal::registry::SERVED_LEVEL;
+use redlatch_journal::{Authority, founding};
 use redlatch_raft::cosign::NodeSigningKeys;
 use redlatch_types::checkpoint::{Origin, Stage};
 use redlatch_types::command::{Authorization, RawCommand};
@@ -115,7 +115,15 @@ impl Organism {
             repository: parse_name(REPOSITORY),
             human_keys: persons.iter().map(|name| person_key(seed, name, created_at)).collect(),
         };
-        let genesis = genesis_at(parties, feature_level);
+        Organism::founded_by(seed, genesis_at(parties, feature_level))
+    }
+
+    /// The same parties in the class "one server", where the root lets agents land alone.
+    pub fn on_one_server(self) -> Organism {
+        Organism::founded_by(self.seed, founding::on_one_server(self.genesis, &[Allowance::AgentsAlone]))
+    }
+
+    fn founded_by(seed: Seed, genesis: GenesisV1) -> Organism {
         let sealed = Envelope::seal(genesis.scope(), &seed.key("root"), &genesis);
         let epoch = Arc::new(AtomicU64::new(genesis.scope().organism_epoch));
         Organism { seed, genesis, sealed, epoch }

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_promises::facts::involved_subjects;
 use redlatch_types::event::{Basis, Event};
-use redlatch_types::limits::APPROVAL_LEVEL;
-use redlatch_types::records::{ActionClass, HumanKeyV1};
-use redlatch_types::{HumanKeyId, IntentDigest, SubjectId};
+use redlatch_types::limits::{APPROVAL_LEVEL, TEAM_LEVEL};
+use redlatch_types::records::{ActionClass, HumanKeyV1, Owned, OwnerRule, Owners, ResourceRef};
+use redlatch_types::{HumanKeyId, IntentDigest, Name, SubjectId};
 
 /// How an intent ended that persons had to decide.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,10 +22,12 @@ pub struct Ending {
     pub last_answers: BTreeMap<SubjectId, bool>,
     /// The persons whose approvals the decision counts.
     pub counted: BTreeSet<SubjectId>,
-    /// The persons who have a key for the action and are not involved in the intent.
+    /// The persons who have a key and the scope for the action, and are not involved in the intent.
     pub eligible: BTreeSet<SubjectId>,
     /// The number of persons who must approve.
     pub required: u64,
+    /// The groups that must approve too. They follow from the constitution, and not from the notes of the intent.
+    pub owners: Vec<Owners>,
 }
 
 /// The persons of the organism, with their answers.
@@ -34,8 +36,10 @@ pub struct Persons {
     feature_level: u64,
     required: u64,
     keys: BTreeMap<HumanKeyId, HumanKeyV1>,
-    /// By intent: its action and the subjects that it names.
-    intents: BTreeMap<IntentDigest, (ActionClass, BTreeSet<SubjectId>)>,
+    scopes: BTreeMap<SubjectId, Vec<Name>>,
+    owner_rules: Vec<OwnerRule>,
+    /// By intent: its action, its resource and the subjects that it names.
+    intents: BTreeMap<IntentDigest, (ActionClass, ResourceRef, BTreeSet<SubjectId>)>,
     answers: BTreeMap<IntentDigest, BTreeMap<SubjectId, bool>>,
     /// By intent of an approved change: the review whose answers decide it.
     reviews: BTreeMap<IntentDigest, IntentDigest>,
@@ -53,15 +57,20 @@ impl Persons {
                 self.required = genesis.constitution.human_approvals_required;
                 let keys = genesis.human_keys.iter();
                 self.keys.extend(keys.map(|key| (key.id(), key.clone())));
+                self.scopes.extend(genesis.subjects.iter().map(|it| (it.subject_id.clone(), it.scopes.clone())));
             }
             Event::FeatureLevelRaised(level, _) => self.feature_level = *level,
-            Event::ConstitutionAmended(it) => self.required = it.human_approvals_required,
+            Event::ConstitutionAmended(it) => {
+                self.required = it.human_approvals_required;
+                self.owner_rules = it.owner_rules();
+            }
+            Event::SubjectChanged(it) => _ = self.scopes.insert(it.subject_id.clone(), it.scopes.clone()),
             Event::HumanKeyChanged(key) => {
                 self.keys.insert(key.id(), (**key).clone());
             }
             Event::Frozen(digest, _, intent, _) => {
                 let involved = involved_subjects(intent);
-                self.intents.insert(*digest, (intent.action, involved));
+                self.intents.insert(*digest, (intent.action, intent.payload.resource(), involved));
                 self.reviews.extend(intent.approved_review().map(|it| (*digest, it.intent_digest)));
             }
             Event::ApprovalRecorded(intent, person, _) => self.answer(*intent, person, true),
@@ -94,18 +103,35 @@ impl Persons {
             counted: counted.unwrap_or_default(),
             eligible: self.eligible(intent),
             required: self.required,
+            owners: self.owners(intent),
         };
         self.endings.insert(position, ending);
     }
 
     /// The persons who could approve an intent.
     fn eligible(&self, intent: IntentDigest) -> BTreeSet<SubjectId> {
-        let Some((action, involved)) = self.intents.get(&intent) else {
+        let Some((action, resource, involved)) = self.intents.get(&intent) else {
             return BTreeSet::new();
         };
         let usable = self.keys.values().filter(|key| {
             key.revoked_at_optional.is_none() && key.scopes.contains(action) && !involved.contains(&key.subject_id)
         });
-        usable.map(|key| key.subject_id.clone()).collect()
+        let is_in_scope = |person: &SubjectId| {
+            let mut scopes = self.scopes.get(person).into_iter().flatten();
+            self.feature_level < TEAM_LEVEL || scopes.any(|it| it.as_str() == resource.realm())
+        };
+        usable.map(|key| key.subject_id.clone()).filter(is_in_scope).collect()
+    }
+
+    /// The owners of a call's resource. No scenario has other rules.
+    fn owners(&self, intent: IntentDigest) -> Vec<Owners> {
+        let Some((_, ResourceRef::External(resource), _)) = self.intents.get(&intent) else {
+            return Vec::new();
+        };
+        let rules = self.owner_rules.iter().filter(|rule| {
+            rule.realm == resource.realm
+                && matches!(&rule.owned, Owned::Resources(prefix) if resource.path.as_str().starts_with(prefix.as_str()))
+        });
+        rules.map(|it| it.owners.clone()).collect()
     }
 }

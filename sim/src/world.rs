@@ -107,8 +107,8 @@ impl World {
     /// Creates a world with `nodes` running nodes, the scenario's persons, healthy disks and a healthy network.
     /// Call it inside the simulation.
     pub fn new(seed: Seed, nodes: u64, scenario: &Scenario, trace: Trace, disk_bug: DiskBug) -> World {
-        let (persons, feature_level) = (scenario.persons(), scenario.feature_level());
-        let organism = Organism::new(seed, nodes, persons, feature_level, now_unix_ms());
+        let organism = Organism::new(seed, nodes, scenario.persons(), scenario.feature_level(), now_unix_ms());
+        let organism = if scenario.is_on_one_server() { organism.on_one_server() } else { organism };
         let stage = Stage {
             organism: Arc::new(organism),
             history: Arc::default(),

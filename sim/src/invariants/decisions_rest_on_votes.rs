@@ -3,7 +3,7 @@
 //! vote that counts. A frozen intent says who must decide it: the quorum, people or a policy. That party
 //! decides, and the leaf's label names it.
 //!
-//! The check identifies voters by the keys that the leaves enrol.
+//! The check identifies voters by the keys that the leaves enrol. An organism on one server has only one domain.
 
 use std::collections::BTreeSet;
 
@@ -60,7 +60,7 @@ fn check_quorum(journal: &Journal, decision: &DecisionSeen) -> Result<(), String
             Some(signer) => return Err(format!("{signer:?} may not cast {vote:?}")),
         }
     }
-    if voters.len() < APPROVALS_MIN || domains.len() < APPROVALS_MIN {
+    if voters.len() < APPROVALS_MIN || (domains.len() < APPROVALS_MIN && !journal.is_on_one_server) {
         return Err(format!("only {voters:?} in the domains {domains:?} approve"));
     }
     let leaf_votes: BTreeSet<_> = decision.votes.iter().map(|it| it.digest).collect();

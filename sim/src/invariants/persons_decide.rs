@@ -1,9 +1,11 @@
 //! `persons_decide`: an intent that persons decide ends once, and as their last answers say. If enough persons
-//! approve, it is authorized. It is declined only once too few persons are left who could approve.
+//! approve, it is authorized. It is declined only once too few persons are left who could approve. Only persons
+//! with the scope count, and enough of them must be owners.
 
 use std::collections::BTreeSet;
 
 use redlatch_types::SubjectId;
+use redlatch_types::records::Owners;
 
 use super::Invariant;
 use crate::history::History;
@@ -38,16 +40,22 @@ fn check_ending(ending: &Ending) -> Result<(), String> {
         if !ending.counted.is_subset(&who_said(true)) {
             return Err("a person counts as an approver and has not approved last".into());
         }
-        if (ending.counted.len() as u64) < ending.required {
-            return Err("too few persons have approved".into());
+        if !are_enough(ending, &(&ending.counted & &ending.eligible)) {
+            return Err("too few eligible persons or owners have approved".into());
         }
     } else {
-        let left = ending.eligible.difference(&who_said(false)).count();
-        if left as u64 >= ending.required {
-            return Err(format!("{left} persons could still approve"));
+        let left = &ending.eligible - &who_said(false);
+        if are_enough(ending, &left) {
+            return Err(format!("{left:?} could still approve"));
         }
     }
     Ok(())
+}
+
+fn are_enough(ending: &Ending, persons: &BTreeSet<SubjectId>) -> bool {
+    let is_met =
+        |group: &Owners| group.persons.iter().filter(|it| persons.contains(*it)).count() as u64 >= group.approvals;
+    persons.len() as u64 >= ending.required && ending.owners.iter().all(is_met)
 }
 
 #[cfg(test)]
@@ -71,6 +79,7 @@ mod tests {
             counted: persons(counted),
             eligible: persons(&["a", "b", "c"]),
             required: 2,
+            owners: Vec::new(),
         }
     }
 
@@ -94,6 +103,14 @@ mod tests {
     #[test]
     fn rejects_a_decision_by_too_few_persons() {
         assert!(verdict(&[ending(&["a"], &[], &["a"])]).is_err());
+    }
+
+    #[test]
+    fn rejects_a_decision_by_an_outsider_or_without_the_owner() {
+        let owned_by_c = |it| Ending { owners: vec![Owners::new(1, persons(&["c"]))], ..it };
+        assert!(verdict(&[ending(&["a", "d"], &[], &["a", "d"])]).is_err());
+        assert!(verdict(&[owned_by_c(ending(&["a", "b"], &[], &["a", "b"]))]).is_err());
+        assert_eq!(verdict(&[owned_by_c(ending(&[], &["c"], &[]))]), Ok(()));
     }
 
     #[test]

@@ -47,6 +47,7 @@
 //! | `late_pushes` | two relays land on a forge whose pushes arrive late, while they are killed and a RED comes |
 //! | `calls` | two effectors race for each guarded call, while they and the leader are killed, and a RED comes |
 //! | `persons_disagree` | persons approve, decline and change their mind while leaders are killed and cut off |
+//! | `owners` | the same about calls, of which some have an owner, while one person lacks their scope |
 //! | `missions` | agents take missions to their end while nodes fail, and a RED stops one mission |
 //! | `mission_across_leaders` | the leader is killed after each event of a mission |
 //! | `checks` | landings need a named check, while its runner and the leader die, and a RED comes |
@@ -62,6 +63,7 @@
 //! | `verifiers_lost` | the root replaces two verifiers while a third sleeps; a new witness gets a forged head; the old ones return |
 //! | `stop_path_lost` | the sentinel is lost with an undelivered RED, and the actuator during a stop; the old ones return |
 //! | `servers_lost` | a recovery replaces two verifiers, and the sentinel or the actuator; the old ones return |
+//! | `one_server` | the only server burns, and returns from a backup; then the root forbids landings without persons |
 //! | `random` | random faults of nodes, and stops that people reset |
 //!
 //! `organism_faults` and `random` are scripts ([`crate::script`]): you can record, edit and replay them.
@@ -140,6 +142,7 @@ pub struct Scenario {
 
 /// The scenarios with several persons.
 const PERSONS_DISAGREE: &str = "persons_disagree";
+const OWNERS: &str = "owners";
 const ALL_WORKLOADS: &str = "all_workloads";
 /// The scenario with admissions.
 const NODE_IS_REPLACED: &str = "node_is_replaced";
@@ -167,15 +170,21 @@ const MISSION_ACROSS_LEADERS: &str = "mission_across_leaders";
 const VERIFIERS_LOST: &str = "verifiers_lost";
 const STOP_PATH_LOST: &str = "stop_path_lost";
 const SERVERS_LOST: &str = "servers_lost";
+const ONE_SERVER: &str = "one_server";
 
 impl Scenario {
     /// The persons who can decide. Most scenarios need decisions and not their discussion, so they have one
     /// person.
     pub fn persons(&self) -> &'static [&'static str] {
         match self.name {
-            PERSONS_DISAGREE | ALL_WORKLOADS => &PERSONS,
+            PERSONS_DISAGREE | OWNERS | ALL_WORKLOADS => &PERSONS,
             _ => &[PERSON],
         }
+    }
+
+    /// Whether the organism has the class "one server".
+    pub fn is_on_one_server(&self) -> bool {
+        self.name == ONE_SERVER
     }
 
     /// The feature level at which the organism starts. Most simulated worlds send no test pulses, and below
@@ -192,7 +201,7 @@ impl Scenario {
             CALLS => CALL_LEVEL,
             CHECKS | ALL_WORKLOADS | IDLE => SCOPE_LEVEL,
             QUEUE | QUEUE_FAULTS => QUEUE_LEVEL,
-            QUEUE_STACKS | QUEUE_APPROVALS => TEAM_LEVEL,
+            QUEUE_STACKS | QUEUE_APPROVALS | OWNERS | ONE_SERVER => TEAM_LEVEL,
             VERIFIERS_LOST | STOP_PATH_LOST | SERVERS_LOST => REPLACEMENT_LEVEL,
             _ => PROOF_LEVEL - 1,
         }
@@ -200,7 +209,7 @@ impl Scenario {
 }
 
 /// All scenarios.
-pub const ALL: [Scenario; 61] = [
+pub const ALL: [Scenario; 63] = [
     Scenario { name: "calm", nodes: 3, run: |world, _| Box::pin(calm(world)) },
     Scenario { name: "leader_killed", nodes: 3, run: |world, it| Box::pin(leaders::killed(world, it)) },
     Scenario { name: "split_votes", nodes: 3, run: |world, it| Box::pin(leaders::split_votes(world, it)) },
@@ -294,6 +303,7 @@ pub const ALL: [Scenario; 61] = [
     Scenario { name: LATE_PUSHES, nodes: 3, run: |world, _| Box::pin(relays::late_pushes(world)) },
     Scenario { name: CALLS, nodes: 3, run: |world, _| Box::pin(calls::calls(world)) },
     Scenario { name: PERSONS_DISAGREE, nodes: 3, run: |world, _| Box::pin(persons::disagree(world)) },
+    Scenario { name: OWNERS, nodes: 3, run: |world, _| Box::pin(persons::with_owners(world)) },
     Scenario { name: MISSIONS, nodes: 3, run: |world, it| Box::pin(missions::under_faults(world, it)) },
     Scenario {
         name: MISSION_ACROSS_LEADERS,
@@ -313,6 +323,7 @@ pub const ALL: [Scenario; 61] = [
     Scenario { name: VERIFIERS_LOST, nodes: 3, run: |world, _| Box::pin(replacement::verifiers_lost(world)) },
     Scenario { name: STOP_PATH_LOST, nodes: 3, run: |world, _| Box::pin(replacement::stop_path_lost(world)) },
     Scenario { name: SERVERS_LOST, nodes: 3, run: |world, _| Box::pin(replacement::servers_lost(world)) },
+    Scenario { name: ONE_SERVER, nodes: 3, run: |world, _| Box::pin(replacement::one_server(world)) },
     Scenario { name: "random", nodes: 3, run: |world, it| Box::pin(random::random_faults(world, it)) },
 ];
 

@@ -1,8 +1,8 @@
-//! A scenario about persons who do not agree, while leaders are killed or cut off.
+//! Scenarios about persons who do not agree, while leaders are killed or cut off.
 
 use std::time::Duration;
 
-use super::{another_leader, first_leader};
+use super::{another_leader, expect, first_leader};
 use crate::faults::Fault;
 use crate::liveness::settle;
 use crate::workload::{Counts, Workload};
@@ -21,6 +21,21 @@ const ENDINGS: usize = 3;
 pub(super) async fn disagree(world: &mut World) -> Result<Counts, Failure> {
     let load = Workload::idle(world);
     load.start_persons(world);
+    answer_under_faults(world, load).await
+}
+
+/// Every second call needs its owner. The answers of another person decide only the other calls.
+pub(super) async fn with_owners(world: &mut World) -> Result<Counts, Failure> {
+    let load = Workload::idle(world);
+    load.start_owners(world);
+    let counts = answer_under_faults(world, load).await?;
+    let history = world.stage.history();
+    let has_owned = history.journal.persons.endings.values().any(|it| !it.owners.is_empty());
+    expect(has_owned, || "no owned call has ended".to_owned())?;
+    Ok(counts)
+}
+
+async fn answer_under_faults(world: &mut World, load: Workload) -> Result<Counts, Failure> {
     first_leader(world).await?;
     wait_for_endings(world, 1).await?;
     let mut rng = world.seed.rng("scenario");

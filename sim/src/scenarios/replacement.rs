@@ -12,7 +12,7 @@ use std::time::Duration;
 use redlatch_base::world::{sleep, timeout};
 use redlatch_types::Envelope;
 use redlatch_types::command::RawCommand;
-use redlatch_types::records::{RedScope, RootActV1};
+use redlatch_types::records::{Allowance, RedScope, RootActV1};
 
 use super::expect;
 use super::gates::{wait_until_gate_is_idle, wait_until_landed};
@@ -125,6 +125,29 @@ pub(super) async fn servers_lost(world: &mut World) -> Result<Counts, Failure> {
     story.end().await
 }
 
+/// The only server burns, so no party remembers anything. Only the nodes get their keys back, as in `server restore`.
+pub(super) async fn one_server(world: &mut World) -> Result<Counts, Failure> {
+    let mut story = Story::begin(world).await?;
+    let (_, raft) = story.world.until("a leader", STEP_TIMEOUT, World::leader).await?;
+    let backup = Backup::of(&raft)?;
+    drop(raft);
+    let lost = Vec::from_iter(story.verifiers().into_iter().chain([SENTINEL, ACTUATOR]));
+    let servers = story.lose(&lost);
+    recover_with(story.world, backup, servers).await?;
+    story.parties.apply_fault(PartyFault::StartAll);
+    story.reset().await?;
+    story.land_after_old_servers().await?;
+
+    let mut act = story.draft(&[]).await?;
+    act.kernel.set_allowance(Allowance::AgentsAlone, false);
+    story.enact(act).await?;
+    story.reset().await?;
+    story.wait_until_ready().await?;
+    let is_gated = story.finish("persons propose a higher mode", story.load.clone().stays_human_gated()).await?;
+    expect(is_gated, || "agents can land alone, although the root forbids it".to_owned())?;
+    story.settle().await
+}
+
 /// What the steps of these scenarios share.
 struct Story<'a> {
     world: &'a mut World,
@@ -206,6 +229,10 @@ impl<'a> Story<'a> {
     /// The root seats these servers. Returns its command.
     async fn replace(&mut self, servers: &[Server]) -> Result<RawCommand, Failure> {
         let act = self.draft(servers).await?;
+        self.enact(act).await
+    }
+
+    async fn enact(&mut self, act: RootActV1) -> Result<RawCommand, Failure> {
         let command = self.sign(&act);
         self.finish("the root acts", self.load.clone().journal_accepts(command.clone())).await?;
         // The journal refuses a repeat after a lost answer, so only its roster shows the result.
@@ -278,7 +305,7 @@ impl<'a> Story<'a> {
     }
 
     /// The old servers take the addresses of the new ones, and permit nothing. Then the new ones land a change.
-    async fn end(mut self) -> Result<Counts, Failure> {
+    async fn land_after_old_servers(&mut self) -> Result<(), Failure> {
         self.wait_until_ready().await?;
         self.finish("persons restore a grant", self.load.clone().restore_grant(FREE_AGENT)).await?;
         let new: Vec<Installation> = self.lost.iter().map(|old| self.parties.install(old.clone())).collect();
@@ -291,7 +318,15 @@ impl<'a> Story<'a> {
         }
         self.parties.apply_fault(PartyFault::StartAll);
         self.wait_until_ready().await?;
-        self.land("last").await?;
+        self.land("last").await
+    }
+
+    async fn end(mut self) -> Result<Counts, Failure> {
+        self.land_after_old_servers().await?;
+        self.settle().await
+    }
+
+    async fn settle(self) -> Result<Counts, Failure> {
         settle(self.world, &self.load, &[]).await?;
         final_counts(&self.parties, &self.load)
     }

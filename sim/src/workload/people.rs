@@ -107,17 +107,7 @@ impl Workload {
     /// A person approves a guarded call on a resource of its own. Returns when the call is committed.
     pub async fn commit_call(&self, rng: &mut Rng) -> IntentDigest {
         loop {
-            let resource = ExternalResource {
-                realm: REPOSITORY.parse().expect("a name"),
-                path: Text::lossy(&format!("{CALLS}{}", rng.digest())),
-            };
-            let call = CallV1 {
-                action: "deploy".parse().expect("a name"),
-                definition_digest: rng.digest(),
-                arguments: Vec::new(),
-                inputs: Vec::new(),
-            };
-            let payload = ActionPayload::Call(Box::new(CallPayload::new(resource, Bytes::default(), call)));
+            let payload = new_call(CALLS, rng);
             if let Some(intent) = self.propose_change(payload, rng).await
                 && self.carry_out(intent, rng).await.is_some()
             {
@@ -320,6 +310,21 @@ impl Workload {
             sleep(RETRY_PAUSE).await;
         }
     }
+}
+
+/// A guarded call on a new resource with this prefix.
+pub(super) fn new_call(prefix: &str, rng: &mut Rng) -> ActionPayload {
+    let resource = ExternalResource {
+        realm: REPOSITORY.parse().expect("a name"),
+        path: Text::lossy(&format!("{prefix}{}", rng.digest())),
+    };
+    let call = CallV1 {
+        action: "deploy".parse().expect("a name"),
+        definition_digest: rng.digest(),
+        arguments: Vec::new(),
+        inputs: Vec::new(),
+    };
+    ActionPayload::Call(Box::new(CallPayload::new(resource, Bytes::default(), call)))
 }
 
 /// Works on a goal until it is reached, even after the workload has stopped.

@@ -17,13 +17,14 @@ use redlatch_journal::Authority;
 use redlatch_raft::proposal_queues::Class;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
-use redlatch_types::records::ActionPayload;
+use redlatch_types::records::{ActionPayload, CALLS, ORGANISM_REALM, Owned, OwnerRule, Owners, SubjectPayload, Text};
 use redlatch_types::{Canonical, IntentDigest};
 
 use super::Workload;
-use super::people::{RETRY_PAUSE, STEP_DEADLINE, is_undecided};
-use crate::goals::{Goal, require_approvals};
-use crate::organism::{AGENTS, PERSONS};
+use super::people::{RETRY_PAUSE, STEP_DEADLINE, is_undecided, new_call};
+use crate::goals::terms::amend_constitution;
+use crate::goals::{Goal, NextStep, require_approvals};
+use crate::organism::{AGENTS, PERSONS, REPOSITORY, parse_name};
 use crate::process::Raft;
 use crate::seed::Rng;
 use crate::world::World;
@@ -34,11 +35,26 @@ const APPROVALS: u64 = 2;
 const ANSWER_PAUSE_MS: u64 = 800;
 /// The longest pause between two attempts to decide.
 const DECISION_PAUSE_MS: u64 = 1_500;
+/// The person whose only scope is the organism.
+const OUTSIDER: &str = PERSONS[1];
+/// The person who owns the resources that begin with [`OWNED`].
+const OWNER: &str = PERSONS[2];
+const OWNED: &str = "calls/refund-";
 
 impl Workload {
     /// Starts persons who answer one change after another.
     pub fn start_persons(&self, world: &World) {
         world.spawn(propose_and_decide(self.clone()));
+        self.start_answers(world);
+    }
+
+    /// Starts persons with different scopes and duties, who answer one call after another.
+    pub fn start_owners(&self, world: &World) {
+        world.spawn(call_and_decide(self.clone()));
+        self.start_answers(world);
+    }
+
+    fn start_answers(&self, world: &World) {
         for person in PERSONS {
             world.spawn(answer_changes(self.clone(), person));
         }
@@ -125,6 +141,43 @@ async fn propose_and_decide(load: Workload) {
     }
 }
 
+/// Like [`propose_and_decide`], for calls with and without an owner in turn.
+async fn call_and_decide(load: Workload) {
+    let mut rng = load.rng("calls");
+    super::activate(load.clone()).await;
+    load.prove_stop_path().await;
+    load.change_until_done(divide_duties, &mut rng).await;
+    while load.is_running() {
+        for prefix in [OWNED, CALLS] {
+            load.prove_stop_path().await;
+            match load.propose_change(new_call(prefix, &mut rng), &mut rng).await {
+                Some(intent) => load.decide_when_possible(intent, &mut rng).await,
+                None => sleep(RETRY_PAUSE).await,
+            }
+        }
+    }
+}
+
+/// The next step until the organism has its [`OUTSIDER`] and its [`OWNER`].
+fn divide_duties(state: &Authority) -> NextStep {
+    let Some(governance) = &state.governance else {
+        return NextStep::Wait;
+    };
+    if governance.enrolled(&parse_name(OUTSIDER)).is_some_and(|it| it.has_scope(REPOSITORY)) {
+        let change = SubjectPayload::Rescope(parse_name(OUTSIDER), vec![parse_name(ORGANISM_REALM)]);
+        return NextStep::Change(ActionPayload::SubjectChange(Box::new(change)));
+    }
+    if !governance.constitution.owner_rules().is_empty() {
+        return NextStep::Done;
+    }
+    let rule = OwnerRule {
+        realm: parse_name(REPOSITORY),
+        owned: Owned::Resources(Text::lossy(OWNED)),
+        owners: Owners::new(1, [parse_name(OWNER)]),
+    };
+    NextStep::Change(amend_constitution(governance, |it| it.set_owner_rules(&[rule])))
+}
+
 /// Answers changes in any order.
 async fn answer_changes(load: Workload, person: &'static str) {
     let mut rng = load.rng(person);
@@ -137,11 +190,11 @@ async fn answer_changes(load: Workload, person: &'static str) {
     }
 }
 
-/// The changes of grants that are not decided yet.
+/// The calls and changes of grants that are not decided yet.
 fn open_changes(state: &Authority) -> Vec<IntentDigest> {
     let changes = state.intents.iter().filter(|(intent, it)| {
-        let is_about_a_grant = matches!(it.intent.payload, ActionPayload::GrantChange(_));
-        is_about_a_grant && is_undecided(state, intent).is_some()
+        let is_disputed = matches!(it.intent.payload, ActionPayload::GrantChange(_) | ActionPayload::Call(_));
+        is_disputed && is_undecided(state, intent).is_some()
     });
     changes.map(|(intent, _)| *intent).collect()
 }

@@ -2,11 +2,11 @@
 
 use redlatch_journal::Authority;
 use redlatch_types::command::RawCommand;
-use redlatch_types::records::RedScope;
+use redlatch_types::records::{Mode, RedScope};
 
 use super::Workload;
 use crate::goals::terms::{find_grant, restoration};
-use crate::goals::{NextStep, reset};
+use crate::goals::{Goal, NextStep, reset};
 use crate::human_decisions::LANDS;
 use crate::organism::{ACTUATOR, agent_name};
 
@@ -33,6 +33,13 @@ impl Workload {
             return None;
         };
         self.try_change(payload, &mut self.rng("early restoration")).await
+    }
+
+    /// Whether persons decide everything, and the journal refuses their proposal of a higher mode.
+    pub(crate) async fn stays_human_gated(self) -> bool {
+        let mode = self.wait_for(|state| Some(state.governance.as_ref()?.epoch.active_mode)).await;
+        let raise = self.freeze_change(Goal::Mode(Mode::PolicyAutonomous), &mut self.rng("higher mode")).await;
+        mode == Mode::HumanGated && raise.is_none()
     }
 
     /// The founding's verifiers confirm a key in the present epoch. The invariants judge the result.

@@ -69,6 +69,7 @@ scenarios! {
     no_late_push_lands_after_a_failure_is_reported "late_pushes" [1, 2, 3, 4];
     no_call_starts_twice "calls" [1, 2, 3, 4];
     persons_decide_although_they_disagree "persons_disagree" [1, 2];
+    scopes_and_owners_bind_approvals "owners" [1];
     missions_end_although_nodes_fail "missions" [1, 2];
     a_mission_continues_after_each_leader "mission_across_leaders" [1];
     a_check_survives_its_runner_and_the_leader "checks" [1, 2];
@@ -84,6 +85,7 @@ scenarios! {
     the_root_replaces_two_verifiers "verifiers_lost" [1, 2];
     the_root_replaces_sentinel_and_actuator "stop_path_lost" [1, 2];
     a_recovery_replaces_lost_parties "servers_lost" [1, 2];
+    one_server_returns_from_its_backup "one_server" [1];
     random_faults "random" [1, 3, 6];
 }
 
