@@ -52,7 +52,8 @@ create_server() {
 #!/bin/sh
 mount --bind /proc/sys/user /proc/sys/user && mount -o remount,bind,rw /proc/sys/user
 END
-    install -D -m 644 /dev/stdin "$top/etc/systemd/system/rc-local.service.d/early.conf" <<<$'[Unit]\nBefore=redlatch-runner.service'
+    install -D -m 644 /dev/stdin "$top/etc/systemd/system/rc-local.service.d/early.conf" \
+        <<<$'[Unit]\nBefore=redlatch-runner.service redlatch-runner@r1.service redlatch-runner@r2.service'
 }
 
 # Runs a server until its power is cut. Each boot has a new network, so no firewall rule survives in memory.
