@@ -1,0 +1,43 @@
+# The organism moves to three servers, and its runners to a fourth machine.
+# shellcheck shell=bash disable=SC2154 # one-server.sh and its other parts set the variables.
+
+# reaches SERVER ACCOUNT NAME PORT
+reaches() { on "$1" "runuser -u $2 -- timeout 3 bash -c ': >/dev/tcp/$3.example.com/$4'" 2>/dev/null; }
+
+# Each firewall restricts its own party, and the landing has shown that the neighbours still work.
+has_firewalls() {
+    await reached eval 'reaches ci redlatch-sentinel-sentinel n3 7700 && echo reached'
+    ! reaches n3 redlatch-node-n3 n3 7700 || fail "the actuator's neighbour reaches the RED line"
+    ! reaches build root n3 7701 || fail 'a runner reaches the hold line'
+    ! reaches ci redlatch-sentinel-sentinel git 443 || fail 'the sentinel reaches the forge'
+}
+
+grows() {
+    local draft fingerprint
+    power_on b c g
+    cp "$ANSIBLE_COLLECTIONS_PATH/ansible_collections/redlatch/organism/three-servers.yml" inventory.yml
+    printf '%s redlatch_domain=b\n' n3 v3 actuator >faults.ini
+    expect 2 'need three failure domains' play grow -i faults.ini && unchanged
+
+    { ! play grow >/dev/null; } &
+    approving $!
+    said 'The root must replace actuator, n2, n3, v2, v3, v4'
+    expect 0 stored operator red raise --scope subject:guest --reason 'during the growth'
+    draft=(public/replacement/recovery-*.toml)
+    fingerprint="$(unshare --net redlatch -o json root sign "${draft[0]}" --key media/a/root.key --out "${draft[0]%toml}act" \
+        --yes 2>answer | jq -r '.fingerprint | gsub(" "; "")')"
+    play grow -e "redlatch_fingerprint=$fingerprint" >/dev/null &
+    approving $!
+    grep -q 'This reset ends: .*latch' play.log || fail 'the RED from the time of the halt is lost'
+    ! grep -rqF -e 'PRIVATE KEY' -f relay.token public || fail 'a secret has travelled'
+
+    same "$(on ci 'cd /etc/redlatch && echo *@*')" 'node@n1 sentinel@sentinel verifier@v1' 'the keys on the first server'
+    same "$(on n2 'ps -eo user:40' | grep ^redlatch | sort -u | xargs)" \
+        'redlatch-node-n2 redlatch-verifier-v2 redlatch-verifier-v4' 'the accounts on B'
+    expect 0 'n2.example.com runs node/n2, verifier/v2, verifier/v4' olga status
+    ! grep -q 'one server' answer || fail 'status still says "one server"'
+    expect 3 'has grown' server found
+    lands_and_passes_an_audit grown
+    same "$(audit -o json | jq '[.moves[] | select(.one_server | not)] | length')" 1 'the moves on separate servers'
+    has_firewalls
+}
