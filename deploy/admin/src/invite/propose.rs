@@ -63,6 +63,10 @@ async fn follow(store: &Invitations, invitation: Invitation, open: &impl Fn() ->
         match step(store, &invitation, &client, &mut progress).await {
             Ok(()) => {}
             Err(failure) if is_temporary(&failure) => {}
+            // An operator can repair this, for example a full disk.
+            Err(failure) if failure.code == ExitCode::Error => {
+                progress.stage = Stage::Waiting(format!("waiting for a repair of the console: {}", failure.text));
+            }
             Err(failure) => progress.stage = Stage::Ended(failure.to_string()),
         }
         // Without this result the console would forget its intent, and could miss a decline.
