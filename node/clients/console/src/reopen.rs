@@ -62,7 +62,9 @@ fn propose(
         let mut client = context.current_client().await?;
         let rules = client.in_force().await?;
         let payload = payload(&form, &rules)?;
-        if context.visitor.is_some() && other_approvers(&context.live(), &rules, payload.class()).is_none() {
+        let view = context.live();
+        let governs = view.person.as_ref().is_some_and(|it| rules.answers_in(it, ORGANISM_REALM));
+        if context.visitor.is_some() && governs && other_approvers(&view, &rules, payload.class()).is_none() {
             client = context.common.current_client("approver").await?;
         }
         let intent = propose_once(&client, payload).await?;
