@@ -114,6 +114,8 @@ pub(super) fn rules(settings: &ServerSettings, check: Check, refs: Vec<String>) 
 /// Protects the repository, and installs its git gate.
 pub(super) fn connect(settings: &ServerSettings, admin_token: &str, reporter: &Reporter) -> Result<(), Failure> {
     let token = in_memory(admin_token)?;
+    // `install` would copy a file of root to /tmp, which can be a disk. No relay runs now.
+    relay()?.take(token.path())?;
     let files = [
         ("token-file", own_file(TOKEN)),
         ("admin-token-file", token.path().to_owned()),

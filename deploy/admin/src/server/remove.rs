@@ -61,6 +61,9 @@ fn remove_units() -> Result<(), Failure> {
     if !names.is_empty() {
         units::systemctl(&["disable", "--now"], &names)?;
     }
-    names.iter().try_for_each(|it| host::delete(Path::new(UNITS).join(it)))?;
+    for name in names {
+        host::delete(format!("{UNITS}/{name}.d"))?;
+        host::delete(format!("{UNITS}/{name}"))?;
+    }
     host::call("systemctl", &["daemon-reload"])
 }

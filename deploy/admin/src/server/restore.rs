@@ -89,8 +89,9 @@ pub async fn restore(request: &RestoreServer, dialogue: &impl Dialogue, reporter
     units::restart_console(&settings).await?;
     Box::pin(reset(&settings, reporter)).await?;
     units::start_services(&settings).await?;
-    host::delete(RESTORING)?;
     let adopted = Box::pin(adopt(&settings, reporter)).await;
+    // Persons may decline a head, so the restore ends in both cases.
+    host::delete(RESTORING)?;
     adopted.map_err(|it| it.hint("the organism is restored; run redlatch status, and then redlatch server backup"))?;
     let finished = Box::pin(founding::finish(&settings, reporter)).await;
     finished.map_err(|it| it.hint("the organism is restored; remove this cause, and run redlatch server backup"))
@@ -155,6 +156,7 @@ async fn sign_act(
     let confirm = |terms: &str| {
         reporter.notice(terms);
         reporter.notice("Every stop, revocation and refusal after this backup is lost. The old server must stay off.");
+        reporter.notice("Do not sign if the organism has grown since: two organisms would then run with one id.");
         dialogue.confirm("sign", "to begin a new history")
     };
     let request = SignAct { file: draft.out, key: PathBuf::new(), out: work_file(ACT) };

@@ -93,11 +93,12 @@ impl ServerSettings {
         Ok(file::replace_file(&own_file(SETTINGS), text.as_bytes(), Access::Private)?)
     }
 
-    /// These settings with the given options in their place.
+    /// These settings with the given options in their place. Before the signature, a whole command line replaces all.
     pub(super) fn updated(&self, given: &ServerSettings, is_signed: bool) -> Result<ServerSettings, Failure> {
         let table = |it: &ServerSettings| Table::try_from(it).map_err(invalid);
         let defaults = table(&ServerSettings::default())?;
-        let mut all = table(self)?;
+        let starts_again = !is_signed && given.name.is_some() && given.repository.is_some();
+        let mut all = if starts_again { Table::new() } else { table(self)? };
         for (key, value) in table(given)?.into_iter().filter(|(key, value)| defaults.get(key) != Some(value)) {
             if is_signed && all.get(&key) != Some(&value) && !CHANGEABLE.contains(&key.as_str()) {
                 return Err(Failure::usage(format!("--{key} differs from the founding of this server"))

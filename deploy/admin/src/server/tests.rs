@@ -25,6 +25,8 @@ fn a_repeat_changes_only_what_the_root_has_not_signed() {
         assert_eq!(founded().updated(&same, true), Ok(founded()));
     }
     assert!(!founded().updated(&given("runners='elsewhere'"), true).unwrap().has_runners());
+    let declined = ServerSettings { allow_autonomy: true, ..founded() };
+    assert_eq!(declined.updated(&founded(), false), Ok(founded()));
     for signed in ["allow-autonomy=true", "person=['anna','eve']", "name='other.example'", "check='true'"] {
         assert!(founded().updated(&given(signed), false).is_ok(), "{signed}");
         assert!(founded().updated(&given(signed), true).is_err(), "{signed}");

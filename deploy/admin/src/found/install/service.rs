@@ -156,6 +156,11 @@ impl Service {
         Ok(())
     }
 
+    /// Whether the account can already read this file, which is on no disk.
+    fn is_own_in_memory(&self, file: &Path) -> bool {
+        file.parent() == Some(Path::new("/run")) && self.account.as_ref().is_some_and(|it| it.owns(file))
+    }
+
     fn add_connection(&mut self, options: &[String]) -> Result<(), Failure> {
         let mut words = options.iter().map(String::as_str);
         while let Some(word) = words.next() {
@@ -171,6 +176,9 @@ impl Service {
             };
             match name.and_then(|name| Some((name, value.or_else(|| words.next())?))) {
                 None => self.connect_options.push(word.to_owned()),
+                Some((_, source)) if option == ADMIN_TOKEN && self.is_own_in_memory(Path::new(source)) => {
+                    self.connect_options.push(format!("{option}={source}"));
+                }
                 Some((_, source)) if option == ADMIN_TOKEN => {
                     self.admin_token = Some(Zeroizing::new(file::read_file(Path::new(source))?));
                 }
