@@ -30,8 +30,8 @@ pub(super) async fn with_owners(world: &mut World) -> Result<Counts, Failure> {
     load.start_owners(world);
     let counts = answer_under_faults(world, load).await?;
     let history = world.stage.history();
-    let has_owned = history.journal.persons.endings.values().any(|it| !it.owners.is_empty());
-    expect(has_owned, || "no owned call has ended".to_owned())?;
+    let has_owned = history.journal.persons.endings.values().any(|it| it.is_approved && !it.owners.is_empty());
+    expect(has_owned, || "no owned call was approved".to_owned())?;
     Ok(counts)
 }
 

@@ -1,6 +1,8 @@
 //! What persons do after the root has replaced a party, and what the lost servers can still sign.
 
+use redlatch_base::Role;
 use redlatch_journal::Authority;
+use redlatch_types::Refusal;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{Mode, RedScope};
 
@@ -8,7 +10,7 @@ use super::Workload;
 use crate::goals::terms::{find_grant, restoration};
 use crate::goals::{Goal, NextStep, reset};
 use crate::human_decisions::LANDS;
-use crate::organism::{ACTUATOR, agent_name};
+use crate::organism::{ACTUATOR, OFFICER, agent_name};
 
 impl Workload {
     /// Proposes a command, and returns whether the journal accepts it.
@@ -37,9 +39,14 @@ impl Workload {
 
     /// Whether persons decide everything, and the journal refuses their proposal of a higher mode.
     pub(crate) async fn stays_human_gated(self) -> bool {
-        let mode = self.wait_for(|state| Some(state.governance.as_ref()?.epoch.active_mode)).await;
-        let raise = self.freeze_change(Goal::Mode(Mode::PolicyAutonomous), &mut self.rng("higher mode")).await;
-        mode == Mode::HumanGated && raise.is_none()
+        let organism = &self.stage.organism;
+        let mut rng = self.rng("higher mode");
+        let raise = Goal::Mode(Mode::PolicyAutonomous);
+        let NextStep::Change(payload) = self.wait_for(|state| Some(raise.next_step(organism, state))).await else {
+            return false;
+        };
+        let command = self.wait_for(|state| Some(organism.propose_change(state, payload.clone(), &mut rng))).await;
+        self.submit_by(Role::Operator, OFFICER, |_, _| command.clone(), &mut rng).await == Err(Refusal::KernelFloor)
     }
 
     /// The founding's verifiers confirm a key in the present epoch. The invariants judge the result.
