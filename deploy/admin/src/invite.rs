@@ -50,7 +50,7 @@ pub struct Invite {
     /// The newcomer's name: a-z 0-9 . _ -. An enrolled person gets one more passkey, and a host renews its admission.
     pub name: String,
     /// Repository or realm in which the newcomer acts; may be repeated. Default: the only repository, or all for a
-    /// person.
+    /// person. A person also decides changes of the organism.
     #[arg(long = "repository", value_name = "NAME")]
     pub repositories: Vec<Name>,
     /// Hours for which the link works, at most 168.
