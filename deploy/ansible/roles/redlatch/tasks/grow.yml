@@ -19,6 +19,14 @@
   ansible.builtin.fail:
     msg: "{{ redlatch_faults.splitlines() | join(' ') }} Nothing has changed."
 
+- name: Check that the new nodes reach the first server
+  when: redlatch_role == 'node' and not redlatch_has.enrolment
+  ansible.builtin.wait_for:
+    host: "{{ redlatch_addresses[redlatch_first] }}"
+    port: "{{ 7400 + hostvars[redlatch_first].redlatch_port_offset | int }}"
+    timeout: 10
+    msg: This host does not reach the first server's node. Open the ports 7400 to 7701 between all servers. Nothing has changed.
+
 - name: Name the parties that move
   when: inventory_hostname == redlatch_operator
   ansible.builtin.debug:
@@ -54,6 +62,7 @@
     for it in {{ redlatch_leaving | map('quote') | join(' ') }}; do
         rm -rf /etc/systemd/system/redlatch-"$it".* /etc/systemd/system/redlatch-firewall*@"${it#*@}".* /etc/redlatch/"$it"
     done
+    rm -f /var/lib/redlatch-backup/organism/server.sealed
     systemctl daemon-reload
     systemctl start redlatch-backup-copy.service || systemctl start redlatch-backup.service
 
