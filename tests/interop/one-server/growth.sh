@@ -12,8 +12,12 @@ has_firewalls() {
     ! reaches ci redlatch-sentinel-sentinel git 443 || fail 'the sentinel reaches the forge'
 }
 
+track_record() { ask '[.standings[] | .cases, .pending | tonumber] | add // 0' autonomy "$1"; }
+
 grows() {
-    local draft fingerprint
+    local draft fingerprint cases
+    cases="$(track_record robin)"
+    [ "$cases" -gt 0 ] || fail 'Robin has no track record'
     power_on b c g
     cp "$ANSIBLE_COLLECTIONS_PATH/ansible_collections/redlatch/organism/three-servers.yml" inventory.yml
     printf '%s redlatch_domain=b\n' n3 v3 actuator >faults.ini
@@ -37,6 +41,7 @@ grows() {
     expect 0 'n2.example.com runs node/n2, verifier/v2, verifier/v4' olga status
     ! grep -q 'one server' answer || fail 'status still says "one server"'
     expect 3 'has grown' server found
+    same "$(track_record robin)" "$cases" "Robin's track record"
     lands_and_passes_an_audit grown
     same "$(audit -o json | jq '[.moves[] | select(.one_server | not)] | length')" 1 'the moves on separate servers'
     has_firewalls
