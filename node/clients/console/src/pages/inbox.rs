@@ -114,6 +114,7 @@ fn intent(
     let digest = hex::encode(&intent.intent_digest);
     let action = view.waiting.get(&intent.intent_digest);
     let (change, cause) = split_cause(&intent.change);
+    let lacks_approvals = waits_for_people(intent) && intent.approvers.len() < intent.required as usize;
     html! {
         li data-waiting=[is_mine.then_some(&digest)] {
             div {
@@ -127,6 +128,7 @@ fn intent(
                 span.about {
                     @if waits_for_people(intent) { (intent.approvers.len()) " of " (intent.required) " approved" } @else { (plain(&intent.stage)) }
                     @if waits_for_people(intent) && !awaited(intent).is_empty() { " · waits for " (list(awaited(intent))) }
+                    @else if lacks_approvals && intent.awaited.is_some() { " · no person can approve it now" }
                     (raised_risk(&intent.risk))
                 }
                 @if !intent.decliners.is_empty() { (badge(Tone::Bad, &format!("declined by {}", list(&intent.decliners)))) }
@@ -177,6 +179,8 @@ mod tests {
             let page = shown(&LiveView { intents: vec![owned], ..running() }).await;
             assert!(page.contains(heading) && page.contains(&format!("waits for {owner}")), "{page}");
         }
+        let stuck = v1::LiveIntent { awaited: Some(v1::Awaited::default()), ..waiting() };
+        assert!(shown(&LiveView { intents: vec![stuck], ..running() }).await.contains("no person can approve"));
     }
 
     #[tokio::test]

@@ -47,12 +47,6 @@ pub(super) fn suggestions(rules: &InForce) -> Vec<String> {
                 "let {name} approve in {missing} at level {TEAM_LEVEL}: redlatch propose subject {command}"
             ));
         }
-        if has_governing_key(rules, person, rules.feature_level) && !has_governing_key(rules, person, TEAM_LEVEL) {
-            texts.push(format!(
-                "let {name} change and reset the organism at level {TEAM_LEVEL}, with a passkey for localhost: redlatch \
-                 console enrol"
-            ));
-        }
     }
     texts
 }
@@ -105,10 +99,10 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn names_the_persons_who_have_only_passkeys_of_a_served_origin() {
+    fn passkeys_of_a_served_origin_alone_are_in_the_way() {
         let mut rules = with_ops(10, &[]);
         rules.constitution.webauthn_rp_id = Text::lossy("ops.example");
         assert_eq!(obstacles(&rules), ["at level 11, too few persons could approve in organism"]);
-        assert!(suggestions(&rules)[0].contains("a passkey for localhost"));
+        assert!(rules.served_passkeys_suggestion().is_some());
     }
 }

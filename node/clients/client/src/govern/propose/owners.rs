@@ -139,7 +139,12 @@ impl Ownership {
                 let owners = Owners::new(self.approvals, persons.iter().cloned());
                 match rules.iter().rposition(|it| it.realm == realm && it.owned == *owned) {
                     Some(place) => rules[place].owners = owners,
-                    None => rules.push(OwnerRule { realm, owned: owned.clone(), owners }),
+                    None => {
+                        if matches!(owned, Owned::Paths(_)) && in_force.constitution.path_rules(&realm).has_owners() {
+                            reporter.notice(format!("{owned} comes last, so it takes its files from earlier rules"));
+                        }
+                        rules.push(OwnerRule { realm, owned: owned.clone(), owners });
+                    }
                 }
             }
             OwnersEdit::Remove(owned) => rules.retain(|it| it.realm != realm || it.owned != *owned),

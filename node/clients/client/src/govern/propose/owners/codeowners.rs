@@ -55,6 +55,11 @@ pub(super) fn read(text: &str, handles: &Handles, realm: &Name, approvals: u64) 
     for (number, line) in (1_u64..).zip(text.trim_start_matches('\u{feff}').lines()) {
         let words = words(line);
         let Some((pattern, names)) = words.split_first() else { continue };
+        // On GitLab, the bare paths below such a heading have its owners.
+        if pattern.trim_start_matches('^').starts_with('[') && words.iter().any(|it| it.ends_with(']')) {
+            import.unmapped.push(format!("a section of GitLab (line {number}; name the owners in each line)"));
+            continue;
+        }
         if let Some(flaw) = syntax_flaw(pattern, names) {
             import.warnings.push(format!("line {number} is skipped, as on GitHub: {flaw}"));
             continue;
@@ -163,10 +168,10 @@ mod tests {
 
     #[test]
     fn names_all_that_it_cannot_map_and_each_line_that_gets_weaker() {
-        let lines = ["/a @zoe @anna", "/b @Zoe anna@example.com", r"/\[id\]/ @anna"];
+        let lines = ["/a @zoe @anna", "/b @Zoe anna@example.com", r"/\[id\]/ @anna", "[Back end] @anna"];
         let unmapped = import(&lines, &[], 1).unmapped;
         assert_eq!(unmapped[..2], ["@zoe (line 1)", "anna@example.com (line 2)"]);
-        assert!(unmapped[2].contains("line 3"));
+        assert!(unmapped[2].contains("line 3") && unmapped[3].contains("section"));
         let warnings = import(&lines[..2], &["@zoe=", "anna@example.com="], 2).warnings;
         assert!(warnings[0].ends_with("/a needs 1 of anna") && warnings[1].ends_with("/b needs no owners"));
         for mapping in ["zoe=anna", "@zoe", "@zoe=anna ben"] {
