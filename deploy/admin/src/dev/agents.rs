@@ -105,8 +105,8 @@ async fn ready_operator(folder: &Path) -> Result<(Client, InForce), Failure> {
 /// Tells the new agent where the first one finds the repositories and the brain.
 fn copy_addresses(folder: &Path, name: &str) -> Result<(), Failure> {
     let path = |name: &str| folder.join("clients").join(name).join("client.toml");
-    let first: toml::Table = config::load(&Sources::none().file(&path(FIRST_AGENT)))?;
-    let mut own: toml::Table = config::load(&Sources::none().file(&path(name)))?;
+    let first: toml::Table = config::load(&Sources::none().file(path(FIRST_AGENT)))?;
+    let mut own: toml::Table = config::load(&Sources::none().file(path(name)))?;
     own.extend(first.into_iter().filter(|(key, _)| key == "repositories" || key == "brain"));
     Ok(file::replace_file(&path(name), config::print(&own)?.as_bytes(), Access::Public)?)
 }
