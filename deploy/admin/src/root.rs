@@ -107,6 +107,8 @@ pub async fn draft_allowing(
         return Err(Failure::usage("an act that adds builds or repositories cannot change an allowance"));
     };
     allowances.apply(&mut act.kernel)?;
+    let passkeys = act.persons_optional.as_ref().map_or(&in_force.human_keys, |it| &it.human_keys);
+    allowances.check_passkeys(passkeys, in_force.constitution.human_approvals_required)?;
     // Only a sentinel that the act's statement names raises the REDs of its predecessor again.
     if in_force.feature_level >= REPLACEMENT_LEVEL && act.roster.sentinel.key != in_force.roster.sentinel.key {
         act.name_replacement(&in_force.roster, last_head(&client).await?, None, None);

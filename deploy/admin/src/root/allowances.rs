@@ -2,7 +2,8 @@
 
 use clap::Args;
 use redlatch_client::Failure;
-use redlatch_types::records::{Allowance, SafetyKernelV1};
+use redlatch_journal::founding::needs_served_passkeys;
+use redlatch_types::records::{Allowance, HumanKeyV1, SafetyKernelV1};
 
 /// The allowances that an act gives or removes.
 #[derive(Args, Default)]
@@ -21,6 +22,16 @@ impl Allowances {
     /// Whether no allowance is named.
     pub fn is_empty(&self) -> bool {
         self.allow.is_empty() && self.forbid.is_empty()
+    }
+
+    /// Refuses, before the visit to the root, an act that too few persons could reset.
+    pub(super) fn check_passkeys(&self, keys: &[HumanKeyV1], approvals: u64) -> Result<(), Failure> {
+        let live = Vec::from_iter(keys.iter().filter(|it| it.revoked_at_optional.is_none()).cloned());
+        if self.forbid.contains(&Allowance::ServedPasskeys) && needs_served_passkeys(&live, approvals) {
+            return Err(Failure::usage("without served passkeys, too few persons could reset the organism")
+                .hint("first let persons enrol passkeys for a local console"));
+        }
+        Ok(())
     }
 
     /// Changes the kernel. The act freezes everything, so each named allowance must really change.
@@ -45,6 +56,17 @@ impl Allowances {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn keeps_served_passkeys_until_a_person_has_a_local_one() {
+        let forbidding = Allowances { allow: Vec::new(), forbid: vec![Allowance::ServedPasskeys] };
+        let local = redlatch_kit::human_key("anna", 80);
+        let site = redlatch_types::records::Text::lossy("ci.example");
+        let served = HumanKeyV1 { relying_party_optional: Some(site), ..local.clone() };
+        let revoked = HumanKeyV1 { revoked_at_optional: Some(1), ..local.clone() };
+        assert!(forbidding.check_passkeys(&[served.clone(), revoked], 1).is_err());
+        assert!(forbidding.check_passkeys(&[served, local], 1).is_ok());
+    }
 
     #[test]
     fn changes_only_the_named_allowances_and_refuses_a_repeat() {

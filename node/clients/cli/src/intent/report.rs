@@ -86,7 +86,7 @@ fn decided_by(decision: &Decision) -> String {
             1 => "on one server".to_owned(),
             count => format!("from {count} failure domains"),
         };
-        names.push(format!("{} of {} approve, {place}", approving(decision).count(), decision.votes.len(),));
+        names.push(format!("{} of {} approve, {place}", approving(decision).count(), decision.votes.len()));
     }
     if names.is_empty() {
         decision.decided_by.clone()
