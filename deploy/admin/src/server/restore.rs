@@ -175,7 +175,7 @@ fn install(settings: &ServerSettings) -> Result<(), Failure> {
     parties::install_all(settings)?;
     forge::log_in_console(settings)?;
     for node in parties::instances().iter().filter(|it| it.role == PartyRole::Node) {
-        let node: NodeConfig = config::load(&Sources::none().file(&node.folder.join("node.toml")))?;
+        let node: NodeConfig = config::load(&Sources::none().file(node.folder.join("node.toml")))?;
         crate::restore::node(&node, &work_file(COPY), &work_file(ACT), quiet, || Ok(true))?;
     }
     backup::set_aside()?;
