@@ -13,7 +13,7 @@ use redlatch_types::{IntentDigest, Name, Refusal, SubjectId};
 
 use crate::authority::{Authority, Governance, IntentStage};
 use crate::guard::ensure;
-use crate::persons::{Tally, able_persons, is_usable_key, may_approve, members_among};
+use crate::persons::{Tally, able_persons, is_usable_key, may_approve, members_among, needed_owners};
 use crate::scope::Act;
 
 impl Authority {
@@ -73,7 +73,7 @@ pub(crate) fn needs_persons(governance: &Governance, payload: &ActionPayload, va
 
 /// Refuses an intent that its owners cannot approve, and a new rule that its owners could not use or change again.
 pub(crate) fn check_intent(governance: &Governance, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
-    let needed = intent.needed_owners();
+    let needed = needed_owners(governance, intent);
     if !needed.is_empty() {
         let able = able_persons(governance, intent);
         ensure(needed.iter().all(|it| members_among(it, able.iter().copied()) >= it.approvals), Refusal::NoApprover)?;
@@ -154,8 +154,8 @@ impl<'a> RulesInForce<'a> {
         let kept = next.owner_rules();
         let mut rules = self.matching(|it| it.realm == *realm && !kept.contains(it));
         rules.extend(current.path_rules(realm).narrowed_by(&next.path_rules(realm)).into_iter().cloned());
-        // The accounts say whose request is their own.
-        if next.forge_rules_of(realm).accounts != current.forge_rules_of(realm).accounts {
+        // These rules say whose request is their own.
+        if next.forge_rules_of(realm) != current.forge_rules_of(realm) {
             rules.extend(self.of_realm(realm));
         }
         rules

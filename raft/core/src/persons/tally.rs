@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::SubjectId;
-use redlatch_types::limits::TEAM_LEVEL;
+use redlatch_types::limits::{APPROVALS_PER_INTENT_MAX, TEAM_LEVEL};
 use redlatch_types::records::{Owners, SovereignActionIntentV1};
 
 use super::{able_persons, approvals_required, is_in_scope};
@@ -17,7 +17,7 @@ impl Tally {
     pub(crate) fn of(governance: &Governance, intent: &SovereignActionIntentV1, approvers: &[&SubjectId]) -> Tally {
         let holders = governance.human_keys.values().map(|it| &it.key.subject_id);
         let persons = holders.filter(|it| is_in_scope(governance, intent, it)).cloned().collect();
-        let mut groups = intent.needed_owners();
+        let mut groups = needed_owners(governance, intent);
         groups.push(Owners { approvals: approvals_required(governance, intent), persons });
         // An unmapped account may belong to one of the approvers. A stopped person counts as able, so that no person
         // can stop the other one and then approve alone.
@@ -25,7 +25,7 @@ impl Tally {
             let able = able_persons(governance, intent);
             for group in &mut groups {
                 let has_one_more = members_among(group, able.iter().copied()) > group.approvals;
-                group.approvals += u64::from(has_one_more);
+                group.approvals += u64::from(has_one_more && group.approvals < APPROVALS_PER_INTENT_MAX as u64);
             }
         }
         for group in &mut groups {
@@ -57,6 +57,11 @@ impl Tally {
         }
         self.0.iter().map(|it| it.approvals).fold(of_separate_groups, u64::max)
     }
+}
+
+/// The owners that an intent names. Below [`TEAM_LEVEL`], only a runner can have written such an entry.
+pub(crate) fn needed_owners(governance: &Governance, intent: &SovereignActionIntentV1) -> Vec<Owners> {
+    if governance.feature_level >= TEAM_LEVEL { intent.needed_owners() } else { Vec::new() }
 }
 
 /// How many of these persons are in the group.

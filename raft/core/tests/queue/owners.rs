@@ -210,7 +210,10 @@ fn a_change_that_could_take_a_path_from_its_owners_needs_them() {
     let ref_prefixes = vec![Text::lossy("refs/tags/")];
     let only_tags = ProtectionV1 { repository: id("repo"), ref_prefixes, allows_submodules: false };
     let adoption = LandPayload { resource: main_ref(), old: object(BASE), new: object(9) };
+    let as_bob =
+        ForgeRulesV1 { repository: id("repo"), accounts: Vec::new(), others_optional: Some(id("bob")), approvals: 0 };
     let cases = [
+        (world.amendment(|it| it.forges = vec![as_bob]), "1 of alice, bob"),
         (adding(paths("/docs/", &["alice"])), "HUMAN"),
         (adding(paths("/pay/keys", &[])), "1 of bob"),
         (world.amendment(|it| it.set_owner_rules(&rules[1..])), "1 of bob"),
