@@ -74,7 +74,6 @@ impl Authority {
             authority: put("ca.pem", &both, Access::Public),
             pins: BTreeMap::new(),
             roster: PathBuf::new(),
-            protect_pages: false,
         }
     }
 }
@@ -95,7 +94,6 @@ pub fn issued(organism: &Path, id: OrganismId, place: &str) -> Tls {
         authority: organism.join("authority/ca.pem"),
         pins: BTreeMap::new(),
         roster: PathBuf::new(),
-        protect_pages: false,
     }
 }
 

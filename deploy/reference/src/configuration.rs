@@ -25,8 +25,9 @@ paths and addresses that it needs. `NAME` stands for a name that you choose. Tab
 in every file, or `[worker]` and `[reviewer]`, are described once.";
 
 /// Heading, struct, folder of the struct, and introduction of each file.
-const FILES: [(&str, &str, &str, &str); 15] = [
+const FILES: [(&str, &str, &str, &str); 16] = [
     ("Client", "ClientConfig", "node/clients/client", "`client.toml` says as which subject `redlatch` acts."),
+    ("Shared page", "PagesConfig", "deploy/admin", "`console watch` reads `pages.toml` beside the client's genesis."),
     ("Node", "NodeConfig", "raft/model", "`node.toml` configures `redlatch-node`."),
     ("Verifier", "VerifierConfig", "quorum/src", "`verifier.toml` configures `redlatch-verifier`."),
     ("Sentinel", "SentinelConfig", "sentinel/src", "`sentinel.toml` configures `redlatch-sentinel`."),

@@ -146,7 +146,6 @@ impl Files {
             authority: at("authority.crt"),
             pins: BTreeMap::new(),
             roster: PathBuf::new(),
-            protect_pages: false,
         };
         write(&tls.authority, authority.pem.as_bytes());
         Files { folder, tls }

@@ -23,11 +23,13 @@ use redlatch_gate::config::GateConfig;
 use redlatch_model::config::{ArchiveConfig, DiskConfig, KeyFiles, Listen, NodeConfig, TimingConfig};
 use redlatch_service::logs::Logs;
 use redlatch_types::Digest;
+use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::GenesisV1;
 use serde::Serialize;
 
 use super::bundle::Bundle;
 use super::enrolment::{Enrolment, PartyRole};
+use super::pages::{PAGES_FILE, PagesConfig};
 use super::plan::{Plan, SentinelRules};
 use super::provider::Provider;
 use super::{certificates, genesis};
@@ -239,7 +241,12 @@ pub(crate) fn print(
     surroundings: &Surroundings<'_>,
     host: &HostSettings,
 ) -> Result<Vec<(&'static str, String)>, Failure> {
-    let rendered = render(party, files(party, surroundings, host), surroundings, host)?;
+    let mut rendered = render(party, files(party, surroundings, host), surroundings, host)?;
+    let may_serve_pages = matches!(party.role, PartyRole::Agent | PartyRole::Operator | PartyRole::Person);
+    // The shared page of an earlier founding must still start after a renewal.
+    if may_serve_pages && surroundings.genesis.feature_level >= TEAM_LEVEL {
+        rendered.push((PAGES_FILE, config::print(&PagesConfig { protect: true })?));
+    }
     Ok(rendered.into_iter().map(|(name, text)| (name, with_checksum(&text))).collect())
 }
 
@@ -384,9 +391,6 @@ fn files(party: &Enrolment, surroundings: &Surroundings<'_>, host: &HostSettings
             authority: "./tls/ca.pem".into(),
             pins: surroundings.pins.clone(),
             roster: only_if(surroundings.plan.is_none(), "./tls/roster.cbor"),
-            // An earlier founding may still run builds that do not know this key.
-            protect_pages: surroundings.genesis.feature_level >= redlatch_types::limits::TEAM_LEVEL
-                && matches!(party.role, PartyRole::Agent | PartyRole::Operator | PartyRole::Person),
         },
     }
 }

@@ -12,6 +12,7 @@ use axum::Router;
 use axum::extract::State;
 use axum::routing::get;
 use clap::Args;
+use redlatch_admin::found::PagesConfig;
 use redlatch_base::world;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_terminal::output::note;
@@ -59,8 +60,8 @@ impl SharedPage {
         }
         let token = self.token_file.as_deref().map(serving::token).transpose()?;
         let missing = serving::missing_protections(self.listen, token.is_some(), tls.is_some());
-        if !missing.is_empty() && common.client("approver")?.config().tls.protect_pages {
-            let text = format!("`tls.protect_pages` forbids a page on {} without a login and TLS", self.listen);
+        if !missing.is_empty() && PagesConfig::of_client(common.client("approver")?.config())?.protect {
+            let text = format!("`protect` in pages.toml forbids a page on {} without a login and TLS", self.listen);
             return Err(Failure::new(ExitCode::Usage, text)
                 .hint("pass --token-file, --tls-certificate and --tls-key, or listen on 127.0.0.1"));
         }

@@ -27,9 +27,6 @@ pub struct Tls {
     /// joined after the founding.
     #[serde(skip_serializing_if = "is_unset")]
     pub roster: PathBuf,
-    /// Whether `console watch` refuses to listen beyond loopback without a token and TLS. Otherwise it only warns.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub protect_pages: bool,
     /// Pinned keys of fixed roles: `"node/n1" = ["<sha256 of the public key info, hex>"]`.
     pub pins: BTreeMap<String, Vec<String>>,
 }

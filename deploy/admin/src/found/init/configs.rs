@@ -110,7 +110,6 @@ impl Host<'_> {
                 authority: self.folder.shared_file("authority/ca.pem"),
                 pins: around.pins.clone(),
                 roster: PathBuf::new(),
-                protect_pages: false,
             },
         }
     }

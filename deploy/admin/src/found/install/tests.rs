@@ -182,7 +182,12 @@ fn subjects_can_use_their_configurations() {
     assert_eq!(client.nodes["n1"], "n1.example:7401");
     assert_eq!(client.actuator, "actuator.example:7701");
     assert!(client.signing_key.is_file() && client.tls.certificate.is_file());
-    assert!(client.tls.protect_pages);
+    let is_protected = || crate::found::PagesConfig::of_client(&client).map(|it| it.protect).ok();
+    assert_eq!(is_protected(), Some(true));
+    host.write_private("pages.toml", "protected = true");
+    assert_eq!(is_protected(), None);
+    std::fs::remove_file(host.path("pages.toml")).expect("removed");
+    assert_eq!(is_protected(), Some(false));
     let host = Host::new(PartyRole::Gate);
     host.install();
     let gate: GateConfig = host.config("gate.toml");

@@ -172,7 +172,6 @@ impl Bench {
             authority: self.at("ca.pem"),
             pins: self.pins.clone(),
             roster: PathBuf::new(),
-            protect_pages: false,
         }
     }
 

@@ -1,0 +1,31 @@
+//! The settings of `console watch`. They have a file of their own, because earlier builds refuse a new key in
+//! `client.toml`, and a new member of [`ClientConfig`] would break programs.
+
+use redlatch_base::config::{self, Sources};
+use redlatch_client::{ClientConfig, Failure};
+use serde::{Deserialize, Serialize};
+
+pub(super) const PAGES_FILE: &str = "pages.toml";
+
+/// What the shared page must have.
+#[derive(Debug, Default, Deserialize, Serialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct PagesConfig {
+    /// Whether `console watch` refuses to listen beyond loopback without a token and TLS. Otherwise it only warns.
+    pub protect: bool,
+}
+
+impl PagesConfig {
+    /// Reads `pages.toml` beside the client's genesis. Without that file, the defaults apply.
+    ///
+    /// # Errors
+    /// [`Failure`] that names the invalid file or key.
+    pub fn of_client(client: &ClientConfig) -> Result<PagesConfig, Failure> {
+        let file = client.genesis.with_file_name(PAGES_FILE);
+        if matches!(file.try_exists(), Ok(false)) {
+            return Ok(PagesConfig::default());
+        }
+        Ok(config::load(&Sources::none().file(file))?)
+    }
+}
