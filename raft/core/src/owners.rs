@@ -154,11 +154,19 @@ impl<'a> RulesInForce<'a> {
         let kept = next.owner_rules();
         let mut rules = self.matching(|it| it.realm == *realm && !kept.contains(it));
         rules.extend(current.path_rules(realm).narrowed_by(&next.path_rules(realm)).into_iter().cloned());
-        // These rules say whose request is their own.
-        if next.forge_rules_of(realm) != current.forge_rules_of(realm) {
+        // Forge rules say whose request is their own.
+        if next.forge_rules_of(realm) != current.forge_rules_of(realm) || self.adds_owners(realm, &kept) {
             rules.extend(self.of_realm(realm));
         }
         rules
+    }
+
+    /// Whether the next rules have a new owner in the realm, or a new rule for all of it. Such a person could then
+    /// speak for the realm in place of its present owners.
+    fn adds_owners(&self, realm: &Name, next: &[OwnerRule]) -> bool {
+        let known = self.enrolled_owners(realm);
+        let mut added = next.iter().filter(|it| it.realm == *realm && !self.rules.contains(it));
+        added.any(|rule| rule.owned == Owned::Realm || rule.owners.persons.iter().any(|it| !known.contains(it)))
     }
 
     fn of_subject_change(&self, change: &SubjectPayload) -> Vec<OwnerRule> {
@@ -184,15 +192,19 @@ impl<'a> RulesInForce<'a> {
     /// The owners of a whole realm. If it has none, any one owner of a part speaks for the realm.
     fn of_realm(&self, realm: &Name) -> Vec<OwnerRule> {
         let whole = self.matching(|it| it.realm == *realm && it.owned == Owned::Realm);
-        if !whole.is_empty() {
+        if whole.iter().flat_map(|it| &it.owners.persons).any(|it| self.is_enrolled(it)) {
             return whole;
         }
-        let persons = self.rules.iter().filter(|it| it.realm == *realm).flat_map(|it| &it.owners.persons);
-        let mut owners = Owners::new(1, persons.filter(|it| self.is_enrolled(it)).cloned());
+        let mut owners = Owners::new(1, self.enrolled_owners(realm));
         while !owners.fits_a_note() {
             owners.persons.pop();
         }
         vec![OwnerRule { realm: realm.clone(), owned: Owned::Realm, owners }]
+    }
+
+    fn enrolled_owners(&self, realm: &Name) -> BTreeSet<SubjectId> {
+        let persons = self.rules.iter().filter(|it| it.realm == *realm).flat_map(|it| &it.owners.persons);
+        persons.filter(|it| self.is_enrolled(it)).cloned().collect()
     }
 
     fn matching(&self, is_concerned: impl Fn(&OwnerRule) -> bool) -> Vec<OwnerRule> {
