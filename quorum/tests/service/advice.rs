@@ -4,7 +4,7 @@ use redlatch_base::{Role, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::advise_response::Result as Wire;
 use redlatch_types::records::{FindingsV1, SovereignActionIntentV1, VoteVerdict};
-use redlatch_types::{Canonical, IntentDigest};
+use redlatch_types::{Canonical, Digest, IntentDigest};
 use tokio::task::JoinSet;
 
 use crate::node::Journal;
@@ -80,6 +80,21 @@ async fn refuses_advice_on_an_intent_of_the_quorum_or_without_its_freeze() {
         assert_eq!(answer, Wire::Refusal(code.to_owned()));
     }
     assert!(quorum.evaluated_cases.lock().unwrap().is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn confirms_owners_only_under_the_constitution_of_the_intent() {
+    let mut quorum = Quorum::new().await;
+    quorum.start("v1").await.unwrap();
+    let mut client = quorum.client(Role::Node, "n1", "v1");
+    let known = quorum.journal.freeze_for_persons(1);
+    let later = quorum.journal.freeze_copy(&known.1, |it| it.constitution_digest = Digest::of(b"with owners"));
+    // This verifier has no builder, so a request fails there after it has passed the comparison.
+    for ((intent, freeze_receipt), cause) in [(known, "cannot build"), (later, "another constitution")] {
+        let request = v1::AdviseRequest { intent: intent.to_canonical(), freeze_receipt, wants_confirmation: true };
+        let status = client.advise(request).await.unwrap_err();
+        assert!(status.message().contains(cause), "{status}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,5 +1,7 @@
 //! Feature level 11: scopes bind approvals, and every way to land or to change a rule respects owners.
 
+use redlatch_journal::authority::RecordedAnswer;
+
 use super::super::calls;
 use super::*;
 
@@ -242,6 +244,74 @@ fn an_owner_without_the_scope_of_the_organism_consents_to_a_new_rule_but_does_no
     assert_eq!(decide(&mut world, intent, &[]), Err(Refusal::InsufficientQuorum));
     alice_approves(&mut world, intent);
     assert_eq!(decide(&mut world, intent, &[]), Ok(()));
+}
+
+#[test]
+fn a_person_cannot_name_themselves_an_owner_to_speak_for_the_realm() {
+    let pay = paths("/pay/", &["bob"]);
+    for (current, added, expected) in [
+        (vec![pay.clone()], paths("/unused/", &["alice"]), "1 of bob"),
+        (vec![pay, paths("/web/", &["alice"])], rule(Owned::Realm, &["alice"]), "1 of alice, bob"),
+    ] {
+        let mut world = with_rules(&current);
+        let next = [current, vec![added]].concat();
+        let intent = world.freeze_change(world.amendment(|it| it.set_owner_rules(&next)));
+        assert_eq!(deciders(&world, intent), expected);
+    }
+}
+
+#[test]
+fn the_owner_of_a_path_speaks_for_a_realm_whose_owner_is_revoked() {
+    let mut world = with_rules(&[rule(Owned::Realm, &["alice"]), paths("/pay/", &["bob"])]);
+    world.make_change(ActionPayload::SubjectChange(Box::new(SubjectPayload::Revoke(id("alice")))));
+    let intent = world.freeze_change(enrol(new_subject("sam", NEW_KEY)));
+    assert_eq!(deciders(&world, intent), "1 of bob");
+}
+
+#[test]
+fn the_gate_builds_again_if_its_list_is_for_other_rules() {
+    let mut world = with_paths();
+    let request = world.ask("agent", 2);
+    world.carry_to(request, "build");
+    let stale = world.build_act(request, |it| {
+        if let BuildResult::Commit(_, contents, _) = &mut it.result {
+            let reordered = world.governance().constitution.owner_rules().into_iter().rev();
+            *contents = contents.clone().with_owned(&PathRules::new(reordered), &[]);
+        }
+    });
+    assert_eq!(world.send("gate", &stale), Err(Refusal::WrongState));
+    build(&mut world, request, "a");
+    assert!(!world.carry_to(request, "landed").contains("persons"));
+}
+
+#[test]
+fn the_approvals_of_other_persons_keep_out_no_owner() {
+    let mut world = with_paths();
+    let intent = direct(&mut world, Some("pay/a"));
+    let mut alice = world.take_alice();
+    let challenge = world.challenge(intent, &alice);
+    let answer = RecordedAnswer { assertion: world.approve(challenge, &mut alice), decline_reason: None };
+    let others = (0..APPROVALS_PER_INTENT_MAX).map(|n| (id(&format!("person{n}")), answer.clone()));
+    world.state.authority.answers.insert(intent, others.collect());
+    assert_eq!(world.refused(record(&answer.assertion)), Refusal::LimitExceeded);
+    approve(&mut world, intent, bob());
+    assert_eq!(decide(&mut world, intent, &CONFIRMERS), Ok(()));
+}
+
+#[test]
+fn a_runner_cannot_name_owners_at_any_level() {
+    for mut world in [World::with_queue(), World::with_team()] {
+        let mut check = unit_check();
+        check.terms.test_paths = vec![Text::lossy("tests")];
+        world.make_change(world.amendment(|it| it.checks = vec![check]));
+        let proposal = world.checked(world.proposal("agent", MAIN, BASE, BASE + 2), |it| {
+            let note = rule(Owned::Realm, &["bob"]).note();
+            it.check_optional.as_mut().unwrap().old_tests_optional = Some(Box::new(note.entry()));
+        });
+        let intent = world.freeze_as("agent", &proposal).unwrap();
+        alice_approves(&mut world, intent);
+        assert_eq!(decide(&mut world, intent, &[]), Ok(()));
+    }
 }
 
 #[test]
