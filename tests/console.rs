@@ -276,12 +276,19 @@ fn a_person_resets_and_stops_on_a_phone(organism: &Organism, console: &Console, 
     page.wait_for("the stop is complete", "document.querySelector('#propose')");
     fits();
 
-    open_intent(&page, console, &organism.propose(&["reset", "--cause", "repaired"]));
-    fits();
-    page.click("#approve");
+    a_person_declines_on_a_phone(organism, &page, console);
+
+    // Another person can approve, so the person proposes.
+    let reset = propose_reset(&page, console, "approver");
+    organism.approve("approver", &reset).assert_exit(3, &[]);
+    organism.approve("deputy", &reset).assert_exit(0, &[]);
     page.wait_for_text("#state", "in force");
 
+    let both = organism.tool(&["constitution"]).out.replace("approvals_required = 1", "approvals_required = 2");
+    organism.propose_and_approve(&["constitution", &organism.file("both.toml", &both)]);
     page.open(&console.start_url);
+    // A stop that joins an open form is not ticked.
+    page.wait_for("the page knows the reset", "!document.querySelector('#cause')");
     page.click("#red > summary");
     page.type_into("#red-reason", "seen on the train");
     fits();
@@ -291,13 +298,41 @@ fn a_person_resets_and_stops_on_a_phone(organism: &Organism, console: &Console, 
     let latches = shown["latches"].as_array().expect("a list");
     assert!(!latches.is_empty() && latches.iter().all(|it| it["ordered_by"] == "approver"), "{shown}");
 
-    page.type_into("#cause", "a false alarm");
-    page.click_and_leave("#propose");
-    page.wait_for_text(".byline", "approver");
+    // Both persons must approve now, so the console proposes.
+    let reset = propose_reset(&page, console, "operator");
+    fits();
+    page.click("#approve");
+    page.wait_for_text("#outcome", "approved: 1 of 2 persons");
+    organism.approve("deputy", &reset).assert_exit(0, &[]);
+    page.wait_for_text("#state", "in force");
 
     page.open(&console.start_url);
     page.click_and_leave("#logout");
     page.wait_for_text("main", "Log in to redlatch");
+}
+
+#[track_caller]
+fn a_person_declines_on_a_phone(organism: &Organism, page: &Page<'_>, console: &Console) {
+    let intent = organism.propose(&["reset", "--cause", "unknown"]);
+    open_intent(page, console, &intent);
+    page.type_into("#decline-reason", "find the cause first");
+    page.click("#decline");
+    page.wait_for_text("#outcome", "declined: other persons can still approve it");
+    // The second decline ends the intent only if the journal has the first.
+    organism.tool_as("deputy", &[], &["decline", &intent, "--yes", "--reason", "no"]).assert_exit(0, &[]);
+    let shown = organism.tool(&["-o", "json", "intent", "show", &intent]);
+    assert_eq!(shown.json()["state"], "declined", "{shown:#?}");
+}
+
+/// Proposes the reset under Stops, and checks its proposer. Returns the intent, with its page open.
+#[track_caller]
+fn propose_reset(page: &Page<'_>, console: &Console, proposer: &str) -> String {
+    page.open(&console.start_url);
+    page.type_into("#cause", "a false alarm");
+    page.click_and_leave("#propose");
+    page.wait_for_text(".byline", &format!("{proposer} proposes"));
+    page.wait_for("the page has loaded", "document.readyState === 'complete'");
+    page.evaluate("location.pathname.split('/').pop()").as_str().expect("a digest").to_owned()
 }
 
 #[track_caller]

@@ -63,13 +63,18 @@ fn propose(
         let rules = client.in_force().await?;
         let payload = payload(&form, &rules)?;
         let view = context.live();
-        let governs = view.person.as_ref().is_some_and(|it| rules.answers_in(it, ORGANISM_REALM));
-        if context.visitor.is_some() && governs && other_approvers(&view, &rules, payload.class()).is_none() {
+        if may_propose_as_operator(context, &rules) && other_approvers(&view, &rules, payload.class()).is_none() {
             client = context.common.current_client("approver").await?;
         }
         let intent = propose_once(&client, payload).await?;
         Ok(json!({ "page": format!("/intents/{intent}") }))
     }))
+}
+
+/// Only the served console is an operator. It proposes only for a person with the organism's scope.
+pub(crate) fn may_propose_as_operator(context: &ConsoleContext, rules: &InForce) -> bool {
+    let view = context.live();
+    context.visitor.is_some() && view.person.as_ref().is_some_and(|it| rules.answers_in(it, ORGANISM_REALM))
 }
 
 /// The persons who could approve a proposal of the page's person. `None` if they are too few.
@@ -153,6 +158,7 @@ mod tests {
     use redlatch_types::{GroundNumber, LatchNumber};
 
     use super::*;
+    use crate::visitor::Visitor;
 
     #[test]
     fn an_operator_proposes_only_if_too_few_other_persons_could_approve() {
@@ -161,6 +167,21 @@ mod tests {
         assert_eq!(other_approvers(&view, &rules, ActionClass::ResetFrozen), Some(BTreeSet::from(["deputy"])));
         rules.constitution.human_approvals_required = 2;
         assert_eq!(other_approvers(&view, &rules, ActionClass::ResetFrozen), None);
+    }
+
+    #[test]
+    fn the_console_proposes_only_for_a_visitor_with_the_scope_of_the_organism() {
+        let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).unwrap();
+        rules.feature_level = redlatch_types::limits::TEAM_LEVEL;
+        let view = LiveView { person: Some("approver".to_owned()), ..LiveView::default() };
+        let own = crate::tests::context(false, view);
+        let served = own.for_visitor(Visitor::new("approver".to_owned(), "approver.key".into()), String::new());
+        assert!(!may_propose_as_operator(&own, &rules));
+        assert!(may_propose_as_operator(&served, &rules));
+        for subject in &mut rules.subjects {
+            subject.scopes.retain(|it| it.as_str() != ORGANISM_REALM);
+        }
+        assert!(!may_propose_as_operator(&served, &rules));
     }
 
     #[test]

@@ -237,7 +237,7 @@ fn submit(context: &ConsoleContext, view: &LiveView, rules: &InForce, class: Act
             p.warning { "A stop is not complete yet. If that lasts, see whether the " a href="/organism" { "actuator" } " runs." }
         } @else if let Some(others) = reopen::other_approvers(view, rules, class) {
             p { button.yes #propose type="submit" { (text) } " " span.quiet { "Then " (required) " of these must approve: " (list(others)) } }
-        } @else if context.visitor.is_some() {
+        } @else if reopen::may_propose_as_operator(context, rules) {
             p { button.yes #propose type="submit" { (text) } " " span.quiet { "Your approval is needed too, so the console proposes in its own name." } }
         } @else {
             p.warning { "Too few other persons could approve your proposal. Let an operator run " code { "redlatch propose " (command) } ", and approve that." }
