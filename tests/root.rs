@@ -25,6 +25,7 @@ fn an_act_of_the_root_freezes_everything_until_persons_reset() {
     let drafted = |more: &[&str]| organism.tool(&[&["root", "draft", "--out", &draft], more].concat());
     drafted(&["--reason", "", "--sentinel-builds", &builds]).assert_exit(USAGE, &["says why"]);
     drafted(&["--reason", "none"]).assert_exit(USAGE, &["nothing would change"]);
+    drafted(&["--reason", "caution", "--forbid", "agents-alone"]).assert_exit(USAGE, &["propose mode"]);
     let made = drafted(&["--reason", "a new build", "--sentinel-builds", &builds]);
     made.assert_exit(0, &["root sign"]);
 
@@ -67,6 +68,19 @@ fn an_act_of_the_root_freezes_everything_until_persons_reset() {
     landed.assert_exit(0, &["votes opened"]);
     assert_eq!(organism.head(), Some(stopped));
     a_later_build_freezes_nothing(&organism, &list);
+    the_root_allows_served_passkeys(&organism);
+}
+
+/// An allowance alone is a change, and the root reads what it means.
+fn the_root_allows_served_passkeys(organism: &Organism) {
+    let place = |name: &str| organism.organism_folder().join(name).display().to_string();
+    let [draft, act, root] = ["phones.toml", "phones.act", "authority/root.key"].map(place);
+    let drafted =
+        organism.tool(&["root", "draft", "--allow", "served-passkeys", "--reason", "phones", "--out", &draft]);
+    drafted.assert_exit(0, &["root sign"]);
+    let signed = organism.tool(&["root", "sign", &draft, "--key", &root, "--out", &act, "--yes"]);
+    signed.assert_exit(0, &["can change and reset the organism"]);
+    organism.tool(&["root", "bring", &act]).assert_exit(0, &["everything is frozen"]);
 }
 
 /// Adds a build to the sentinel's list. The processes go on, the sentinel with its earlier list, and

@@ -40,24 +40,6 @@ fn allow_agents(world: &mut World, is_allowed: bool) {
     world.make_change(reset(&[act.number]));
 }
 
-/// The move to three servers. The first one keeps a node, two verifiers and the sentinel.
-fn growth(world: &World, change: impl FnOnce(&mut RootActV1)) -> Signed<RootActV1> {
-    let recovery = recovery_act(world, |_| {});
-    let mut act = recovery.record().clone();
-    act.roster.nodes = [1, 4, 5].map(|n| roster_node(n, Seat::Voter)).into();
-    for (seat, (n, domain)) in act.roster.verifiers.iter_mut().zip([(160, "b"), (162, "c")]) {
-        seat.vote_key = key(n).public_key();
-        seat.witness_key = key(n + 1).public_key();
-        seat.failure_domain = id(domain);
-    }
-    act.roster.actuator.key = key(164).public_key();
-    act.grow();
-    change(&mut act);
-    act.kernel.safety_actuator_identity_binary_policy_digest = act.roster.actuator.pin_digest();
-    act.name_replacement(&world.governance().roster, world.state.kept(), None, None);
-    Envelope::seal(*recovery.scope(), &key(ROOT), &act).open().expect("signed")
-}
-
 #[test]
 fn a_founding_on_one_server_keeps_the_rules_of_production() {
     let mut file_keys = production(trial());
@@ -101,12 +83,12 @@ fn three_verifiers_decide_and_claim_only_one_domain() {
 fn a_growth_needs_new_keys_outside_the_first_server() {
     let world = founded(production(trial()), Allowance::ServedPasskeys);
     for (case, act) in [
-        ("two old nodes", growth(&world, |it| it.roster.nodes[1] = roster_node(2, Seat::Voter))),
-        ("old keys in two domains", growth(&world, |it| it.roster.verifiers[3].failure_domain = id("d"))),
-        ("the old stop path", growth(&world, |it| it.roster.actuator.key = key(ACTUATOR).public_key())),
-        ("two domains", growth(&world, |it| it.roster.verifiers[1].failure_domain = id("b"))),
-        ("no mark", growth(&world, |it| it.kernel.kernel_id = id(KERNEL_NAME))),
-        ("an earlier position", growth(&world, |it| it.kernel.kernel_id = id("redlatch-kernel-1.grown-at-1"))),
+        ("two old nodes", growth_act(&world, |it| it.roster.nodes[1] = roster_node(2, Seat::Voter))),
+        ("old keys in two domains", growth_act(&world, |it| it.roster.verifiers[3].failure_domain = id("d"))),
+        ("the old stop path", growth_act(&world, |it| it.roster.actuator.key = key(ACTUATOR).public_key())),
+        ("two domains", growth_act(&world, |it| it.roster.verifiers[1].failure_domain = id("b"))),
+        ("no mark", growth_act(&world, |it| it.kernel.kernel_id = id(KERNEL_NAME))),
+        ("an earlier position", growth_act(&world, |it| it.kernel.kernel_id = id("redlatch-kernel-1.grown-at-1"))),
     ] {
         assert_eq!(world.state.clone().begin_history(&act).err(), Some(Refusal::KernelFloor), "{case}");
     }
@@ -117,7 +99,7 @@ fn a_growth_keeps_grants_and_mode_and_raises_the_floors_for_good() {
     let mut world = founded(trial(), Allowance::AgentsAlone);
     let before = world.governance();
     let size = world.state.kept().size;
-    let act = growth(&world, |_| {});
+    let act = growth_act(&world, |_| {});
     world.state.begin_history(&act).expect("the act must follow");
     let after = world.governance();
     assert_eq!((after.kernel.class(), after.kernel.grown_at()), (OrganismClass::SeparateServers, Some(size)));
@@ -139,7 +121,7 @@ fn a_growth_keeps_grants_and_mode_and_raises_the_floors_for_good() {
 #[test]
 fn a_backup_from_before_the_growth_does_not_lead_back() {
     let mut world = founded(production(trial()), Allowance::ServedPasskeys);
-    let grown = growth(&world, |_| {});
+    let grown = growth_act(&world, |_| {});
     let recovery = recovery_act(&world, |it| {
         it.history = 2;
         it.last_number = 10 * LAST_NUMBER;
@@ -150,4 +132,34 @@ fn a_backup_from_before_the_growth_does_not_lead_back() {
     let act = Envelope::seal(*recovery.scope(), &key(ROOT), &act).open().expect("signed");
     assert_eq!(world.state.begin_history(&act).err(), Some(Refusal::KernelFloor));
     recover(&mut world, |_| {}).expect("a restore keeps the class");
+}
+
+#[test]
+fn a_growth_keeps_the_track_record() {
+    let mut world = founded(trial(), Allowance::AgentsAlone);
+    for runner in MEASURERS {
+        world.enrol_as(runner, ActorKind::Runner);
+    }
+    world.enrol_as("reviewer", ActorKind::Agent);
+    world.make_change(world.demotion("agent", Tier::A1));
+    world.make_change(rule_change(|it| it.releases.clear()));
+    world.land_cases(1..=2);
+    let act = growth_act(&world, |_| {});
+    world.leaves.extend(world.state.begin_history(&act).expect("the act must follow").leaves);
+    let standings = world.ledger().cases.standings(&world.state.authority);
+    let standing = standings.iter().find(|it| it.subject.as_str() == "agent").expect("measured");
+    assert_eq!(standing.counts.cases, 2);
+}
+
+#[test]
+fn separate_servers_keep_their_floors() {
+    let mut world = World::at_level(ONE_SERVER_LEVEL);
+    let mut marked = next_root_act(&world);
+    marked.kernel.set_one_server(&[Allowance::AgentsAlone]);
+    marked.roster.verifiers.iter_mut().for_each(|it| it.failure_domain = id(ONE_SERVER_DOMAIN));
+    let mut lowered = next_root_act(&world);
+    lowered.kernel.minimum_failure_domains = 1;
+    for act in [marked, lowered] {
+        assert_eq!(world.refused(sealed_root_act(&world, &act, ROOT)), Refusal::KernelFloor);
+    }
 }

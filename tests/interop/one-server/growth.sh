@@ -44,5 +44,7 @@ grows() {
     same "$(track_record robin)" "$cases" "Robin's track record"
     lands_and_passes_an_audit grown
     same "$(audit -o json | jq '[.moves[] | select(.one_server | not)] | length')" 1 'the moves on separate servers'
+    olga receipt get --marker 1 >old.tlog-proof
+    expect 0 'one server, whose administrator' redlatch receipt verify --policy trust-policy.txt old.tlog-proof
     has_firewalls
 }

@@ -5,7 +5,11 @@ use std::collections::BTreeMap;
 use clap::Parser;
 use redlatch_base::file::{self, Access};
 use redlatch_client::snapshot;
-use redlatch_kit::{MAIN, NO_COMMIT, ROOT, VERIFIERS, World, heads, key, recovery_act, root_act, sealed_root_act};
+use redlatch_kit::history::{History, Signer};
+use redlatch_kit::{
+    MAIN, NO_COMMIT, ROOT, VERIFIERS, World, growth_act, heads, key, one_server_genesis, recovery_act, root_act,
+    sealed_root_act,
+};
 use redlatch_tiles::TileFolder;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
@@ -104,6 +108,27 @@ fn a_second_loss_before_the_next_backup_leads_to_a_third_history() {
     assert_eq!(by_act, by_survivor);
     let recovery = recovery(&world, by_act);
     assert_eq!((recovery.history, recovery.kept), (2, world.state.kept()));
+}
+
+#[test]
+fn a_backup_from_one_server_keeps_the_growth_and_counts_later_heads() {
+    let genesis = one_server_genesis();
+    let mut world = World::founded_by(&genesis);
+    let (_place, folder) = saved(&world);
+    let growth = growth_act(&world, |_| {});
+    let kernel = &growth.record().kernel;
+    let begun = world.state.begin_history(&growth).expect("the act must follow").leaves;
+    let with_lost_leaf = [world.leaves.clone(), begun.clone(), vec![b"lost".to_vec()]].concat();
+    let size = with_lost_leaf.len() as u64;
+    let signers = [4, 5].map(|n| Signer { name: format!("n{n}"), keys: [key(100 + n), key(110 + n)] });
+    let head = History::of(genesis.origin().under(kernel, 1), with_lost_leaf, signers).head(size);
+
+    let answers = Answers { tails: vec![Tail::applied(begun)], heads: vec![head], ..Answers::default() };
+    backup(&folder).collect(answers, &[], &Known::default()).expect("nothing contradicts the backup");
+    let act = drafted(&folder);
+    assert_eq!(act.kernel, *kernel);
+    let recovery = recovery(&world, act);
+    assert_eq!((recovery.history, recovery.last_seen.size), (2, size));
 }
 
 #[test]

@@ -105,3 +105,17 @@ fn check(it: &AuditedCheck) -> String {
         if it.failed_tries.is_empty() { String::new() } else { format!(" in try {}", it.failed_tries.len() + 1) };
     format!("{} {}{runner}{tries}{redefined}{weakened}", it.name, it.state)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_the_leaves_that_come_from_one_server() {
+        let class_of = |prefix: &str| class(&format!("{prefix}/{}/1", redlatch_types::Digest::ZERO));
+        assert_eq!(class_of("redlatch"), None);
+        assert_eq!(class_of("redlatch-one-server").as_deref(), Some("one server"));
+        let grown = class_of("redlatch-one-server-until-7");
+        assert_eq!(grown.as_deref(), Some("one server before leaf 7, then separate servers"));
+    }
+}

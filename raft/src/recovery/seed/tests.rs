@@ -2,13 +2,14 @@
 //! one.
 
 use redlatch_journal::tiles::TILE_WIDTH;
+use redlatch_types::checkpoint::Stage;
 
 use super::*;
 use crate::apply::base::Beginning;
 use crate::engine::{FailedWrite, SimDisk};
 use crate::planted::Bug;
 use crate::start_error::StartError;
-use redlatch_kit::{MAIN, NO_COMMIT, World, development_genesis, recovery_act};
+use redlatch_kit::{MAIN, NO_COMMIT, World, development_genesis, growth_act, one_server_genesis, recovery_act};
 
 /// Restores a disk from the leaves of `world`. Each leaf is written alone.
 fn restore(
@@ -65,6 +66,30 @@ fn a_second_recovery_keeps_the_first_one() {
     assert_eq!(seeded.map(|it| it.history).ok(), Some(2));
     let beginning = open(&disk).expect("the store must be complete");
     assert_eq!(beginning.trust.policy().origin().history, 2);
+}
+
+#[test]
+fn a_restored_node_signs_which_leaves_come_from_one_server() {
+    let genesis = one_server_genesis();
+    let stage_after = |world: &World, act: &Envelope| {
+        let disk = SimDisk::new();
+        restore(&disk, &world.leaves, act, &mut |_| {}).expect("the leaves must be kept");
+        let beginning = Beginning::open(&disk.open().expect("the disk must open"), &genesis);
+        beginning.expect("the store must be complete").trust.policy().origin().stage
+    };
+    let mut world = World::founded_by(&genesis);
+    assert_eq!(stage_after(&world, recovery_act(&world, |_| {}).envelope()), Stage::OneServer);
+
+    let grown = Stage::Grown(world.state.kept().size);
+    let growth = growth_act(&world, |_| {});
+    assert_eq!(stage_after(&world, growth.envelope()), grown);
+
+    world.leaves.extend(world.state.begin_history(&growth).expect("the act must follow").leaves);
+    let later = recovery_act(&world, |recovery| {
+        recovery.history = 2;
+        recovery.last_number = 10_000;
+    });
+    assert_eq!(stage_after(&world, later.envelope()), grown);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The act of the root with which a new history begins after the nodes have lost the journal.
 
+use redlatch_journal::founding::on_one_server;
 use redlatch_journal::{Applied, State};
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -31,6 +32,29 @@ pub fn recovery_act(world: &World, change: impl FnOnce(&mut RecoveryV1)) -> Sign
     let scope = Scope { organism_epoch: last, ..world.scope() };
     let envelope = Envelope::seal(scope, &key(ROOT), &act);
     envelope.open().expect("the act must be signed")
+}
+
+/// A production genesis in the class "one server".
+pub fn one_server_genesis() -> GenesisV1 {
+    on_one_server(production(genesis_at(parties(), limits::ONE_SERVER_LEVEL)), &[Allowance::ServedPasskeys])
+}
+
+/// The move to three servers. The first one keeps a node, two verifiers and the sentinel.
+pub fn growth_act(world: &World, change: impl FnOnce(&mut RootActV1)) -> Signed<RootActV1> {
+    let recovery = recovery_act(world, |_| {});
+    let mut act = recovery.record().clone();
+    act.roster.nodes = [1, 4, 5].map(|n| roster_node(n, Seat::Voter)).into();
+    for (seat, (n, domain)) in act.roster.verifiers.iter_mut().zip([(160, "b"), (162, "c")]) {
+        seat.vote_key = key(n).public_key();
+        seat.witness_key = key(n + 1).public_key();
+        seat.failure_domain = id(domain);
+    }
+    act.roster.actuator.key = key(164).public_key();
+    act.grow();
+    change(&mut act);
+    act.kernel.safety_actuator_identity_binary_policy_digest = act.roster.actuator.pin_digest();
+    act.name_replacement(&world.governance().roster, world.state.kept(), None, None);
+    Envelope::seal(*recovery.scope(), &key(ROOT), &act).open().expect("signed")
 }
 
 /// A backup of a journal.

@@ -1,7 +1,7 @@
 //! Tests of the report and of the audit, on journals without nodes.
 
 use redlatch_kit::{MAIN, MEASURERS, NO_COMMIT, World};
-use redlatch_types::records::{ReviewVerdict, Tier};
+use redlatch_types::records::{Mode, ReviewVerdict, Tier};
 
 use super::report;
 use crate::answer::Standing;
@@ -43,6 +43,24 @@ fn names_a_next_command_only_if_the_numbers_allow_it() {
     cases[1..].iter().for_each(|it| world.mark_wrong(*it));
     let hints = report(&world.ledger()).expect("a rule").hints;
     assert!(hints[0].starts_with("agent has too many errors"), "{hints:?}");
+}
+
+#[test]
+fn a_proven_agent_on_one_server_waits_for_the_root() {
+    let mut world = World::with_rule(|_| {});
+    world.land_cases(1..=6);
+    world.measure("agent");
+    for tier in [Tier::A2, Tier::A3] {
+        world.make_change(world.promotion_to(tier));
+    }
+    let mut ledger = world.ledger();
+    let governance = ledger.state.authority.governance.as_mut().expect("a genesis");
+    governance.kernel.set_one_server(&[]);
+    governance.epoch.active_mode = Mode::HumanGated;
+    let all = report(&ledger).expect("a rule").standings;
+    let waiting = all.into_iter().find(|it| it.subject == "agent").expect("measured");
+    assert_eq!(waiting.summary, "does not act alone: the root has not allowed that on one server");
+    assert!(waiting.next.is_some_and(|it| it.contains("root draft --allow agents-alone")));
 }
 
 #[test]
