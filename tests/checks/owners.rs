@@ -48,7 +48,7 @@ fn an_owned_path_goes_to_its_owners_although_the_agent_has_a_grant() {
 fn another_person_cannot_approve_a_rename_for_the_owner(organism: &Organism, clone: &Checkout) {
     clone.git("mv prices.pay prices");
     clone.git("commit -q -m rename");
-    let landing = clone.landing("--rebase", "waits for persons: deputy");
+    let landing = clone.landing("--merge", "persons decide: demo: 1 of deputy for *.pay");
     let review = awaiting(clone, &["deputy"]);
     organism.approve("approver", &review).assert_exit(0, &["needs more approvals"]);
     assert_eq!(awaiting(clone, &["deputy"]), review);
