@@ -165,6 +165,7 @@ async fn sign(
 ) -> Result<(), Failure> {
     let parties = parties::all(settings)?.iter().map(|it| it.enrol(settings)).collect::<Result<_, _>>()?;
     units::restart_console(settings).await?;
+    reporter.notice("Send each person their link, and call them for the code that their page shows at its end.");
     let origin = settings.origin();
     let compare = |person: &SubjectId, code: &str| {
         dialogue.ask(&format!("code that {person} sees")).map(|typed| is_same_code(&typed, code))

@@ -144,7 +144,7 @@ pub async fn run(command: &GateCommand, common: &Common) -> Done {
             let config = config(common)?;
             arguments.run(&config).await?;
             print_identity(&LoadedGate::load(&config).await?, common)?;
-            output::note("connected; redlatch gate relay lands there (unit redlatch-relay; redlatch dev starts it)");
+            output::note("connected; redlatch gate relay lands there (unit redlatch-relay)");
         }
         GateCommand::Disconnect(arguments) => {
             print_identity(&arguments.run(&config(common)?).await?, common)?;
