@@ -71,7 +71,7 @@ hides_its_keys() {
 
 invites() {
     local link job code
-    link="$(on ci redlatch -o json invite agent sam | jq -r .link)"
+    link="$(on ci redlatch -o json invite agent sam 2>answer | jq -r .link)"
     SSL_CERT_FILE="$work/ca.pem" as sam redlatch join "$link" >play.log 2>&1 &
     job=$!
     code="$(printed $job play.log 'code of agent/sam: \K\w{4}( \w{4}){5}')"
@@ -80,7 +80,7 @@ invites() {
     ! SSL_CERT_FILE="$work/ca.pem" as second redlatch join "$link" >play.log 2>&1 || fail 'a link has worked twice'
     said 'already used'
 
-    code="$(phone cleo join "$(on ci redlatch -o json invite person cleo | jq -r .link)")"
+    code="$(phone cleo join "$(on ci redlatch -o json invite person cleo 2>answer | jq -r .link)")"
     approve_next anna "$code"
     await in_force operator -o json intent show "$(basename "$(tail -n 1 approved)")"
 }

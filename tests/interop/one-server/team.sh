@@ -30,7 +30,8 @@ start_chat() {
 
 # The test reaches no public authority, so its certbot only unpacks a certificate.
 install_packages() {
-    tar -c --exclude '*brain*' packages | on ci 'tar -xC /tmp && dpkg --install /tmp/packages/* && rm -r /tmp/packages' >answer
+    tar -c --exclude '*brain*' packages | on ci 'tar -xC /tmp && dpkg --install /tmp/packages/* && rm -r /tmp/packages' >answer 2>&1 ||
+        fail 'the packages do not install'
     tar -c privkey.pem fullchain.pem | on ci 'cat >issued.tar'
     on ci 'cat >/usr/bin/certbot && chmod +x /usr/bin/certbot' <<'END'
 #!/bin/sh -e
