@@ -15,8 +15,9 @@ use redlatch_client::client::time_limit;
 use redlatch_client::git::{Git, listed_refs};
 use redlatch_client::propose::{Adoption, Change, Terms, await_change};
 use redlatch_client::snapshot::folder::signed_head;
-use redlatch_client::{Client, ExitCode, Failure, Reporter};
+use redlatch_client::{Client, ExitCode, Failure, Progress, Reporter};
 use redlatch_model::config::NodeConfig;
+use redlatch_terminal::output;
 use redlatch_tiles::TileFolder;
 use redlatch_types::checkpoint::Stage;
 use redlatch_types::event::GroundCause;
@@ -110,6 +111,8 @@ fn unpack(folder: &Path, dialogue: &impl Dialogue, reporter: &Reporter) -> Resul
     file::create_private_folder(Path::new(RESTORING))?;
     host::delete(work_file(COPY))?;
     run(Command::new("cp").args(["-rLT", "--"]).arg(folder).arg(work_file(COPY)), b"")?;
+    // No signature covers the findings of an earlier recovery, and they could change the act.
+    host::delete(work_file(COPY).join("recovery"))?;
     // The archive names the owners of its files.
     units::create_accounts()?;
     run(Command::new("tar").args(["--extract", "--directory", "/"]), &archive)?;
@@ -153,12 +156,16 @@ async fn sign_act(
     host::delete(&out)?;
     let draft = DraftRecovery { folder, out, changes: Changes::with_reason(REASON), ..DraftRecovery::default() };
     recover::draft_act_replacing(&operator()?, &draft, &replacements, reporter)?;
-    let confirm = |terms: &str| {
-        reporter.notice(terms);
-        reporter.notice("Every stop, revocation and refusal after this backup is lost. The old server must stay off.");
-        reporter.notice("Do not sign if the organism has grown since: two organisms would then run with one id.");
-        dialogue.confirm("sign", "to begin a new history")
-    };
+    let head = signed_head(&TileFolder::new(&draft.folder))?;
+    reporter.notice(output::lines(&[
+        ("organism", head.checkpoint.origin.organism.to_string()),
+        ("backup of", output::time(head.signed_at_ms)),
+        ("forgotten", "every later landing, stop, revocation and refusal".to_owned()),
+        ("new keys", "for the verifiers, the sentinel and the actuator; persons and rules stay".to_owned()),
+        ("do not sign", "if the old server still runs, or if the organism has grown since".to_owned()),
+    ]));
+    // This process has drafted the act from proven leaves and its own keys, so the other terms need no reader.
+    let confirm = |_: &str| dialogue.confirm("sign", "to begin a new history");
     let request = SignAct { file: draft.out, key: PathBuf::new(), out: work_file(ACT) };
     root::sign_with(&request, || Ok(key), reporter, confirm).map(drop)
 }
@@ -234,7 +241,14 @@ async fn ask_persons(
     settings: &ServerSettings,
     reporter: &Reporter,
 ) -> Result<(), Failure> {
-    let client = host::operator().await?.with_reporter(reporter.clone());
+    // The other progress suggests commands and options that a restore does not have.
+    let shown = reporter.clone();
+    let notices = Reporter::new(move |progress| {
+        if let Progress::Notice(text) = progress {
+            shown.notice(text);
+        }
+    });
+    let client = host::operator().await?.with_reporter(notices);
     let intent = client.propose(change, Terms::default()).await?.answer.intent;
     reporter.notice(format!("waiting for persons, who approve {what} at {}", settings.origin()));
     client.restart_deadline();
