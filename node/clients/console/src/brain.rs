@@ -22,8 +22,8 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_client::brain::model::Answer;
 use redlatch_client::{Failure, escape};
 
-use crate::Routes;
 use crate::html::quoted;
+use crate::{ConsoleContext, Routes};
 
 /// How long the program may take. The first ingest of a large repository takes longest.
 const TIME_LIMIT: Duration = Duration::from_secs(15 * 60);
@@ -106,9 +106,13 @@ fn part(id: &str, poll: &str, outcome: &Outcome, show: impl FnOnce(&Answer) -> M
     }
 }
 
-/// The outcome on a computer without the program. It says how to install it.
-fn missing_program() -> Outcome {
-    redlatch_client::brain::program().err().map(Err)
+/// The outcome on a computer without the program. Only a person's own console says how to install it.
+fn missing_program(context: &ConsoleContext) -> Outcome {
+    let failure = redlatch_client::brain::program().err()?;
+    if context.visitor.is_some() {
+        return Some(Err(Failure::new(failure.code, "redlatch-brain is not installed on this server")));
+    }
+    Some(Err(failure))
 }
 
 /// What an answer could not see.

@@ -56,7 +56,7 @@ pub(crate) fn sections(context: &Arc<ConsoleContext>) -> Markup {
 fn of(context: &Arc<ConsoleContext>, branch: &GitRef, visit: Visit) -> Markup {
     let query = Query::default().with("repository", &branch.repository);
     let poll = query.with("ref", &branch.reference).at(POLL);
-    let outcome = missing_program().or_else(|| {
+    let outcome = missing_program(context).or_else(|| {
         let work = ask(Arc::clone(context), branch.clone());
         context.brain.get(poll.clone(), visit, work)
     });

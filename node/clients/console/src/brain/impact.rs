@@ -40,7 +40,7 @@ pub(super) async fn poll(State(context): Context, uri: Uri) -> Response {
 /// The impact of a change, as far as it is known now.
 pub(crate) fn of(context: &ConsoleContext, range: &Range, visit: Visit) -> Markup {
     let poll = range.query().at(POLL);
-    let outcome = missing_program().or_else(|| match question(context, range) {
+    let outcome = missing_program(context).or_else(|| match question(context, range) {
         Ok(work) => context.brain.get(poll.clone(), visit, work),
         Err(failure) => Some(Err(failure)),
     });
