@@ -309,7 +309,11 @@ impl Configuration {
             rosters::follow(&dialer, &addresses("nodes"), &mut chain, ROSTER_TIMEOUT).await.ok()?;
             return Some(chain);
         }
-        let peers = credentials.directory().addresses(Service::Peer, &addresses("peers"));
+        let mut peers = credentials.directory().addresses(Service::Peer, &addresses("peers"));
+        // If all its peers have moved, only the node itself knows their addresses.
+        if let Some(own) = self.content["listen"]["peers"].as_str() {
+            peers.insert(credentials.identity().name.as_str().to_owned(), own.to_owned());
+        }
         let answers = join_all(peers.iter().map(|(name, address)| links_of_peer(&dialer, name, address))).await;
         let links = Vec::from_iter(answers.into_iter().flatten().flatten().filter_map(|it| Receipt::parse(&it).ok()));
         for link in &links {
