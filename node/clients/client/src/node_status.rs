@@ -99,7 +99,8 @@ pub(crate) fn report(
     }
     let history = client.history();
     let nodes = client.nodes.members().zip(answers).zip(quarantined).map(|((member, answer), is_quarantined)| {
-        let mut node = node_answer(&member.name, &member.address, answer);
+        let mut node =
+            node_answer(&member.name, moved_address(client, &member.name).unwrap_or(&member.address), answer);
         if *is_quarantined {
             QUARANTINED.clone_into(&mut node.role);
             node.degraded = node.unreachable.clone().unwrap_or_default();
@@ -117,6 +118,13 @@ pub(crate) fn report(
 fn is_current(status: &ClusterResponse, history: u64) -> bool {
     // Before the genesis a node has no epoch.
     status.organism_epoch == 0 || status.history >= history
+}
+
+/// The address of a node after an act of the root has replaced parties. The configuration may still have the old one.
+fn moved_address<'a>(client: &'a Client, name: &str) -> Option<&'a str> {
+    let roster = client.rosters().roster();
+    let node = roster.nodes.iter().find(|it| it.name.as_str() == name).filter(|_| roster.replacement().is_some())?;
+    Some(node.admission_optional.as_ref()?.address.as_str())
 }
 
 fn node_answer(name: &str, address: &str, answer: &Result<ClusterResponse, CallError>) -> Node {
