@@ -212,7 +212,7 @@ pub(super) async fn finish(settings: &ServerSettings, reporter: &Reporter) -> Re
     if !settings.has_runners() {
         reporter.notice("no check runs until r1 and r2 run on another machine: docs/operate/one-server.md");
     }
-    for problem in host::await_health(settings.has_runners()).await? {
+    for problem in host::await_health(|it| !settings.has_runners() && it.party.starts_with("runner/")).await? {
         reporter.notice(format!("warning: {}. {}", problem.text, problem.next));
     }
     backup::save(settings, reporter).await?;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use redlatch_base::file::{self, FileError};
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::answer::{Drift, Problem, State};
+use redlatch_client::answer::{Drift, Effect, Problem, State};
 use redlatch_client::{Client, ClientConfig, ExitCode, Failure};
 use redlatch_types::records::ONE_SERVER_DOMAIN;
 
@@ -172,15 +172,16 @@ pub(super) fn require(holds: bool, otherwise: &str) -> Result<(), Failure> {
     if holds { Ok(()) } else { Err(Failure::new(ExitCode::Unavailable, otherwise)) }
 }
 
-/// Waits for all that needs no person: the seats, and also relay and runners if `with_services`. Returns the remaining
+/// Waits for the seats, and for the end of each outage that is not expected and needs no person. Returns the remaining
 /// problems.
-pub(super) async fn await_health(with_services: bool) -> Result<Vec<Problem>, Failure> {
+pub(super) async fn await_health(is_expected: impl Fn(&Problem) -> bool) -> Result<Vec<Problem>, Failure> {
     retry(async || {
         let status = operator().await?.status().await?;
         let problems = Vec::from_iter(status.problems.iter().map(|it| it.text.as_str())).join("; ");
         let is_complete = status.nodes.iter().all(|it| it.unreachable.is_none() && !it.witnesses_missing);
         let is_ready = is_complete && status.stop_path_proven;
-        let works = status.state != State::Unavailable || !with_services || status.drifts.iter().any(Drift::is_known);
+        let are_expected = status.problems.iter().all(|it| it.effect != Effect::Unavailable || is_expected(it));
+        let works = status.state != State::Unavailable || are_expected || status.drifts.iter().any(Drift::is_known);
         require(is_ready && works, &format!("the organism is not ready: {problems}"))?;
         Ok(status.problems)
     })

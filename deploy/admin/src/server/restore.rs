@@ -85,8 +85,8 @@ pub async fn restore(request: &RestoreServer, dialogue: &impl Dialogue, reporter
     }
     reporter.notice("starting the services");
     units::restart_seats()?;
-    let with_services = false;
-    host::await_health(with_services).await?;
+    // Relay and runners start after the reset.
+    host::await_health(|_| true).await?;
     units::restart_console(&settings).await?;
     Box::pin(reset(&settings, reporter)).await?;
     units::start_services(&settings).await?;
