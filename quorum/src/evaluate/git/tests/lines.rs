@@ -1,6 +1,7 @@
 //! Tests that a proposer cannot hide refused work from the journal: the evaluator lists the changed lines again.
 
-use redlatch_types::records::{ChangedLinesV1, ContentsV1};
+use redlatch_link::rebuild::Rebuild;
+use redlatch_types::records::{AuthorityVariant, ChangedLinesV1, ContentsV1, LandingMethod, RequestedV1};
 
 use super::*;
 
@@ -21,5 +22,43 @@ async fn rejects_a_commit_that_changes_other_lines_than_its_proposal_lists() {
         let contents = Box::new(contents.with_lines(Some(&listed)));
         let case = changed_case(&old.0, &new.0, Vec::new(), |it, _| it.contents_optional = Some(contents));
         assert_eq!(evaluator.evaluate(&case).await.expect("looked").against.len(), objections);
+    }
+}
+
+#[tokio::test]
+async fn rejects_a_commit_that_restores_undone_work_unless_persons_decide() {
+    let world = World::new();
+    let root = world.commit(&[("a", b"a")], &[]);
+    let bad = world.commit(&[("a", b"a"), ("bad", b"bad")], &[&root]);
+    let head = world.commit(&[("a", b"a"), ("bad", b"bad"), ("child", b"child")], &[&bad]);
+    let before = world.commit(&[("a", b"moved on")], &[&root]);
+    let landed = world.commit(&[("a", b"moved on"), ("bad", b"bad")], &[&before]);
+    let message = format!("Undo {landed}\n\nThe stop with latch 1 has ordered the files of {before}.");
+    let revert = world.git(&["commit-tree", &format!("{before}^{{tree}}"), "-p", &landed, "-m", &message], b"");
+    world.offer(&head);
+    let [base, head, onto] = [root, head, revert].map(|it| Bytes(hex::decode(it).expect("hex")));
+    let request = RequestedV1 {
+        request_id: Digest::ZERO,
+        method: LandingMethod::Rebase,
+        base,
+        head,
+        requested_at: 1_800_000_000_000,
+        pull_request_optional: None,
+        asker_optional: None,
+    };
+    let evaluator = RequestEvaluator(world.quarantine());
+    let mut source = evaluator.0.git(ObjectFormat::Sha1).await.expect("a clone");
+    source.folder = world.source();
+    let built = Rebuild::new(&source, &request, &onto).reapplying_undone().commit().await.expect("no conflict");
+    world.offer(&hex::encode(&built.0));
+    for (variant, expected) in [
+        (AuthorityVariant::AgentQuorum, "the commit restores work that a stop has undone"),
+        (AuthorityVariant::Human, ""),
+    ] {
+        let case = changed_case(&onto.0, &built.0, Vec::new(), |it, _| {
+            it.required_authority_variant = variant;
+            it.request_optional = Some(Box::new(request.clone()));
+        });
+        assert_eq!(evaluator.evaluate(&case).await.expect("looked").against.concat(), expected);
     }
 }
