@@ -17,8 +17,9 @@ const COMMITS_MAX: usize = 1_000;
 const NAMED_MAX: usize = 20;
 /// Author and committer of a merge.
 const OWN_IDENTITY: &str = "redlatch <redlatch@localhost>";
-/// Settings that a repository could otherwise have changed.
-const SETTINGS: [&str; 2] = ["merge.renames=true", "merge.directoryRenames=conflict"];
+/// Settings that a repository could otherwise have changed. `git gc` writes a commit graph, and with one, some versions
+/// of git ignore `--right-only` beside `--topo-order`.
+const SETTINGS: [&str; 3] = ["merge.renames=true", "merge.directoryRenames=conflict", "core.commitGraph=false"];
 
 /// A repository without a working tree that has the commits of a request.
 pub trait Objects: Sync {

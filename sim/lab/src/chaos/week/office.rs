@@ -250,7 +250,8 @@ impl Office {
         let range = format!("--right-only {base}...{head}");
         let log = format!("log --reverse --topo-order --raw --no-abbrev --no-renames --format=%H {range}");
         let mut commits: Vec<Commit> = Vec::new();
-        for line in self.git(SHARED, &log).await?.lines() {
+        // With a commit graph, some versions of git ignore `--right-only` here.
+        for line in self.git(SHARED, &format!("-c core.commitGraph=false {log}")).await?.lines() {
             let blob = |id: &str| Some(id.to_owned()).filter(|it| it.bytes().any(|it| it != b'0'));
             match (&Vec::from_iter(line.split_whitespace())[..], commits.last_mut()) {
                 ([id], _) => commits.push(Commit { id: (*id).to_owned(), edits: Vec::new() }),

@@ -151,6 +151,19 @@ async fn a_rebase_skips_landed_commits_and_keeps_the_work_in_a_merge() {
 }
 
 #[tokio::test]
+async fn the_maintenance_of_a_repository_changes_no_build() {
+    for method in [Rebase, Merge, Squash] {
+        let it = History::new(ObjectFormat::Sha1);
+        let head = it.commit(&it.root, "b", "b");
+        let onto = it.commit(&it.root, "other", "");
+        let result = async || (it.build(method, &head, &onto).await, it.change(method, &head, &onto).await);
+        let before = result().await;
+        it.run(&["commit-graph", "write", "--reachable"]);
+        assert_eq!(result().await, before, "{method}");
+    }
+}
+
+#[tokio::test]
 async fn work_on_a_commit_that_a_relay_has_undone_brings_that_commit_again() {
     let it = History::new(ObjectFormat::Sha1);
     let kept = it.commit(&it.root, "kept", "kept");
