@@ -144,7 +144,7 @@ fn intent(it: &SovereignActionIntentV1) -> Value {
         base_optional: optional(base),
         waived_checks: list(text),
         redefined_checks: list(text),
-        weakened_checks: |all: &Vec<_>| Value::from_iter(all.iter().filter(|it| is_warning(it)).map(weakened_check)),
+        weakened_checks: |_| warnings(it),
         blocks: list(block_receipt),
         measured_optional: optional(|it: &Box<_>| evidence::measured(it)),
         contents_optional: optional(|it: &Box<_>| declined::contents(it)),
@@ -156,8 +156,9 @@ fn intent(it: &SovereignActionIntentV1) -> Value {
 }
 
 /// An earlier try that has failed is no warning, so a policy that refuses warnings must not see it.
-fn is_warning((_, it): &(redlatch_types::Name, OldTestsV1)) -> bool {
-    it.are_weakened() && !it.names_owners()
+fn warnings(intent: &SovereignActionIntentV1) -> Value {
+    let entries = intent.weakened_checks.iter();
+    entries.filter(|(_, it)| it.are_weakened() && !it.names_owners(intent)).map(weakened_check).collect()
 }
 
 fn weakened_check((name, it): &(redlatch_types::Name, OldTestsV1)) -> Value {

@@ -13,7 +13,7 @@ use redlatch_types::{IntentDigest, Name, Refusal, SubjectId};
 
 use crate::authority::{Authority, Governance, IntentStage};
 use crate::guard::ensure;
-use crate::persons::{Tally, able_persons, is_usable_key, may_approve, members_among, needed_owners};
+use crate::persons::{Tally, able_persons, is_usable_key, may_approve, members_among};
 use crate::scope::Act;
 
 impl Authority {
@@ -59,7 +59,7 @@ pub(crate) fn notes(governance: &Governance, proposal: &ProposalV1) -> Vec<(Name
     };
     let mut groups = BTreeSet::new();
     rules.retain(|it| groups.insert((it.realm.clone(), it.owners.clone())));
-    rules.iter().map(|it| (it.realm.clone(), it.note().entry())).collect()
+    rules.iter().map(|it| (it.realm.clone(), it.note().entry(&proposal.evidence))).collect()
 }
 
 /// Whether persons decide an action even if it needs no owner. Only persons name owners. A policy asks no verifier, so
@@ -73,7 +73,7 @@ pub(crate) fn needs_persons(governance: &Governance, payload: &ActionPayload, va
 
 /// Refuses an intent that its owners cannot approve, and a new rule that its owners could not use or change again.
 pub(crate) fn check_intent(governance: &Governance, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
-    let needed = needed_owners(governance, intent);
+    let needed = intent.needed_owners();
     if !needed.is_empty() {
         let able = able_persons(governance, intent);
         ensure(needed.iter().all(|it| members_among(it, able.iter().copied()) >= it.approvals), Refusal::NoApprover)?;

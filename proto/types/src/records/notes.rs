@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Released programs build receipts and intents, so neither can get a new member. From feature level 11 on, each entry of
-//! `weakened_checks` is therefore one note, and its `paths_digest` names the kind.
+//! `weakened_checks` is therefore one note, and its `paths_digest` is a tag that names the kind.
 
 use std::fmt;
 
@@ -58,8 +58,11 @@ pub struct LandingNote {
 }
 
 impl NoteKind {
-    fn tag(self) -> Digest {
-        Digest::of_parts(&[b"redlatch/v1/note\0", self.word().as_bytes()])
+    /// Earlier levels copy a runner's statement into the intent. The tag covers the intent's evidence, which has the
+    /// digest of that statement's receipt. So no runner can write a tag.
+    fn tag(self, evidence: &[Digest]) -> Digest {
+        let evidence = Vec::from_iter(evidence.iter().flat_map(|it| it.0));
+        Digest::of_parts(&[b"redlatch/v1/note\0", self.word().as_bytes(), b"\0", &evidence])
     }
 
     /// How the line of such a note begins in the text that persons sign. It must never change.
@@ -96,10 +99,10 @@ impl LandingNote {
         Text::lossy(&format!("{sentence}{REDEFINED_END}"))
     }
 
-    /// The note as an entry of an intent. A released program takes each warning for a weakened test.
-    pub fn entry(&self) -> OldTestsV1 {
+    /// The note as an entry of an intent with this evidence. A released program takes each warning for a weakened test.
+    pub fn entry(&self, evidence: &[Digest]) -> OldTestsV1 {
         OldTestsV1 {
-            paths_digest: self.kind.tag(),
+            paths_digest: self.kind.tag(evidence),
             log_digest_optional: self.log_optional,
             failure_optional: None,
             change_optional: self.kind.is_warning().then(|| self.text.clone()),
@@ -112,8 +115,8 @@ impl LandingNote {
     }
 
     /// Reads an entry of feature level 11.
-    fn of_entry(entry: &OldTestsV1) -> Option<LandingNote> {
-        let kind = NoteKind::ALL.iter().copied().find(|it| it.tag() == entry.paths_digest)?;
+    fn of_entry(entry: &OldTestsV1, evidence: &[Digest]) -> Option<LandingNote> {
+        let kind = NoteKind::ALL.iter().copied().find(|it| it.tag(evidence) == entry.paths_digest)?;
         match &entry.change_optional {
             Some(text) => Some(LandingNote { kind, text: text.clone(), log_optional: entry.log_digest_optional }),
             None => entry.log_digest_optional.map(LandingNote::failed_try),
@@ -130,8 +133,8 @@ impl fmt::Display for LandingNote {
 
 impl OldTestsV1 {
     /// Whether this entry of an intent is a note about owners, and so says nothing about a check.
-    pub fn names_owners(&self) -> bool {
-        self.paths_digest == NoteKind::Owners.tag()
+    pub fn names_owners(&self, intent: &SovereignActionIntentV1) -> bool {
+        self.paths_digest == NoteKind::Owners.tag(&intent.evidence)
     }
 
     fn change_note(&self) -> Option<LandingNote> {
@@ -172,7 +175,7 @@ impl GateReceiptV1 {
 impl SovereignActionIntentV1 {
     /// The notes about a landing, each with the name of its check, of the exceeded limit, or of the owners' realm.
     pub fn notes(&self) -> Vec<(&Name, LandingNote)> {
-        let of_entry = |entry: &OldTestsV1| match LandingNote::of_entry(entry) {
+        let of_entry = |entry: &OldTestsV1| match LandingNote::of_entry(entry, &self.evidence) {
             Some(note) => vec![note],
             None => entry.change_note().into_iter().chain(entry.failure_note()).collect(),
         };
@@ -187,7 +190,7 @@ impl SovereignActionIntentV1 {
 
     /// Whether the journal has written the notes in the form of feature level 11.
     pub fn has_tagged_notes(&self) -> bool {
-        self.weakened_checks.iter().any(|(_, it)| LandingNote::of_entry(it).is_some())
+        self.weakened_checks.iter().any(|(_, it)| LandingNote::of_entry(it, &self.evidence).is_some())
     }
 }
 
@@ -200,8 +203,8 @@ mod tests {
         let warnings = NoteKind::ALL.iter().filter(|it| it.is_warning());
         let warnings = warnings.map(|it| LandingNote::new(*it, "a sentence", None));
         for note in warnings.chain([LandingNote::failed_try(Digest::of(b"log"))]) {
-            assert_eq!(note.entry().are_weakened(), note.kind.is_warning());
-            assert_eq!(LandingNote::of_entry(&note.entry()), Some(note));
+            assert_eq!(note.entry(&[]).are_weakened(), note.kind.is_warning());
+            assert_eq!(LandingNote::of_entry(&note.entry(&[]), &[]), Some(note));
         }
     }
 }

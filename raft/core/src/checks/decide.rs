@@ -6,7 +6,7 @@ use redlatch_types::limits::{
 };
 use redlatch_types::records::{
     BlockReceiptV1, BlockScopeV1, CheckJobV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1, LandPayload,
-    LandingNote, OldTestsV1, ProposalV1, RequestedV1,
+    OldTestsV1, ProposalV1, RequestedV1,
 };
 use redlatch_types::{Canonical, Digest, Name, Refusal, Signed};
 
@@ -182,7 +182,7 @@ impl Checked {
             }
             // A result from below feature level 11 has no notes.
             let old_form = passed.weakened.as_deref().filter(|_| passed.notes.is_empty()).cloned();
-            let entries = passed.notes.iter().map(LandingNote::entry).chain(old_form);
+            let entries = passed.notes.iter().map(|it| it.entry(&proposal.evidence)).chain(old_form);
             self.weakened
                 .extend(entries.filter(|_| !Bug::WeakenedTestsCount.planted()).map(|it| (check.name.clone(), it)));
             self.signed.extend_from_slice(&passed.blocks);

@@ -62,7 +62,8 @@ pub(super) fn compose(
     };
     crate::gates::check_landing(state, governance, proposal)?;
     let mut checked = check_landing(state, governance, subject, proposal, may_be_review)?;
-    checked.weakened.extend(entry.and_then(|it| state.size_note(it)));
+    let size_note = entry.and_then(|it| state.size_note(it));
+    checked.weakened.extend(size_note.map(|(limit, note)| (limit, note.entry(&proposal.evidence))));
     checked.weakened.extend(owners::notes(governance, proposal));
     let earlier_decline = declined::check_proposal(state, proposal)?;
     let needs_persons = !checked.redefined.is_empty()

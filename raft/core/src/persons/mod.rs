@@ -11,7 +11,7 @@ use redlatch_types::{Refusal, SubjectId};
 
 pub use assertion::explain_answer;
 pub(crate) use assertion::{check_assertion, check_person_signed, to_sign};
-pub(crate) use tally::{Tally, members_among, needed_owners};
+pub(crate) use tally::{Tally, members_among};
 
 use crate::authority::{Authority, Governance};
 use crate::guard::{ensure, require};
@@ -45,8 +45,8 @@ fn is_in_scope(governance: &Governance, intent: &SovereignActionIntentV1, person
 }
 
 /// Whether the intent names the person as an owner.
-pub(crate) fn is_owner(governance: &Governance, intent: &SovereignActionIntentV1, person: &SubjectId) -> bool {
-    needed_owners(governance, intent).iter().any(|it| it.persons.contains(person))
+pub(crate) fn is_owner(intent: &SovereignActionIntentV1, person: &SubjectId) -> bool {
+    intent.needed_owners().iter().any(|it| it.persons.contains(person))
 }
 
 /// Refuses an approver who proposed the action, called for it, is its subject, or lacks its scope.
@@ -64,7 +64,7 @@ pub(crate) fn check_approver(
     let excluded = concerned || intent.involves(approver);
     require(!excluded, Refusal::ApproverExcluded, Bug::ProposerApproves)?;
     // Owners answer about their own rules without the organism's scope. They then count only as owners.
-    let is_about_own_rule = || !intent.action.is_external() && is_owner(governance, intent, approver);
+    let is_about_own_rule = || !intent.action.is_external() && is_owner(intent, approver);
     ensure(is_in_scope(governance, intent, approver) || is_about_own_rule(), Refusal::OutsideScope)
 }
 

@@ -17,7 +17,7 @@ impl Tally {
     pub(crate) fn of(governance: &Governance, intent: &SovereignActionIntentV1, approvers: &[&SubjectId]) -> Tally {
         let holders = governance.human_keys.values().map(|it| &it.key.subject_id);
         let persons = holders.filter(|it| is_in_scope(governance, intent, it)).cloned().collect();
-        let mut groups = needed_owners(governance, intent);
+        let mut groups = intent.needed_owners();
         groups.push(Owners { approvals: approvals_required(governance, intent), persons });
         // An unmapped account may belong to one of the approvers. A stopped person counts as able, so that no person
         // can stop the other one and then approve alone.
@@ -57,11 +57,6 @@ impl Tally {
         }
         self.0.iter().map(|it| it.approvals).fold(of_separate_groups, u64::max)
     }
-}
-
-/// The owners that an intent names. Below [`TEAM_LEVEL`], only a runner can have written such an entry.
-pub(crate) fn needed_owners(governance: &Governance, intent: &SovereignActionIntentV1) -> Vec<Owners> {
-    if governance.feature_level >= TEAM_LEVEL { intent.needed_owners() } else { Vec::new() }
 }
 
 /// How many of these persons are in the group.

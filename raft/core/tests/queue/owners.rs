@@ -306,9 +306,11 @@ fn a_runner_cannot_name_owners_at_any_level() {
         world.make_change(world.amendment(|it| it.checks = vec![check]));
         let proposal = world.checked(world.proposal("agent", MAIN, BASE, BASE + 2), |it| {
             let note = rule(Owned::Realm, &["bob"]).note();
-            it.check_optional.as_mut().unwrap().old_tests_optional = Some(Box::new(note.entry()));
+            it.check_optional.as_mut().unwrap().old_tests_optional = Some(Box::new(note.entry(&[])));
         });
         let intent = world.freeze_as("agent", &proposal).unwrap();
+        let text = redlatch_journal::summary::summary(&world.intent(intent), &intent);
+        assert!(text.contains("WEAKENS the tests") && !text.contains("NEEDS owners"), "{text}");
         alice_approves(&mut world, intent);
         assert_eq!(decide(&mut world, intent, &[]), Ok(()));
     }

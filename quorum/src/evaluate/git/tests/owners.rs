@@ -37,8 +37,9 @@ async fn neither_votes_for_nor_confirms_a_landing_that_lacks_an_owner() {
     ] {
         world.offer(new);
         let [old, new] = [old, new.as_str()].map(|it| hex::decode(it).expect("hex"));
-        let note = names_anna.then(|| (pay.realm.clone(), pay.note().entry()));
-        let mut case = changed_case(&old, &new, Vec::new(), |it, _| it.weakened_checks.extend(note));
+        let mut case = changed_case(&old, &new, Vec::new(), |it, _| {
+            it.weakened_checks.extend(names_anna.then(|| (pay.realm.clone(), pay.note().entry(&it.evidence))));
+        });
         case.path_rules = PathRules::new([pay.clone(), rule("/web/", "ben")]);
         assert_eq!(panel.confirm(&case, &verifier).await.expect("looked").verdict(), expected);
         let vote = panel.evaluate(&Arc::new(case), &verifier, &metrics).await.expect("a vote");

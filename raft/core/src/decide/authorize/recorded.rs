@@ -96,8 +96,7 @@ fn has_room(state: &Authority, intent: IntentDigest, person: &SubjectId, decline
     let same_answers =
         state.answers_of(intent).filter(|(it, answer)| **it != *person && answer.decline_reason.is_some() == declines);
     let takes_back = declines && state.approvals_of(intent).any(|(it, _)| it == person);
-    let live = state.intents.get(&intent).zip(state.governance.as_ref());
-    let owns_it = live.is_some_and(|(it, governance)| is_owner(governance, &it.intent, person));
+    let owns_it = state.intents.get(&intent).is_some_and(|it| is_owner(&it.intent, person));
     takes_back || owns_it || same_answers.count() < APPROVALS_PER_INTENT_MAX
 }
 
