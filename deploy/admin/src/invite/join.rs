@@ -130,7 +130,9 @@ impl Link<'_> {
         })?;
         let status = answer.status();
         let body: Value = serde_json::from_slice(answer.body()).unwrap_or_default();
-        if let (StatusCode::FORBIDDEN | StatusCode::BAD_REQUEST, Some(text)) = (status, body["error"].as_str()) {
+        let is_refused =
+            matches!(status, StatusCode::FORBIDDEN | StatusCode::BAD_REQUEST | StatusCode::TOO_MANY_REQUESTS);
+        if is_refused && let Some(text) = body["error"].as_str() {
             let hint = body["hint"].as_str().map(str::to_owned);
             return Err(Failure { hint, ..Failure::new(ExitCode::Refused, text) });
         }

@@ -36,8 +36,8 @@ use crate::{ConsoleContext, announce, join, listen, live, origin, own_routes, pa
 
 /// How long one request may take, with its handshake and its answer. The pages wait as long.
 const CONNECTION_LIFETIME: Duration = Duration::from_secs(90);
-/// How many connections one address may have. A browser opens six, and an office has one address.
-const CONNECTIONS_PER_ADDRESS_MAX: usize = 32;
+/// With this many open connections, each new one closes an old one.
+const OPEN_CONNECTIONS_MAX: usize = 200;
 
 /// Options of `redlatch console serve`.
 #[derive(Args)]
@@ -87,7 +87,7 @@ impl ServedConsole {
             listener,
             Some(tls),
             CONNECTION_LIFETIME,
-            CONNECTIONS_PER_ADDRESS_MAX,
+            OPEN_CONNECTIONS_MAX,
             move |mut request, peer| {
                 request.extensions_mut().insert(peer.ip());
                 let answer = routes.clone().oneshot(request);

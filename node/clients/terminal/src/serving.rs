@@ -2,11 +2,13 @@
 
 pub mod refusals;
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -24,7 +26,7 @@ use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, oneshot};
 use tokio_rustls::TlsAcceptor;
 
 use refusals::RefusalLog;
@@ -32,6 +34,8 @@ use refusals::RefusalLog;
 /// How long a caller may take for the handshake, and for each part of its request.
 pub const READ_TIMEOUT: Duration = Duration::from_secs(10);
 const CONNECTIONS_MAX: usize = 256;
+/// A browser opens this many connections, so they do not make its address a busy one.
+const BROWSER_CONNECTIONS: usize = 6;
 const HEADER_BYTES_MAX: usize = 16 << 10;
 const TOKEN_CHARS_MIN: usize = 32;
 /// Pause after a failure to accept, such as too many open files.
@@ -100,12 +104,13 @@ pub async fn accept<F: Future<Output = Response> + Send>(
     accept_fairly(listener, tls, lifetime, usize::MAX, answer).await
 }
 
-/// Like [`accept`], but closes a new connection if its address has `per_address_max` open ones.
+/// Like [`accept`], but with `open_max` open connections, a new one closes the oldest of the busiest address.
+/// So callers that hold connections keep no other caller out. This needs an `open_max` below 256.
 pub async fn accept_fairly<F: Future<Output = Response> + Send>(
     listener: TcpListener,
     tls: Option<TlsAcceptor>,
     lifetime: Duration,
-    per_address_max: usize,
+    open_max: usize,
     answer: impl Fn(Request, SocketAddr) -> F + Clone + Send + Sync + 'static,
 ) -> Infallible {
     let mut callers = Callers::default();
@@ -117,15 +122,12 @@ pub async fn accept_fairly<F: Future<Output = Response> + Send>(
             world::sleep(ACCEPT_PAUSE).await;
             continue;
         };
-        let Some(caller) = callers.admit(peer.ip(), per_address_max) else {
-            log.record("a connection", Some(peer.ip()), "this address has too many connections");
-            continue;
-        };
+        let evicted = callers.admit(peer.ip(), open_max);
         let tls = tls.clone();
         let answer = answer.clone();
         let log = Arc::clone(&log);
         let answer = move |request| answer(request, peer);
-        world::spawn(world::timeout(lifetime, async move {
+        let connection = world::timeout(lifetime, async move {
             let refusal = match tls {
                 None => serve(stream, answer).await,
                 Some(tls) => match world::timeout(READ_TIMEOUT, tls.accept(stream)).await {
@@ -140,29 +142,46 @@ pub async fn accept_fairly<F: Future<Output = Response> + Send>(
             if let Some(cause) = refusal {
                 log.record("a connection", Some(peer.ip()), &cause);
             }
-            drop((caller, place));
-        }));
+        });
+        world::spawn(async move {
+            tokio::select! {
+                _ = connection => {}
+                _ = evicted => {}
+            }
+            drop(place);
+        });
     }
 }
 
-/// The address of each open connection.
+/// The address of each open connection, the oldest first. Dropping a sender closes its connection.
 #[derive(Default)]
-struct Callers(Vec<Weak<IpAddr>>);
+struct Callers(Vec<(IpAddr, oneshot::Sender<()>)>);
 
 impl Callers {
-    /// Counts a connection until the result is dropped. `None` if its address has `max` already.
-    fn admit(&mut self, peer: IpAddr, max: usize) -> Option<Arc<IpAddr>> {
-        let address = Arc::new(match peer.to_canonical() {
+    /// Counts a connection until the result is dropped. The result completes when the connection must close.
+    fn admit(&mut self, peer: IpAddr, open_max: usize) -> oneshot::Receiver<()> {
+        let address = match peer.to_canonical() {
             // One computer can use all addresses of its /64 network.
             IpAddr::V6(it) => IpAddr::V6(Ipv6Addr::from_bits(it.to_bits() & (u128::MAX << 64))),
             other => other,
-        });
-        self.0.retain(|it| it.strong_count() > 0);
-        if self.0.iter().filter_map(Weak::upgrade).filter(|it| *it == address).count() >= max {
-            return None;
+        };
+        self.0.retain(|(_, sender)| !sender.is_closed());
+        if self.0.len() >= open_max
+            && let Some(index) = self.oldest_of_busiest()
+        {
+            self.0.remove(index);
         }
-        self.0.push(Arc::downgrade(&address));
-        Some(address)
+        let (sender, evicted) = oneshot::channel();
+        self.0.push((address, sender));
+        evicted
+    }
+
+    fn oldest_of_busiest(&self) -> Option<usize> {
+        let mut counts = BTreeMap::<IpAddr, usize>::new();
+        for (address, _) in &self.0 {
+            *counts.entry(*address).or_default() += 1;
+        }
+        (0..self.0.len()).min_by_key(|index| Reverse(counts[&self.0[*index].0].max(BROWSER_CONNECTIONS)))
     }
 }
 
@@ -200,15 +219,36 @@ pub fn missing_protections(listen: SocketAddr, has_token: bool, has_tls: bool) -
 mod tests {
     use super::*;
 
+    /// Connects all peers to a server with 10 places. Returns the indices of the evicted connections.
+    fn evicted(peers: &[String]) -> Vec<usize> {
+        let mut callers = Callers::default();
+        let mut open = Vec::from_iter(peers.iter().map(|it| callers.admit(it.parse().unwrap(), 10)));
+        (0..peers.len()).filter(|it| open[*it].try_recv() == Err(oneshot::error::TryRecvError::Closed)).collect()
+    }
+
     #[test]
     fn one_address_cannot_take_all_connections() {
+        for busy in [["192.0.2.1", "::ffff:192.0.2.1"], ["2001:db8::1", "2001:db8::2"]] {
+            let peers = ["192.0.2.2", "2001:db8:1::1"].into_iter().chain(busy.repeat(5));
+            assert_eq!(evicted(&Vec::from_iter(peers.map(str::to_owned))), [2, 3]);
+        }
+    }
+
+    #[test]
+    fn a_browser_connects_although_many_addresses_hold_all_connections() {
+        let mut peers = Vec::from_iter((1..=10).map(|it| format!("192.0.2.{it}")));
+        peers.extend(vec!["192.0.2.99".to_owned(); BROWSER_CONNECTIONS]);
+        assert_eq!(evicted(&peers), [0, 1, 2, 3, 4, 5]);
+    }
+
+    #[test]
+    fn an_ended_connection_frees_its_place() {
         let mut callers = Callers::default();
-        let mut admit = |peer: &str| callers.admit(peer.parse().unwrap(), 1);
-        let open = [admit("192.0.2.1").unwrap(), admit("2001:db8::1").unwrap()];
-        assert!(admit("::ffff:192.0.2.1").is_none() && admit("2001:db8::2").is_none());
-        assert!(admit("192.0.2.2").is_some() && admit("2001:db8:1::1").is_some());
-        drop(open);
-        assert!(admit("192.0.2.1").is_some());
+        let mut admit = || callers.admit(IpAddr::from([192, 0, 2, 1]), 2);
+        let mut first = admit();
+        drop(admit());
+        let _third = admit();
+        assert_eq!(first.try_recv(), Err(oneshot::error::TryRecvError::Empty));
     }
 
     #[test]

@@ -1,16 +1,19 @@
 //! The rules for every request to the served console, with or without a login.
 //!
-//! Only refused requests count against the rate, and a valid one always passes. Nothing here can be guessed, so a
-//! lockout would only let a caller keep the persons at its address from a stop.
+//! Only refused requests count against the rate. Over the limit, each attempt waits before the console checks it, so the
+//! number of connections bounds the checks in a second. A valid attempt still passes, because a lockout would let a
+//! caller keep the persons at its address from a stop.
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request, State};
 use axum::middleware::{self, Next};
 use axum::response::Response;
 use http::{HeaderValue, StatusCode, header};
+use redlatch_base::world;
 use redlatch_client::Failure;
 use redlatch_terminal::serving::refusals::{REFUSALS_MAX, RefusalLog, WINDOW, method_and_path};
 
@@ -20,6 +23,11 @@ use crate::page::json_problem;
 /// Browsers refuse plain HTTP at this name for a year, and no other site can embed an answer.
 const PUBLIC_HEADERS: [(&str, &str); 2] =
     [("strict-transport-security", "max-age=31536000"), ("cross-origin-resource-policy", "same-origin")];
+
+/// The prefixes of the paths that check a passkey or an invitation without a session.
+const ATTEMPT_PATHS: [&str; 2] = ["/login/answer", "/join/"];
+/// How long each attempt of an address over the limit waits.
+pub(super) const ATTEMPT_PAUSE: Duration = Duration::from_secs(1);
 
 /// Marks an answer to a person with a session. If the journal refuses that person, it does not count against the rate.
 #[derive(Clone)]
@@ -39,6 +47,10 @@ pub(super) fn protect(routes: Router, origin: String) -> Router {
 async fn answer(State(guard): State<Arc<PublicGuard>>, request: Request, next: Next) -> Response {
     let asked = method_and_path(&request);
     let peer = request.extensions().get::<IpAddr>().copied();
+    let is_attempt = ATTEMPT_PATHS.iter().any(|it| request.uri().path().starts_with(*it));
+    if is_attempt && guard.refusals.is_over_limit(peer) {
+        world::sleep(ATTEMPT_PAUSE).await;
+    }
     let mut response = if !is_own_host(request.headers(), &guard.origin) {
         json_problem(&Refused::ForeignHost.failure(&guard.origin))
     } else if is_change(request.method()) && !is_own_origin(request.headers(), &guard.origin) {

@@ -4,6 +4,7 @@ use axum::body::{Body, to_bytes};
 use axum::response::Response;
 use axum::routing::post;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use futures::FutureExt;
 use http::{HeaderMap, Request, StatusCode};
 use redlatch_client::in_force::InForce;
 use redlatch_journal::development::authenticator::SoftAuthenticator;
@@ -206,8 +207,10 @@ async fn limits_refused_logins_and_keeps_no_person_out() {
     assert_eq!(limited.status(), 429);
     assert_eq!(limited.headers()["retry-after"], "60");
     assert_eq!(browser.answer(&" ".repeat(65 << 10)).await.status(), 413);
+    let started = world::Monotonic::now();
     let person = browser.logged_in().await;
-    assert_eq!(person.status("POST", "/change").await, 200);
+    assert!(started.elapsed() >= public::ATTEMPT_PAUSE);
+    assert_eq!(person.status("POST", "/change").now_or_never(), Some(200), "a session never waits");
     assert_eq!(person.status("POST", "/refused").await, 403);
 }
 

@@ -35,6 +35,11 @@ impl RefusalLog {
         }
         count
     }
+
+    /// Whether this address has had more than [`REFUSALS_MAX`] refusals in the current window.
+    pub fn is_over_limit(&self, peer: Option<IpAddr>) -> bool {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).so_far(peer, Monotonic::now()) > REFUSALS_MAX
+    }
 }
 
 /// Names a request for the log. Query, headers and body stay out, because they may have a secret.
@@ -57,10 +62,19 @@ impl Refusals {
             self.begun = Some(now);
             self.counts.clear();
         }
-        let has_place = self.counts.len() < ADDRESSES_MAX || self.counts.contains_key(&peer);
-        let count = self.counts.entry(peer.filter(|_| has_place)).or_default();
+        let key = self.key(peer);
+        let count = self.counts.entry(key).or_default();
         *count = count.saturating_add(1);
         *count
+    }
+
+    fn so_far(&self, peer: Option<IpAddr>, now: Monotonic) -> u32 {
+        let is_current = self.begun.is_some_and(|it| now.since(it) < WINDOW);
+        self.counts.get(&self.key(peer)).copied().filter(|_| is_current).unwrap_or(0)
+    }
+
+    fn key(&self, peer: Option<IpAddr>) -> Option<IpAddr> {
+        peer.filter(|_| self.counts.len() < ADDRESSES_MAX || self.counts.contains_key(&peer))
     }
 }
 
@@ -75,6 +89,8 @@ mod tests {
         let counts: Vec<u32> = (0..=u8::MAX).map(|it| refusals.count(peer(it), now)).collect();
         assert_eq!((counts[ADDRESSES_MAX - 1], counts[255]), (1, 192));
         assert_eq!(refusals.count(peer(0), now), 2);
+        assert_eq!([0, 1, 255].map(|it| refusals.so_far(peer(it), now)), [2, 1, 192]);
+        assert_eq!(refusals.so_far(peer(0), now.plus(WINDOW)), 0);
         assert_eq!(refusals.count(peer(0), now.plus(WINDOW)), 1);
     }
 }
