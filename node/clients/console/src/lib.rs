@@ -183,6 +183,17 @@ impl ConsoleContext {
         Arc::new(ConsoleContext { visitor, token: Some(token), shows_only: false, ..self.clone() })
     }
 
+    /// The served console fetches with its own git login, so the person's scopes decide which repositories it shows.
+    pub(crate) fn check_may_read(&self, repository: &str) -> Result<(), Failure> {
+        let Some(visitor) = &self.visitor else { return Ok(()) };
+        let view = self.live();
+        if view.rules.as_ref().is_some_and(|it| it.answers_in(&visitor.person, repository)) {
+            return Ok(());
+        }
+        Err(Failure::new(ExitCode::Refused, format!("the repository {repository} is outside your scopes"))
+            .hint("an operator can add it with redlatch propose subject scopes"))
+    }
+
     /// A client that signs as the person who uses the page. Asks no node.
     pub(crate) fn client(&self) -> Result<Client, Failure> {
         let client = self.common.client("approver")?;

@@ -7,7 +7,7 @@ use crate::live::LiveView;
 
 /// The person of one session.
 pub(crate) struct Visitor {
-    person: String,
+    pub(crate) person: String,
     /// The file with the person's client key.
     pub(crate) key: PathBuf,
     /// The latest shared view, and the person's copy of it. A page asks for the view many times.

@@ -56,7 +56,9 @@ pub(crate) fn sections(context: &Arc<ConsoleContext>) -> Markup {
 fn of(context: &Arc<ConsoleContext>, branch: &GitRef, visit: Visit) -> Markup {
     let query = Query::default().with("repository", &branch.repository);
     let poll = query.with("ref", &branch.reference).at(POLL);
-    let outcome = missing_program(context).or_else(|| {
+    // All sessions share the stored answers.
+    let refused = context.check_may_read(branch.repository.as_str()).err().map(Err);
+    let outcome = refused.or_else(|| missing_program(context)).or_else(|| {
         let work = ask(Arc::clone(context), branch.clone());
         context.brain.get(poll.clone(), visit, work)
     });

@@ -69,8 +69,9 @@ impl Clones {
 /// The path or URL of a repository: from the command line, the configuration, a development organism, or the journal.
 ///
 /// # Errors
-/// [`Failure`] if none of them has it.
+/// [`Failure`] if none of them has it, or if the person may not read the repository.
 pub(super) fn source(context: &ConsoleContext, name: &Name) -> Result<String, Failure> {
+    context.check_may_read(name.as_str())?;
     let configured = || Some(context.common.client("approver").ok()?.config().address_of(name.as_str())?.to_owned());
     let of_development = || {
         let path = context.common.dir.as_ref()?.join(format!("repositories/{name}.git"));

@@ -197,6 +197,23 @@ async fn a_session_approves_nothing_without_a_new_signature() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_session_reads_only_the_repositories_in_its_scopes() {
+    let mut rules = rules();
+    for subject in &mut rules.subjects {
+        subject.scopes = vec![redlatch_kit::id("web")];
+    }
+    let person = Browser::new(rules).logged_in().await;
+    for (path, expected) in [
+        ("/git/log?format=sha1&repository=web", "where the repository web is"),
+        ("/git/log?format=sha1&repository=pay", "outside your scopes"),
+        ("/live/drift?ref=main&repository=pay", "outside your scopes"),
+    ] {
+        let answer = text(person.send("GET", path, "").await).await;
+        assert!(answer.contains(expected), "{path}: {answer}");
+    }
+}
+
 #[tokio::test]
 async fn limits_refused_logins_and_keeps_no_person_out() {
     let browser = Browser::new(rules());
