@@ -5,6 +5,9 @@
 founds() {
     local job keyboard person link
     install_packages
+    on ci systemd-run --quiet --unit busy --socket-property ListenStream=127.0.0.1:7531 true
+    expect 2 'cannot use port 7531' server found
+    on ci systemctl stop busy.socket
     rm -f keyboard && mkfifo keyboard
     server found --name ci.example.com --repository "$url" --forge gitea --person anna --person ben \
         --agent "robin=$(api agent GET user | jq .id)" --notify https://git.example.com:8443/ \

@@ -63,6 +63,8 @@ impl Addresses {
 
 /// The ports of production hosts, as in docs/operate/deployment.md.
 pub(crate) mod port {
+    use super::PartyRole;
+
     pub(crate) const NODE_PEERS: u16 = 7400;
     pub(crate) const NODE_CLIENTS: u16 = 7401;
     pub(super) const NODE_DIAGNOSTICS: u16 = 7402;
@@ -77,6 +79,20 @@ pub(crate) mod port {
     pub(super) const RUNNER_DIAGNOSTICS: u16 = 7902;
     pub(super) const BRAIN: u16 = 7950;
     pub(super) const BRAIN_DIAGNOSTICS: u16 = 7952;
+
+    /// The usual ports of a party with this role.
+    pub(crate) fn of(role: PartyRole) -> &'static [u16] {
+        match role {
+            PartyRole::Node => &[NODE_PEERS, NODE_CLIENTS, NODE_DIAGNOSTICS],
+            PartyRole::Verifier => &[VERIFIER, VERIFIER_DIAGNOSTICS],
+            PartyRole::Sentinel => &[SENTINEL, SENTINEL_DIAGNOSTICS],
+            PartyRole::Actuator => &[RED_LINE, HOLD_LINE, ACTUATOR_DIAGNOSTICS],
+            PartyRole::Gate => &[GATE_DIAGNOSTICS],
+            PartyRole::Runner => &[RUNNER_DIAGNOSTICS],
+            PartyRole::Brain => &[BRAIN, BRAIN_DIAGNOSTICS],
+            PartyRole::Agent | PartyRole::Operator | PartyRole::Person => &[],
+        }
+    }
 }
 
 /// `host:port` of all seats with this role, by name.

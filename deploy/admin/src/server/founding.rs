@@ -92,7 +92,8 @@ async fn remember(request: &FoundServer, is_signed: bool) -> Result<ServerSettin
     let stored = ServerSettings::read()?;
     if stored.is_none() {
         host::check_unused()?;
-        units::check_port(&request.settings)?;
+        units::check_console_port(&request.settings)?;
+        units::check_fixed_ports()?;
     }
     let settings = stored.unwrap_or_default().updated(&request.settings, is_signed)?;
     parties::all(&settings)?;

@@ -64,6 +64,7 @@ pub async fn restore(request: &RestoreServer, dialogue: &impl Dialogue, reporter
     host::check_programs()?;
     if !Path::new(RESTORING).exists() {
         host::check_unused()?;
+        units::check_fixed_ports()?;
     }
     let root = (!work_file(ACT).exists()).then(|| unpack(&request.folder, dialogue, reporter)).transpose()?;
     let given = ServerSettings {

@@ -16,6 +16,7 @@ use super::host::{self, COPIED, OPERATOR_CONFIG, OWN, READY_TIMEOUT, WEBHOOK_SEC
 use super::parties;
 use super::settings::ServerSettings;
 use crate::found::PartyRole;
+use crate::found::configs::port;
 use crate::found::system::run;
 use crate::invite::CONSOLE_FOLDER;
 use crate::services::binary;
@@ -28,6 +29,8 @@ const RELAY: &str = "redlatch-relay.service";
 const WATCHER: &str = "redlatch-watcher.service";
 const TIMER: &str = "redlatch-backup.timer";
 const COPY: &str = "redlatch-backup-copy.service";
+/// As in the watcher's shipped unit.
+const WATCHER_PORT: u16 = 7490;
 
 /// Name and home folder of each account.
 pub(super) fn accounts() -> Vec<(String, String)> {
@@ -122,19 +125,33 @@ fn units_of(test: impl Fn(PartyRole) -> bool) -> Vec<String> {
     parties::instances().iter().filter(|it| test(it.role)).map(|it| it.instance().unit()).collect()
 }
 
-/// Refuses a port that another program uses.
-pub(super) fn check_port(settings: &ServerSettings) -> Result<(), Failure> {
-    let port = settings.console_port();
-    TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).map(drop).map_err(|error| {
-        Failure::usage(format!("the console cannot use port {port}: {error}")).hint("free it, or found with --port")
-    })
+fn check_port(service: &str, port: u16, hint: &str) -> Result<(), Failure> {
+    let bound = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port));
+    bound.map(drop).map_err(|error| Failure::usage(format!("{service} cannot use port {port}: {error}")).hint(hint))
+}
+
+/// Refuses a console's port that another program uses.
+pub(super) fn check_console_port(settings: &ServerSettings) -> Result<(), Failure> {
+    check_port(CONSOLE, settings.console_port(), "free it, or found with --port")
+}
+
+/// Refuses a server on which another program uses a port of the other services.
+pub(super) fn check_fixed_ports() -> Result<(), Failure> {
+    const HINT: &str = "stop the program that ss -ltnp names for this port";
+    for party in parties::instances() {
+        for usual in port::of(party.role) {
+            check_port(&party.instance().unit(), usual + party.port_offset, HINT)?;
+        }
+    }
+    check_port(RELAY, port::GATE_DIAGNOSTICS, HINT)?;
+    check_port(WATCHER, WATCHER_PORT, HINT)
 }
 
 /// Restarts the console, and waits until it listens.
 pub(super) async fn restart_console(settings: &ServerSettings) -> Result<(), Failure> {
     let port = settings.console_port();
     call("systemctl", &["stop", CONSOLE])?;
-    check_port(settings)?;
+    check_console_port(settings)?;
     call("systemctl", &["enable", "--now", CONSOLE])?;
     // An exit ends the wait, because a restart would not help.
     let is_running = || call("systemctl", &["is-active", CONSOLE]).is_ok();
