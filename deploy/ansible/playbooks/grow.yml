@@ -30,3 +30,8 @@
         msg:
           - Give each moved runner the tools of your checks, and the settings in /etc/redlatch/server/sandbox.toml of the first server.
           - "WARNING: phones still depend on the first server. See step 5 of docs/operate/growing.md."
+
+    # The growth is complete by now, so persons may also decline.
+    - name: Give the grants their tiers back
+      when: redlatch_has_begun | d(false)
+      ansible.builtin.include_role: {name: redlatch.organism.redlatch, tasks_from: grants}

@@ -14,11 +14,36 @@ has_firewalls() {
 
 track_record() { ask '[.standings[] | .cases, .pending | tonumber] | add // 0' autonomy "$1"; }
 
+tier_of() { ask '.standings[].tier // empty' autonomy "$1"; }
+
+# Follows docs/operate/one-server.md for r1. The growth moves r2.
+moves_a_runner() {
+    power_on g
+    expect 0 "ready: $site" server found --runners elsewhere
+    ! grep -q 'relay is silent' answer || fail 'the command has not waited for the relay'
+    tar -c runner.token packages/redlatch{,-runner}_* | on build 'tar -x && dpkg --install packages/*' >answer 2>&1 ||
+        fail 'the packages do not install'
+    expect 0 fingerprint on build redlatch enrol runner r1 --folder /etc/redlatch/runner@r1
+    on build cat /etc/redlatch/runner@r1/r1.enrol | on ci 'cat >r1.enrol'
+    operator -o json admit r1.enrol --replaces r1 >admitted.json 2>play.log &
+    approving $!
+    on ci cat r1.admission | on build 'cat >r1.admission'
+    expect 0 runner@r1 on build redlatch install r1.admission --repository "demo=$url" --token-file runner.token \
+        --fingerprint "$(jq -r '.fingerprint | gsub(" "; "")' admitted.json)"
+    on build timeout 300 systemctl enable --quiet --now redlatch-runner@r1 || fail 'the moved runner does not start'
+    lands elsewhere &
+    approving $!
+}
+
 grows() {
     local draft fingerprint cases
+    expect 0 intent operator -o json propose grant promote --subject robin --action land --risk low \
+        --resource demo:refs/heads/ --mode POLICY_AUTONOMOUS
+    approve_next anna
+    await A1 tier_of robin
     cases="$(track_record robin)"
     [ "$cases" -gt 0 ] || fail 'Robin has no track record'
-    power_on b c g
+    power_on b c
     cp "$ANSIBLE_COLLECTIONS_PATH/ansible_collections/redlatch/organism/three-servers.yml" inventory.yml
     printf '%s redlatch_domain=b\n' n3 v3 actuator >faults.ini
     expect 2 'need three failure domains' play grow -i faults.ini && unchanged
@@ -43,6 +68,7 @@ grows() {
     ! grep -q 'one server' answer || fail 'status still says "one server"'
     expect 3 'has grown' server found
     same "$(track_record robin)" "$cases" "Robin's track record"
+    await A1 tier_of robin
     lands_and_passes_an_audit grown
     same "$(audit -o json | jq '[.moves[] | select(.one_server | not)] | length')" 1 'the moves on separate servers'
     olga receipt get --marker 1 >old.tlog-proof

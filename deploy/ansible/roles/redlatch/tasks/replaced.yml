@@ -11,7 +11,8 @@
           - Give auditors the new trust policy, {{ redlatch_has.folder }}/trust-policy.txt, and run the playbook backup.
           - >-
             {{ 'Repeat each revoke and demote of a grant that the recovery has lost. ' if redlatch_is_recovery and redlatch_first is undefined else '' }}The
-            reset has lowered all grants to tier A0. To give them back: redlatch propose grant restore
+            reset has lowered all grants to tier A0. To give them back{{ ', this play now runs' if redlatch_first is defined else '' }}:
+            redlatch propose grant restore
 
 - name: Keep the files under today's date
   changed_when: true
