@@ -185,6 +185,16 @@ fn a_served_passkey_decides_a_landing_and_no_change_of_the_organism() {
 }
 
 #[test]
+fn a_served_passkey_decides_only_landings_and_calls_by_default() {
+    let GenesisV1 { constitution, kernel, .. } = genesis_at(parties(), TEAM_LEVEL);
+    let site = Some(Text::lossy(SERVED_SITE));
+    let key = HumanKeyV1 { relying_party_optional: site, scopes: ActionClass::ALL.to_vec(), ..browser_key() };
+    let mut classes = key.scopes.clone();
+    classes.retain(|it| constitution.lets_decide(&key, *it, &kernel, TEAM_LEVEL));
+    assert_eq!(classes, [ActionClass::Land, ActionClass::ExternalEffect]);
+}
+
+#[test]
 fn a_served_passkey_resets_only_if_the_root_allows_it() {
     for (is_allowed, expected) in [(false, Err(Refusal::ApproverExcluded)), (true, Ok(()))] {
         let mut world = world_with_phone(TEAM_LEVEL);

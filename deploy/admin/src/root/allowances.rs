@@ -10,7 +10,7 @@ use redlatch_types::records::{Allowance, HumanKeyV1, SafetyKernelV1};
 #[non_exhaustive]
 pub struct Allowances {
     /// With agents-alone, agents on one server can earn the right to act without persons. With served-passkeys, the
-    /// passkeys of a served console can change and reset the organism. May be repeated.
+    /// passkeys of a served console can change and reset the organism, and promote releases. May be repeated.
     #[arg(long, value_name = "ALLOWANCE", conflicts_with = "enrolments")]
     pub allow: Vec<Allowance>,
     /// Remove an allowance; may be repeated. Without agents-alone, the mode returns to HUMAN_GATED.

@@ -34,7 +34,8 @@ pub(super) fn usable<'a>(
     let is_limited =
         |key: &&HumanKeyV1| constitution.is_served(key) && relying_party(key, constitution, origin).is_some();
     if !person.in_force().kernel.allows(Allowance::ServedPasskeys) && person.usable_keys().iter().any(is_limited) {
-        let text = format!("the root has not allowed a passkey of {origin} to change or reset the organism");
+        let text =
+            format!("the root has not allowed a passkey of {origin} to decide more than landings, calls and missions");
         return Err(
             Failure::new(ExitCode::Refused, text).hint("decide this with redlatch console on your own computer")
         );

@@ -39,7 +39,7 @@ words! {
     Allowance {
         /// Agents on one server can earn the right to act without persons. On separate servers they always can.
         1 AgentsAlone "agents-alone",
-        /// Passkeys of a served console can change and reset the organism.
+        /// Passkeys of a served console can change and reset the organism, and promote releases.
         2 ServedPasskeys "served-passkeys",
     }
 }

@@ -259,10 +259,10 @@ impl ConstitutionV1 {
     }
 
     /// Whether the key's scopes and its relying party let it decide this class of actions. A server could show one text
-    /// and have another signed, so a served key changes the organism only if the root allows that.
+    /// and have another signed, so a served key decides more than landings and calls only if the root allows that.
     pub fn lets_decide(&self, key: &HumanKeyV1, class: ActionClass, kernel: &SafetyKernelV1, level: u64) -> bool {
         let is_limited = level >= TEAM_LEVEL && self.is_served(key) && !kernel.allows(Allowance::ServedPasskeys);
-        key.scopes.contains(&class) && (class.is_external() || !is_limited)
+        key.scopes.contains(&class) && (matches!(class, ActionClass::Land | ActionClass::ExternalEffect) || !is_limited)
     }
 
     /// The next constitution, without a change.

@@ -16,7 +16,10 @@ pub(super) fn terms(kernel: &SafetyKernelV1) -> Vec<(&'static str, String)> {
         terms.push(("class", format!("{} from leaf {first} on", kernel.class())));
     }
     if kernel.allows(Allowance::ServedPasskeys) {
-        terms.push(("passkeys of a served console", "can change and reset the organism".to_owned()));
+        terms.push((
+            "passkeys of a served console",
+            "can change and reset the organism, and promote releases".to_owned(),
+        ));
     }
     terms
 }
