@@ -12,7 +12,7 @@ mod change;
 mod development;
 mod first_rules;
 mod public_file;
-mod subjects;
+pub(crate) mod subjects;
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
