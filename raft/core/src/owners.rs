@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{
     ActionPayload, ActorKind, AuthorityVariant, ClientIdentityV1, ConstitutionV1, KeyPayload, OldTestsV1, Owned,
-    OwnerRule, Owners, ProposalV1, SovereignActionIntentV1, SubjectPayload,
+    OwnerRule, Owners, ProposalV1, ResourceRef, SovereignActionIntentV1, SubjectPayload,
 };
-use redlatch_types::{IntentDigest, Name, Refusal, SubjectId};
+use redlatch_types::{IntentDigest, Name, Refusal, SubjectId, TransactionId};
 
 use crate::authority::{Authority, Governance, IntentStage};
 use crate::guard::ensure;
@@ -50,12 +50,12 @@ impl Authority {
 }
 
 /// One note for each group of owners that must approve a proposal.
-pub(crate) fn notes(governance: &Governance, proposal: &ProposalV1) -> Vec<(Name, OldTestsV1)> {
+pub(crate) fn notes(state: &Authority, governance: &Governance, proposal: &ProposalV1) -> Vec<(Name, OldTestsV1)> {
     let payload = &proposal.payload;
     let mut rules = if payload.class().is_external() {
         governance.constitution.rules_owning(payload, proposal.contents_optional.as_deref())
     } else {
-        RulesInForce::of(governance).concerned_by(payload)
+        RulesInForce { state, governance, rules: governance.constitution.owner_rules() }.concerned_by(payload)
     };
     let mut groups = BTreeSet::new();
     rules.retain(|it| groups.insert((it.realm.clone(), it.owners.clone())));
@@ -106,15 +106,12 @@ pub(crate) fn check_level(governance: &Governance, next_level: u64) -> Result<()
 
 /// Says which rules a change of the organism concerns.
 struct RulesInForce<'a> {
+    state: &'a Authority,
     governance: &'a Governance,
     rules: Vec<OwnerRule>,
 }
 
-impl<'a> RulesInForce<'a> {
-    fn of(governance: &'a Governance) -> RulesInForce<'a> {
-        RulesInForce { governance, rules: governance.constitution.owner_rules() }
-    }
-
+impl RulesInForce<'_> {
     /// The concerned rules without their revoked owners, so that the remaining persons can repair a rule.
     fn concerned_by(&self, payload: &ActionPayload) -> Vec<OwnerRule> {
         let parts = payload.parts();
@@ -135,6 +132,8 @@ impl<'a> RulesInForce<'a> {
             self.of_subject_change(change)
         } else if let ActionPayload::AdoptHead(moved) = payload {
             self.of_realm(&moved.resource.repository)
+        } else if let ActionPayload::ResolveEffect(resolved) = payload {
+            self.of_resolution(&resolved.transaction_id).unwrap_or_default()
         } else if let ActionPayload::KeyChange(change) = payload
             && let KeyPayload::Enrol(key) | KeyPayload::Rotate(_, key) = &**change
         {
@@ -143,6 +142,22 @@ impl<'a> RulesInForce<'a> {
         } else {
             Vec::new()
         }
+    }
+
+    /// The resolution of a landing can record any head, so it needs the same owners as an adoption. `None` for an unknown
+    /// transaction, which the freeze refuses.
+    fn of_resolution(&self, id: &TransactionId) -> Option<Vec<OwnerRule>> {
+        let resource = if let Some(rollback) = self.state.rollbacks.get(id) {
+            rollback.order.resource.clone()
+        } else {
+            let digest = self.state.transactions.get(id)?.transaction.binding.intent_digest;
+            self.state.intents.get(&digest)?.intent.payload.resource()
+        };
+        Some(if let ResourceRef::GitRef(moved) = &resource {
+            self.of_realm(&moved.repository)
+        } else {
+            self.matching(|it| it.covers(&resource))
+        })
     }
 
     fn of_amendment(&self, realm: &Name, next: &ConstitutionV1) -> Vec<OwnerRule> {

@@ -141,12 +141,7 @@ impl ConstitutionV1 {
     pub fn rules_owning(&self, payload: &ActionPayload, contents: Option<&ContentsV1>) -> Vec<OwnerRule> {
         let resource = payload.resource();
         let mut rules = self.owner_rules();
-        rules.retain(|rule| match &rule.owned {
-            _ if rule.realm.as_str() != resource.realm() => false,
-            Owned::Realm => true,
-            Owned::Resources(prefix) => resource.path().starts_with(prefix.as_str()),
-            Owned::Paths(_) => false,
-        });
+        rules.retain(|it| it.covers(&resource));
         if let Some(land) = payload.land() {
             let paths = self.path_rules(&land.resource.repository);
             let touched = contents.and_then(|it| paths.listed_in(it)).unwrap_or_else(|| paths.with_owners().collect());

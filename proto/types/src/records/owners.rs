@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use super::action::ORGANISM_REALM;
+use super::action::{ORGANISM_REALM, ResourceRef};
 use super::base::{ActionClass, ActorKind, Text};
 use super::clause::PolicyClauseV1;
 use super::genesis::ClientIdentityV1;
@@ -119,6 +119,16 @@ impl OwnerRule {
             Owned::Resources(prefix) if prefix.as_str().is_empty() => Err(BadOwners::Prefix),
             Owned::Paths(it) if OwnedPattern::new(it.as_str()).is_none() => Err(BadOwners::Pattern(it.to_string())),
             Owned::Realm | Owned::Resources(_) | Owned::Paths(_) => Ok(()),
+        }
+    }
+
+    /// Whether the rule covers every action on a resource.
+    pub fn covers(&self, resource: &ResourceRef) -> bool {
+        match &self.owned {
+            _ if self.realm.as_str() != resource.realm() => false,
+            Owned::Realm => true,
+            Owned::Resources(prefix) => resource.path().starts_with(prefix.as_str()),
+            Owned::Paths(_) => false,
         }
     }
 

@@ -64,7 +64,7 @@ pub(super) fn compose(
     let mut checked = check_landing(state, governance, subject, proposal, may_be_review)?;
     let size_note = entry.and_then(|it| state.size_note(it));
     checked.weakened.extend(size_note.map(|(limit, note)| (limit, note.entry(&proposal.evidence))));
-    checked.weakened.extend(owners::notes(governance, proposal));
+    checked.weakened.extend(owners::notes(state, governance, proposal));
     let earlier_decline = declined::check_proposal(state, proposal)?;
     let needs_persons = !checked.redefined.is_empty()
         || checked.weakened.iter().any(|(_, it)| it.are_weakened())

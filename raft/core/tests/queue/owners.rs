@@ -204,6 +204,25 @@ fn owners_decide_the_landing_of_a_mission_and_a_call_on_their_resource() {
 }
 
 #[test]
+fn owners_say_how_an_unknown_effect_has_ended() {
+    let owned = [("calls/pay", "alice"), ("refs/", "alice"), ("calls/mail", "bob")];
+    let rules = owned.map(|(prefix, person)| rule(Owned::Resources(Text::lossy(prefix)), &[person]));
+    for (call, expected) in [(Some("calls/pay"), "1 of alice"), (Some("calls/web"), "HUMAN"), (None, "1 of alice, bob")]
+    {
+        let mut world = with_rules(&rules);
+        let action = match call {
+            Some(path) => world.freeze_as("agent", &calls::proposal(&world, calls::call(path), None)).unwrap(),
+            None => direct(&mut world, None),
+        };
+        let (transaction_id, marker) = world.commit_approved(action);
+        world.ok(world.claim(transaction_id, marker));
+        let resolved = ResolvePayload { transaction_id, outcome: OutcomeKind::Failed, observed_head: object(9) };
+        let intent = world.freeze_change(ActionPayload::ResolveEffect(resolved));
+        assert_eq!(deciders(&world, intent), expected);
+    }
+}
+
+#[test]
 fn a_change_that_could_take_a_path_from_its_owners_needs_them() {
     let mut world = with_paths();
     let rules = world.governance().constitution.owner_rules();
