@@ -12,7 +12,7 @@ mod change;
 mod development;
 mod first_rules;
 mod public_file;
-pub(crate) mod subjects;
+mod subjects;
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};

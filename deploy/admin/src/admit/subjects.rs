@@ -4,7 +4,7 @@ use redlatch_client::in_force::InForce;
 use redlatch_types::records::ClientIdentityV1;
 
 /// The subject with this name, unless it is revoked.
-pub(crate) fn enrolled<'a>(rules: &'a InForce, name: &str) -> Option<&'a ClientIdentityV1> {
+pub(super) fn enrolled<'a>(rules: &'a InForce, name: &str) -> Option<&'a ClientIdentityV1> {
     let mut subjects = rules.subjects.iter();
     subjects.find(|it| it.subject_id.as_str() == name && it.revoked_at_optional.is_none())
 }

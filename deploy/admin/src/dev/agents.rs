@@ -10,12 +10,13 @@ use redlatch_client::in_force::InForce;
 use redlatch_client::propose::propose_once;
 use redlatch_client::{Client, ExitCode, Failure, Reporter};
 use redlatch_terminal::{Common, output};
-use redlatch_types::records::{ActionPayload, AutonomyGrantV1, GrantPayload, OrganismKind, PromotionPayload, Tier};
+use redlatch_types::records::{
+    ActionPayload, AutonomyGrantV1, ClientIdentityV1, GrantPayload, OrganismKind, PromotionPayload, Tier,
+};
 use redlatch_types::{Digest, SubjectId};
 
 use super::grow;
 use super::process::run_tool;
-use crate::admit::subjects::enrolled;
 use crate::approvers;
 use crate::found::enrolment::check_name;
 
@@ -78,6 +79,10 @@ pub(super) async fn attached(folder: &Path) -> Result<Vec<String>, Failure> {
     let rules = Common::of_folder(folder).current_client("operator").await?.in_force().await?;
     let names = files.flatten().filter_map(|it| it.file_name().into_string().ok());
     Ok(names.filter(|it| enrolled(&rules, it).is_some()).collect())
+}
+
+fn enrolled<'a>(rules: &'a InForce, name: &str) -> Option<&'a ClientIdentityV1> {
+    rules.subjects.iter().find(|it| it.subject_id.as_str() == name && it.revoked_at_optional.is_none())
 }
 
 /// The operator and the rules, if the keys in the folder can admit an agent now.
