@@ -183,7 +183,7 @@ impl ConsoleContext {
         Arc::new(ConsoleContext { visitor, token: Some(token), shows_only: false, ..self.clone() })
     }
 
-    /// The served console fetches with its own git login, so the person's scopes decide which repositories it shows.
+    /// The served console fetches with its own logins, so the person's scopes decide which repositories and realms it shows.
     pub(crate) fn check_may_read(&self, repository: &str) -> Result<(), Failure> {
         let Some(visitor) = &self.visitor else { return Ok(()) };
         let view = self.live();

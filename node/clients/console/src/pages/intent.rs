@@ -71,7 +71,9 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
     let standing = Standing::fetch(context, &client, digest).await?;
     let intent = &standing.intent;
     let in_force = client.in_force().await?;
+    let is_hidden = intent.action.is_external() && context.check_may_read(intent.payload.resource().realm()).is_err();
     let mut content = match (Range::of_intent(intent), intent.promoted_manifest(), &intent.payload) {
+        _ if is_hidden => Content { about: html! { "an action outside your scopes" }, ..Content::default() },
         (_, Some(manifest), _) => promotion::content(&client, intent, manifest).await,
         (Some(range), ..) => {
             let mut change = Change::of(context, &range, &checks::judged_tests(intent, &in_force)).await;

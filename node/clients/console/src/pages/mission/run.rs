@@ -49,9 +49,20 @@ pub(super) async fn live_logs(context: &ConsoleContext, number: MissionNumber) -
     let is_running =
         context.live().missions.iter().flatten().any(|it| it.summary.mission == number.0 && it.summary.next == "run");
     match is_running.then(|| context.common.client("approver")) {
-        Some(Ok(client)) => logs(&client.run_logs(LOG_LINES_MAX).await),
+        Some(Ok(client)) => {
+            let mut shown = client.run_logs(LOG_LINES_MAX).await;
+            shown.retain(|it| may_read(context, it));
+            logs(&shown)
+        }
         _ => logs(&[]),
     }
+}
+
+/// A live log names no repository, so its reader needs all scopes of its writer.
+fn may_read(context: &ConsoleContext, log: &RunLog) -> bool {
+    let view = context.live();
+    let writers = view.rules.iter().flat_map(|it| &it.subjects).filter(|it| it.subject_id.as_str() == log.by);
+    writers.flat_map(|it| &it.scopes).all(|it| context.check_may_read(it.as_str()).is_ok())
 }
 
 fn logs(logs: &[RunLog]) -> Markup {
