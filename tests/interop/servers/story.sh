@@ -15,12 +15,22 @@ refuses_bad_hosts() {
     on n1 test ! -e /usr/bin/redlatch && [ ! -e redlatch-acme ] || fail '--check has changed something'
 }
 
+# Not in the usual run: servers.sh has_three_servers founds lands_by_a_comment
+has_three_servers() {
+    power_off d e f
+    relay_host=n1 fewest_servers=4
+    sed -Ei -e 's/v4\.example/n1.example/' \
+        -e 's/ (v1|sentinel): .*/ \1: {ansible_host: n1.example.com, redlatch_domain: a}/' \
+        -e 's/ (v2|actuator): .*/ \1: {ansible_host: n2.example.com, redlatch_domain: b}/' \
+        -e 's/ (v3|v4): .*/ \1: {ansible_host: n3.example.com, redlatch_domain: c}/' inventory.yml
+}
+
 founds() {
     local fingerprint person job
     enrol_person anna && enrol_person ben
     printf '%s redlatch_domain=a\n' n3 v3 v4 >faults.ini
     expect 2 'place them in at least 3' play found -i faults.ini
-    expect 0 "servers: at least $(is_six && echo 6 || echo 7)" play found --limit olga,n3,v3,v4
+    expect 0 "servers: at least $(is_six && echo 6 || echo "${fewest_servers:-7}")" play found --limit olga,n3,v3,v4
     fingerprint="$(unshare --net redlatch -o json found sign public/founding.toml --root media/a --root media/b \
         --out public/acme.bundle --yes 2>answer | jq -r '.fingerprint | gsub(" "; "")')"
     expect 2 'the fingerprint is not the one' play found --limit olga -e redlatch_fingerprint=1234
@@ -36,7 +46,7 @@ founds() {
     start console.log as anna redlatch --config anna/redlatch/client.toml console --repository "demo=$url"
     approving $job
     ! grep -rq 'PRIVATE KEY' public || fail 'a private key has travelled'
-    on v4 "! grep -rqsF $(cat admin.token) /etc/redlatch /tmp /var/lib/redlatch-gate /var/log/journal ~ --exclude='system*'" ||
+    on "${relay_host:-v4}" "! grep -rqsF $(cat admin.token) /etc/redlatch /tmp /var/lib/redlatch-gate /var/log/journal ~ --exclude='system*'" ||
         fail "the relay's server has the administrator's token"
     rm admin.token
     same "$(redlatch -o json --config redlatch-acme/olga/client.toml autonomy | jq -r '.rule.runners[]')" build 'who measures'
