@@ -38,14 +38,12 @@ impl Authority {
         let Some((intent, governance)) = intent.zip(self.governance.as_ref()) else {
             return Vec::new();
         };
-        let tally = self.tally(digest);
         let mut persons = able_persons(governance, intent);
         persons.retain(|person| {
-            tally.as_ref().is_some_and(|it| it.awaits(person))
-                && self.stop_of(Act::Consent(person, Some(intent))).is_none()
+            self.stop_of(Act::Consent(person, Some(intent))).is_none()
                 && self.answers_of(digest).all(|(it, _)| it != *person)
         });
-        persons.into_iter().cloned().collect()
+        self.tally(digest).into_iter().flat_map(|it| it.awaited(&persons)).collect()
     }
 }
 

@@ -40,9 +40,20 @@ impl Tally {
         self.0.is_empty()
     }
 
-    /// Whether the person is in a group that lacks approvals.
-    pub(crate) fn awaits(&self, person: &SubjectId) -> bool {
-        self.0.iter().any(|it| it.persons.contains(person))
+    /// Those candidates who are asked. A group is not asked if smaller groups within it must supply all that it lacks.
+    pub(crate) fn awaited(mut self, candidates: &BTreeSet<&SubjectId>) -> BTreeSet<SubjectId> {
+        for group in &mut self.0 {
+            group.persons = candidates.iter().copied().filter(|it| group.persons.contains(it)).cloned().collect();
+        }
+        let mut awaited = BTreeSet::new();
+        for Owners { approvals, persons } in &self.0 {
+            let smaller = self.0.iter().filter(|it| it.persons.len() < persons.len());
+            let within = smaller.filter(|it| it.persons.iter().all(|person| persons.contains(person)));
+            if Tally(within.cloned().collect()).missing() < *approvals {
+                awaited.extend(persons.iter().cloned());
+            }
+        }
+        awaited
     }
 
     /// How many more persons must approve at least.

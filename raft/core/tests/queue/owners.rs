@@ -52,6 +52,12 @@ fn direct(world: &mut World, changed: Option<&str>) -> IntentDigest {
     world.freeze_as("agent", &proposal).unwrap()
 }
 
+/// The first call on a resource, without a grant.
+fn freeze_call(world: &mut World, path: &str) -> IntentDigest {
+    let proposal = ProposalV1 { expected_store_version: 0, ..calls::proposal(world, calls::call(path), None) };
+    world.freeze_as("agent", &proposal).unwrap()
+}
+
 fn approve(world: &mut World, intent: IntentDigest, mut person: Person) {
     let challenge = world.challenge(intent, &person);
     world.ok(record(&world.approve(challenge, &mut person)));
@@ -79,7 +85,7 @@ fn deciders(world: &World, digest: IntentDigest) -> String {
 fn a_person_answers_only_within_their_scopes_and_can_still_end_a_mission() {
     let mut world = World::with_team();
     world.make_change(rescope("bob", &["organism"]));
-    let call = world.freeze_as("agent", &calls::proposal(&world, calls::call("calls/refunds"), None)).unwrap();
+    let call = freeze_call(&mut world, "calls/refunds");
     let challenge = world.challenge_command(call, &bob());
     assert_eq!(world.apply(challenge).reply, Err(Refusal::OutsideScope));
     assert_eq!(world.state.authority.awaited_persons(call), [id::<SubjectId>("alice")]);
@@ -110,7 +116,7 @@ fn the_level_rises_only_with_an_approver_for_each_realm_and_voids_approvals_outs
     let raise = RawCommand::RaiseFeatureLevel((1..=3).map(|it| feature_support(&world, it, TEAM_LEVEL)).collect());
     assert_eq!(world.refused(raise), Refusal::NoApprover);
     world.make_change(rescope("alice", &["organism", "repo"]));
-    let call = world.freeze_as("agent", &calls::proposal(&world, calls::call("calls/refunds"), None)).unwrap();
+    let call = freeze_call(&mut world, "calls/refunds");
     approve(&mut world, call, bob());
     world.raise_level(TEAM_LEVEL);
     assert_eq!(decide(&mut world, call, &[]), Err(Refusal::InsufficientQuorum));
@@ -194,7 +200,7 @@ fn a_gate_cannot_avoid_the_verifiers_by_calling_a_change_too_large() {
 fn owners_decide_the_landing_of_a_mission_and_a_call_on_their_resource() {
     let mut world = with_rules(&[paths("*", &["bob"]), rule(Owned::Resources(Text::lossy("calls/pay")), &["bob"])]);
     for (resource, expected) in [("calls/pay/refund", "1 of bob"), ("calls/mail", "HUMAN")] {
-        let call = world.freeze_as("agent", &calls::proposal(&world, calls::call(resource), None)).unwrap();
+        let call = freeze_call(&mut world, resource);
         assert_eq!(deciders(&world, call), expected);
     }
     let mission_id_optional = Some(world.start_mission(brief()).id());
@@ -211,7 +217,7 @@ fn owners_say_how_an_unknown_effect_has_ended() {
     {
         let mut world = with_rules(&rules);
         let action = match call {
-            Some(path) => world.freeze_as("agent", &calls::proposal(&world, calls::call(path), None)).unwrap(),
+            Some(path) => freeze_call(&mut world, path),
             None => direct(&mut world, None),
         };
         let (transaction_id, marker) = world.commit_approved(action);
@@ -259,6 +265,7 @@ fn an_owner_without_the_scope_of_the_organism_consents_to_a_new_rule_but_does_no
     let mut world = with_rules(&[rule(Owned::Realm, &["bob"])]);
     world.make_change(rescope("bob", &["repo"]));
     let intent = world.freeze_change(world.amendment(|it| it.set_owner_rules(&[])));
+    assert_eq!(world.state.authority.awaited_persons(intent), ["alice", "bob"].map(id::<SubjectId>));
     approve(&mut world, intent, bob());
     assert_eq!(decide(&mut world, intent, &[]), Err(Refusal::InsufficientQuorum));
     alice_approves(&mut world, intent);
