@@ -238,7 +238,7 @@ async fn get_decided(
             let kind = client.genesis.kind;
             client.reporter().notice(format!("waiting for persons: {}", FollowUp::Approve { intent, others: 0, kind }));
         }
-        let approved = crate::approvers::approve(folder, client.deadline(), approvers, intent, &rules);
+        let approved = crate::approvers::approve(folder, &client, approvers, intent, &rules);
         let Err(failure) = futures::try_join!(await_change(&client, intent, until), approved) else {
             if is_first_step {
                 client.restart_deadline();

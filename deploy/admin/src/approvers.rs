@@ -8,7 +8,7 @@ use futures::future::try_join_all;
 use redlatch_client::approve::{Approve, fetch_intent};
 use redlatch_client::in_force::InForce;
 use redlatch_client::{Client, Failure, Reporter, authenticator};
-use redlatch_terminal::{Common, output};
+use redlatch_terminal::Common;
 use redlatch_types::records::{ActorKind, ORGANISM_REALM, Owners};
 use redlatch_types::{IntentDigest, SubjectId};
 
@@ -30,7 +30,7 @@ fn has_authenticator(organism: &Path, person: &SubjectId) -> bool {
 /// Does nothing without a folder.
 pub(crate) async fn approve(
     organism: Option<&Path>,
-    deadline: Duration,
+    caller: &Client,
     persons: &[&SubjectId],
     intent: IntentDigest,
     rules: &InForce,
@@ -40,7 +40,7 @@ pub(crate) async fn approve(
     };
     let client_of = |person: &SubjectId| {
         let client = Common::of_folder(organism).client(person.as_str());
-        client.map(|it| it.with_deadline(deadline).with_reporter(Reporter::default()))
+        client.map(|it| it.with_deadline(caller.deadline()).with_reporter(Reporter::default()))
     };
     let mut groups = Vec::new();
     if !rules.constitution.owner_rules().is_empty() {
@@ -49,7 +49,7 @@ pub(crate) async fn approve(
     let owners = groups.iter().flat_map(|it| &it.persons).filter(|it| has_authenticator(organism, it));
     let present = BTreeSet::from_iter(owners.chain(persons.iter().copied()).cloned());
     for group in groups.iter().filter(|it| approvals_of(&present, it) < it.approvals) {
-        output::note(&format!("this change waits for {group}, who approve {intent} in their console"));
+        caller.reporter().notice(format!("this change waits for {group}, who approve {intent} in their console"));
     }
     let in_scope = present.iter().filter(|it| rules.answers_in(it.as_str(), ORGANISM_REALM)).cloned();
     groups.push(Owners::new(rules.constitution.human_approvals_required, in_scope));

@@ -58,7 +58,7 @@ pub(super) async fn decide(folder: &Path, client: &Client, intent: IntentDigest)
     let persons = Vec::from_iter(&persons);
     futures::try_join!(
         await_change(client, intent, Monotonic::now().plus(APPROVAL_TIMEOUT)),
-        approvers::approve(Some(folder), client.deadline(), &persons, intent, &rules),
+        approvers::approve(Some(folder), client, &persons, intent, &rules),
     )
     .map(drop)
 }
