@@ -9,6 +9,8 @@ use super::*;
 const TODAY: i64 = 1_811_808_000;
 /// Where its configurations expect the files.
 const SAVED: &str = "/srv/saved/hosts";
+/// The repository web was added after the founding, and no person got its scope.
+const NO_APPROVER: &str = "at level 11, too few persons could approve in web";
 /// Role, name and the last part of the address of each host.
 const HOSTS: [(&str, &str, usize); 9] = [
     ("node", "n1", 11),
@@ -64,6 +66,16 @@ impl Story {
             "redlatch root bring /srv/act && for it in {SAVED}/*/etc/builds.txt; do mv $it.new $it; done"
         ));
     }
+
+    /// Olga runs the command that `upgrade check` suggests. Below level 9, it needs a new signing key.
+    fn give_ben_the_missing_scope(&self, page: &Page<'_>) {
+        self.machines["olga"].run("redlatch raise-level").assert_exit(3, &[NO_APPROVER]);
+        let rotate = "redlatch propose subject rotate ben --key NEW-KEY --scope demo --scope organism --scope web";
+        let suggested = self.ask("upgrade check")["suggestions"].to_string();
+        assert!(suggested.contains(rotate), "{suggested}");
+        let key = self.ask("key new --out ben-next.key");
+        self.decide(page, &rotate.replace("NEW-KEY", key["public_key"].as_str().expect("a key")));
+    }
 }
 
 #[test]
@@ -75,22 +87,21 @@ fn the_production_organism_of_the_second_release_reaches_the_latest_level_and_ad
     ));
     story.start_saved(["node", "verifier"]);
     let check = "redlatch upgrade check";
-    eventually("only sentinel and actuator are missing", STEP_TIMEOUT, || {
+    eventually("only sentinel, actuator and a scope are missing", STEP_TIMEOUT, || {
         let answer = story.machines["olga"].run(&format!("{check} -o json"));
-        (answer.json()["obstacles"].as_array()?.len() == 2).then_some(())
+        (answer.json()["obstacles"].as_array()?.len() == 3).then_some(())
     });
     story.pin_builds_and_added_repositories();
     story.start_saved(["sentinel", "actuator"]);
     let olga = &story.machines["olga"];
-    eventually("the organism is green", STEP_TIMEOUT, || {
-        let is_green = olga.run(check).code == Some(0) && olga.run("redlatch status").code == Some(0);
-        (is_green && story.ask("status")["stop_path_proven"] == true).then_some(())
-    });
-    assert!(olga.done(check).contains("then run redlatch raise-level"));
-
-    let seen = story.enrol_newcomer("zoe", "redlatch enrol agent zoe --folder ~/redlatch", &story.own_file("zoe"));
-    olga.run("redlatch admit zoe.enrol --repository demo").assert_exit(3, &["needs feature level 9"]);
-    assert_eq!(story.ask("raise-level")["feature_level"], LATEST_LEVEL.to_string());
+    let await_green_with = |obstacles: Value| {
+        eventually("the organism is green", STEP_TIMEOUT, || {
+            let is_expected = story.ask("upgrade check")["obstacles"] == obstacles;
+            let is_green = is_expected && olga.run("redlatch status").code == Some(0);
+            (is_green && story.ask("status")["stop_path_proven"] == true).then_some(())
+        });
+    };
+    await_green_with(json!([NO_APPROVER]));
 
     let browser = story.network.browser();
     let page = browser.page();
@@ -98,6 +109,13 @@ fn the_production_organism_of_the_second_release_reaches_the_latest_level_and_ad
     page.open(&url);
     let passkey = story.machines["anna"].done(&format!("cat {SAVED}/anna/virtual-laptop.json"));
     page.add_credential(&page.add_authenticator(false), &serde_json::from_str(&passkey).expect("JSON"));
+    story.give_ben_the_missing_scope(&page);
+    await_green_with(json!([]));
+    assert!(olga.done(check).contains("then run redlatch raise-level"));
+
+    let seen = story.enrol_newcomer("zoe", "redlatch enrol agent zoe --folder ~/redlatch", &story.own_file("zoe"));
+    olga.run("redlatch admit zoe.enrol --repository demo").assert_exit(3, &["needs feature level 9"]);
+    assert_eq!(story.ask("raise-level")["feature_level"], LATEST_LEVEL.to_string());
     let fingerprint = story.admit(&page, ("zoe", "zoe"), "--repository demo", &seen);
     story.answers("zoe", "redlatch install zoe.admission --folder ~/redlatch", &fingerprint);
     assert!(story.types("zoe", "redlatch governance").contains("admitted until 2028-"));
