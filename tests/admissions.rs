@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use redlatch_client::authenticator;
 use redlatch_tests::cluster::STEP_TIMEOUT;
 use redlatch_tests::organism::{LAND_TIMEOUT_S, Organism};
 use redlatch_tests::process::{Answer, Process, command};
@@ -76,6 +77,42 @@ fn an_admission_that_is_cut_off_declined_or_misplaced_leaves_nothing_half_done()
     std::fs::copy(format!("{other}/genesis.cbor"), format!("{sam}/genesis.cbor")).expect("writable");
     std::fs::rename(format!("{sam}/admission"), format!("{sam}/bundle")).expect("writable");
     install(&sam, &fingerprint).assert_exit(REFUSED, &["the file is for organism"]);
+}
+
+#[test]
+fn a_person_adds_a_computer_and_keeps_one_voice() {
+    let organism = Organism::start("computer");
+    let folder = organism.path("laptop");
+    let passkey = organism.path("passkey");
+    authenticator::create_with_record(Path::new(&passkey), redlatch_kit::id("approver")).expect("a passkey");
+    let enrol = |name: &str| {
+        done(&organism, &format!("enrol person {name} --folder {folder}/{name}"));
+        format!("admit {folder}/{name}/{name}.enrol {passkey}.key --out {folder}/admission")
+    };
+    as_operator(&organism, &enrol("approver")).assert_exit(REFUSED, &["enrol it as approver-laptop"]);
+    as_operator(&organism, &enrol("dora")).assert_exit(2, &["passkeys belong to"]);
+
+    let admit = enrol("approver-laptop");
+    let mut intent = String::new();
+    for step in ["first on the new passkey", "waiting for persons"] {
+        as_operator(&organism, &format!("{admit} --wait 1")).assert_exit(UNAVAILABLE, &[step]);
+        intent = waiting(&organism, &intent);
+        organism.approve("deputy", &intent).assert_exit(0, &[]);
+    }
+    let fingerprint = done(&organism, &admit)["fingerprint"].as_str().expect("a text").replace(' ', "");
+    let folder = format!("{folder}/approver-laptop");
+    done(&organism, &format!("install {folder}/../admission --folder {folder} --fingerprint {fingerprint}"));
+
+    let approve_on_laptop = |proposer: &str| {
+        let key = organism.new_key(proposer);
+        let proposal = ["propose", "subject", "enrol", "sam", "--key", &key, "--scope", "demo"];
+        let proposed = organism.tool_as(proposer, &[], &proposal).json();
+        let mut tool = command(&binary("redlatch"));
+        tool.env("REDLATCH_AUTHENTICATOR", &passkey).args(["--config", &format!("{folder}/client.toml")]);
+        Answer::of(tool.args(["approve", proposed["intent"].as_str().expect("an intent"), "--yes"]))
+    };
+    approve_on_laptop("approver").assert_exit(REFUSED, &["self_authorization"]);
+    approve_on_laptop("operator").assert_exit(0, &[]);
 }
 
 #[test]

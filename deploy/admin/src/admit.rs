@@ -38,7 +38,6 @@ use crate::Advised;
 use crate::found::admission::AdmissionFile;
 use crate::found::enrolment::{Enrolment, PartyRole};
 use crate::found::gather::{self, Public};
-use crate::found::genesis;
 use crate::found::install::public_file::PublicFile;
 use change::Newcomer;
 pub use change::Options;
@@ -56,6 +55,7 @@ const WITNESS_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Args)]
 pub struct Admit {
     /// NAME.enrol from `redlatch enrol`; for a person also the passkeys from `redlatch console enrol`. With --new, a name.
+    /// An enrolled person calls another computer PERSON-laptop.
     #[arg(required = true, value_name = "FILES")]
     pub files: Vec<PathBuf>,
     /// What the operator says about the newcomer.
@@ -226,11 +226,10 @@ async fn get_decided(
             ));
             return finish(client, folder, newcomer, admission).await;
         };
-        let is_first_step = change::is_new_key(&payload);
-        if is_first_step {
+        let new_key = change::new_key(&payload);
+        if let Some(key) = &new_key {
             client.reporter().notice(format!(
-                "persons decide twice: first on the new key {}, then on the admission with the fingerprint",
-                genesis::key(&newcomer.enrolment, "signing")?
+                "persons decide twice: first on the new {key}, then on the admission with the fingerprint"
             ));
         }
         let intent = propose_once(&client, payload).await?;
@@ -240,7 +239,7 @@ async fn get_decided(
         }
         let approved = crate::approvers::approve(folder, &client, approvers, intent, &rules);
         let Err(failure) = futures::try_join!(await_change(&client, intent, until), approved) else {
-            if is_first_step {
+            if new_key.is_some() {
                 client.restart_deadline();
                 continue;
             }

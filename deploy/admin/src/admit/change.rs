@@ -15,8 +15,8 @@ use redlatch_client::propose::grants::{BUDGET, LIFE_S};
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{
     ActionClass, ActionPayload, ActorKind, AdmissionV1, AdmitPayload, AutonomyGrantV1, ClientIdentityV1,
-    EFFECTOR_SCHEME, HumanKeyV1, JoiningV1, ORGANISM_REALM, PromotionPayload, RepositoryPayload, RepositoryV1,
-    ResourceScope, RiskClass, RosterNode, RosterPayload, Seat, SubjectPayload, Text, Tier,
+    EFFECTOR_SCHEME, HumanKeyV1, JoiningV1, KeyPayload, ORGANISM_REALM, PromotionPayload, RepositoryPayload,
+    RepositoryV1, ResourceScope, RiskClass, RosterNode, RosterPayload, Seat, SubjectPayload, Text, Tier,
 };
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{Bytes, Digest, Name, SubjectId};
@@ -129,6 +129,12 @@ impl Newcomer {
         Newcomer { enrolment, passkeys, node_ports: [port::NODE_PEERS, port::NODE_CLIENTS] }
     }
 
+    /// The enrolled person who adds this computer. For example, `anna-laptop` comes with passkeys of `anna`.
+    fn owner(&self) -> Option<&SubjectId> {
+        let person = &self.passkeys.first()?.subject_id;
+        self.enrolment.name.starts_with(&format!("{person}-")).then_some(person)
+    }
+
     fn admission(&self, expires_at: u64) -> Result<AdmissionV1, Failure> {
         let party = &self.enrolment;
         let at = |port: u16| Text::lossy(&format!("{}:{}", party.address, party.port(port)));
@@ -196,6 +202,9 @@ pub(super) fn of(
         return Ok((admission, Some(change.new_keys()?)));
     }
     check_name_is_new(party, rules, rosters)?;
+    if let Some(person) = newcomer.owner() {
+        return Ok((admission, Some(change.computer_of(person)?)));
+    }
     let payload = match party.role.actor_kind() {
         Some(kind) => ActionPayload::SubjectChange(Box::new(change.subject(kind)?)),
         None if party.role == PartyRole::Node => change.node(rosters)?,
@@ -204,9 +213,19 @@ pub(super) fn of(
     Ok((admission, Some(payload)))
 }
 
-/// Whether the change only gives a subject its new signing key. The admission of its TLS key follows.
-pub(super) fn is_new_key(payload: &ActionPayload) -> bool {
-    matches!(payload, ActionPayload::SubjectChange(it) if matches!(**it, SubjectPayload::Rotate(_)))
+/// Names the signing key or passkey, if the change adds nothing else. The admission then follows in another change.
+pub(super) fn new_key(payload: &ActionPayload) -> Option<String> {
+    if let ActionPayload::SubjectChange(change) = payload
+        && let SubjectPayload::Rotate(subject) = &**change
+    {
+        return Some(format!("key {}", subject.public_key));
+    }
+    if let ActionPayload::KeyChange(change) = payload
+        && let KeyPayload::Enrol(passkey) = &**change
+    {
+        return Some(format!("passkey {}", passkey.fingerprint()));
+    }
+    None
 }
 
 fn check_options(newcomer: &Newcomer, options: &Options) -> Result<(), Failure> {
@@ -219,6 +238,7 @@ fn check_options(newcomer: &Newcomer, options: &Options) -> Result<(), Failure> 
     }
     let places = options.places();
     let has_url = places.iter().any(|(_, url)| url.is_some());
+    let person = newcomer.owner().map_or(name.as_str(), SubjectId::as_str);
     let mut passkeys = newcomer.passkeys.iter();
     let mut urls = places.iter().filter_map(|(_, url)| url.as_ref());
     let has_other_changes = !places.is_empty() || options.replaces.is_some() || options.dataset.is_some();
@@ -251,9 +271,10 @@ fn check_options(newcomer: &Newcomer, options: &Options) -> Result<(), Failure> 
         ),
         (options.dataset.is_some() && role != PartyRole::Agent, "only an agent gets a first grant"),
         (
-            passkeys.any(|it| role != PartyRole::Person || it.subject_id.as_str() != name || options.renew),
-            "passkeys belong to the first admission of their own person",
+            passkeys.any(|it| role != PartyRole::Person || it.subject_id.as_str() != person || options.renew),
+            "passkeys belong to the first admission of their own person, or of a computer named PERSON-laptop",
         ),
+        (newcomer.owner().is_some() && !places.is_empty(), "a person's computer gets the scopes of that person"),
         (
             role == PartyRole::Person && newcomer.passkeys.is_empty() && !options.renew,
             "a person needs a passkey: also name the files from redlatch console enrol",
@@ -277,6 +298,13 @@ fn check_name_is_new(party: &Enrolment, rules: &InForce, rosters: &RosterChain) 
         return Ok(());
     }
     let text = format!("the organism has or had a party named {name}");
+    if party.role == PartyRole::Person && enrolled(rules, name).is_some_and(|it| it.actor_kind == ActorKind::Human) {
+        let hint = format!(
+            "for another computer of this person, enrol it as {name}-laptop, with the same passkey files; another person \
+             needs a new name"
+        );
+        return Err(Failure::new(ExitCode::Refused, text).hint(hint));
+    }
     Err(Failure::new(ExitCode::Refused, text)
         .hint("enrol the newcomer under a new name; for a party that is still in the organism, add --renew; if it has lost its \
                keys, see docs/runbook/lost-server.md"))
@@ -379,9 +407,29 @@ impl Change<'_> {
         Ok(ActionPayload::VerifierSetChange(seats))
     }
 
-    fn subject(self, actor_kind: ActorKind) -> Result<SubjectPayload, Failure> {
-        let party = &self.newcomer.enrolment;
+    /// The next step for another computer of an enrolled person. It gives that person no second voice.
+    fn computer_of(self, person: &SubjectId) -> Result<ActionPayload, Failure> {
+        let is_person = |it: &&ClientIdentityV1| it.actor_kind == ActorKind::Human && it.person() == person;
+        let known = enrolled(self.rules, person.as_str()).filter(is_person).ok_or_else(|| {
+            Failure::usage(format!("the passkeys belong to {person}, but the organism has no such person"))
+                .hint("for a newcomer, give redlatch enrol and redlatch console enrol the same name")
+        })?;
+        let is_enrolled = |passkey: &HumanKeyV1| self.rules.human_keys.iter().any(|it| it.id() == passkey.id());
+        if let Some(passkey) = self.newcomer.passkeys.iter().find(|it| !is_enrolled(it)) {
+            return Ok(ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(passkey.clone()))));
+        }
         let subject = ClientIdentityV1 {
+            scopes: known.scopes.clone(),
+            person_optional: Some(person.clone()),
+            ..self.client(ActorKind::Human)?
+        };
+        let admitted = AdmitPayload { subject, human_keys: Vec::new(), grant_optional: None };
+        Ok(ActionPayload::SubjectChange(Box::new(SubjectPayload::Admit(Box::new(admitted)))))
+    }
+
+    fn client(&self, actor_kind: ActorKind) -> Result<ClientIdentityV1, Failure> {
+        let party = &self.newcomer.enrolment;
+        Ok(ClientIdentityV1 {
             subject_id: genesis::name(party)?,
             actor_kind,
             public_key: genesis::key(party, "signing")?,
@@ -393,7 +441,11 @@ impl Change<'_> {
             revoked_at_optional: None,
             person_optional: None,
             admission_optional: Some(self.admission.clone()),
-        };
+        })
+    }
+
+    fn subject(self, actor_kind: ActorKind) -> Result<SubjectPayload, Failure> {
+        let subject = self.client(actor_kind)?;
         if let [(name, Some(url))] = &self.options.places()[..] {
             let repository = RepositoryV1 { name: name.clone(), url: url.clone() };
             return Ok(SubjectPayload::AddRepository(Box::new(RepositoryPayload {
