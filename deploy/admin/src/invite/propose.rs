@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -16,7 +17,7 @@ use redlatch_base::keys::open_or_create_key;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::in_force::InForce;
 use redlatch_client::propose::{await_change, propose_once};
-use redlatch_client::{Client, ExitCode, Failure, FailureCause, Refusal, Reporter};
+use redlatch_client::{Client, ExitCode, Failure, FailureCause, Refusal, Reporter, Step};
 use redlatch_types::{IntentDigest, PublicKey, SubjectId};
 
 use super::change;
@@ -87,6 +88,26 @@ fn is_voided(failure: &Failure) -> bool {
         || failure.cause == Some(FailureCause::EpochEnded)
 }
 
+/// Waits until the intent is in force, or is void without a decline.
+async fn await_end(client: &Client, intent: IntentDigest) -> Result<(), Failure> {
+    // One decline leaves the intent open for the other persons. A new intent would not show them that decline.
+    let first_decline = Arc::new(OnceLock::new());
+    let noted = Arc::clone(&first_decline);
+    let reporter = Reporter::new(move |progress| {
+        if let redlatch_client::Progress::Step(_, Step::Declined(decline)) = progress {
+            noted.get_or_init(|| decline);
+        }
+    });
+    let client = client.for_call().await?.with_reporter(reporter);
+    match await_change(&client, intent, Monotonic::now().plus(STEP_TIMEOUT)).await {
+        Err(failure) if is_voided(&failure) => match first_decline.get() {
+            Some(decline) => Err(Failure::new(ExitCode::Refused, decline.clone())),
+            None => Ok(()),
+        },
+        ended => ended,
+    }
+}
+
 /// Waits for the end of the last intent, and proposes what is still missing.
 async fn step(
     store: &Invitations,
@@ -97,8 +118,7 @@ async fn step(
     let damaged = || Failure::new(ExitCode::Error, "the invitation's files are damaged");
     if let Some(intent) = &progress.proposed {
         let intent: IntentDigest = intent.parse().map_err(|_| damaged())?;
-        let ended = await_change(&client.for_call().await?, intent, Monotonic::now().plus(STEP_TIMEOUT)).await;
-        ended.or_else(|failure| if is_voided(&failure) { Ok(()) } else { Err(failure) })?;
+        await_end(client, intent).await?;
     }
     let client = client.for_call().await?;
     let rules = client.in_force().await?;
