@@ -26,7 +26,7 @@ use crate::found::one_server::RepositoryRules;
 use crate::found::system::{Account, run};
 use crate::found::{Install, PartyRole};
 use crate::invite::CONSOLE_FOLDER;
-use crate::services::binary;
+use crate::services::{FORGE_FILE, binary};
 
 pub(super) const RELAY: &str = "the relay's account";
 pub(super) const ADMINISTRATOR: &str = "the repository's administrator";
@@ -41,6 +41,21 @@ pub(super) fn ask_token(dialogue: &impl Dialogue, owner: &str) -> Result<Zeroizi
 
 pub(super) fn store_token(token: &str) -> Result<(), Failure> {
     Ok(file::replace_file(&own_file(TOKEN), token.as_bytes(), Access::Private)?)
+}
+
+/// Replaces the token of each git gate that is connected to this forge.
+pub(super) fn give_token_to_gates(settings: &ServerSettings, token: &str) -> Result<(), Failure> {
+    // A git gate on another forge must not send this token there.
+    let forge_url = format!("\"{}/", Vec::from_iter(settings.url().split('/').take(3)).join("/"));
+    for folder in host::entries(PARTIES) {
+        let config = std::fs::read_to_string(folder.join(FORGE_FILE)).unwrap_or_default();
+        for path in ["git.token", "git.token.2"].map(|it| folder.join(it)) {
+            if config.contains(&forge_url) && config.contains(&format!("\"{}\"", path.display())) {
+                relay()?.store(&path, token.as_bytes())?;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Fetches the head of the default branch, which also tests the URL and the token.

@@ -124,6 +124,7 @@ fn ask_tokens(
         forge::fetch(settings, &relay)?;
     }
     forge::store_token(&relay)?;
+    forge::give_token_to_gates(settings, &relay)?;
     Ok(administrator)
 }
 

@@ -31,7 +31,6 @@ use crate::found::system::run;
 use crate::found::{Install, PartyRole, enrolment, one_server};
 use crate::recover::{self, Collect, DraftRecovery};
 use crate::root::{self, Changes, Replacements, SignAct};
-use crate::services::FORGE_FILE;
 
 const REASON: &str = "restored from a backup on a new server";
 /// The files of an unfinished restore. The backup's copy goes once every node has its store.
@@ -125,17 +124,7 @@ fn replace_token(settings: &ServerSettings, dialogue: &impl Dialogue) -> Result<
     let token = forge::ask_token(dialogue, forge::RELAY)?;
     forge::fetch(settings, &token)?;
     forge::store_token(&token)?;
-    // A git gate on another forge must not send this token there.
-    let forge_url = format!("\"{}/", Vec::from_iter(settings.url().split('/').take(3)).join("/"));
-    for folder in host::entries(PARTIES) {
-        let config = std::fs::read_to_string(folder.join(FORGE_FILE)).unwrap_or_default();
-        for path in ["git.token", "git.token.2"].map(|it| folder.join(it)) {
-            if config.contains(&forge_url) && config.contains(&format!("\"{}\"", path.display())) {
-                forge::relay()?.store(&path, token.as_bytes())?;
-            }
-        }
-    }
-    Ok(())
+    forge::give_token_to_gates(settings, &token)
 }
 
 async fn sign_act(
