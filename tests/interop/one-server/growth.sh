@@ -75,3 +75,17 @@ grows() {
     expect 0 'one server, whose administrator' redlatch receipt verify --policy trust-policy.txt old.tlog-proof
     has_firewalls
 }
+
+# The parties of the first server have certificates that outlast the new ones.
+renews_after_the_growth() {
+    local later=$((700 * 86400))
+    on ci tar -cC /etc/redlatch/server/authority ca.key ca.pem | tar -xC media/a
+    expect 2 'No server has changed' play renew -e redlatch_days=730
+    visit_the_root public/renewal >/dev/null
+    play renew -e redlatch_days=730 >/dev/null &
+    approving $!
+    on n2 "find /etc/redlatch -name tls.pem | xargs -n 1 openssl x509 -noout -checkend $later -in" >answer ||
+        fail 'n2 has an old certificate'
+    on ci sed -i /^backup-command/d /etc/redlatch/server/server.toml
+    expect 0 'set backup-command in /etc/redlatch/server/server.toml' server backup
+}

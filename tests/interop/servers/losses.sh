@@ -1,13 +1,6 @@
 # Servers burn with their keys, and certificates end. The playbooks `replace` and `renew` repair both.
 # shellcheck shell=bash disable=SC2154 # servers.sh and its other parts set the variables.
 
-# Types the command that the play has named, on a machine without a network.
-visit_the_root() {
-    local command
-    command="$(sed -n 's/.*"There: \([^"]*\)".*/\1/p' play.log)"
-    (cd "$1" && unshare --net sh -c "${command//\/media/$work/media} -o json ${*:2}") 2>answer || fail "the root cannot type: $command"
-}
-
 # Prints the names by which the inventory knows these servers.
 names_of() {
     local server

@@ -38,6 +38,13 @@ changed_by() { sed -n "/$1/{n;s/^changed: \[\([^]]*\).*/\1/p}" play.log; }
 leader_and_term() { ask '.nodes[0] | "\(.leader) \(.term)"' status; }
 unchanged() { ! grep -q 'changed=[1-9]' play.log || fail 'the play has changed something'; }
 
+# Types the command that the play has named, on a machine without a network.
+visit_the_root() {
+    local command
+    command="$(sed -n 's/.*"There: \([^"]*\)".*/\1/p' play.log)"
+    (cd "$1" && unshare --net sh -c "${command//\/media/$work/media} -o json ${*:2}") 2>answer || fail "the root cannot type: $command"
+}
+
 # browse PERSON LOG [INTENT]: opens the address that a console has printed.
 browse() {
     await /start? cat "$work/$2"

@@ -9,7 +9,7 @@ use redlatch_client::{Client, ClientConfig, ExitCode, Failure, Reporter, status}
 use redlatch_types::PublicKey;
 use zeroize::Zeroizing;
 
-use super::host::{self, BACKUP, COPIED, PARTIES, TOKEN};
+use super::host::{self, BACKUP, COPIED, PARTIES, SETTINGS, TOKEN, own_file};
 use super::settings::ServerSettings;
 use super::{parties, root_key, units};
 use crate::found::system::System;
@@ -40,7 +40,13 @@ pub(super) async fn save(settings: &ServerSettings, reporter: &Reporter) -> Resu
         owner.store(&folder.join(ARCHIVE), &encrypted_archive(&kernel.pinned_external_root_key)?)?;
     }
     let Some(command) = settings.backup_command.as_ref().filter(|it| !it.is_empty()) else {
-        reporter.notice(format!("warning: the backup is only in {BACKUP}: run redlatch server found --backup-command"));
+        // A grown organism refuses `server found`.
+        let repair = if kernel.is_one_server() {
+            "run redlatch server found --backup-command".to_owned()
+        } else {
+            format!("set backup-command in {}", own_file(SETTINGS).display())
+        };
+        reporter.notice(format!("warning: the backup is only in {BACKUP}: {repair}"));
         return Ok(());
     };
     copy(command, folder, Path::new(COPIED))?;

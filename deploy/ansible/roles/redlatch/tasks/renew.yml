@@ -24,6 +24,10 @@
   when: inventory_hostname in redlatch_by_authority and inventory_hostname in redlatch_issued
   register: redlatch_certified
   changed_when: redlatch_certified.answer.files | d(none) != []
+  # After a growth, the parties of the first server keep their certificates, which last ten years.
+  failed_when:
+    - redlatch_certified is failed
+    - not (redlatch_has.is_first_server and 'expires no later' in redlatch_certified.msg | d(''))
   redlatch.organism.tool:
     words:
       - [certificate, install]
