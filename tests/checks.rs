@@ -152,6 +152,10 @@ impl Runner {
 
     /// The same, with another section in its configuration.
     fn start_with(organism: &Organism, name: &str, data: &str, section: &str) -> Runner {
+        Runner::start_command(command(&binary("redlatch-runner")), organism, name, data, section)
+    }
+
+    fn start_command(mut runner: Command, organism: &Organism, name: &str, data: &str, section: &str) -> Runner {
         let client = organism.organism_folder().join(format!("clients/{name}/client.toml"));
         let text = std::fs::read_to_string(&client).expect("a client");
         let mut config: toml::Table = text.parse().expect("TOML");
@@ -160,7 +164,6 @@ impl Runner {
         let (file, port) = (client.with_file_name("service.toml"), free_port());
         std::fs::write(&file, config.to_string() + section).expect("writable");
         std::fs::create_dir_all(organism.path("signals")).expect("writable");
-        let mut runner = command(&binary("redlatch-runner"));
         runner.arg("--config").arg(file);
         for setting in [
             format!("data={}", organism.path(data)),

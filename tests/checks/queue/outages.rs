@@ -95,3 +95,33 @@ fn status_names_a_reserved_branch_and_lost_access_until_a_landing_passes() {
     until(&clone, &request, "landed");
     until_status(&organism, "green", &[]);
 }
+
+/// A git that waits in a checkout until the file `git.free` exists beside it.
+const HELD_GIT: &str = r#"#!/bin/sh
+case "$*" in *checkout.workers*) touch "$0.held"; until [ -e "$0.free" ]; do sleep 0.1; done ;; esac
+PATH="${PATH#*:}" exec git "$@"
+"#;
+
+#[test]
+fn a_runner_that_stops_during_a_checkout_leaves_its_job_to_the_next_one() {
+    let (organism, clone) = checked_organism("queue-runner-stop", &[]);
+    let tools = organism.path("tools");
+    let git = Path::new(&tools).join("git");
+    std::fs::create_dir(&tools).expect("a folder");
+    std::fs::write(&git, HELD_GIT).expect("writable");
+    Answer::of(Command::new("chmod").arg("+x").arg(&git)).assert_exit(0, &[]);
+    let mut program = command(&binary("redlatch-runner"));
+    program.env("PATH", format!("{tools}:{}", std::env::var("PATH").expect("set")));
+    let mut first = Runner::start_command(program, &organism, "runner", "first", "").process;
+    let _service = organism.watch();
+    let request = detach(&clone, "--rebase", "a", "");
+    eventually("the runner checks out", STEP_TIMEOUT, || git.with_extension("held").exists().then_some(()));
+
+    first.signal(Signal::TERM);
+    eventually("the runner stops", STEP_TIMEOUT, || first.output().contains("stopping").then_some(()));
+    std::fs::write(git.with_extension("free"), "").expect("writable");
+    assert_eq!(first.wait("the runner ends").code(), Some(0));
+    assert!(!first.output().contains("panicked"), "{}", first.output());
+    let _next = Runner::start(&organism, "runner", "next");
+    until(&clone, &request, "landed");
+}

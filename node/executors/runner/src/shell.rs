@@ -1,6 +1,6 @@
 //! Connects the runner to the shell that all processes share.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crate::agent::{Agent, Provider, ProviderSetup};
@@ -28,6 +28,8 @@ use redlatch_types::records::{GenesisV1, OrganismKind};
 const SLOTS_MAX: usize = 256;
 /// How often the runner compares its build with the roster.
 const BUILD_INTERVAL: Duration = Duration::from_secs(5);
+/// How often a stopping runner checks whether its jobs have ended.
+const STOP_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Runs the program `redlatch-runner` with the arguments of this process.
 pub fn main() -> std::process::ExitCode {
@@ -57,6 +59,8 @@ struct Files {
 
 struct Process {
     pull: Pull,
+    /// Each job holds the worker until the job has ended.
+    worker: Weak<dyn Worker>,
     /// What the process does between its jobs.
     upkeep: BoxFuture<'static, ()>,
     build_watch: BoxFuture<'static, ()>,
@@ -175,9 +179,9 @@ impl Service for Runner {
                 (worker.clone(), Box::pin(worker.upkeep()))
             }
         };
-        let pull = Pull::new(worker, slots, random(), &diagnostics);
+        let pull = Pull::new(Arc::clone(&worker), slots, random(), &diagnostics);
         tracing::info!(slots, "running");
-        Ok(Process { pull, upkeep, build_watch, _data: data })
+        Ok(Process { pull, worker: Arc::downgrade(&worker), upkeep, build_watch, _data: data })
     }
 
     async fn run(process: Process, stop: impl Future<Output = ()> + Send) -> Result<(), Failure> {
@@ -188,6 +192,10 @@ impl Service for Runner {
             () = process.pull.run() => {}
             () = process.upkeep => {}
             () = process.build_watch => {}
+        }
+        // An aborted job can still wait for git. Its next timer would panic if the runtime had ended by then.
+        while process.worker.strong_count() > 0 {
+            world::sleep(STOP_POLL_INTERVAL).await;
         }
         Ok(())
     }

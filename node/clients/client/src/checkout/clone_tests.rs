@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use redlatch_base::exit::ProcessError;
 use redlatch_kit::id;
 use redlatch_types::Digest;
-use redlatch_types::records::{ProtectionV1, Text};
+use redlatch_types::records::{GateVerdict, ProtectionV1, Text};
 use tempfile::TempDir;
 
 use super::lfs::LfsError;
@@ -228,4 +228,16 @@ fn a_checkout_gets_only_the_protected_tags_of_its_history() {
     assert_eq!(git.line(&["tag"]).expect("a list"), "v0\nv1");
     assert!(git.line(&["describe", &id.to_string()]).expect("a name").starts_with("v1-1-g"));
     assert!(git.commit(&bench.id("v2"), ObjectFormat::Sha1).is_err());
+}
+
+#[tokio::test]
+async fn an_outage_before_the_command_is_no_verdict() {
+    let bench = Bench::new();
+    let host = Host { bench: &bench, disk_bytes_max: 1 << 20 };
+    let attest = Attest::of(id("test"), &id("demo"), &bench.source(), "main", &Text::lossy("ls"), 60);
+    let workspace = Workspace::fetch(&host, &attest).expect("a clone");
+    let run = |code| workspace.run(None, Some(Failure::new(code, "the base is not fetched")), Cache::None);
+    assert_eq!(run(ExitCode::Unavailable).await.expect_err("no verdict").code, ExitCode::Unavailable);
+    let (receipt, _) = run(ExitCode::Usage).await.expect("a verdict");
+    assert_eq!(receipt.verdict_and_findings.verdict, GateVerdict::Failed);
 }

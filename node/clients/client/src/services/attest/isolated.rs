@@ -192,7 +192,11 @@ impl<'a> Workspace<'a> {
             &Reporter::default(),
         )
         .err();
-        if unfetched.is_some() {
+        if let Some(failure) = &unfetched {
+            // The repository may answer again by now, so the next call would hide this outage.
+            if failure.code == ExitCode::Unavailable {
+                return Err(failure.clone());
+            }
             // Tells an outage from a missing commit: this call fails if the repository does not answer.
             source::refs(&attest.repo, &["HEAD".to_owned()])?;
         }
@@ -405,10 +409,9 @@ impl<'a> Workspace<'a> {
         cache: Cache,
     ) -> Result<Ran, Failure> {
         let attest = self.attest;
-        let has_obstacle = obstacle.is_some();
         let candidate = candidate_digest(&self.remote.name, &Bytes(id.bytes().to_vec()));
         let command = Text::lossy(&attest.command);
-        if !has_obstacle
+        if obstacle.is_none()
             && let Some(reader) = self.ci.as_deref()
             && let Some(terms) = self.terms.ci_optional.as_deref()
         {
@@ -440,9 +443,7 @@ impl<'a> Workspace<'a> {
         let ((setup_end, mut run, seen), note) = match prepared.await {
             Ok((setup, note)) => (self.run_task(setup, &hosts, cache).await?, note),
             // An outage says nothing about the commit.
-            Err(failure) if failure.code == ExitCode::Unavailable && !has_obstacle => {
-                return Err(failure);
-            }
+            Err(failure) if failure.code == ExitCode::Unavailable => return Err(failure),
             Err(failure) => ((None, Run::prevented(failure.text), Seen::default()), None),
         };
         let mut found = findings(&run, None);
