@@ -187,6 +187,13 @@ async fn work_on_a_commit_that_a_relay_has_undone_brings_that_commit_again() {
         assert_eq!(rebuild.restores_undone(&built).await, Ok(true));
     }
 
+    // The gate's clone gets a commit graph from `git gc`, and a runner's has none. Both must build the same squash.
+    let request = it.request(Squash, &head);
+    let squash = async || Rebuild::new(&it.git, &request, &onto).reapplying_undone().commit().await;
+    let without_graph = squash().await.expect("no conflict");
+    it.run(&["commit-graph", "write", "--reachable"]);
+    assert_eq!(squash().await, Ok(without_graph));
+
     let request = it.request(Rebase, &head);
     let build = async |onto| Rebuild::new(&it.git, &request, &onto).reapplying_undone().commit().await;
     build(it.commit(&onto, "kept", "changed later")).await.expect("the copy that was not undone counts as landed");
