@@ -313,6 +313,12 @@ pub const CHANGED_LINES_MAX: usize = 8_192;
 pub const CHANGED_FILES_MAX: usize = 2_048;
 /// Changed files of a landing request. Not even persons can land more at once.
 pub const LANDING_FILES_MAX: u64 = 100_000;
+/// Changed folders that a verifier compares, with the top one.
+pub const COMPARED_FOLDERS_MAX: u64 = 16_384;
+/// Levels of folders that a verifier compares.
+pub const COMPARED_DEPTH_MAX: usize = 128;
+/// Bytes of a changed path that a verifier compares.
+pub const COMPARED_PATH_BYTES_MAX: usize = 4_096;
 /// Bytes of the changed files of a landing request.
 pub const LANDING_BYTES_MAX: u64 = 1 << 30;
 /// How long after COMMIT a gate may claim the landing of a request.

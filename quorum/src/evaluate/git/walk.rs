@@ -7,6 +7,8 @@ pub(super) mod links;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use redlatch_types::limits::{COMPARED_DEPTH_MAX, COMPARED_FOLDERS_MAX, COMPARED_PATH_BYTES_MAX, LANDING_FILES_MAX};
+
 use super::command::GitFault;
 use super::names::is_git_folder;
 use super::objects::{ObjectFormat, ObjectId, Objects};
@@ -14,15 +16,6 @@ use super::rules::Limits;
 
 /// Largest commit or tree, in bytes.
 const OBJECT_BYTES_MAX: u64 = 16 << 20;
-/// Deepest folder.
-const DEPTH_MAX: usize = 128;
-
-/// Longest path, in bytes.
-const PATH_BYTES_MAX: usize = 4_096;
-/// Most changed folders.
-const FOLDERS_MAX: u64 = 16_384;
-/// Most paths that are compared with the defining paths of a check.
-const PATHS_MAX: u64 = 100_000;
 
 /// The bits of a mode that git uses. Other bits have no effect on a checkout.
 const MODE_KIND: u32 = 0o170_000;
@@ -98,7 +91,8 @@ pub(super) async fn differing_paths(
     old: Option<&ObjectId>,
     new: &ObjectId,
 ) -> Result<Vec<String>, GitFault> {
-    let limits = Limits { file_bytes_max: 0, changed_bytes_max: 0, changed_files_max: PATHS_MAX, commits_max: 0 };
+    let limits =
+        Limits { file_bytes_max: 0, changed_bytes_max: 0, changed_files_max: LANDING_FILES_MAX, commits_max: 0 };
     let old_tree = match old {
         Some(old) => {
             let (tree, _) = commit(objects, old).await?;
@@ -110,7 +104,7 @@ pub(super) async fn differing_paths(
     let mut change = Change::default();
     compare(objects, old_tree, new_tree, &limits, &mut change).await?;
     if change.truncated {
-        Err(GitFault::TooMany { what: "changed paths", max: PATHS_MAX })
+        Err(GitFault::TooMany { what: "changed paths", max: LANDING_FILES_MAX })
     } else {
         Ok(change.paths.into_keys().collect())
     }
@@ -155,11 +149,11 @@ async fn compare(
     let mut folders = 0;
     while let Some((prefix, depth, old, new)) = pairs.pop() {
         folders += 1;
-        if folders + pairs.len() as u64 > FOLDERS_MAX {
-            return Err(GitFault::TooMany { what: "changed folders", max: FOLDERS_MAX });
+        if folders + pairs.len() as u64 > COMPARED_FOLDERS_MAX {
+            return Err(GitFault::TooMany { what: "changed folders", max: COMPARED_FOLDERS_MAX });
         }
-        if depth > DEPTH_MAX {
-            return Err(GitFault::TooMany { what: "levels of folders", max: DEPTH_MAX as u64 });
+        if depth > COMPARED_DEPTH_MAX {
+            return Err(GitFault::TooMany { what: "levels of folders", max: COMPARED_DEPTH_MAX as u64 });
         }
         let before = entries(objects, old.as_ref()).await?;
         let after = entries(objects, new.as_ref()).await?;
@@ -171,8 +165,8 @@ async fn compare(
                 continue;
             }
             let path = format!("{prefix}{}", String::from_utf8_lossy(name));
-            if path.len() > PATH_BYTES_MAX {
-                return Err(GitFault::TooMany { what: "bytes in a path", max: PATH_BYTES_MAX as u64 });
+            if path.len() > COMPARED_PATH_BYTES_MAX {
+                return Err(GitFault::TooMany { what: "bytes in a path", max: COMPARED_PATH_BYTES_MAX as u64 });
             }
             let folder = |entry: Option<&Entry>| entry.filter(|it| it.is_tree()).map(|it| it.id.clone());
             let old_folder = folder(old_entry);

@@ -1,14 +1,27 @@
 //! Lists the commits, trees and lines that a landing brings. The proposer tells the journal, and the gate lists them again.
 
+use std::collections::BTreeSet;
+
 use futures::FutureExt;
 use redlatch_link::changed_lines;
 use redlatch_types::Bytes;
+use redlatch_types::limits::{COMPARED_DEPTH_MAX, COMPARED_FOLDERS_MAX, COMPARED_PATH_BYTES_MAX, LANDING_FILES_MAX};
 use redlatch_types::records::{ChangedLinesV1, ContentsV1, PathRules};
 
 use crate::git::{Git, GitError, ObjectId};
 
 fn id(text: &str) -> Result<Bytes, GitError> {
     hex::decode(text).map(Bytes).map_err(|_| GitError::Unreadable("rev-list"))
+}
+
+/// Whether a change of these paths is within the limits of a verifier's comparison.
+fn verifiers_can_compare(changed: &[String]) -> bool {
+    let is_short = |it: &String| it.len() <= COMPARED_PATH_BYTES_MAX && it.matches('/').count() <= COMPARED_DEPTH_MAX;
+    if changed.len() as u64 > LANDING_FILES_MAX || !changed.iter().all(is_short) {
+        return false;
+    }
+    let folders = changed.iter().flat_map(|path| path.match_indices('/').map(|(end, _)| &path[..end]));
+    (BTreeSet::from_iter(folders).len() as u64) < COMPARED_FOLDERS_MAX
 }
 
 impl Git {
@@ -94,7 +107,7 @@ impl Git {
     }
 
     /// Adds the rules about owners that the change from `base` to `new` touches. A moved file changes both of its paths.
-    /// Without a base there is no list, so the landing needs all owners.
+    /// Without a base, or if verifiers could not check it, there is no list. The landing then needs all owners.
     pub(crate) fn list_owned(
         &self,
         contents: ContentsV1,
@@ -109,7 +122,7 @@ impl Git {
         let diff = ["diff-tree", "-r", "-z", "--name-only", "--no-renames", "--ignore-submodules=none", &base, &new];
         let listed = self.run(&diff)?;
         let changed = Vec::from_iter(String::from_utf8_lossy(&listed).split_terminator('\0').map(str::to_owned));
-        Ok(contents.with_owned(rules, &changed))
+        Ok(if verifiers_can_compare(&changed) { contents.with_owned(rules, &changed) } else { contents })
     }
 
     /// Whether `commit` brings only the listed commits and trees, and changes exactly the listed lines.
@@ -165,5 +178,16 @@ mod tests {
 
         std::fs::write(folder.path().join(".git/shallow"), format!("{middle}\n")).expect("written");
         assert_eq!(contents(&tip, Some(&base)).ancestors_optional, None);
+    }
+
+    #[test]
+    fn knows_the_limits_of_a_verifiers_comparison() {
+        let in_folders = |count| Vec::from_iter((0..count).map(|it| format!("{it}/file")));
+        assert!(verifiers_can_compare(&in_folders(COMPARED_FOLDERS_MAX - 1)));
+        assert!(!verifiers_can_compare(&in_folders(COMPARED_FOLDERS_MAX)));
+        let at_depth = |depth| ["a/".repeat(depth) + "file"];
+        assert!(verifiers_can_compare(&at_depth(COMPARED_DEPTH_MAX)));
+        assert!(!verifiers_can_compare(&at_depth(COMPARED_DEPTH_MAX + 1)));
+        assert!(!verifiers_can_compare(&["a".repeat(COMPARED_PATH_BYTES_MAX + 1)]));
     }
 }
