@@ -71,6 +71,7 @@ pub struct AuditedMove {
     /// The verifiers whose counted vote is no approval.
     pub dissenters: Vec<String>,
     /// The groups of owners that the landing has needed, such as `1 of anna, ben`.
+    #[serde(default)]
     pub owners: Vec<String>,
     /// The review in which persons have approved the change.
     pub review: Option<String>,

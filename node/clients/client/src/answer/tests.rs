@@ -577,6 +577,13 @@ fn reads_back_every_answer() {
 }
 
 #[test]
+fn reads_an_audited_move_of_release_1_0() {
+    let mut released = serde_json::to_value(AuditedMove::default()).unwrap();
+    released.as_object_mut().unwrap().retain(|member, _| !["owners", "one_server"].contains(&member.as_str()));
+    assert_eq!(serde_json::from_value::<AuditedMove>(released).unwrap(), AuditedMove::default());
+}
+
+#[test]
 fn writes_64_bit_integers_as_text() {
     let mut counted = BTreeSet::new();
     visit_all(&mut EveryAnswer(|name: &str, value: &Value, samples: &Samples| {
