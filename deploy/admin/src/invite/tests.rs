@@ -53,6 +53,16 @@ fn a_link_works_once_in_time_and_only_for_the_invited_party() {
 }
 
 #[test]
+fn the_root_can_take_a_passkey_from_a_used_link() {
+    let folder = tempfile::tempdir().unwrap();
+    let (invitation, secret) = create(folder.path(), InvitedRole::Person, "anna");
+    let key = passkey("anna", Digest::ZERO);
+    Invitations::of_console(folder.path()).claim(&secret, &key.to_canonical(), 0).unwrap();
+    let named_in_the_manual = folder.path().join(format!("invitations/{}.claim", invitation.id));
+    assert_eq!(redlatch_client::propose::key_record(&named_in_the_manual), Ok(key));
+}
+
+#[test]
 fn refuses_an_invitation_without_a_console_a_plain_name_or_an_end() {
     let folder = tempfile::tempdir().unwrap();
     let request = |name, hours| Invite { hours, ..Invite::new(InvitedRole::Person, name, folder.path()) };
