@@ -13,6 +13,7 @@ use redlatch_raft::engine::Engine;
 use redlatch_types::event::{Event, Reply};
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::proven;
+use redlatch_types::records::CallPayload;
 use redlatch_types::{Canonical, Envelope, EventId, IntentDigest, ResourceId, RosterEpoch, SubjectId};
 use tonic::Status;
 
@@ -175,7 +176,10 @@ pub(super) async fn resource<E: Engine>(
     request: &v1::ResourceRequest,
 ) -> Result<v1::ResourceResponse, Status> {
     let id = digest("resource_id", &request.resource_id).map(ResourceId)?;
+    let call = (!request.call.is_empty()).then(|| CallPayload::from_canonical(&request.call)).transpose();
+    let call = call.map_err(|_| NoAnswer::Invalid.status("`call` is not the canonical encoding of a call"))?;
     read_point(context).await?;
+    let earlier = call.and_then(|call| context.raft.read(|state| state.authority.earlier_call(&call)));
     let resource = context.raft.read(|state| {
         let resource = state.authority.resources.get(&id)?;
         Some(v1::ResourceResponse {
@@ -183,9 +187,10 @@ pub(super) async fn resource<E: Engine>(
             store_version: resource.store_version,
             reserved_by: resource.reserved_by.map(|id| id.0.0.to_vec()),
             block_receipts: state.authority.fresh_block_receipts(id).map(Canonical::to_canonical).collect(),
+            earlier_call: None,
         })
     });
-    Ok(resource.unwrap_or_default())
+    Ok(v1::ResourceResponse { earlier_call: earlier.map(|it| it.intent.0.0.to_vec()), ..resource.unwrap_or_default() })
 }
 
 /// The rollbacks that a subject must carry out.

@@ -374,7 +374,7 @@ impl Nodes {
 
     /// Returns the head of a resource, unproven.
     pub async fn resource(&self, resource: ResourceId, deadline: Duration) -> Result<v1::ResourceResponse, CallError> {
-        let request = v1::ResourceRequest { resource_id: resource.0.0.to_vec() };
+        let request = v1::ResourceRequest { resource_id: resource.0.0.to_vec(), call: Vec::new() };
         let ask = async |client: &mut Client, it| client.resource(it).await;
         Ok(self.ask(request, deadline, ask).await?.1)
     }

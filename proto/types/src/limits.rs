@@ -248,6 +248,10 @@ pub const CALL_LEVEL: u64 = 9;
 pub const CALL_PARAMETERS_MAX: usize = 32;
 /// Most bytes of all input files of one call.
 pub const CALL_INPUT_BYTES_MAX: u64 = 64 << 20;
+/// Longest time for which the journal refuses the repeat of a done call.
+pub const CALL_MEMORY_SECONDS_MAX: u64 = 366 * 24 * 60 * 60;
+/// Most calls whose repeats the journal refuses at one time.
+pub const CALLS_REMEMBERED_MAX: usize = 65_536;
 /// Most moved refs in the report of a gate.
 pub const MOVED_REFS_MAX: usize = 32;
 

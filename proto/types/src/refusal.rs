@@ -207,6 +207,9 @@ refusals! {
     54 NoApprover "no_approver"
         "Too few persons or owners could approve: they lack the scope or a key, or they are the proposer."
         "Give persons the scopes that `redlatch upgrade check` lists, name more owners, or let another subject propose.";
+    55 RepeatedCall "repeated_call"
+        "The same call is open, has an unknown outcome, or was done within the time that its definition states."
+        "Use the result of that call. If a second run is really needed, ask with `--again`, and persons decide.";
 }
 
 impl fmt::Display for Refusal {

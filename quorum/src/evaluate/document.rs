@@ -255,7 +255,8 @@ fn swap(it: &SwapPayload) -> Value {
 pub(super) fn call(it: &CallV1) -> Value {
     let argument = fields!(CallArgumentV1 { name: text, value: text });
     let input = fields!(CallInputV1 { name: text, digest: text, bytes: text });
-    fields!(CallV1 { action: text, definition_digest: text, arguments: list(argument), inputs: list(input) })(it)
+    let given = it.without_marks();
+    fields!(CallV1 { action: text, definition_digest: text, arguments: list(argument), inputs: list(input) })(&given)
 }
 
 fn constitution(it: &ConstitutionV1) -> Value {

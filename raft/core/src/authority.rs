@@ -6,6 +6,7 @@
 //!
 //! The submodules hold the governance, and the part of the state that each feature keeps and exports.
 
+pub(crate) mod calls;
 pub(crate) mod canary;
 pub(crate) mod checks;
 pub(crate) mod declined;
@@ -36,6 +37,7 @@ pub use governance::{Governance, Grant, HumanKey, QuorumKey};
 
 use crate::planted::Bug;
 
+use calls::CallMemory;
 use checks::{CheckJob, KeptReceipt, TriedTree};
 use declined::Declined;
 use evidence::Evidence;
@@ -153,6 +155,10 @@ pub struct Authority {
     #[n(29)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub tried_trees: Vec<TriedTree>,
+    /// The calls whose repeats the journal refuses. Not encoded if empty, as it is below feature level 11.
+    #[n(30)]
+    #[cbor(skip_if = "CallMemory::is_empty")]
+    pub calls: CallMemory,
     /// Finds the unfinished intents. It follows from the other fields.
     #[cbor(skip)]
     pub(crate) intent_index: IntentIndex,

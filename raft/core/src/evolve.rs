@@ -26,7 +26,7 @@ use crate::authority::{
 };
 use crate::planted::Bug;
 use crate::updates::{end_intent, raise_counter, release, release_challenges, store_first_outcome};
-use crate::{checks, declined, evidence_rules, gates, heads, mission, queue};
+use crate::{checks, declined, evidence_rules, gates, heads, mission, queue, repeats};
 
 use stops::{
     attempt_prepared, attempt_stored, chained, grounds_reset, latch_claimed, latched, rollback_ordered, stop_finished,
@@ -105,6 +105,7 @@ fn ticked(state: &mut Authority, tick: TickNumber, state_time: u64) {
     state.clock = Clock { tick, state_time };
     state.audits.clear();
     checks::drop_expired(state);
+    repeats::ticked(state);
     drop_expired_records(state);
 }
 
@@ -407,6 +408,7 @@ fn history_begun(state: &mut Authority, recovery: &RecoveryV1) {
         // A lost effect may have changed any resource. The next action starts from what is there.
         let resources = state.resources.values_mut();
         resources.for_each(|resource| resource.head = None);
+        repeats::leaves_lost(state);
     }
     let Some(governance) = &mut state.governance else {
         return;
@@ -538,6 +540,7 @@ fn effect_reported(state: &mut Authority, id: &TransactionId, outcome: OutcomeKi
         checks::landed(state, &intent);
         declined::landed(state, &intent);
         heads::landed(state, id);
+        repeats::done(state, &intent);
     }
     release(state, id);
     let Some(intent) = state.intents.get(&intent) else {

@@ -23,7 +23,8 @@
 //!   readers       replay, evidence                        rebuild the state from leaves
 //!   dispatchers   state, decide, evolve                   hand each command and event to its feature
 //!   features      mission, summary, evidence_rules,       the rules of one topic each
-//!                 checks, gates, declined, owners
+//!                 checks, gates, declined, owners,
+//!                 repeats
 //!   helpers       fence, scope, persons, client, heads,   the checks and changes that features share
 //!                 updates, rules_digests, guard
 //!   data          authority, admit, index, tiles,         the state with every feature's part, and what
@@ -63,6 +64,7 @@ mod persons;
 pub mod planted;
 pub mod queue;
 pub mod registry;
+pub mod repeats;
 pub mod replay;
 mod rules_digests;
 pub mod scope;

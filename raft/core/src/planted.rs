@@ -430,5 +430,15 @@ redlatch_types::planted_bugs! {
         AnyChangeIsHarmless,
         /// A decline ends a request whose landing is committed.
         CommittedReviewIsAnswered,
+        /// A call is frozen although the same one is open, unknown or done.
+        CallRepeats,
+        /// A done call counts only as long as its intent is in the state.
+        DoneCallIsForgotten,
+        /// A call is frozen although the memory has no room for it.
+        CallMemoryOverflows,
+        /// The verifiers decide a call that asks for a second run.
+        GrantDecidesSecondRun,
+        /// The verifiers decide a call that lost leaves may have had.
+        LostCallsRepeat,
     }
 }

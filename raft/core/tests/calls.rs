@@ -1,5 +1,7 @@
 //! Feature level 9: guarded calls, and reserved resources.
 
+pub(super) mod repeats;
+
 use redlatch_types::command::RawCommand;
 use redlatch_types::limits::*;
 use redlatch_types::records::*;

@@ -280,6 +280,19 @@ fn queue_bug_noticed_by(bug: Bug) -> fn() {
         Bug::ChildOutlivesParent => stacks::a_child_ends_unless_its_parent_lands,
         Bug::AnyChangeIsHarmless => lasting::an_approval_survives_only_harmless_changes,
         Bug::CommittedReviewIsAnswered => lasting::no_answer_and_no_withdrawal_ends_a_committed_request,
+        other => call_bug_noticed_by(other),
+    }
+}
+
+/// The same for the bugs about repeated calls.
+fn call_bug_noticed_by(bug: Bug) -> fn() {
+    use super::calls::repeats;
+    match bug {
+        Bug::CallRepeats => repeats::refuses_the_same_call_of_another_agent_at_every_stage,
+        Bug::DoneCallIsForgotten => repeats::a_done_call_counts_for_its_time_through_a_stop_and_a_snapshot,
+        Bug::CallMemoryOverflows => repeats::a_full_memory_refuses_new_calls_and_forgets_none,
+        Bug::GrantDecidesSecondRun => repeats::persons_decide_a_second_run_and_sign_that_it_is_one,
+        Bug::LostCallsRepeat => repeats::persons_decide_calls_that_lost_leaves_may_have_had,
         _ => || (),
     }
 }
@@ -489,6 +502,11 @@ fn breaks(bug: Bug) -> &'static [&'static str] {
         | Bug::ChildOutlivesParent
         | Bug::AnyChangeIsHarmless
         | Bug::CommittedReviewIsAnswered
+        | Bug::CallRepeats
+        | Bug::DoneCallIsForgotten
+        | Bug::CallMemoryOverflows
+        | Bug::GrantDecidesSecondRun
+        | Bug::LostCallsRepeat
         | Bug::StopPathUntested => &[],
     }
 }

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use redlatch_proto::v1;
+use redlatch_types::records::{CallPayload, ResourceRef};
+use redlatch_types::{Canonical, Digest, IntentDigest};
 
 use super::{CallError, Client, Nodes};
 use redlatch_base::world::Monotonic;
@@ -29,6 +31,19 @@ impl Nodes {
             }
             after = page.next;
         }
+    }
+
+    /// Returns the intent that a call would repeat, unproven. It may be open, unknown or done.
+    pub async fn earlier_call(
+        &self,
+        call: &CallPayload,
+        time_left: Duration,
+    ) -> Result<Option<IntentDigest>, CallError> {
+        let resource = ResourceRef::External(call.swap.resource.clone()).id();
+        let request = v1::ResourceRequest { resource_id: resource.0.0.to_vec(), call: call.to_canonical() };
+        let ask = async |client: &mut Client, it| client.resource(it).await;
+        let earlier = self.ask(request, time_left, ask).await?.1.earlier_call;
+        Ok(earlier.and_then(|it| it.try_into().ok()).map(|it| IntentDigest(Digest(it))))
     }
 
     async fn intents_after(&self, after: Vec<u8>, time_left: Duration) -> Result<v1::IntentsResponse, CallError> {

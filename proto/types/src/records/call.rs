@@ -27,7 +27,8 @@ pub struct CallV1 {
     /// Digest of the action's definition.
     #[n(1)]
     pub definition_digest: Digest,
-    /// The arguments, ascending by name.
+    /// The arguments, ascending by name. From feature level 11 on, names that begin with `!` say how the journal treats
+    /// repeats.
     #[n(2)]
     pub arguments: Vec<CallArgumentV1>,
     /// The input files, ascending by name.
@@ -122,7 +123,8 @@ impl CallPayload {
         let call = &self.call;
         self.swap.resource.path.as_str().starts_with(CALLS)
             && self.swap.new == call.head_after(&self.swap.old)
-            && are_valid(call.arguments.iter().map(|it| it.name.as_str()).collect())
+            && call.has_valid_marks()
+            && are_valid(call.given_arguments().map(|it| it.name.as_str()).collect())
             && are_valid(call.inputs.iter().map(|it| it.name.as_str()).collect())
     }
 }

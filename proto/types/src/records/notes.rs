@@ -38,6 +38,8 @@ words! {
         5 TooLarge "too_large",
         /// These owners must approve. Calls and changes of the organism can have this note too.
         6 Owners "owners",
+        /// A call repeats an earlier one, or may do so.
+        7 Repeat "repeat",
     }
 }
 
@@ -74,6 +76,7 @@ impl NoteKind {
             NoteKind::Retried => "RETRIED check",
             NoteKind::TooLarge => "EXCEEDS the verifiers' limit on",
             NoteKind::Owners => "NEEDS owners in",
+            NoteKind::Repeat => "REPEAT warning for the action",
         }
     }
 
@@ -173,7 +176,7 @@ impl GateReceiptV1 {
 }
 
 impl SovereignActionIntentV1 {
-    /// The notes about a landing, each with the name of its check, of the exceeded limit, or of the owners' realm.
+    /// The notes about a landing, each with the name of its check, exceeded limit, owners' realm or called action.
     pub fn notes(&self) -> Vec<(&Name, LandingNote)> {
         let of_entry = |entry: &OldTestsV1| match LandingNote::of_entry(entry, &self.evidence) {
             Some(note) => vec![note],

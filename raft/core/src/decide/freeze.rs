@@ -24,7 +24,7 @@ use crate::planted::Bug;
 use crate::queue::{Entry, approves_change};
 use crate::registry::{Classification, classify, registry_digest};
 use crate::rules_digests::RulesDigests;
-use crate::{declined, evidence_rules, owners};
+use crate::{declined, evidence_rules, owners, repeats};
 
 /// Freezes the intent. A latch does not stop this, because frozen bytes permit nothing. If it did,
 /// no subject could propose the reset that ends a freeze.
@@ -66,14 +66,17 @@ pub(super) fn compose(
     checked.weakened.extend(size_note.map(|(limit, note)| (limit, note.entry(&proposal.evidence))));
     checked.weakened.extend(owners::notes(state, governance, proposal));
     let earlier_decline = declined::check_proposal(state, proposal)?;
+    let repeat = repeats::check_proposal(state, proposal)?;
     let needs_persons = !checked.redefined.is_empty()
         || checked.weakened.iter().any(|(_, it)| it.are_weakened())
         || !proposal.waived_checks.is_empty()
         || earlier_decline.is_some()
+        || repeat.as_ref().is_some_and(|it| it.needs_persons)
         || owners::needs_persons(governance, &proposal.payload, classified.variant)
         || entry.is_some_and(|it| it.review.is_some());
     let classified =
         if needs_persons { Classification { variant: AuthorityVariant::Human, ..classified } } else { classified };
+    checked.weakened.extend(repeat.filter(|_| classified.variant == AuthorityVariant::Human).map(|it| it.note));
     let grant = applicable_grant(governance, subject, proposal, &classified)?;
     check_roles(governance, subject, proposal)?;
     check_times(state, proposal)?;

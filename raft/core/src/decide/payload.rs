@@ -5,7 +5,7 @@
 //! lawful any more.
 
 use redlatch_types::event::Event;
-use redlatch_types::limits::{CREDENTIAL_ID_LEN_MAX, GRANTS_MAX, HUMAN_KEYS_MAX, SCOPES_MAX, SUBJECTS_MAX};
+use redlatch_types::limits::{CREDENTIAL_ID_LEN_MAX, GRANTS_MAX, HUMAN_KEYS_MAX, SCOPES_MAX, SUBJECTS_MAX, TEAM_LEVEL};
 use redlatch_types::records::{
     ActionPayload, ActorKind, AttestationClass, AutonomyGrantV1, ClientIdentityV1, ConstitutionV1, GrantPayload,
     HumanKeyV1, KeyPayload, LandPayload, ModePayload, ORGANISM_REALM, OutcomeKind, PromotionPayload, ResolvePayload,
@@ -40,7 +40,9 @@ pub(super) fn check_payload(
         | ActionPayload::BlockArchive(swap)
         | ActionPayload::ExternalEffect(swap) => return check_swap(swap),
         ActionPayload::Call(it) => {
-            ensure(it.is_valid(), Refusal::UnlandableCandidate)?;
+            // Earlier builds refuse a mark as an invalid name.
+            let is_known = governance.feature_level >= TEAM_LEVEL || !it.call.has_marks();
+            ensure(it.is_valid() && is_known, Refusal::UnlandableCandidate)?;
             return check_swap(&it.swap);
         }
         ActionPayload::ConstitutionAmend(amend) => {

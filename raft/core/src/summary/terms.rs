@@ -139,7 +139,8 @@ fn restriction(name: &'static str, resources: &[ResourceScope]) -> Option<Term> 
 
 fn call(it: &CallV1) -> Vec<Term> {
     // The first lines of the summary name the action.
-    let CallV1 { action: _, definition_digest, arguments, inputs } = it;
+    let CallV1 { action: _, definition_digest, arguments, inputs } = it.without_marks();
+    // The definition has the rule about repeats, and a note has the request for a second run.
     let arguments = arguments.iter().map(|it| term("argument", format!("{} = {}", it.name, it.value)));
     let inputs =
         inputs.iter().map(|it| term("input", format!("{}, {} bytes, SHA-256 {}", it.name, it.bytes, it.digest)));

@@ -82,6 +82,8 @@ impl Shape {
             rewritten: _,
             not_undone: _,
             tried_trees: _,
+            // The same for repeated calls. `calls/repeats.rs` tests them.
+            calls: _,
             // It follows from the intents and transactions.
             intent_index: _,
         } = state;

@@ -251,7 +251,7 @@ impl Authority for Node {
             head: resource.head.clone().map(|it| it.0),
             store_version: resource.store_version,
             reserved_by: resource.reserved_by.map(|it| it.0.0.to_vec()),
-            block_receipts: Vec::new(),
+            ..v1::ResourceResponse::default()
         });
         Ok(Response::new(resource.unwrap_or_default()))
     }

@@ -277,6 +277,7 @@ fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> Decision {
     let noted = facts.intent.notes().into_iter().map(|(name, it)| match it.kind {
         NoteKind::FailedTry => format!("check {name} has {it}"),
         NoteKind::Owners => format!("owners in {name} decide: {it}"),
+        NoteKind::Repeat => it.to_string(),
         NoteKind::TooLarge => format!("persons decide: {it}"),
         _ => format!("persons decide: check {name}: {it}"),
     });

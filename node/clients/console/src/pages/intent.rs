@@ -88,7 +88,11 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
                 ..landing(intent, &range, change, checked)
             }
         }
-        (.., ActionPayload::Call(payload)) => call::content(&client, payload, &intent.proposer_subject_id).await,
+        (.., ActionPayload::Call(payload)) => {
+            let mut content = call::content(&client, payload, &intent.proposer_subject_id).await;
+            content.concerns.extend(checks::repeats(intent));
+            content
+        }
         _ => rules::content(context, intent, &in_force),
     };
     if let Some(measured) = &intent.measured_optional {

@@ -111,7 +111,7 @@ pub(super) fn judged_tests(intent: &SovereignActionIntentV1, rules: &InForce) ->
 }
 
 /// One concern for each check and kind of note, with all its sentences.
-fn notes(intent: &SovereignActionIntentV1) -> Vec<Markup> {
+fn notes(intent: &SovereignActionIntentV1, is_shown: fn(NoteKind) -> bool) -> Vec<Markup> {
     let mut grouped =
         BTreeMap::from_iter(intent.redefined_checks.iter().map(|it| ((NoteKind::Redefined, it), Vec::new())));
     for (name, note) in intent.notes() {
@@ -126,12 +126,18 @@ fn notes(intent: &SovereignActionIntentV1) -> Vec<Markup> {
                 NoteKind::FailedTry => { "The check " (name) " has failed " (counted(texts.len(), "time")) " on the same files." }
                 NoteKind::Retried => { "The check " (name) " was retried." }
                 NoteKind::TooLarge => { "This change is larger than the verifiers accept alone." }
+                NoteKind::Repeat => { "This call may run the action " (name) " a second time." }
                 NoteKind::Owners => { "This change needs owners in " (name) "." }
             }
             @if kind.is_warning() { @for it in &texts { div { (quoted(it.as_str())) } } }
         }
     };
-    grouped.into_iter().map(concern).collect()
+    grouped.into_iter().filter(|((kind, _), _)| is_shown(*kind)).map(concern).collect()
+}
+
+/// The concern that a call is a repeat.
+pub(super) fn repeats(intent: &SovereignActionIntentV1) -> Vec<Markup> {
+    notes(intent, |it| it == NoteKind::Repeat)
 }
 
 fn of_files(intent: &SovereignActionIntentV1, land: &LandPayload, rules: &InForce, files: &[Vec<u8>]) -> Content {
@@ -140,7 +146,7 @@ fn of_files(intent: &SovereignActionIntentV1, land: &LandPayload, rules: &InForc
     let (bound, others): (Vec<_>, Vec<_>) = runs.partition(|it| intent.evidence.contains(&it.digest));
     let failed = bound.iter().chain(&others).filter(|it| !it.has_passed()).count();
     let waived = intent.waived_checks.iter().map(|it| html! { "The check " strong { (plain(it)) } " is waived." });
-    let mut concerns = Vec::from_iter(waived.chain(notes(intent)));
+    let mut concerns = Vec::from_iter(waived.chain(notes(intent, |_| true)));
     if let Some(earlier) = &intent.declined_optional {
         let label = if earlier.closed_rollback().is_some() { "Open rollback: " } else { "Declined before: " };
         concerns.push(html! { (label) (plain(earlier)) "." });

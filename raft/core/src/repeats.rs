@@ -1,0 +1,152 @@
+//! Refuses repeated calls, and tells persons of those that they decide. docs/ARCHITECTURE.md has the rules.
+//!
+//! Functions return `Option<()>` only to leave early with `?`. `None` is no error.
+
+use redlatch_types::limits::{CALL_MEMORY_SECONDS_MAX, CALLS_REMEMBERED_MAX, COMPENSATION_WINDOW_MS, TEAM_LEVEL};
+use redlatch_types::records::{CallPayload, LandingNote, NoteKind, OldTestsV1, ProposalV1, RepeatRule};
+use redlatch_types::time::rfc3339;
+use redlatch_types::{IntentDigest, Name, Refusal};
+
+pub use crate::authority::calls::{CallMemory, DoneCall};
+use crate::authority::{Authority, EffectStage, Intent, IntentStage, TransactionStage};
+use crate::guard::require;
+use crate::planted::Bug;
+
+/// How far an earlier call is. The greatest value matters most to a caller.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum CallStage {
+    /// It was done at this state time.
+    Done(u64),
+    /// It runs, or still can.
+    Open,
+    /// Its outcome is unknown.
+    Unknown,
+}
+
+/// The call that another one would repeat.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct EarlierCall {
+    /// How far it is.
+    pub stage: CallStage,
+    /// Its intent.
+    pub intent: IntentDigest,
+}
+
+impl Authority {
+    /// The call that `payload` would repeat by its own rule. Without a time in that rule, the last day counts.
+    pub fn earlier_call(&self, payload: &CallPayload) -> Option<EarlierCall> {
+        let rule = payload.call.repeat_rule();
+        let window = rule.window_ms().unwrap_or(COMPENSATION_WINDOW_MS);
+        let is_same = |live: &Intent| live.intent.payload.call().is_some_and(|it| rule.are_same(payload, it));
+        let live = self.intents.iter().filter(|(_, it)| is_same(it));
+        let live = live.filter_map(|(intent, it)| Some(EarlierCall { stage: self.call_stage(it)?, intent: *intent }));
+        let remembered = self.calls.done.get(&rule.identity(payload));
+        let remembered = remembered.map(|it| EarlierCall { stage: CallStage::Done(it.done_at), intent: it.intent });
+        let counts = |it: &EarlierCall| match it.stage {
+            CallStage::Done(at) => self.clock.state_time < at.saturating_add(window),
+            CallStage::Open | CallStage::Unknown => true,
+        };
+        live.chain(remembered).filter(counts).max()
+    }
+
+    /// `None` if the call has left no effect, and never will.
+    fn call_stage(&self, live: &Intent) -> Option<CallStage> {
+        if let IntentStage::InTransaction(id) = &live.stage
+            && let TransactionStage::Committed(_, effect) = &self.transactions.get(id)?.stage
+        {
+            return match effect {
+                EffectStage::Done(at) => Some(CallStage::Done(*at)),
+                EffectStage::Unknown => Some(CallStage::Unknown),
+                EffectStage::Unclaimed | EffectStage::Claimed(..) => {
+                    self.has_pending_effect(id).then_some(CallStage::Open)
+                }
+                EffectStage::Failed(_) | EffectStage::Withheld(_) | EffectStage::RolledBack(_) => None,
+            };
+        }
+        // Epochs and versions only grow, so an intent that is behind one of them is void for good.
+        let intent = &live.intent;
+        let version = self.resources.get(&intent.payload.resource().id()).map_or(0, |it| it.store_version);
+        let is_current = intent.autonomy_epoch == self.governance.as_ref()?.epoch.autonomy_epoch;
+        (is_current && intent.expected_store_version == version).then_some(CallStage::Open)
+    }
+}
+
+/// Why a call may be a repeat.
+pub(crate) struct Warning {
+    /// Whether persons decide the call for this reason alone.
+    pub(crate) needs_persons: bool,
+    /// The note for the intent, if persons decide.
+    pub(crate) note: (Name, OldTestsV1),
+}
+
+/// Refuses a call that its rule forbids, or that the memory has no room for.
+pub(crate) fn check_proposal(state: &Authority, proposal: &ProposalV1) -> Result<Option<Warning>, Refusal> {
+    let Some(payload) = proposal.payload.call().filter(|it| state.feature_level() >= TEAM_LEVEL && it.is_valid())
+    else {
+        return Ok(None);
+    };
+    let rule = payload.call.repeat_rule();
+    let is_again = payload.call.is_again();
+    if rule == RepeatRule::Repeatable && !is_again {
+        return Ok(None);
+    }
+    let earlier = state.earlier_call(payload);
+    if rule.window_ms().is_some() {
+        require(earlier.is_none() || is_again, Refusal::RepeatedCall, Bug::CallRepeats)?;
+        require(has_room(state), Refusal::LimitExceeded, Bug::CallMemoryOverflows)?;
+    }
+    let doubtful_until = state.calls.lost_until.zip(rule.window_ms()).map(|(at, window)| at.saturating_add(window));
+    let may_be_lost = doubtful_until.is_some_and(|it| state.clock.state_time < it);
+    let fact = match earlier {
+        Some(EarlierCall { stage, intent }) => match stage {
+            CallStage::Done(at) => format!("the same call was done at {}, as intent {intent}", rfc3339(at)),
+            CallStage::Open => format!("the same call is still open, as intent {intent}"),
+            CallStage::Unknown => format!("the same call has an unknown outcome, as intent {intent}"),
+        },
+        None if may_be_lost => "a recovery has lost leaves, so check that the same call was not done before".to_owned(),
+        None if is_again => "the journal remembers no first run".to_owned(),
+        None => return Ok(None),
+    };
+    let text = if is_again { format!("the proposer asks for a second run; {fact}") } else { fact };
+    let note = LandingNote::new(NoteKind::Repeat, &text, None).entry(&proposal.evidence);
+    let needs_persons =
+        (is_again && !Bug::GrantDecidesSecondRun.planted()) || (may_be_lost && !Bug::LostCallsRepeat.planted());
+    Ok(Some(Warning { needs_persons, note: (payload.call.action.clone(), note) }))
+}
+
+/// Whether the memory can take one more call, even if all unfinished ones are done first.
+fn has_room(state: &Authority) -> bool {
+    let unfinished = state.unfinished_intents().filter(|(_, it)| {
+        it.intent.payload.call().is_some_and(|it| it.call.repeat_rule().window_ms().is_some())
+            && matches!(state.call_stage(it), Some(CallStage::Open | CallStage::Unknown))
+    });
+    state.calls.done.len() + unfinished.count() < CALLS_REMEMBERED_MAX
+}
+
+/// Remembers an intent that is done now, if it is a call whose rule refuses repeats.
+pub(crate) fn done(state: &mut Authority, intent: &IntentDigest) -> Option<()> {
+    let payload = state.intents.get(intent)?.intent.payload.call()?;
+    let rule = payload.call.repeat_rule();
+    let done_at = state.clock.state_time;
+    let expires_at = done_at.saturating_add(rule.window_ms()?);
+    if !Bug::DoneCallIsForgotten.planted() {
+        state.calls.done.insert(rule.identity(payload), DoneCall { intent: *intent, done_at, expires_at });
+    }
+    Some(())
+}
+
+/// Notes that a recovery has lost leaves. State time is still that of the backup, so the next tick dates the loss.
+pub(crate) fn leaves_lost(state: &mut Authority) {
+    if state.feature_level() >= TEAM_LEVEL {
+        state.calls.lost_until = Some(u64::MAX);
+    }
+}
+
+/// Forgets what no rule can ask for any more.
+pub(crate) fn ticked(state: &mut Authority) {
+    let now = state.clock.state_time;
+    let memory = &mut state.calls;
+    memory.done.retain(|_, it| now < it.expires_at);
+    let lost_until = memory.lost_until.map(|it| it.min(now));
+    memory.lost_until = lost_until.filter(|it| now - it < CALL_MEMORY_SECONDS_MAX * 1_000);
+}
