@@ -23,10 +23,8 @@ use tokio::sync::Semaphore;
 use super::COMMAND_TIMEOUT;
 use super::uri::{KeyReference, TokenUri};
 use crate::world::Monotonic;
-use module::{Module, TokenFault};
+use module::{Module, PROBE, TokenFault};
 
-/// No record and no head begins with these bytes.
-const PROBE: &[u8] = b"redlatch/v1/token-probe\0";
 /// Most callers that wait for one key. Each occupies a thread.
 const CALLERS_MAX: usize = 64;
 /// Most calls that wait for a module.
@@ -90,9 +88,7 @@ pub(super) fn generate(token: &TokenUri, id: Digest, purpose: &str) -> Result<Ke
     let uri = token.clone();
     let label = format!("{} {purpose}", token.object.as_deref().unwrap_or("redlatch"));
     call(token, COMMAND_TIMEOUT, move |module| {
-        let key = KeyReference { public_key: module.generate(&uri, id, &label)?, token: uri, id };
-        module.sign(&key, PROBE)?;
-        Ok(key)
+        Ok(KeyReference { public_key: module.generate(&uri, id, &label)?, token: uri, id })
     })
 }
 

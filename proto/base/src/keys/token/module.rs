@@ -18,6 +18,11 @@ use crate::keys::uri::{KeyReference, Selector, TokenUri};
 
 /// The object identifier of Ed25519 in DER (RFC 8410).
 const ED25519: [u8; 5] = [0x06, 0x03, 0x2b, 0x65, 0x70];
+/// By these attributes a token says that it has generated a key itself, and has never been able to give it out.
+const GUARANTEES: [Attribute; 3] =
+    [Attribute::Local(true), Attribute::AlwaysSensitive(true), Attribute::NeverExtractable(true)];
+/// No record and no head begins with these bytes.
+pub(super) const PROBE: &[u8] = b"redlatch/v1/token-probe\0";
 /// The systemd credential that replaces the URI's `pin-source`.
 const PIN_CREDENTIAL: &str = "token.pin";
 
@@ -38,8 +43,14 @@ pub(super) enum TokenFault {
     FinalTry,
     #[error("it does not have the key")]
     NoKey,
-    #[error("it does not guarantee that the new key stays inside")]
-    Exportable,
+    #[error("it does not guarantee that the new key stays inside, because {0} is not true: see docs/operate/tokens.md")]
+    Exportable(AttributeType),
+    #[error("it generates no key for the user's PIN: see docs/operate/tokens.md")]
+    NotForUser,
+    #[error("it generates no Ed25519 key: see docs/operate/tokens.md")]
+    NoEd25519,
+    #[error("{0}. The unused key with the id {1} is still in the token: delete it with the maker's tool")]
+    KeyLeft(Box<TokenFault>, Digest),
     #[error("its answer is not valid for the Ed25519 key")]
     Invalid,
     #[error("it does not answer")]
@@ -75,7 +86,7 @@ impl Module {
         Module { path, library: None, keys: BTreeMap::new(), refused_pins: BTreeSet::new() }
     }
 
-    /// Generates a key that can only sign, and checks that the token never gives it out.
+    /// Generates a key that can only sign. Deletes it again if the token could give it out, or cannot sign with it.
     pub(super) fn generate(&mut self, token: &TokenUri, id: Digest, label: &str) -> Result<PublicKey, TokenFault> {
         use Attribute as A;
         let session = self.log_in(token, Pkcs11::open_rw_session)?;
@@ -84,31 +95,27 @@ impl Module {
         let private = [A::Private(true), A::Sign(true), A::Derive(false), A::Sensitive(true), A::Extractable(false)];
         let public = [&both[..], &public].concat();
         let private = [&both[..], &private].concat();
-        let (public, private) = session.generate_key_pair(&Mechanism::EccEdwardsKeyPairGen, &public, &private)?;
-        let promised = [A::Local(true), A::AlwaysSensitive(true), A::NeverExtractable(true)];
-        if session.get_attributes(private, &promised.each_ref().map(A::attribute_type))? != promised {
-            return Err(TokenFault::Exportable);
-        }
-        let point = session.get_attributes(public, &[AttributeType::EcPoint])?;
+        let generated = session.generate_key_pair(&Mechanism::EccEdwardsKeyPairGen, &public, &private);
+        let (public, private) = generated.map_err(generation_fault)?;
+        let public_key = kept_or_deleted(try_new_key(&session, public, private), id, || {
+            session.destroy_object(private)?;
+            // Some tokens delete both halves at once.
+            let _ = session.destroy_object(public);
+            Ok(())
+        })?;
         self.keys.insert(id, (session, private));
-        match point.as_slice() {
-            // Some tokens put a DER header before the point.
-            [A::EcPoint(point)] => point.last_chunk().copied().map(PublicKey).ok_or(TokenFault::Invalid),
-            _ => Err(TokenFault::Invalid),
-        }
+        Ok(public_key)
     }
 
-    /// Signs, and verifies the signature. A faulty signature can reveal the key, so it never leaves this function.
+    /// Signs, and verifies the signature.
     pub(super) fn sign(&mut self, key: &KeyReference, message: &[u8]) -> Result<Signature, TokenFault> {
         // The session returns to `keys` only if the token signs. After an error, the next call opens a new one.
         let (session, object) = match self.keys.remove(&key.id) {
             Some(open) => open,
             None => self.open(key)?,
         };
-        let bytes = session.sign(&Mechanism::Eddsa(EddsaParams::new(EddsaSignatureScheme::Pure)), object, message)?;
+        let signature = sign_verified(&session, object, &key.public_key, message)?;
         self.keys.insert(key.id, (session, object));
-        let signature = Signature(bytes.try_into().map_err(|_| TokenFault::Invalid)?);
-        sign::verify(&key.public_key, message, &signature).map_err(|_| TokenFault::Invalid)?;
         Ok(signature)
     }
 
@@ -185,6 +192,54 @@ impl Module {
     }
 }
 
+/// A faulty signature can reveal the key, so it never leaves this function.
+fn sign_verified(
+    session: &Session,
+    private: ObjectHandle,
+    public_key: &PublicKey,
+    message: &[u8],
+) -> Result<Signature, TokenFault> {
+    let bytes = session.sign(&Mechanism::Eddsa(EddsaParams::new(EddsaSignatureScheme::Pure)), private, message)?;
+    let signature = Signature(bytes.try_into().map_err(|_| TokenFault::Invalid)?);
+    sign::verify(public_key, message, &signature).map_err(|_| TokenFault::Invalid)?;
+    Ok(signature)
+}
+
+fn generation_fault(error: Error) -> TokenFault {
+    match error {
+        Error::Pkcs11(RvError::UserTypeInvalid, _) => TokenFault::NotForUser,
+        Error::Pkcs11(RvError::MechanismInvalid | RvError::CurveNotSupported, _) => TokenFault::NoEd25519,
+        other => other.into(),
+    }
+}
+
+/// Takes what a token reports about a new private key.
+fn check_guarantees(reported: &[Attribute]) -> Result<(), TokenFault> {
+    let missing = GUARANTEES.into_iter().find(|it| !reported.contains(it));
+    missing.map_or(Ok(()), |it| Err(TokenFault::Exportable(it.attribute_type())))
+}
+
+/// The public key of a new pair, if the token protects the private key and signs with it.
+fn try_new_key(session: &Session, public: ObjectHandle, private: ObjectHandle) -> Result<PublicKey, TokenFault> {
+    check_guarantees(&session.get_attributes(private, &GUARANTEES.map(|it| it.attribute_type()))?)?;
+    let public_key = match session.get_attributes(public, &[AttributeType::EcPoint])?.as_slice() {
+        // Some tokens put a DER header before the point.
+        [Attribute::EcPoint(point)] => point.last_chunk().copied().map(PublicKey).ok_or(TokenFault::Invalid)?,
+        _ => return Err(TokenFault::Invalid),
+    };
+    sign_verified(session, private, &public_key, PROBE)?;
+    Ok(public_key)
+}
+
+/// Calls `delete` if the new key has failed its trial.
+fn kept_or_deleted(
+    tried: Result<PublicKey, TokenFault>,
+    id: Digest,
+    delete: impl FnOnce() -> Result<(), Error>,
+) -> Result<PublicKey, TokenFault> {
+    tried.map_err(|fault| if delete().is_ok() { fault } else { TokenFault::KeyLeft(Box::new(fault), id) })
+}
+
 fn find_token(library: &Pkcs11, selector: &Selector) -> Result<(Slot, TokenInfo), TokenFault> {
     let fits = |wanted: &Option<String>, found: &str| wanted.as_deref().is_none_or(|it| it == found);
     let slots = library.get_slots_with_token()?.into_iter();
@@ -234,5 +289,27 @@ mod tests {
         assert!(matches!(module.try_pin(pin, true, || panic!("the last try")), Err(TokenFault::FinalTry)));
         assert!(module.try_pin(pin, false, || fails_with(RvError::DeviceRemoved)).is_err());
         module.try_pin(pin, false, || fails_with(RvError::UserAlreadyLoggedIn)).unwrap();
+    }
+
+    #[test]
+    fn deletes_a_new_key_that_lacks_a_guarantee_and_says_if_it_stays() {
+        let key = PublicKey([1; 32]);
+        let tried = |reported: &[Attribute]| check_guarantees(reported).map(|()| key);
+        assert_eq!(kept_or_deleted(tried(&GUARANTEES), Digest::ZERO, || panic!("a good key")).unwrap(), key);
+        assert!(tried(&GUARANTEES[..2]).is_err());
+        let foreign = [Attribute::Local(false), Attribute::AlwaysSensitive(true), Attribute::NeverExtractable(true)];
+        let deleted = kept_or_deleted(tried(&foreign), Digest::ZERO, || Ok(()));
+        assert!(matches!(deleted, Err(TokenFault::Exportable(AttributeType::Local))));
+        let left = kept_or_deleted(tried(&foreign), Digest::ZERO, || fails_with(RvError::ActionProhibited));
+        let text = left.unwrap_err().to_string();
+        assert!(text.contains("CKA_LOCAL") && text.contains(&Digest::ZERO.to_string()), "{text}");
+    }
+
+    #[test]
+    fn says_why_a_token_generates_no_key() {
+        let fault = |code| generation_fault(Error::Pkcs11(code, Function::GenerateKeyPair));
+        assert!(matches!(fault(RvError::UserTypeInvalid), TokenFault::NotForUser));
+        assert!(matches!(fault(RvError::MechanismInvalid), TokenFault::NoEd25519));
+        assert!(matches!(fault(RvError::DeviceRemoved), TokenFault::Module(_)));
     }
 }
