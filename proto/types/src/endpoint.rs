@@ -1,18 +1,34 @@
 //! A host and a port that a command in a sandbox may reach.
+//!
+//! Records list endpoints as [`Name`]s, and released programs cannot read a longer name. So a long endpoint takes several
+//! entries `TAG/NUMBER/PART`, in any order. The tag begins the digest of the whole. Earlier builds read such an entry as no
+//! endpoint, so their proxy permits nothing for it.
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
+use crate::bytes::Digest;
 use crate::ids::Name;
 use crate::limits::NAME_LEN_MAX;
 
 /// The port of an endpoint that names none.
 const HTTPS_PORT: u16 = 443;
+/// Most characters of a host's name in the DNS.
+const HOST_LEN_MAX: usize = 253;
+/// Characters of the tag that the entries of a long endpoint share.
+const TAG_LEN: usize = 12;
+/// Characters of a long endpoint in one entry. The entry also has the tag, one digit and two slashes.
+const PART_LEN: usize = NAME_LEN_MAX - TAG_LEN - 3;
+/// Most entries of one endpoint.
+pub(crate) const ENTRIES_MAX: usize = (HOST_LEN_MAX + "/65535".len()).div_ceil(PART_LEN);
 
 /// `example.org` for port 443, or `example.org:8443`. A [`Name`] has no colon, so records have `example.org/8443`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Endpoint {
+    /// The host, and a slash with the port unless that is 443.
+    text: String,
+    /// Its first entry in a record.
     name: Name,
     port: u16,
 }
@@ -20,7 +36,7 @@ pub struct Endpoint {
 /// The text is no endpoint.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{0:?} is not a host: write a name such as example.org or example.org:8443, of up to {NAME_LEN_MAX} characters, \
+    "{0:?} is not a host: write a name such as example.org or example.org:8443, of up to {HOST_LEN_MAX} characters, \
      without a scheme, path or wildcard"
 )]
 pub struct BadEndpoint(String);
@@ -28,7 +44,7 @@ pub struct BadEndpoint(String);
 impl Endpoint {
     /// A name in lower case, or an IPv4 address.
     pub fn host(&self) -> &str {
-        self.name.as_str().split('/').next().unwrap_or_default()
+        self.text.split('/').next().unwrap_or_default()
     }
 
     /// The TCP port.
@@ -36,21 +52,72 @@ impl Endpoint {
         self.port
     }
 
-    /// Its form in records.
+    /// Its form in records. A long endpoint needs all of its [`entries`](Endpoint::entries), and this is only the first.
     pub fn into_name(self) -> Name {
         self.name
     }
+
+    /// Its entries in the list of a record: one, unless it is longer than a [`Name`].
+    pub fn entries(&self) -> Vec<Name> {
+        entries_of(&self.text).unwrap_or_default()
+    }
+}
+
+/// `None` if the text has a character that no name can have.
+fn entries_of(text: &str) -> Option<Vec<Name>> {
+    if text.len() <= NAME_LEN_MAX {
+        return Some(vec![Name::new(text).ok()?]);
+    }
+    let digest = Digest::of(text.as_bytes());
+    let parts = text.as_bytes().chunks(PART_LEN).enumerate();
+    let entry =
+        |(number, part)| format!("{:.TAG_LEN$}/{number}/{}", hex::encode(digest.0), String::from_utf8_lossy(part));
+    parts.map(|it| Name::new(&entry(it)).ok()).collect()
+}
+
+/// The tag and the text of an entry that is a part of a long endpoint.
+fn as_part(entry: &Name) -> Option<(&str, &str)> {
+    let (tag, rest) = entry.as_str().split_once('/')?;
+    let (_number, part) = rest.split_once('/')?;
+    Some((tag, part))
+}
+
+/// Whether a record's list has a part of a long endpoint.
+pub fn has_long(entries: &[Name]) -> bool {
+    entries.iter().any(|it| as_part(it).is_some())
+}
+
+/// The endpoint that begins with the entry `first`, if the list has exactly its entries.
+fn read_from(first: &Name, list: &BTreeSet<&Name>) -> Option<Endpoint> {
+    let own = match as_part(first) {
+        Some((tag, _)) => {
+            list.iter().copied().filter(|it| as_part(it).is_some_and(|(other, _)| other == tag)).collect()
+        }
+        None => vec![first],
+    };
+    let text = String::from_iter(own.iter().map(|it| as_part(it).map_or(it.as_str(), |(_, part)| part)));
+    text.parse().ok().filter(|it: &Endpoint| it.name == *first && it.entries().iter().eq(own))
+}
+
+/// Reads a record's list in its order. An entry that belongs to no endpoint is an error.
+pub fn read_all<'a>(entries: impl IntoIterator<Item = &'a Name>) -> Vec<Result<Endpoint, &'a Name>> {
+    let entries = Vec::from_iter(entries);
+    let list = BTreeSet::from_iter(entries.iter().copied());
+    let read = Vec::from_iter(entries.into_iter().map(|it| read_from(it, &list).ok_or(it)));
+    let used = BTreeSet::from_iter(read.iter().flatten().flat_map(Endpoint::entries));
+    read.into_iter().filter(|it| !matches!(it, Err(entry) if used.contains(*entry))).collect()
 }
 
 /// The hosts that a person has typed, as a record has them: ascending, and without repeats.
 pub fn parse_all(typed: &[String]) -> Result<Vec<Name>, BadEndpoint> {
-    let names: Result<BTreeSet<_>, _> = typed.iter().map(|it| it.parse().map(Endpoint::into_name)).collect();
-    names.map(Vec::from_iter)
+    let endpoints: Vec<Endpoint> = typed.iter().map(|it| it.parse()).collect::<Result<_, _>>()?;
+    Ok(Vec::from_iter(BTreeSet::from_iter(endpoints.iter().flat_map(Endpoint::entries))))
 }
 
 /// The hosts of a record, as a person types them.
 pub fn as_typed<'a>(hosts: impl IntoIterator<Item = &'a Name>) -> Vec<String> {
-    hosts.into_iter().map(|it| it.as_str().replace('/', ":")).collect()
+    let texts = read_all(hosts).into_iter().map(|it| it.map_or_else(Name::to_string, |endpoint| endpoint.text));
+    texts.map(|it| it.replace('/', ":")).collect()
 }
 
 impl FromStr for Endpoint {
@@ -63,8 +130,12 @@ impl FromStr for Endpoint {
             None => (text, HTTPS_PORT),
         };
         let host = host.trim_end_matches('.').to_ascii_lowercase();
-        let name = if port == HTTPS_PORT { host } else { format!("{host}/{port}") };
-        Ok(Endpoint { name: Name::new(&name).map_err(|_| bad())?, port })
+        if host.len() > HOST_LEN_MAX || !host.starts_with(|it: char| it.is_ascii_alphanumeric()) {
+            return Err(bad());
+        }
+        let text = if port == HTTPS_PORT { host } else { format!("{host}/{port}") };
+        let name = entries_of(&text).into_iter().flatten().next().ok_or_else(bad)?;
+        Ok(Endpoint { text, name, port })
     }
 }
 
@@ -86,6 +157,30 @@ mod tests {
         }
         for bad in ["", ":80", "a:0", "a:65536", "*.example", "https://a", "a/simple", "me@a", "[::1]:80"] {
             assert_eq!(name(bad), None, "{bad}");
+        }
+    }
+
+    #[test]
+    fn a_record_holds_a_host_of_each_length_up_to_253() {
+        for length in 1..=HOST_LEN_MAX {
+            let host = "a".repeat(length);
+            let typed = BTreeSet::from([format!("{host}:65535"), host, "b".repeat(100)]);
+            let entries = parse_all(&Vec::from_iter(typed.clone())).unwrap();
+            let shown = as_typed(entries.iter().rev());
+            assert_eq!((shown.len(), BTreeSet::from_iter(shown)), (3, typed));
+        }
+        for bad in ["a".repeat(HOST_LEN_MAX + 1), "-".repeat(70), format!("{}*", "a".repeat(70)), "aä".repeat(40)] {
+            assert!(bad.parse::<Endpoint>().is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn missing_changed_or_added_parts_give_no_endpoint() {
+        let entries = "a".repeat(120).parse::<Endpoint>().unwrap().entries();
+        assert!(entries.iter().all(|it| it.as_str().parse::<Endpoint>().is_err()));
+        let other = |number| [Name::new(&format!("{:.TAG_LEN$}/{number}/b", entries[0].as_str())).unwrap()];
+        for list in [entries[..2].to_vec(), [&entries[..2], &other(2)].concat(), [&entries[..], &other(3)].concat()] {
+            assert_eq!(read_all(&list), Vec::from_iter(list.iter().map(Err)));
         }
     }
 }

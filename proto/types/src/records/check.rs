@@ -19,7 +19,7 @@ use super::refs::PullRequestV1;
 use super::usage::TrafficV1;
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
-use crate::endpoint::Endpoint;
+use crate::endpoint;
 use crate::ids::{EventId, Name, SubjectId};
 use crate::limits::{CHECK_HOSTS_MAX, CHECK_LISTED_MAX, CHECK_SECONDS_MAX, CHECK_TRIES_MAX};
 use crate::pattern::Pattern;
@@ -78,7 +78,8 @@ pub struct CheckTermsV1 {
     /// The result of the forge's CI that counts in place of a command.
     #[n(5)]
     pub ci_optional: Option<Box<ForgeCiV1>>,
-    /// The hosts that the command may reach through the runner's proxy. Not encoded if empty.
+    /// The hosts that the command may reach through the runner's proxy. Not encoded if empty. From feature level 11 on, a
+    /// host that is longer than a name takes several entries `TAG/NUMBER/PART`.
     #[n(6)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub hosts: Vec<Name>,
@@ -97,6 +98,11 @@ impl CheckTermsV1 {
     /// Whether the command or the setup lists a host.
     pub fn has_hosts(&self) -> bool {
         !self.hosts.is_empty() || !self.setup_hosts.is_empty()
+    }
+
+    /// Whether a listed host is longer than a name. That needs feature level 11.
+    pub fn has_long_hosts(&self) -> bool {
+        endpoint::has_long(&self.hosts) || endpoint::has_long(&self.setup_hosts)
     }
 
     /// Whether a result under these terms can have this traffic.
@@ -181,8 +187,6 @@ impl CheckV1 {
         let is_pattern = |it: &Text| Pattern::new(it.as_str()).is_ok();
         let are_paths = |it: &Vec<Text>| it.len() <= CHECK_LISTED_MAX && it.iter().all(is_pattern);
         let is_blank = |it: &Text| it.as_str().trim().is_empty();
-        let is_host = |name: &Name| name.as_str().parse::<Endpoint>().is_ok_and(|it| it.into_name() == *name);
-        let are_hosts = |it: &[Name]| it.len() <= CHECK_HOSTS_MAX && it.iter().all(is_host);
         let terms = &self.terms;
         if !is_bounded(self.ref_prefixes.len()) || !self.ref_prefixes.iter().all(is_branch) {
             Err(BadCheck::Refs)
@@ -214,6 +218,18 @@ impl CheckV1 {
             && options.tries.is_none_or(|it| (1..=CHECK_TRIES_MAX).contains(&it))
             && (options.protection == TestProtection::Paths || self.terms.ci_optional.is_none())
     }
+}
+
+/// Whether the entries are those of a few hosts.
+fn are_hosts(entries: &[Name]) -> bool {
+    // Bounds the work of reading them.
+    if entries.len() > CHECK_HOSTS_MAX * endpoint::ENTRIES_MAX {
+        return false;
+    }
+    let hosts = endpoint::read_all(entries);
+    hosts.len() <= CHECK_HOSTS_MAX
+        && hosts.iter().all(Result::is_ok)
+        && hosts.iter().flatten().map(|it| it.entries().len()).sum::<usize>() == entries.len()
 }
 
 /// Tells whether a path matches one of the patterns, or lies in a folder that does, in any letter case. A pattern that
@@ -394,7 +410,14 @@ mod tests {
     fn refuses_hosts_that_no_proxy_could_use() {
         let hosts = |name, count| vec![Name::new(name).expect("a name"); count];
         let ci = Some(Box::new(ForgeCiV1::GithubWorkflow(Text::lossy("test.yml"))));
+        let long = |count| {
+            let typed = (1..=count).map(|port| format!("{}:{port}", "a".repeat(253)));
+            endpoint::parse_all(&Vec::from_iter(typed)).expect("hosts")
+        };
         for (hosts, setup_hosts, ci_optional, expected) in [
+            (long(CHECK_HOSTS_MAX), vec![], None, None),
+            (long(CHECK_HOSTS_MAX + 1), vec![], None, Some(BadCheck::Hosts)),
+            (long(1)[1..].to_vec(), vec![], None, Some(BadCheck::Hosts)),
             (hosts("a/80", CHECK_HOSTS_MAX), vec![], None, None),
             (hosts("a", CHECK_HOSTS_MAX + 1), vec![], None, Some(BadCheck::Hosts)),
             (vec![], hosts("a/443", 1), None, Some(BadCheck::Hosts)),

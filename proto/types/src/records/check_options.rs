@@ -91,6 +91,11 @@ impl CheckV1 {
     }
 
     /// Whether the check needs feature level 11.
+    pub fn is_of_team_level(&self) -> bool {
+        self.has_options() || self.terms.has_long_hosts()
+    }
+
+    /// Whether the check has an option.
     pub fn has_options(&self) -> bool {
         self.defining_paths.iter().any(|it| CheckOptions::is_entry(it.as_str()))
     }

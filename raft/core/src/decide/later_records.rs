@@ -351,7 +351,7 @@ pub(super) fn genesis_is_readable(genesis: &GenesisV1) -> bool {
     if genesis.feature_level < SCOPE_LEVEL && genesis.constitution.checks.iter().any(has_check_terms) {
         return false;
     }
-    if genesis.feature_level < TEAM_LEVEL && genesis.constitution.checks.iter().any(CheckV1::has_options) {
+    if genesis.feature_level < TEAM_LEVEL && genesis.constitution.checks.iter().any(CheckV1::is_of_team_level) {
         return false;
     }
     if genesis.feature_level < QUEUE_LEVEL && has_queue_rules(&genesis.constitution) {

@@ -132,9 +132,9 @@ pub(super) fn amendment_holds(governance: &Governance, next: &ConstitutionV1) ->
         && (governance.feature_level >= TEAM_LEVEL || next.owner_rules().is_empty())
 }
 
-/// Whether the feature level knows the options of the checks. Earlier builds take an option for an invalid path.
+/// Whether the feature level knows the options and long hosts of the checks. Earlier builds take both for invalid.
 fn options_hold(governance: &Governance, next: &ConstitutionV1) -> bool {
-    governance.feature_level >= TEAM_LEVEL || !next.all_checks().any(CheckV1::has_options)
+    governance.feature_level >= TEAM_LEVEL || !next.all_checks().any(CheckV1::is_of_team_level)
 }
 
 /// The constitution after a change of a block, if it keeps the floors.

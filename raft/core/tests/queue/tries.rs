@@ -126,6 +126,21 @@ fn below_level_11_an_option_is_an_invalid_path_and_a_finding_is_no_warning() {
 }
 
 #[test]
+fn below_level_11_a_long_host_is_an_invalid_host() {
+    let outcome = |mut world: World, hosts: &[redlatch_types::Name]| {
+        let proposal = world.change(world.amendment(|it| it.checks[0].terms.hosts = hosts.to_vec()));
+        let command = world.freeze_command(GOVERNOR, "governor", &proposal);
+        let outcome = world.apply(command);
+        (outcome.reply.err(), outcome.events.len())
+    };
+    let long = redlatch_types::endpoint::parse_all(&["a".repeat(65)]).expect("a host");
+    let invalid = outcome(World::with_queue(), &["a/443".parse().expect("a name")]);
+    assert!(invalid.0.is_some());
+    assert_eq!(outcome(World::with_queue(), &long), invalid);
+    assert_eq!(outcome(World::with_team(), &long).0, None);
+}
+
+#[test]
 fn persons_decide_a_change_that_is_too_large_and_others_land_meanwhile() {
     let mut world = World::with_team();
     let (large, other) = (world.ask("agent", 2), world.ask("agent", 4));

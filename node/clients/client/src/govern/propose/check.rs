@@ -2,7 +2,7 @@
 
 use redlatch_types::Digest;
 use redlatch_types::endpoint::{self, as_typed};
-use redlatch_types::limits::{CHECKS_PER_REPOSITORY_MAX, SCOPE_LEVEL, TEAM_LEVEL};
+use redlatch_types::limits::{CHECKS_PER_REPOSITORY_MAX, NAME_LEN_MAX, SCOPE_LEVEL, TEAM_LEVEL};
 
 use redlatch_types::records::{ActorKind, CheckOptions, CheckTermsV1, CheckV1, ConstitutionV1, TestProtection, Text};
 use serde::{Deserialize, Serialize};
@@ -292,6 +292,12 @@ pub(super) fn check_usable(next: &ConstitutionV1, in_force: &InForce) -> Result<
         if in_force.feature_level < TEAM_LEVEL && check.has_options() {
             return Err(format!(
                 "check {name}: a report and tries need feature level {TEAM_LEVEL}: run redlatch raise-level first"
+            ));
+        }
+        if in_force.feature_level < TEAM_LEVEL && check.terms.has_long_hosts() {
+            return Err(format!(
+                "check {name}: a host of more than {NAME_LEN_MAX} characters needs feature level {TEAM_LEVEL}: \
+                 run redlatch raise-level first"
             ));
         }
         if check.terms.ci_optional.is_some() && next.protection_of(repository).covers(ci::BRANCHES) {
