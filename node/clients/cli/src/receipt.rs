@@ -1,6 +1,6 @@
 //! `redlatch receipt`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
@@ -8,7 +8,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_client::answer::{Invalid, Valid};
 use redlatch_client::lookup::ShortId;
 use redlatch_client::receipt::{self, LeafOf, Rejection};
-use redlatch_client::{Client, Failure, describe};
+use redlatch_client::{Client, Failure, audit, describe};
 use redlatch_terminal::output::{self, Format};
 use redlatch_terminal::{Common, Done};
 
@@ -28,6 +28,18 @@ pub(crate) enum ReceiptCommand {
         leaf: Leaf,
         /// How long to wait for the signatures, in seconds.
         #[arg(long, value_name = "SECONDS", default_value_t = 10)]
+        wait: u64,
+    },
+    /// Fetch the journal receipts that a git gate has published into this clone, for `redlatch audit`. Asks no node.
+    Fetch {
+        /// Path or URL of the protected repository, or the name of a remote.
+        #[arg(value_name = "REPOSITORY")]
+        address: String,
+        /// Wait until the git gate has published the receipt of this leaf.
+        #[arg(long, value_name = "POSITION")]
+        position: Option<u64>,
+        /// How long to wait for the git gate, in seconds.
+        #[arg(long, value_name = "SECONDS", default_value_t = 120)]
         wait: u64,
     },
     /// Verify a journal receipt offline. Exit code: 0 valid, 1 invalid, 2 usage error, 3 policy not met.
@@ -82,6 +94,10 @@ pub(crate) async fn run(command: &ReceiptCommand, common: &Common) -> Done {
             let client = common.client("operator")?;
             let proof = client.receipt(leaf.selected(&client).await?, Duration::from_secs(*wait)).await?;
             common.print(&proof, |it| it.receipt.clone())
+        }
+        ReceiptCommand::Fetch { address, position, wait } => {
+            let fetched = audit::fetch_receipts(Path::new("."), address, *position, Duration::from_secs(*wait)).await?;
+            common.print(&fetched, |it| format!("receipts  {}\n", it.receipts))
         }
         ReceiptCommand::Verify { receipt, policy } => match receipt::verify(receipt, policy)? {
             Ok(valid) => common.print(&valid, text),

@@ -114,7 +114,7 @@ pub struct AuditedCommit {
     pub summary: String,
 }
 
-/// `gate receipts`.
+/// `gate receipts` and `receipt fetch`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct PublishedReceipts {
     /// How many receipts the ref has.

@@ -214,7 +214,8 @@ pub struct Location {
     pub address: String,
     /// Whether that repository is the clone's `origin`.
     pub is_origin: bool,
-    /// Brings the commit to `origin`, if that is another repository.
+    /// Brings the commit to `origin`, if that is another repository. After a landing through the queue, this line for a
+    /// shell also brings the journal receipts.
     pub push_command: Option<String>,
     /// Brings the commit to the current branch, if that lacks it.
     pub pull_command: Option<String>,

@@ -8,6 +8,7 @@
 //! auditor.
 
 mod compare;
+mod fetch;
 mod files;
 mod moves;
 mod publish;
@@ -30,6 +31,7 @@ use crate::failure::{Failure, Unsuccessful};
 use crate::git::{Git, GitError, full_ref};
 use crate::receipt::Rejection;
 use compare::Graph;
+pub use fetch::fetch_receipts;
 use moves::Leaves;
 pub use publish::Publisher;
 

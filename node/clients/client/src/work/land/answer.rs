@@ -6,6 +6,7 @@ use redlatch_types::{Bytes, IntentDigest};
 
 use super::plan::Plan;
 use crate::answer::{Decimal, Landed, Location};
+use crate::audit::RECEIPTS;
 use crate::clone::{self, without_login};
 use crate::escape::shell_word;
 use crate::failure::Failure;
@@ -30,12 +31,14 @@ pub(super) fn addresses(git: &Git, remote: &str) -> Addresses {
 }
 
 /// The location of a commit that has landed on `reference`. `is_relayed` says that the repository is on a forge.
+/// `proven_leaf` is the position of the landing's COMMIT, if a gate's service is going to publish its receipt.
 pub(super) fn location(
     git: &Git,
     addresses: &Addresses,
     reference: &str,
     commit: &ObjectId,
     is_relayed: bool,
+    proven_leaf: Option<u64>,
 ) -> Location {
     let address = addresses.gated.clone();
     let origin = &addresses.origin;
@@ -44,8 +47,16 @@ pub(super) fn location(
     let word = shell_word(reference);
     let lacks_commit = git.run(&["rev-list", "-1", &commit.to_string(), "^HEAD", "--"]).is_ok_and(|it| !it.is_empty());
     let source = if is_origin { "origin" } else { &address };
+    let push = format!("git push origin {commit}:{word}");
+    // Without force, the push cannot replace the receipts of another organism.
+    let push = match proven_leaf {
+        Some(position) => {
+            format!("redlatch receipt fetch {} --position {position} && {push} {RECEIPTS}", shell_word(&address))
+        }
+        None => push,
+    };
     Location {
-        push_command: (origin.is_some() && !is_origin).then(|| format!("git push origin {commit}:{word}")),
+        push_command: (origin.is_some() && !is_origin).then_some(push),
         pull_command: lacks_commit.then(|| format!("git pull --rebase {} {word}", shell_word(source))),
         is_origin,
         address,
@@ -82,6 +93,8 @@ pub(super) fn committed(plan: &Plan<'_>, moved: RefMove<'_>, addresses: &Address
     let RefMove { intent, commit_leaf, old, new, outcome } = moved;
     let outcome_word = outcome.map_or("not_reported_yet", |(_, kind)| kind.word());
     let failure = outcome.and_then(|(_, kind)| outcome_failure(&plan.land.resource, intent, kind));
+    let reference = plan.land.resource.reference.as_str();
+    let proven_leaf = plan.carrier.as_ref().map(|_| commit_leaf.position);
 
     let answer = Landed {
         intent,
@@ -95,7 +108,7 @@ pub(super) fn committed(plan: &Plan<'_>, moved: RefMove<'_>, addresses: &Address
         outcome: outcome_word.to_owned(),
         outcome_position: outcome.map(|(position, _)| Decimal(position)),
         creates_protected_ref: plan.creates_protected_ref,
-        location: location(&plan.git, addresses, plan.land.resource.reference.as_str(), new, plan.is_relayed),
+        location: location(&plan.git, addresses, reference, new, plan.is_relayed, proven_leaf),
     };
     Ending::Committed(Box::new(answer), failure)
 }

@@ -184,7 +184,7 @@ fn the_printed_commands_bring_the_commit_to_origin_and_to_the_clone() {
     world.run("git -C work fetch -q '../the copy'");
     let (commit, _) = world.git().named_commit("FETCH_HEAD").expect("a commit");
     let location = |remote, is_relayed| {
-        answer::location(&world.git(), &answer::addresses(&world.git(), remote), MAIN, &commit, is_relayed)
+        answer::location(&world.git(), &answer::addresses(&world.git(), remote), MAIN, &commit, is_relayed, None)
     };
     let copy = location("../the copy", false);
     assert!(copy.address.starts_with('/') && !copy.is_origin, "{copy:?}");
@@ -192,6 +192,11 @@ fn the_printed_commands_bring_the_commit_to_origin_and_to_the_clone() {
         world.run(&format!("cd work; {}", command.expect("a command")));
     }
     assert_eq!(world.run("git -C forge rev-parse main; git -C work rev-parse HEAD"), format!("{commit} {commit}"));
+    let addresses = answer::addresses(&world.git(), "../the copy");
+    let carried = answer::location(&world.git(), &addresses, MAIN, &commit, false, Some(7));
+    let fetch = format!("redlatch receipt fetch '{}' --position 7", copy.address);
+    let push = format!("git push origin {commit}:{MAIN} refs/redlatch/receipts");
+    assert_eq!(carried.push_command, Some(format!("{fetch} && {push}")));
     let forge = location("../forge", false);
     assert_eq!((forge.is_origin, forge.push_command, forge.pull_command), (true, None, None));
 
