@@ -1,0 +1,18 @@
+//! `redlatch gate rehearse`: the answer for people.
+
+use redlatch_client::answer::Rehearsed;
+use redlatch_client::escape;
+use redlatch_terminal::output;
+
+/// One row for each assumption. The reasons follow the table, because they can be long.
+pub(crate) fn table(answer: &Rehearsed) -> String {
+    let all = &answer.assumptions;
+    let rows = Vec::from_iter(all.iter().map(|it| vec![it.name.clone(), it.result.clone(), it.text.clone()]));
+    let reasons = all.iter().filter_map(|it| Some(format!("{}: {}\n", it.name, escape::line(it.reason.as_ref()?))));
+    format!(
+        "{}\n{}cleaned up: {}\n",
+        output::table(&["TRIAL", "RESULT", "ASSUMPTION"], &rows),
+        String::from_iter(reasons),
+        if answer.cleaned_up { "yes" } else { "NO" }
+    )
+}

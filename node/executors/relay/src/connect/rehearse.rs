@@ -1,0 +1,247 @@
+//! `redlatch gate rehearse`: tries what the relay assumes of a forge, on a scratch repository. It needs no organism.
+//!
+//! ```text
+//!   finish a killed run ▸ look ▸ ask, unless it is a scratch repository ▸ trials ▸ clean up
+//! ```
+//!
+//! A rehearsal only adds rules and refs. So it refuses a repository that has a relay, whatever the user confirms.
+
+mod trials;
+
+use std::fs::{File, TryLockError};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use clap::Args;
+use redlatch_base::exit::{ExitCode, Failure};
+use redlatch_base::file::{self, FileError};
+use redlatch_client::answer::Rehearsed;
+use redlatch_client::{Unsuccessful, environment};
+use redlatch_gate::GateError;
+use redlatch_gate::survey::Refs;
+use redlatch_terminal::output::note;
+use redlatch_types::records::{FENCES, ProtectionV1, Text};
+use redlatch_types::{Digest, OrganismId};
+
+use super::undo::{self, UndoLog, UndoStep};
+use super::{Connect, access, administrator, check_administrator, confirm, usage};
+use crate::forge::rehearsal::{BASE, FOLDER, Finding};
+use crate::forge::{Api, ForgeConfig, Store, rules};
+
+/// Most commits and files of a scratch repository. Forges offer to create a README, a licence and a `.gitignore`.
+const COMMITS_MAX: usize = 3;
+const FILES_MAX: usize = 3;
+
+/// Options of `redlatch gate rehearse`. They are those of `gate connect`.
+#[derive(Args, Clone)]
+pub struct Rehearse {
+    #[command(flatten)]
+    options: Connect,
+}
+
+impl Rehearse {
+    /// Runs all trials, and then removes what they have added.
+    ///
+    /// # Errors
+    /// [`Unsuccessful`] without an answer if no trial has run. It has the answer if an assumption fails or stays unknown,
+    /// or if the cleanup fails.
+    pub async fn run(&self) -> Result<Rehearsed, Unsuccessful<Rehearsed>> {
+        let mut rehearsal = self.begin().await?;
+        let findings = rehearsal.try_all().await;
+        let cleaned = rehearsal.clean_up().await;
+        let answer = Rehearsed {
+            url: rehearsal.config.url.clone(),
+            forge: format!("{:?}", rehearsal.config.kind).to_lowercase(),
+            assumptions: trials::answers(&findings),
+            cleaned_up: cleaned.is_ok(),
+        };
+        Unsuccessful::unless(cleaned.err().or_else(|| failure_of(&findings)).map(Into::into), answer)
+    }
+
+    async fn begin(&self) -> Result<Rehearsal, redlatch_client::Failure> {
+        let named = ForgeConfig::of_url(&self.options.url, self.options.forge, self.options.api.as_deref())?;
+        let folder = StateFolder::lock(&named)?;
+        // The folder has no gate. The name only says where the log is.
+        let gate = folder.path.join("gate.toml");
+        let config = self.options.config(&gate)?;
+        let repository = "rehearsal".parse().map_err(|_| usage("cannot name the repository"))?;
+        let mut rehearsal = Rehearsal {
+            admin: administrator(&config, &self.options.admin_token_file)?,
+            relay: config.open()?,
+            config,
+            protection: ProtectionV1 { repository, ref_prefixes: vec![Text::lossy(BASE)], allows_submodules: false },
+            log: UndoLog::beside(&gate)?,
+            folder,
+            may_have_refs: false,
+            pull_number: 0,
+            pull_head: Vec::new(),
+        };
+        let repository = rehearsal.admin.get("").await.map_err(Failure::from)?;
+        check_administrator(&repository)?;
+        if !rehearsal.log.steps.is_empty() && rehearsal.log.is_for(&repository) {
+            note("an earlier rehearsal has not cleaned up; do not go on if the repository has got a relay since then");
+            rehearsal.log.steps.iter().rev().map(UndoStep::line).for_each(|it| note(&it));
+            confirm(self.options.yes, "clean")?;
+            rehearsal.may_have_refs = true;
+            rehearsal.clean_up().await?;
+        }
+        // The remaining steps are for a deleted repository of the same name.
+        rehearsal.log.steps.clear();
+        rehearsal.log.repository_id = repository["id"].clone();
+        access::identify(&mut rehearsal.config, &rehearsal.admin).await?;
+        if let Some(doubt) = rehearsal.look().await? {
+            note(&format!("{} does not look like a scratch repository: {doubt}", rehearsal.config.project));
+            note(
+                "a rehearsal adds rules, branches and a label for some minutes, and leaves a closed pull request and issue",
+            );
+            confirm(self.options.yes, "rehearse")?;
+        }
+        Ok(rehearsal)
+    }
+}
+
+/// One run of `gate rehearse`.
+struct Rehearsal {
+    config: ForgeConfig,
+    admin: Arc<Api>,
+    /// The API with the relay's token, for the present `config`.
+    relay: Arc<Api>,
+    protection: ProtectionV1,
+    log: UndoLog,
+    folder: StateFolder,
+    /// Whether refs with the names of a rehearsal are its own. Otherwise the cleanup leaves them.
+    may_have_refs: bool,
+    /// The number and the head of the pull request, once it is open.
+    pull_number: u64,
+    pull_head: Vec<u8>,
+}
+
+impl Rehearsal {
+    /// A bare repository of this run. Each name has its own objects.
+    fn store(&self, name: &str, api: &Arc<Api>) -> Result<Store, GateError> {
+        Store::open(Arc::clone(api), &self.folder.clones().join(name), OrganismId(Digest::ZERO))
+    }
+
+    /// Runs git as the administrator, or else as the relay. Each of the two may lack access to the contents.
+    fn with_either_login<T>(&self, name: &str, work: impl Fn(Store) -> Result<T, GateError>) -> Result<T, GateError> {
+        self.store(name, &self.admin).and_then(&work).or_else(|_| work(self.store(name, &self.relay)?))
+    }
+
+    /// Refuses a repository that a rehearsal could harm. Returns why another one may be no scratch repository.
+    async fn look(&self) -> Result<Option<String>, Failure> {
+        let changes = rules::changes(&self.admin, &self.config, &self.protection).await?;
+        if let Some(error) = changes.unread {
+            return Err(error.into());
+        }
+        let replaced = changes.set.iter().filter(|(_, found)| !found.is_null()).map(|(rule, _)| rule.title());
+        let titles = Vec::from_iter(replaced.chain(changes.holding.into_keys()).chain(changes.obstacles));
+        if !titles.is_empty() {
+            return Err(in_use(&format!("the rules {}", titles.join(", "))));
+        }
+        let refs = match self.with_either_login("look", |it| it.refs(false)) {
+            // The relay's key gets its access only in the first trial.
+            Err(error) if !self.config.ssh_key.as_os_str().is_empty() => {
+                return Ok(Some(format!("git cannot read it yet: {error}")));
+            }
+            refs => refs?,
+        };
+        check_unused(&refs)?;
+        let [branch] = Vec::from_iter(refs.keys())[..] else {
+            return Ok(Some(format!("it has {} branches and tags", refs.len())));
+        };
+        let (commits, files) = self.with_either_login("look", |it| it.size_of(branch, COMMITS_MAX + 1))?;
+        Ok((commits > COMMITS_MAX || files > FILES_MAX)
+            .then(|| format!("it has more than {COMMITS_MAX} commits, or more than {FILES_MAX} files")))
+    }
+
+    /// Removes what the trials have added. After a failure the log stays, so that the next run finishes the work.
+    async fn clean_up(&mut self) -> Result<(), Failure> {
+        let closed = self.admin.close_rehearsal().await;
+        let mut removed = Ok(());
+        let remove_refs = || {
+            if self.may_have_refs {
+                removed = self.with_either_login("relay", |it| it.remove_rehearsal());
+            }
+        };
+        let restored = undo::restore(&self.log.steps, &self.admin, remove_refs).await;
+        let cleaned = restored.and(closed).map_err(Failure::from).and(removed.map_err(Failure::from));
+        cleaned.map_err(|it| {
+            Failure::new(ExitCode::Error, format!("cannot clean up {}: {}", self.config.project, it.text))
+                .hint("run this command again to finish, or delete the repository")
+        })?;
+        self.may_have_refs = false;
+        self.log.steps.clear();
+        self.log.save()
+    }
+}
+
+fn in_use(what: &str) -> Failure {
+    Failure::new(ExitCode::Refused, format!("a rehearsal would change {what}, so nothing was tried"))
+        .hint("name a new repository; redlatch gate check tests one that has a relay")
+}
+
+/// Refuses the refs of a relay or of another rehearsal, and a repository whose default branch would be a new one.
+fn check_unused(refs: &Refs) -> Result<(), Failure> {
+    let ambiguous = Store::ambiguous_names();
+    if let Some(name) =
+        refs.keys().find(|it| it.starts_with(FENCES) || it.starts_with(FOLDER) || ambiguous.contains(it))
+    {
+        return Err(in_use(name));
+    }
+    if refs.is_empty() {
+        return Err(usage("the repository is empty, and a forge does not let a rehearsal delete the first branch")
+            .hint("add a README to it"));
+    }
+    Ok(())
+}
+
+fn failure_of(findings: &[Finding]) -> Option<Failure> {
+    let failed = findings.iter().filter(|it| matches!(it, Finding::Fails(_))).count();
+    if failed > 0 {
+        let text = format!("the relay cannot rely on this forge (failed assumptions: {failed})");
+        return Some(Failure::new(ExitCode::Error, text).hint("correct what the reasons name, and rehearse again"));
+    }
+    let is_open = findings.iter().any(|it| matches!(it, Finding::Unknown(_)));
+    is_open.then(|| Failure::new(ExitCode::Unavailable, "some trials have no result").hint("rehearse again"))
+}
+
+/// The folder of the rehearsals on one repository. Only the log of an unfinished cleanup outlasts a run.
+struct StateFolder {
+    path: PathBuf,
+    _lock: File,
+}
+
+impl StateFolder {
+    fn lock(config: &ForgeConfig) -> Result<StateFolder, Failure> {
+        let folder_in = |name| environment::variable(name).map(PathBuf::from).filter(|it| it.is_absolute());
+        let states = folder_in("XDG_STATE_HOME").or_else(|| Some(folder_in("HOME")?.join(".local/state")));
+        let states = states.ok_or_else(|| usage("a rehearsal has no folder for its log").hint("set HOME"))?;
+        let digest = Digest::of(format!("{} {}", config.api, config.project).as_bytes());
+        let path = states.join("redlatch/rehearsals").join(&digest.to_string()[..16]);
+        file::create_private_folder(&path)?;
+        let lock = File::open(&path).map_err(FileError::io("open", &path))?;
+        lock.try_lock().map_err(|error| match error {
+            TryLockError::WouldBlock => {
+                Failure::new(ExitCode::Unavailable, format!("another rehearsal runs on {}", config.project))
+                    .hint("wait for its end")
+            }
+            TryLockError::Error(error) => FileError::io("lock", &path)(error).into(),
+        })?;
+        let folder = StateFolder { path, _lock: lock };
+        // Only a killed run leaves them.
+        let _ = std::fs::remove_dir_all(folder.clones());
+        Ok(folder)
+    }
+
+    fn clones(&self) -> PathBuf {
+        self.path.join("clones")
+    }
+}
+
+impl Drop for StateFolder {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(self.clones());
+        // This fails while the folder has a log.
+        let _ = std::fs::remove_dir(&self.path);
+    }
+}

@@ -1,0 +1,334 @@
+//! The trials of `gate rehearse` on a pull request. The administrator acts as a person, and the relay's own calls must
+//! see each act.
+
+use std::time::Duration;
+
+use http::{Method, StatusCode};
+use redlatch_base::world::{self, Monotonic};
+use redlatch_gate::push::BRANCHES;
+use redlatch_types::records::{GitRef, LandPayload, PullRequestV1, Text};
+use redlatch_types::{Bytes, Name};
+use serde_json::{Value, json};
+
+use super::objections::{Demand, Landing, Objection};
+use super::orders::LABEL;
+use super::{Api, ApiError, CommitState, Kind, PullRequest, Verb};
+
+/// How the branches of a rehearsal begin.
+pub(crate) const FOLDER: &str = "refs/heads/redlatch-rehearsal/";
+/// The branch that a rehearsal protects.
+pub(crate) const BASE: &str = "refs/heads/redlatch-rehearsal/base";
+/// The branch of its pull request.
+pub(crate) const TOPIC: &str = "refs/heads/redlatch-rehearsal/topic";
+
+/// The title of its pull request and of its issue.
+const TITLE: &str = "Rehearsal of redlatch";
+
+/// How long a forge may take to show a change, and the pause between two looks.
+const NOTICE_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Forges count in seconds, so two acts need this distance to get different times.
+const TIME_STEP: Duration = Duration::from_millis(1_100);
+
+/// The settings of a repository from which the relay takes the method and the message of a landing.
+const MERGE_SETTINGS: &str = "allow_merge_commit allow_squash_merge allow_rebase_merge merge_commit_title \
+    merge_commit_message squash_merge_commit_title squash_merge_commit_message squash_option merge_method \
+    merge_commit_template squash_commit_template default_merge_style";
+
+/// The result of one trial. Each text is the reason.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Finding {
+    Holds,
+    /// The relay works, with a loss.
+    Limited(String),
+    Fails(String),
+    /// The forge has not answered.
+    Unknown(String),
+    Skipped(String),
+}
+
+impl Finding {
+    /// Holds, unless there is a reason against the assumption.
+    pub(crate) fn unless(reason: Option<String>) -> Finding {
+        reason.map_or(Finding::Holds, Finding::Fails)
+    }
+
+    pub(crate) fn holds_if(holds: bool, otherwise: &str) -> Finding {
+        Finding::unless((!holds).then(|| otherwise.to_owned()))
+    }
+}
+
+/// Asks until the answer is yes. Returns `false` once the forge has had its time.
+pub(crate) async fn eventually<E>(is_shown: impl AsyncFn() -> Result<bool, E>) -> Result<bool, E> {
+    let started = Monotonic::now();
+    while !is_shown().await? {
+        if started.elapsed() >= NOTICE_TIMEOUT {
+            return Ok(false);
+        }
+        world::sleep(POLL_INTERVAL).await;
+    }
+    Ok(true)
+}
+
+fn topic() -> &'static str {
+    &TOPIC[BRANCHES.len()..]
+}
+
+impl Api {
+    /// Opens the pull request of a rehearsal, and returns its number.
+    pub(crate) async fn open_rehearsal(&self) -> Result<u64, ApiError> {
+        Ok(self.open_pull_request(topic(), BASE, TITLE).await?.number)
+    }
+
+    /// The open pull request of a rehearsal, as the list shows it.
+    pub(crate) async fn listed_rehearsal(&self) -> Result<Option<PullRequest>, ApiError> {
+        self.pull_request_from(topic(), BASE).await
+    }
+
+    /// Closes that pull request without a merge.
+    pub(crate) async fn close_rehearsal(&self) -> Result<(), ApiError> {
+        let open = match self.listed_rehearsal().await {
+            Ok(Some(open)) => open,
+            Err(error) if !error.is_hidden() => return Err(error),
+            // The repository can have switched its pull requests off.
+            _ => return Ok(()),
+        };
+        let (method, body) = match self.config.kind {
+            Kind::Gitlab => (Method::PUT, json!({ "state_event": "close" })),
+            Kind::Github | Kind::Gitea => (Method::PATCH, json!({ "state": "closed" })),
+        };
+        self.call(method, &format!("{}/{}", self.pulls(), open.number), &body).await.map(drop)
+    }
+
+    /// Whether the relay sees the settings that `admin` sees, and on GitHub the rules of a branch.
+    pub(crate) async fn try_settings(&self, admin: &Api) -> Result<Finding, ApiError> {
+        let own = self.get("").await?;
+        let all = admin.get("").await?;
+        let hidden = Vec::from_iter(MERGE_SETTINGS.split(' ').filter(|it| own[it] != all[it]));
+        Ok(if !hidden.is_empty() {
+            Finding::Limited(format!("the relay cannot read {}, so it uses defaults", hidden.join(", ")))
+        } else if self.config.kind == Kind::Github && self.branch_rules(BASE).await?.is_empty() {
+            Finding::Limited("the relay sees no rule of a branch, so it can choose a forbidden method".to_owned())
+        } else {
+            Finding::Holds
+        })
+    }
+
+    pub(crate) async fn try_unchanged_answer(&self) -> Result<Finding, ApiError> {
+        let read = async || self.exchange(Method::GET, self.pulls(), &Value::Null, &[]).await;
+        read().await?;
+        Ok(if read().await?.status() == StatusCode::NOT_MODIFIED {
+            Finding::Holds
+        } else {
+            Finding::Limited("the forge sends each list again, which counts if it limits the rate".to_owned())
+        })
+    }
+
+    /// `admin` opens an issue, and the relay closes it.
+    pub(crate) async fn try_issue(&self, admin: &Api) -> Result<Finding, ApiError> {
+        let opened = match admin.call(Method::POST, "issues", &json!({ "title": TITLE })).await {
+            Err(error @ ApiError::Refused { .. }) => return Ok(Finding::Skipped(error.to_string())),
+            opened => opened?,
+        };
+        let number = opened["number"].as_u64().or(opened["iid"].as_u64()).unwrap_or(0);
+        let closed = self.close_issue(number).await;
+        let is_closed = admin.get(&format!("issues/{number}")).await?["state"] == "closed";
+        admin.close_issue(number).await?;
+        match closed {
+            Ok(()) if is_closed => Ok(Finding::Holds),
+            Ok(()) => Ok(Finding::Limited("the issue stays open".to_owned())),
+            Err(error @ ApiError::Refused { .. }) => Ok(Finding::Limited(format!("issues stay open: {error}"))),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The id of the label that asks for a landing, if the repository has it.
+    pub(crate) async fn landing_label(&self) -> Result<Option<u64>, ApiError> {
+        let is_it = |it: &&Value| it["name"].as_str().is_some_and(|name| name.eq_ignore_ascii_case(LABEL));
+        Ok(self.list("labels").await?.iter().find(is_it).and_then(|it| it["id"].as_u64()))
+    }
+
+    /// Creates that label, and returns its id and its path.
+    pub(crate) async fn create_landing_label(&self) -> Result<(u64, String), ApiError> {
+        let is_github = self.config.kind == Kind::Github;
+        let label = json!({ "name": LABEL, "color": if is_github { "cc0000" } else { "#cc0000" } });
+        let id = self.call(Method::POST, "labels", &label).await?["id"].as_u64().unwrap_or(0);
+        Ok((id, if is_github { format!("labels/{LABEL}") } else { format!("labels/{id}") }))
+    }
+}
+
+/// The pull request of a rehearsal.
+pub(crate) struct PullTrials<'a> {
+    pub(crate) relay: &'a Api,
+    pub(crate) admin: &'a Api,
+    pub(crate) repository: &'a Name,
+    pub(crate) number: u64,
+    /// The head that the relay has pushed last.
+    pub(crate) head: &'a [u8],
+}
+
+impl PullTrials<'_> {
+    fn kind(&self) -> Kind {
+        self.relay.config.kind
+    }
+
+    fn path(&self, rest: &str) -> String {
+        format!("{}/{}{rest}", self.relay.pulls(), self.number)
+    }
+
+    pub(crate) async fn comment(&self) -> Result<Finding, ApiError> {
+        let mut id = None;
+        for text in ["A first text.", "A second text."] {
+            self.relay.comment(self.number, id, text).await?;
+            match self.relay.own_comment(self.number).await? {
+                Some(own) if own.text.trim() == text => id = Some(own.id),
+                _ => return Ok(Finding::Fails("the relay does not find the comment that it has written".to_owned())),
+            }
+        }
+        Ok(Finding::Holds)
+    }
+
+    pub(crate) async fn status(&self) -> Result<Finding, ApiError> {
+        let commit = hex::encode(self.head);
+        let text = "A rehearsal of redlatch";
+        self.relay.set_status(&commit, CommitState::Pending, text, None).await?;
+        self.relay.set_status(&commit, CommitState::Success, text, None).await?;
+        let is_shown = eventually(async || self.relay.status(&commit).await.map(|it| it.text == text)).await?;
+        Ok(Finding::holds_if(is_shown, "the commit does not show the relay's status"))
+    }
+
+    /// How many orders ask for a landing, and whether the account of the last one may write.
+    async fn landing_orders(&self) -> Result<(usize, bool), ApiError> {
+        let mut orders = self.relay.orders(self.number).await?;
+        orders.retain(|it| matches!(it.verb, Verb::Land(_)));
+        Ok((orders.len(), self.relay.last_of_a_writer(&orders, &Demand::default()).await?.is_some()))
+    }
+
+    /// The administrator gives an order with this call. The relay reads orders only after the list shows a change.
+    async fn order(&self, method: Method, path: &str, body: &Value) -> Result<Finding, ApiError> {
+        let version = async || {
+            let listed = self.relay.last_changed_pull_requests(1).await?;
+            Ok::<_, ApiError>(listed.into_iter().find(|it| it.number == self.number).map(|it| it.version))
+        };
+        let (before, _) = self.landing_orders().await?;
+        world::sleep(TIME_STEP).await;
+        let old_version = version().await?;
+        self.admin.call(method, path, body).await?;
+        if !eventually(async || version().await.map(|it| it != old_version)).await? {
+            return Ok(Finding::Fails("the list of pull requests shows no change".to_owned()));
+        }
+        if !eventually(async || self.landing_orders().await.map(|(count, _)| count > before)).await? {
+            return Ok(Finding::Fails("the relay does not find the order".to_owned()));
+        }
+        let (_, may_write) = self.landing_orders().await?;
+        Ok(Finding::holds_if(may_write, "the forge does not tell the relay that the administrator may write"))
+    }
+
+    pub(crate) async fn order_by_comment(&self) -> Result<Finding, ApiError> {
+        self.order(Method::POST, &self.admin.comments(self.number), &json!({ "body": "/land" })).await
+    }
+
+    pub(crate) async fn order_by_label(&self, label_id: u64) -> Result<Finding, ApiError> {
+        let labels = format!("issues/{}/labels", self.number);
+        match self.kind() {
+            Kind::Github => self.order(Method::POST, &labels, &json!({ "labels": [LABEL] })).await,
+            Kind::Gitea => self.order(Method::POST, &labels, &json!({ "labels": [label_id] })).await,
+            Kind::Gitlab => self.order(Method::PUT, &self.path(""), &json!({ "add_labels": LABEL })).await,
+        }
+    }
+
+    pub(crate) async fn edited_comment(&self) -> Result<Finding, ApiError> {
+        let (before, _) = self.landing_orders().await?;
+        let written =
+            self.admin.call(Method::POST, &self.admin.comments(self.number), &json!({ "body": "No." })).await?;
+        let path = self.admin.comment_path(self.number, written["id"].as_u64().unwrap_or(0));
+        let method = if self.kind() == Kind::Gitlab { Method::PUT } else { Method::PATCH };
+        world::sleep(TIME_STEP).await;
+        self.admin.call(method, &path, &json!({ "body": "/land" })).await?;
+        let (after, _) = self.landing_orders().await?;
+        Ok(Finding::holds_if(after <= before, "the forge hides the edit, so one account can ask in another's name"))
+    }
+
+    /// Whether the relay comes to have the expected objection against a landing of `head` that needs one approval.
+    async fn objects(&self, head: &[u8], is_expected: impl Fn(Option<Objection>) -> bool) -> Result<bool, ApiError> {
+        let resource = GitRef { repository: self.repository.clone(), reference: Text::lossy(BASE) };
+        let land = LandPayload { resource, old: Bytes::default(), new: Bytes(head.to_vec()) };
+        let wanted = PullRequestV1 { number: self.number, head: land.new.clone() };
+        let mut demand = Demand::default();
+        demand.approvals = 1;
+        let landing = Landing { land: &land, pull_request: Some(&wanted), requested: None, demand: &demand };
+        eventually(async || self.relay.objection(&landing).await.map(&is_expected)).await
+    }
+
+    /// The relay has pushed on top of `old_head`.
+    pub(crate) async fn new_head(&self, old_head: &[u8]) -> Result<Finding, ApiError> {
+        let objects = self.objects(old_head, |it| it == Some(Objection::NewHead)).await?;
+        Ok(Finding::holds_if(objects, "the pull request still shows its old head"))
+    }
+
+    async fn review(&self, event: &str, text: &str) -> Result<(), ApiError> {
+        let review = json!({ "event": event, "body": text, "commit_id": hex::encode(self.head) });
+        self.admin.call(Method::POST, &self.path("/reviews"), &review).await.map(drop)
+    }
+
+    pub(crate) async fn cancel_in_review(&self) -> Result<Finding, ApiError> {
+        if self.kind() == Kind::Gitlab {
+            return Ok(Finding::Skipped("on GitLab the text of a review is a comment".to_owned()));
+        }
+        self.review("COMMENT", "/land cancel").await?;
+        let has_cancel =
+            async || self.relay.orders(self.number).await.map(|all| all.iter().any(|it| it.verb == Verb::Cancel));
+        Ok(Finding::holds_if(eventually(has_cancel).await?, "the relay does not find the order"))
+    }
+
+    pub(crate) async fn changes_requested(&self) -> Result<Finding, ApiError> {
+        if self.kind() == Kind::Gitlab {
+            return Ok(Finding::Skipped("GitLab's REST API has no call that requests changes".to_owned()));
+        }
+        self.review("REQUEST_CHANGES", TITLE).await?;
+        let objects = self.objects(self.head, |it| matches!(it, Some(Objection::ChangesRequested(_)))).await?;
+        Ok(Finding::holds_if(objects, "the relay does not see the administrator's review"))
+    }
+
+    pub(crate) async fn approval(&self) -> Result<Finding, ApiError> {
+        match self.kind() {
+            Kind::Github => self.review("APPROVE", TITLE).await?,
+            Kind::Gitea => self.review("APPROVED", TITLE).await?,
+            Kind::Gitlab => drop(self.admin.call(Method::POST, &self.path("/approve"), &json!({})).await?),
+        }
+        let is_approved = self.objects(self.head, |it| it.is_none()).await?;
+        Ok(Finding::holds_if(is_approved, "the relay does not count the administrator's approval"))
+    }
+
+    pub(crate) async fn merge_button(&self) -> Result<Finding, ApiError> {
+        let (method, body) = match self.kind() {
+            Kind::Github | Kind::Gitlab => (Method::PUT, json!({})),
+            Kind::Gitea => (Method::POST, json!({ "Do": "merge" })),
+        };
+        match self.admin.call(method, &self.path("/merge"), &body).await {
+            Ok(_) => Ok(Finding::Fails("the administrator has merged the pull request".to_owned())),
+            Err(ApiError::Refused { status: 403 | 405 | 422, .. }) => Ok(Finding::Holds),
+            // That is GitLab's answer to an account that may not merge.
+            Err(ApiError::Unauthorized(_)) if self.kind() == Kind::Gitlab => Ok(Finding::Holds),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The relay has landed the head. Gitea must be told so, and the other forges should notice it.
+    pub(crate) async fn merged(&self) -> Result<Finding, ApiError> {
+        let has_ended = async || self.relay.pull_request(self.number).await.map(|it| !it.is_open);
+        if self.kind() != Kind::Gitea && eventually(&has_ended).await? {
+            return Ok(Finding::Holds);
+        }
+        self.relay.close(self.number, &hex::encode(self.head)).await?;
+        if !eventually(&has_ended).await? {
+            return Ok(Finding::Fails("the pull request stays open".to_owned()));
+        }
+        Ok(match self.kind() {
+            Kind::Gitea => Finding::Holds,
+            Kind::Github | Kind::Gitlab => Finding::Limited(
+                "the forge has not noticed the merge, so the relay has closed the pull request".to_owned(),
+            ),
+        })
+    }
+}

@@ -1,0 +1,78 @@
+//! The pushes and fetches of `gate rehearse`. Its commits share no history with the repository, so they have no workflow.
+
+use redlatch_client::client::random;
+use redlatch_gate::GateError;
+use redlatch_gate::push::BRANCHES;
+use redlatch_gate::relay::{Forge, PushFailure};
+use redlatch_link::fetch_checks::checked_fetch;
+use redlatch_types::records::{TAGS, Text};
+
+use super::trial::{TRIAL, TRIAL_REFS};
+use super::{ANSWER_TIMEOUT, Store, fence_of, id_bytes};
+use crate::forge::rehearsal::{BASE, FOLDER};
+
+impl Store {
+    /// A protected branch that no other trial needs.
+    pub(crate) fn trial_fence() -> String {
+        fence_of(&Text::lossy(TRIAL))
+    }
+
+    /// The numbers of commits and files of a branch. It counts at most `depth` commits, and makes this store shallow.
+    pub(crate) fn size_of(&self, branch: &str, depth: usize) -> Result<(usize, usize), GateError> {
+        self.fetch(&format!("--depth={depth}"), &format!("+{branch}:refs/looked"))?;
+        let count = |arguments: &[&str]| self.git.line(arguments).map(|it| it.lines().count());
+        Ok((count(&["rev-list", "refs/looked"])?, count(&["ls-tree", "-r", "refs/looked"])?))
+    }
+
+    fn fetch(&self, option: &str, spec: &str) -> Result<(), GateError> {
+        let options = ["-q", "--no-tags", option, "--end-of-options", &self.api.config.url, spec];
+        self.remote(ANSWER_TIMEOUT)?.run(&checked_fetch(&options))?;
+        Ok(())
+    }
+
+    fn new_blob(&self) -> Result<String, GateError> {
+        self.write(&["hash-object", "-w", "--stdin"], &format!("{}\n", random()))
+    }
+
+    /// A commit that changes the only file. With an empty `parent` it is a first commit.
+    pub(crate) fn rehearsal_commit(&self, parent: &[u8]) -> Result<Vec<u8>, GateError> {
+        let tree = self.write(&["mktree"], &format!("100644 blob {}\trehearsal.txt\n", self.new_blob()?))?;
+        self.new_commit(&tree, parent, "Rehearse with redlatch [skip ci]")
+    }
+
+    /// Moves a ref from its present object to `new`, or deletes it. Returns the forge's reason if it refuses.
+    pub(crate) fn try_move(&self, name: &str, new: &[u8]) -> Result<Option<String>, GateError> {
+        match self.push_all(&[(name, &self.head(&Text::lossy(name))?, new)], None) {
+            Ok(()) => Ok(None),
+            Err(PushFailure::Rejected(reason)) => Ok(Some(reason)),
+            Err(failure) => Err(GateError::Unavailable(format!("cannot move {name}: {failure}"))),
+        }
+    }
+
+    /// Pushes a commit and a blob below `refs/redlatch/`. `reader` lacks both, and fetches them by their ids.
+    pub(crate) fn hand_over(&self, reader: &Store) -> Result<(), GateError> {
+        let commit = self.rehearsal_commit(&[])?;
+        let blob = self.new_blob()?;
+        self.push_one((&format!("{TRIAL_REFS}{}", hex::encode(&commit)), &[], &commit))?;
+        self.push_one((&format!("{TRIAL_REFS}{blob}"), &[], &id_bytes(&blob)?))?;
+        reader.commit(&commit)?;
+        reader.fetch("--no-write-fetch-head", &blob)
+    }
+
+    /// The branches and tags that git could take for the protected branch of a rehearsal.
+    pub(crate) fn ambiguous_names() -> [String; 3] {
+        [format!("{BRANCHES}{BASE}"), format!("{TAGS}{BASE}"), BASE.replacen(BRANCHES, TAGS, 1)]
+    }
+
+    /// Deletes each ref that a rehearsal can create, and no other.
+    pub(crate) fn remove_rehearsal(&self) -> Result<(), GateError> {
+        // While such a name exists, git refuses to delete the branch.
+        let refs = self.refs(true)?;
+        for name in Store::ambiguous_names().into_iter().filter(|it| refs.contains_key(it)) {
+            self.remove(&[name], &refs)?;
+        }
+        let fences = [Store::trial_fence(), fence_of(&Text::lossy(BASE))];
+        let is_own = |name: &&String| fences.contains(name) || name.starts_with(FOLDER) || name.starts_with(TRIAL_REFS);
+        self.remove(&Vec::from_iter(refs.keys().filter(is_own).cloned()), &refs)
+    }
+}
