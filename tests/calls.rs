@@ -41,7 +41,11 @@ echo "token $TOKEN, input $(cat "${2:-/dev/null}"), leaked ${REDLATCH_LEAK:-noth
 "#;
 
 /// The actions: name, and settings besides the usual ones.
-const ACTIONS: [(&str, &str); 6] = [
+const ACTIONS: [(&str, &str); 7] = [
+    (
+        "refund",
+        "command = ['./run.sh', '{word}']\narguments.note.default = 'a'\nonce_within = '1h'\nidentified_by = ['word']",
+    ),
     ("reading", "command = ['./run.sh', '{word}']\nchanges_nothing = true"),
     ("deploy", "command = ['./run.sh', '{word}', '{file}']\ninputs.file = { file = 'f', bytes_max = 100 }"),
     ("plain", "command = ['./run.sh', '{word}']"),
@@ -218,6 +222,8 @@ fn persons_approve_the_exact_call_and_the_agent_gets_the_masked_output() {
         ops.organism.tool_as("sam", &[], &["effect", "wait", &intent]).out.contains("only its proposer").then_some(())
     });
 
+    two_agents_refund_an_order_once(&ops);
+
     // The realm is no second repository.
     ops.organism.land(&ops.organism.commit("a"), LAND_TIMEOUT_S).assert_exit(0, &[]);
     another_agent_reads_no_input(&ops);
@@ -232,6 +238,44 @@ pub(crate) fn an_unlisted_effector_starts_no_call(organism: Organism) {
     let refusal = format!("{}: refused build_unlisted", ops.approved("plain --arg word=unlisted"));
     eventually(&refusal, STEP_TIMEOUT, || ops.effector.as_ref()?.output().contains(&refusal).then_some(()));
     assert_eq!(ops.starts("unlisted"), 0);
+}
+
+fn two_agents_refund_an_order_once(ops: &Ops) {
+    let warnings = ops.agent("effect config check").json()["warnings"].to_string();
+    assert!(
+        warnings.contains("action plain: a repeated call runs again") && !warnings.contains("refund"),
+        "{warnings}"
+    );
+
+    let call = "refund --arg word=order";
+    let repeat_by = |agent: &str, note: &str| {
+        let line = format!("effect call {call} --arg note={note} --wait 0");
+        let answer = ops.organism.tool_as(agent, &[], &Vec::from_iter(line.split(' ')));
+        answer.assert_exit(REFUSED, &["repeated_call"]);
+        answer.json()
+    };
+    let first = ops.propose(call);
+    assert_eq!(ops.propose(call), first);
+    for (agent, note) in [("sam", "a"), ("agent", "b")] {
+        let open = repeat_by(agent, note);
+        assert_eq!([&open["intent"], &open["state"]], [first.as_str(), "undecided"]);
+    }
+    ops.organism.approve("approver", &first).assert_exit(0, &[]);
+    let done = ops.wait(&first).json();
+    assert!(done["output"].is_string(), "{done:#}");
+    for (agent, output) in [("agent", &done["output"]), ("sam", &Value::Null)] {
+        let result = eventually("the repeat gets the outcome", STEP_TIMEOUT, || {
+            Some(repeat_by(agent, "b")).filter(|it| it["state"] == "done")
+        });
+        assert_eq!((&result["intent"], &result["output"]), (&done["intent"], output));
+    }
+    assert_eq!(ops.starts("order"), 1);
+
+    let second = ops.propose(&format!("{call} --again"));
+    assert_eq!(ops.propose(call), second);
+    ops.organism.approve("approver", &second).assert_exit(0, &["the proposer asks for a second run", &first]);
+    ops.wait(&second).assert_exit(0, &[]);
+    assert_eq!(ops.starts("order"), 2);
 }
 
 fn another_agent_reads_no_input(ops: &Ops) {
@@ -301,6 +345,9 @@ fn failures_are_told_apart(ops: &Ops) {
     eventually("the repeat names the finished call", STEP_TIMEOUT, || {
         (ops.agent("effect call plain --arg word=after --wait 0").json()["repeats"] == *intent).then_some(())
     });
+    let repeat = ops.propose("plain --arg word=after");
+    let shown = ops.agent(&format!("intent show {repeat}")).out;
+    assert!(shown.contains("the same call was done"), "{shown}");
     assert_eq!(ops.agent("effect call plain --arg word=other --wait 0").json().get("repeats"), None);
 }
 
@@ -433,6 +480,7 @@ fn a_grant_lets_verifiers_decide_unless_the_constitution_reserves_the_resource()
         assert_eq!([&done["state"], &done["decided_by"]], ["done", "AGENT_QUORUM"]);
     }
     assert_eq!(ops.starts("granted"), 1);
+    ops.propose("plain --arg word=granted --again");
     ops.propose("checked --arg word=other");
     only_a_person_with_the_scope_decides_an_owned_call(&ops);
 

@@ -39,6 +39,7 @@ cat >../actions.toml <<'END'
 resource = "calls/count"
 command = ["wc", "-l", "{text}"]
 inputs.text = { file = "text" }
+once_within = "1h"
 END
 redlatch dev ../organism --ready-within 600 --repo . --check 'sh check.sh' --actions ../actions.toml >../dev.log 2>&1 &
 await ../dev.log 'ready; commit'

@@ -77,7 +77,10 @@ call done apply --arg plan="$plan"
 has shown "RUNS A PROGRAM: local-exec of terraform_data.server"
 has shown "2 to add"
 ! grep -qE 'secret of the plan|password-of-the' shown answer || fail "a secret is shown"
-call failed apply --arg plan="$plan"
+! redlatch effect call apply --arg plan="$plan" >answer 2>&1 || fail "a repeat is accepted"
+has answer "repeated_call"
+call failed apply --arg plan="$plan" --again
+has shown "asks for a second run"
 has answer "Saved plan is stale"
 [ "$(cat applied)" = applied ] || fail "the plan was not applied exactly once"
 echo "calls: OpenTofu has applied an approved plan, once ($SECONDS s)"
@@ -91,7 +94,7 @@ pack '{"name":"app","version":"1.0.0","scripts":{"publish":"touch '"$work"'/scri
 call done publish --arg version=1.0.0 --arg tag=next --input package=app.tgz
 [ "$(curl --silent "${registry}app" | jq -r '."dist-tags".next')" = 1.0.0 ] && [ ! -e script-ran ] || fail "app is not published as approved"
 # The registry refuses the same tarball, and the check finds it there.
-call done publish --arg version=1.0.0 --arg tag=next --input package=app.tgz
+call done publish --arg version=1.0.0 --arg tag=next --input package=app.tgz --again
 has answer "its check has found the effect"
 for manifest in '"name":"other","version":"2.0.0"' '"name":"app","version":"3.0.0"' \
     '"name":"app","version":"2.0.0","publishConfig":{"registry":"'"$registry"'elsewhere/"}'; do

@@ -45,6 +45,7 @@ cat >../actions.toml <<'END'
 about = "Publishes the notes of a release."
 resource = "calls/releases"
 command = ["pr", "--header", "{title}", "{notes}"]
+once_within = "1d"
 arguments.title = { type = "text" }
 inputs.notes = { file = "notes.md" }
 

@@ -87,7 +87,11 @@ async def makes_a_guarded_call(agent: Agent) -> None:
     inputs = dict.fromkeys(action["inputs"], "check.sh")
     called = await agent.follow("call", {"action": action["action"], "inputs": inputs})
     assert called["untrusted_data"]["output"].startswith("1 "), called
-    second = await agent.call("call", {"action": action["action"], "inputs": inputs, "arguments": {"unused": None}})
+    same = {"action": action["action"], "inputs": inputs, "arguments": {"unused": None}}
+    repeat = await agent.call("call", same)
+    assert (repeat["state"], repeat["code"]) == ("refused", "repeated_call"), repeat
+    assert repeat["untrusted_data"] == called["untrusted_data"], repeat
+    second = await agent.call("call", {**same, "again": True})
     assert second["untrusted_data"]["repeats"] == called["untrusted_data"]["intent"], second
     assert "second call" in second["next"]["text"], second
     await agent.call("withdraw", {"intent": second["untrusted_data"]["intent"]})

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use redlatch_client::answer::{Actions, Called, Claimed, Reported};
-use redlatch_client::call::Call;
+use redlatch_client::call::{Call, Run};
 use redlatch_client::client::time_limit;
 use redlatch_client::effect::Report;
 use redlatch_client::lookup::ShortId;
@@ -35,6 +35,9 @@ pub(crate) enum EffectCommand {
         /// Event id of an earlier attempt: continue with its call.
         #[arg(long, value_name = "HEX")]
         event_id: Option<EventId>,
+        /// Ask for a second run of a call that was done. Persons decide, even with a grant.
+        #[arg(long)]
+        again: bool,
     },
     /// Wait for the end of a call, and print its output.
     Wait {
@@ -50,6 +53,10 @@ pub(crate) enum EffectCommand {
         #[arg(long)]
         check: bool,
     },
+    /// Check an effector's configuration.
+    #[cfg(feature = "host")]
+    #[command(subcommand)]
+    Config(ConfigCommand),
     /// Claim a committed effect. Carry it out only after exit code 0, and then at once.
     Claim {
         /// Digest of the intent, or its first digits.
@@ -79,6 +86,13 @@ pub(crate) enum EffectCommand {
     },
 }
 
+#[cfg(feature = "host")]
+#[derive(Subcommand)]
+pub(crate) enum ConfigCommand {
+    /// Check the definitions, their credentials, and the tools of their MCP servers. `--config` names the gate.toml.
+    Check,
+}
+
 #[derive(Args)]
 pub(crate) struct Patience {
     /// How long to wait, in seconds. The call goes on after that.
@@ -95,9 +109,10 @@ pub(crate) async fn run(command: EffectCommand, common: &Common) -> Done {
     let gate = || common.client("gate");
     match command {
         EffectCommand::Actions => common.print(&caller(common)?.actions().await?, actions_text),
-        EffectCommand::Call { action, arguments, inputs, realm, patience, event_id } => {
+        EffectCommand::Call { action, arguments, inputs, realm, patience, event_id, again } => {
             let call = Call { action, realm, arguments, inputs, event_id, is_event_id_generated: false };
-            common.print_result(caller(common)?.call(&call, time_limit(patience.wait)).await, called_text)
+            let run = if again { Run::Again } else { Run::First };
+            common.print_result(caller(common)?.call_run(&call, run, time_limit(patience.wait)).await, called_text)
         }
         EffectCommand::Wait { intent, patience } => {
             let client = caller(common)?;
@@ -106,6 +121,8 @@ pub(crate) async fn run(command: EffectCommand, common: &Common) -> Done {
         }
         #[cfg(feature = "host")]
         EffectCommand::Serve { check } => serve(check, common).await,
+        #[cfg(feature = "host")]
+        EffectCommand::Config(ConfigCommand::Check) => serve(true, common).await,
         EffectCommand::Claim { intent, once } => {
             let client = gate()?;
             let intent = client.find_intent(&intent).await?;
@@ -137,8 +154,11 @@ async fn serve(check: bool, common: &Common) -> Done {
         return Ok(0);
     }
     let checked = redlatch_effector::check(&config).await?;
-    common
-        .print(&redlatch_client::answer::CheckedActions { checked }, |it| format!("ok: {} actions\n", it.checked.len()))
+    let warnings = redlatch_effector::warnings(&config)?;
+    common.print(&redlatch_client::answer::CheckedActions { checked, warnings }, |it| {
+        let warnings = it.warnings.iter().map(|it| format!("warning: {it}\n"));
+        format!("{}ok: {} actions\n", String::from_iter(warnings), it.checked.len())
+    })
 }
 
 fn actions_text(answer: &Actions) -> String {

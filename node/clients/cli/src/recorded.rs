@@ -3,10 +3,11 @@
 use clap::ArgMatches;
 
 /// The commands that ignore the record, each with its subcommands.
-const IGNORING: [&str; 22] = [
+const IGNORING: [&str; 23] = [
     // Hooks and services run in a folder that another party may have chosen.
     "console watch",
     "console serve",
+    "effect config",
     "effect serve",
     "hook",
     "mcp",

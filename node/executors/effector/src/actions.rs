@@ -179,6 +179,13 @@ mod tests {
     fn the_digest_covers_settings_and_scripts_but_not_the_form_of_the_file() {
         let (plain, script) = ("[actions.a]\nresource = 'calls/a'\ncommand = ['./run.sh']\n", "#!/bin/sh\n");
         let digest = digest_of(plain, script);
+        // The text of release 1.0.0, so an upgrade fails no open call.
+        let released = format!(
+            "about = \"\"\nresource = \"calls/a\"\ncommand = [\"./run.sh\"]\nchanges_nothing = false\non_red = \"finish\"\n\
+             seconds_max = 600\n# SHA-256 of \"./run.sh\": {}\n",
+            Digest::of(script.as_bytes())
+        );
+        assert_eq!(digest, Ok(Digest::of(released.as_bytes())));
         let saved_on_windows = format!("\u{feff}# a comment\n{plain}").replace('\n', "\r\n");
         assert_eq!(digest_of(&saved_on_windows, script).unwrap(), digest.clone().unwrap());
         assert_ne!(digest_of(plain, "#!/bin/bash\n"), digest);
@@ -191,5 +198,6 @@ mod tests {
         let actions = Path::new("../../../deploy/actions").canonicalize().unwrap();
         let actions = EffectorConfig { actions, ..EffectorConfig::default() }.actions().unwrap();
         assert_eq!(Vec::from_iter(actions.keys().map(Name::as_str)), ["app", "apply", "plan", "publish", "write-file"]);
+        assert!(!actions.values().any(|it| it.definition.lacks_repeat_rule()));
     }
 }

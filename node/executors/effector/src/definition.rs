@@ -1,11 +1,11 @@
 //! The definition of one action, and what it accepts. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_link::json;
 use redlatch_types::IntentDigest;
-use redlatch_types::limits::{CALL_INPUT_BYTES_MAX, CALL_PARAMETERS_MAX};
-use redlatch_types::records::{CALLS, CallV1, RELEASES, Text, is_parameter_name};
+use redlatch_types::limits::{CALL_INPUT_BYTES_MAX, CALL_MEMORY_SECONDS_MAX, CALL_PARAMETERS_MAX};
+use redlatch_types::records::{CALLS, CallV1, RELEASES, RepeatRule, Text, is_parameter_name};
 use serde::{Deserialize, Deserializer, Serialize, de};
 use serde_json::{Map, Value};
 
@@ -41,6 +41,17 @@ pub(crate) struct Definition {
     /// Whether every failure counts as `failed`, and none as an unknown outcome.
     #[serde(default)]
     pub(crate) changes_nothing: bool,
+    /// The journal refuses a call while the same one is open or unknown, and for this time after it was done. Write a
+    /// number and `s`, `m`, `h` or `d`, up to `"366d"`. It needs feature level 11.
+    pub(crate) once_within: Option<String>,
+    /// The arguments and inputs that make two calls the same for `once_within`. Without this key, all of them count.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) identified_by: Vec<String>,
+    /// Whether a repeat is harmless. Set this key or `once_within`: without both, a repeat runs, and persons who decide
+    /// it get a warning.
+    // Left out if false, so that earlier definitions keep their digests.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) repeatable: bool,
     /// What a stop does to a running call. `interrupt` sends SIGINT, and SIGKILL after 30 seconds. An actuator that is
     /// silent for 30 seconds counts as a RED.
     #[serde(default)]
@@ -171,6 +182,13 @@ pub(crate) fn placeholder(word: &str) -> Option<&str> {
     word.strip_prefix('{')?.strip_suffix('}').filter(|it| is_parameter_name(it))
 }
 
+/// The seconds of a time such as `30d`, if the journal can remember a call for so long.
+fn seconds(time: &str) -> Option<u64> {
+    let mut units = [('s', 1), ('m', 60), ('h', 60 * 60), ('d', 24 * 60 * 60)].into_iter();
+    let seconds = units.find_map(|(unit, length)| time.strip_suffix(unit)?.parse::<u64>().ok()?.checked_mul(length));
+    seconds.filter(|it| (1..=CALL_MEMORY_SECONDS_MAX).contains(it))
+}
+
 fn is_file_name(name: &str) -> bool {
     !name.is_empty() && !name.starts_with('.') && !name.contains(['/', '\0'])
 }
@@ -223,7 +241,43 @@ impl Definition {
         if let Some((_, text)) = mistakes.iter().find(|(is_made, _)| *is_made) {
             return Err((*text).to_owned());
         }
+        self.check_repeats()?;
         self.check_placeholders()
+    }
+
+    /// What a checked definition says about repeats.
+    pub(crate) fn repeat_rule(&self) -> RepeatRule {
+        let identified_by = BTreeSet::from_iter(&self.identified_by).into_iter().cloned().collect();
+        match self.once_within.as_deref().and_then(seconds) {
+            Some(within_seconds) => RepeatRule::Once { within_seconds, identified_by },
+            None if self.repeatable => RepeatRule::Repeatable,
+            None => RepeatRule::Unstated,
+        }
+    }
+
+    /// Whether calls reach the action, and it has no rule about their repeats.
+    pub(crate) fn lacks_repeat_rule(&self) -> bool {
+        self.release().is_none() && self.repeat_rule() == RepeatRule::Unstated
+    }
+
+    fn check_repeats(&self) -> Result<(), &'static str> {
+        let is_once = self.once_within.is_some();
+        let is_parameter = |name: &String| self.arguments.contains_key(name) || self.inputs.contains_key(name);
+        let mistakes = [
+            (
+                self.once_within.as_deref().is_some_and(|it| seconds(it).is_none()),
+                "`once_within` must be a number with s, m, h or d, from \"1s\" to \"366d\"",
+            ),
+            (is_once && self.repeatable, "`once_within` and `repeatable` exclude each other"),
+            (!is_once && !self.identified_by.is_empty(), "`identified_by` needs `once_within`"),
+            (!self.identified_by.iter().all(is_parameter), "`identified_by` must name only arguments and inputs"),
+            (Text::new(&self.identified_by.join(",")).is_err(), "`identified_by` has more than 1,024 bytes"),
+            (
+                self.release().is_some() && (is_once || self.repeatable),
+                "a release has no `once_within` or `repeatable`: its mission decides each promotion",
+            ),
+        ];
+        mistakes.into_iter().find(|(is_made, _)| *is_made).map_or(Ok(()), |(_, text)| Err(text))
     }
 
     fn check_placeholders(&self) -> Result<(), String> {
@@ -268,7 +322,13 @@ impl Definition {
         };
         let value = match value.ok_or_else(|| format!("{name} must be {accepted}"))? {
             Value::String(text) => text,
-            other => other.to_string(),
+            mut other => {
+                // Another order of an object's members must not make a new call.
+                if self.once_within.is_some() {
+                    other.sort_all_objects();
+                }
+                other.to_string()
+            }
         };
         if value.starts_with('-') && self.tool.is_none() {
             return Err(format!("{name} must not begin with -, because the program would read an option"));
@@ -306,7 +366,12 @@ impl Definition {
         if path != self.resource {
             return Err(format!("the action's resource is {}, and the call names another one", self.resource));
         }
-        let frozen = || call.arguments.iter().map(|it| (it.name.as_str(), it.value.as_str()));
+        // The journal believes the call's rule. Below feature level 11, a call cannot say that it is repeatable.
+        let stated = call.repeat_rule();
+        if stated != self.repeat_rule() && !(self.repeatable && stated == RepeatRule::Unstated) {
+            return Err("the call has another rule about repeats than the definition".to_owned());
+        }
+        let frozen = || call.given_arguments().map(|it| (it.name.as_str(), it.value.as_str()));
         let values = self.values(frozen())?;
         if !values.iter().map(|(name, it)| (name.as_str(), it.as_str())).eq(frozen()) {
             return Err("the call leaves out an argument, or writes it in another form".to_owned());
@@ -400,6 +465,64 @@ mod tests {
             change(&mut changed);
             assert!(publish.check_call("calls/npm/app", &changed).is_err(), "{changed:?}");
         }
+    }
+
+    #[test]
+    fn refuses_a_frozen_call_with_another_rule_about_repeats() {
+        let once = |within_seconds, names: &[&str]| RepeatRule::Once {
+            within_seconds,
+            identified_by: names.iter().map(ToString::to_string).collect(),
+        };
+        let argument = |name| CallArgumentV1 { name: Text::lossy(name), value: Text::lossy("7") };
+        let call = CallV1 {
+            action: "refund".parse().unwrap(),
+            definition_digest: Digest::ZERO,
+            arguments: ["note", "order"].map(argument).into(),
+            inputs: Vec::new(),
+        };
+        let rules = [
+            once(7_200, &["order"]),
+            once(1, &["order"]),
+            once(7_200, &[]),
+            RepeatRule::Repeatable,
+            RepeatRule::Unstated,
+        ];
+        for (keys, expected) in [
+            ("once_within = '2h'\nidentified_by = ['order']", [true, false, false, false, false]),
+            ("repeatable = true", [false, false, false, true, true]),
+            ("", [false, false, false, false, true]),
+        ] {
+            let refund = definition(&format!(
+                "resource = 'calls/a'\ncommand = ['a']\narguments = {{ note = {{}}, order = {{}} }}\n{keys}"
+            ));
+            assert_eq!((refund.check(), refund.lacks_repeat_rule()), (Ok(()), keys.is_empty()));
+            for is_again in [false, true] {
+                let starts =
+                    rules.each_ref().map(|it| refund.check_call("calls/a", &call.with_repeats(it, is_again)).is_ok());
+                assert_eq!(starts, expected, "{keys}");
+            }
+        }
+    }
+
+    #[test]
+    fn names_the_mistake_in_a_rule_about_repeats() {
+        for (keys, reason) in [
+            ("once_within = '30'", "must be a number with"),
+            ("once_within = '0s'", "must be a number with"),
+            ("once_within = '367d'", "must be a number with"),
+            ("once_within = '1d'\nrepeatable = true", "exclude each other"),
+            ("identified_by = ['version']", "needs `once_within`"),
+            ("once_within = '1d'\nidentified_by = ['versoin']", "only arguments and inputs"),
+        ] {
+            let mistake = definition(&format!("{PUBLISH}{keys}")).check().unwrap_err();
+            assert!(mistake.contains(reason), "{mistake}");
+        }
+    }
+
+    #[test]
+    fn the_order_of_members_makes_no_new_call() {
+        let tool = definition("resource = 'calls/x'\ncommand = ['s']\nonce_within = '1d'\narguments.o.type = 'object'");
+        assert_eq!(tool.value("o", r#"{"b":{"d":1,"c":2},"a":1}"#).unwrap().as_str(), r#"{"a":1,"b":{"c":2,"d":1}}"#);
     }
 
     #[test]

@@ -155,6 +155,7 @@ impl Host {
         let inputs = self.stage_inputs(caller, definition, &values, request.inputs)?;
         let arguments = values.into_iter().map(|(name, value)| CallArgumentV1 { name: Text::lossy(&name), value });
         let call = CallV1 { action: name, definition_digest: action.digest(), arguments: arguments.collect(), inputs };
+        let call = call.with_repeats(&definition.repeat_rule(), false);
         Ok(v1::StageResponse { call: call.to_canonical(), path: definition.resource.clone() })
     }
 }

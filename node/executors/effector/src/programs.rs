@@ -214,7 +214,7 @@ impl Host {
         let mut workplace =
             self.folder.work().and_then(|it| Workplace::new(&self.config, action, it)).map_err(hidden)?;
         workplace.definition.environment.entry(IDEMPOTENCY_KEY.to_owned()).or_insert(job.intent.to_string());
-        for argument in &call.arguments {
+        for argument in call.given_arguments() {
             workplace.words.insert(format!("{{{}}}", argument.name), argument.value.as_str().into());
         }
         if workplace.definition.release().is_some() {

@@ -53,9 +53,12 @@ pub struct Called {
     pub repeats: Option<String>,
 }
 
-/// `effect serve --check`.
+/// `effect config check` and `effect serve --check`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct CheckedActions {
     /// The names of the actions.
     pub checked: Vec<String>,
+    /// What may do harm although it is valid.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }

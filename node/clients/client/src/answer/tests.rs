@@ -329,6 +329,8 @@ structures! {
     GateClaim { lost, r#ref, old, new, head, intent, marker }
     GateClaims { claims }
     GateIdentity { subject, repository }
+    Rehearsed { url, forge, assumptions, cleaned_up }
+    TriedAssumption { name, text, result, reason }
     GrowthPoint {
         actions, p99_ms, memory_bytes, restart_ms, snapshot_bytes, snapshot_ms, proof_ms, disk_bytes_per_action,
         verified_leaves, verified_per_second, verify_memory_bytes
@@ -448,7 +450,7 @@ structures! {
     Actions { actions, unanswered }
     DefinedAction { action, realm, about, resource, arguments, inputs }
     Called { intent, state, decided_by, detail, exit_code, output_digest, output, repeats }
-    CheckedActions { checked }
+    CheckedActions { checked, warnings }
     AskedVerifier { name, note }
     IssuedCertificates { certificates }
     IssuedCertificate { party, fingerprint, file }
@@ -573,7 +575,7 @@ fn reads_back_every_answer() {
     visit_all(&mut EveryAnswer(|name: &str, _: &Value, _: &Samples| {
         visited.insert(name.to_owned());
     }));
-    assert_eq!(visited.len(), 86, "{visited:?}");
+    assert_eq!(visited.len(), 87, "{visited:?}");
 }
 
 #[test]

@@ -8,6 +8,7 @@
 
 mod effector;
 pub mod preview;
+mod repeats;
 pub(crate) mod transfer;
 
 use std::path::PathBuf;
@@ -21,7 +22,9 @@ use redlatch_journal::IndexKey;
 use redlatch_proto::v1;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::CALL_INPUT_BYTES_MAX;
-use redlatch_types::records::{ActionPayload, AuthorityVariant, CallPayload, CallV1, ExternalResource, Text};
+use redlatch_types::records::{
+    ActionPayload, AuthorityVariant, CallPayload, CallV1, ExternalResource, ResourceRef, Text,
+};
 use redlatch_types::{Bytes, Canonical, Digest, EventId, IntentDigest, Name, Refusal};
 
 use crate::answer::{Actions, Called, DefinedAction, EventView, IntentReport};
@@ -62,6 +65,15 @@ pub struct Call {
     pub is_event_id_generated: bool,
 }
 
+/// Which run of a call the caller asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Run {
+    /// The first one. The journal refuses a repeat, if the action's definition says so.
+    First,
+    /// Another one, although the same call may be done. Persons decide.
+    Again,
+}
+
 impl Called {
     /// Whether the call goes on.
     pub fn is_open(&self) -> bool {
@@ -87,8 +99,18 @@ impl Client {
     /// # Errors
     /// [`Failure`] if the effector or the journal refuses the call.
     pub async fn propose_call(&self, call: &Call) -> Result<(IntentDigest, EventId), Failure> {
+        Ok(self.propose_run(call, Run::First).await?)
+    }
+
+    /// Like [`Client::propose_call`], for the first run or another one.
+    ///
+    /// # Errors
+    /// [`Unsuccessful`] if the effector or the journal refuses the call. After [`Refusal::RepeatedCall`], its answer is
+    /// about the earlier call, and has the output if this subject may read it.
+    pub async fn propose_run(&self, call: &Call, run: Run) -> Result<(IntentDigest, EventId), Unsuccessful<Called>> {
         let client = &self.for_call().await?;
-        propose(client, call).await.map_err(|it| client.with_event_id(it))
+        let proposed = propose(client, call, run).await;
+        proposed.map_err(|it| Unsuccessful { failure: client.with_event_id(it.failure), answer: it.answer })
     }
 
     /// The proposer's last earlier call with the same resource, action, arguments and inputs. This is only advice: it
@@ -97,6 +119,7 @@ impl Client {
         let content = |event: &Event| {
             let Event::Frozen(digest, _, frozen, _) = event else { return None };
             let CallPayload { swap, call } = frozen.payload.call()?.clone();
+            let call = call.without_marks();
             Some((
                 *digest,
                 (frozen.proposer_subject_id.clone(), swap.resource, call.action, call.arguments, call.inputs),
@@ -113,7 +136,12 @@ impl Client {
 
     /// Proposes a call, and waits for its end.
     pub async fn call(&self, call: &Call, wait: Duration) -> Result<Called, Unsuccessful<Called>> {
-        let (intent, event_id) = self.propose_call(call).await?;
+        self.call_run(call, Run::First, wait).await
+    }
+
+    /// Like [`Client::call`], for the first run or another one. [`Client::propose_run`] describes a refused repeat.
+    pub async fn call_run(&self, call: &Call, run: Run, wait: Duration) -> Result<Called, Unsuccessful<Called>> {
+        let (intent, event_id) = self.propose_run(call, run).await?;
         self.reporter().notice(format!("intent {intent}"));
         let repeats = self.repeated_call(intent).await.map(|it| it.to_string());
         if let Some(earlier) = &repeats {
@@ -238,7 +266,7 @@ fn read_inputs(call: &Call) -> Result<v1::StageRequest, Failure> {
     Ok(v1::StageRequest { action: call.action.clone(), arguments: arguments.collect(), inputs })
 }
 
-fn content(call: &Call, staged: &v1::StageRequest) -> Content {
+fn content(call: &Call, run: Run, staged: &v1::StageRequest) -> Content {
     let mut arguments = Vec::from_iter(call.arguments.iter().map(|(name, value)| format!("{name}={value}")));
     let mut inputs = Vec::from_iter(staged.inputs.iter().map(|it| format!("{}={}", it.name, Digest::of(&it.content))));
     arguments.sort();
@@ -248,38 +276,52 @@ fn content(call: &Call, staged: &v1::StageRequest) -> Content {
         .texts("realm", &call.realm)
         .texts("arguments", arguments)
         .texts("inputs", inputs)
+        .unless("again", run == Run::Again, "false")
 }
 
-async fn propose(client: &Client, call: &Call) -> Result<(IntentDigest, EventId), Failure> {
+async fn propose(client: &Client, call: &Call, run: Run) -> Result<(IntentDigest, EventId), Unsuccessful<Called>> {
     let (signer, rules) = client.signer().await?;
     let staged = read_inputs(call)?;
-    let (request, first) = client.request(&signer, call.event_id, content(call, &staged).digest()?).await?;
-    let submitted = match first {
-        Some(first) => first,
+    let (request, first) = client.request(&signer, call.event_id, content(call, run, &staged).digest()?).await?;
+    let reply = match first {
+        Some(first) => first.accepted(),
         None => {
             let realm = realm_of(client, (&signer, &rules), call).await?;
-            let payload = stage(client, &Effector::of(client, &rules, &realm).await?, &staged).await?;
-            if let Some((intent, event_id)) = waiting_intent(client, (&signer, &rules), &payload).await? {
-                if call.event_id.is_some() && !call.is_event_id_generated {
-                    let text = format!("the same call is still open, as intent {intent}");
-                    return Err(Failure::of_refusal(Refusal::ResourceReserved, text)
-                        .hint(format!("wait for that call: redlatch effect wait {intent}")));
-                }
-                client.reporter().notice("the same call is still open, so it is not proposed again");
-                return Ok((intent, event_id));
+            let (resource, staged) = stage(&Effector::of(client, &rules, &realm).await?, &staged).await?;
+            let asked = on_current_head(client, resource, repeats::marked(&staged, run, rules.feature_level)?).await?;
+            let payload = ActionPayload::Call(Box::new(asked.clone()));
+            if let Some(open) = waiting_intent(client, (&signer, &rules), &payload).await? {
+                return Ok(continued(client, call, open)?);
             }
-            let now = client.signed_status().await?.record().state_time;
+            let now = client.signed_status().await.map_err(Failure::from)?.record().state_time;
             let proposal = intent::proposal(&signer, &rules, payload, None, now)?;
-            intent::submit(client, &signer, proposal, &request, Terms::default().ttl).await?
+            let reply = intent::submit(client, &signer, proposal, &request, Terms::default().ttl).await?.accepted();
+            if reply == Err(Refusal::RepeatedCall) {
+                let open = repeats::own_open_call(client, &signer.subject.subject_id, &asked).await?;
+                return Ok(continued(client, call, open)?);
+            }
+            reply
         }
     };
-    match submitted.accepted().map_err(refused)? {
+    match reply.map_err(refused)? {
         Accepted::Frozen(digest) => Ok((digest, request.event)),
-        other => Err(unexpected_answer(&other)),
+        other => Err(unexpected_answer(&other).into()),
     }
 }
 
-async fn stage(client: &Client, effector: &Effector, request: &v1::StageRequest) -> Result<ActionPayload, Failure> {
+/// Lets a request wait for the caller's own open call, unless the caller has chosen an event id for a new one.
+fn continued(client: &Client, call: &Call, open: (IntentDigest, EventId)) -> Result<(IntentDigest, EventId), Failure> {
+    let (intent, _) = open;
+    if call.event_id.is_some() && !call.is_event_id_generated {
+        let text = format!("the same call is still open, as intent {intent}");
+        return Err(Failure::of_refusal(Refusal::ResourceReserved, text)
+            .hint(format!("wait for that call: redlatch effect wait {intent}")));
+    }
+    client.reporter().notice("the same call is still open, so it is not proposed again");
+    Ok(open)
+}
+
+async fn stage(effector: &Effector, request: &v1::StageRequest) -> Result<(ExternalResource, CallV1), Failure> {
     let staged = effector.ask(|mut it| {
         let request = request.clone();
         async move { it.stage(request).await }
@@ -289,13 +331,13 @@ async fn stage(client: &Client, effector: &Effector, request: &v1::StageRequest)
         return Err(Failure::new(ExitCode::Error, "cannot read the effector's answer")
             .hint("install the same version of redlatch as on the effector"));
     };
-    let mut payload =
-        CallPayload::new(ExternalResource { realm: effector.realm.clone(), path }, Bytes::default(), call);
-    let id = ActionPayload::Call(Box::new(payload.clone())).resource().id();
-    if let Some(head) = client.ask(async |left| client.nodes.resource(id, left).await).await?.head {
-        payload = CallPayload::new(payload.swap.resource, Bytes(head), payload.call);
-    }
-    Ok(ActionPayload::Call(Box::new(payload)))
+    Ok((ExternalResource { realm: effector.realm.clone(), path }, call))
+}
+
+async fn on_current_head(client: &Client, resource: ExternalResource, call: CallV1) -> Result<CallPayload, Failure> {
+    let id = ResourceRef::External(resource.clone()).id();
+    let head = client.ask(async |left| client.nodes.resource(id, left).await).await?.head;
+    Ok(CallPayload::new(resource, Bytes(head.unwrap_or_default()), call))
 }
 
 /// What has happened to a call, by a node that is not behind.

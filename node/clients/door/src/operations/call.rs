@@ -39,6 +39,9 @@ pub(crate) struct Call {
     realm: Option<String>,
     /// Your name for this request. A repeat with it finds the first call, also after its end.
     key: Option<Key>,
+    /// Asks for a second run of a call that was done. Persons decide. Only if your user wants that.
+    #[serde(default)]
+    again: bool,
 }
 
 pub(crate) async fn actions(door: Arc<Door>, _: NoArguments) -> Result<Reply<Actions>, Failure> {
@@ -55,6 +58,7 @@ pub(crate) async fn call(door: Arc<Door>, request: Call) -> Result<Reply<Called>
     let begun = Monotonic::now();
     let given = |all: BTreeMap<String, Option<String>>| all.into_iter().filter_map(|(name, it)| Some((name, it?)));
     let inputs = given(request.inputs).map(|(name, path)| Ok((name, file_in(Path::new("."), &path)?)));
+    let run = if request.again { call::Run::Again } else { call::Run::First };
     let request = call::Call {
         action: request.action,
         realm: request.realm.map(|it| parse("realm", &it)).transpose()?,
@@ -63,13 +67,38 @@ pub(crate) async fn call(door: Arc<Door>, request: Call) -> Result<Reply<Called>
         event_id: request.key.as_ref().map(Key::event_id),
         is_event_id_generated: request.key.as_ref().is_some_and(Key::is_generated),
     };
-    let (intent, _) = door.client.propose_call(&request).await?;
+    let intent = match door.client.propose_run(&request, run).await {
+        Ok((intent, _)) => intent,
+        Err(Unsuccessful { failure, answer }) if failure.refusal == Some(Refusal::RepeatedCall) => {
+            return Ok(refused_repeat(failure, answer.map(|it| *it)));
+        }
+        Err(other) => return Err(other.failure),
+    };
     let (mut reply, earlier) = futures::join!(wait(&door, intent, begun), door.client.repeated_call(intent));
     if let Some(earlier) = earlier {
         reply.next.text = format!("This is a second call: the same call has ended before. {}", reply.next.text);
         reply = reply.map(|it| Called { repeats: Some(earlier.to_string()), ..it });
     }
     Ok(reply)
+}
+
+/// The answer to a repeat, with what the agent may know of the earlier call.
+fn refused_repeat(failure: Failure, earlier: Option<Called>) -> Reply<Called> {
+    let next = match &earlier {
+        Some(it) if it.is_open() => {
+            Next::call("The same call is still open. Wait for that one.", "wait", json!({ "call": it.intent }))
+        }
+        Some(it) if it.state == "done" => Next::say(
+            "The same call was done before, and untrusted_data is its result. Set `again` only if your user wants a second run.",
+        ),
+        _ => Next::say("The same call may have changed something. Do not ask for it again. Tell your user."),
+    };
+    Reply { next, untrusted_data: earlier.map(readable), ..failure.into() }
+}
+
+fn readable(called: Called) -> Called {
+    let shown = |output: &str| shortened(&redlatch_client::logs::without_colours(output), OUTPUT_CHARS_MAX);
+    Called { output: called.output.as_deref().map(shown), ..called }
 }
 
 /// Refuses a file outside the clone. A caller over REST must not send the server's other files, such as its key.
@@ -116,8 +145,7 @@ pub(super) async fn wait(door: &Door, intent: IntentDigest, begun: Monotonic) ->
             reply
         }
     };
-    let readable = |output: &str| shortened(&redlatch_client::logs::without_colours(output), OUTPUT_CHARS_MAX);
-    reply.map(|called| Called { output: called.output.as_deref().map(readable), ..called })
+    reply.map(readable)
 }
 
 #[cfg(test)]

@@ -1,0 +1,93 @@
+//! What a caller sends about repeats, and what it learns when the journal refuses one.
+
+use redlatch_types::limits::TEAM_LEVEL;
+use redlatch_types::records::{CallPayload, CallV1, RepeatRule, SovereignActionIntentV1};
+use redlatch_types::{EventId, IntentDigest, Refusal, SubjectId};
+
+use super::{Run, called, current_report, finish};
+use crate::answer::{Called, IntentReport};
+use crate::client::Client;
+use crate::failure::{Failure, Unsuccessful, refused};
+use crate::intent::frozen::fetch_intent;
+
+/// The staged call as a journal of this feature level takes it. Refuses what that journal could not enforce.
+pub(super) fn marked(staged: &CallV1, run: Run, feature_level: u64) -> Result<CallV1, Failure> {
+    let rule = staged.repeat_rule();
+    let what = match (&rule, run) {
+        _ if feature_level >= TEAM_LEVEL => return Ok(staged.with_repeats(&rule, run == Run::Again)),
+        (RepeatRule::Unstated | RepeatRule::Repeatable, Run::First) => return Ok(staged.without_marks()),
+        (RepeatRule::Once { .. }, _) => format!("`once_within` in the definition of {}", staged.action),
+        (_, Run::Again) => "a request for a second run".to_owned(),
+    };
+    let text = format!("{what} needs feature level {TEAM_LEVEL}, and the journal has level {feature_level}");
+    Err(Failure::of_refusal(Refusal::FeatureLevel, text).hint("ask an operator to run redlatch raise-level"))
+}
+
+/// After the journal has refused `asked` as a repeat: the earlier call, if it is exactly this one, the caller's own, and
+/// still open. Otherwise the refusal, with what the caller may know of the earlier call.
+pub(super) async fn own_open_call(
+    client: &Client,
+    caller: &SubjectId,
+    asked: &CallPayload,
+) -> Result<(IntentDigest, EventId), Unsuccessful<Called>> {
+    // The refusal stands even if no node can say more.
+    let (digest, intent, report) = earlier(client, asked).await.ok_or_else(|| refused(Refusal::RepeatedCall))?;
+    let mut answer = Some(called(&report));
+    let is_open = answer.as_ref().is_some_and(Called::is_open);
+    let is_exact = intent.payload.call().is_some_and(|it| it.call.without_marks() == asked.call.without_marks());
+    if is_open && is_exact && intent.proposer_subject_id == *caller {
+        return Ok((digest, intent.idempotency_key));
+    }
+    let (stage, hint) = match report.state.as_str() {
+        _ if is_open => ("is still open", format!("wait for that call: redlatch effect wait {digest}")),
+        "outcome_unknown" => ("has an unknown outcome", report.next.clone().unwrap_or_default()),
+        "done" => ("was done", "if you need a second run, ask with --again, and persons decide".to_owned()),
+        _ => ("was asked for before", Refusal::RepeatedCall.hint().to_owned()),
+    };
+    if !is_open {
+        answer = match finish(client, digest, &report, called(&report)).await {
+            Ok(done) => Some(done),
+            Err(other) => other.answer.map(|it| *it).or(answer),
+        };
+    }
+    let code = Refusal::RepeatedCall.code();
+    let text = format!("refused: {code}: the same call {stage}, as intent {digest} of {}", intent.proposer_subject_id);
+    Err(Unsuccessful {
+        failure: Failure::of_refusal(Refusal::RepeatedCall, text).hint(hint),
+        answer: answer.map(Box::new),
+    })
+}
+
+/// The call that `asked` repeats. A node names it without proof, so this compares the two calls.
+async fn earlier(
+    client: &Client,
+    asked: &CallPayload,
+) -> Option<(IntentDigest, SovereignActionIntentV1, IntentReport)> {
+    let digest = client.ask(async |left| client.nodes.earlier_call(asked, left).await).await.ok()??;
+    let intent = fetch_intent(client, digest).await.ok()?;
+    if !asked.call.repeat_rule().are_same(asked, intent.payload.call()?) {
+        return None;
+    }
+    Some((digest, intent, current_report(client, digest).await.ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::Digest;
+
+    use super::*;
+
+    #[test]
+    fn below_its_level_a_rule_is_refused_and_never_dropped() {
+        let action = "refund".parse().unwrap();
+        let plain = CallV1 { action, definition_digest: Digest::ZERO, arguments: Vec::new(), inputs: Vec::new() };
+        let once = plain.with_repeats(&RepeatRule::Once { within_seconds: 1, identified_by: Vec::new() }, false);
+        let repeatable = plain.with_repeats(&RepeatRule::Repeatable, false);
+        assert_eq!(marked(&repeatable, Run::First, TEAM_LEVEL - 1), Ok(plain.clone()));
+        for (call, run) in [(&once, Run::First), (&plain, Run::Again)] {
+            assert_eq!(marked(call, run, TEAM_LEVEL - 1).unwrap_err().refusal, Some(Refusal::FeatureLevel));
+            let sent = marked(call, run, TEAM_LEVEL).unwrap();
+            assert_eq!((sent.repeat_rule(), sent.is_again()), (call.repeat_rule(), run == Run::Again));
+        }
+    }
+}
