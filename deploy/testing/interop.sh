@@ -40,6 +40,13 @@ if [ "$(cat "$providers/installed" 2>/dev/null)" != "${agents[*]}" ]; then
     echo "${agents[*]}" >"$providers/installed"
 fi
 
+yarn=4.19.0
+berry="$CARGO_TARGET_DIR/interop/yarn-$yarn"
+export YARN_BERRY="$berry/node_modules/@yarnpkg/cli-dist/bin"
+if [ ! -x "$YARN_BERRY/yarn.js" ]; then
+    npm install --silent --no-audit --no-fund --ignore-scripts --prefix "$berry" "@yarnpkg/cli-dist@$yarn"
+fi
+
 # python_tool VARIABLE NAME VERSION: installs a program with a Python of its own, and exports its folder.
 python_tool() {
     local folder="$CARGO_TARGET_DIR/interop/$2-$3"

@@ -9,12 +9,12 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_client::client::random;
 pub use redlatch_link::model::ModelConfig;
 use redlatch_link::model::{Api, Exchange, Provider, data_mark, object_schema};
-use redlatch_types::Name;
+use redlatch_types::endpoint;
 use redlatch_types::limits::CHECK_SECONDS_MAX;
 use serde_json::json;
 
 use crate::config::{ApiKind, Price};
-use crate::proxy::{Meter, TokenReader, Tokens, is_free};
+use crate::proxy::{Meter, TokenReader, Tokens, can_refuse, is_free};
 
 /// The longest time limit of a review.
 const DEADLINE_MS_MAX: u64 = CHECK_SECONDS_MAX * 1_000;
@@ -90,18 +90,17 @@ impl Model {
     }
 
     async fn send(&self, body: Vec<u8>, meter: &Arc<Meter>, price: Price) -> Result<Exchange, String> {
-        let host = Name::new(&self.host()).map_err(|it| it.to_string())?;
+        let host = endpoint::parse_all(&[self.host()]).map_err(|it| it.to_string())?;
         let maximum = Tokens::at_most(body.len(), self.config.output_tokens_max);
         let mut charge = meter.admit(host, maximum, price).await.map_err(|it| it.to_string())?;
         let exchange = self.provider.send(body).await?;
         let kind = if self.config.api == Api::Anthropic { ApiKind::Anthropic } else { ApiKind::OpenAi };
         if exchange.as_ref().map_or_else(HttpError::is_unsent, |it| is_free(it.status().as_u16())) {
-            charge.correct(Tokens::default());
-        } else if let Ok(answer) = &exchange
+            charge.waive();
+        } else if let Ok(answer) = &exchange {
+            let mut reader = TokenReader::new(kind, false, can_refuse(answer.status().as_u16(), false));
             // The answer is no stream, so its body is the reader's only and last part.
-            && let Some(tokens) = TokenReader::new(kind, false).push(answer.body(), true)
-        {
-            charge.correct(tokens);
+            charge.correct(reader.push(answer.body(), true));
         }
         Ok(exchange)
     }

@@ -5,21 +5,24 @@
 //!                      └─ a model's route ───▶ request ─▶ maximum ─▶ journal ─▶ key ─▶ provider ─▶ tokens
 //! ```
 //!
-//! - `address`, `request` and `tokens` decide, and are pure.
-//! - `meter` counts, and gets the journal's permission.
-//! - `tunnel` connects to listed hosts, and `upstream` calls the provider.
+//! - `address`, `request`, `tokens` and `variables` decide, and are pure.
+//! - `meter` counts, and gets the journal's permission. `allowance` keeps a service's count of tokens on its disk.
+//! - `tunnel` connects to listed hosts at the address that wins the `race`, and `upstream` calls the provider.
 //!
 //! The proxy must not intercept TLS, and must not give the key to the program.
 
 mod address;
+mod allowance;
 mod denial;
 mod meter;
+mod race;
 mod request;
 #[cfg(test)]
 mod tests;
 mod tokens;
 mod tunnel;
 mod upstream;
+mod variables;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -41,11 +44,13 @@ use redlatch_types::records::TrafficV1;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
+pub(crate) use allowance::Allowance;
 use denial::{Body, Denial};
-pub(crate) use meter::{Ledger, Meter};
-pub(crate) use tokens::{TokenReader, Tokens, is_free, price_of};
+pub(crate) use meter::{Ledger, Meter, Shortage};
+pub(crate) use tokens::{TokenReader, Tokens, can_refuse, is_free, price_of};
 pub(crate) use tunnel::Dialer;
 pub(crate) use upstream::Upstream;
+pub(crate) use variables::is_java_notice;
 
 /// Where the proxy listens in the network of a sandbox.
 pub(crate) const ADDRESS: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::LOCALHOST, 7999);
@@ -68,7 +73,7 @@ pub(crate) struct Proxy {
 }
 
 impl Proxy {
-    /// A proxy without a provider, which reports to no journal.
+    /// A proxy without a provider, which reports to no journal. Takes the hosts as persons type them.
     pub(crate) fn new<'a>(hosts: impl IntoIterator<Item = &'a str>, dialer: &Arc<Dialer>) -> Proxy {
         Proxy {
             hosts: hosts.into_iter().filter_map(|it| it.parse().ok()).collect(),
@@ -84,18 +89,16 @@ impl Proxy {
         self.meter.traffic()
     }
 
-    /// The variables that lead a program here. Its own servers on the loopback address need no proxy.
-    pub(crate) fn variables(&self) -> BTreeMap<String, String> {
+    /// Adds the variables that lead a program here. Its own servers, also under the name of its `machine`, need no proxy.
+    pub(crate) fn add_variables(&self, variables: &mut BTreeMap<String, String>, machine: Option<&str>) {
+        let listed = self.hosts.iter().filter(|it| !self.is_provider(it)).map(Endpoint::host);
+        variables::add(variables, &Vec::from_iter(listed), machine);
         let url = format!("http://{ADDRESS}");
-        let own = ["localhost", "127.0.0.1", "::1"];
-        let is_listed = self.hosts.iter().any(|it| own.contains(&it.host()));
-        let direct = if is_listed { ADDRESS.to_string() } else { own.join(",") };
-        let mut variables = BTreeMap::new();
-        for (name, value) in [("http_proxy", &url), ("https_proxy", &url), ("no_proxy", &direct)] {
-            variables.extend([name.to_owned(), name.to_uppercase()].map(|it| (it, value.clone())));
-        }
         variables.extend(self.upstream.iter().flat_map(|it| it.variables(&url, self.has_fetch_tools)));
-        variables
+    }
+
+    fn is_provider(&self, endpoint: &Endpoint) -> bool {
+        self.upstream.iter().any(|it| it.is_provider(endpoint))
     }
 
     /// Serves until the future is dropped, which closes all connections.
@@ -154,7 +157,7 @@ impl Proxy {
         let target = format!("{}:{}", uri.host().unwrap_or_default(), uri.port_u16().unwrap_or(80));
         let route = match target.parse::<Endpoint>() {
             _ if !is_tunnel && uri.scheme_str() != Some("http") => return Err(Denial::Scheme),
-            Ok(it) if self.upstream.iter().any(|own| own.is_provider(&it)) => Err(Denial::Provider(it)),
+            Ok(it) if self.is_provider(&it) => Err(Denial::Provider(it)),
             Ok(it) if self.hosts.contains(&it) => self.dialer.route(it, is_tunnel).await,
             Ok(_) | Err(_) => Err(Denial::Unlisted(target.clone())),
         };
@@ -162,7 +165,7 @@ impl Proxy {
             self.meter.refuse(&target).await;
         }
         let route = route?;
-        self.meter.contact(route.endpoint.clone().into_name()).await?;
+        self.meter.contact(route.endpoint.entries()).await?;
         let (response, work) = if is_tunnel {
             (Response::default(), route.tunnel(request, Arc::clone(&self.meter)).await?)
         } else {

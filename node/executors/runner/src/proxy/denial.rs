@@ -17,7 +17,7 @@ pub(super) type Body = UnsyncBoxBody<Bytes, io::Error>;
 /// Why a request has no answer from its host. A text that the program has chosen is cut.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Denial {
-    #[error("the proxy has refused {0:.100}, because persons have not confirmed this host and port")]
+    #[error("the proxy has refused {0:.260}, because persons have not confirmed this host and port")]
     Unlisted(String),
     #[error("the proxy has refused {0}, because {1} is a private or local address; see `sandbox.private_addresses`")]
     Private(Endpoint, IpAddr),
@@ -35,6 +35,10 @@ pub(crate) enum Denial {
     Unpriced(String),
     #[error("the proxy has refused a call, because the mission's budget does not cover its maximum of {0}")]
     Budget(u64),
+    #[error("the proxy has refused a call, because the rest of `tokens_max` does not cover its maximum of {0} tokens")]
+    Tokens(u64),
+    #[error("the proxy has refused a call, because it cannot store its count of tokens: {0}")]
+    Uncounted(String),
     #[error("the proxy has refused a request that the journal has not permitted: {0}")]
     Journal(String),
     #[error("the proxy has no answer from {0}: {1}")]
@@ -47,8 +51,8 @@ impl Denial {
         let status = match self {
             Denial::Route(_) => StatusCode::NOT_FOUND,
             Denial::Scheme | Denial::Invalid(_) | Denial::Unpriced(_) => StatusCode::BAD_REQUEST,
-            Denial::Budget(_) => StatusCode::PAYMENT_REQUIRED,
-            Denial::Unreached(..) | Denial::Journal(_) => StatusCode::BAD_GATEWAY,
+            Denial::Budget(_) | Denial::Tokens(_) => StatusCode::PAYMENT_REQUIRED,
+            Denial::Unreached(..) | Denial::Journal(_) | Denial::Uncounted(_) => StatusCode::BAD_GATEWAY,
             Denial::Unlisted(_) | Denial::Private(..) | Denial::Provider(_) | Denial::Fetch(_) => StatusCode::FORBIDDEN,
         };
         let error = json!({"type": "redlatch_proxy", "code": status.as_u16(), "message": format!("redlatch: {self}")});

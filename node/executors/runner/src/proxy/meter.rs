@@ -6,6 +6,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use redlatch_base::file::FileError;
 use redlatch_client::Failure;
 use redlatch_client::client::random;
 use redlatch_types::endpoint::Endpoint;
@@ -13,6 +14,7 @@ use redlatch_types::records::{MeterV1, RunActV1, Text, TrafficV1, UsageV1};
 use redlatch_types::{Digest, Name, Refusal};
 use tokio::sync::{Mutex, watch};
 
+use super::allowance::Allowance;
 use super::denial::Denial;
 use super::tokens::Tokens;
 use crate::config::Price;
@@ -29,20 +31,32 @@ pub(crate) type Ledger = Arc<dyn Fn(RunActV1) -> BoxFuture<'static, Result<(), F
 pub(crate) struct Meter {
     /// `None` outside a mission, and below feature level 10.
     ledger: Option<Ledger>,
+    /// `None` without a limit in tokens.
+    allowance: Option<Allowance>,
     program: Digest,
     totals: watch::Sender<Totals>,
     /// Locked during each report, so that reports follow each other.
     reservation: Mutex<Reservation>,
 }
 
+/// Why a program may make no more calls.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Shortage {
+    /// The program needs this much of the budget, with its next call.
+    Budget(u64),
+    /// The service's limit does not cover the next call.
+    Tokens,
+}
+
 #[derive(Default)]
 struct Totals {
     /// In millionths.
     cost: u64,
+    /// Unlike `usage`, this has the maximum of each unmeasured call.
+    tokens: u64,
     usage: UsageV1,
     open_calls: usize,
-    /// What the program needed when the budget ended.
-    needed: Option<u64>,
+    shortage: Option<Shortage>,
     notes: Vec<String>,
     models: Vec<String>,
 }
@@ -59,13 +73,20 @@ struct Reservation {
 pub(crate) struct Charge {
     meter: Arc<Meter>,
     price: Price,
-    cost: u64,
-    tokens: Tokens,
+    /// What counts while the call is unmeasured.
+    maximum: Tokens,
+    measured: Option<Tokens>,
 }
 
 impl Meter {
     pub(crate) fn new(ledger: Option<Ledger>) -> Arc<Meter> {
-        Arc::new(Meter { ledger, program: random(), totals: watch::Sender::default(), reservation: Mutex::default() })
+        Meter::within(ledger, None)
+    }
+
+    /// A meter that also obeys a limit in tokens.
+    pub(crate) fn within(ledger: Option<Ledger>, allowance: Option<Allowance>) -> Arc<Meter> {
+        let totals = watch::Sender::default();
+        Arc::new(Meter { ledger, allowance, program: random(), totals, reservation: Mutex::default() })
     }
 
     pub(super) fn traffic(&self) -> TrafficV1 {
@@ -102,14 +123,14 @@ impl Meter {
         self.totals.borrow().notes.clone()
     }
 
-    /// What the program needed, if the budget has ended it.
-    pub(crate) fn needed(&self) -> Option<u64> {
-        self.totals.borrow().needed
+    /// The limit that has ended the program, if one has.
+    pub(crate) fn shortage(&self) -> Option<Shortage> {
+        self.totals.borrow().shortage
     }
 
-    /// Waits until the budget has refused a call.
+    /// Waits until the budget or the limit in tokens has refused a call.
     pub(crate) async fn exhausted(&self) {
-        let _ = self.totals.subscribe().wait_for(|it| it.needed.is_some()).await;
+        let _ = self.totals.subscribe().wait_for(|it| it.shortage.is_some()).await;
     }
 
     fn report(&self, cost: u64) -> MeterV1 {
@@ -139,15 +160,15 @@ impl Meter {
         Ok(())
     }
 
-    /// Records a host before the first connection to it.
-    pub(super) async fn contact(&self, host: Name) -> Result<(), Denial> {
-        let is_recorded = || self.totals.borrow().usage.traffic.contacted.contains(&host);
+    /// Records the entries of a host before the first connection to it.
+    pub(super) async fn contact(&self, host: Vec<Name>) -> Result<(), Denial> {
+        let is_recorded = || host.iter().all(|it| self.totals.borrow().usage.traffic.contacted.contains(it));
         if is_recorded() {
             return Ok(());
         }
         let mut reservation = self.reservation.lock().await;
         if !is_recorded() {
-            let traffic = TrafficV1 { contacted: [host].into(), ..TrafficV1::default() };
+            let traffic = TrafficV1 { contacted: host.iter().cloned().collect(), ..TrafficV1::default() };
             let mut report = self.report(0);
             report.usage.traffic.add(&traffic);
             self.send(&mut reservation, report).await?;
@@ -158,8 +179,9 @@ impl Meter {
 
     /// Records a refused host.
     pub(super) async fn refuse(&self, target: &str) {
-        let name = target.parse().ok().map(Endpoint::into_name);
-        let traffic = TrafficV1 { is_cut: name.is_none(), refused: name.into_iter().collect(), ..TrafficV1::default() };
+        let entries = target.parse().map(|it: Endpoint| it.entries()).unwrap_or_default();
+        let traffic =
+            TrafficV1 { is_cut: entries.is_empty(), refused: entries.into_iter().collect(), ..TrafficV1::default() };
         let before = self.traffic();
         self.totals.send_modify(|it| it.usage.traffic.add(&traffic));
         if self.traffic() != before {
@@ -170,37 +192,67 @@ impl Meter {
     }
 
     /// Permits one call to a provider. A call that the budget refuses does not contact its host.
-    pub(crate) async fn admit(self: &Arc<Self>, host: Name, maximum: Tokens, price: Price) -> Result<Charge, Denial> {
+    pub(crate) async fn admit(
+        self: &Arc<Self>,
+        host: Vec<Name>,
+        maximum: Tokens,
+        price: Price,
+    ) -> Result<Charge, Denial> {
         let mut charge = self.reserve(maximum, price).await?;
-        self.contact(host).await.inspect_err(|_| charge.correct(Tokens::default()))?;
+        self.contact(host).await.inspect_err(|_| charge.waive())?;
         Ok(charge)
     }
 
-    /// Reserves the maximum of a call. If the budget is short, the open calls end first, because they return a part.
+    /// Reserves the maximum of a call. If a limit is short, the open calls end first, because they return a part.
     pub(super) async fn reserve(self: &Arc<Self>, maximum: Tokens, price: Price) -> Result<Charge, Denial> {
         let cost = maximum.cost_max(price);
-        while self.needed().is_none() {
+        loop {
             let mut reservation = self.reservation.lock().await;
+            match self.shortage() {
+                Some(Shortage::Budget(_)) => return Err(Denial::Budget(cost.div_ceil(UNIT))),
+                Some(Shortage::Tokens) => return Err(Denial::Tokens(maximum.total())),
+                None => {}
+            }
             let open_calls = self.totals.borrow().open_calls;
             let needed = self.totals.borrow().cost.saturating_add(cost).div_ceil(UNIT);
-            let spare = cost / UNIT / 4;
-            match self.cover(&mut reservation, needed, spare).await {
-                Ok(()) => {
-                    self.totals.send_modify(|totals| {
-                        totals.cost = totals.cost.saturating_add(cost);
-                        totals.open_calls += 1;
-                    });
-                    return Ok(Charge { meter: Arc::clone(self), price, cost, tokens: Tokens::default() });
+            let tokens = self.totals.borrow().tokens.saturating_add(maximum.total());
+            let shortage = if self.allowance.as_ref().is_some_and(|it| !it.covers(tokens)) {
+                Shortage::Tokens
+            } else {
+                match self.cover(&mut reservation, needed, cost / UNIT / 4).await {
+                    Ok(()) => return self.open_call(maximum, price),
+                    Err(Denial::Budget(_)) => Shortage::Budget(needed),
+                    Err(other) => return Err(other),
                 }
-                Err(Denial::Budget(_)) if open_calls == 0 => self.totals.send_modify(|it| it.needed = Some(needed)),
-                Err(Denial::Budget(_)) => {
-                    drop(reservation);
-                    drop(self.totals.subscribe().wait_for(|it| it.open_calls < open_calls).await);
-                }
-                Err(other) => return Err(other),
+            };
+            if open_calls == 0 {
+                self.totals.send_modify(|it| it.shortage = Some(shortage));
+            } else {
+                drop(reservation);
+                drop(self.totals.subscribe().wait_for(|it| it.open_calls < open_calls).await);
             }
         }
-        Err(Denial::Budget(cost.div_ceil(UNIT)))
+    }
+
+    /// Charges the maximum of a call that the limits cover.
+    fn open_call(self: &Arc<Self>, maximum: Tokens, price: Price) -> Result<Charge, Denial> {
+        self.totals.send_modify(|totals| {
+            totals.cost = totals.cost.saturating_add(maximum.cost_max(price));
+            totals.tokens = totals.tokens.saturating_add(maximum.total());
+            totals.open_calls += 1;
+        });
+        let mut charge = Charge { meter: Arc::clone(self), price, maximum, measured: None };
+        self.store_tokens().inspect_err(|_| charge.waive()).map_err(|it| Denial::Uncounted(it.to_string()))?;
+        Ok(charge)
+    }
+
+    fn store_tokens(&self) -> Result<(), FileError> {
+        let mut stored = Ok(());
+        if let Some(allowance) = &self.allowance {
+            // The lock keeps an older count from replacing a newer one.
+            self.totals.send_modify(|it| stored = allowance.store(it.tokens));
+        }
+        stored
     }
 
     /// From the second reservation on it asks for a `spare` part too, so that most calls need no event.
@@ -232,21 +284,51 @@ impl Meter {
 }
 
 impl Charge {
-    /// Charges these tokens in place of what the call has cost so far.
-    pub(crate) fn correct(&mut self, tokens: Tokens) {
-        let usage = |it: Tokens| UsageV1 { input_tokens: it.input, output_tokens: it.output, ..UsageV1::default() };
-        let cost = tokens.cost(self.price);
+    fn cost(&self) -> u64 {
+        self.measured.map_or(self.maximum.cost_max(self.price), |it| it.cost(self.price))
+    }
+
+    fn tokens(&self) -> u64 {
+        self.measured.unwrap_or(self.maximum).total()
+    }
+
+    fn usage(&self) -> UsageV1 {
+        let tokens = self.measured.unwrap_or_default();
+        UsageV1 { input_tokens: tokens.input, output_tokens: tokens.output, ..UsageV1::default() }
+    }
+
+    /// Replaces what the call has cost so far.
+    fn replace(&mut self, maximum: Tokens, measured: Option<Tokens>) {
+        let cost = self.cost();
+        let tokens = self.tokens();
+        let usage = self.usage();
+        self.maximum = maximum;
+        self.measured = measured;
         self.meter.totals.send_modify(|totals| {
-            totals.cost = totals.cost.saturating_sub(self.cost).saturating_add(cost);
-            totals.usage.replace(&usage(self.tokens), &usage(tokens));
+            totals.cost = totals.cost.saturating_sub(cost).saturating_add(self.cost());
+            totals.tokens = totals.tokens.saturating_sub(tokens).saturating_add(self.tokens());
+            totals.usage.replace(&usage, &self.usage());
         });
-        self.cost = cost;
-        self.tokens = tokens;
+    }
+
+    /// Charges the measured tokens, or else the maximum.
+    pub(crate) fn correct(&mut self, measured: Option<Tokens>) {
+        if measured != self.measured {
+            self.replace(self.maximum, measured);
+        }
+    }
+
+    /// Drops the maximum, because no model has run.
+    pub(crate) fn waive(&mut self) {
+        self.replace(Tokens::default(), self.measured);
     }
 }
 
 impl Drop for Charge {
     fn drop(&mut self) {
+        if let Err(error) = self.meter.store_tokens() {
+            tracing::warn!(%error, "cannot store the count of tokens, so the maximum of a call stays counted");
+        }
         self.meter.totals.send_modify(|it| it.open_calls -= 1);
     }
 }

@@ -19,7 +19,8 @@ use crate::config::{ApiConfig, Price};
 
 const KEY: &str = "sk-0123456789";
 /// One unit for each token of an answer.
-const PRICE: Price = Price { input: 0, output: 1_000_000, cache_read: None, cache_write: None };
+const PRICE: Price =
+    Price { input: 0, output: 1_000_000, cache_read: None, cache_write: None, exact: false, long: None };
 
 type Acts = Arc<Mutex<Vec<RunActV1>>>;
 
@@ -154,6 +155,15 @@ async fn a_tunnel_goes_through_the_proxy_of_a_company_and_closes_with_the_job() 
 }
 
 #[tokio::test]
+async fn records_and_names_a_refused_host_of_253_characters() {
+    let host = format!("{}:80", "a".repeat(253));
+    let served = Served::new(proxy_to(&host.replace(":80", ":81"))).await;
+    assert_eq!(served.proxy.hosts.len(), 1);
+    assert!(served.tunnel(&host).await.unwrap_err().contains(&host));
+    assert_eq!(redlatch_types::endpoint::as_typed(&served.proxy.traffic().refused), [host]);
+}
+
+#[tokio::test]
 async fn passes_tls_unchanged_unless_it_asks_for_another_site() {
     let (listed, host) = server().await;
     let host = host.replace("127.0.0.1", "localhost");
@@ -186,8 +196,12 @@ async fn adds_the_key_and_forwards_no_call_whose_maximum_is_over_the_budget() {
     }
     let heads = Vec::from_iter(requests.try_iter().map(|(head, _)| head));
     assert!(heads.len() == 3 && heads[0].contains(&format!("x-api-key: {KEY}")) && !heads[0].contains("foreign"));
-    assert!(served.proxy.variables().values().all(|it| !it.contains(KEY)));
-    assert_eq!(meter.needed(), Some(101));
+    let mut variables = BTreeMap::new();
+    served.proxy.add_variables(&mut variables, None);
+    assert!(variables.values().all(|it| !it.contains(KEY)));
+    // A provider on this machine does not keep the program from its own servers.
+    assert!(variables["NO_PROXY"].split(',').any(|it| it == "127.0.0.1"));
+    assert_eq!(meter.shortage(), Some(Shortage::Budget(101)));
     assert_eq!(meter.models(), ["m"]);
     meter.settle().await;
     let last = acts.lock().unwrap().pop();
@@ -212,12 +226,52 @@ async fn streams_an_answer_and_charges_its_maximum_if_the_job_ends_first() {
 }
 
 #[tokio::test]
+async fn a_refusal_inside_a_stream_costs_nothing_unless_output_follows() {
+    let (provider, host) = server().await;
+    let (meter, acts) = meter(100);
+    let folder = tempfile::tempdir().unwrap();
+    let served = Served::with_provider(format!("http://{host}"), Arc::clone(&meter), folder.path()).await;
+    for later in ["", "", r#"data: {"delta": {"text": "a"}}"#] {
+        let mut program = served.call(60).await;
+        let (mut stream, _) = provider.accept().await.unwrap();
+        read_until(&mut stream, "}").await;
+        let head = "HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\n\r\n";
+        stream.write_all(format!("{head}data: {}\n\n", json!({"type": "error"})).as_bytes()).await.unwrap();
+        read_until(&mut program, "}\n\n").await;
+        stream.write_all(later.as_bytes()).await.unwrap();
+        drop(stream);
+        rest(program).await;
+    }
+    meter.settle().await;
+    assert!(matches!(acts.lock().unwrap().last(), Some(RunActV1::Settle(it)) if it.cost == 60));
+}
+
+#[tokio::test]
+async fn a_limit_in_tokens_outlasts_its_program_and_counts_an_unmeasured_call_in_full() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("count");
+    let program = || Meter::within(None, Some(Allowance::open(file.clone(), 24_096).unwrap()));
+    // Each call reserves 10,000 tokens, and a measured one uses 4,096.
+    let maximum = Tokens::at_most(0, 5_904);
+    program().reserve(maximum, Price::default()).await.unwrap().correct(Some(Tokens::at_most(0, 0)));
+    program().reserve(maximum, Price::default()).await.unwrap().waive();
+    drop(program().reserve(maximum, Price::default()).await.unwrap());
+    // This call never ends, as after a crash.
+    let _open = program().reserve(maximum, Price::default()).await.unwrap();
+    let last = program();
+    assert_eq!(last.reserve(maximum, Price::default()).await.err(), Some(Denial::Tokens(10_000)));
+    assert_eq!(last.shortage(), Some(Shortage::Tokens));
+    std::fs::write(&file, "damaged").unwrap();
+    assert!(Allowance::open(file, 1).is_err());
+}
+
+#[tokio::test]
 async fn a_call_that_does_not_fit_waits_for_the_open_ones() {
     let ((meter, _), maximum) = (meter(100), Tokens::at_most(0, 60));
     let mut first = meter.reserve(maximum, PRICE).await.unwrap();
     let mut second = Box::pin(meter.reserve(maximum, PRICE));
     assert!((&mut second).now_or_never().is_none());
-    first.correct(Tokens::at_most(0, 40));
+    first.correct(Some(Tokens::at_most(0, 40)));
     drop(first);
     assert!(second.await.is_ok());
 }

@@ -28,6 +28,7 @@ use tower::ServiceExt;
 use super::address::is_public;
 use super::denial::{Body, Denial};
 use super::meter::Meter;
+use super::race::first_connection;
 
 /// Time limit for the connection to one address.
 const CONNECT_DEADLINE: Duration = Duration::from_secs(10);
@@ -114,15 +115,11 @@ impl Route {
             let target: Uri = self.endpoint.to_string().parse()?;
             return Ok(tunnel.oneshot(target).await?.into_inner());
         }
-        let mut last = io::Error::from(io::ErrorKind::TimedOut);
-        for address in &self.addresses {
-            match world::timeout(CONNECT_DEADLINE, TcpStream::connect(address)).await {
-                Ok(Ok(stream)) => return Ok(stream),
-                Ok(Err(error)) => last = error,
-                Err(_) => {}
-            }
-        }
-        Err(last.into())
+        let connect = |address: SocketAddr| async move {
+            let attempt = world::timeout(CONNECT_DEADLINE, TcpStream::connect(address)).await;
+            attempt.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+        };
+        Ok(first_connection(&self.addresses, connect).await?)
     }
 
     /// Connects, and returns the work that copies the bytes.

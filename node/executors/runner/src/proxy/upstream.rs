@@ -19,7 +19,7 @@ use tokio::sync::Semaphore;
 use super::denial::{Body, Denial};
 use super::meter::{Charge, Meter};
 use super::request::Call;
-use super::tokens::{TokenReader, Tokens, is_free, price_of};
+use super::tokens::{TokenReader, can_refuse, is_free, price_of};
 use crate::config::{ApiConfig, ApiKind, Price};
 
 /// What the program has in place of the key.
@@ -137,32 +137,37 @@ impl Upstream {
         let price = if call.maximum.is_some() { price_of(&self.prices, &call.model)? } else { Price::default() };
         let (headers, masker) = self.headers(&head.headers).map_err(unreached)?;
 
-        let host = self.endpoint.clone().into_name();
+        let host = self.endpoint.entries();
         let mut charge = meter.admit(host, call.maximum.unwrap_or_default(), price).await?;
         meter.note_model(&call.model);
         let answer = self.service.stream(&call.path, headers, call.body).await;
         if answer.as_ref().map_or_else(HttpError::is_unsent, |it| is_free(it.status().as_u16())) {
-            charge.correct(Tokens::default());
+            charge.waive();
         }
         let answer = answer.map_err(|it| unreached(format!("the provider {it}")))?;
         if !answer.status().is_success() {
             meter.note(&format!("the provider has answered with status {}", answer.status().as_u16()));
         }
-        Ok(self.relay(answer.map(|it| it.map_err(io::Error::other).boxed_unsync()), charge, masker))
+        let answer = answer.map(|it| it.map_err(io::Error::other).boxed_unsync());
+        Ok(self.relay(answer, call.wants_stream, charge, masker))
     }
 
     /// Passes on each part as it arrives. The usage is counted before the program sees it.
-    fn relay(&self, answer: Response<Body>, mut charge: Charge, mut masker: Masker) -> Response<Body> {
+    fn relay(
+        &self,
+        answer: Response<Body>,
+        wants_stream: bool,
+        mut charge: Charge,
+        mut masker: Masker,
+    ) -> Response<Body> {
         let (head, body) = answer.into_parts();
         let is_stream =
             head.headers.get(CONTENT_TYPE).is_some_and(|it| it.as_bytes().starts_with(b"text/event-stream"));
-        let mut reader = TokenReader::new(self.config.kind, is_stream);
+        let mut reader = TokenReader::new(self.config.kind, is_stream, can_refuse(head.status.as_u16(), wants_stream));
         // An empty last part tells the reader and the masker that the answer has ended.
         let parts = body.into_data_stream().map_ok(|it| (it, false)).chain(stream::iter([Ok((Bytes::new(), true))]));
         let frames = parts.map_ok(move |(bytes, is_last)| {
-            if let Some(tokens) = reader.push(&bytes, is_last) {
-                charge.correct(tokens);
-            }
+            charge.correct(reader.push(&bytes, is_last));
             Frame::data(Bytes::from(masker.push(&bytes, is_last)))
         });
         let mut response = Response::new(StreamBody::new(frames).boxed_unsync());

@@ -169,7 +169,9 @@ impl Launch {
         let configured = config.environment.iter().map(|(name, value)| (name.clone(), expanded(value)));
         self.variables.extend(configured);
         self.variables.extend(program.variables.clone());
-        self.variables.extend(program.proxy.iter().flat_map(|it| it.variables()));
+        if let Some(proxy) = &program.proxy {
+            proxy.add_variables(&mut self.variables, machine_name().as_deref());
+        }
         if let Some(artifacts) = &program.artifacts {
             self.variables.extend([
                 ("REDLATCH_ARTIFACTS".to_owned(), files.display().to_string()),
@@ -211,6 +213,9 @@ impl Launch {
             None => self.add(["--unshare-user", "--disable-userns", "--cap-drop", "ALL"]),
         }
         self.system_mounts(config, has_network);
+        if !has_network {
+            self.own_file("hosts", &hosts_file(config))?;
+        }
         self.own_mounts(host)?;
         if has_proxy {
             self.add([Path::new("--ro-bind"), &own_program()?, Path::new(RUNNER)]);
@@ -260,20 +265,22 @@ impl Launch {
         }
     }
 
+    /// Shows these lines as a file in `/etc`.
+    fn own_file(&mut self, name: &str, lines: &str) -> io::Result<()> {
+        let path = self.own.path().join(name);
+        file::create_file(&path, lines.as_bytes(), Access::Public).map_err(io::Error::other)?;
+        // A umask must not hide the file from the command's account.
+        fs::set_permissions(&path, Permissions::from_mode(0o644))?;
+        self.add(["--ro-bind".into(), path, Path::new("/etc").join(name)]);
+        Ok(())
+    }
+
     /// Takes the host's path for each of [`MOUNTS`].
     fn own_mounts(&mut self, host: &[Option<PathBuf>; 7]) -> io::Result<()> {
         let user = self.user.unwrap_or(geteuid().as_raw());
         let group = self.user.unwrap_or(getegid().as_raw());
-        for (name, lines) in [
-            ("passwd", format!("check:x:{user}:{group}::/check/home:/bin/sh\nroot:x:0:0::/:/bin/sh\n")),
-            ("group", format!("check:x:{group}:\nroot:x:0:\n")),
-        ] {
-            let path = self.own.path().join(name);
-            file::create_file(&path, lines.as_bytes(), Access::Public).map_err(io::Error::other)?;
-            // A umask must not hide the file from the command's account.
-            fs::set_permissions(&path, Permissions::from_mode(0o644))?;
-            self.add(["--ro-bind".into(), path, Path::new("/etc").join(name)]);
-        }
+        self.own_file("passwd", &format!("check:x:{user}:{group}::/check/home:/bin/sh\nroot:x:0:0::/:/bin/sh\n"))?;
+        self.own_file("group", &format!("check:x:{group}:\nroot:x:0:\n"))?;
         for (host, inside) in host.iter().zip(MOUNTS) {
             let option = match inside {
                 "/check" => continue,
@@ -286,6 +293,22 @@ impl Launch {
         }
         Ok(())
     }
+}
+
+/// The name of this machine, which a sandbox keeps. `None` if it is no host name.
+fn machine_name() -> Option<String> {
+    let name = fs::read_to_string("/proc/sys/kernel/hostname").ok()?.trim().to_owned();
+    let is_valid = !name.is_empty() && name.chars().all(|it| it.is_ascii_alphanumeric() || "._-".contains(it));
+    is_valid.then_some(name)
+}
+
+/// The host's `/etc/hosts`, after lines that lead the machine's name to the only interface of an empty network.
+fn hosts_file(config: &SandboxConfig) -> String {
+    let path = Path::new("/etc/hosts");
+    let is_hidden = config.hidden.iter().any(|it| it == path);
+    let of_host = if is_hidden { Vec::new() } else { fs::read(path).unwrap_or_default() };
+    let own = machine_name().map(|it| format!("127.0.0.1 {it}\n")).unwrap_or_default();
+    format!("127.0.0.1 localhost\n{own}{}", String::from_utf8_lossy(&of_host))
 }
 
 /// A text as one word of the shell.
@@ -310,6 +333,11 @@ fn give_to<'a>(user: u32, paths: impl Iterator<Item = &'a Path>) -> io::Result<(
         return Err(io::Error::other("cannot give the checkout to another account"));
     }
     Ok(())
+}
+
+/// Makes this process the owner of a checkout again, after a command has read it. Git refuses that of another account.
+pub(crate) fn take_back(tree: &Path) -> io::Result<()> {
+    if is_host_root() { give_to(0, [tree].into_iter()) } else { Ok(()) }
 }
 
 /// A program of the system. The variables of a command do not choose it.

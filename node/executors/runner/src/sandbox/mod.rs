@@ -37,6 +37,7 @@ use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::file::FileError;
 use redlatch_client::attest::{Artifacts, Cache, Hosts, Observer, Sandbox, Setups, Task, TaskEnd};
 use redlatch_client::secret::Masker;
+use redlatch_types::endpoint::as_typed;
 use redlatch_types::{Digest, Name};
 use tempfile::TempDir;
 
@@ -44,10 +45,15 @@ use crate::config::SandboxConfig;
 use crate::proxy::{Dialer, Proxy};
 use cgroup::Cgroups;
 use launch::Launch;
+pub(crate) use launch::take_back;
 pub(crate) use log::LiveLog;
 
 /// How long the trial of the sandbox may take.
 const TRIAL_TIME_LIMIT: Duration = Duration::from_secs(60);
+/// The file in the host's checkout that asks a program to end. The sandbox shows that checkout as `/source`.
+pub(crate) const END_FILE: &str = ".git/redlatch/end";
+/// How long the program may take for that. Its proxy forwards no more calls.
+const END_TIME_LIMIT: Duration = Duration::from_secs(120);
 
 /// Is 1 if a program needs an AppArmor profile to use a user namespace.
 const APPARMOR_SETTING: &str = "/proc/sys/kernel/apparmor_restrict_unprivileged_userns";
@@ -85,6 +91,8 @@ pub(crate) struct Program {
     pub(crate) is_setup: bool,
     /// Gets the output without the cut of the log, up to one byte more than a report may have.
     pub(crate) whole_log: Option<Arc<Mutex<Vec<u8>>>>,
+    /// Whether it looks for [`END_FILE`], and so gets time to end after the proxy's limits have refused a call.
+    pub(crate) ends_on_request: bool,
     pub(crate) masker: Masker,
     pub(crate) live: Arc<LiveLog>,
 }
@@ -109,6 +117,7 @@ impl Program {
             installed: None,
             is_setup: false,
             whole_log: None,
+            ends_on_request: false,
             masker: Masker::default(),
             live: Arc::default(),
         }
@@ -261,7 +270,7 @@ impl Bubblewrap {
     /// The proxy for a check or setup with these hosts. `None` if it needs none.
     pub(crate) fn proxy_for(&self, hosts: &[Name]) -> Option<Arc<Proxy>> {
         let is_needed = self.is_confined() && !hosts.is_empty();
-        is_needed.then(|| Arc::new(Proxy::new(hosts.iter().map(Name::as_str), self.dialer())))
+        is_needed.then(|| Arc::new(Proxy::new(as_typed(hosts).iter().map(String::as_str), self.dialer())))
     }
 
     /// Runs a program to its end. Dropping the future ends all its processes and connections.
@@ -275,6 +284,7 @@ impl Bubblewrap {
         let is_cancelled = Arc::new(AtomicBool::new(false));
         let proxy = program.proxy.clone();
         let live = Arc::clone(&program.live);
+        let end_file = program.ends_on_request.then(|| program.tree.join(END_FILE));
         let masker = program.masker.clone();
         let (channel, inside) = proxy.as_ref().map(|_| UnixStream::pair()).transpose()?.unzip();
         let (sender, ended) = oneshot::channel();
@@ -286,6 +296,9 @@ impl Bubblewrap {
         };
         let budget = async {
             proxy.meter.exhausted().await;
+            if end_file.is_some_and(|it| fs::write(it, "").is_ok()) {
+                redlatch_base::world::sleep(END_TIME_LIMIT).await;
+            }
             supervisor.is_cancelled.store(true, Ordering::Relaxed);
             std::future::pending().await
         };

@@ -52,6 +52,13 @@ fn a_command_sees_its_checkout_and_no_key_root_or_network_of_the_host() {
 }
 
 #[test]
+fn the_name_of_the_machine_leads_to_loopback_without_an_entry_on_the_host() {
+    let (sandbox, _data) = sandbox(|it| it.hidden = vec!["/etc/hosts".into()]);
+    let (status, log) = run_with(&sandbox, "getent ahosts $(uname -n) && wc -l </etc/hosts", 600, Cache::None);
+    assert!(status == Ok(0) && log.starts_with("127.0.0.1 ") && log.ends_with("\n2\n"), "{status:?} {log}");
+}
+
+#[test]
 fn refuses_a_toolchain_that_contains_a_key() {
     let data = tempfile::tempdir().expect("a folder");
     let config = SandboxConfig { toolchains: vec![data.path().to_owned()], ..SandboxConfig::default() };

@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use redlatch_base::flaw::Flaw;
 use redlatch_base::{file, text};
 use redlatch_client::mission::DELEGATION_CAPABILITY;
 use redlatch_client::{ExitCode, Failure};
+use redlatch_link::spelling::price_name_flaw;
 use redlatch_types::Name;
-use redlatch_types::endpoint::Endpoint;
-use redlatch_types::limits::MISSION_LISTED_MAX;
+use redlatch_types::endpoint;
+use redlatch_types::limits::{MISSION_LISTED_MAX, NAME_LEN_MAX};
 
 use crate::agent::prompt::Role;
 use crate::config::{Price, ProviderConfig, RunnerConfig};
@@ -51,8 +53,9 @@ impl ProviderSetup {
             }
         }
         let upstream = upstream(section, &mut config)?;
+        check_limits(section, &config)?;
         let model = config.model.as_ref().map(Model::new).transpose()?;
-        config.hosts.extend(model.iter().map(Model::host));
+        config.hosts.extend(entries(section, &Vec::from_iter(model.iter().map(Model::host)))?);
         config.capabilities.extend(config.accepts_delegation.then(|| DELEGATION_CAPABILITY.to_owned()));
         for (key, names) in [("hosts", &mut config.hosts), ("capabilities", &mut config.capabilities)] {
             names.iter_mut().for_each(|it| it.make_ascii_lowercase());
@@ -85,6 +88,21 @@ impl ProviderSetup {
         self.config.proxy
     }
 
+    /// The prices that can match no model. Their calls get another entry's price, or are refused.
+    pub(crate) fn flaws(&self) -> impl Iterator<Item = Flaw> {
+        let section: &str = self.role.into();
+        let texts = self.config.prices.keys().filter_map(|it| price_name_flaw(it));
+        texts.map(move |it| Flaw { text: format!("`{section}.prices`: {it}"), is_tolerated: false })
+    }
+
+    /// What an operator must know if calls that could be limited are not.
+    pub(crate) fn warning(&self) -> Option<String> {
+        let section: &str = self.role.into();
+        let is_measured = self.model.is_some() || self.upstream.is_some();
+        (is_measured && self.config.prices.is_empty() && self.config.tokens_max == 0)
+            .then(|| format!("nothing limits the provider's calls: set `{section}.tokens_max` or `{section}.prices`"))
+    }
+
     /// The file with the key that the program must not read.
     pub(crate) fn key_file(&self) -> Option<&Path> {
         self.config.api.as_ref().map(|it| it.key_file.as_path())
@@ -112,6 +130,26 @@ impl ProviderSetup {
     }
 }
 
+/// The entries of these hosts in a record.
+fn entries(section: &str, hosts: &[String]) -> Result<Vec<String>, Failure> {
+    let entries = endpoint::parse_all(hosts).map_err(|it| Failure::usage(format!("`{section}.hosts`: {it}")))?;
+    Ok(entries.iter().map(Name::to_string).collect())
+}
+
+/// Refuses a limit that could not bind, and a surcharge with which a call could cost more than its reservation.
+fn check_limits(section: &str, config: &ProviderConfig) -> Result<(), Failure> {
+    let invalid = |key: &str, what: &str| Err(Failure::new(ExitCode::Usage, format!("`{section}.{key}`: {what}")));
+    let mut surcharges = config.prices.values().filter_map(|it| it.long);
+    if config.model.is_none() && config.api.is_none() && config.tokens_max > 0 {
+        return invalid("tokens_max", &format!("only the calls to [{section}.api] can be measured"));
+    } else if surcharges.any(|it| it.input_percent.min(it.output_percent) < 100) {
+        return invalid("prices", "a percentage of `long` is below 100; write 200 for twice the price");
+    } else if config.prices.get("").is_some_and(|it| it.exact) {
+        return invalid("prices", "the price \"\" can match no model with `exact = true`, so remove that key");
+    }
+    Ok(())
+}
+
 /// Checks the settings of the proxy, and gives each host the name that persons confirm.
 fn upstream(section: &str, config: &mut ProviderConfig) -> Result<Option<Arc<Upstream>>, Failure> {
     let invalid = |key: &str, what: &str| Failure::new(ExitCode::Usage, format!("`{section}.{key}`: {what}"));
@@ -124,14 +162,13 @@ fn upstream(section: &str, config: &mut ProviderConfig) -> Result<Option<Arc<Ups
         return Err(invalid("key_files", "it would give the key of `api` to the program, so remove that entry"));
     }
     config.proxy |= config.api.is_some();
-    if config.proxy {
-        for host in &mut config.hosts {
-            *host = host.parse::<Endpoint>().map_err(|it| invalid("hosts", &it.to_string()))?.into_name().to_string();
-        }
-    }
+    // Without the proxy, any name will do.
+    let (kept, parsed): (Vec<_>, Vec<_>) =
+        config.hosts.drain(..).partition(|it| !config.proxy && it.len() <= NAME_LEN_MAX);
+    config.hosts = [kept, entries(section, &parsed)?].concat();
     let upstream = config.api.as_ref().map(|it| Upstream::new(it, &config.prices)).transpose();
     let upstream = upstream.map_err(|bad| invalid(&format!("api.{}", bad.key), &bad.what))?;
-    config.hosts.extend(upstream.iter().map(|it| it.endpoint.clone().into_name().to_string()));
+    config.hosts.extend(upstream.iter().flat_map(|it| it.endpoint.entries()).map(|it| it.to_string()));
     Ok(upstream.map(Arc::new))
 }
 
@@ -157,8 +194,34 @@ mod tests {
     }
 
     #[test]
+    fn announces_long_hosts_with_and_without_the_proxy() {
+        let host = format!("{0}.{0}.example", "a".repeat(60));
+        for section in [json!({"hosts": [host]}), json!({"hosts": [host], "proxy": true})] {
+            let announced = setup(section).unwrap().config.hosts;
+            let announced = Vec::from_iter(announced.iter().map(|it| Name::new(it).unwrap()));
+            assert_eq!(endpoint::as_typed(&announced), [&*host]);
+        }
+    }
+
+    #[test]
+    fn an_older_section_still_starts_and_its_gaps_are_named() {
+        let api = json!({"url": "http://localhost:1"});
+        assert!(setup(json!({"api": api})).unwrap().warning().is_some());
+        assert_eq!(setup(json!({"api": api, "tokens_max": 1})).unwrap().warning(), None);
+        let price = json!({"input": 1, "output": 1});
+        let priced = setup(json!({"api": api, "prices": {"": price, "big-*": price, "a/b:c@1.2": price}})).unwrap();
+        let flaws = Vec::from_iter(priced.flaws());
+        assert!(matches!(&flaws[..], [it] if it.text.contains("big-*") && !it.is_tolerated), "{flaws:?}");
+    }
+
+    #[test]
     fn refuses_settings_that_would_only_seem_to_protect() {
+        let priced = |price| json!({"api": {"url": "http://localhost:1"}, "prices": {"": price}});
+        let discount = json!({"above": 1, "input_percent": 2, "output_percent": 100});
         for (section, key) in [
+            (json!({"tokens_max": 1}), "`worker.tokens_max`"),
+            (priced(json!({"input": 1, "output": 1, "exact": true})), "`worker.prices`"),
+            (priced(json!({"input": 1, "output": 1, "long": discount})), "`worker.prices`"),
             (json!({"prices": {"": {"input": 1, "output": 1}}}), "`worker.prices`"),
             (json!({"api": {"key_file": "/key"}, "key_files": {"KEY": "/key"}}), "`worker.key_files`"),
             (json!({"api": {"url": "http://a.example"}}), "`worker.api.url`"),
