@@ -123,6 +123,11 @@ impl Crew {
         self.clone.json("approver", &format!("mission confirm {mission} --yes"));
     }
 
+    fn cancel(&self, mission: &str) {
+        self.clone.json("approver", &format!("mission close {mission} --outcome cancelled --reason enough --yes"));
+        self.watch(mission, "has ended");
+    }
+
     /// Waits until `mission show` has this value.
     #[track_caller]
     fn wait_for(&self, mission: &str, pointer: &str, value: &str) -> Value {
@@ -216,6 +221,8 @@ fn work_lands_once_although_every_party_dies_in_every_phase() {
 #[test]
 fn runs_learn_from_findings_and_obey_their_terms_and_a_red() {
     let mut crew = Crew::start("runs-findings");
+    let setup = "ls >installed && env >>installed";
+    crew.organism.propose_and_approve(&["check", "test", "--command", "sh check.sh", "--setup", setup]);
     a_panel_plans_and_a_delegate_lands_a_part(&crew);
     each_failure_is_a_finding_until_a_founder_is_called(&crew);
     a_red_ends_the_program_and_the_work_goes_on_after_the_reset(&crew);
@@ -277,6 +284,47 @@ fn a_reviewer_spends_within_the_budget_and_its_failures_are_recorded() {
     let shown = crew.wait_for("m1", "/run/phase", "merge_wait");
     assert_eq!([&shown["spent"], &shown["budget"]], ["7", "299"]);
     assert_eq!(shown["usage"]["contacted"], json!(["127.0.0.1", host]));
+    crew.cancel("m1");
+    a_worker_at_its_limit_in_tokens_keeps_its_change(&mut crew);
+    crew.cancel("m2");
+    a_sealed_verdict_needs_tokens_too(&mut crew);
+}
+
+fn a_sealed_verdict_needs_tokens_too(crew: &mut Crew) {
+    let (url, requests) = model::serve(vec![("200 OK", json!({}))]);
+    let section = format!("[reviewer]\ntokens_max = 1\nmodel = {{ url = '{url}', model = 'm' }}\n");
+    crew.kill("reviewer");
+    crew.services.insert("reviewer", Runner::start_with(&crew.organism, "reviewer", "reviewer", &section));
+    let rule = "evidence --reviewer reviewer --hide-verdicts --for reviewer --reversal-window 0";
+    crew.organism.propose_and_approve(&Vec::from_iter(rule.split(' ')));
+    let author = Checkout { subject: "first".to_owned(), ..Checkout::of(&crew.organism, "author") };
+    author.commit("one", "a line\n");
+    let _landing = author.landing("--ask", "0 of 1 persons approve");
+    eventually("the limit refuses the call", STEP_TIMEOUT, || {
+        crew.services["reviewer"].process.output().contains("the rest of `tokens_max`").then_some(())
+    });
+    assert_eq!(requests.try_iter().count(), 0);
+}
+
+/// The limit covers one call. The first attempt makes two, and does not end by itself.
+fn a_worker_at_its_limit_in_tokens_keeps_its_change(crew: &mut Crew) {
+    let (url, requests) = model::serve(vec![("200 OK", json!({})); 3]);
+    let script = crew.organism.path("signals/first.sh");
+    let section = format!("[worker]\ncommand = 'sh {script}'\ntokens_max = 200000\napi.url = '{url}'\n");
+    crew.kill("first");
+    crew.services.insert("first", Runner::start_with(&crew.organism, "first", "first", &section));
+    crew.kill("reviewer");
+    crew.start_service("reviewer");
+    let call = r#"curl -fsS -d '{"model": "m"}' $ANTHROPIC_BASE_URL/v1/messages"#;
+    crew.script("first", &format!("{call}; [ ! -e half ] || exec cp half feature; touch half; {call} || sleep 600"));
+    crew.begin("m2", "");
+    let shown = crew.wait_for("m2", "/next", "judge");
+    assert!(shown["events"].to_string().contains("first has reached its `tokens_max`"), "{shown:#}");
+    assert_eq!(requests.try_iter().count(), 1);
+    crew.clone.json("approver", "mission answer m2 --yes");
+    let shown = crew.wait_for("m2", "/run/phase", "merge_wait");
+    assert_eq!(events(&shown, "run_ended", "note"), ["over_budget"]);
+    assert_eq!(shown["budget"], "0");
 }
 
 fn a_panel_plans_and_a_delegate_lands_a_part(crew: &Crew) {
@@ -322,9 +370,10 @@ fn the_log_names_the_context_that_the_program_has_read(crew: &Crew, shown: &Valu
 
 fn each_failure_is_a_finding_until_a_founder_is_called(crew: &Crew) {
     let base = crew.clone.landed("main");
+    // The check's setup has seen neither the key nor an earlier attempt, and its file is no part of the change.
     crew.script(
         "first",
-        "told 'mind the gap'
+        "told 'mind the gap'; grep -q check.sh installed; if grep -e API_KEY -e broken.test installed; then exit 1; fi
         if told 'be polite'; then true
         elif told 'FAILED broken.test'; then rm broken.test
         elif told 'outside the permitted'; then echo false >broken.test; echo more >feature

@@ -20,10 +20,10 @@ use redlatch_journal::IndexKey;
 use redlatch_journal::mission::Run;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::limits::USAGE_LEVEL;
+use redlatch_types::limits::{TEAM_LEVEL, USAGE_LEVEL};
 use redlatch_types::records::{
-    ContractV1, MissionActV1, MissionBasis, MissionChange, MissionCommandV1, MissionEventV1, ProofMethod, RunActV1,
-    RunChange,
+    CheckTermsV1, ContractV1, GitRef, MissionActV1, MissionBasis, MissionChange, MissionCommandV1, MissionEventV1,
+    ProofMethod, RunActV1, RunChange, Stall,
 };
 use redlatch_types::{Bytes, Canonical, Digest, MissionNumber, Name, Refusal, SubjectId};
 
@@ -156,6 +156,22 @@ impl Assignment {
         self.rules.feature_level >= USAGE_LEVEL
     }
 
+    /// How often the mission has asked a founder because a program has run out of budget or tokens.
+    pub fn budget_questions(&self) -> usize {
+        let asks = |event: &&MissionEventV1| matches!(&event.change, MissionChange::BranchOpened(it, _) if it.contract.digest == Stall::OverBudget.digest());
+        self.facts.events.iter().filter(asks).count()
+    }
+
+    /// Calls a founder, because this service's limit in tokens has ended its program.
+    ///
+    /// # Errors
+    /// [`Failure`] if the journal refuses the report, or after a long outage.
+    pub async fn report_token_limit(&self) -> Result<(), Failure> {
+        // Earlier levels demand an amount, so the founder's yes also raises the budget there.
+        let needed = if self.rules.feature_level >= TEAM_LEVEL { 0 } else { 1 };
+        self.report(RunActV1::OverBudget(needed)).await
+    }
+
     /// Like [`Assignment::report`], for a report on which the service acts.
     ///
     /// # Errors
@@ -253,6 +269,17 @@ impl Assignment {
     /// [`Failure`] if the repository does not give the commit.
     pub fn check_out(&self, folder: &Path, contract: &ContractV1, commit: &Bytes) -> Result<Checkout<'_>, Failure> {
         Checkout::fetch(self, folder, &contract.place, commit)?.with_files()
+    }
+
+    /// The terms of the branch's first check that has a setup. Empty if none has one.
+    ///
+    /// # Errors
+    /// [`Failure`] if no majority of the nodes shows the same terms.
+    pub async fn terms_with_setup(&self, branch: &GitRef) -> Result<CheckTermsV1, Failure> {
+        if self.rules.constitution.checks_of(branch).all(|it| it.terms.setup_optional.is_none()) {
+            return Ok(CheckTermsV1::default());
+        }
+        self.client.terms_with_setup(&branch.repository, |it| it.covers(branch)).await
     }
 
     /// Acts as the mission's agent.

@@ -1,7 +1,7 @@
 //! The worker's part of a run.
 //!
 //! ```text
-//!   ready? ─▶ checkout ─▶ inbox, on disk ─▶ Start ─▶ brain ─▶ program ─▶ patch ─▶ paths? ─▶ commit, log ─▶ Deliver, or Fail ─▶ Clean
+//!   ready? ─▶ checkout ─▶ inbox, on disk ─▶ Start ─▶ setup ─▶ brain ─▶ program ─▶ patch ─▶ paths? ─▶ commit, log ─▶ Deliver, or Fail ─▶ Clean
 //! ```
 
 use std::fs;
@@ -12,7 +12,7 @@ use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::platform;
 use redlatch_base::world::Monotonic;
 use redlatch_client::brain::Brain;
-use redlatch_client::duty::{Assignment, Checkout, Packet};
+use redlatch_client::duty::{Assignment, Change, Checkout, Packet};
 use redlatch_client::mission::Act;
 use redlatch_client::{Failure, escape};
 use redlatch_types::records::{ContractV1, DebriefV1, LongText, RunActV1, RunEnd, RunPhase, WorkTermsV1};
@@ -63,6 +63,7 @@ impl Agent {
             Err(failure) => return unready(failure).await,
         };
         let packet = self.acknowledge(assignment, &contract, &checkout).await?;
+        let installed = &self.provider.install(assignment, terms, &packet, checkout.tree()).await;
         let has_previous = packet.previous.as_ref().is_some_and(|(it, _)| checkout.continue_from(it).is_ok());
         let prompt = Prompt { has_previous, ..Prompt::new(Role::Worker, &packet, &checkout.base()) };
         let id = assignment.id;
@@ -75,7 +76,7 @@ impl Agent {
         // Waits a limited time for advice from the brain and the notes, then runs the program with that advice.
         let running = advice::before(brain, notes, &packet.task, provider.brain_wait(), |advice| async move {
             let prompt = Prompt { brain: advice, ..prompt };
-            provider.run(id, tree, &prompt, terms.time_limit_seconds, permitted).await
+            provider.run(id, tree, &prompt, terms.time_limit_seconds, permitted, installed).await
         });
         let (log, output) = match running.await {
             Ok(ended) => ended,
@@ -105,7 +106,7 @@ impl Agent {
         terms: &WorkTermsV1,
     ) -> Result<(Permit, Checkout<'a>), Failure> {
         let is_delegated = !assignment.facts.brief.steps.contains(contract);
-        let permit = self.provider.permit(assignment, &contract.terms.access)?;
+        let permit = self.permit(assignment, &contract.terms.access)?;
         self.provider.admit_work(terms, is_delegated).await?;
         Ok((permit, assignment.check_out_head(self.provider.folder(), contract).await?))
     }
@@ -168,18 +169,45 @@ impl Execution<'_> {
             log_optional: pushed.inspect_err(|failure| tracing::warn!(%failure, "cannot store a log")).ok(),
             ..DebriefV1::default()
         };
-        // `needed()` is `Some` if the program has run out of budget. The report about that has no debrief, so a note
-        // tells the founder where the log is.
-        if let Some(log) = debrief.log_optional
-            && permit.meter.needed().is_some()
-        {
-            let _ = self.assignment.act(&Act::Note(format!("redlatch check log {log}"))).await;
+        // The report about a limit has no debrief, so notes tell the founder where the log and the change are.
+        if permit.shortage().is_some() {
+            if let Some(log) = debrief.log_optional {
+                let _ = self.assignment.act(&Act::Note(format!("redlatch check log {log}"))).await;
+            }
+            if let Err(failure) = self.keep(&output).await {
+                tracing::warn!(%failure, "cannot keep an unfinished change");
+                let _ =
+                    self.assignment.act(&Act::Note(format!("the unfinished change is lost: {}", failure.text))).await;
+            }
         }
         permit.settle(self.assignment).await?;
         Ok(match self.result(output, &mut debrief).await {
             Ok(commit) => commit.map(|it| RunActV1::Deliver(it, debrief)),
             Err(fault) => Some(failed(fault, debrief)),
         })
+    }
+
+    /// Stores an unfinished change for the next attempt. No check or review sees it before that attempt delivers.
+    async fn keep(&self, output: &Result<Output, Fault>) -> Result<(), Failure> {
+        let output = output.as_ref().map_err(|Fault(_, reason)| failure(reason))?;
+        if output.patch.is_empty() {
+            return Ok(());
+        }
+        let (commit, _) = self.commit(output, &DebriefV1::default()).await?;
+        self.checkout.push_lfs(&commit, &output.lfs_contents).await?;
+        self.checkout.push_commit(&commit).await?;
+        self.assignment.note_unfinished(&commit).await
+    }
+
+    /// Commits the patch in the checkout. Refuses a change with a key.
+    async fn commit(&self, output: &Output, debrief: &DebriefV1) -> Result<(Bytes, Change), Failure> {
+        let commit = self.checkout.commit(&output.patch, &self.message(debrief))?;
+        let change = self.checkout.change(&commit).await?;
+        let has_key = |it: &[u8]| output.masker.masked(it) != it;
+        if has_key(change.diff.as_bytes()) || output.lfs_contents.iter().any(|it| has_key(it)) {
+            return Err(failure("the change contains a key of the provider"));
+        }
+        Ok((commit, change))
     }
 
     /// The commit, once the gate has it. `None` if the program has delegated a part, which ends this run.
@@ -197,12 +225,7 @@ impl Execution<'_> {
             let reason = format!("the program has changed nothing. {}", debrief.outcome);
             return Err(Fault(RunEnd::NoProgress, reason.trim_end().to_owned()));
         }
-        let commit = checkout.commit(&output.patch, &self.message(debrief))?;
-        let change = checkout.change(&commit).await?;
-        let has_key = |it: &[u8]| output.masker.masked(it) != it;
-        if has_key(change.diff.as_bytes()) || output.lfs_contents.iter().any(|it| has_key(it)) {
-            return Err(failure("the change contains a key of the provider").into());
-        }
+        let (commit, change) = self.commit(&output, debrief).await?;
         if let Some(path) = self.terms.first_forbidden(change.paths.iter().map(String::as_str)) {
             return Err(Fault(
                 RunEnd::ForbiddenPath,

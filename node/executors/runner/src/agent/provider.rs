@@ -1,5 +1,6 @@
 //! Starts the configured program or asks the configured model, and knows whether this host is ready for that.
 
+mod install;
 mod ready;
 mod script;
 mod section;
@@ -18,6 +19,7 @@ use redlatch_client::secret::Masker;
 use redlatch_client::{Failure, logs};
 use redlatch_proto::v1;
 use redlatch_service::diagnostics::Condition;
+use redlatch_types::endpoint::as_typed;
 use redlatch_types::limits::{USAGE_LEVEL, VERDICT_TRIES_MAX};
 use redlatch_types::records::{AccessV1, ReviewV1, RunEnd, Text, WorkTermsV1};
 use redlatch_types::{Digest, MissionNumber, Name};
@@ -26,8 +28,9 @@ use super::failure;
 use super::permit::Permit;
 use super::prompt::{Prompt, Role};
 use super::reply;
-use crate::proxy::{Meter, Proxy};
-use crate::sandbox::{Bubblewrap, LiveLog, Program};
+use crate::proxy::{Allowance, Meter, Proxy};
+use crate::sandbox::{Bubblewrap, END_FILE, LiveLog, Program};
+use install::Installed;
 pub use section::ProviderSetup;
 
 /// The variable with the execution id. It marks every process of a run.
@@ -58,7 +61,7 @@ impl From<Failure> for Fault {
     }
 }
 
-/// What a program that has succeeded leaves.
+/// What a program leaves that has succeeded, or a worker that has run out of budget.
 pub(super) struct Output {
     pub(super) reply: Vec<u8>,
     pub(super) patch: Vec<u8>,
@@ -215,8 +218,18 @@ impl Provider {
         !self.setup.config.prices.is_empty()
     }
 
+    /// `None` without a limit in tokens.
+    pub(super) fn tokens_max(&self) -> Option<u64> {
+        Some(self.setup.config.tokens_max).filter(|it| *it > 0)
+    }
+
     /// Refuses a duty if this service no longer does what persons have relied on.
-    pub(super) fn permit(&self, assignment: &Arc<Assignment>, access: &AccessV1) -> Result<Permit, Failure> {
+    pub(super) fn permit(
+        &self,
+        assignment: &Arc<Assignment>,
+        access: &AccessV1,
+        allowance: Option<Allowance>,
+    ) -> Result<Permit, Failure> {
         let own = assignment.subject();
         if access.confined.contains(own) && !self.is_confined() {
             return Err(failure("persons have confirmed only some hosts: set `api` or `proxy = true`"));
@@ -225,7 +238,7 @@ impl Provider {
         } else if self.is_priced() && !assignment.records_usage() {
             return Err(failure(format!("`prices` needs feature level {USAGE_LEVEL}")));
         }
-        let permit = Permit::new(assignment, access);
+        let permit = Permit::new(assignment, access, allowance);
         self.state().meter = Some(Arc::clone(&permit.meter));
         Ok(permit)
     }
@@ -314,7 +327,7 @@ impl Provider {
         let folder = tempfile::tempdir_in(self.folder()).map_err(FileError::io("write", self.folder()))?;
         let tree = folder.path().join("tree");
         fs::create_dir(&tree).map_err(FileError::io("create", &tree))?;
-        let permit = Permit::of_operator();
+        let permit = Permit::of_operator(None);
         let script = format!("git --version >/dev/null || exit\n{}", self.setup.config.ready_command);
         let end = self.sandbox.run_program(self.program(&tree, &script, READY_TIME_LIMIT, &permit)?).await?;
         self.check_end(&end).map_err(|Fault(_, reason)| failure(format!("`ready_command`: {reason}")))
@@ -322,12 +335,13 @@ impl Provider {
 
     /// The proxy permits the hosts of this service and of the step, and not those of the step's other services.
     fn proxy(&self, permit: &Permit) -> Option<Arc<Proxy>> {
-        let hosts = self.setup.config.hosts.iter().map(String::as_str);
+        let own = Vec::from_iter(self.setup.config.hosts.iter().filter_map(|it| Name::new(it).ok()));
+        let hosts = [as_typed(&own), as_typed(&permit.access.hosts)].concat();
         let proxy = Proxy {
             upstream: self.setup.upstream.clone(),
             has_fetch_tools: permit.access.has_fetch_tools,
             meter: Arc::clone(&permit.meter),
-            ..Proxy::new(hosts.chain(permit.access.hosts.iter().map(Name::as_str)), self.sandbox.dialer())
+            ..Proxy::new(hosts.iter().map(String::as_str), self.sandbox.dialer())
         };
         let is_wanted = self.setup.needs_proxy() || !proxy.hosts.is_empty();
         (self.sandbox.is_confined() && is_wanted).then(|| Arc::new(proxy))
@@ -356,6 +370,7 @@ impl Provider {
         prompt: &Prompt<'_>,
         seconds: u64,
         permit: &Permit,
+        installed: &Installed,
     ) -> Result<(Vec<u8>, Result<Output, Fault>), Failure> {
         let own = tree.join(".git/redlatch");
         let output = tree.with_file_name("output");
@@ -377,9 +392,15 @@ impl Provider {
         program.variables.extend(variables.map(|(name, value)| (name.to_owned(), value)));
         program.output = Some(output.clone());
         program.artifacts = prompt.artifacts.cloned();
+        installed.add_to(&mut program);
         // Only a run has a live log. That of a member would show its sealed answer.
         if matches!(prompt.role, Role::Worker | Role::Reviewer) {
             program.live = self.live_log(id);
+        }
+        // A worker that a limit ends must still write its change.
+        if prompt.role == Role::Worker && self.setup.upstream.is_some() {
+            program.variables.insert("REDLATCH_END".to_owned(), format!("/source/{END_FILE}"));
+            program.ends_on_request = true;
         }
         let masker = program.masker.clone();
         let end = self.sandbox.run_program(program).await?;
@@ -389,8 +410,10 @@ impl Provider {
         let explained = |Fault(end, text)| {
             if text.contains(note.trim_end()) { Fault(end, text) } else { Fault(end, format!("{note}{text}")) }
         };
-        let left = self.check_end(&end).map_err(explained).and_then(|()| Ok(read_output(&output, masker)?));
-        Ok(([prompt.log_head().into_bytes(), end.log].concat(), left))
+        let is_unfinished = prompt.role == Role::Worker && permit.shortage().is_some() && end.status.is_ok();
+        let ended = if is_unfinished { Ok(()) } else { self.check_end(&end).map_err(explained) };
+        let left = ended.and_then(|()| Ok(read_output(&output, masker)?));
+        Ok(([(prompt.log_head() + &installed.log).into_bytes(), end.log].concat(), left))
     }
 
     fn check_end(&self, end: &TaskEnd) -> Result<(), Fault> {
@@ -443,7 +466,7 @@ impl Provider {
             let answer = model.ask_within(&prompt.instructions(), &prompt.data(), &permit.meter, price).await;
             reply::review(&answer.map_err(failure)?, b"")?
         } else {
-            let (log, output) = self.run(id, tree, prompt, seconds, permit).await?;
+            let (log, output) = self.run(id, tree, prompt, seconds, permit, &Installed::default()).await?;
             reply::review(&output.map_err(|Fault(_, reason)| failure(reason))?.reply, &log)?
         };
         if prompt.threats.is_empty() {

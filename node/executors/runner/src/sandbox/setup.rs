@@ -14,13 +14,14 @@ use futures::future::BoxFuture;
 use redlatch_client::attest::{Hosts, Setup, SetupEnd, Setups, Task, TaskEnd, self_checking};
 use redlatch_client::git::{Git, ObjectId};
 use redlatch_client::{ExitCode, Failure};
-use redlatch_types::{Bytes, Canonical, Digest};
+use redlatch_types::{Bytes, Canonical, Digest, Name};
 use tokio::sync::OnceCell;
 
 use super::launch::quoted;
 use super::uses::{self, Uses};
 use super::{Bubblewrap, Program};
 use crate::config::SandboxConfig;
+use crate::proxy::is_java_notice;
 
 const SCRIPT: &str = include_str!("setup.sh");
 /// Lets a command use the programs that its setup installs: in a virtual environment, or in the home folder.
@@ -150,6 +151,14 @@ fn has_passed(end: &TaskEnd) -> bool {
     end.status.as_ref().is_ok_and(|it| it.success())
 }
 
+impl Program {
+    /// Lets the command use the result of a setup.
+    pub(crate) fn begin_with(&mut self, archive: &Path) {
+        self.installed = Some(archive.to_owned());
+        self.before.insert_str(0, &format!("{SET_PATH}\n"));
+    }
+}
+
 impl Bubblewrap {
     /// Runs a check or a setup behind a proxy for its hosts, if it lists any.
     pub(super) async fn run_behind_proxy(&self, program: Program, hosts: &Hosts) -> Result<TaskEnd, Failure> {
@@ -158,8 +167,9 @@ impl Bubblewrap {
         };
         let mut end = self.run_program(Program { proxy: Some(Arc::clone(&proxy)), ..program }).await?;
         hosts.record(&proxy.traffic());
-        // A command that prints nothing must not pass because of the proxy's lines.
-        let is_output = |line: &str| !line.trim().is_empty() && !line.starts_with("redlatch: the proxy ");
+        // A command that prints nothing must not pass because of the lines that the proxy causes.
+        let is_output =
+            |line: &str| !line.trim().is_empty() && !line.starts_with("redlatch: the proxy ") && !is_java_notice(line);
         if has_passed(&end) && !String::from_utf8_lossy(&end.log).lines().any(is_output) {
             end.log.clear();
         }
@@ -171,14 +181,14 @@ impl Bubblewrap {
         &self,
         tree: &Path,
         time_limit: Duration,
-        setup: &Setup,
+        command: &str,
         folder: &Path,
         is_for_cache: bool,
     ) -> Result<(Program, PathBuf), Failure> {
         let archive = folder.join("archive");
         // A check runs under another account than its setup.
         File::create(&archive).and_then(|it| it.set_permissions(Permissions::from_mode(0o644))).map_err(failed)?;
-        let command = format!("{SET_PATH}\n{}", self_checking(&setup.command, Path::new("/check/pipes"))?);
+        let command = format!("{SET_PATH}\n{}", self_checking(command, Path::new("/check/pipes"))?);
         let script =
             format!("for_cache={}\nsetup={}\n{SCRIPT}", if is_for_cache { "yes" } else { "" }, quoted(&command));
         let program = Program {
@@ -190,12 +200,31 @@ impl Bubblewrap {
         Ok((program, archive))
     }
 
+    /// Whether a setup without hosts has the network.
+    pub(crate) fn has_setup_network(&self) -> bool {
+        self.0.config.setup_network || self.0.config.network
+    }
+
+    /// The program of a setup that uses no cache, and the file beside `tree` that gets its result.
+    pub(crate) fn lone_setup(
+        &self,
+        tree: &Path,
+        time_limit: Duration,
+        command: &str,
+        hosts: &[Name],
+    ) -> Result<(Program, PathBuf), Failure> {
+        // Without isolation each command has another folder, and an installation does not survive a move.
+        let folder = tree.parent().filter(|_| self.0.is_isolated).ok_or_else(|| failed("that needs isolation"))?;
+        let (program, archive) = self.setup_program(tree, time_limit, command, folder, false)?;
+        Ok((Program { proxy: self.proxy_for(hosts), ..program }, archive))
+    }
+
     async fn fill_setup(&self, task: Task<'_>, setup: &Setup, head: &Bytes) -> Result<(), Failure> {
         if !self.0.is_isolated {
             return Ok(());
         }
         let folder = tempfile::tempdir_in(self.0.folder.path()).map_err(failed)?;
-        let (program, archive) = self.setup_program(task.tree, task.time_limit, setup, folder.path(), true)?;
+        let (program, archive) = self.setup_program(task.tree, task.time_limit, &setup.command, folder.path(), true)?;
         let end = self.run_behind_proxy(program, &setup.hosts).await?;
         if !has_passed(&end) {
             return Ok(());
@@ -236,7 +265,7 @@ impl Bubblewrap {
         check.installed = cached_commit.map(|_| link);
         if own_setup.is_some() {
             let (mut program, archive) =
-                self.setup_program(&check.tree, check.time_limit, setup, folder.path(), false)?;
+                self.setup_program(&check.tree, check.time_limit, &setup.command, folder.path(), false)?;
             // The setup gets the cached result, and the check gets the setup's new one.
             program.installed = check.installed.replace(archive);
             if keeps_packages {
@@ -244,7 +273,7 @@ impl Bubblewrap {
             }
             let mut end = self.run_behind_proxy(program, &setup.hosts).await?;
             if !has_passed(&end) {
-                if !self.0.config.setup_network && !self.0.config.network && setup.hosts.listed.is_empty() {
+                if !self.has_setup_network() && setup.hosts.listed.is_empty() {
                     end.log.extend(b"\nredlatch: the setup has no network on this runner\n");
                 }
                 return Ok((SetupEnd::Failed, end));

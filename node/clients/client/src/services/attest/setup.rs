@@ -120,7 +120,7 @@ impl Setup {
 
 impl Client {
     /// The terms for a command of a mission or a release: those of the repository's first check that has a setup and lists
-    /// this runner. A majority of the nodes must show them, because one node alone must not make a runner run a command.
+    /// this runner.
     ///
     /// # Errors
     /// [`Failure`] if no majority answers with the same terms.
@@ -129,9 +129,17 @@ impl Client {
         repository: &Name,
         runner: &SubjectId,
     ) -> Result<CheckTermsV1, Failure> {
-        let is_usable = |it: &&CheckV1| {
-            it.repository == *repository && it.runners.contains(runner) && it.terms.setup_optional.is_some()
-        };
+        self.terms_with_setup(repository, |it| it.runners.contains(runner)).await
+    }
+
+    /// The terms of the repository's first check that has a setup and `fits`. A majority of the nodes must show them,
+    /// because one node alone must not make a service run a command.
+    pub(crate) async fn terms_with_setup(
+        &self,
+        repository: &Name,
+        fits: impl Fn(&CheckV1) -> bool,
+    ) -> Result<CheckTermsV1, Failure> {
+        let is_usable = |it: &&CheckV1| it.repository == *repository && it.terms.setup_optional.is_some() && fits(it);
         let client = self.for_call().await?;
         let mut shown = Vec::new();
         let asked = client.nodes.members().map(|it| client.nodes.governance_of(&it.name, client.left()));

@@ -91,7 +91,7 @@ pub(super) struct StepFile {
     pub(super) needs: ByRole<Vec<String>>,
     /// What the service in each seat is told.
     pub(super) instructions: ByRole<String>,
-    /// A command that prepares the checkout.
+    /// A command that prepares the worker's checkout. Default: the worker gets what the check's setup installs.
     pub(super) setup: Option<String>,
     /// Patterns of the files that may change. Default: `["**"]`.
     pub(super) paths: Option<Vec<String>>,
