@@ -264,7 +264,8 @@ pub enum RunActV1 {
     /// A service reports the totals of a program that has ended.
     #[n(11)]
     Settle(#[n(0)] MeterV1),
-    /// The budget has ended a program, which needed this amount with its next call.
+    /// The budget has ended a program, which needed this amount with its next call. From feature level 11 on, 0 says that
+    /// the service's own limit in tokens has ended it.
     #[n(12)]
     OverBudget(#[n(0)] u64),
     /// A reviewer, or an agent in a panel, has failed to answer, for this reason.
@@ -369,7 +370,7 @@ pub enum RunChange {
     /// The program of this service has ended. Its cost replaces its reservation.
     #[n(15)]
     Settled(#[n(0)] SubjectId, #[n(1)] MeterV1),
-    /// The budget has ended the program of this service, which needed this amount.
+    /// The budget has ended the program of this service, which needed this amount. 0: its limit in tokens has ended it.
     #[n(16)]
     OverBudget(#[n(0)] SubjectId, #[n(1)] u64),
     /// This service has used one try without a verdict.

@@ -1,6 +1,6 @@
 //! What programs spend, which hosts they ask for, and reviewers that fail.
 
-use redlatch_types::limits::{USAGE_LEVEL, VERDICT_TRIES_MAX};
+use redlatch_types::limits::{TEAM_LEVEL, USAGE_LEVEL, VERDICT_TRIES_MAX};
 
 use super::panels::{panel, seal, with_panel};
 use super::runs::{duties, ends, run_in, stall};
@@ -88,6 +88,20 @@ fn the_end_of_the_budget_ends_the_run_and_calls_a_founder() {
         reserve(&mut world, service, 1_000).unwrap();
         assert_replays(&world);
     }
+}
+
+#[test]
+fn a_limit_in_tokens_calls_a_founder_and_adds_no_budget() {
+    let mut world = at_usage_level(run_in(RunPhase::Executing));
+    assert_eq!(world.report_as("worker", RunActV1::OverBudget(0)), Err(Refusal::Incomplete));
+    world.raise_level(TEAM_LEVEL);
+    let budget = world.mission(WORK).budget;
+    world.report_as("worker", RunActV1::OverBudget(0)).unwrap();
+    assert_eq!((ends(&world), stall(&world)), (vec![RunEnd::OverBudget], Some(Stall::OverBudget)));
+    alice_says(&mut world, WORK, MissionDecision::Approve);
+    world.run_until(RunPhase::Executing);
+    assert_eq!(world.mission(WORK).budget, budget);
+    assert_replays(&world);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //!
 //! A service reserves before its proxy forwards a call. If the service crashes, the reservation stays spent.
 
-use redlatch_types::limits::MISSION_EVENTS_MAX;
+use redlatch_types::limits::{MISSION_EVENTS_MAX, TEAM_LEVEL};
 use redlatch_types::records::{DutyKind, MeterV1, RunChange};
 use redlatch_types::{Digest, Refusal, SubjectId};
 
@@ -65,6 +65,7 @@ pub(super) fn settle(live: &LiveMission<'_>, service: &SubjectId, meter: &MeterV
 }
 
 /// Only the service knows the maximum of its call. A wrong report calls a founder, and permits nothing.
+/// A program that needs 0 has reached its service's limit in tokens.
 pub(super) fn over_budget(
     live: &LiveMission<'_>,
     service: &SubjectId,
@@ -72,7 +73,7 @@ pub(super) fn over_budget(
     needed: u64,
 ) -> Result<RunChange, Refusal> {
     duty(live, service, id)?;
-    ensure(needed > 0, Refusal::Incomplete)?;
+    ensure(needed > 0 || live.governance.feature_level >= TEAM_LEVEL, Refusal::Incomplete)?;
     Ok(RunChange::OverBudget(service.clone(), needed))
 }
 

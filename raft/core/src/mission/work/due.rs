@@ -230,16 +230,17 @@ impl<'a> Context<'a> {
     }
 
     /// What a founder's approval adds to the budget: another round of attempts. A program that the budget has ended
-    /// begins again, so it gets twice what it needed, and at least the first budget.
+    /// begins again, so it gets twice what it needed, and at least the first budget. A limit in tokens needs no budget.
     fn amount(&self, stall: Stall) -> u64 {
         let mission = self.mission;
         let work = self.mission.current_work();
         let overdraft = mission.spent.saturating_sub(mission.budget);
         let round = work.map_or(0, |it| it.cost.saturating_mul(it.attempts));
+        let needed = mission.current_progress().and_then(|it| it.needed);
         if stall == Stall::Budget {
             round.saturating_add(overdraft)
-        } else if stall == Stall::OverBudget {
-            let needed = mission.current_progress().and_then(|it| it.needed).unwrap_or(0);
+        } else if stall == Stall::OverBudget && needed != Some(0) {
+            let needed = needed.unwrap_or(0);
             needed.saturating_mul(2).saturating_add(round).max(mission.scope.budget).saturating_add(overdraft)
         } else {
             0

@@ -85,9 +85,10 @@ pub fn stall_words(stall: Stall) -> (&'static str, &'static str) {
             "the budget does not cover another attempt",
             "the budget grows by the cost of all attempts, and the work goes on",
         ),
-        Stall::OverBudget => {
-            ("the budget does not cover the next call to a provider", "the budget grows, and the attempt begins again")
-        }
+        Stall::OverBudget => (
+            "the budget, or a service's limit in tokens, does not cover the next call to a provider",
+            "the budget grows if it was short, each limit in tokens starts again, and the work goes on",
+        ),
         Stall::NoVerdict => ("the reviewers or the panel have failed in all their tries", again),
         Stall::GiveUp => (
             "the agent wants to give up while a blocking branch is open",
@@ -256,6 +257,7 @@ fn words(change: &RunChange, act: Option<&RunActV1>) -> String {
         RunChange::Ended(end, _) => end.to_string(),
         RunChange::Reserved(_, meter) => format!("its program may spend {}", meter.cost),
         RunChange::Settled(_, meter) => super::measured::of_program(meter),
+        RunChange::OverBudget(service, 0) => format!("{service} has reached its `tokens_max`"),
         RunChange::OverBudget(service, needed) => {
             format!("the program of {service} needs {needed}, including its next call")
         }
