@@ -12,6 +12,7 @@ build = "echo >>SIGNALS/builds && mkdir dist && seq 400000 >dist/app-$REDLATCH_V
 artifacts = ["dist/*"]
 sbom = "sbom"
 rollback_plan = "check.sh"
+budget = 40
 gates = [
     { name = "test", command = "grep 400000 $REDLATCH_ARTIFACTS/app-$REDLATCH_VERSION" },
     { name = "rehearsal", command = "cat SIGNALS/rehearsed" },
@@ -262,7 +263,8 @@ fn a_rollback_ends_the_next_release(product: &Product) {
     organism.propose_and_approve(&["reset", "--cause", "rollback"]);
     clone.run("release new 1.1").assert_exit(REFUSED, &["until a founder agrees", "rollback plan"]);
     clone.json("approver", "mission answer m4 --yes");
-    assert_eq!(clone.json("approver", "mission show m4")["state"], "failed");
+    let shown = clone.json("approver", "mission show m4");
+    assert_eq!([&shown["state"], &shown["budget"]], ["failed", "40"]);
 }
 
 fn the_offline_check_rejects_a_receipt_of_another_candidate(product: &Product) {

@@ -122,7 +122,7 @@ async fn begin(client: &Client, request: &NewRelease) -> Result<MissionNumber, F
         return Ok(mission);
     }
     let manifest = build::candidate(client, &brief, request, version, commit).await?;
-    let mission = client.draft_release(&manifest, brief.deadline).await?;
+    let mission = client.draft_release(&manifest, brief.deadline, brief.budget).await?;
     client.reporter().notice(format!("mission {}, manifest {}", mission.id(), manifest.digest()));
     Ok(mission)
 }

@@ -67,10 +67,11 @@ impl Client {
         &self,
         manifest: &ManifestV1,
         deadline_seconds: Option<u64>,
+        budget: u64,
     ) -> Result<MissionNumber, Failure> {
         let client = &self.with_reporter(Reporter::default()).for_call().await?;
         let attempt = Attempt::new(client, None, Content::of("release new")).await?;
-        let brief = manifest.brief(attempt.signer.subject.subject_id.clone(), deadline_seconds);
+        let brief = BriefV1 { budget, ..manifest.brief(attempt.signer.subject.subject_id.clone(), deadline_seconds) };
         // The repeat finds the mission by its version, and needs no event id.
         let drafted = draft(&attempt, &brief).await.map_err(|it| match it.refusal {
             None => it.hint("repeat this command"),

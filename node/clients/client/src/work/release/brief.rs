@@ -62,6 +62,8 @@ pub(super) struct Brief {
     time_limit: Option<u64>,
     /// Seconds for each channel before the journal calls a founder.
     pub(super) deadline: Option<u64>,
+    /// What the calls of reviewers with prices may cost. Default: 0, so such a reviewer asks a founder first.
+    pub(super) budget: u64,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
