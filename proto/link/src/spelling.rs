@@ -23,6 +23,17 @@ const WRONG_BEGINNINGS: [(&str, &str); 10] = [
 const CORRECTIONS_MAX: usize = 64;
 pub(crate) const NO_ADVICE: &str = "correct or remove it";
 
+/// Why the name of a price can match no model. `None` if it can.
+pub fn price_name_flaw(name: &str) -> Option<String> {
+    let is_pattern = name.contains(['*', '?', '^', '$', '|', '{', '}', ',', '\\']);
+    (is_pattern || name.trim() != name).then(|| {
+        format!(
+            "the price {name:?} can match no model, because it is compared as plain text: write one model's name or \
+             its beginning, or \"\" for all models"
+        )
+    })
+}
+
 /// The reason why a text matches nothing, and the remedy.
 pub(crate) type Fault = (&'static str, Remedy);
 

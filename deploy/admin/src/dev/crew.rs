@@ -243,7 +243,7 @@ pub(super) fn write_brief(organism: &Path, branch: &str, check: &str) -> Result<
     let check = Value::from(check);
     let brief = format!(
         "# What must be true at the end.\ngoal = \"\"\n\
-         # What the calls of services with `prices` may cost.\n# budget = 2000\n\n\
+         # What the calls of services with `prices` may cost. Their `tokens_max` applies too.\n# budget = 2000\n\n\
          [[steps]]\n# What the worker must do.\nwork = \"\"\nland = {branch}\n\
          # What the programs may reach besides their providers.\n# hosts = [\"packages.example.org\"]\n\n\
          # Without this step, a person judges the result.\n[[steps]]\nphase = \"acceptance\"\ncommand = {check}\n"

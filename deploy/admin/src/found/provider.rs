@@ -6,6 +6,7 @@ use redlatch_base::config::{self, Sources};
 use redlatch_base::exit::ExitCode;
 use redlatch_base::transport::HttpService;
 use redlatch_client::Failure;
+use redlatch_link::spelling::price_name_flaw;
 use toml::{Table, Value};
 use tonic::transport::Uri;
 
@@ -31,6 +32,8 @@ const APIS: [(&str, &str, &str); 3] = [
 ];
 /// The variable with a bearer token for Anthropic's API. It takes the place of the key.
 const TOKEN_VARIABLE: &str = "ANTHROPIC_AUTH_TOKEN";
+/// The limit in tokens of a new section that has neither prices nor a limit. The samples have the same.
+const TOKENS_MAX: i64 = 20_000_000;
 
 /// Reads a variable of the user.
 type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
@@ -47,7 +50,8 @@ impl Provider {
     /// Reads the name of a sample, the path of a file like the samples, or a command. A sample gets the user's gateway.
     ///
     /// # Errors
-    /// [`Failure`] if the choice is empty, if its file has no section for this role, or if the gateway is invalid.
+    /// [`Failure`] if the choice is empty, if its file has no section for this role, or if the gateway or the name of a
+    /// price is invalid.
     pub(crate) fn read(role: &'static str, choice: &str, variables: Variables<'_>) -> Result<Provider, Failure> {
         let invalid = |what: &str| Failure::new(ExitCode::Usage, format!("--{role} {choice:?} {what}")).hint(CHOICES);
         let is_file = choice.ends_with(".toml") && (!choice.contains(' ') || Path::new(choice).is_file());
@@ -70,6 +74,13 @@ impl Provider {
         };
         if let (Some(_), Some(Value::Table(api))) = (sample, section.get_mut("api")) {
             set_gateway(api, choice, variables)?;
+        }
+        let prices = section.get("prices").and_then(Value::as_table).filter(|it| !it.is_empty());
+        if let Some(flaw) = prices.into_iter().flat_map(Table::keys).find_map(|it| price_name_flaw(it)) {
+            return Err(Failure::new(ExitCode::Usage, format!("--{role} {choice:?}: {flaw}")));
+        }
+        if prices.is_none() && (section.contains_key("api") || section.contains_key("model")) {
+            section.entry("tokens_max").or_insert(TOKENS_MAX.into());
         }
         Ok(Provider { role, section })
     }
@@ -157,6 +168,32 @@ mod tests {
         for url in ["a.example", "http://a.example", "https://me:secret@a.example", "https://a.example?key=secret"] {
             assert_eq!(keys("codex", url).expect_err(url).text, "OPENAI_BASE_URL is not the URL of a gateway");
         }
+    }
+
+    #[test]
+    fn a_new_provider_has_prices_that_can_match_or_a_limit_in_tokens() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let file = folder.path().join("own.toml");
+        let limit = |choice: &str| {
+            Provider::read(REVIEWER, choice, &|_| None)
+                .map(|it| it.section.get("tokens_max").and_then(Value::as_integer))
+        };
+        let of_file = |keys: &str| {
+            std::fs::write(&file, format!("[reviewer]\n{keys}")).expect("written");
+            limit(file.to_str().expect("a path"))
+        };
+        for choice in SAMPLES.map(|(name, _)| name).into_iter().chain(["../providers/model.toml"]) {
+            assert_eq!(limit(choice).expect(choice), Some(TOKENS_MAX));
+        }
+        for (keys, expected) in [
+            ("api = {}", Some(TOKENS_MAX)),
+            ("api = {}\ntokens_max = 0", Some(0)),
+            ("api = {}\nprices.big = {}", None),
+            ("command = 'true'", None),
+        ] {
+            assert_eq!(of_file(keys).expect(keys), expected, "{keys}");
+        }
+        assert!(of_file("prices.'big-*' = {}").expect_err("a pattern").text.contains("\"big-*\" can match no model"));
     }
 
     #[test]

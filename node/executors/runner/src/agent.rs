@@ -8,7 +8,8 @@
 //! - `provider` starts the program, and `permit` says what it may reach and spend.
 //!
 //! Only the inbox must survive a restart. It has a file for each acknowledged run and for each sealed answer. The
-//! file of a run is empty and stays, because a recovered journal can ask about that run again.
+//! file of a run is empty and stays, because a recovered journal can ask about that run again. With `tokens_max`,
+//! the inbox also has the count of tokens for each mission, and for each day's sealed verdicts.
 
 mod advice;
 mod evidence;
@@ -30,11 +31,13 @@ use redlatch_client::{Client, ExitCode, Failure};
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1;
 use redlatch_proto::v1::job::Kind;
-use redlatch_types::records::{DutyKind, RunActV1};
+use redlatch_types::records::{AccessV1, DutyKind, RunActV1};
 use redlatch_types::{Digest, MissionNumber};
 
+use permit::Permit;
 pub use provider::{Provider, ProviderSetup};
 
+use crate::proxy::Allowance;
 use crate::pull::Worker;
 use crate::worker::current_nodes;
 
@@ -62,6 +65,18 @@ impl Agent {
         self.inbox.join(assignment.id.to_string())
     }
 
+    /// The permit for a mission's program. Each question to a founder about the limits starts a new count of tokens.
+    fn permit(&self, assignment: &Arc<Assignment>, access: &AccessV1) -> Result<Permit, Failure> {
+        let period = format!("{}-{}", assignment.facts.number.id(), assignment.budget_questions());
+        self.provider.permit(assignment, access, self.allowance(&period)?)
+    }
+
+    /// `None` without a limit in tokens.
+    fn allowance(&self, period: &str) -> Result<Option<Allowance>, Failure> {
+        let file = self.inbox.join(format!("tokens-{period}"));
+        self.provider.tokens_max().map(|limit| Allowance::open(file, limit)).transpose()
+    }
+
     async fn serve(&self, duty: v1::Duty) -> Result<(), Failure> {
         let (Ok(kind), Ok(id)) = (duty.kind.parse::<DutyKind>(), duty.id.try_into().map(Digest)) else {
             return Err(failure("cannot read a duty").hint("install the version that the nodes run"));
@@ -78,7 +93,7 @@ impl Agent {
         self.provider.enter_round(assignment);
         let served: BoxFuture<'_, _> = match kind {
             DutyKind::Execute => Box::pin(self.execute(assignment)),
-            DutyKind::Prepare => Box::pin(self.provider.prove_ready(assignment)),
+            DutyKind::Prepare => Box::pin(self.provider.prove_ready(assignment, |it| self.permit(assignment, it))),
             DutyKind::Clean => Box::pin(self.clean(assignment)),
             DutyKind::Check => Box::pin(assignment.request_checks(folder)),
             DutyKind::Review => Box::pin(self.review(assignment)),

@@ -126,6 +126,9 @@ pub struct ProviderConfig {
     pub api: Option<ApiConfig>,
     /// The prices of `api` or `model`, by the beginning of a model's name. With any, calls count against the budget.
     pub prices: BTreeMap<String, Price>,
+    /// The most tokens of `api` or `model` in one mission, before a founder is asked. Sealed verdicts have as many for
+    /// each day. 0: no limit.
+    pub tokens_max: u64,
     /// The service with the lowest one comes first in a brief that names none.
     pub priority: u32,
     /// How long the program may print nothing, in seconds.
@@ -154,6 +157,7 @@ impl Default for ProviderConfig {
             proxy: false,
             api: None,
             prices: BTreeMap::new(),
+            tokens_max: 0,
             priority: 0,
             idle_seconds: 600,
             brain_seconds: 10,
@@ -231,6 +235,22 @@ pub struct Price {
     pub cache_read: Option<u64>,
     /// Input that the provider adds to its cache. Default: twice `input`.
     pub cache_write: Option<u64>,
+    /// Whether only the model with exactly this name has the price.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub exact: bool,
+    /// The surcharge for a call with a long input.
+    pub long: Option<Surcharge>,
+}
+
+/// What a call with a long input costs, in percent of the usual prices.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub struct Surcharge {
+    /// It applies to the whole call if the input has more tokens than this.
+    pub above: u64,
+    /// For all input, cached or not. At least 100.
+    pub input_percent: u64,
+    /// For output and reasoning. At least 100.
+    pub output_percent: u64,
 }
 
 /// The section `[listen]`.

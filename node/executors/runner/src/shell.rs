@@ -135,8 +135,10 @@ impl Service for Runner {
         Ok(Files { genesis, credentials, isolation, provider })
     }
 
-    fn flaws(config: &RunnerConfig, _: &Files) -> Vec<Flaw> {
-        Addresses::default().table("nodes", &config.nodes).flaws(&config.genesis)
+    fn flaws(config: &RunnerConfig, files: &Files) -> Vec<Flaw> {
+        let mut flaws = Addresses::default().table("nodes", &config.nodes).flaws(&config.genesis);
+        flaws.extend(files.provider.iter().flat_map(ProviderSetup::flaws));
+        flaws
     }
 
     fn credentials(files: &Files) -> &Credentials {
@@ -144,7 +146,8 @@ impl Service for Runner {
     }
 
     fn remarks(files: &Files) -> Vec<String> {
-        files.isolation.warning().map(|it| format!("warning: {it}")).into_iter().collect()
+        let of_provider = files.provider.as_ref().and_then(ProviderSetup::warning);
+        files.isolation.warning().into_iter().chain(of_provider).map(|it| format!("warning: {it}")).collect()
     }
 
     async fn start(

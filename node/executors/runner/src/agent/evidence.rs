@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use redlatch_base::file::{self, Access};
+use redlatch_base::world;
 use redlatch_client::Failure;
 use redlatch_client::client::random;
 use redlatch_client::duty::Assignment;
@@ -24,6 +25,8 @@ use super::{Agent, failure};
 
 /// How long the program may take for a landing. The reviews of runs wait meanwhile.
 const LANDING_SECONDS: u64 = 10 * 60;
+/// Sealed verdicts belong to no mission, so their limit in tokens is for a day.
+const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 fn prompt(role: Role, material: &Material) -> Prompt<'_> {
     Prompt {
@@ -78,7 +81,7 @@ impl Agent {
     async fn judge_release(&self, release: &ProvenRelease, assignment: &Arc<Assignment>) -> Result<ReviewV1, Failure> {
         let manifest = &release.manifest;
         let digest = assignment.id;
-        let permit = self.provider.permit(assignment, &AccessV1::default())?;
+        let permit = self.permit(assignment, &AccessV1::default())?;
         self.provider.check_hosts(&manifest.terms.hosts)?;
         self.provider.check_tries(digest)?;
         if manifest.terms.is_of_build_level() {
@@ -121,7 +124,7 @@ impl Agent {
             remove_expired(&self.inbox, landing.intent.expires_at.saturating_sub(INTENT_TTL_MS_MAX));
             let material = landing.material(self.provider.folder()).await?;
             let prompt = prompt(Role::Landing, &material);
-            let permit = Permit::of_operator();
+            let permit = Permit::of_operator(self.allowance(&format!("day-{}", world::now_unix_ms() / DAY_MS))?);
             let review = self.verdict(intent.0, &material, &prompt, LANDING_SECONDS, &permit).await?;
             file::create_file(&entry, &(review, random()).to_canonical(), Access::Private)?;
         }

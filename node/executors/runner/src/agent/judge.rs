@@ -126,7 +126,7 @@ impl Agent {
         prompt: &Prompt<'_>,
         seconds: u64,
     ) -> Result<ReviewV1, Failure> {
-        let permit = self.provider.permit(assignment, access)?;
+        let permit = self.permit(assignment, access)?;
         let verdict = self.provider.ask(assignment.id, tree, prompt, seconds, &permit).await;
         permit.settle(assignment).await.and(verdict)
     }

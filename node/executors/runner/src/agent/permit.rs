@@ -7,37 +7,56 @@ use redlatch_client::Failure;
 use redlatch_client::duty::Assignment;
 use redlatch_types::records::{AccessV1, RunActV1};
 
-use crate::proxy::{Ledger, Meter};
+use crate::proxy::{Allowance, Ledger, Meter, Shortage};
 
 /// The confirmed access, and the count. A job that is cancelled still reports its count when it drops this.
 pub(super) struct Permit {
     pub(super) access: AccessV1,
     pub(super) meter: Arc<Meter>,
+    /// Whether the journal calls a founder when a limit ends the program. Otherwise the program just fails.
+    calls_founder: bool,
 }
 
 impl Permit {
-    pub(super) fn new(assignment: &Arc<Assignment>, access: &AccessV1) -> Permit {
+    pub(super) fn new(assignment: &Arc<Assignment>, access: &AccessV1, allowance: Option<Allowance>) -> Permit {
         let own = Arc::clone(assignment);
         let ledger: Ledger = Arc::new(move |act| {
             let assignment = Arc::clone(&own);
             async move { assignment.report_proven(act).await }.boxed()
         });
-        Permit { access: access.clone(), meter: Meter::new(assignment.records_usage().then_some(ledger)) }
+        let calls_founder = assignment.records_usage();
+        Permit {
+            access: access.clone(),
+            meter: Meter::within(calls_founder.then_some(ledger), allowance),
+            calls_founder,
+        }
     }
 
     /// For what the operator has asked for outside missions: only the provider's hosts, and no budget.
-    pub(super) fn of_operator() -> Permit {
-        Permit { access: AccessV1::default(), meter: Meter::new(None) }
+    pub(super) fn of_operator(allowance: Option<Allowance>) -> Permit {
+        Permit { access: AccessV1::default(), meter: Meter::within(None, allowance), calls_founder: false }
     }
 
-    /// Reports the cost. If the budget has ended the program, it calls a founder and fails.
+    /// The limit that has ended the program, if a founder can let the work go on.
+    pub(super) fn shortage(&self) -> Option<Shortage> {
+        self.meter.shortage().filter(|_| self.calls_founder)
+    }
+
+    /// Reports the cost. If a limit has ended the program, it calls a founder and fails.
     pub(super) async fn settle(self, assignment: &Assignment) -> Result<(), Failure> {
         self.meter.settle().await;
-        let Some(needed) = self.meter.needed() else {
-            return Ok(());
+        let limit = match self.shortage() {
+            None => return Ok(()),
+            Some(Shortage::Budget(needed)) => {
+                assignment.report(RunActV1::OverBudget(needed)).await?;
+                "the mission's budget"
+            }
+            Some(Shortage::Tokens) => {
+                assignment.report_token_limit().await?;
+                "`tokens_max`"
+            }
         };
-        assignment.report(RunActV1::OverBudget(needed)).await?;
-        Err(super::failure("the mission's budget has ended the program, and a founder is called"))
+        Err(super::failure(format!("{limit} has ended the program, and a founder is called")))
     }
 }
 

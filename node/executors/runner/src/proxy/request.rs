@@ -69,6 +69,7 @@ pub(super) struct Call {
     pub(super) model: String,
     /// `None` for a route that only counts tokens.
     pub(super) maximum: Option<Tokens>,
+    pub(super) wants_stream: bool,
 }
 
 /// What a search of the whole request has found.
@@ -230,10 +231,11 @@ impl Call {
         if path == "/chat/completions" && json["stream"] == true {
             json["stream_options"] = serde_json::json!({"include_usage": true});
         }
+        let wants_stream = json["stream"] == true || path.ends_with(":streamGenerateContent");
         // Other parameters could set members of the request, or bring another key.
         let query = query.split('&').find(|it| matches!(*it, "alt=sse" | "beta=true"));
         let path = query.map_or(path.to_owned(), |it| format!("{path}?{it}"));
-        Ok(Call { path, body: json.to_string().into_bytes(), model, maximum: is_paid.then_some(maximum) })
+        Ok(Call { path, body: json.to_string().into_bytes(), model, maximum: is_paid.then_some(maximum), wants_stream })
     }
 }
 

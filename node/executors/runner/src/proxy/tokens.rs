@@ -14,6 +14,28 @@ const ADDED_TOKENS_MAX: u64 = 4_096;
 /// Most bytes of one event, or of an answer that is no stream. The usage of a larger one is not read.
 const EVENT_BYTES_MAX: usize = 16 << 20;
 
+/// Where an event has its usage. Gateways also use the last two places.
+const USAGES: [&str; 6] =
+    ["/usage", "/message/usage", "/response/usage", "/usageMetadata", "/choices/0/usage", "/x_groq/usage"];
+/// Where an event has what the model has written, or the beginning of that.
+const OUTPUTS: [&str; 11] = [
+    "/content",
+    "/message/content",
+    "/content_block",
+    "/delta",
+    "/output",
+    "/response/output",
+    "/item",
+    "/part",
+    "/choices/0/delta",
+    "/choices/0/message",
+    "/candidates/0/content",
+];
+/// Where an event says why the model has stopped.
+const STOP_REASONS: [&str; 3] = ["/delta/stop_reason", "/choices/0/finish_reason", "/candidates/0/finishReason"];
+/// Where an event has the provider's error.
+const ERRORS: [&str; 4] = ["/error", "/response/error", "/choices/0/error", "/promptFeedback/blockReason"];
+
 /// The tokens of one call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Tokens {
@@ -30,14 +52,24 @@ impl Tokens {
         Tokens { input: request_bytes as u64 + ADDED_TOKENS_MAX, output, ..Tokens::default() }
     }
 
+    /// Input and output together.
+    pub(super) fn total(self) -> u64 {
+        self.input.saturating_add(self.output)
+    }
+
     pub(super) fn cost(self, price: Price) -> u64 {
         let parts = [
             (self.input.saturating_sub(self.cache_read).saturating_sub(self.cache_write), price.input),
             (self.cache_read, price.cache_read.unwrap_or(price.input)),
             (self.cache_write, price.cache_write.unwrap_or(price.input.saturating_mul(2))),
-            (self.output, price.output),
         ];
-        parts.into_iter().map(|(tokens, price)| tokens.saturating_mul(price)).fold(0, u64::saturating_add)
+        let input = parts.into_iter().map(|(tokens, price)| tokens.saturating_mul(price)).fold(0, u64::saturating_add);
+        let output = self.output.saturating_mul(price.output);
+        let raised = |cost: u64, percent| cost.div_ceil(100).saturating_mul(percent);
+        match price.long.filter(|it| self.input > it.above) {
+            Some(long) => raised(input, long.input_percent).saturating_add(raised(output, long.output_percent)),
+            None => input.saturating_add(output),
+        }
     }
 
     /// The cost if the whole input has the highest of its prices.
@@ -49,7 +81,8 @@ impl Tokens {
 
 /// The entry with the longest matching prefix of the model's name. Without any prices, nothing is charged.
 pub(crate) fn price_of(prices: &BTreeMap<String, Price>, model: &str) -> Result<Price, Denial> {
-    let price = prices.iter().rfind(|(name, _)| model.starts_with(*name)).map(|(_, it)| *it);
+    let price = prices.iter().rfind(|(name, it)| if it.exact { model == *name } else { model.starts_with(*name) });
+    let price = price.map(|(_, it)| *it);
     price.or(prices.is_empty().then(Price::default)).ok_or_else(|| Denial::Unpriced(format!("the model {model}")))
 }
 
@@ -58,24 +91,102 @@ pub(crate) fn is_free(status: u16) -> bool {
     matches!(status, 400..=405 | 413 | 415 | 422 | 429 | 503 | 529)
 }
 
+/// Whether an error in the body can be a refusal. After another status, such as a timeout, the model may have written
+/// what no one has received. A stream would have shown that before an internal error.
+pub(crate) fn can_refuse(status: u16, wants_stream: bool) -> bool {
+    matches!(status, 200..=299) || (status == 500 && wants_stream)
+}
+
+/// Whether a value has any text. A role only announces an answer.
+fn has_text(value: &Value) -> bool {
+    match value {
+        Value::String(text) => !text.is_empty(),
+        Value::Array(all) => all.iter().any(has_text),
+        Value::Object(members) => members.iter().any(|(name, it)| name != "role" && has_text(it)),
+        Value::Null | Value::Bool(_) | Value::Number(_) => false,
+    }
+}
+
+fn has_text_at(event: &Value, places: &[&str]) -> bool {
+    places.iter().filter_map(|it| event.pointer(it)).any(has_text)
+}
+
+/// The whole input, its part from the cache, its part for the cache, and the output. `None` for what is not reported.
+fn counts(kind: ApiKind, usage: &Value) -> [Option<u64>; 4] {
+    // Anthropic lists the rounds of a call in which it has also summarised the context.
+    let rounds = usage["iterations"].as_array().filter(|it| !it.is_empty());
+    let rounds = rounds.map_or(std::slice::from_ref(usage), Vec::as_slice);
+    let sum = |paths: &[&str]| {
+        let counts = rounds.iter().flat_map(|round| paths.iter().filter_map(|it| round.pointer(it)?.as_u64()));
+        counts.reduce(u64::saturating_add)
+    };
+    match kind {
+        ApiKind::Anthropic => [
+            sum(&["/input_tokens", "/cache_read_input_tokens", "/cache_creation_input_tokens"]),
+            sum(&["/cache_read_input_tokens"]),
+            sum(&["/cache_creation_input_tokens"]),
+            sum(&["/output_tokens"]),
+        ],
+        // A gateway can send both spellings, and leave one of them at zero.
+        ApiKind::OpenAi => [
+            sum(&["/input_tokens"]).max(sum(&["/prompt_tokens"])),
+            sum(&["/input_tokens_details/cached_tokens"]).max(sum(&["/prompt_tokens_details/cached_tokens"])),
+            sum(&["/input_tokens_details/cache_write_tokens", "/prompt_tokens_details/cache_write_tokens"]),
+            sum(&["/output_tokens"]).max(sum(&["/completion_tokens"])),
+        ],
+        // Gemini leaves out a count of zero.
+        ApiKind::Gemini => [
+            sum(&["/promptTokenCount", "/toolUsePromptTokenCount"]),
+            sum(&["/cachedContentTokenCount"]),
+            None,
+            sum(&["/candidatesTokenCount", "/thoughtsTokenCount"]).or(Some(0)),
+        ],
+    }
+}
+
+/// What an answer has shown of the model's output.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Written {
+    Nothing,
+    /// The provider has sent an error in place of any output.
+    Refused,
+    /// No usage has followed the last output.
+    Unmeasured,
+    Measured,
+}
+
 /// Follows one answer.
 pub(crate) struct TokenReader {
     kind: ApiKind,
     is_stream: bool,
+    /// See [`can_refuse`].
+    can_refuse: bool,
     /// The unfinished line of a stream, or the whole body.
     pending: Vec<u8>,
-    /// The last value of each member of the usage.
+    /// The last value of each member of the usage. A zero replaces no count.
     usage: Value,
+    /// The output of that usage. A refusal drops the estimate with which a stream begins.
+    output: Option<u64>,
+    written: Written,
     is_finished: bool,
 }
 
 impl TokenReader {
-    pub(crate) fn new(kind: ApiKind, is_stream: bool) -> TokenReader {
-        TokenReader { kind, is_stream, pending: Vec::new(), usage: Value::Null, is_finished: false }
+    pub(crate) fn new(kind: ApiKind, is_stream: bool, can_refuse: bool) -> TokenReader {
+        TokenReader {
+            kind,
+            is_stream,
+            can_refuse,
+            pending: Vec::new(),
+            usage: Value::Null,
+            output: None,
+            written: Written::Nothing,
+            is_finished: false,
+        }
     }
 
-    /// Takes the next bytes. Returns the tokens once the model has finished, because a cut answer can cost more than
-    /// it has shown.
+    /// Takes the next bytes. Returns the tokens once the model has finished or refused, because a cut answer can cost
+    /// more than it has shown. If more output follows, the result is `None` again.
     pub(crate) fn push(&mut self, bytes: &[u8], is_last: bool) -> Option<Tokens> {
         for part in bytes.split_inclusive(|it| *it == b'\n') {
             self.pending.extend(part.iter().take(EVENT_BYTES_MAX - self.pending.len()));
@@ -86,69 +197,68 @@ impl TokenReader {
         if is_last {
             self.read_pending();
         }
-        if self.is_finished { self.tokens() } else { None }
+        self.tokens()
     }
 
     fn read_pending(&mut self) {
         let bytes = std::mem::take(&mut self.pending);
-        match serde_json::from_slice(bytes.strip_prefix(b"data:").unwrap_or(&bytes)) {
-            Ok(Value::Array(events)) => events.iter().for_each(|it| self.read(it)),
-            Ok(event) => self.read(&event),
-            Err(_) => {}
+        let data = bytes.strip_prefix(b"data:").map(<[u8]>::trim_ascii);
+        match (serde_json::from_slice(data.unwrap_or(&bytes)), data) {
+            (Ok(Value::Array(events)), _) => events.iter().for_each(|it| self.read(it)),
+            (Ok(event), _) => self.read(&event),
+            (Err(_), Some(b"[DONE]")) => self.is_finished = true,
+            (Err(_), None | Some(b"")) => {}
+            // An unreadable event may have output.
+            (Err(_), Some(_)) => self.written = Written::Unmeasured,
         }
     }
 
+    /// Output, end and usage can each come in an event of their own.
     fn read(&mut self, event: &Value) {
-        let places =
-            [&event["usage"], &event["message"]["usage"], &event["response"]["usage"], &event["usageMetadata"]];
-        let Some(usage) = places.into_iter().find_map(Value::as_object) else {
-            return;
-        };
-        for (name, value) in usage.iter().filter(|(_, it)| !it.is_null()) {
-            self.usage[name] = value.clone();
+        let name = event["type"].as_str().unwrap_or_default();
+        // The delta of a whole message has only the reason for its end.
+        if name != "message_delta" && has_text_at(event, &OUTPUTS) {
+            self.written = Written::Unmeasured;
+            self.is_finished = false;
+        }
+        let is_error = matches!(name, "error" | "response.failed") || has_text_at(event, &ERRORS);
+        if is_error && self.can_refuse && self.written == Written::Nothing {
+            self.written = Written::Refused;
+            self.output = None;
+        }
+        let usage = USAGES.iter().filter_map(|it| event.pointer(it)).find(|it| it.is_object());
+        if let Some(usage) = usage {
+            self.add_usage(usage);
         }
         self.is_finished |= !self.is_stream
-            || event["delta"]["stop_reason"].is_string()
-            || matches!(event["type"].as_str(), Some("response.completed" | "response.incomplete" | "response.failed"))
-            || event["choices"]
-                .as_array()
-                .is_some_and(|choices| choices.iter().all(|it| it["finish_reason"].is_string()))
-            || event["candidates"][0]["finishReason"].is_string();
+            || is_error
+            || has_text_at(event, &STOP_REASONS)
+            || matches!(name, "message_stop" | "response.completed" | "response.incomplete")
+            || (usage.is_some() && event["choices"].as_array().is_some_and(Vec::is_empty));
+    }
+
+    fn add_usage(&mut self, usage: &Value) {
+        for (name, value) in usage.as_object().into_iter().flatten() {
+            if self.usage[name].is_null() || !(value.is_null() || *value == 0) {
+                self.usage[name] = value.clone();
+            }
+        }
+        [.., self.output] = counts(self.kind, &self.usage);
+        let [.., output] = counts(self.kind, usage);
+        if self.written == Written::Unmeasured && output.is_some_and(|it| it > 0) {
+            self.written = Written::Measured;
+        }
     }
 
     fn tokens(&self) -> Option<Tokens> {
-        // Anthropic lists the rounds of a call in which it has also summarised the context.
-        let rounds = self.usage["iterations"].as_array().filter(|it| !it.is_empty());
-        let rounds = rounds.map_or(std::slice::from_ref(&self.usage), Vec::as_slice);
-        let sum = |paths: &[&str]| {
-            let counts = rounds.iter().flat_map(|round| paths.iter().filter_map(|it| round.pointer(it)?.as_u64()));
-            counts.reduce(u64::saturating_add)
+        let [input, cache_read, cache_write, _] = counts(self.kind, &self.usage).map(Option::unwrap_or_default);
+        let output = match self.written {
+            Written::Refused => self.output.unwrap_or(0),
+            // A gateway that does not know the usage may report zeros.
+            Written::Nothing | Written::Measured if self.is_finished && input > 0 => self.output?,
+            Written::Nothing | Written::Measured | Written::Unmeasured => return None,
         };
-        let [input, cache_read, cache_write, output] = match self.kind {
-            ApiKind::Anthropic => [
-                sum(&["/input_tokens", "/cache_read_input_tokens", "/cache_creation_input_tokens"]),
-                sum(&["/cache_read_input_tokens"]),
-                sum(&["/cache_creation_input_tokens"]),
-                sum(&["/output_tokens"]),
-            ],
-            ApiKind::OpenAi => [
-                sum(&["/input_tokens"]).or(sum(&["/prompt_tokens"])),
-                sum(&["/input_tokens_details/cached_tokens"]).or(sum(&["/prompt_tokens_details/cached_tokens"])),
-                sum(&["/input_tokens_details/cache_write_tokens", "/prompt_tokens_details/cache_write_tokens"]),
-                sum(&["/output_tokens"]).or(sum(&["/completion_tokens"])),
-            ],
-            // Gemini leaves out a count of zero.
-            ApiKind::Gemini => [
-                sum(&["/promptTokenCount", "/toolUsePromptTokenCount"]),
-                sum(&["/cachedContentTokenCount"]),
-                None,
-                sum(&["/candidatesTokenCount", "/thoughtsTokenCount"]).or(Some(0)),
-            ],
-        };
-        // A gateway that does not know the usage may report zeros.
-        let input = input.filter(|it| *it > 0)?;
-        let output = output?;
-        Some(Tokens { input, cache_read: cache_read.unwrap_or(0), cache_write: cache_write.unwrap_or(0), output })
+        Some(Tokens { input, cache_read, cache_write, output })
     }
 }
 
@@ -157,6 +267,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::config::Surcharge;
 
     const TOKENS: Tokens = Tokens { input: 10, cache_read: 4, cache_write: 0, output: 7 };
 
@@ -191,17 +302,122 @@ mod tests {
         for (kind, early, last) in streams() {
             let stream = format!("event: a\r\ndata: {early}\r\n\r\ndata: {last}").into_bytes();
             for at in 0..stream.len() {
-                assert_eq!(TokenReader::new(kind, true).push(&stream[..at], true), None);
-                let mut reader = TokenReader::new(kind, true);
+                assert_eq!(TokenReader::new(kind, true, true).push(&stream[..at], true), None);
+                let mut reader = TokenReader::new(kind, true, true);
                 reader.push(&stream[..at], false);
                 assert_eq!(reader.push(&stream[at..], true), Some(TOKENS), "{last}");
             }
         }
     }
 
+    /// Input and output after a stream of these events. `None` if the reservation stands.
+    fn counted(kind: ApiKind, events: &[&Value]) -> Option<[u64; 2]> {
+        let data = |it: &Value| it.as_str().map_or(it.to_string(), str::to_owned);
+        let stream: String = events.iter().map(|it| format!("data: {}\n\n", data(it))).collect();
+        TokenReader::new(kind, true, true).push(stream.as_bytes(), false).map(|it| [it.input, it.output])
+    }
+
+    #[test]
+    fn a_refusal_costs_only_its_reported_input_unless_the_model_has_written() {
+        let error = json!({"code": "rate_limit_exceeded", "message": "later"});
+        let usage = json!({"input_tokens": 6, "output_tokens": 1});
+        for (kind, begin, output, refusal, input) in [
+            (
+                ApiKind::Anthropic,
+                json!({"type": "message_start", "message": {"role": "assistant", "content": [], "usage": usage}}),
+                json!({"type": "content_block_start", "content_block": {"type": "thinking"}}),
+                json!({"type": "error", "error": {"type": "overloaded_error"}}),
+                6,
+            ),
+            (
+                ApiKind::OpenAi,
+                json!({"type": "response.created", "response": {"output": [], "error": null, "usage": null}}),
+                json!({"type": "response.output_item.added", "item": {"type": "reasoning"}}),
+                json!({"type": "response.failed", "response": {"error": error, "usage": null}}),
+                0,
+            ),
+            (
+                ApiKind::OpenAi,
+                json!({"choices": [{"delta": {"role": "assistant", "content": ""}}]}),
+                json!({"choices": [{"delta": {"content": "a"}}]}),
+                json!({"error": error, "choices": [{"delta": {"content": ""}, "finish_reason": "error"}]}),
+                0,
+            ),
+            (
+                ApiKind::Gemini,
+                json!({"usageMetadata": {"promptTokenCount": 6}}),
+                json!({"candidates": [{"content": {"parts": [{"text": "a"}]}}]}),
+                json!({"error": error}),
+                6,
+            ),
+        ] {
+            assert_eq!(counted(kind, &[&refusal]), Some([0, 0]), "{refusal}");
+            assert_eq!(counted(kind, &[&begin, &refusal]), Some([input, 0]), "{refusal}");
+            assert_eq!(counted(kind, &[&begin]), None, "{begin}");
+            assert_eq!(counted(kind, &[&begin, &output, &refusal]), None, "{output}");
+            assert_eq!(counted(kind, &[&begin, &refusal, &output]), None, "{output}");
+            assert_eq!(counted(kind, &[&begin, &json!("{cut"), &refusal]), None, "{refusal}");
+        }
+        let usage = json!({"input_tokens": 6, "output_tokens": 9});
+        let billed = json!({"type": "response.failed", "response": {"error": error, "usage": usage}});
+        assert_eq!(counted(ApiKind::OpenAi, &[&billed]), Some([6, 9]));
+    }
+
+    #[test]
+    fn an_error_after_a_timeout_is_no_refusal() {
+        for (status, wants_stream, is_refusal) in
+            [(200, false, true), (500, true, true), (500, false, false), (504, true, false)]
+        {
+            let mut reader = TokenReader::new(ApiKind::OpenAi, false, can_refuse(status, wants_stream));
+            assert_eq!(reader.push(br#"{"error": {"message": "no"}}"#, true).is_some(), is_refusal, "{status}");
+        }
+    }
+
+    #[test]
+    fn usage_counts_in_any_chunk_that_no_output_follows() {
+        let usage = json!({"prompt_tokens": 10, "completion_tokens": 7});
+        let text = json!({"choices": [{"delta": {"content": "a"}}]});
+        let stop = json!({"choices": [{"delta": {}, "finish_reason": "stop"}]});
+        let measured = json!({"choices": [{"delta": {}, "finish_reason": null}], "usage": usage});
+        let nested = json!({"choices": [{"finish_reason": "stop", "usage": usage}]});
+        let zeros = json!({"choices": [], "usage": {"prompt_tokens": 0, "completion_tokens": 0}});
+        let done = json!("[DONE]");
+        for events in [
+            &[&text, &stop, &measured][..],
+            &[&text, &measured, &stop],
+            &[&text, &measured, &done],
+            &[&text, &stop, &done, &measured],
+            &[&text, &nested],
+            &[&text, &measured, &zeros],
+        ] {
+            assert_eq!(counted(ApiKind::OpenAi, events), Some([10, 7]), "{events:?}");
+        }
+        for events in [[&measured, &text, &stop], [&text, &stop, &zeros], [&text, &stop, &done]] {
+            assert_eq!(counted(ApiKind::OpenAi, &events), None, "{events:?}");
+        }
+
+        let start = json!({"type": "message_start", "message": {"usage": {"input_tokens": 10, "output_tokens": 1}}});
+        let text = json!({"type": "content_block_delta", "delta": {"text": "a"}});
+        let stop = json!({"type": "message_delta", "delta": {"stop_reason": "end_turn"}});
+        let late = json!({"type": "message_stop", "usage": {"input_tokens": 0, "output_tokens": 7}});
+        assert_eq!(counted(ApiKind::Anthropic, &[&start, &text, &stop, &late]), Some([10, 7]));
+        assert_eq!(counted(ApiKind::Anthropic, &[&start, &text, &stop]), None);
+    }
+
+    #[test]
+    fn an_exact_price_fits_no_longer_name_and_a_long_input_costs_more() {
+        let long = Some(Surcharge { above: 100, input_percent: 200, output_percent: 150 });
+        let price = Price { input: 2, output: 10, exact: true, long, ..Price::default() };
+        let prices = BTreeMap::from([("a".to_owned(), price)]);
+        assert_eq!(price_of(&prices, "a"), Ok(price));
+        assert!(price_of(&prices, "a-pro").is_err());
+        let costs = [100, 150].map(|input| Tokens { input, output: 10, ..Tokens::default() }.cost(price));
+        assert_eq!(costs, [200 + 100, 600 + 150]);
+    }
+
     #[test]
     fn the_longest_name_gives_the_price_and_an_unknown_model_has_none() {
-        let price = Price { input: 3, output: 15, cache_read: Some(1), cache_write: None };
+        let price = Price { input: 3, output: 15, cache_read: Some(1), ..Price::default() };
         let prices = BTreeMap::from([("a".to_owned(), Price::default()), ("a-large".to_owned(), price)]);
         assert_eq!(price_of(&prices, "a-large-2"), Ok(price));
         assert!(price_of(&prices, "priority/a").is_err());

@@ -34,7 +34,8 @@ use std::{fs, io};
 use futures::channel::oneshot;
 use futures::future::BoxFuture;
 use redlatch_base::exit::{ExitCode, Failure};
-use redlatch_base::file::FileError;
+use redlatch_base::file::{self, Access, FileError};
+use redlatch_base::world;
 use redlatch_client::attest::{Artifacts, Cache, Hosts, Observer, Sandbox, Setups, Task, TaskEnd};
 use redlatch_client::secret::Masker;
 use redlatch_types::endpoint::as_typed;
@@ -296,8 +297,8 @@ impl Bubblewrap {
         };
         let budget = async {
             proxy.meter.exhausted().await;
-            if end_file.is_some_and(|it| fs::write(it, "").is_ok()) {
-                redlatch_base::world::sleep(END_TIME_LIMIT).await;
+            if end_file.is_some_and(|it| file::replace_file(&it, b"", Access::Private).is_ok()) {
+                world::sleep(END_TIME_LIMIT).await;
             }
             supervisor.is_cancelled.store(true, Ordering::Relaxed);
             std::future::pending().await

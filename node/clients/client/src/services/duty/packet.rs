@@ -6,13 +6,14 @@ use redlatch_types::records::{
     ContractV1, DebriefV1, GateReceiptV1, MissionActV1, MissionBasis, MissionChange, MissionEventV1, PacketV1,
     ReviewV1, RunActV1, RunChange, RunEnd, SeatRole, StepTermsV1, Text,
 };
-use redlatch_types::{Bytes, Canonical, Digest, Envelope, Name};
+use redlatch_types::{Bytes, Canonical, Digest, Envelope, Name, SubjectId};
 use serde::Serialize;
 
 use super::{Assignment, run_act, unproven};
 use crate::checks::{log_end, read_log};
 use crate::failure::Failure;
 use crate::git::Git;
+use crate::work::mission::Act;
 use crate::work::mission::facts::act;
 
 /// What a program is told.
@@ -110,6 +111,11 @@ impl Assignment {
             findings.push(self.remark(contract, &event).await);
             match event.change {
                 MissionChange::Run(id, RunChange::Delivered(commit)) => delivered = Some((id, commit)),
+                MissionChange::Run(id, RunChange::OverBudget(service, _)) => {
+                    if let Some(commit) = self.unfinished_commit(id, &service).await? {
+                        delivered = Some((id, commit));
+                    }
+                }
                 MissionChange::Run(id, RunChange::Ended(end, _)) => {
                     if let Some((_, commit)) = delivered.take_if(|(run, _)| *run == id) {
                         previous = Some((commit, end));
@@ -136,6 +142,29 @@ impl Assignment {
             previous,
             seat: self.seat(&contract.terms, is_panel),
         })
+    }
+
+    /// Records the commit with the change of a program that has run out of budget. The next attempt begins with it.
+    ///
+    /// # Errors
+    /// [`Failure`] if the journal refuses the note, or if no node answers.
+    pub async fn note_unfinished(&self, commit: &Bytes) -> Result<(), Failure> {
+        self.act(&Act::Note(unfinished_marker(self.id) + &hex::encode(&commit.0))).await
+    }
+
+    /// The commit that this worker has recorded with [`Assignment::note_unfinished`].
+    async fn unfinished_commit(&self, run: Digest, worker: &SubjectId) -> Result<Option<Bytes>, Failure> {
+        let marker = unfinished_marker(run);
+        let commit_in = |event: &MissionEventV1| match (&event.basis, act(event)?) {
+            (MissionBasis::Command(origin), MissionActV1::Note(note)) if origin.subject_id == *worker => {
+                hex::decode(note.as_str().strip_prefix(&marker)?).ok().map(Bytes)
+            }
+            _ => None,
+        };
+        match self.facts.events.iter().rfind(|it| commit_in(it).is_some()) {
+            Some(event) => Ok(commit_in(&self.proven(self.facts.number, event.head).await?)),
+            None => Ok(None),
+        }
     }
 
     fn seat(&self, terms: &StepTermsV1, is_panel: bool) -> SeatOrders {
@@ -191,6 +220,11 @@ impl Assignment {
         let end = log.map_or_else(|failure| format!("\n{}", failure.text), |it| log_end(&it));
         Some(format!("check {}: {}{}{end}", receipt.gate_id, receipt.command, lines("", &found.findings)))
     }
+}
+
+/// How the note with a run's unfinished change begins. Journals store it, so the text must stay.
+fn unfinished_marker(run: Digest) -> String {
+    format!("the unfinished change of run {run} is commit ")
 }
 
 /// What an agent has written in its command.

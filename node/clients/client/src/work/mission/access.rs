@@ -95,7 +95,8 @@ pub(super) fn check_budget(brief: &BriefV1, reporter: &Reporter) -> Result<(), F
     }
     if let Some(services) = brief.steps.iter().map(|it| unpriced(&it.terms)).find(|it| !it.is_empty()) {
         reporter.notice(format!(
-            "warning: the budget does not limit the calls of {services}; see docs/operate/proxy.md#prices"
+            "warning: the budget does not limit the calls of {services}. Only `tokens_max` does, which the presets \
+             set; see docs/operate/proxy.md#budgets"
         ));
     }
     Ok(())

@@ -5,17 +5,21 @@ use std::time::Duration;
 
 use redlatch_client::Failure;
 use redlatch_client::duty::Assignment;
-use redlatch_types::records::{ContractV1, RunActV1, Text};
+use redlatch_types::records::{AccessV1, ContractV1, RunActV1, Text};
 
-use super::{Fault, Provider, failure};
+use super::{Fault, Permit, Provider, failure};
 
 impl Provider {
     /// Tries each step that requires this worker, and reports the result.
-    pub(in crate::agent) async fn prove_ready(&self, assignment: &Arc<Assignment>) -> Result<(), Failure> {
+    pub(in crate::agent) async fn prove_ready(
+        &self,
+        assignment: &Arc<Assignment>,
+        permit: impl Fn(&AccessV1) -> Result<Permit, Failure>,
+    ) -> Result<(), Failure> {
         let steps = assignment.steps_to_prepare().await?;
         let tried = async {
             for step in steps {
-                self.try_step(assignment, step).await?;
+                self.try_step(assignment, step, permit(&step.terms.access)?).await?;
             }
             self.check_ready().await
         };
@@ -25,10 +29,9 @@ impl Provider {
         }
     }
 
-    async fn try_step(&self, assignment: &Arc<Assignment>, step: &ContractV1) -> Result<(), Failure> {
+    async fn try_step(&self, assignment: &Arc<Assignment>, step: &ContractV1, permit: Permit) -> Result<(), Failure> {
         let work = step.terms.work_optional.as_deref().ok_or_else(|| failure("the contract has no work"))?;
         self.check_work(work, false)?;
-        let permit = self.permit(assignment, &step.terms.access)?;
         // An earlier landing can create the branch, or the files that this step's setup needs.
         let mut earlier = assignment.facts.brief.steps.iter().take_while(|it| !std::ptr::eq(*it, step));
         if earlier.any(|it| it.landing() == step.landing()) {

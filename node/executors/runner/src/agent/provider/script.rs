@@ -8,6 +8,9 @@ use crate::agent::reply::REPLY_BYTES_MAX;
 
 /// Its output is the program's answer and a zero byte. For a worker, new content of Git LFS and the patch follow. Each
 /// content begins with a line that has its size.
+///
+/// With `REDLATCH_END`, the script kills the program once that file exists. It then writes its output after a failure
+/// too, and exits with the program's code.
 pub(super) const SCRIPT: &str = r#"own=$PWD/.git/redlatch
 export REDLATCH_PROMPT="$own/prompt.md" REDLATCH_PACKET="$own/packet.json" REDLATCH_RESULT="$HOME/result.json"
 printf '[filter "lfs"]\nprocess = git-lfs filter-process\nrequired\n[lfs]\nskipDownloadErrors\n[core]\nsafecrlf = false\n' >>.git/config || exit
@@ -24,7 +27,12 @@ if [ "$REDLATCH_ROLE" = worker ]; then
     start=$(git write-tree) && set_up && before=$(normalised) && git read-tree "$start" && known=$(find .git -path '.git/lfs/objects/*') || exit
     git update-index -q --refresh >/dev/null
 fi
-/bin/sh -c "$REDLATCH_COMMAND" <"$REDLATCH_PROMPT" || exit
+watch='( while sleep 1 && kill -0 $$; do [ ! -e "$REDLATCH_END" ] || kill -KILL $$; done & ) >/dev/null 2>&1'
+if [ -z "$REDLATCH_END" ]; then
+    /bin/sh -c "$REDLATCH_COMMAND" <"$REDLATCH_PROMPT" || exit
+else
+    /bin/sh -c "$watch"'; exec /bin/sh -c "$REDLATCH_COMMAND"' <"$REDLATCH_PROMPT" || { trap "exit $?" EXIT; exec 2>/dev/null; }
+fi
 exec >"$REDLATCH_OUTPUT"
 [ ! -f "$REDLATCH_RESULT" ] || head -c 65537 "$REDLATCH_RESULT" | tr '\000' '?'
 printf '\000'
@@ -80,6 +88,10 @@ mod tests {
 
     /// Runs a worker's command. Returns the patch, and the new content of Git LFS.
     fn work(prepare: &str, command: &str) -> (String, Vec<Vec<u8>>) {
+        work_with_code(prepare, command, 0)
+    }
+
+    fn work_with_code(prepare: &str, command: &str, code: i32) -> (String, Vec<Vec<u8>>) {
         let home = tempfile::tempdir().expect("a folder");
         let (tree, output) = (home.path().join("tree"), home.path().join("output"));
         fs::create_dir(&tree).expect("a folder");
@@ -90,7 +102,7 @@ mod tests {
             .envs([("GIT_CONFIG_NOSYSTEM", "1"), ("REDLATCH_ROLE", "worker"), ("REDLATCH_COMMAND", command)])
             .output()
             .expect("a shell");
-        assert!(ended.status.success(), "{ended:?}");
+        assert_eq!(ended.status.code(), Some(code), "{ended:?}");
         let output = fs::read(output).expect("an output");
         let parts = split(&output).expect("its parts");
         (String::from_utf8_lossy(parts.patch).into_owned(), parts.lfs_contents)
@@ -126,6 +138,14 @@ mod tests {
     fn a_worker_can_repair_a_previous_attempt_that_breaks_the_setup() {
         let (patch, _) = work("echo b >earlier; git add earlier; REDLATCH_SETUP='touch tool; false'", "cp tool new");
         assert_eq!(paths(&patch), ["earlier", "new"]);
+    }
+
+    #[test]
+    fn a_program_that_a_limit_ends_leaves_its_change_and_its_exit_code() {
+        for (rest, code) in [("true", 0), ("exit 75", 75), ("touch $REDLATCH_END; exec sleep 600", 137)] {
+            let (patch, _) = work_with_code("export REDLATCH_END=$HOME/end", &format!("echo a >half; {rest}"), code);
+            assert_eq!(paths(&patch), ["half"], "{rest}");
+        }
     }
 
     #[test]

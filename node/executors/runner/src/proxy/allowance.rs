@@ -1,0 +1,36 @@
+//! A service's limit in tokens for one period. A file has the count, so that a restart does not reset it.
+
+use std::path::PathBuf;
+
+use redlatch_base::file::{self, Access, FileError};
+use redlatch_client::{ExitCode, Failure};
+
+/// The tokens that one program may still use.
+pub(crate) struct Allowance {
+    file: PathBuf,
+    limit: u64,
+    /// What the earlier programs of the period have used.
+    before: u64,
+}
+
+impl Allowance {
+    /// Reads the count of a period. A period without a file has used nothing.
+    pub(crate) fn open(file: PathBuf, limit: u64) -> Result<Allowance, Failure> {
+        let stored = file::read_if_exists(&file)?;
+        let before = stored.map_or(Some(0), |it| str::from_utf8(&it).ok()?.trim().parse().ok()).ok_or_else(|| {
+            let text = format!("the count of tokens in {} is damaged", file.display());
+            Failure::new(ExitCode::Error, text).hint("remove the file, which starts the count again")
+        })?;
+        Ok(Allowance { file, limit, before })
+    }
+
+    /// Whether the program may use so many tokens in all.
+    pub(super) fn covers(&self, tokens: u64) -> bool {
+        self.before.saturating_add(tokens) <= self.limit
+    }
+
+    /// Records that the program has used so many tokens in all.
+    pub(super) fn store(&self, tokens: u64) -> Result<(), FileError> {
+        file::replace_file(&self.file, self.before.saturating_add(tokens).to_string().as_bytes(), Access::Private)
+    }
+}
