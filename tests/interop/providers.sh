@@ -37,6 +37,7 @@ begin() {
     mission=$1
     printf 'goal = "A trial"\nbudget = %s\n%s\n[[steps]]\nphase = "acceptance"\ncommand = "ls"\n' "$2" "$3" >brief.toml
     : >requests.jsonl
+    : >bill.jsonl
     { redlatch mission new brief.toml && redlatch mission confirm "$mission" --yes; } >mission.log 2>&1
 }
 
@@ -76,11 +77,12 @@ cp words \$1.words
 END
 git -C project add . && git -C project commit --quiet -m first
 
-# The reviewers are the presets, with a gateway from the variables. The workers are copies with prices: a call costs 1.
+# The reviewers are the presets, with a gateway from the variables. The workers are copies with prices for the models
+# of their examples: a call costs 1.
 crew=()
 for name in claude codex gemini; do
     sed -E -e "s|^url = \"https://[^/\"]*|url = \"$model|" \
-        -e "s|^# (prices = \{ \"[a-z]*\") .*|\1 = { input = 0, output = 20000 } }|" \
+        -e 's|^# (\[worker.prices\])|\1|; s|^# (".*" = \{ exact = true), .*|\1, input = 0, output = 20000 }|' \
         "$scripts/../../../deploy/providers/$name.toml" >"$name.toml"
     crew+=(--worker "$name.toml" --reviewer "$name")
 done
@@ -121,26 +123,43 @@ grep -q "^tokens  *$((calls * 1000)) in, $((calls * 50)) out" show.log
 grep -q "^cost of calls  *$priced$" show.log
 echo "providers: three programs have worked and reviewed without the key ($SECONDS s)"
 
+touch refuses
+begin m2 3000 "$(step '' 'Run `touch claude.tried`' && step -2 'Run `touch codex.tried`')"
+ends_with 0
+rm refuses
+grep -q run_ended show.log && false
+jq --slurp 'group_by(.api) | map({api: .[0].api, calls: length, refused: map(select(.output == 0)) | length})' \
+    --compact-output bill.jsonl | tee refused.log
+# A call without a stream is never refused, so the share can be a little below a half.
+jq --exit-status 'length == 2 and all(.refused / .calls >= 0.4)' refused.log >/dev/null
+billed="$(jq --slurp --compact-output '[(map(.input) | add), (map(.output) | add),
+    (map(select(.review | not).output) | add / 50)]' bill.jsonl)"
+usage "[[.input_tokens, .output_tokens, .cost | tonumber], $billed] | transpose | all((.[0] - .[1] | fabs) <= .[1] / 100)"
+counted="$(jq --compact-output '[.input_tokens, .output_tokens, .cost | tonumber]' usage.log)"
+echo "providers: with half of the calls refused, input, output and cost are $counted of $billed billed ($SECONDS s)"
+
 # A call reserves 2,560 for 128,000 tokens. So this budget covers three calls.
-begin m2 2562 "$(step -2 'Run `date` forever')"
+begin m3 2562 "$(step -2 'Run `date >>dates` forever')"
 ends_with 3
 grep -q 'waits for approver or deputy to answer, because the budget' watch.log
 grep -q 'run_ended .* over_budget' show.log
 requests 'length == 3'
-redlatch mission close m2 --outcome cancelled --reason 'too expensive' --yes >mission.log 2>&1
-echo "providers: the budget has ended a run ($SECONDS s)"
+kept="$(redlatch -o json mission show m3 | grep -oP 'unfinished change of run \w+ is commit \K\w+')"
+[ "$(git -C organism/repositories/demo.git show "$kept:dates" | wc -l)" -eq 3 ]
+redlatch mission close m3 --outcome cancelled --reason 'too expensive' --yes >mission.log 2>&1
+echo "providers: the budget has ended a run, and its change is kept ($SECONDS s)"
 
-begin m3 100000 "$(printf '%s\n' '[[steps]]' "command = 'ls'" "ask = 'Judge the plan'" \
+begin m4 100000 "$(printf '%s\n' '[[steps]]' "command = 'ls'" "ask = 'Judge the plan'" \
     "panel = ['worker', 'worker-2']" "chair = 'worker-3'")"
-await sh -c 'redlatch mission show m3 | grep -q panel_chosen'
+await sh -c 'redlatch mission show m4 | grep -q panel_chosen'
 usage "(.cost | tonumber) == $(wc -l <requests.jsonl)"
-redlatch mission close m3 --outcome cancelled --reason 'only a plan' --yes >mission.log 2>&1
+redlatch mission close m4 --outcome cancelled --reason 'only a plan' --yes >mission.log 2>&1
 echo "providers: a panel has spent from the budget ($SECONDS s)"
 
-begin m4 100000 "$(step '' 'Think forever' && echo 'fetch_tools = true')"
+begin m5 100000 "$(step '' 'Think forever' && echo 'fetch_tools = true')"
 await test -s stream-opened
 [ ! -e stream-closed ]
-redlatch red raise --scope mission:m4 --reason trial >red.log 2>&1
+redlatch red raise --scope mission:m5 --reason trial >red.log 2>&1
 raised="$(date +%s.%N)"
 await test -s stream-closed
 delay="$(jq "(. - $raised) * 1000 | round" stream-closed)"

@@ -1,6 +1,7 @@
 """A scripted model behind the APIs of Anthropic, OpenAI and Gemini, and a second server that no mission lists.
 
 Both write their records into the current folder. The model runs the command in the task's "Run `...`", and approves.
+While the file `refuses` exists, it refuses every second call inside the stream. Its charges are in `bill.jsonl`.
 """
 
 import json
@@ -16,6 +17,8 @@ from typing import Any
 Json = dict[str, Any]
 INPUT_TOKENS, OUTPUT_TOKENS = 1000, 50
 RECORDS = threading.Lock()
+# The APIs that have refused their last call.
+REFUSED: set[str] = set()
 
 
 def record(name: str, value: object) -> None:
@@ -40,6 +43,24 @@ def anthropic(request: Json, text: str, command: str) -> list[Json]:
         {"type": "message_delta", "delta": end, "usage": {"output_tokens": OUTPUT_TOKENS}},
         {"type": "message_stop"},
     ]
+
+
+def whole_message(events: list[Json]) -> Json:
+    """Anthropic's answer without a stream, which Claude Code can ask for after an error in a stream."""
+    start, opened, written, _, end, _ = events
+    delta = written["delta"]
+    content = {"input": json.loads(delta["partial_json"])} if "partial_json" in delta else {"text": delta["text"]}
+    usage = {**start["message"]["usage"], **end["usage"]}
+    return {**start["message"], **end["delta"], "content": [{**opened["content_block"], **content}], "usage": usage}
+
+
+def refusal(first: Json) -> tuple[list[Json], int]:
+    """A stream that fails after its first event, and the input that it reports."""
+    if first["type"] == "message_start":
+        return [first, {"type": "error", "error": {"type": "overloaded_error", "message": "Overloaded"}}], INPUT_TOKENS
+    error = {"code": "rate_limit_exceeded", "message": "Rate limit reached. Please try again in 20ms."}
+    failed = {**first["response"], "status": "failed", "error": error}
+    return [first, {"type": "response.failed", "response": failed}], 0
 
 
 def openai(request: Json, text: str, command: str) -> list[Json]:
@@ -88,6 +109,21 @@ class Model(BaseHTTPRequestHandler):
         events = api(request, text, command)
 
         is_stream = request.get("stream") or "alt=sse" in self.path
+        bill = {
+            "api": api.__name__,
+            "input": INPUT_TOKENS,
+            "output": OUTPUT_TOKENS,
+            "review": "Review the diff: " in body,
+        }
+        if is_stream and Path("refuses").exists() and api.__name__ not in REFUSED:
+            REFUSED.add(api.__name__)
+            events, bill["input"] = refusal(events[0])
+            bill["output"] = 0
+        else:
+            REFUSED.discard(api.__name__)
+            if api is anthropic and not is_stream:
+                events = [whole_message(events)]
+        record("bill.jsonl", bill)
         self.send_response(200)
         self.send_header("content-type", "text/event-stream" if is_stream else "application/json")
         self.end_headers()
