@@ -1,6 +1,7 @@
 //! Builds the commit of a landing request. Gates, runners and verifiers all use this code, and must get the same commit.
 //!
 //! Git merges the trees without a checkout, so nothing of the repository runs. The request supplies every other byte.
+//! It can name a commit message by its digest. The gate then supplies that message, and all others read it in the candidate.
 
 use std::collections::BTreeSet;
 use std::process::Output;
@@ -45,12 +46,15 @@ pub enum BuildError {
 }
 
 /// A request on top of one commit.
+#[derive(Clone)]
 pub struct Rebuild<'a> {
     objects: &'a dyn Objects,
     request: &'a RequestedV1,
     onto: String,
     head: String,
     reapplies_undone: bool,
+    /// What should be the message that the request names.
+    message: Vec<u8>,
 }
 
 /// The parts of a commit that a copy keeps. It loses its signature.
@@ -68,14 +72,20 @@ impl<'a> Rebuild<'a> {
     /// Runs nothing yet.
     pub fn new(objects: &'a dyn Objects, request: &'a RequestedV1, onto: &Bytes) -> Rebuild<'a> {
         let head = hex::encode(&request.head.0);
-        Rebuild { objects, request, onto: hex::encode(&onto.0), head, reapplies_undone: false }
+        Rebuild { objects, request, onto: hex::encode(&onto.0), head, reapplies_undone: false, message: Vec::new() }
+    }
+
+    /// Supplies the commit message that the request names by its digest.
+    #[must_use]
+    pub fn with_message(&self, message: Vec<u8>) -> Rebuild<'a> {
+        Rebuild { message, ..self.clone() }
     }
 
     /// Also applies a commit whose copy on the branch a relay has undone. A forge moves no ref back, so git takes such a
     /// commit for landed. A git gate uses this only at a feature level that sends undone work to persons.
     #[must_use]
     pub fn reapplying_undone(&self) -> Rebuild<'a> {
-        Rebuild { onto: self.onto.clone(), head: self.head.clone(), reapplies_undone: true, ..*self }
+        Rebuild { reapplies_undone: true, ..self.clone() }
     }
 
     /// Builds the commit, and stores its objects.
@@ -112,12 +122,16 @@ impl<'a> Rebuild<'a> {
     /// # Errors
     /// As for [`Rebuild::check`].
     pub async fn restores_undone(&self, candidate: &Bytes) -> Result<bool, BuildError> {
-        match self.build().await {
+        let rebuild = match self.request.message_digest() {
+            Some(_) => self.with_message(self.read(&hex::encode(&candidate.0)).await?.message),
+            None => self.clone(),
+        };
+        match rebuild.build().await {
             Ok(built) if built == *candidate => return Ok(false),
             Err(error @ BuildError::Git(_)) => return Err(error),
             Ok(_) | Err(_) => {}
         }
-        let built = self.reapplying_undone().build().await?;
+        let built = rebuild.reapplying_undone().build().await?;
         if built != *candidate {
             return Err(BuildError::OtherCommit(hex::encode(built.0)));
         }
@@ -133,12 +147,24 @@ impl<'a> Rebuild<'a> {
             LandingMethod::Exact => return Err(BuildError::Conflict(format!("the branch has moved to {onto}"))),
             _ if !self.contains(head, base).await? => return Err(not_on_branch(base)),
             _ if !self.contains(onto, base).await? => self.apply(&self.graft(base).await?).await?,
+            // A forge makes a merge commit even where a fast-forward is possible.
+            _ if self.request.message_digest().is_some() => self.apply(onto).await?,
             // The branch has not moved, and the head contains it. Git need not be asked again.
             LandingMethod::Merge | LandingMethod::Rebase if base == onto && head != onto => head.clone(),
             LandingMethod::Merge | LandingMethod::Rebase if self.is_fast_forward().await? => head.clone(),
             _ => self.apply(onto).await?,
         };
         hex::decode(commit).map(Bytes).map_err(|it| BuildError::Git(it.to_string()))
+    }
+
+    /// The message that the request names. `None` if it names none.
+    fn requested_message(&self) -> Result<Option<Vec<u8>>, BuildError> {
+        match self.request.message_digest() {
+            Some(digest) if digest != Digest::of(&self.message) => {
+                Err(BuildError::Conflict(format!("the commit does not have the requested message {digest}")))
+            }
+            named => Ok(named.map(|_| self.message.clone())),
+        }
     }
 
     /// Whether the head is ahead of a branch that existed at the time of the request.
@@ -173,9 +199,9 @@ impl<'a> Rebuild<'a> {
         let built = &hex::encode(&built.0);
         let diff = ["diff-tree", "-r", "-z", "--raw", "--no-renames", "--ignore-submodules=none", &self.onto, built];
         let paths = self.run(&diff, b"").await?;
-        // Only some heads need a merge commit, and its message is not the agent's.
+        // Only some heads need a merge commit, and its message is the agent's only if the request names it.
         let last = if self.contains(built, &self.head).await? { &self.head } else { built };
-        let mut messages = Vec::new();
+        let mut messages = Vec::from_iter(self.request.message_digest().into_iter().flat_map(|it| it.0));
         for id in self.list(&self.onto, last, &[]).await? {
             messages.extend(Digest::of(&self.read(&id).await?.message).0);
         }
@@ -227,11 +253,12 @@ impl<'a> Rebuild<'a> {
     }
 
     async fn merge(&self, tree: String) -> Result<String, BuildError> {
-        let message = match self.request.pull_request_optional {
+        let usual = match self.request.pull_request_optional {
             Some(number) => format!("Merge pull request {number}\n"),
             None => format!("Merge commit {}\n", self.head),
         };
-        self.write(&self.own(tree, &message), &[&self.onto, &self.head]).await
+        let message = self.requested_message()?.unwrap_or(usual.into_bytes());
+        self.write(&Commit { message, ..self.own(tree, "") }, &[&self.onto, &self.head]).await
     }
 
     async fn squash(&self, below: &str) -> Result<String, BuildError> {
@@ -244,10 +271,13 @@ impl<'a> Rebuild<'a> {
             commits.push(self.read(&id).await?);
         }
         let head = self.read(&self.head).await?;
-        let squashed = match commits.first() {
+        let mut squashed = match commits.first() {
             Some(first) => Commit { tree, author: first.author.clone(), message: squashed_message(&commits), ..head },
             None => Commit { tree, ..head },
         };
+        if let Some(message) = self.requested_message()? {
+            squashed = Commit { message, encoding: None, ..squashed };
+        }
         self.write(&squashed, &[&self.onto]).await
     }
 

@@ -71,7 +71,7 @@ pub fn queue(authority: &Authority, repository: &str) -> Vec<Vec<u8>> {
     encoded.collect()
 }
 
-/// The commits and the evidence of the open landing requests.
+/// The commits, the evidence and the commit messages of the open landing requests.
 fn needed_by_requests(authority: &Authority) -> Vec<Digest> {
     let mut needed = Vec::new();
     for entry in &authority.queue {
@@ -81,6 +81,7 @@ fn needed_by_requests(authority: &Authority) -> Vec<Digest> {
         let jobs = authority.checks.values().filter(|it| Some(&it.request.land) == built.as_ref());
         needed.extend(jobs.filter_map(|it| Some(it.result.as_ref()?.receipt.evidence_digest())));
         needed.extend(&entry.request.evidence);
+        needed.extend(entry.requested().message_digest());
     }
     needed
 }

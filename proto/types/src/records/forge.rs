@@ -7,8 +7,13 @@ use minicbor::{Decode, Encode};
 use super::base::Text;
 use super::governance::ConstitutionV1;
 use super::intent::SovereignActionIntentV1;
+use super::queue::{LandingMethod, RequestedV1};
+use crate::bytes::Digest;
 use crate::ids::{Name, SubjectId};
 use crate::limits::{FORGE_ACCOUNTS_MAX, FORGE_APPROVALS_MAX};
+
+/// What separates the name of an account from the digest of a commit message. No forge allows it in a name.
+const MESSAGE_MARK: &str = "; commit message ";
 
 /// The rules for the pull requests of one repository. They are a part of the constitution.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
@@ -65,7 +70,7 @@ pub struct AskerV1 {
     /// The id of the account. Unlike its name, it never passes to another owner.
     #[n(0)]
     pub account_id: u64,
-    /// Its name, for people.
+    /// Its name, for people. From feature level 11 on, the digest of the requested commit message can follow.
     #[n(1)]
     pub account: Text,
     /// The subject as which it asks.
@@ -82,6 +87,42 @@ pub struct AskerV1 {
     pub order_id: u64,
 }
 
+impl AskerV1 {
+    /// The same account, asking for a merge or squash with the commit message that has this digest.
+    #[must_use]
+    pub fn with_message(&self, digest: Digest) -> AskerV1 {
+        AskerV1 { account: Text::lossy(&format!("{}{MESSAGE_MARK}{digest}", self.name())), ..self.clone() }
+    }
+
+    /// The name of the account, without the digest of a message.
+    pub fn name(&self) -> &str {
+        self.name_and_message().map_or(self.account.as_str(), |(name, _)| name)
+    }
+
+    /// The description in the text that persons sign. It has the digest of the message too, and must never change.
+    pub fn signed_text(&self) -> String {
+        self.describe(self.account.as_str())
+    }
+
+    fn name_and_message(&self) -> Option<(&str, Digest)> {
+        let (name, digest) = self.account.as_str().rsplit_once(MESSAGE_MARK)?;
+        Some((name, digest.parse().ok()?))
+    }
+
+    fn describe(&self, name: &str) -> String {
+        let how = if self.is_mapped { "mapped to" } else { "not mapped, in the name of" };
+        format!("forge account {} ({name}), {how} {}", self.account_id, self.subject_id)
+    }
+}
+
+impl RequestedV1 {
+    /// The digest of the message that the merge or squash must have. `None` if the message follows from the commits.
+    pub fn message_digest(&self) -> Option<Digest> {
+        let (_, digest) = self.asker_optional.as_ref()?.name_and_message()?;
+        matches!(self.method, LandingMethod::Merge | LandingMethod::Squash).then_some(digest)
+    }
+}
+
 impl SovereignActionIntentV1 {
     /// The forge account that has asked for this landing.
     pub fn asker(&self) -> Option<&AskerV1> {
@@ -91,7 +132,6 @@ impl SovereignActionIntentV1 {
 
 impl fmt::Display for AskerV1 {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let how = if self.is_mapped { "mapped to" } else { "not mapped, in the name of" };
-        write!(f, "forge account {} ({}), {how} {}", self.account_id, self.account, self.subject_id)
+        f.write_str(&self.describe(self.name()))
     }
 }

@@ -1,6 +1,6 @@
 //! The forms of a landing request, and of the approval of its change.
 
-use redlatch_types::records::{AskerV1, ChangeApprovalV1, ForgeRulesV1, RequestedV1};
+use redlatch_types::records::{AskerV1, ChangeApprovalV1, ForgeRulesV1, RequestedV1, Text};
 use serde_json::{Value, json};
 
 use super::{hex, name, optional, text, time};
@@ -34,7 +34,7 @@ fn asker(it: &AskerV1) -> Value {
         is_mapped: flag,
         asked_at: time,
         order_id: text
-    })(it)
+    })(&AskerV1 { account: Text::lossy(it.name()), ..it.clone() })
 }
 
 pub(super) fn forge_rules(it: &ForgeRulesV1) -> Value {

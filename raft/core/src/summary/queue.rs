@@ -12,7 +12,7 @@ pub(super) fn terms(intent: &SovereignActionIntentV1) -> Vec<(&'static str, Stri
     let request = intent.request_optional.iter();
     let mut terms =
         Vec::from_iter(request.map(|it| ("request", format!("{} ({} {})", it.request_id, it.method, head(&it.head)))));
-    terms.extend(intent.asker().map(|it| ("asked by", it.to_string())));
+    terms.extend(intent.asker().map(|it| ("asked by", it.signed_text())));
     match intent.change_optional.as_deref() {
         Some(ChangeApprovalV1::Review(change, earlier)) => {
             terms.extend([("change", change.to_string()), ("approval holds", HOLDS.to_owned())]);

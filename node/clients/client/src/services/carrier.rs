@@ -37,7 +37,7 @@ use crate::intent::watch::Watch;
 use crate::push;
 use crate::work::queue::Listing;
 
-pub use forge::{ForgeLanding, PullRequests};
+pub use forge::{ForgeLanding, ListedCommit, PullRequests};
 
 /// Pause before a step is repeated, and between two signs of life.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -347,7 +347,11 @@ impl Carried<'_> {
         {
             return Ok(end);
         }
-        let result = match self.rebuild(&onto, parent).await {
+        let message = match self.entry.requested().message_digest() {
+            Some(digest) => self.gated.stored_message(digest).await?,
+            None => Vec::new(),
+        };
+        let result = match self.rebuild(&onto, parent, message).await {
             Ok((commit, change)) => {
                 let mut contents = if commit == request.land.new {
                     git.contents(&head, base.as_ref())?
@@ -373,13 +377,18 @@ impl Carried<'_> {
     }
 
     /// The commit of the request on top of `onto`, and the digest of its change.
-    async fn rebuild(&self, onto: &Bytes, parent: Option<&ParentV1>) -> Result<(Bytes, Digest), BuildError> {
+    async fn rebuild(
+        &self,
+        onto: &Bytes,
+        parent: Option<&ParentV1>,
+        message: Vec<u8>,
+    ) -> Result<(Bytes, Digest), BuildError> {
         let mut requested = self.entry.requested();
         if let Some(parent) = parent {
             requested.base.clone_from(&parent.commit);
         }
         let landed = parent.and_then(|it| it.landed_as_optional.as_ref()).unwrap_or(&requested.base);
-        let mut rebuild = Rebuild::new(&self.gated.git, &requested, onto);
+        let mut rebuild = Rebuild::new(&self.gated.git, &requested, onto).with_message(message);
         if self.rules.feature_level >= TEAM_LEVEL && self.gated.forge.is_some() {
             rebuild = rebuild.reapplying_undone();
         }

@@ -1,7 +1,7 @@
 //! What a relay needs of the landing queue: it asks for the accounts of its forge, and passes on the forge's objections.
 
 use futures::future::LocalBoxFuture;
-use redlatch_gate::push::{LOG_BYTES_MAX, LOGS};
+use redlatch_gate::push::{EVIDENCE, LOG_BYTES_MAX, LOGS};
 use redlatch_journal::queue::{Entry, Step};
 use redlatch_types::limits::REQUEST_TTL_MS_MAX;
 use redlatch_types::records::{
@@ -14,7 +14,12 @@ use crate::answer::QueueEntry;
 use crate::checks::{READ_TIMEOUT, log_archive, log_end};
 use crate::client::Client;
 use crate::failure::{Failure, refused};
+use crate::git::{GitError, ObjectId};
 use crate::work::queue::ACT_TTL_MS;
+
+/// Most commits of a change that are listed, and most bytes of that list.
+const LISTED_MAX: usize = 1_000;
+const LISTED_BYTES_MAX: u64 = 16 << 20;
 
 /// The pull requests of a repository.
 pub trait PullRequests: Send + Sync {
@@ -37,6 +42,23 @@ pub struct ForgeLanding {
     pub pull_request: PullRequestV1,
     /// The method that the repository prefers.
     pub method: LandingMethod,
+}
+
+/// One commit of a pull request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ListedCommit {
+    /// Name and address of its author.
+    pub author: String,
+    /// Its message.
+    pub message: String,
+}
+
+impl ListedCommit {
+    /// A commit of this author with this message.
+    pub fn new(author: &str, message: &str) -> ListedCommit {
+        ListedCommit { author: author.to_owned(), message: message.to_owned() }
+    }
 }
 
 impl Client {
@@ -66,6 +88,7 @@ impl Client {
     pub async fn ask_for_account(&self, gated: &GatedRepository, landing: ForgeLanding) -> Result<(), Failure> {
         let ForgeLanding { asker, branch, pull_request, method } = landing;
         let land = gated.change_of(branch, &pull_request.head)?;
+        gated.publish(&gated.commit(&land.new)?.ok_or(GitError::Unreadable("an id"))?)?;
         let client = self.for_call().await?;
         let (signer, _) = client.signer().await?;
         let order = Digest::of(&(pull_request.number, asker.order_id, asker.asked_at).to_canonical());
@@ -92,34 +115,83 @@ impl Client {
 }
 
 impl GatedRepository {
-    /// The change from a branch to a head. Stores that head where runners and verifiers fetch candidates.
-    fn change_of(&self, branch: GitRef, head: &Bytes) -> Result<LandPayload, Failure> {
+    /// The change from a branch to a head.
+    ///
+    /// # Errors
+    /// [`Failure`] if git fails, or if the two have no common history.
+    pub fn change_of(&self, branch: GitRef, head: &Bytes) -> Result<LandPayload, Failure> {
         let unlandable = || refused(Refusal::UnlandableCandidate);
         let (base, new) =
             self.commit(&self.head(&branch.reference)?)?.zip(self.commit(head)?).ok_or_else(unlandable)?;
         let fork_point = self.git.line(&["merge-base", &base.to_string(), &new.to_string()]).ok();
         let old = fork_point.and_then(|it| hex::decode(it).ok()).ok_or_else(unlandable)?;
-        self.publish(&new)?;
         Ok(LandPayload { resource: branch, old: Bytes(old), new: head.clone() })
+    }
+
+    /// Whether a landing brings a merge commit.
+    ///
+    /// # Errors
+    /// [`GitError`] if the repository lacks one of the two commits.
+    pub fn brings_merge(&self, land: &LandPayload) -> Result<bool, GitError> {
+        let range = self.range_of(land)?;
+        Ok(!self.git.run(&["-c", "core.commitGraph=false", "rev-list", "--merges", "--right-only", &range])?.is_empty())
+    }
+
+    /// The commits of a change without its merges, the oldest first.
+    ///
+    /// # Errors
+    /// [`GitError`] if the repository lacks one of the two commits.
+    pub async fn commits_of(&self, land: &LandPayload) -> Result<Vec<ListedCommit>, GitError> {
+        let range = self.range_of(land)?;
+        let limit = format!("--max-count={LISTED_MAX}");
+        let order = ["-c", "core.commitGraph=false", "log", "--topo-order", "--reverse", "--right-only", "--no-merges"];
+        let form = ["-z", "--encoding=UTF-8", "--no-show-signature", "--format=%an <%ae>%n%B", &limit, &range, "--"];
+        let (listed, _) = self.git.run_limited(&[order, form].concat(), LISTED_BYTES_MAX, READ_TIMEOUT).await?;
+        let listed = String::from_utf8_lossy(&listed);
+        let commits = listed.split('\0').filter_map(|it| it.split_once('\n'));
+        Ok(commits.map(|(author, message)| ListedCommit::new(author, message)).collect())
+    }
+
+    /// Fetches both commits of a landing. Three dots also work after commits with old dates.
+    fn range_of(&self, land: &LandPayload) -> Result<String, GitError> {
+        let (old, new) = self.commit(&land.old)?.zip(self.commit(&land.new)?).ok_or(GitError::Unreadable("an id"))?;
+        Ok(format!("{old}...{new}"))
+    }
+
+    /// Stores a commit message beside the evidence, where it stays while an open request names its digest.
+    ///
+    /// # Errors
+    /// [`GitError`] if the repository refuses the push.
+    pub fn store_message(&self, message: &str) -> Result<Digest, GitError> {
+        let digest = Digest::of(message.as_bytes());
+        let id = self.git.run_with_input(&["hash-object", "-w", "--stdin"], message.as_bytes())?;
+        let id = ObjectId::parse(String::from_utf8_lossy(&id).trim(), self.git.format()?);
+        self.set_ref(&format!("{EVIDENCE}{digest}"), &id.ok_or(GitError::Unreadable("hash-object"))?)?;
+        Ok(digest)
+    }
+
+    /// What the repository stores as the message with this digest. The build checks the digest.
+    pub(super) async fn stored_message(&self, digest: Digest) -> Result<Vec<u8>, GitError> {
+        self.read_blob(&format!("{EVIDENCE}{digest}"), "").await
     }
 
     /// The last lines of the log of a check. `None` if the repository has no log with this digest.
     pub async fn log_end(&self, digest: &str) -> Option<String> {
         let digest: Digest = digest.parse().ok()?;
-        let log = match self.read_log(&format!("{LOGS}{digest}"), "").await {
-            Some(log) => log,
-            None => self.read_log(&log_archive(&digest), &format!(":{digest}")).await?,
+        let log = match self.read_blob(&format!("{LOGS}{digest}"), "").await {
+            Ok(log) => log,
+            Err(_) => self.read_blob(&log_archive(&digest), &format!(":{digest}")).await.ok()?,
         };
         (Digest::of(&log) == digest).then(|| log_end(&log))
     }
 
-    async fn read_log(&self, reference: &str, path: &str) -> Option<Vec<u8>> {
-        self.fetch(reference).ok()?;
+    async fn read_blob(&self, reference: &str, path: &str) -> Result<Vec<u8>, GitError> {
+        self.fetch(reference)?;
         let name = format!("{reference}{path}");
         let read = self.git.run_limited(&["cat-file", "blob", &name], LOG_BYTES_MAX + 1, READ_TIMEOUT).await;
         if self.forge.is_some() {
-            self.git.run(&["update-ref", "-d", reference]).ok()?;
+            self.git.run(&["update-ref", "-d", reference])?;
         }
-        Some(read.ok()?.0)
+        Ok(read?.0)
     }
 }

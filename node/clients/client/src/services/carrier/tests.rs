@@ -7,7 +7,7 @@ use redlatch_types::Bytes;
 use redlatch_types::limits::CHANGED_LINES_MAX;
 use redlatch_types::records::LandingMethod::{self, Exact, Merge, Rebase, Squash};
 use redlatch_types::records::{
-    ChangedLinesV1, CheckTermsV1, CheckV1, Owned, OwnerRule, Owners, PathRules, RequestedV1,
+    AskerV1, ChangedLinesV1, CheckTermsV1, CheckV1, GitRef, Owned, OwnerRule, Owners, PathRules, RequestedV1,
 };
 
 use super::*;
@@ -341,6 +341,44 @@ async fn a_squash_keeps_every_author() {
     let built = it.build(Squash, &it.write("d", ""), &it.root).await.expect("no conflict");
     let authors = it.run(&["log", "-1", "--format=%an, %(trailers:separator=;)", &hex::encode(&built.0)]);
     assert_eq!(authors, "agent, Co-authored-by: second <agent>");
+}
+
+#[tokio::test]
+async fn a_merge_or_squash_has_exactly_the_message_that_its_request_names() {
+    let it = History::new(ObjectFormat::Sha1);
+    let head = it.commit(&it.commit(&it.root, "b", "b"), "c", "c");
+    let gated = GatedRepository { git: it.git.clone(), forge: None, pull_requests: None, mover: None };
+    let message = "Add b and c (#1)\n";
+    let digest = gated.store_message(message).expect("stored");
+    let stored = gated.stored_message(digest).await.expect("read");
+    let asker = AskerV1 {
+        account_id: 2,
+        account: Text::lossy("ann"),
+        subject_id: "agent".parse().expect("a name"),
+        is_mapped: true,
+        asked_at: 1,
+        order_id: 1,
+    };
+    assert_eq!(asker.with_message(digest).to_string(), asker.signed_text());
+    for method in [Merge, Squash] {
+        let naming =
+            |named| RequestedV1 { asker_optional: Some(asker.with_message(named)), ..it.request(method, &head) };
+        let [request, other] = [digest, Digest::of(b"other")].map(naming);
+        let [rebuild, of_other] = [&request, &other].map(|request| Rebuild::new(&it.git, request, &it.root));
+        let built = rebuild.with_message(stored.clone()).commit().await.expect("no conflict");
+        assert_eq!(it.run(&["log", "-1", "--format=%B", &hex::encode(&built.0)]), message.trim_end());
+        assert_eq!(rebuild.check(&built).await, Ok(()));
+        assert!(matches!(of_other.check(&built).await, Err(BuildError::Conflict(_))));
+        assert!(rebuild.check(&it.build(method, &head, &it.root).await.expect("no conflict")).await.is_err());
+        assert_ne!(rebuild.change_digest(&built, &[]).await, of_other.change_digest(&built, &[]).await);
+
+        let resource =
+            GitRef { repository: "demo".parse().expect("a name"), reference: Text::lossy("refs/heads/main") };
+        let land = LandPayload { resource, old: it.root.clone(), new: built };
+        assert_eq!(gated.brings_merge(&land).expect("git runs"), method == Merge);
+        let commits = gated.commits_of(&LandPayload { new: head.clone(), ..land }).await.expect("git runs");
+        assert_eq!(commits, ["Write b\n", "Write c\n"].map(|text| ListedCommit::new("agent <agent>", text)));
+    }
 }
 
 #[tokio::test]

@@ -56,9 +56,10 @@ pub(super) fn candidate(
         }
         Ok::<_, Failure>(head)
     };
-    let head = match fetched(&format!("refs/pull/{number}/head"))? {
-        Some(head) => Some(head),
-        None => fetched(&format!("refs/merge-requests/{number}/head"))?,
+    // A forge makes a link of the number only after its sign.
+    let (head, title) = match fetched(&format!("refs/pull/{number}/head"))? {
+        Some(head) => (Some(head), format!("Merge pull request #{number}")),
+        None => (fetched(&format!("refs/merge-requests/{number}/head"))?, format!("Merge request !{number}")),
     };
     let head = head.ok_or_else(|| Failure::usage(format!("--pr: the forge has no pull request {number}")))?;
     let request = PullRequestV1 { number, head: Bytes(head.bytes().to_vec()) };
@@ -72,11 +73,11 @@ pub(super) fn candidate(
     if git.is_ancestor(&base, &head)? {
         return Ok((request, head));
     }
-    Ok((request, merge(git, number, branch, &base, &head)?))
+    Ok((request, merge(git, &title, branch, &base, &head)?))
 }
 
 /// Merges the head of a pull request into the head of its branch.
-fn merge(git: &Git, number: u64, branch: &Text, base: &ObjectId, head: &ObjectId) -> Result<ObjectId, Failure> {
+fn merge(git: &Git, title: &str, branch: &Text, base: &ObjectId, head: &ObjectId) -> Result<ObjectId, Failure> {
     let format = git.format()?;
 
     let folder = tempfile::tempdir().map_err(GitError::Start)?;
@@ -90,7 +91,7 @@ fn merge(git: &Git, number: u64, branch: &Text, base: &ObjectId, head: &ObjectId
     }
     own.run(&["checkout", "-q", "--detach", &onto])?;
     let hint = format!("merge {branch} into the pull request, resolve the conflicts, and run this command again");
-    own.run(&["merge", "-q", "--no-ff", "-m", &format!("Merge pull request {number}"), &from])
+    own.run(&["merge", "-q", "--no-ff", "-m", title, &from])
         .map_err(|error| rebase::conflict(&own, error, branch.as_str(), hint))?;
     Ok(own.resolve("HEAD", format)?)
 }
