@@ -22,7 +22,11 @@ pub(crate) fn remote_head(
     reference: &str,
     format: ObjectFormat,
 ) -> Result<Option<ObjectId>, Failure> {
-    let listed = git.for_remote().run(&["ls-remote", "--end-of-options", remote, reference]).map_err(unreachable)?;
+    // Git applies a pattern only after it has received all refs, and a forge has one for each past pull request.
+    let kind = reference.starts_with("refs/heads/").then_some("--heads");
+    let arguments =
+        Vec::from_iter(["ls-remote"].into_iter().chain(kind).chain(["--end-of-options", remote, reference]));
+    let listed = git.for_remote().run(&arguments).map_err(unreachable)?;
     let text = String::from_utf8_lossy(&listed);
     let exact = text.lines().filter_map(|line| line.split_once('\t')).find(|(_, name)| *name == reference);
     Ok(exact.and_then(|(id, _)| ObjectId::parse(id, format)))
