@@ -2,6 +2,7 @@
 
 mod connect;
 mod pulls;
+mod rehearsal;
 
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
@@ -138,7 +139,8 @@ impl Team {
         });
         assert_eq!((lists[comments].len(), &lists[comments][0]), (2, &forged));
         eventually("the status is a success", STEP_TIMEOUT, || {
-            (self.forge.stored().lists["statuses"].last()?["state"] == "success").then_some(())
+            let last = self.forge.stored().all("statuses").pop()?;
+            (last["state"] == "success" && last["description"] == "Landed.").then_some(())
         });
     }
 }
@@ -170,6 +172,11 @@ fn an_app_on_github_lands_a_request_and_outlasts_bad_answers() {
     let relay = team.relay("relay.log", &format!("gate relay --folder {}", clients.display()));
     team.land_the_request();
     assert_eq!(team.organism.status()["drifts"], json!([]));
+    team.forge.stored().pull.is_linear = true;
+    let side = team.commit("side");
+    team.git("checkout -q --detach HEAD~");
+    team.git(&format!("merge -q --no-ff -m merged {side}"));
+    team.land("").assert_exit(REFUSED, &["demands a linear history"]);
 
     team.forge.stored().lists.get_mut("rulesets").expect("rulesets")[0]["updated_at"] = "2026-02-01T00:00:00Z".into();
     team.wait_for_drift(&relay, "weakened", "redlatch branch");

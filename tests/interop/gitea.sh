@@ -60,7 +60,7 @@ requests_land() {
         await 'redlatch receipt get' api agent GET "./issues/$it/comments"
         same "$(api agent GET "./issues/$it/comments" | jq length)" 1 "one comment"
     done
-    await '"state":"success"' api agent GET ./commits/first/status
+    await '"description":"Landed."' api agent GET ./commits/first/status
     expect 3 "merged already" redlatch land --wait 600 --pr 1
 
     api agent POST ./forks '{}' >"$work/answer"
@@ -229,6 +229,7 @@ start_forge 127.0.0.1 "$forge_port" "https://127.0.0.1:$forge_port"
 install_git
 parts=(
     a_short_week_breaks_no_promise
+    a_rehearsal_leaves_nothing
     requests_land
     comments_land_requests
     reviews_hold_for_a_mission

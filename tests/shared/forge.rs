@@ -1,10 +1,12 @@
 //! Test servers for the APIs of GitHub and GitLab, with a bare repository behind them.
 //!
-//! A server enforces its rules on each push. Each page of a list has one item. With `FORGE_CALLS` in the environment it
+//! A server enforces its rules on each push. Each page of a list has one item, except for pull requests. With `FORGE_CALLS` in the environment it
 //! appends its calls to that file, which `tests/interop/descriptions.sh` compares with the published descriptions.
 
 #[path = "forge/ci.rs"]
 mod ci;
+#[path = "forge/opened.rs"]
+pub mod opened;
 #[path = "forge/pulls.rs"]
 pub mod pulls;
 #[path = "forge/pushes.rs"]
@@ -59,6 +61,8 @@ pub struct Stored {
     pub role: u64,
     /// The pull request.
     pub pull: pulls::Pull,
+    /// If it is set, callers open pull requests themselves, and the server has no other one.
+    pub opened: Option<opened::Opened>,
     /// The settings that are no list.
     pub settings: Settings,
     /// On GitLab, whether the administrator has added the deploy key, and so can push where the key can.
@@ -127,6 +131,7 @@ fn serve(mut stream: &TcpStream, stored: &Mutex<Stored>) -> Option<()> {
             (status, json!({ "message": format!("not for {token}") }))
         }
         None if header("user-agent").is_none() => (403, Value::Null),
+        None if !stored.is_gitlab && header("x-github-api-version") != Some("2022-11-28") => (400, Value::Null),
         None if token != ADMIN_TOKEN && token != stored.token => (401, json!({ "message": "Bad credentials" })),
         None => stored.answer(token == ADMIN_TOKEN, method, path, body.clone()),
     };
@@ -135,8 +140,9 @@ fn serve(mut stream: &TcpStream, stored: &Mutex<Stored>) -> Option<()> {
     }
     if let Value::Array(items) = &mut answer {
         let page: usize = query.split('&').find_map(|it| it.strip_prefix("page=")).unwrap_or("1").parse().ok()?;
-        headers = if items.len() > page { "link: <http://unused.invalid>; rel=\"next\"\r\n" } else { "" };
-        *items = items.get(page - 1).cloned().into_iter().collect();
+        let length = if path.ends_with("/pulls") { 50 } else { 1 };
+        headers = if items.len() > page * length { "link: <http://unused.invalid>; rel=\"next\"\r\n" } else { "" };
+        *items = items.iter().skip((page - 1) * length).take(length).cloned().collect();
     }
     let etag = format!("W/\"{}\"", Digest::of(format!("{headers}{answer}").as_bytes()));
     if status == 200 && header("if-none-match") == Some(&etag) {
@@ -180,6 +186,9 @@ impl Stored {
             };
         };
         let parts: Vec<&str> = path.split('/').collect();
+        if let Some(answer) = self.answer_about_opened(is_admin, method, &parts, &body) {
+            return answer;
+        }
         if let Some(results) = ci::results(self, &parts).filter(|_| method == "GET") {
             return (200, results);
         }

@@ -53,28 +53,40 @@ comments_land_requests() {
 }
 
 each_method_lands() {
+    local issue
     prefer squash
+    issue="$(api agent POST ./issues '{"title":"missing"}' | jq .number)"
+    api agent PATCH "./pulls/$1" "{\"body\":\"Fixes #$issue\"}" >"$work/answer"
     api agent POST "./issues/$1/labels" "{\"labels\":[$(api team POST ./labels '{"name":"land","color":"#cc0000"}' | jq .id)]}" >"$work/answer"
     merged "$1"
+    await '"state":"closed"' api agent GET "./issues/$issue"
     prefer rebase
     say agent "$2" "/land $(git rev-parse pushed^)"
     told "$2" "/land $(git rev-parse pushed)"
     say agent "$2" "/land $(git rev-parse pushed)"
     merged "$2"
     git fetch --quiet
-    same "$(git log -3 --first-parent --format='%an:%s' origin/main | xargs)" 'agent:more agent:pushed agent:three' 'squash and rebase'
+    same "$(git log -3 --first-parent --format='%an:%s' origin/main | xargs)" "agent:more agent:pushed agent:three (#$1)" 'squash and rebase'
 
     prefer merge
     say team "$3" /land
     told "$3" 'waits for persons'
-    say agent "$3" '/land cancel'
+    say agent "$3" /lnad
+    told "$3" 'the request stays in the queue'
+    api team POST "./pulls/$3/reviews" '{"event":"COMMENT","body":"Wait.\n/land cancel"}' >"$work/answer"
     told "$3" 'The landing is withdrawn'
-    told "$3" 'agent has cancelled'
+    told "$3" 'team has cancelled'
+    say team "$3" '/land cancel'
+    told "$3" 'No request for this pull request'
+    # Within the second of a review, the review counts as the later order.
+    sleep 1
     say team "$3" /land
     told "$3" 'waits for persons'
-    expect 0 '(team), not mapped' redlatch --as approver approve --yes "$(json '.entries[0].intent' queue)"
+    expect 0 'mapped, in the name of' redlatch --as approver approve --yes "$(json '.entries[0].intent' queue)"
     expect 0 'the change is approved' redlatch --as deputy approve --yes "$(json '.entries[0].intent' queue)"
     merged "$3"
+    git fetch --quiet
+    same "$(git log -1 --format=%s origin/main)" "Merge pull request 'halted' (#$3) from halted into main" 'the merge'
 }
 
 reviews_hold_for_a_mission() {

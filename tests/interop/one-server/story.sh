@@ -35,7 +35,7 @@ lands_from_phones() {
     number="$(cd clone && request first)"
     api team POST "./issues/$number/comments" "{\"body\":\"/land $(head_of first)\"}" >/dev/null
     approve_next 'anna ben' 'one server' /etc/redlatch/server/relay.token
-    await "$(head_of first)" head_of main
+    await "$(head_of first)" last_merged
     await '"merged":true' api agent GET "./pulls/$number"
     expect 0 '(one server)' operator status
     on ci cat /etc/redlatch/operator/trust-policy.txt >trust-policy.txt

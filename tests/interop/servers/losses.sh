@@ -26,7 +26,7 @@ replace() {
 audit() {
     git -C auditor fetch --quiet origin +refs/heads/main:refs/remotes/origin/main +refs/redlatch/receipts:refs/redlatch/receipts
     redlatch audit origin/main --source auditor --repository demo --policy redlatch-acme/olga/trust-policy.txt \
-        --since "$(git -C auditor rev-list --reverse origin/main | sed -n 2p)"
+        --since "$(git -C auditor rev-list --first-parent --reverse origin/main | sed -n 2p)"
 }
 
 # A fresh clone proves every commit after the two with which the repository began.

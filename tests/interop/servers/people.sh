@@ -92,5 +92,5 @@ lands() {
         [ "$SECONDS" -lt "$until" ] || fail "$1 has not landed: $(api agent GET "./issues/$number/comments")"
         sleep 1
     done
-    same "$(head_of main)" "$(head_of "$1")" 'the branch'
+    same "$(last_merged)" "$(head_of "$1")" 'the branch'
 }

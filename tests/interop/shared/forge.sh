@@ -34,6 +34,8 @@ api() {
         --request "$2" ${4:+--json "$4"} "$origin/api/v1/${3/#./repos/team/demo}"
 }
 head_of() { git ls-remote "$url" "refs/heads/$1" | cut -f1; }
+# Prints the commit that the newest merge has brought to main.
+last_merged() { api agent GET "./git/commits/$(head_of main)" | jq -r '.parents[1].sha'; }
 # Commits a file on a new branch that begins at main.
 commit() {
     git fetch --quiet && git checkout --quiet -B "$1" origin/main && echo "$1" >"$1" && git add . && git commit --quiet -m "$1"

@@ -1,5 +1,7 @@
 //! The only pull request of a test server: its state, its reviews, and what accounts ask in it.
 
+use std::sync::LazyLock;
+
 use redlatch_base::world;
 use redlatch_fakes::git::run as git;
 use redlatch_types::time::rfc3339;
@@ -11,6 +13,11 @@ use super::Stored;
 pub const AUTHOR: u64 = 2;
 /// The only account that may not write.
 pub const READER: u64 = 9;
+/// On GitHub, the accounts from this one on belong to Apps.
+pub const FIRST_APP: u64 = 20;
+
+/// When the pull request was opened. Each change adds a second.
+static OPENED_AT: LazyLock<u64> = LazyLock::new(world::now_unix_ms);
 
 /// What tests and the relay can change of the pull request.
 #[derive(Default)]
@@ -19,6 +26,14 @@ pub struct Pull {
     pub is_closed: bool,
     /// Whether the repository prefers a squash.
     pub is_squashed: bool,
+    /// Whether a rule of GitHub demands a linear history.
+    pub is_linear: bool,
+    /// Its base, unless that is `main`.
+    pub base: Option<&'static str>,
+    /// Whether issue 5 is closed, which its description names.
+    pub is_issue_closed: bool,
+    /// How many old pull requests for another branch GitHub lists behind it.
+    pub idle_ones: u64,
 }
 
 impl Stored {
@@ -28,7 +43,24 @@ impl Stored {
             (false, "GET", ["pulls"]) | (true, "GET", ["merge_requests"]) => Some(self.pull_request())
                 .into_iter()
                 .filter(|it| it["state"] == "open" || it["state"] == "opened")
+                .chain((0..self.pull.idle_ones).map(|it| idle_pull_request(it + 100)))
                 .collect(),
+            (false, "GET", ["pulls", "1", "comments"]) => json!([]),
+            (false, "GET", ["rules", "branches", "main"]) => {
+                Value::from_iter(self.pull.is_linear.then(|| json!({ "type": "required_linear_history" })))
+            }
+            (false, "GET", ["commits", _, "status"]) => {
+                let last = self.lists.get("statuses").and_then(|it| it.last());
+                let shown = last.map(
+                    |it| json!({ "context": it["context"], "state": it["state"], "description": it["description"] }),
+                );
+                json!({ "statuses": Value::from_iter(shown) })
+            }
+            (false, "GET" | "PATCH", ["issues", "5"]) | (true, "GET" | "PUT", ["issues", "5"]) => {
+                self.pull.is_issue_closed |= body["state"] == "closed" || body["state_event"] == "close";
+                let open = if self.is_gitlab { "opened" } else { "open" };
+                json!({ "state": if self.pull.is_issue_closed { "closed" } else { open } })
+            }
             (false, "GET" | "PATCH", ["pulls", "1"]) | (true, "GET" | "PUT", ["merge_requests", "1"]) => {
                 self.pull.is_closed |= *body
                     == if self.is_gitlab { json!({ "state_event": "close" }) } else { json!({ "state": "closed" }) };
@@ -38,6 +70,10 @@ impl Stored {
                 let reviewers =
                     self.lists.get("reviewers").into_iter().flatten().filter(|it| it["state"] == "approved");
                 json!({ "approved_by": Value::from_iter(reviewers.map(|it| json!({ "user": it["user"] }))) })
+            }
+            // GitHub says this of every App, whatever the App may do.
+            (false, "GET", ["collaborators", name, "permission"]) if name.starts_with("app") => {
+                json!({ "permission": "none", "role_name": "" })
             }
             (false, "GET", ["collaborators", name, "permission"]) => {
                 let id = name.strip_prefix("user")?.parse().ok()?;
@@ -60,11 +96,16 @@ impl Stored {
         } else {
             (settings["allow_merge_commit"], settings["allow_squash_merge"]) =
                 (json!(!self.pull.is_squashed), json!(true));
+            settings["squash_merge_commit_title"] = "PR_TITLE".into();
+            settings["squash_merge_commit_message"] = "PR_BODY".into();
         }
         settings
     }
 
     fn account(&self, id: u64) -> Value {
+        if id >= FIRST_APP && !self.is_gitlab {
+            return json!({ "id": id, "login": format!("app{id}[bot]"), "type": "Bot" });
+        }
         let name = if self.is_gitlab { "username" } else { "login" };
         json!({ "id": id, name: format!("user{id}") })
     }
@@ -74,7 +115,8 @@ impl Stored {
         let head = git(&self.bare, &["rev-parse", "topic"]);
         let is_merged = git(&self.bare, &["merge-base", "main", "topic"]) == head;
         let (Pull { is_closed, .. }, author, updated_at) =
-            (&self.pull, self.account(AUTHOR), rfc3339(self.ids * 1_000));
+            (&self.pull, self.account(AUTHOR), rfc3339(*OPENED_AT + self.ids * 1_000));
+        let base = self.pull.base.unwrap_or("main");
         let state = match self.is_gitlab {
             true if is_merged => "merged",
             _ if is_merged || *is_closed => "closed",
@@ -84,11 +126,11 @@ impl Stored {
         match self.is_gitlab {
             true => json!({
                 "iid": 1, "state": state, "draft": false, "author": author, "updated_at": updated_at,
-                "sha": head, "target_branch": "main"
+                "sha": head, "target_branch": base, "title": "Add a topic", "description": "Fixes #5"
             }),
             false => json!({
                 "number": 1, "state": state, "draft": false, "user": author, "updated_at": updated_at,
-                "head": { "sha": head }, "base": { "ref": "main" }
+                "head": { "sha": head }, "base": { "ref": base }, "title": "Add a topic", "body": "Fixes #5"
             }),
         }
     }
@@ -104,6 +146,13 @@ impl Stored {
         let (list, by) = if self.is_gitlab { ("notes", "author") } else { ("comments", "user") };
         let now = rfc3339(world::now_unix_ms());
         self.add_item(list, json!({ "body": text, by: self.account(account), "created_at": now, "updated_at": now }));
+    }
+
+    /// An account submits a review on GitHub that has only a text.
+    pub fn say_in_review(&mut self, account: u64, text: &str) {
+        let now = rfc3339(world::now_unix_ms());
+        let review = json!({ "body": text, "user": self.account(account), "state": "COMMENTED", "submitted_at": now });
+        self.add_item("reviews", review);
     }
 
     /// An account adds a label.
@@ -132,4 +181,11 @@ impl Stored {
             self.add_item("reviews", json!({ "user": user, "state": state, "commit_id": head }));
         }
     }
+}
+
+fn idle_pull_request(number: u64) -> Value {
+    json!({
+        "number": number, "state": "open", "draft": false, "updated_at": rfc3339(0),
+        "head": { "sha": format!("{number:040}") }, "base": { "ref": "other" }
+    })
 }

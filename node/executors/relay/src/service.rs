@@ -28,7 +28,7 @@ use redlatch_executor::queue::carry_and_report;
 use redlatch_executor::sentinel::{BYPASSED, drift_text};
 use redlatch_executor::service::{Rounds, Shell, ShellHandle, endpoint};
 use redlatch_gate::relay::relay;
-use redlatch_gate::survey::UnusedRefs;
+use redlatch_gate::survey::{Refs, UnusedRefs};
 use redlatch_gate::{GateError, PendingWork};
 use redlatch_service::diagnostics::{CertificateStatus, Diagnostics, Faults, Gauge, GaugeName, Probe};
 use redlatch_terminal::output::note;
@@ -46,6 +46,8 @@ const ARCHIVE_RETRY_PAUSE: Duration = Duration::from_secs(10 * 60);
 /// The shares of the forge's rate limit that comments, and reads of the rules, leave unused.
 const COMMENTS_RESERVE_PERCENT: u64 = 20;
 const RULES_RESERVE_PERCENT: u64 = 5;
+/// The refs that the relay looks at.
+const SURVEYED: [&str; 3] = ["refs/heads/", "refs/tags/", "refs/redlatch/"];
 
 /// Claims without an outcome, and rollbacks that are not done. Labels: `repository`.
 const UNSETTLED: GaugeName = GaugeName::new("redlatch_relay_unsettled_count");
@@ -92,6 +94,8 @@ struct Observation {
     rules_read: Option<Monotonic>,
     /// Whether the last try at listing the refs has failed.
     is_unreached: bool,
+    /// When the refs below `refs/redlatch/` are listed again. `None`: at the next survey.
+    listing_due: Option<Monotonic>,
 }
 
 impl Observation {
@@ -424,7 +428,9 @@ impl RepositoryContext {
         let gate = &loaded.gate;
         let store = self.store(loaded).inspect_err(|_| seen.is_unreached = true)?;
         let mut is_reached = true;
-        let survey = gate.survey(|| store.refs(true).inspect_err(|_| is_reached = false)).await;
+        // Git lists the relay's own refs only together with one ref for each past pull request.
+        let lists_all = seen.listing_due.is_none_or(|it| it <= Monotonic::now());
+        let survey = gate.survey(|| store.refs(lists_all).inspect_err(|_| is_reached = false)).await;
         if !is_reached {
             seen.is_unreached = true;
             seen.unknown = None;
@@ -451,19 +457,35 @@ impl RepositoryContext {
         }
         let unknown = seen.unknown.clone().unwrap_or_default();
         connect::report(loaded, &survey, &seen.weakness, &unknown).await?;
-        store.remove(&seen.unused.due(gate, &survey.refs, loaded.unused_refs).await?, &survey.refs)?;
-        // The archives must not delay an alarm.
-        if seen.moved.is_empty()
-            && seen.weakness.is_empty()
-            && seen.archive_failed.is_none_or(|it| it.elapsed() >= ARCHIVE_RETRY_PAUSE)
-            && let Err(error) = store.archive_logs(&survey.refs)
-        {
-            note(&format!("redlatch: {}: cannot archive the logs of checks yet: {error}", self.name));
-            seen.archive_failed = Some(Monotonic::now());
+        if lists_all {
+            self.tidy_refs(loaded, &store, &survey.refs, seen).await?;
         }
         if unknown == rules::OUTDATED {
             return Err(GateError::Unavailable(unknown));
         }
         seen.fault.clone().map_or(Ok(()), |it| Err(it.into()))
+    }
+
+    /// Removes the unused ones among all `refs`, and archives logs.
+    async fn tidy_refs(
+        &self,
+        loaded: &LoadedGate,
+        store: &Store,
+        refs: &Refs,
+        seen: &mut Observation,
+    ) -> Result<(), GateError> {
+        let foreign = refs.keys().filter(|name| !SURVEYED.iter().any(|it| name.starts_with(it))).count();
+        seen.listing_due = Some(Monotonic::now().plus(Pace::listing_interval(foreign)));
+        store.remove(&seen.unused.due(&loaded.gate, refs, loaded.unused_refs).await?, refs)?;
+        // The archives must not delay an alarm.
+        if seen.moved.is_empty()
+            && seen.weakness.is_empty()
+            && seen.archive_failed.is_none_or(|it| it.elapsed() >= ARCHIVE_RETRY_PAUSE)
+            && let Err(error) = store.archive_logs(refs)
+        {
+            note(&format!("redlatch: {}: cannot archive the logs of checks yet: {error}", self.name));
+            seen.archive_failed = Some(Monotonic::now());
+        }
+        Ok(())
     }
 }

@@ -33,10 +33,12 @@ const LIMIT_MAX: Duration = Duration::from_secs(60 * 60);
 /// Most pages of a list.
 const PAGES_MAX: usize = 100;
 /// Most items of a page.
-const PAGE_LENGTH: usize = 50;
+pub(super) const PAGE_LENGTH: usize = 50;
 /// Most answers that are cached, and most bytes of their bodies.
-const CACHED_MAX: usize = 512;
-const CACHED_BYTES_MAX: usize = 4 << 20;
+const CACHED_MAX: usize = 2_048;
+const CACHED_BYTES_MAX: usize = 16 << 20;
+/// The version of GitHub's API. Every Enterprise Server has it, and github.com until March 2028 at least.
+const GITHUB_VERSION: &str = "2022-11-28";
 
 type Answer = Response<Vec<u8>>;
 
@@ -174,6 +176,11 @@ impl Api {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Whether the last minute and hour have used less than this share of the writing calls.
+    pub(crate) fn has_room(&self, percent: usize) -> bool {
+        self.pace.as_ref().is_none_or(|it| it.has_room(Monotonic::now(), percent))
+    }
+
     /// The present token.
     pub(crate) fn token(&self) -> Result<String, ApiError> {
         let bytes = match &self.token {
@@ -200,7 +207,7 @@ impl Api {
 
     /// Calls a path below the repository, or below the API if it begins with a slash. Returns the answer's JSON.
     pub(crate) async fn call(&self, method: Method, path: &str, body: &Value) -> Result<Value, ApiError> {
-        let answer = self.exchange(method, path, body).await?;
+        let answer = self.exchange(method, path, body, &[]).await?;
         Ok(serde_json::from_slice(answer.body()).unwrap_or_default())
     }
 
@@ -218,25 +225,43 @@ impl Api {
 
     /// Reads all pages of a list. It follows no link, because the token must stay with this host.
     pub(crate) async fn list(&self, path: &str) -> Result<Vec<Value>, ApiError> {
+        self.list_members(path, &[]).await
+    }
+
+    /// Like [`Api::list`], but keeps only the members at these JSON pointers, so that a long list fits into the cache.
+    pub(super) async fn list_members(&self, path: &str, members: &[&str]) -> Result<Vec<Value>, ApiError> {
         let mut all = Vec::new();
-        let separator = if path.contains('?') { '&' } else { '?' };
         for page in 1..=PAGES_MAX {
-            let paged = format!("{path}{separator}page={page}&per_page={PAGE_LENGTH}&limit={PAGE_LENGTH}");
-            let answer = self.exchange(Method::GET, &paged, &Value::Null).await?;
-            let items = serde_json::from_slice::<Vec<Value>>(answer.body());
-            let items = items.map_err(|_| ApiError::Unavailable(format!("has not answered {path} with a list")))?;
-            // A full page keeps its ETag when the list grows behind it.
-            let may_have_grown = answer.status() == StatusCode::NOT_MODIFIED && items.len() >= PAGE_LENGTH;
+            let (items, has_more) = self.page(path, page, members).await?;
             all.extend(items);
-            if !may_have_grown && !header(&answer, "link").is_some_and(|it| it.contains("rel=\"next\"")) {
+            if !has_more {
                 return Ok(all);
             }
         }
         Err(ApiError::Unavailable(format!("has more than {PAGES_MAX} pages of {path}")))
     }
 
+    /// One page of a list, and whether another one may follow.
+    pub(super) async fn page(&self, path: &str, page: usize, members: &[&str]) -> Result<(Vec<Value>, bool), ApiError> {
+        let separator = if path.contains('?') { '&' } else { '?' };
+        let paged = format!("{path}{separator}page={page}&per_page={PAGE_LENGTH}&limit={PAGE_LENGTH}");
+        let answer = self.exchange(Method::GET, &paged, &Value::Null, members).await?;
+        let items = serde_json::from_slice::<Vec<Value>>(answer.body());
+        let items = items.map_err(|_| ApiError::Unavailable(format!("has not answered {path} with a list")))?;
+        // A full page keeps its ETag when the list grows behind it.
+        let may_grow = header(&answer, "etag").is_some() && items.len() >= PAGE_LENGTH;
+        Ok((items, may_grow || header(&answer, "link").is_some_and(|it| it.contains("rel=\"next\""))))
+    }
+
     /// Makes a call. A GET is conditional: the forge always answers, but need not repeat an unchanged body.
-    async fn exchange(&self, method: Method, path: &str, body: &Value) -> Result<Answer, ApiError> {
+    /// If `members` has JSON pointers, the items of a list keep only those.
+    pub(super) async fn exchange(
+        &self,
+        method: Method,
+        path: &str,
+        body: &Value,
+        members: &[&str],
+    ) -> Result<Answer, ApiError> {
         if method != Method::GET {
             return self.retry(method, path, body, None).await;
         }
@@ -248,6 +273,10 @@ impl Api {
             *cached.status_mut() = answer.status();
             cached.headers_mut().extend(answer.into_parts().0.headers);
             answer = cached;
+        } else if !members.is_empty()
+            && let Ok(items) = serde_json::from_slice::<Vec<Value>>(answer.body())
+        {
+            *answer.body_mut() = Value::from_iter(items.iter().map(|it| reduced(it, members))).to_string().into_bytes();
         }
         self.memory().cache(path, &answer);
         Ok(answer)
@@ -320,6 +349,9 @@ impl Api {
         let service = service.map_err(|it| ApiError::Settings(format!("the URL of the API: {it}")))?;
         let mut headers = vec![("authorization", format!("Bearer {}", self.token()?))];
         headers.extend(etag.map(|it| ("if-none-match", it.to_owned())));
+        if self.config.kind == Kind::Github {
+            headers.push(("x-github-api-version", GITHUB_VERSION.to_owned()));
+        }
         let body = if body.is_null() { Vec::new() } else { body.to_string().into_bytes() };
         match world::timeout(ANSWER_TIMEOUT, service.call(method, &headers, body, ANSWER_BYTES_MAX)).await {
             Ok(Err(error @ HttpError::Untrusted(_))) => {
@@ -348,6 +380,15 @@ fn run(command: &str) -> Result<String, ApiError> {
         Ok(output) => Err(ApiError::Settings(format!("the program of the token has failed ({})", output.status))),
         Err(error) => Err(ApiError::Settings(format!("cannot start the program of the token: {error}"))),
     }
+}
+
+/// An item with only the members at these JSON pointers.
+fn reduced(item: &Value, members: &[&str]) -> Value {
+    let mut kept = Value::Null;
+    for (pointer, value) in members.iter().filter_map(|it| Some((it, item.pointer(it)?))) {
+        *pointer.split('/').skip(1).fold(&mut kept, |parent, name| &mut parent[name]) = value.clone();
+    }
+    kept
 }
 
 fn header<'a>(answer: &'a Answer, name: &str) -> Option<&'a str> {
@@ -389,4 +430,18 @@ pub(super) fn encoded(text: &str) -> String {
         }
     };
     text.bytes().map(byte).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_cached_item_keeps_only_the_used_members() {
+        let item = json!({ "number": 1, "body": "long", "head": { "sha": "ab", "repo": { "id": 2, "url": "long" } } });
+        let kept = json!({ "number": 1, "head": { "sha": "ab", "repo": { "id": 2 } } });
+        assert_eq!(reduced(&item, &["/number", "/iid", "/head/sha", "/head/repo/id"]), kept);
+    }
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use redlatch_base::exit::{ExitCode, Failure};
+use redlatch_base::file;
 use redlatch_client::attest::{CiReader, CiResult};
 use redlatch_types::records::ForgeCiV1;
 use serde::{Deserialize, Serialize};
@@ -25,22 +26,29 @@ pub struct CiConfig {
     forge: Option<Kind>,
     /// The URL of the API, unless it is the usual one.
     api: Option<String>,
-    /// The private file with the runner's own token.
+    /// The private file with the runner's own token, or with the key that `token_command` reads. Checks cannot read it.
     pub token_file: PathBuf,
+    /// A command for `sh` that prints the token, such as that of a GitHub App. Empty: the token is in the file.
+    token_command: String,
     /// The authority that issued the forge's certificate. Empty: those of the system.
     authority: PathBuf,
 }
 
 impl CiConfig {
-    /// Checks the settings and the token's file. It does not call the forge.
+    /// Checks the settings and the private file. It neither runs the command nor calls the forge.
     pub fn open(&self) -> Result<Arc<dyn CiReader>, Failure> {
         let api = ForgeConfig {
             token_file: self.token_file.clone(),
+            token_command: self.token_command.clone(),
             authority: self.authority.clone(),
             ..ForgeConfig::of_url(&self.url, self.forge, self.api.as_deref())?
         }
         .open()?;
-        api.token()?;
+        if self.token_command.is_empty() {
+            api.token()?;
+        } else {
+            file::read_private(&self.token_file)?;
+        }
         Ok(Arc::new(Reader(api)))
     }
 }
@@ -145,5 +153,17 @@ impl CiReader for Reader {
                 redlatch_client::Failure::new(code, format!("cannot read the forge's CI: {error}"))
             })
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_token_command_needs_the_file_that_the_sandbox_must_hide() {
+        let url = "https://github.com/team/app".to_owned();
+        let config = CiConfig { url, token_command: "echo token".to_owned(), ..CiConfig::default() };
+        assert!(config.open().is_err());
     }
 }

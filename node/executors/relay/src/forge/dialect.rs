@@ -1,10 +1,10 @@
 //! Pull requests, comments and statuses, in the words of each forge.
 
 use http::Method;
-use redlatch_types::records::LandingMethod;
 use serde_json::{Value, json};
 
 use super::api::encoded;
+use super::orders::LABEL;
 use super::{Api, ApiError, Kind};
 
 /// How the relay's comment begins.
@@ -12,17 +12,23 @@ const MARK: &str = "<!-- redlatch -->\n";
 /// The name of the relay's status.
 const CONTEXT: &str = "redlatch";
 /// GitLab does not change the text of a pending status, so one text must fit all steps.
-const GITLAB_PENDING: &str = "Comment /land to ask for the landing. The comment of redlatch shows its steps.";
+const GITLAB_PENDING: &str = "A landing is under way. The comment of redlatch shows its steps.";
 /// The lowest role on GitLab that may write.
 const DEVELOPER: u64 = 30;
 /// Most pages of a list without links.
 const PAGES_MAX: usize = 100;
+/// The members of a listed pull request that the relay reads, in the words of all forges.
+const LISTED: &str = "/number /iid /state /title /draft /detailed_merge_status /updated_at /comments /user_notes_count \
+    /labels /user/id /user/login /user/type /author/id /author/username /head/sha /head/ref /head/repo/id /base/ref \
+    /base/repo/id /sha /source_branch /target_branch /source_project_id /target_project_id";
 
 /// An account on the forge.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Account {
     pub(crate) id: u64,
     pub(crate) name: String,
+    /// Whether it belongs to a GitHub App.
+    pub(crate) is_app: bool,
 }
 
 impl Account {
@@ -30,7 +36,7 @@ impl Account {
     pub(super) fn of(item: &Value) -> Option<Account> {
         let account = ["author", "user", "actor"].iter().find_map(|it| item.get(it))?;
         let name = account["login"].as_str().or(account["username"].as_str())?;
-        Some(Account { id: account["id"].as_u64()?, name: name.to_owned() })
+        Some(Account { id: account["id"].as_u64()?, name: name.to_owned(), is_app: account["type"] == "Bot" })
     }
 }
 
@@ -63,6 +69,17 @@ pub(crate) struct PullRequest {
     pub(crate) branch: String,
     /// A text that changes with each comment and label.
     pub(crate) version: String,
+    /// The time of its last change, in milliseconds since 1970.
+    pub(crate) updated_at: u64,
+    /// Whether it has the label that asks for a landing.
+    pub(crate) has_label: bool,
+}
+
+/// What the relay's status of a commit says. The text is empty if there is none.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Status {
+    pub(crate) is_pending: bool,
+    pub(crate) text: String,
 }
 
 /// The status of a commit. It informs people, and is never evidence.
@@ -82,7 +99,7 @@ impl Api {
         if self.is_gitlab() { "merge_requests" } else { "pulls" }
     }
 
-    fn read_pull_request(&self, found: &Value) -> Result<PullRequest, ApiError> {
+    pub(crate) fn read_pull_request(&self, found: &Value) -> Result<PullRequest, ApiError> {
         let [number, head, base, branch, source, target] = if self.is_gitlab() {
             ["iid", "/sha", "/target_branch", "/source_branch", "/source_project_id", "/target_project_id"]
         } else {
@@ -93,6 +110,8 @@ impl Api {
         let is_own = found.pointer(source) == found.pointer(target);
         // Gitea before 1.22 shows a draft only in the title.
         let is_wip = || text("/title").is_ok_and(|it| it.to_lowercase().trim_start_matches('[').starts_with("wip"));
+        let mut labels =
+            found["labels"].as_array().into_iter().flatten().filter_map(|it| it["name"].as_str().or(it.as_str()));
         Ok(PullRequest {
             number: found[number].as_u64().ok_or_else(|| lacks(number))?,
             author: Account::of(found),
@@ -103,18 +122,43 @@ impl Api {
             base: format!("refs/heads/{}", text(base)?),
             branch: if is_own { text(branch).unwrap_or_default().to_owned() } else { String::new() },
             version: ["updated_at", "comments", "user_notes_count", "labels"].map(|it| found[it].to_string()).concat(),
+            updated_at: time(&found["updated_at"]).unwrap_or(u64::MAX),
+            has_label: labels.any(|it| it.eq_ignore_ascii_case(LABEL)),
         })
     }
 
     pub(crate) async fn pull_request(&self, number: u64) -> Result<PullRequest, ApiError> {
-        self.read_pull_request(&self.get(&format!("{}/{number}", self.pulls())).await?)
+        self.read_pull_request(&self.pull_answer(number).await?)
+    }
+
+    /// All that the forge says about a pull request.
+    pub(crate) async fn pull_answer(&self, number: u64) -> Result<Value, ApiError> {
+        self.get(&format!("{}/{number}", self.pulls())).await
     }
 
     /// The open pull requests that have a head, the newest first.
     pub(crate) async fn open_pull_requests(&self) -> Result<Vec<PullRequest>, ApiError> {
-        let state = if self.is_gitlab() { "opened" } else { "open" };
-        let listed = self.list(&format!("{}?state={state}", self.pulls())).await?;
-        Ok(listed.iter().filter_map(|it| self.read_pull_request(it).ok()).filter(|it| !it.head.is_empty()).collect())
+        Ok(self.with_heads(&self.list_members(self.open_pulls(), &Vec::from_iter(LISTED.split(' '))).await?))
+    }
+
+    /// One page of the same, in the order of their last changes, the latest first.
+    pub(super) async fn last_changed_pull_requests(&self, page: usize) -> Result<Vec<PullRequest>, ApiError> {
+        let order = match self.config.kind {
+            Kind::Github => "sort=updated&direction=desc",
+            Kind::Gitlab => "order_by=updated_at&sort=desc",
+            Kind::Gitea => "sort=recentupdate",
+        };
+        let path = format!("{}&{order}", self.open_pulls());
+        let (listed, _) = self.page(&path, page, &Vec::from_iter(LISTED.split(' '))).await?;
+        Ok(self.with_heads(&listed))
+    }
+
+    fn open_pulls(&self) -> &'static str {
+        if self.is_gitlab() { "merge_requests?state=opened" } else { "pulls?state=open" }
+    }
+
+    fn with_heads(&self, listed: &[Value]) -> Vec<PullRequest> {
+        listed.iter().filter_map(|it| self.read_pull_request(it).ok()).filter(|it| !it.head.is_empty()).collect()
     }
 
     /// The open pull request from a branch of this repository to the ref `base`.
@@ -162,41 +206,24 @@ impl Api {
         }
     }
 
-    /// The method that the repository's settings prefer.
-    pub(crate) async fn preferred_method(&self) -> Result<LandingMethod, ApiError> {
-        let settings = self.get("").await?;
-        let is = |name: &str, words: &[&str]| words.iter().any(|it| settings[name] == *it);
-        let (squashes, rebases) = match self.config.kind {
-            Kind::Github if settings["allow_merge_commit"] == false => (settings["allow_squash_merge"] == true, true),
-            Kind::Github => (false, false),
-            Kind::Gitlab => {
-                (is("squash_option", &["always", "default_on"]), is("merge_method", &["ff", "rebase_merge"]))
-            }
-            Kind::Gitea => (
-                is("default_merge_style", &["squash"]),
-                is("default_merge_style", &["rebase", "rebase-merge", "fast-forward-only"]),
-            ),
-        };
-        Ok(match (squashes, rebases) {
-            (true, _) => LandingMethod::Squash,
-            (false, true) => LandingMethod::Rebase,
-            (false, false) => LandingMethod::Merge,
-        })
-    }
-
     pub(super) fn comments(&self, number: u64) -> String {
         if self.is_gitlab() { format!("merge_requests/{number}/notes") } else { format!("issues/{number}/comments") }
     }
 
-    /// The relay's comment. Others can write the same mark, so the author counts.
-    pub(crate) async fn own_comment(&self, number: u64) -> Result<Option<Comment>, ApiError> {
+    /// Whether the relay has written a comment. Others can write the same marks, so only the author counts.
+    pub(super) fn is_own(&self, comment: &Value) -> bool {
         let (pointer, own_id) = match self.config.app_id {
             0 if self.is_gitlab() => ("/author/id", self.config.account_id),
             0 => ("/user/id", self.config.account_id),
             app => ("/performed_via_github_app/id", app),
         };
+        comment.pointer(pointer).and_then(Value::as_u64) == Some(own_id)
+    }
+
+    /// The comment in which the relay shows the landing.
+    pub(crate) async fn own_comment(&self, number: u64) -> Result<Option<Comment>, ApiError> {
         let comments = self.list(&self.comments(number)).await?;
-        let own = comments.iter().filter(|it| it.pointer(pointer).and_then(Value::as_u64) == Some(own_id));
+        let own = comments.iter().filter(|it| self.is_own(it));
         let mut own = Vec::from_iter(own.filter_map(|comment| {
             let text = comment["body"].as_str()?.strip_prefix(MARK)?.to_owned();
             Some(Comment {
@@ -213,7 +240,7 @@ impl Api {
         Ok(own.into_iter().next())
     }
 
-    fn comment_path(&self, number: u64, id: u64) -> String {
+    pub(super) fn comment_path(&self, number: u64, id: u64) -> String {
         if self.is_gitlab() { format!("{}/{id}", self.comments(number)) } else { format!("issues/comments/{id}") }
     }
 
@@ -226,8 +253,7 @@ impl Api {
         self.call(method, &path, &json!({ "body": format!("{MARK}{text}") })).await.map(drop)
     }
 
-    /// The text of a commit's status. Empty if it has none.
-    pub(crate) async fn status_text(&self, commit: &str) -> Result<String, ApiError> {
+    pub(crate) async fn status(&self, commit: &str) -> Result<Status, ApiError> {
         let statuses = if self.is_gitlab() {
             self.get(&format!("repository/commits/{commit}/statuses?name={CONTEXT}")).await
         } else {
@@ -236,7 +262,10 @@ impl Api {
         let statuses = statuses.or_else(|it| if it.is_hidden() { Ok(Value::Null) } else { Err(it) })?;
         let own =
             statuses.as_array().into_iter().flatten().rfind(|it| it["context"] == CONTEXT || it["name"] == CONTEXT);
-        Ok(own.and_then(|it| it["description"].as_str()).unwrap_or_default().to_owned())
+        Ok(Status {
+            is_pending: own.is_some_and(|it| it["state"] == "pending" || it["status"] == "pending"),
+            text: own.and_then(|it| it["description"].as_str()).unwrap_or_default().to_owned(),
+        })
     }
 
     pub(crate) async fn set_status(

@@ -15,7 +15,7 @@ use super::{Api, ApiError, ForgeConfig, Kind, rules};
 /// GitHub's rules that refuse no push of the relay.
 const HARMLESS: [&str; 3] = ["deletion", "non_fast_forward", "copilot_code_review"];
 /// GitHub's rule that refuses only merge commits.
-const LINEAR: &str = "required_linear_history";
+pub(super) const LINEAR: &str = "required_linear_history";
 
 /// What a rule does once the relay lands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -262,11 +262,11 @@ fn is_set(setting: &Value) -> bool {
     }
 }
 
-fn unless_hidden<T: Default>(answer: Result<T, ApiError>) -> Result<T, ApiError> {
+pub(super) fn unless_hidden<T: Default>(answer: Result<T, ApiError>) -> Result<T, ApiError> {
     answer.or_else(|it| if it.is_hidden() { Ok(T::default()) } else { Err(it) })
 }
 
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
+pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 

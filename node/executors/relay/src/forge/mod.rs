@@ -4,10 +4,15 @@ mod api;
 pub(crate) mod ci;
 mod dialect;
 mod existing;
+mod issues;
+mod listing;
+pub(crate) mod message;
+mod method;
 mod objections;
 mod orders;
 mod pace;
 mod queue;
+pub(crate) mod rehearsal;
 pub(crate) mod rules;
 mod store;
 #[cfg(test)]
@@ -22,10 +27,12 @@ use redlatch_base::exit::{ExitCode, Failure};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use api::{Api, ApiError, Token};
-pub(crate) use dialect::{CommitState, PullRequest};
+pub(crate) use dialect::{CommitState, PullRequest, Status};
 pub(crate) use existing::ExistingRules;
+pub(crate) use listing::OpenPulls;
+pub(crate) use method::Methods;
 pub(crate) use objections::Demand;
-pub(crate) use orders::{Order, Verb};
+pub(crate) use orders::{Doubt, Order, Place, Verb};
 pub(crate) use pace::Pace;
 pub(crate) use store::Store;
 

@@ -20,19 +20,27 @@ pub(crate) struct Landing<'a> {
     pub(crate) demand: &'a Demand,
 }
 
-/// The approvals that a landing needs on the forge.
+/// The approvals that a landing needs on the forge, and whose word counts there.
 #[derive(Default)]
 pub(crate) struct Demand {
     pub(crate) approvals: u32,
     /// The accounts of the change's author.
     excluded: Vec<u64>,
+    /// The accounts that persons have mapped.
+    mapped: Vec<u64>,
 }
 
 impl Demand {
     /// `author` is the agent of a mission, whose pull request the relay has opened.
     pub(crate) fn of(rules: &ForgeRulesV1, author: Option<&SubjectId>) -> Demand {
         let own = rules.accounts.iter().filter(|(_, subject)| Some(subject) == author);
-        Demand { approvals: rules.approvals, excluded: own.map(|(id, _)| *id).collect() }
+        let mapped = rules.accounts.iter().map(|(id, _)| *id).collect();
+        Demand { approvals: rules.approvals, excluded: own.map(|(id, _)| *id).collect(), mapped }
+    }
+
+    /// The same for a request that can still wait for its approvals.
+    pub(crate) fn without_approvals(self) -> Demand {
+        Demand { approvals: 0, ..self }
     }
 }
 
@@ -57,6 +65,8 @@ pub(crate) enum Objection {
     Cancelled(String),
     #[error("the head of the pull request has {0} of {1} approvals on the forge")]
     TooFewApprovals(u32, u32),
+    #[error("the branch demands a linear history, and this landing has a merge commit: land it with --squash")]
+    NotLinear,
 }
 
 impl Objection {
@@ -104,6 +114,11 @@ fn verdicts(reviews: &[Value], head: &str) -> BTreeMap<Account, Verdict> {
 }
 
 impl Api {
+    /// Whether an account may ask, cancel and approve. GitHub names no permission of an App, so persons must map it.
+    pub(crate) async fn is_writer(&self, account: &Account, demand: &Demand) -> Result<bool, ApiError> {
+        if account.is_app { Ok(demand.mapped.contains(&account.id)) } else { self.may_write(account).await }
+    }
+
     /// The first objection to a landing. Too few approvals come last, because a request can wait for them.
     pub(crate) async fn objection(&self, landing: &Landing<'_>) -> Result<Option<Objection>, ApiError> {
         let Some(wanted) = landing.pull_request else {
@@ -126,8 +141,8 @@ impl Api {
             let signed_at = request.requested_at / 1_000 * 1_000;
             let asked = request.asker_optional.as_ref().map_or((signed_at, 0), |it| (it.asked_at, it.order_id));
             let mut orders = self.orders(wanted.number).await?;
-            orders.retain(|it| it.verb == Verb::Cancel && (it.at, it.id) > asked);
-            if let Some(order) = self.last_of_a_writer(&orders).await? {
+            orders.retain(|it| it.verb == Verb::Cancel && it.may_follow(asked));
+            if let Some(order) = self.last_of_a_writer(&orders, landing.demand).await? {
                 return Ok(Some(Objection::Cancelled(order.account.name.clone())));
             }
         }
@@ -137,7 +152,11 @@ impl Api {
             match verdict {
                 Verdict::Approves if approvals >= demand.approvals || Some(&account) == shown.author.as_ref() => {}
                 Verdict::Approves if demand.excluded.contains(&account.id) => {}
-                _ if !self.may_write(&account).await? => {}
+                // Only an App that an administrator has installed can review.
+                Verdict::RequestsChanges if account.is_app => {
+                    return Ok(Some(Objection::ChangesRequested(account.name)));
+                }
+                _ if !self.is_writer(&account, demand).await? => {}
                 Verdict::Approves => approvals += 1,
                 Verdict::RequestsChanges => return Ok(Some(Objection::ChangesRequested(account.name))),
             }

@@ -1,26 +1,52 @@
-//! What accounts ask of the relay in a pull request, by a comment or a label.
+//! What accounts ask of the relay in a pull request, by a comment, a review or a label.
+
+pub(super) mod words;
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
+use http::Method;
+use serde_json::{Value, json};
 
 use super::dialect::{Account, time};
-use super::{Api, ApiError, Kind};
+use super::{Api, ApiError, Demand, Kind};
 
 /// The label that asks for a landing.
-const LABEL: &str = "land";
-/// The words after `/land` that withdraw a landing.
-const CANCEL_WORDS: [&str; 4] = ["cancel", "abort", "stop", "withdraw"];
+pub(super) const LABEL: &str = "land";
+/// How each comment of the relay begins. Its texts name orders, and are none.
+const OWN_START: &str = "<!-- redlatch";
 
 /// What an account asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Verb {
-    /// A landing, with the words after `/land`. They are empty, or should name the head.
+    /// A landing, with the digits after `/land`. They are empty, or should name the head.
     Land(String),
     Cancel,
+    /// Perhaps a landing. It gets an answer, and does not count.
+    Unclear(Doubt),
 }
 
-/// A comment or a change of the label.
+/// Why an order for a landing does not count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Doubt {
+    /// It is misspelt, has other words, or is not in the first line.
+    Words,
+    /// Other accounts can edit a comment.
+    Edited,
+    /// A review does not show whether it is edited.
+    InReview,
+    /// The author has chosen another base since.
+    OtherBase,
+}
+
+/// Where an order is written. Each place numbers its items on its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Place {
+    Comment,
+    Review,
+    Label,
+}
+
+/// A comment, a review or a change of the label.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Order {
     /// The forge's time, in milliseconds since 1970.
@@ -28,21 +54,23 @@ pub(crate) struct Order {
     pub(crate) id: u64,
     pub(crate) account: Account,
     pub(crate) verb: Verb,
+    pub(crate) place: Place,
+    /// Whether the pull request has the relay's reply to it.
+    pub(crate) is_answered: bool,
 }
 
 impl Order {
-    /// Only the first line of a comment counts, so a quotation asks for nothing. An edited comment counts for nothing,
-    /// because other accounts can edit it.
-    fn of_comment(comment: &Value) -> Option<Order> {
-        let words = Vec::from_iter(comment["body"].as_str()?.trim_start().lines().next()?.split_whitespace());
-        let (first, rest) = words.split_first()?;
-        let is_original = time(&comment["created_at"]) == time(&comment["updated_at"]) && comment["system"] != true;
-        if !is_original || !first.eq_ignore_ascii_case("/land") {
-            return None;
-        }
-        let rest = rest.join(" ").to_lowercase();
-        let verb = if CANCEL_WORDS.iter().any(|it| rest.starts_with(it)) { Verb::Cancel } else { Verb::Land(rest) };
-        Order::of(comment, verb)
+    fn of_text(item: &Value, place: Place) -> Option<Order> {
+        let text = item["body"].as_str().filter(|it| !it.starts_with(OWN_START) && item["system"] != true)?;
+        let order = Order::of(item, words::verb_in(text)?, place)?;
+        let edited_at = time(&item["updated_at"]);
+        Some(match order.verb {
+            // The edit may have added the cancel.
+            Verb::Cancel => Order { at: order.at.max(edited_at.unwrap_or(0)), ..order },
+            _ if place == Place::Review => Order { verb: Verb::Unclear(Doubt::InReview), ..order },
+            _ if edited_at != Some(order.at) => Order { verb: Verb::Unclear(Doubt::Edited), ..order },
+            _ => order,
+        })
     }
 
     fn of_event(event: &Value) -> Option<Order> {
@@ -51,16 +79,32 @@ impl Order {
         if !event["label"]["name"].as_str()?.eq_ignore_ascii_case(LABEL) {
             return None;
         }
-        Order::of(event, if is_added { Verb::Land(String::new()) } else { Verb::Cancel })
+        Order::of(event, if is_added { Verb::Land(String::new()) } else { Verb::Cancel }, Place::Label)
     }
 
-    fn of(item: &Value, verb: Verb) -> Option<Order> {
-        Some(Order { at: time(&item["created_at"])?, id: item["id"].as_u64()?, account: Account::of(item)?, verb })
+    fn of(item: &Value, verb: Verb, place: Place) -> Option<Order> {
+        let at = time(&item["created_at"]).or(time(&item["submitted_at"]))?;
+        Some(Order { at, id: item["id"].as_u64()?, account: Account::of(item)?, verb, place, is_answered: false })
+    }
+
+    /// Whether both are the same item of the forge, even if it reads differently by now.
+    pub(crate) fn is_same(&self, other: &Order) -> bool {
+        (self.at, self.id, self.place) == (other.at, other.id, other.place)
+    }
+
+    /// Whether it may have come after the order with this time and id.
+    pub(super) fn may_follow(&self, (at, id): (u64, u64)) -> bool {
+        (self.at, self.id) > (at, id) || (self.at == at && self.place == Place::Review)
+    }
+
+    /// How the relay's reply to it begins.
+    fn reply_mark(&self) -> String {
+        format!("{OWN_START}: reply to {} at {} -->\n", self.id, self.at)
     }
 }
 
 /// An order for a landing ends when the author chooses another base.
-fn orders_in(comments: &[Value], events: &[Value]) -> Vec<Order> {
+fn orders_in(comments: &[Value], reviews: &[Value], events: &[Value]) -> Vec<Order> {
     let changes_base = |it: &&Value| {
         it["event"] == "base_ref_changed"
             || it["event"] == "automatic_base_change_succeeded"
@@ -68,9 +112,14 @@ fn orders_in(comments: &[Value], events: &[Value]) -> Vec<Order> {
             || (it["system"] == true && it["body"].as_str().is_some_and(|body| body.contains("target branch")))
     };
     let changed_at = comments.iter().chain(events).filter(changes_base).filter_map(|it| time(&it["created_at"])).max();
-    let all = comments.iter().filter_map(Order::of_comment).chain(events.iter().filter_map(Order::of_event));
-    let mut orders = Vec::from_iter(all.filter(|it| it.verb == Verb::Cancel || Some(it.at) > changed_at));
-    orders.sort_by_key(|it| (it.at, it.id));
+    let mut orders = Vec::from_iter(comments.iter().filter_map(|it| Order::of_text(it, Place::Comment)));
+    orders.extend(reviews.iter().filter_map(|it| Order::of_text(it, Place::Review)));
+    orders.extend(events.iter().filter_map(Order::of_event));
+    for order in orders.iter_mut().filter(|it| matches!(it.verb, Verb::Land(_)) && Some(it.at) <= changed_at) {
+        order.verb = Verb::Unclear(Doubt::OtherBase);
+    }
+    // Within one second, a review counts as the later one.
+    orders.sort_by_key(|it| (it.at, it.place == Place::Review, it.id));
     orders
 }
 
@@ -82,14 +131,40 @@ impl Api {
             Kind::Gitlab => self.list(&format!("merge_requests/{number}/resource_label_events")).await?,
             Kind::Gitea => self.list_without_links(&format!("issues/{number}/timeline")).await?,
         };
-        Ok(orders_in(&self.list(&self.comments(number)).await?, &events))
+        let reviews = match self.config.kind {
+            Kind::Github => {
+                let on_lines = self.list(&format!("pulls/{number}/comments")).await?;
+                [self.list(&format!("pulls/{number}/reviews")).await?, on_lines].concat()
+            }
+            // The texts of a review are notes too.
+            Kind::Gitlab => Vec::new(),
+            Kind::Gitea => events.iter().filter(|it| it["type"] == "review").cloned().collect(),
+        };
+        let comments = self.list(&self.comments(number)).await?;
+        let own = Vec::from_iter(comments.iter().filter(|it| self.is_own(it)).filter_map(|it| it["body"].as_str()));
+        let mut orders = orders_in(&comments, &reviews, &events);
+        for order in &mut orders {
+            let mark = order.reply_mark();
+            order.is_answered = own.iter().any(|it| it.starts_with(&mark));
+        }
+        Ok(orders)
     }
 
-    /// The last of these orders whose account may write.
-    pub(crate) async fn last_of_a_writer<'a>(&self, orders: &'a [Order]) -> Result<Option<&'a Order>, ApiError> {
+    /// Answers an order in a new comment, so that the answer stands below it.
+    pub(crate) async fn reply(&self, number: u64, order: &Order, text: &str) -> Result<(), ApiError> {
+        let body = json!({ "body": format!("{}{text}", order.reply_mark()) });
+        self.call(Method::POST, &self.comments(number), &body).await.map(drop)
+    }
+
+    /// The last of these orders whose account counts as a writer.
+    pub(crate) async fn last_of_a_writer<'a>(
+        &self,
+        orders: &'a [Order],
+        demand: &Demand,
+    ) -> Result<Option<&'a Order>, ApiError> {
         let mut asked = BTreeSet::new();
         for order in orders.iter().rev() {
-            if asked.insert(order.account.id) && self.may_write(&order.account).await? {
+            if asked.insert(order.account.id) && self.is_writer(&order.account, demand).await? {
                 return Ok(Some(order));
             }
         }
@@ -99,43 +174,52 @@ impl Api {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     const WRITTEN: &str = "2026-01-01T10:00:00Z";
+    const LATER: &str = "2026-01-01T10:00:01Z";
 
-    fn verb(body: &str, updated_at: &str) -> Option<Verb> {
+    fn comment(body: &str, updated_at: &str) -> Value {
         let user = json!({ "id": 2, "login": "ann" });
-        let comment = json!({ "id": 1, "user": user, "body": body, "created_at": WRITTEN, "updated_at": updated_at });
-        Order::of_comment(&comment).map(|it| it.verb)
+        json!({ "id": 1, "user": user, "body": body, "created_at": WRITTEN, "updated_at": updated_at })
     }
 
-    #[test]
-    fn only_the_first_line_of_a_comment_is_an_order() {
-        assert_eq!(verb(" /Land \r\nthanks", WRITTEN), Some(Verb::Land(String::new())));
-        assert_eq!(verb("/land AB12", WRITTEN), Some(Verb::Land("ab12".to_owned())));
-        assert_eq!(verb("/land cancel, it is wrong", WRITTEN), Some(Verb::Cancel));
-        assert_eq!(verb("/land abort", WRITTEN), Some(Verb::Cancel));
-        for body in ["", "> /land", "do not\n/land", "/landing", "`/land`"] {
-            assert_eq!(verb(body, WRITTEN), None, "{body}");
-        }
+    fn verbs(orders: Vec<Order>) -> Vec<Verb> {
+        orders.into_iter().map(|it| it.verb).collect()
     }
 
     #[test]
     fn an_order_does_not_outlive_a_change_of_the_base() {
-        let (actor, label) = (json!({ "id": 2, "login": "ann" }), json!({ "name": "land" }));
+        let label = json!({ "name": "land" });
+        let actor = json!({ "id": 2, "login": "ann" });
         let labelled = json!({ "id": 1, "event": "labeled", "actor": actor, "label": label, "created_at": WRITTEN });
-        for (at, count) in [("2026-01-01T09:59:59Z", 1), (WRITTEN, 0)] {
+        let before = ("2026-01-01T09:59:59Z", Verb::Land(String::new()));
+        for (at, verb) in [before, (WRITTEN, Verb::Unclear(Doubt::OtherBase))] {
             let events = [labelled.clone(), json!({ "event": "base_ref_changed", "created_at": at })];
-            assert_eq!(orders_in(&[], &events).len(), count);
+            assert_eq!(verbs(orders_in(&[], &[], &events)), [verb]);
         }
     }
 
     #[test]
-    fn an_edited_comment_counts_for_nothing() {
-        for updated_at in ["2026-01-01T10:00:01Z", ""] {
-            assert_eq!(verb("/land", updated_at), None);
+    fn an_edited_comment_can_cancel_from_its_edit_on_and_never_lands() {
+        for updated_at in [LATER, ""] {
+            assert_eq!(verbs(orders_in(&[comment("/land", updated_at)], &[], &[])), [Verb::Unclear(Doubt::Edited)]);
         }
+        let orders = orders_in(&[comment("/land cancel", LATER)], &[], &[]);
+        assert_eq!((&orders[0].verb, Some(orders[0].at)), (&Verb::Cancel, time(&json!(LATER))));
+    }
+
+    #[test]
+    fn a_review_can_cancel_and_never_lands() {
+        let review =
+            |body: &str| json!({ "id": 1, "user": { "id": 2, "login": "ann" }, "body": body, "submitted_at": LATER });
+        let orders = orders_in(&[], &[review("/land"), review("/land cancel")], &[]);
+        assert!(orders[1].may_follow((orders[1].at, 5)));
+        assert_eq!(verbs(orders), [Verb::Unclear(Doubt::InReview), Verb::Cancel]);
+    }
+
+    #[test]
+    fn the_relay_takes_no_order_from_its_own_comment() {
+        assert_eq!(orders_in(&[comment("<!-- redlatch -->\nComment /land cancel.", WRITTEN)], &[], &[]), []);
     }
 }

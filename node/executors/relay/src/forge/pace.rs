@@ -50,13 +50,27 @@ impl Pace {
         self.for_each_repository(12_000).max(MINUTE)
     }
 
+    /// Pause after a listing of all refs that has shown this many of the forge's own, such as `refs/pull/1/head`.
+    pub(crate) fn listing_interval(foreign_refs: usize) -> Duration {
+        (Duration::from_millis(50) * foreign_refs.try_into().unwrap_or(u32::MAX)).min(HOUR)
+    }
+
+    /// Whether each period has used less than this share of its writing calls.
+    pub(super) fn has_room(&self, now: Monotonic, percent: usize) -> bool {
+        is_below(&self.writes.lock().unwrap_or_else(PoisonError::into_inner), now, percent)
+    }
+
     /// Counts a writing call. Returns false if the call must wait.
     pub(super) fn admit_write(&self, now: Monotonic) -> bool {
         let mut writes = self.writes.lock().unwrap_or_else(PoisonError::into_inner);
         writes.retain(|it| now.since(*it) < HOUR);
-        let within = |period| writes.iter().filter(|it| now.since(**it) < period).count();
-        let is_admitted = WRITES_MAX.iter().all(|(period, most)| within(*period) < *most);
+        let is_admitted = is_below(&writes, now, 100);
         writes.extend(is_admitted.then_some(now));
         is_admitted
     }
+}
+
+fn is_below(writes: &VecDeque<Monotonic>, now: Monotonic, percent: usize) -> bool {
+    let within = |period| writes.iter().filter(|it| now.since(**it) < period).count();
+    WRITES_MAX.iter().all(|(period, most)| within(*period) < most * percent / 100)
 }

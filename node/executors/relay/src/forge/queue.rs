@@ -11,7 +11,7 @@ use redlatch_types::records::{ConstitutionV1, GitRef, OnForgeV1, QueueActV1, Tex
 
 use super::dialect::PullRequest;
 use super::objections::{Demand, Landing, Objection};
-use super::{Api, ApiError};
+use super::{Api, ApiError, Kind};
 
 /// How the branch of a mission's pull request begins.
 const MISSION_BRANCHES: &str = "redlatch-mission/";
@@ -45,6 +45,9 @@ impl PullRequests for QueuedPulls {
             let demand = &Demand::of(&rules.forge_rules_of(&entry.request.land.resource.repository), author);
             match step {
                 Step::Forge(_) => self.admit(entry, rules, demand).await,
+                Step::RequestCheck(_) | Step::Freeze(_) if self.breaks_linear_history(entry).await? => {
+                    Ok(Some(Objection::NotLinear.end_of(entry.id)))
+                }
                 Step::Build(..) | Step::BuildChild(..) if entry.built.is_some() => Ok(None),
                 Step::Build(..) | Step::BuildChild(..) | Step::Freeze(_) => {
                     Ok(self.api.objection_to(entry, demand).await?.map(|it| it.end_of(entry.id)))
@@ -56,6 +59,15 @@ impl PullRequests for QueuedPulls {
 }
 
 impl QueuedPulls {
+    /// Whether the forge would refuse the built commit for its merges. An agent with its own key chooses any method.
+    async fn breaks_linear_history(&self, entry: &Entry) -> Result<bool, Failure> {
+        let Some(land) = entry.landing().filter(|it| self.api.config.kind == Kind::Github && !it.old.0.is_empty())
+        else {
+            return Ok(false);
+        };
+        Ok(self.gated.brings_merge(&land)? && self.api.is_linear(land.resource.reference.as_str()).await?)
+    }
+
     /// Lets an entry join the line. `None` while it waits.
     async fn admit(
         &self,

@@ -1,6 +1,7 @@
 //! The refs of a repository on a forge. Git reads and moves them, through a bare repository in the gate's state.
 
 mod logs;
+mod rehearsal;
 mod trial;
 
 use std::path::Path;
@@ -36,6 +37,11 @@ const FETCH_WAIT: Duration = Duration::from_secs(3);
 
 /// What GitHub and GitLab say when they reject a push because of their own fault.
 const OUTAGES: [&str; 3] = ["(failure)", "Internal Server Error", "Internal API unreachable"];
+
+/// The subject of each commit of a fence. Most CI services and hosts of web sites build no commit that begins so.
+const FENCE_SUBJECT: &str = "[skip ci] Move a fence of redlatch";
+/// Vercel ignores that mark, and reads this file in the pushed branch.
+const VERCEL_SETTINGS: &str = "{ \"git\": { \"deploymentEnabled\": false } }\n";
 
 /// One update in a push: a ref, the object that it must have, and its new object. Empty means none.
 type Update<'a> = (&'a str, &'a [u8], &'a [u8]);
@@ -199,11 +205,17 @@ impl Store {
         Ok(hex::decode(self.git.line(&arguments)?).map_err(|_| GitError::Unreadable("commit-tree"))?)
     }
 
-    /// The next commit of a fence. It has no files.
+    /// The next commit of a fence. It starts no CI run and no deployment.
     fn fence_commit(&self, from: &Fence, marker: u64, is_closed: bool) -> Result<Vec<u8>, GateError> {
         let state = if is_closed { "closed" } else { "open" };
-        let message = format!("Fence of {}: {marker} {state}\n\n{}", self.organism, random());
-        self.new_commit(&self.git.line(&["mktree"])?, &from.head.0, &message)
+        let message = format!("{FENCE_SUBJECT}\n\nFence of {}: {marker} {state}\n\n{}", self.organism, random());
+        self.new_commit(&self.fence_tree("")?, &from.head.0, &message)
+    }
+
+    /// The files of a fence, with these further lines for `git mktree`.
+    fn fence_tree(&self, entries: &str) -> Result<String, GateError> {
+        let settings = self.write(&["hash-object", "-w", "--stdin"], VERCEL_SETTINGS)?;
+        self.write(&["mktree"], &format!("{entries}100644 blob {settings}\tvercel.json\n"))
     }
 
     /// Moves all of these refs, or none.

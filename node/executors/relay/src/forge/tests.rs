@@ -70,3 +70,11 @@ fn fifty_repositories_stay_within_the_documented_rates() {
         |minute: u64| (0..100).filter(|_| pace.admit_write(start.plus(Duration::from_secs(60 * minute)))).count();
     assert_eq!([0, 1, 2, 3, 4, 5, 6, 59, 60].map(admitted), [75, 75, 75, 75, 75, 75, 30, 0, 75]);
 }
+
+#[test]
+fn invitations_leave_room_for_answers_and_past_requests_slow_the_listing() {
+    let (pace, now) = (Pace::default(), Monotonic::now());
+    assert_eq!((0..100).filter(|_| pace.has_room(now, 60) && pace.admit_write(now)).count(), 45);
+    assert!(pace.admit_write(now));
+    assert_eq!([100, 20_000].map(|it| Pace::listing_interval(it).as_secs()), [5, 1_000]);
+}

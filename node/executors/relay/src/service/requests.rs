@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   open pull requests ─▶ `watch`: comments, labels, objections ─▶ landing queue
-//!   journal ─▶ `attempts` ─▶ `story` ─▶ `page`: one comment and one status
+//!   journal ─▶ `attempts` ─▶ `story` ─▶ `page`: one comment, one status, and replies to orders
 //! ```
 //!
 //! The journal and the forge have all that this needs, so the relay stores nothing.
@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
-use redlatch_base::world::Monotonic;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::QueueEntry;
 use redlatch_client::queue::{Entry, GatedRepository};
 use redlatch_client::tail::{Next, Tail};
@@ -24,12 +24,12 @@ use redlatch_client::{Client, Failure};
 use redlatch_terminal::output::note;
 use redlatch_types::event::Event;
 use redlatch_types::limits::QUEUE_LEVEL;
-use redlatch_types::records::{ConstitutionV1, GitRef, Text};
+use redlatch_types::records::{ConstitutionV1, ForgeRulesV1, GitRef, Text};
 use redlatch_types::{Canonical, Name};
 
-use crate::forge::{Api, PullRequest};
+use crate::forge::{Api, OpenPulls, PullRequest};
 use attempts::Attempts;
-use page::Page;
+use page::{Invitation, Page};
 use watch::Watch;
 
 /// How many leaves before its start the relay reads, to finish what it has begun.
@@ -41,6 +41,14 @@ const RETRY_PAUSE: Duration = Duration::from_secs(2);
 const PAUSE_MAX: Duration = Duration::from_secs(30 * 60);
 /// How many pull requests one round reads for the first time. This spreads the calls after a start.
 const FIRST_LOOKS_MAX: usize = 3;
+/// How many invitations one round reads or writes.
+const INVITATIONS_MAX: usize = 3;
+/// The share of the writing calls up to which the relay writes what no landing needs, and up to which it writes that on
+/// an idle pull request.
+const OPTIONAL_WRITES_PERCENT: usize = 60;
+const IDLE_WRITES_PERCENT: usize = 25;
+/// The oldest order that is carried out, in milliseconds.
+const ORDER_AGE_MS_MAX: u64 = 60 * 60 * 1_000;
 
 /// What one round knows.
 struct Round<'a> {
@@ -49,6 +57,7 @@ struct Round<'a> {
     gated: &'a GatedRepository,
     repository: &'a Name,
     rules: ConstitutionV1,
+    feature_level: u64,
     /// When the present epoch began. Each stop and each reset begins one.
     epoch_since: u64,
     entries: Vec<(Entry, QueueEntry)>,
@@ -58,6 +67,27 @@ impl Round<'_> {
     fn branch(&self, pull: &PullRequest) -> GitRef {
         GitRef { repository: self.repository.clone(), reference: Text::lossy(&pull.base) }
     }
+
+    fn forge_rules(&self) -> ForgeRulesV1 {
+        self.rules.forge_rules_of(self.repository)
+    }
+
+    /// The open requests for a pull request.
+    fn entries_of(&self, number: u64) -> impl Iterator<Item = &Entry> {
+        let all = self.entries.iter().map(|(entry, _)| entry);
+        all.filter(move |it| it.pull_request().is_some_and(|pull| pull.number == number))
+    }
+
+    /// Whether a pull request can have no order that counts. A new label need not change its time.
+    fn is_idle(&self, pull: &PullRequest) -> bool {
+        let is_old = pull.updated_at < world::now_unix_ms().saturating_sub(ORDER_AGE_MS_MAX);
+        is_old && !pull.has_label && self.entries_of(pull.number).next().is_none()
+    }
+
+    /// Whether the rate limit has room for an invitation on this pull request.
+    fn may_invite(&self, pull: &PullRequest) -> bool {
+        self.api.has_room(if self.is_idle(pull) { IDLE_WRITES_PERCENT } else { OPTIONAL_WRITES_PERCENT })
+    }
 }
 
 /// The pause after a failure.
@@ -65,9 +95,13 @@ impl Round<'_> {
 struct Backoff(Option<(Monotonic, Duration)>);
 
 impl Backoff {
+    fn is_paused(&self) -> bool {
+        self.0.is_some_and(|(failed_at, pause)| failed_at.elapsed() < pause)
+    }
+
     /// Does the work, unless it has failed recently.
     async fn run(&mut self, work: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
-        if self.0.is_some_and(|(failed_at, pause)| failed_at.elapsed() < pause) {
+        if self.is_paused() {
             return Ok(());
         }
         let result = work.await;
@@ -84,6 +118,7 @@ struct Tracked {
     page: Page,
     reading: Backoff,
     writing: Backoff,
+    inviting: Backoff,
 }
 
 /// The pull requests of one repository.
@@ -93,6 +128,7 @@ pub(super) struct Requests {
     /// The next leaf, after the nodes have failed.
     position: Option<u64>,
     attempts: Attempts,
+    open: OpenPulls,
     tracked: BTreeMap<u64, Tracked>,
     fault: String,
 }
@@ -124,9 +160,9 @@ impl Requests {
         entries.iter().for_each(|(it, _)| self.attempts.adopt(it));
         let rules = in_force.constitution;
         let epoch_since = in_force.epoch.effective_at;
-        let round = &Round { client, api, gated, repository, rules, epoch_since, entries };
-        let mut open = api.open_pull_requests().await?;
-        open.retain(|it| round.rules.protects(&round.branch(it)));
+        let feature_level = in_force.feature_level;
+        let round = &Round { client, api, gated, repository, rules, feature_level, epoch_since, entries };
+        let open = self.open.refresh(api).await?;
         let numbers = BTreeSet::from_iter(open.iter().map(|it| it.number));
         self.tracked.retain(|number, _| numbers.contains(number) || self.attempts.followed(*number).is_some());
 
@@ -134,11 +170,33 @@ impl Requests {
         let mut first_looks = 0;
         let closed = self.attempts.unfinished().into_iter().filter(|it| !numbers.contains(it)).map(|it| (it, None));
         for (number, pull) in open.iter().map(|it| (it.number, Some(it))).chain(closed) {
-            first_looks += usize::from(!self.tracked.contains_key(&number));
-            if first_looks <= FIRST_LOOKS_MAX || self.tracked.contains_key(&number) {
-                let Tracked { watch, page, reading, writing } = self.tracked.entry(number).or_default();
+            let is_first_look = !self.tracked.contains_key(&number) && !pull.is_some_and(|it| round.is_idle(it));
+            first_looks += usize::from(is_first_look);
+            if !is_first_look || first_looks <= FIRST_LOOKS_MAX {
+                let Tracked { watch, page, reading, writing, .. } = self.tracked.entry(number).or_default();
                 result = result.and(reading.run(watch.update(round, number, pull, page)).await);
-                result = result.and(writing.run(page.update(round, pull, self.attempts.followed(number))).await);
+                result = result.and(writing.run(page.update(round, number, self.attempts.followed(number))).await);
+            }
+        }
+        result.and(self.invite(round, &open).await)
+    }
+
+    /// Gives a status to some of the pull requests that the relay could land.
+    async fn invite(&mut self, round: &Round<'_>, open: &[PullRequest]) -> Result<(), Failure> {
+        let rules = round.forge_rules();
+        let mut result = Ok(());
+        let mut invitations = 0;
+        for pull in open.iter().filter(|it| round.rules.protects(&round.branch(it))) {
+            let is_landing = self.attempts.followed(pull.number).is_some_and(|it| !it.is_over);
+            let invitation = Invitation { head: &pull.head, text: story::invitation(pull, &rules), is_landing };
+            if invitations < INVITATIONS_MAX
+                && let Some(Tracked { page, inviting, .. }) = self.tracked.get_mut(&pull.number)
+                && !inviting.is_paused()
+                && page.may_need(&invitation)
+                && round.may_invite(pull)
+            {
+                invitations += 1;
+                result = result.and(inviting.run(page.invite(round.api, &invitation)).await);
             }
         }
         result

@@ -5,13 +5,13 @@ use redlatch_gate::GateError;
 use redlatch_gate::relay::{Fence, Forge, PushFailure};
 use redlatch_types::records::Text;
 
-use super::{Store, fence_of, id_bytes};
+use super::{FENCE_SUBJECT, Store, fence_of, id_bytes};
 use crate::forge::Kind;
 
 /// The name under which the fence of trials is found. No ref has it.
-const TRIAL: &str = "trial";
+pub(super) const TRIAL: &str = "trial";
 /// Where the other refs of a trial are.
-const TRIAL_REFS: &str = "refs/redlatch/trial/";
+pub(super) const TRIAL_REFS: &str = "refs/redlatch/trial/";
 /// A workflow that no event starts.
 const WORKFLOW: &str = "on: workflow_call\njobs: { trial: { runs-on: ubuntu-latest, steps: [{ run: 'true' }] } }\n";
 
@@ -73,12 +73,11 @@ impl Store {
     /// Adds a workflow to the fence, and removes it. Its text is new, because GitHub accepts a file that a branch has.
     fn refused_workflow(&self, fence: &str, head: &[u8]) -> Result<Option<String>, GateError> {
         let mut id = self.write(&["hash-object", "-w", "--stdin"], &format!("# {}\n{WORKFLOW}", random()))?;
-        for (kind, name) in
-            [("100644 blob", "redlatch-trial.yml"), ("040000 tree", "workflows"), ("040000 tree", ".github")]
-        {
+        for (kind, name) in [("100644 blob", "redlatch-trial.yml"), ("040000 tree", "workflows")] {
             id = self.write(&["mktree"], &format!("{kind} {id}\t{name}\n"))?;
         }
-        let commit = self.new_commit(&id, head, "Test the permission Workflows")?;
+        let tree = self.fence_tree(&format!("040000 tree {id}\t.github\n"))?;
+        let commit = self.new_commit(&tree, head, &format!("{FENCE_SUBJECT}\n\nTest the permission Workflows."))?;
         match refusal(self.push_all(&[(fence, head, &commit)], None))? {
             Some(it) => Ok(Some(format!("the relay needs the permission Workflows to land or undo a workflow: {it}"))),
             None => self.try_fence().map(|_| None),

@@ -1,5 +1,6 @@
-//! Keeps one comment and one status current on a pull request, and closes it after its landing.
+//! Keeps one comment and one status current on a pull request, replies to orders, and closes it after its landing.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use redlatch_base::world::Monotonic;
@@ -7,10 +8,10 @@ use redlatch_client::Failure;
 use redlatch_client::checks::CheckedCommit;
 use redlatch_types::records::LandingMethod;
 
-use super::Round;
 use super::attempts::{Attempt, Followed};
-use super::story::{self, Denial, INVITATIONS, Story};
-use crate::forge::{Api, ApiError, CommitState, Kind, Order, PullRequest};
+use super::story::{Denial, INVITATIONS, Story};
+use super::{OPTIONAL_WRITES_PERCENT, Round};
+use crate::forge::{Api, ApiError, CommitState, Kind, Order, Status};
 
 /// How long GitHub and GitLab get to notice that a pull request is merged.
 const MERGE_WAIT: Duration = Duration::from_secs(60);
@@ -19,53 +20,81 @@ const FRONT_PLACES: usize = 3;
 const FAR_BACK_PAUSE: Duration = Duration::from_secs(10 * 60);
 /// How long a landing outside the queue is followed without a new leaf. It covers the longest check.
 const FOLLOWED_FOR: Duration = Duration::from_secs(24 * 60 * 60);
+/// How long an agent may take from its passed checks to its intent, outside the queue.
+const INTENT_WAIT: Duration = Duration::from_secs(5 * 60);
+/// Most replies that wait for one pull request.
+const REPLIES_MAX: usize = 10;
+
+/// The status of a head without a landing. It is a success, because agents wait for all statuses before they ask.
+pub(super) struct Invitation<'a> {
+    pub(super) head: &'a str,
+    pub(super) text: &'static str,
+    /// Whether a landing of the pull request is under way.
+    pub(super) is_landing: bool,
+}
+
+impl Invitation<'_> {
+    /// The result of a landing stays. A pending status stays only during a landing.
+    fn replaces(&self, status: &Status) -> bool {
+        let is_outdated = INVITATIONS.contains(&status.text.as_str()) && status.text != self.text;
+        status.text.is_empty() || is_outdated || (status.is_pending && !self.is_landing)
+    }
+}
 
 /// What the relay has written on a pull request, and what it still has to write.
 #[derive(Default)]
 pub(super) struct Page {
     comment: String,
     commented_at: Option<Monotonic>,
-    /// The commit whose status is `status_text`.
+    /// The commit that has `status`.
     status_commit: String,
-    status_text: String,
-    /// The last order, if it is denied and has no answer yet.
-    denied: Option<(Order, Denial)>,
+    status: Status,
+    /// The orders that have made or ended no request, and have no reply yet. The oldest is first.
+    denied: VecDeque<(Order, Denial)>,
 }
 
 impl Page {
-    /// Notes the answer to an order. An account that may not write replaces no other text.
-    pub(super) fn answer(&mut self, order: &Order, denial: Option<Denial>) {
-        let is_blank = self.denied.is_none() && self.comment.is_empty();
-        if denial != Some(Denial::MayNotWrite) || is_blank {
-            self.denied = denial.map(|it| (order.clone(), it));
+    /// Notes the reply to an order. After very many orders, only the last ones get one.
+    pub(super) fn answer(&mut self, order: Order, denial: Denial) {
+        self.denied.push_back((order, denial));
+        if self.denied.len() > REPLIES_MAX {
+            self.denied.pop_front();
         }
     }
 
     pub(super) async fn update(
         &mut self,
         round: &Round<'_>,
-        pull: Option<&PullRequest>,
+        number: u64,
         followed: Option<&mut Followed>,
     ) -> Result<(), Failure> {
+        let mut told = Ok(());
         if let Some(followed) = followed.filter(|it| !it.is_over) {
-            followed.is_over = self.tell(round, followed).await?;
+            told = self.tell(round, followed).await.map(|is_over| followed.is_over = is_over);
         }
-        let Some(pull) = pull else {
-            return Ok(());
-        };
-        if let Some((order, denial)) = self.denied.clone() {
-            if denial != Denial::MayNotWrite || round.api.own_comment(pull.number).await?.is_none() {
-                self.set_comment(round.api, pull.number, denial.comment(&order)).await?;
+        // Strangers must not use up the writing calls.
+        let is_due = |it: &Denial| !it.is_for_stranger() || round.api.has_room(OPTIONAL_WRITES_PERCENT);
+        while let Some(index) = self.denied.iter().position(|(_, it)| is_due(it)) {
+            let (order, denial) = &self.denied[index];
+            let replied = round.api.reply(number, order, &denial.comment(order)).await;
+            // A reply that the forge refuses, as in a locked conversation, is not tried again.
+            if matches!(replied, Ok(()) | Err(ApiError::Refused { .. })) {
+                self.denied.remove(index);
             }
-            if let Some(status) = denial.status() {
-                self.set_status(round.api, &pull.head, status, None).await?;
-            }
-            self.denied = None;
+            replied?;
         }
-        self.read_status(round.api, &pull.head).await?;
-        if self.status_text.is_empty() || INVITATIONS.contains(&self.status_text.as_str()) {
-            let invitation = story::invitation(pull, &round.rules.forge_rules_of(round.repository));
-            self.set_status(round.api, &pull.head, (CommitState::Pending, invitation), None).await?;
+        told
+    }
+
+    /// Whether [`Page::invite`] would call the forge.
+    pub(super) fn may_need(&self, invitation: &Invitation<'_>) -> bool {
+        self.status_commit != invitation.head || invitation.replaces(&self.status)
+    }
+
+    pub(super) async fn invite(&mut self, api: &Api, invitation: &Invitation<'_>) -> Result<(), Failure> {
+        self.read_status(api, invitation.head).await?;
+        if invitation.replaces(&self.status) {
+            self.set_status(api, invitation.head, (CommitState::Success, invitation.text), None).await?;
         }
         Ok(())
     }
@@ -89,7 +118,7 @@ impl Page {
         let story = Story { attempt, report, place, tries: round.client.checks(&of).await?.tries, rules: &round.rules };
         let (state, status_text) = story.status();
         let is_recent =
-            self.commented_at.is_some_and(|it| it.elapsed() < FAR_BACK_PAUSE) && self.status_text == status_text;
+            self.commented_at.is_some_and(|it| it.elapsed() < FAR_BACK_PAUSE) && self.status.text == status_text;
         if is_recent && place.is_some_and(|(place, _)| place > FRONT_PLACES) {
             return Ok(false);
         }
@@ -104,13 +133,13 @@ impl Page {
         let is_closed = !story.has_landed() || close(api, &story, age).await?;
         written?;
         let is_finished = is_closed && state != CommitState::Pending;
-        let is_abandoned = place.is_none() && age > FOLLOWED_FOR;
+        let is_abandoned = place.is_none() && age > if story.lacks_only_intent() { INTENT_WAIT } else { FOLLOWED_FOR };
         Ok(is_finished || is_abandoned)
     }
 
     async fn read_status(&mut self, api: &Api, head: &str) -> Result<(), ApiError> {
         if self.status_commit != head {
-            self.status_text = api.status_text(head).await?;
+            self.status = api.status(head).await?;
             head.clone_into(&mut self.status_commit);
         }
         Ok(())
@@ -124,9 +153,10 @@ impl Page {
         link: Option<&str>,
     ) -> Result<(), ApiError> {
         self.read_status(api, head).await?;
-        if self.status_text != text {
+        let status = Status { is_pending: state == CommitState::Pending, text: text.to_owned() };
+        if self.status != status {
             api.set_status(head, state, text, link).await?;
-            text.clone_into(&mut self.status_text);
+            self.status = status;
         }
         Ok(())
     }
@@ -159,7 +189,25 @@ async fn close(api: &Api, story: &Story<'_>, age: Duration) -> Result<bool, ApiE
     }
     let is_due = is_copy || api.config.kind == Kind::Gitea || age >= MERGE_WAIT;
     if is_due {
+        api.close_issues(request.number, land.resource.reference.as_str()).await?;
         api.close(request.number, &hex::encode(&land.new.0)).await?;
     }
     Ok(is_due)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_status_stays_pending_without_a_landing() {
+        let [of_draft, text, _] = INVITATIONS;
+        let replaces = |is_landing, is_pending, shown: &str| {
+            Invitation { head: "", text, is_landing }.replaces(&Status { is_pending, text: shown.to_owned() })
+        };
+        assert!(replaces(false, true, text) && replaces(false, true, "The checks are running."));
+        assert!(replaces(false, false, "") && replaces(false, false, of_draft));
+        assert!(!replaces(true, true, "The checks are running."));
+        assert!(!replaces(false, false, text) && !replaces(false, false, "Landed."));
+    }
 }

@@ -13,7 +13,7 @@ use redlatch_types::time::rfc3339;
 
 use super::attempts::Attempt;
 use crate::forge::CommitState::{self, Failure, Pending, Success};
-use crate::forge::{Order, PullRequest};
+use crate::forge::{Doubt, Order, PullRequest};
 
 /// Most lines of a comment, and most characters of a line.
 const LINES_MAX: usize = 100;
@@ -40,47 +40,83 @@ pub(super) fn invitation(pull: &PullRequest, rules: &ForgeRulesV1) -> &'static s
     }
 }
 
-/// Why an order has made no landing request.
+/// Why an order has neither made nor ended a landing request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Denial {
     MayNotWrite,
+    UnmappedApp,
     NoSubject,
-    /// The words after `/land` are no commit id.
-    UnknownWords,
+    Unclear(Doubt),
+    /// The same while a request is open.
+    UnclearInQueue,
     /// The order may not mean this head.
     UnsureHead(String),
     /// A stop may have come since the order.
     Outdated,
     Stopped,
+    /// The relay does not guard this base.
+    Unprotected(String),
+    NoMethod,
+    Replaced,
+    AlreadyQueued,
+    NothingToCancel,
+    TooLateToCancel,
     Refused(String),
 }
 
 impl Denial {
-    /// The status that points to the comment, which can be far above the order.
-    pub(super) fn status(&self) -> Option<(CommitState, &'static str)> {
-        let is_about_order = !matches!(self, Denial::MayNotWrite | Denial::Refused(_));
-        is_about_order.then_some((Pending, "It is not in the queue. The comment of redlatch says what to do."))
+    /// Whether it answers an account whose orders do not count.
+    pub(super) fn is_for_stranger(&self) -> bool {
+        matches!(self, Denial::MayNotWrite | Denial::UnmappedApp)
+    }
+
+    fn headline(&self) -> &'static str {
+        match self {
+            Denial::MayNotWrite => "Only an account that may write can ask for a landing, or cancel one.",
+            Denial::UnmappedApp => {
+                "The orders of an App count only after persons have mapped its account. Map no App that many share, \
+                 such as `github-actions`. An operator proposes that:"
+            }
+            Denial::NoSubject => {
+                "Persons have not decided as which subject this account asks. An operator proposes that:"
+            }
+            Denial::Unclear(Doubt::Words) => "Write only `/land`, `/land COMMIT` or `/land cancel` in the first line.",
+            Denial::Unclear(Doubt::Edited) => {
+                "An edited comment asks for no landing, and GitLab takes an emoji for an edit. Write a new comment."
+            }
+            Denial::Unclear(Doubt::InReview) => "A review asks for no landing. Write `/land` as a comment of its own.",
+            Denial::Unclear(Doubt::OtherBase) => "The base branch has changed since you asked. Ask again.",
+            Denial::UnclearInQueue => {
+                "That is no clear order, so the request stays in the queue. To withdraw it, comment `/land cancel`."
+            }
+            Denial::UnsureHead(_) => "It is not certain that you mean the present head. Look at it, and then comment:",
+            Denial::Outdated => "A stop or a change of the rules has come since you asked. Ask again.",
+            Denial::Stopped => STOPPED,
+            Denial::Unprotected(_) => "redlatch does not protect the base branch. Merge this with the forge's button.",
+            Denial::NoMethod => {
+                "The repository's settings and the branch's rules allow no method for this pull request. If it has \
+                 merge commits, rebase it. Otherwise allow a method in both."
+            }
+            Denial::Replaced => "A later order has replaced this one.",
+            Denial::AlreadyQueued => "It is in the queue already.",
+            Denial::NothingToCancel => "No request for this pull request is in the queue now.",
+            Denial::TooLateToCancel => "That cancel has not ended the request. If it still waits, cancel it again.",
+            Denial::Refused(_) => NOT_LANDED,
+        }
     }
 
     pub(super) fn comment(&self, Order { account, at, .. }: &Order) -> String {
-        let (headline, line) = match self {
-            Denial::MayNotWrite => ("Only an account that may write can ask for a landing.", None),
-            Denial::NoSubject => (
-                "Persons have not decided as which subject this account asks. An operator proposes that:",
-                Some(format!("redlatch propose forge --account {}=SUBJECT", account.id)),
-            ),
-            Denial::UnknownWords => ("Write only `/land`, `/land COMMIT` or `/land cancel` in the first line.", None),
-            Denial::UnsureHead(head) => (
-                "It is not certain that you mean the present head. Look at it, and then comment:",
-                Some(format!("/land {head}")),
-            ),
-            Denial::Outdated => ("A stop or a change of the rules has come since you asked. Ask again.", None),
-            Denial::Stopped => (STOPPED, None),
-            Denial::Refused(reason) => (NOT_LANDED, Some(reason.clone())),
+        let line = match self {
+            Denial::UnmappedApp | Denial::NoSubject => {
+                Some(format!("redlatch propose forge --account {}=SUBJECT", account.id))
+            }
+            Denial::UnsureHead(head) => Some(format!("/land {head}")),
+            Denial::Unprotected(text) | Denial::Refused(text) => Some(text.clone()),
+            _ => None,
         };
         let asked = format!("asked by {} at {}", account.name, rfc3339(*at));
         let blocks = Vec::from_iter(line.into_iter().chain([asked]).map(|it| block(&[it])));
-        format!("**redlatch:** {headline}\n\n{}", blocks.join("\n"))
+        format!("**redlatch:** {}\n\n{}", self.headline(), blocks.join("\n"))
     }
 }
 
@@ -101,6 +137,11 @@ impl Story<'_> {
 
     pub(super) fn has_landed(&self) -> bool {
         ["done", "being_undone", "undone", "not_undone"].contains(&self.intent_state())
+    }
+
+    /// Whether an agent outside the queue has its checks, and must now ask for the decision.
+    pub(super) fn lacks_only_intent(&self) -> bool {
+        self.attempt.queued.is_none() && self.report.is_none() && self.tries.iter().all(|it| it.state == "passed")
     }
 
     /// The status of the pull request, and what to do.

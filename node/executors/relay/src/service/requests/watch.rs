@@ -1,23 +1,34 @@
-//! Reads a pull request when it changes: ends its landing if the forge objects, and asks for the one that an account
-//! orders.
+//! Reads a pull request when it changes: ends its landing if the forge objects, asks for the one that an account
+//! orders, and finds the reply to every other order.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::queue::ForgeLanding;
 use redlatch_client::{ExitCode, Failure};
-use redlatch_types::records::{AskerV1, PullRequestV1, Text};
+use redlatch_types::limits::TEAM_LEVEL;
+use redlatch_types::records::{AskerV1, LandingMethod, PullRequestV1, Text};
 use redlatch_types::{Bytes, Refusal};
+use serde_json::Value;
 
-use super::Round;
 use super::page::Page;
 use super::story::Denial;
-use crate::forge::{Demand, Order, PullRequest, Verb};
+use super::{ORDER_AGE_MS_MAX, Round};
+use crate::forge::message::Sources;
+use crate::forge::{Demand, Methods, Order, Place, PullRequest, Verb};
 
 /// The longest gap between two looks in which a head counts as unchanged. It could have changed and changed back.
 const GAP_MAX: Duration = Duration::from_secs(120);
-/// The oldest order that is carried out, in milliseconds.
-const ORDER_AGE_MS_MAX: u64 = 60 * 60 * 1_000;
+
+/// What a look has found of the requests for a pull request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Queued {
+    None,
+    /// The look has ended the last one.
+    Ended,
+    Open,
+}
 
 /// The last look at a pull request. The head was read before the orders, so each later order is younger than that head.
 struct Look {
@@ -41,27 +52,38 @@ impl Watch {
         pull: Option<&PullRequest>,
         page: &mut Page,
     ) -> Result<(), Failure> {
+        let is_idle = pull.is_some_and(|it| round.is_idle(it));
+        if is_idle && self.0.is_none() {
+            self.0 =
+                pull.map(|it| Look { pull: it.clone(), orders: Vec::new(), at: Monotonic::now(), is_settled: true });
+        }
         let is_same = self.0.as_ref().is_some_and(|it| Some(&it.pull) == pull);
         if is_same
             && let Some(look) = &mut self.0
-            && look.is_settled
-            && look.at.elapsed() < GAP_MAX
+            && (is_idle || (look.is_settled && look.at.elapsed() < GAP_MAX))
         {
             look.at = Monotonic::now();
             return Ok(());
         }
-        let is_queued = round.end_objected(number).await?;
         let Some(pull) = pull else {
-            return Ok(());
+            return round.end_objected(number).await.map(drop);
         };
+        // In this order, each cancel among these orders has had its effect.
         let orders = round.api.orders(number).await?;
-        if !is_queued {
-            let new = self.new_orders(round, number, &orders).await?;
-            match round.api.last_of_a_writer(&new).await? {
-                Some(order) => page.answer(order, self.carry_out(round, number, order).await?.err()),
-                None => new.iter().for_each(|it| page.answer(it, Some(Denial::MayNotWrite))),
-            }
+        let queued = round.end_objected(number).await?;
+        let new = self.new_orders(round, number, &orders).await?;
+        let (of_writers, mut denied) = round.sort_out(new, &orders).await?;
+        for (index, order) in of_writers.iter().enumerate() {
+            let is_last = index + 1 == of_writers.len();
+            let denial = match &order.verb {
+                Verb::Land(named) if is_last && queued != Queued::Open => {
+                    self.carry_out(round, number, order, named).await?.err()
+                }
+                _ => denial_of(order, queued),
+            };
+            denied.extend(denial.map(|it| (order.clone(), it)));
         }
+        denied.into_iter().for_each(|(order, denial)| page.answer(order, denial));
         self.0 = Some(Look { pull: pull.clone(), orders, at: Monotonic::now(), is_settled: is_same });
         Ok(())
     }
@@ -69,8 +91,14 @@ impl Watch {
     /// The orders without an answer. After a start, the relay's comment has answered all that are older than it.
     async fn new_orders(&self, round: &Round<'_>, number: u64, orders: &[Order]) -> Result<Vec<Order>, Failure> {
         let oldest = world::now_unix_ms().saturating_sub(ORDER_AGE_MS_MAX);
-        let was_seen = |order: &Order| self.0.as_ref().is_some_and(|look| look.orders.contains(order));
-        let mut new = Vec::from_iter(orders.iter().filter(|order| order.at > oldest && !was_seen(order)).cloned());
+        let was_seen =
+            |order: &Order| self.0.as_ref().is_some_and(|look| look.orders.iter().any(|it| it.is_same(order)));
+        let mut new =
+            Vec::from_iter(orders.iter().filter(|it| it.at > oldest && !it.is_answered && !was_seen(it)).cloned());
+        // A second relay may have carried it out.
+        for asker in round.entries_of(number).filter_map(|it| it.request.asker_optional.as_ref()) {
+            new.retain(|it| (it.at, it.id) != (asker.asked_at, asker.order_id));
+        }
         if self.0.is_none()
             && !new.is_empty()
             && let Some(own) = round.api.own_comment(number).await?
@@ -81,60 +109,121 @@ impl Watch {
     }
 
     /// Asks for the ordered landing. A [`Denial`] answers the order; after a [`Failure`] a later round retries.
-    async fn carry_out(&self, round: &Round<'_>, number: u64, order: &Order) -> Result<Result<(), Denial>, Failure> {
-        let Verb::Land(named) = &order.verb else {
-            return Ok(Ok(()));
-        };
-        if !named.bytes().all(|it| it.is_ascii_hexdigit()) {
-            return Ok(Err(Denial::UnknownWords));
+    async fn carry_out(
+        &self,
+        round: &Round<'_>,
+        number: u64,
+        order: &Order,
+        named: &str,
+    ) -> Result<Result<(), Denial>, Failure> {
+        let answer = round.api.pull_answer(number).await?;
+        let pull = round.api.read_pull_request(&answer)?;
+        if !round.rules.protects(&round.branch(&pull)) {
+            return Ok(Err(Denial::Unprotected(pull.base)));
         }
-        let rules = round.rules.forge_rules_of(round.repository);
+        let rules = round.forge_rules();
         let Some((subject, is_mapped)) = rules.subject_of(order.account.id) else {
             return Ok(Err(Denial::NoSubject));
         };
-        let pull = round.api.pull_request(number).await?;
         let before = self.0.as_ref().filter(|it| it.at.elapsed() < GAP_MAX).map(|it| &it.pull);
         if before.is_none() && order.at < round.epoch_since {
             return Ok(Err(Denial::Outdated));
         } else if !is_meant(named, before, &pull) {
             return Ok(Err(Denial::UnsureHead(pull.head)));
         }
-        let landing = ForgeLanding {
-            asker: AskerV1 {
-                account_id: order.account.id,
-                account: Text::lossy(&order.account.name),
-                subject_id: subject.clone(),
-                is_mapped,
-                asked_at: order.at,
-                order_id: order.id,
-            },
-            branch: round.branch(&pull),
-            pull_request: PullRequestV1 { number, head: Bytes(hex::decode(&pull.head).unwrap_or_default()) },
-            method: round.api.preferred_method().await?,
+        let asker = AskerV1 {
+            account_id: order.account.id,
+            account: Text::lossy(&order.account.name),
+            subject_id: subject.clone(),
+            is_mapped,
+            asked_at: order.at,
+            order_id: order.id,
         };
-        match round.client.ask_for_account(round.gated, landing).await {
+        let settings = round.api.get("").await?;
+        let methods = round.api.methods(&settings, &pull.base).await?;
+        match round.ask(asker, &pull, &answer, &settings, &methods).await {
             Err(it) if matches!(it.code, ExitCode::Unavailable | ExitCode::Indeterminate) => Err(it),
             Err(it) if matches!(it.refusal, Some(Refusal::RedLatched | Refusal::Frozen)) => Ok(Err(Denial::Stopped)),
-            asked => Ok(asked.map_err(|it| Denial::Refused(it.text))),
+            Err(it) => Ok(Err(Denial::Refused(it.text))),
+            asked => asked,
         }
     }
 }
 
+/// The reply to a writer's order that makes no request. `None` if the relay's comment shows its effect.
+fn denial_of(order: &Order, queued: Queued) -> Option<Denial> {
+    match (&order.verb, queued) {
+        (Verb::Land(_), Queued::Open) => Some(Denial::AlreadyQueued),
+        (Verb::Land(_), _) => Some(Denial::Replaced),
+        (Verb::Unclear(_), Queued::Open) => Some(Denial::UnclearInQueue),
+        (Verb::Unclear(doubt), _) => Some(Denial::Unclear(*doubt)),
+        (Verb::Cancel, Queued::Open) => Some(Denial::TooLateToCancel),
+        (Verb::Cancel, Queued::Ended) => None,
+        // People remove the label to tidy up, or to add it again.
+        (Verb::Cancel, Queued::None) => (order.place != Place::Label).then_some(Denial::NothingToCancel),
+    }
+}
+
 impl Round<'_> {
-    /// Ends the requests for a pull request to which the forge objects. Returns whether one stays open.
-    async fn end_objected(&self, number: u64) -> Result<bool, Failure> {
-        let mut is_queued = false;
-        for (entry, _) in &self.entries {
-            if entry.pull_request().is_none_or(|pull| pull.number != number) {
-                continue;
-            }
-            // A request can wait for approvals, so they are counted before its freeze.
-            is_queued |= match self.api.objection_to(entry, &Demand::default()).await? {
-                Some(objection) => !self.client.end_as_gate(&objection.end_of(entry.id)).await?,
-                None => true,
+    fn demand(&self) -> Demand {
+        // A request can wait for approvals, so they are counted before its freeze.
+        Demand::of(&self.forge_rules(), None).without_approvals()
+    }
+
+    /// Ends the requests for a pull request to which the forge objects.
+    async fn end_objected(&self, number: u64) -> Result<Queued, Failure> {
+        let mut queued = Queued::None;
+        for entry in self.entries_of(number) {
+            let has_ended = match self.api.objection_to(entry, &self.demand()).await? {
+                Some(objection) => self.client.end_as_gate(&objection.end_of(entry.id)).await?,
+                None => false,
             };
+            queued = if has_ended && queued != Queued::Open { Queued::Ended } else { Queued::Open };
         }
-        Ok(is_queued)
+        Ok(queued)
+    }
+
+    /// Returns the `new` orders of writers, and the replies to other accounts. Each of those gets only one reply among
+    /// `all` orders of a pull request, so no two programs answer each other for ever.
+    async fn sort_out(&self, new: Vec<Order>, all: &[Order]) -> Result<(Vec<Order>, Vec<(Order, Denial)>), Failure> {
+        let mut writers = BTreeSet::new();
+        for account in BTreeSet::from_iter(new.iter().map(|it| &it.account)) {
+            if self.api.is_writer(account, &self.demand()).await? {
+                writers.insert(account.id);
+            }
+        }
+        let (of_writers, others): (Vec<_>, Vec<_>) = new.into_iter().partition(|it| writers.contains(&it.account.id));
+        let mut told = BTreeSet::from_iter(all.iter().filter(|it| it.is_answered).map(|it| it.account.id));
+        let denied = others.into_iter().filter(|it| told.insert(it.account.id)).map(|order| {
+            let denial = if order.account.is_app { Denial::UnmappedApp } else { Denial::MayNotWrite };
+            (order, denial)
+        });
+        Ok((of_writers, denied.collect()))
+    }
+
+    /// Signs the request. `answer` and `settings` are what the forge says about the pull request and the repository.
+    async fn ask(
+        &self,
+        mut asker: AskerV1,
+        pull: &PullRequest,
+        answer: &Value,
+        settings: &Value,
+        methods: &Methods,
+    ) -> Result<Result<(), Denial>, Failure> {
+        let head = Bytes(hex::decode(&pull.head).unwrap_or_default());
+        let change = self.gated.change_of(self.branch(pull), &head)?;
+        let Some(method) = methods.choose(self.gated.brings_merge(&change)?) else {
+            return Ok(Err(Denial::NoMethod));
+        };
+        if self.feature_level >= TEAM_LEVEL && method != LandingMethod::Rebase {
+            let commits = self.gated.commits_of(&change).await?;
+            let squashed = (method == LandingMethod::Squash).then_some(&commits[..]);
+            let message = Sources { kind: self.api.config.kind, settings, pull: answer, squashed }.message();
+            asker = asker.with_message(self.gated.store_message(&message)?);
+        }
+        let pull_request = PullRequestV1 { number: pull.number, head };
+        let landing = ForgeLanding { asker, branch: change.resource, pull_request, method };
+        self.client.ask_for_account(self.gated, landing).await.map(Ok)
     }
 }
 

@@ -1,0 +1,305 @@
+//! Writes the message of a merge or a squash as the forge would. Pure.
+//!
+//! ```text
+//!   title and number ─┐
+//!   description or the commits' messages ─┼─▶ message ─▶ its digest in the signed request
+//!   the trailers of both, and the other authors ─┘
+//! ```
+//!
+//! Only the relay runs this code. Runners and verifiers compare the digest, so the wording can change in any release.
+
+use redlatch_client::queue::ListedCommit;
+use serde_json::Value;
+
+use super::Kind;
+
+/// Most characters above the trailers, most trailers, and most characters of one trailer.
+const TEXT_CHARS_MAX: usize = 60_000;
+const TRAILERS_MAX: usize = 200;
+const TRAILER_CHARS_MAX: usize = 500;
+/// How the trailers of redlatch's own commits begin.
+const OWN_TRAILERS: &str = "redlatch-";
+/// The words by which runners recognise the relay's revert.
+const REVERT_WORDS: &str = "The stop with latch ";
+/// GitLab's own template for a merge.
+const GITLAB_MERGE: &str =
+    "Merge branch '%{source_branch}' into '%{target_branch}'\n\n%{title}\n\nSee merge request %{reference}";
+/// GitLab's template for a squash has only the title, because its merge commit follows. The relay adds none.
+const GITLAB_SQUASH: &str = "%{title}\n\nSee merge request %{reference}";
+
+/// What a message is made of.
+pub(crate) struct Sources<'a> {
+    pub(crate) kind: Kind,
+    /// The forge's answers about the repository and the pull request.
+    pub(crate) settings: &'a Value,
+    pub(crate) pull: &'a Value,
+    /// The commits of a squash, the oldest first. `None` for a merge, which keeps them.
+    pub(crate) squashed: Option<&'a [ListedCommit]>,
+}
+
+impl Sources<'_> {
+    /// The whole message.
+    pub(crate) fn message(&self) -> String {
+        let mut trailers = Trailers::default();
+        let text = match self.kind {
+            Kind::Github => self.on_github(&mut trailers),
+            Kind::Gitlab => self.on_gitlab(&mut trailers),
+            Kind::Gitea => self.on_gitea(&mut trailers),
+        };
+        let commits = self.squashed.unwrap_or_default();
+        commits.iter().for_each(|it| _ = trailers.take_from_commit(it));
+        // The author of the first commit is the author of the squash.
+        for other in commits.iter().filter(|it| it.author != commits[0].author) {
+            trailers.add(&format!("Co-authored-by: {}", other.author));
+        }
+        let text = String::from_iter(text.chars().take(TEXT_CHARS_MAX));
+        let message = paragraphs(&[&text, &trailers.0.join("\n")]);
+        format!("{}\n", quote_lines(&message, |it| it.starts_with(REVERT_WORDS)))
+    }
+
+    fn on_github(&self, trailers: &mut Trailers) -> String {
+        let number = &self.pull["number"];
+        let title = self.line("/title");
+        let setting = |name: &str| self.settings[name].as_str().unwrap_or_default();
+        let Some(commits) = self.squashed else {
+            let subject = match setting("merge_commit_title") {
+                "PR_TITLE" => format!("{title} (#{number})"),
+                _ => format!("Merge pull request #{number} from {}", self.line("/head/label").replacen(':', "/", 1)),
+            };
+            let body = match setting("merge_commit_message") {
+                "PR_BODY" => self.description(trailers),
+                "BLANK" => String::new(),
+                _ => title,
+            };
+            return paragraphs(&[&subject, &body]);
+        };
+        let subject = match commits {
+            [only] if setting("squash_merge_commit_title") != "PR_TITLE" => split_subject(&only.message).0,
+            _ => title,
+        };
+        let body = match (setting("squash_merge_commit_message"), commits) {
+            ("PR_BODY", _) => self.description(trailers),
+            ("BLANK", _) => String::new(),
+            (_, [only]) if split_subject(&only.message).0 == subject => {
+                split_subject(&trailers.take_from_commit(only)).1
+            }
+            _ => self.commit_list(trailers),
+        };
+        paragraphs(&[&format!("{subject} (#{number})"), &body])
+    }
+
+    fn on_gitea(&self, trailers: &mut Trailers) -> String {
+        let number = &self.pull["number"];
+        let [title, branch, base, url] = ["/title", "/head/ref", "/base/ref", "/html_url"].map(|it| self.line(it));
+        let text = if self.squashed.is_some() {
+            paragraphs(&[&format!("{title} (#{number})"), &self.description(trailers)])
+        } else if self.pull.pointer("/head/repo/id") == self.pull.pointer("/base/repo/id") {
+            format!("Merge pull request '{title}' (#{number}) from {branch} into {base}")
+        } else {
+            let fork = self.line("/head/repo/full_name");
+            format!("Merge pull request '{title}' (#{number}) from {fork}:{branch} into {base}")
+        };
+        trailers.add(&format!("Reviewed-on: {url}"));
+        text
+    }
+
+    /// Fills the project's template. A line vanishes if all its variables are empty.
+    fn on_gitlab(&self, trailers: &mut Trailers) -> String {
+        let (name, usual) = match self.squashed {
+            Some(_) => ("squash_commit_template", GITLAB_SQUASH),
+            None => ("merge_commit_template", GITLAB_MERGE),
+        };
+        let template = self.settings[name].as_str().filter(|it| !it.trim().is_empty()).unwrap_or(usual);
+        let mut text = String::new();
+        for line in clean(template).lines() {
+            let mut parts = line.split("%{");
+            let mut filled = parts.next().unwrap_or_default().to_owned();
+            for part in parts {
+                let (variable, rest) = part.split_once('}').unwrap_or(("", part));
+                filled += &self.variable(variable, trailers);
+                filled += rest;
+            }
+            let is_gap = line.is_empty() && !text.ends_with("\n\n");
+            if is_gap || !filled.is_empty() {
+                text = text + &filled + "\n";
+            }
+        }
+        if text.trim().is_empty() { self.line("/title") } else { trailers.take_from_message(&text) }
+    }
+
+    fn variable(&self, name: &str, trailers: &mut Trailers) -> String {
+        match (name, self.squashed.and_then(<[_]>::first)) {
+            ("title" | "source_branch" | "target_branch", _) => self.line(&format!("/{name}")),
+            ("description", _) => self.description(trailers),
+            ("reference", _) if self.pull["references"]["full"].is_string() => self.line("/references/full"),
+            ("reference" | "local_reference", _) => format!("!{}", self.pull["iid"]),
+            ("url", _) => self.line("/web_url"),
+            ("first_commit" | "first_multiline_commit", Some(first)) => trailers.take_from_commit(first),
+            ("all_commits", _) => self.commit_list(trailers),
+            _ => String::new(),
+        }
+    }
+
+    /// A member of the pull request, on one line.
+    fn line(&self, pointer: &str) -> String {
+        let text = self.pull.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
+        foreign(&Vec::from_iter(text.split_whitespace()).join(" "))
+    }
+
+    fn description(&self, trailers: &mut Trailers) -> String {
+        trailers.take_from(&foreign(description(self.pull)))
+    }
+
+    fn commit_list(&self, trailers: &mut Trailers) -> String {
+        let commits = self.squashed.unwrap_or_default().iter();
+        Vec::from_iter(commits.map(|it| format!("* {}", trailers.take_from_commit(it)))).join("\n\n")
+    }
+}
+
+/// The description of a pull request, in the words of any forge.
+pub(super) fn description(pull: &Value) -> &str {
+    pull["body"].as_str().or(pull["description"].as_str()).unwrap_or_default()
+}
+
+/// The lines of the last paragraph. Git and the forges read trailers only there.
+#[derive(Default)]
+struct Trailers(Vec<String>);
+
+impl Trailers {
+    fn add(&mut self, trailer: &str) {
+        let trailer = String::from_iter(clean(trailer).chars().take(TRAILER_CHARS_MAX));
+        if self.0.len() < TRAILERS_MAX && !self.0.iter().any(|it| it.eq_ignore_ascii_case(&trailer)) {
+            self.0.push(trailer);
+        }
+    }
+
+    /// Takes the trailers from the end of a text, and returns the rest.
+    fn take_from(&mut self, text: &str) -> String {
+        let text = clean(text);
+        let mut rest = text.as_str();
+        let mut found = Vec::new();
+        while !rest.is_empty() {
+            let (above, last) = rest.rsplit_once("\n\n").unwrap_or(("", rest));
+            // An indented line continues its trailer.
+            let unfolded = last.replace("\n\t", "\n ").replace("\n ", " ");
+            if !unfolded.lines().all(is_trailer) {
+                break;
+            }
+            found.push(unfolded);
+            rest = above.trim_end();
+        }
+        found.iter().rev().flat_map(|it| it.lines()).for_each(|it| self.add(it));
+        rest.to_owned()
+    }
+
+    /// Like [`Trailers::take_from`]. A subject such as "fix: typo" is no trailer.
+    fn take_from_message(&mut self, message: &str) -> String {
+        let (subject, body) = split_subject(message);
+        paragraphs(&[&subject, &self.take_from(&body)])
+    }
+
+    fn take_from_commit(&mut self, commit: &ListedCommit) -> String {
+        self.take_from_message(&commit.message)
+    }
+}
+
+fn is_trailer(line: &str) -> bool {
+    let is_key = |key: &str| !key.is_empty() && key.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'-');
+    line.split_once(": ").is_some_and(|(key, _)| is_key(key) || key == "BREAKING CHANGE")
+}
+
+/// The first line of a message, and the rest.
+fn split_subject(message: &str) -> (String, String) {
+    let message = clean(message);
+    let (subject, body) = message.split_once('\n').unwrap_or((&message, ""));
+    (subject.to_owned(), clean(body))
+}
+
+fn paragraphs(parts: &[&str]) -> String {
+    Vec::from_iter(parts.iter().map(|it| clean(it)).filter(|it| !it.is_empty())).join("\n\n")
+}
+
+/// A text without control characters, blanks at the ends of lines, and empty lines at its ends.
+fn clean(text: &str) -> String {
+    let text = text.replace(|it: char| it.is_control() && it != '\n' && it != '\t', "");
+    Vec::from_iter(text.lines().map(str::trim_end)).join("\n").trim_matches('\n').to_owned()
+}
+
+/// A text of the pull request. Its author must not write the trailers by which redlatch names a mission or a run.
+fn foreign(text: &str) -> String {
+    quote_lines(&clean(text), |it| is_trailer(it) && it.to_lowercase().starts_with(OWN_TRAILERS))
+}
+
+fn quote_lines(text: &str, is_meant: impl Fn(&str) -> bool) -> String {
+    Vec::from_iter(text.lines().map(|it| if is_meant(it) { format!("> {it}") } else { it.to_owned() })).join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::records::RollbackOrderV1;
+    use serde_json::json;
+
+    use super::*;
+
+    const TRAILERS: &str = "Signed-off-by: Ann <a@x>\nCo-authored-by: Bob <b@x>\n";
+
+    fn commits() -> [ListedCommit; 2] {
+        let first = ListedCommit::new("Ann <a@x>", "wip\n\nBecause.\n\nSigned-off-by: Ann <a@x>\n");
+        [first, ListedCommit::new("Bob <b@x>", "fix: typo\n\nSigned-off-by: Ann <a@x>\n")]
+    }
+
+    fn message(kind: Kind, settings: &Value, squashed: Option<&[ListedCommit]>) -> String {
+        let pull = json!({
+            "number": 12, "iid": 12, "title": "Add it", "body": "Fixes #3\r\n\r\nRefs: T-1\r\n", "html_url": "https://x/12",
+            "head": { "label": "team:topic", "ref": "topic" }, "base": { "ref": "main" },
+            "source_branch": "topic", "target_branch": "main",
+        });
+        Sources { kind, settings, pull: &pull, squashed }.message()
+    }
+
+    #[test]
+    fn a_squash_on_github_follows_the_settings_and_ends_with_all_trailers() {
+        let squash = |title: &str, body: &str, count: usize| {
+            let settings = json!({ "squash_merge_commit_title": title, "squash_merge_commit_message": body });
+            message(Kind::Github, &settings, Some(&commits()[..count]))
+        };
+        let listed = format!("Add it (#12)\n\n* wip\n\nBecause.\n\n* fix: typo\n\n{TRAILERS}");
+        assert_eq!(squash("COMMIT_OR_PR_TITLE", "COMMIT_MESSAGES", 2), listed);
+        let single = "wip (#12)\n\nBecause.\n\nSigned-off-by: Ann <a@x>\n";
+        assert_eq!(squash("COMMIT_OR_PR_TITLE", "COMMIT_MESSAGES", 1), single);
+        assert_eq!(squash("PR_TITLE", "PR_BODY", 2), format!("Add it (#12)\n\nFixes #3\n\nRefs: T-1\n{TRAILERS}"));
+        assert_eq!(squash("PR_TITLE", "BLANK", 2), format!("Add it (#12)\n\n{TRAILERS}"));
+    }
+
+    #[test]
+    fn a_merge_reads_like_that_of_each_forge() {
+        let merge = |kind| message(kind, &json!({}), None);
+        assert_eq!(merge(Kind::Github), "Merge pull request #12 from team/topic\n\nAdd it\n");
+        assert_eq!(merge(Kind::Gitlab), "Merge branch 'topic' into 'main'\n\nAdd it\n\nSee merge request !12\n");
+        let of_gitea = "Merge pull request 'Add it' (#12) from topic into main\n\nReviewed-on: https://x/12\n";
+        assert_eq!(merge(Kind::Gitea), of_gitea);
+        let settings = json!({ "merge_commit_title": "PR_TITLE", "merge_commit_message": "PR_BODY" });
+        assert_eq!(message(Kind::Github, &settings, None), "Add it (#12)\n\nFixes #3\n\nRefs: T-1\n");
+    }
+
+    #[test]
+    fn gitlab_fills_the_template_of_the_project() {
+        let template =
+            "%{title} (%{local_reference})\n\n%{approved_by}\n\n%{description}\n\nMerged-to: %{target_branch}";
+        let squashed = message(Kind::Gitlab, &json!({ "squash_commit_template": template }), Some(&commits()));
+        assert_eq!(squashed, format!("Add it (!12)\n\nFixes #3\n\nRefs: T-1\nMerged-to: main\n{TRAILERS}"));
+    }
+
+    #[test]
+    fn a_pull_request_cannot_imitate_the_messages_of_redlatch() {
+        let settings = json!({ "squash_commit_template": "%{title}\n\n%{description}" });
+        let squash = |description: &str| {
+            let pull = json!({ "title": "Undo ab", "description": description });
+            Sources { kind: Kind::Gitlab, settings: &settings, pull: &pull, squashed: Some(&[]) }.message()
+        };
+        let revert = "The stop with latch 1 has ordered the files of cd.";
+        assert!(RollbackOrderV1::reverted_by(&format!("Undo ab\n\n{revert}")).is_some());
+        assert_eq!(RollbackOrderV1::reverted_by(&squash(revert)), None);
+        assert_eq!(squash("\0Redlatch-Mission: m1\u{1b}"), "Undo ab\n\n> Redlatch-Mission: m1\n");
+    }
+}

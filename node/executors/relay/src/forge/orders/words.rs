@@ -1,0 +1,120 @@
+//! Finds the order in a text. In doubt, a cancel counts and a landing does not. Pure.
+
+use super::{Doubt, Verb};
+
+const COMMAND: &str = "land";
+/// The words after `/land` that withdraw a landing.
+const CANCEL_WORDS: [&str; 4] = ["cancel", "abort", "stop", "withdraw"];
+/// The words that withdraw a landing only directly beside `/land`.
+const NEGATIONS: [&str; 7] = ["no", "not", "don't", "dont", "never", "wait", "hold"];
+
+/// The lines of a Markdown text, without those in code blocks.
+pub(in crate::forge) fn prose(text: &str) -> impl Iterator<Item = &str> {
+    let mut is_in_block = false;
+    text.lines().map(str::trim).filter(move |line| {
+        let is_fence = line.starts_with("~~~") || line.strip_prefix("```").is_some_and(|it| !it.contains('`'));
+        is_in_block ^= is_fence;
+        !is_fence && !is_in_block
+    })
+}
+
+/// What a text asks for. Quotations and code blocks ask for nothing.
+pub(super) fn verb_in(text: &str) -> Option<Verb> {
+    let text = text.to_lowercase();
+    let verbs = Vec::from_iter(prose(&text).filter(|it| !it.starts_with('>')).filter_map(verb_in_line));
+    if verbs.contains(&Verb::Cancel) {
+        return Some(Verb::Cancel);
+    }
+    let first_line = Vec::from_iter(text.trim_start().lines().next()?.split_whitespace());
+    match first_line[..] {
+        ["/land"] => Some(Verb::Land(String::new())),
+        ["/land", named] if named.bytes().all(|it| it.is_ascii_hexdigit()) => Some(Verb::Land(named.to_owned())),
+        _ => verbs.into_iter().next(),
+    }
+}
+
+/// A cancel, or an attempt at some other order.
+fn verb_in_line(line: &str) -> Option<Verb> {
+    let line = line.strip_prefix("/ ").map_or(line.to_owned(), |it| format!("/{it}"));
+    let written = Vec::from_iter(line.split_whitespace());
+    let words = Vec::from_iter(written.iter().map(|it| it.trim_matches(|sign: char| !sign.is_alphanumeric())));
+    let has_slash = |at: usize| written[at].trim_start_matches(['`', '*', '_', '"', '(']).starts_with(['/', '\\']);
+    // Within a sentence, a similar word is more likely a path.
+    let is_command =
+        |at: usize| has_slash(at) && if at == 0 { is_like(words[0], COMMAND) } else { words[at] == COMMAND };
+    let is_reversed = match words[..] {
+        ["unland", ..] => true,
+        [first, second, ..] => is_cancel(first) && second.starts_with(COMMAND),
+        _ => false,
+    };
+    if is_reversed && has_slash(0) {
+        return Some(Verb::Cancel);
+    }
+    let at = (0..words.len()).find(|it| is_command(*it))?;
+    let joined = words[at].strip_prefix(COMMAND).map(|it| it.trim_start_matches(['-', '_', ':', '/']));
+    let mut later = joined.into_iter().chain(words[at + 1..].iter().copied());
+    let mut neighbours = at.checked_sub(1).into_iter().chain([at + 1]).filter_map(|it| words.get(it));
+    if later.any(is_cancel) || neighbours.any(|it| NEGATIONS.contains(it) || is_cancel(it)) {
+        return Some(Verb::Cancel);
+    }
+    let is_mention = at > 0 && written[at].starts_with('`');
+    (!is_mention).then_some(Verb::Unclear(Doubt::Words))
+}
+
+fn is_cancel(word: &str) -> bool {
+    // "About" and "step" are one letter away from the short words.
+    let [cancel, ..] = CANCEL_WORDS;
+    is_like(word, cancel) || CANCEL_WORDS.iter().any(|it| word.starts_with(it) || is_swapped(word, it))
+}
+
+/// Whether a word begins with the wanted one, or differs from it by one slip of the finger.
+fn is_like(word: &str, wanted: &str) -> bool {
+    let (own, other) = difference(word, wanted);
+    word.starts_with(wanted) || (own.len() <= 1 && other.len() <= 1) || is_swapped(word, wanted)
+}
+
+/// Whether two neighbouring letters have changed places.
+fn is_swapped(word: &str, wanted: &str) -> bool {
+    matches!(difference(word, wanted), ([a, b], [c, d]) if a == d && b == c)
+}
+
+/// Both words without their common beginning and end.
+fn difference<'a>(word: &'a str, wanted: &'a str) -> (&'a [u8], &'a [u8]) {
+    let start = word.bytes().zip(wanted.bytes()).take_while(|(a, b)| a == b).count();
+    let [own, other] = [word, wanted].map(|it| &it.as_bytes()[start..]);
+    let end = own.iter().rev().zip(other.iter().rev()).take_while(|(a, b)| a == b).count();
+    (&own[..own.len() - end], &other[..other.len() - end])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_exact_first_line_asks_for_a_landing() {
+        assert_eq!(verb_in(" /Land \r\nthanks"), Some(Verb::Land(String::new())));
+        assert_eq!(verb_in("/land AB12"), Some(Verb::Land("ab12".to_owned())));
+        for text in ["Good.\n/land", "LGTM /land", "/lnad", "/lan", "/landing", "/ land", "`/land`", "/land about now"]
+        {
+            assert_eq!(verb_in(text), Some(Verb::Unclear(Doubt::Words)), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_cancel_counts_in_any_line_and_spelling() {
+        let plain = ["/land cancel, it is wrong", "/land abort", "Wait.\n/land cancel", "/land\n/land stop"];
+        let misspelt = ["/land please cancel", "/land cancle", "/lnad canel", "/land-cancel", "`/land cancel`"];
+        let reworded = ["/cancel landing", "/unland", "Do not /land", "/land wait", "Oh no, /land cancel!"];
+        for text in plain.into_iter().chain(misspelt).chain(reworded) {
+            assert_eq!(verb_in(text), Some(Verb::Cancel), "{text}");
+        }
+    }
+
+    #[test]
+    fn quotations_and_other_commands_are_no_orders() {
+        let quoted = ["> /land cancel", "```\n/land cancel\n```", "You can comment `/land` now."];
+        for text in quoted.into_iter().chain(["", "/lgtm", "/plan", "/cancel", "See /landing/page", "land it", "/"]) {
+            assert_eq!(verb_in(text), None, "{text}");
+        }
+    }
+}
