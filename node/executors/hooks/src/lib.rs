@@ -32,6 +32,7 @@ mod mover;
 mod pass;
 mod probe;
 mod pusher;
+mod rehearsal;
 mod repository;
 mod script;
 mod update;
@@ -45,7 +46,7 @@ use redlatch_client::answer::{GateIdentity, Installed, OpenClaims, count};
 use redlatch_client::audit::Publisher;
 use redlatch_client::{Failure, Unsuccessful};
 use redlatch_executor::config::LoadedGate;
-use redlatch_relay::{self as relay, Connect, Disconnect, ForgeConfig};
+use redlatch_relay::{self as relay, Connect, Disconnect, ForgeConfig, Rehearse};
 use redlatch_terminal::{Common, Done, check_not_copied, output};
 
 use crate::attest::Attest;
@@ -84,6 +85,11 @@ pub enum GateCommand {
         #[arg(long, value_name = "PATH")]
         repo: PathBuf,
     },
+    /// Try what the relay assumes of a forge, on a scratch repository, and clean up. Needs no organism.
+    ///
+    /// The options are those of `connect`. It asks only if the repository does not look like a scratch one. The exit code
+    /// is 1 if an assumption or the cleanup fails, and 4 if a trial has no result.
+    Rehearse(Box<Rehearse>),
     /// Protect a repository on GitHub, GitLab or Gitea, so that only the relay moves its protected refs.
     Connect(Box<Connect>),
     /// Give a repository on a forge back: restore the rules that it had before `connect`.
@@ -140,6 +146,7 @@ pub async fn run(command: &GateCommand, common: &Common) -> Done {
             let answer = Installed { installed: repo.display().to_string() };
             output::print(common.output, &answer, |it| format!("installed  {}\n", it.installed))?;
         }
+        GateCommand::Rehearse(arguments) => return common.print_result(arguments.run().await, rehearsal::table),
         GateCommand::Connect(arguments) => {
             let config = config(common)?;
             arguments.run(&config).await?;

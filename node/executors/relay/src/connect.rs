@@ -7,6 +7,7 @@
 
 mod access;
 mod disconnect;
+mod rehearse;
 mod undo;
 
 use std::path::{Path, PathBuf};
@@ -27,6 +28,7 @@ use serde_json::Value;
 use crate::forge::rules::{self, Changes};
 use crate::forge::{self, Api, ApiError, ExistingRules, ForgeConfig, Kind, Store, Token};
 pub use disconnect::Disconnect;
+pub use rehearse::Rehearse;
 use undo::{UndoLog, UndoStep};
 
 /// Largest file with a token or a public key, in bytes.
@@ -213,7 +215,7 @@ impl Connection<'_> {
         }
         let store = open_store(&self.loaded, self.config.open()?)?;
         fail_if_broken(store.broken_storage()?)?;
-        self.protect().await?;
+        protect(&mut self.config, &self.admin, &self.protection, &mut self.log, self.previous.is_some()).await?;
         if self.previous.is_some() {
             // A running relay would take the new rules for weakened ones.
             save(&self.config, self.gate)?;
@@ -233,36 +235,6 @@ impl Connection<'_> {
         if let Err(error) = report(&self.loaded, &survey, &weakness, &unknown).await {
             note(&format!("the journal learns of the connection only when the relay runs: {error}"));
         }
-        Ok(())
-    }
-
-    /// Sets the rules, reads them back, and notes them in the settings.
-    async fn protect(&mut self) -> Result<(), Failure> {
-        let config = &mut self.config;
-        let admin = &self.admin;
-        let changes = rules::changes(admin, config, &self.protection).await?;
-        let is_github_user = config.kind == Kind::Github && config.app_id == 0 && !config.has_deploy_key();
-        for (rule, found) in &changes.set {
-            self.log.record(UndoStep::Rule { title: rule.title(), before: found.clone() })?;
-            rule.set(admin, config, found).await.map_err(|error| match error {
-                ApiError::Refused { status: 422, .. } if is_github_user => usage(error.to_string())
-                    .hint("if no account can bypass a ruleset there, add --app-id, or --ssh-key"),
-                error => error.into(),
-            })?;
-        }
-        for (title, found) in changes.stale {
-            self.log.record(UndoStep::Rule { title: title.clone(), before: found })?;
-            rules::restore(admin, &title, &Value::Null).await?;
-        }
-        // The test must not disturb a relay that relies on the rulesets.
-        let is_in_use = changes.holding.keys().any(|it| !self.log.has_added(it)) || self.previous.is_some();
-        if config.kind == Kind::Github && !is_in_use {
-            config.hides_bypass_changes = rules::hides_bypass_changes(admin).await?;
-        }
-        let after = rules::changes(admin, config, &self.protection).await?;
-        fail_if_broken(Some(after.weakness()).filter(|it| !it.is_empty()))?;
-        config.rules = after.holding;
-        config.protected = self.protection.ref_prefixes.iter().map(Text::to_string).collect();
         Ok(())
     }
 
@@ -289,6 +261,41 @@ impl Connection<'_> {
         }
         Ok(())
     }
+}
+
+/// Sets the rules, reads them back, and notes them in the settings.
+async fn protect(
+    config: &mut ForgeConfig,
+    admin: &Api,
+    protection: &ProtectionV1,
+    log: &mut UndoLog,
+    is_connected: bool,
+) -> Result<(), Failure> {
+    let changes = rules::changes(admin, config, protection).await?;
+    let is_github_user = config.kind == Kind::Github && config.app_id == 0 && !config.has_deploy_key();
+    for (rule, found) in &changes.set {
+        log.record(UndoStep::Rule { title: rule.title(), before: found.clone() })?;
+        rule.set(admin, config, found).await.map_err(|error| match error {
+            ApiError::Refused { status: 422, .. } if is_github_user => {
+                usage(error.to_string()).hint("if no account can bypass a ruleset there, add --app-id, or --ssh-key")
+            }
+            error => error.into(),
+        })?;
+    }
+    for (title, found) in changes.stale {
+        log.record(UndoStep::Rule { title: title.clone(), before: found })?;
+        rules::restore(admin, &title, &Value::Null).await?;
+    }
+    // The test must not disturb a relay that relies on the rulesets.
+    let is_in_use = changes.holding.keys().any(|it| !log.has_added(it)) || is_connected;
+    if config.kind == Kind::Github && !is_in_use {
+        config.hides_bypass_changes = rules::hides_bypass_changes(admin).await?;
+    }
+    let after = rules::changes(admin, config, protection).await?;
+    fail_if_broken(Some(after.weakness()).filter(|it| !it.is_empty()))?;
+    config.rules = after.holding;
+    config.protected = protection.ref_prefixes.iter().map(Text::to_string).collect();
+    Ok(())
 }
 
 fn administrator(config: &ForgeConfig, token_file: &Path) -> Result<Arc<Api>, Failure> {

@@ -2,6 +2,7 @@
 //! landing itself.
 //!
 //! ```text
+//!   redlatch gate rehearse ▶ Rehearse ▶ tries the forge on a scratch repository
 //!   redlatch gate connect ─▶ Connect ─▶ the forge's rules, forge.toml; Disconnect undoes that
 //!   redlatch gate check ───▶ check ───▶ tests the rules, and reports to the journal
 //!   redlatch gate relay ───▶ run ─────▶ landings, rollbacks, comments on pull requests
@@ -15,7 +16,7 @@ mod connect;
 mod forge;
 mod service;
 
-pub use connect::{Connect, Disconnect, check};
+pub use connect::{Connect, Disconnect, Rehearse, check};
 pub use forge::ci::CiConfig;
 pub use forge::{ForgeConfig, is_connected};
 pub use service::{configurations, run, run_folder};

@@ -30,6 +30,7 @@ mod mission;
 mod queue;
 mod receipt;
 mod recovery;
+mod rehearsal;
 mod release;
 mod stop;
 
@@ -77,6 +78,7 @@ pub use mission::{
 pub use queue::{Queue, QueueEntry};
 pub use receipt::{Invalid, PolicyUpdated, Proof, Valid};
 pub use recovery::{Collected, RestoredStores};
+pub use rehearsal::{Rehearsed, TriedAssumption};
 pub use release::{ReleaseFile, ReleaseManifest, ReleaseReport, ReleaseResult, VerifiedRelease};
 pub use stop::{Cause, Hold, Latch, Outbox, OutboxEntry, Raised, Readings, Rollback, Stop, View};
 
@@ -199,6 +201,7 @@ answers![
     Raised,
     Readings,
     RecoveryTimes,
+    Rehearsed,
     ReleaseReport,
     ReplayedJournal,
     Reported,
