@@ -74,6 +74,9 @@ impl Stored {
             "key" | "agent" | ADMIN_TOKEN => "",
             _ => self.token_actor(),
         };
+        if name.starts_with("refs/heads/refs/") || name.starts_with("refs/tags/refs/") {
+            return Some("GH014: Sorry, branch or tag names starting with 'refs/' are not allowed".to_owned());
+        }
         if self.settings.forbids_workflows && facts.contains(&"workflow") {
             return Some("refusing to allow a GitHub App to create or update a workflow".to_owned());
         }
