@@ -8,7 +8,9 @@ mod stops;
 use std::collections::BTreeMap;
 
 use redlatch_types::event::{Accepted, Authorized, Basis, Event, Ground, Origination};
-use redlatch_types::limits::{COMPENSATION_WINDOW_MS, DAY_MS, MISSION_LEVEL, REPLACEMENT_LEVEL, SCOPE_LEVEL};
+use redlatch_types::limits::{
+    COMPENSATION_WINDOW_MS, DAY_MS, MISSION_LEVEL, REPLACEMENT_LEVEL, SCOPE_LEVEL, TEAM_LEVEL,
+};
 use redlatch_types::records::{
     Allowance, AutonomyEpochV1, AutonomyGrantV1, BootClaimV1, ClientIdentityV1, CommitMarkerV1, ConstitutionV1,
     GenesisV1, HumanApprovalV1, HumanDeclineV1, HumanKeyV1, Mode, OutcomeKind, OwnerChallengeV1, PartyRole, RecoveryV1,
@@ -241,7 +243,12 @@ fn constitution_amended(state: &mut Authority, next: &ConstitutionV1) {
 }
 
 fn level_raised(state: &mut Authority, level: u64) {
+    // Below level 11 a recovery leaves no note, but its lost leaves may have raised the level and had calls.
+    let may_have_lost = state.governance.as_ref().is_some_and(|it| it.feature_level < TEAM_LEVEL && it.history > 0);
     govern(state, |it| it.feature_level = level);
+    if may_have_lost {
+        repeats::leaves_lost(state);
+    }
     heads::forget_free(state);
 }
 

@@ -230,6 +230,17 @@ pub(crate) fn persons_decide_calls_that_lost_leaves_may_have_had() {
 }
 
 #[test]
+fn persons_decide_calls_after_a_recovery_that_may_have_lost_the_raise_of_the_level() {
+    let mut world = World::with_proven_stop_path(TEAM_LEVEL - 1);
+    recover(&mut world, |it| it.last_seen.size += 5).expect("the act must follow");
+    grant_calls(&mut world);
+    world.raise_level(TEAM_LEVEL);
+    let (variant, warning) = judged(&world, refund());
+    assert_eq!(variant, AuthorityVariant::Human);
+    assert!(warning.contains("recovery"), "{warning}");
+}
+
+#[test]
 fn refuses_marks_with_another_spelling_or_an_unknown_name() {
     let mut world = World::with_proven_stop_path(TEAM_LEVEL);
     for (index, name, value) in [
