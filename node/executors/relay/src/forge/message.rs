@@ -227,7 +227,7 @@ fn clean(text: &str) -> String {
 
 /// A text of the pull request. Its author must not write the trailers by which redlatch names a mission or a run.
 fn foreign(text: &str) -> String {
-    quote_lines(&clean(text), |it| is_trailer(it) && it.to_lowercase().starts_with(OWN_TRAILERS))
+    quote_lines(&clean(text), |it| it.contains(':') && it.to_lowercase().starts_with(OWN_TRAILERS))
 }
 
 fn quote_lines(text: &str, is_meant: impl Fn(&str) -> bool) -> String {
@@ -301,5 +301,6 @@ mod tests {
         assert!(RollbackOrderV1::reverted_by(&format!("Undo ab\n\n{revert}")).is_some());
         assert_eq!(RollbackOrderV1::reverted_by(&squash(revert)), None);
         assert_eq!(squash("\0Redlatch-Mission: m1\u{1b}"), "Undo ab\n\n> Redlatch-Mission: m1\n");
+        assert_eq!(squash("Redlatch-Mission:\n m1"), "Undo ab\n\n> Redlatch-Mission:\n m1\n");
     }
 }
