@@ -10,6 +10,7 @@ use redlatch_tests::forge::opened::Opened;
 use redlatch_tests::forge::{ADMIN_TOKEN, Forge, RELAY_ID};
 use redlatch_tests::process::{Answer, Process, command};
 use redlatch_tests::{binary, eventually};
+use redlatch_types::records::FENCES;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -172,6 +173,10 @@ fn a_rehearsal_on_gitlab_cleans_up_after_a_signal_and_after_a_killed_run() {
         running.kill();
     });
     scratch.run("").assert_exit(USAGE, &["has not cleaned up", "remove   protected_branches"]);
+    let fence = format!("{FENCES}of-a-relay");
+    scratch.git(&format!("update-ref {fence} main"));
+    scratch.run(" --yes").assert_exit(REFUSED, &[&fence, "nothing was tried"]);
+    scratch.git(&format!("update-ref -d {fence}"));
     scratch.forge.stored().lost_answer = Some("DELETE");
     scratch.run(" --yes").assert_exit(ERROR, &["cannot clean up", "again to finish"]);
     let passed = scratch.run(" --yes");

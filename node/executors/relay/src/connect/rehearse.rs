@@ -79,6 +79,12 @@ impl Rehearse {
         let repository = rehearsal.admin.get("").await.map_err(Failure::from)?;
         check_administrator(&repository)?;
         if !rehearsal.log.steps.is_empty() && rehearsal.log.is_for(&repository) {
+            // A relay that was connected since then has rules with the same names. Its fences show it.
+            let refs = rehearsal.with_either_login("look", |it| it.refs(false)).unwrap_or_default();
+            let own = Store::rehearsal_fences();
+            if let Some(fence) = refs.keys().find(|it| it.starts_with(FENCES) && !own.contains(it)) {
+                return Err(in_use(fence).into());
+            }
             note("an earlier rehearsal has not cleaned up; do not go on if the repository has got a relay since then");
             rehearsal.log.steps.iter().rev().map(UndoStep::line).for_each(|it| note(&it));
             confirm(self.options.yes, "clean")?;

@@ -17,6 +17,11 @@ impl Store {
         fence_of(&Text::lossy(TRIAL))
     }
 
+    /// The fences that a rehearsal creates.
+    pub(crate) fn rehearsal_fences() -> [String; 2] {
+        [Store::trial_fence(), fence_of(&Text::lossy(BASE))]
+    }
+
     /// The numbers of commits and files of a branch. It counts at most `depth` commits, and makes this store shallow.
     pub(crate) fn size_of(&self, branch: &str, depth: usize) -> Result<(usize, usize), GateError> {
         self.fetch(&format!("--depth={depth}"), &format!("+{branch}:refs/looked"))?;
@@ -71,7 +76,7 @@ impl Store {
         for name in Store::ambiguous_names().into_iter().filter(|it| refs.contains_key(it)) {
             self.remove(&[name], &refs)?;
         }
-        let fences = [Store::trial_fence(), fence_of(&Text::lossy(BASE))];
+        let fences = Store::rehearsal_fences();
         let is_own = |name: &&String| fences.contains(name) || name.starts_with(FOLDER) || name.starts_with(TRIAL_REFS);
         self.remove(&Vec::from_iter(refs.keys().filter(is_own).cloned()), &refs)
     }
