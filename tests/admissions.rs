@@ -111,7 +111,7 @@ fn a_person_adds_a_computer_and_keeps_one_voice() {
         tool.env("REDLATCH_AUTHENTICATOR", &passkey).args(["--config", &format!("{folder}/client.toml")]);
         Answer::of(tool.args(["approve", proposed["intent"].as_str().expect("an intent"), "--yes"]))
     };
-    approve_on_laptop("approver").assert_exit(REFUSED, &["self_authorization"]);
+    approve_on_laptop("approver").assert_exit(REFUSED, &["approver_excluded"]);
     approve_on_laptop("operator").assert_exit(0, &[]);
 }
 
