@@ -85,6 +85,8 @@ fn the_production_organism_of_the_second_release_reaches_the_latest_level_and_ad
     story.machines[VAULT].done(&format!(
         r#"for it in {SAVED}/v?/etc/verifier.toml; do printf '[evaluate.repositories.web]\nsource = "{SAVED}/git/web.git"\n' >> $it; done"#
     ));
+    // The archive lacks the repositories. Verifiers report that after half a minute, and then it is not green either.
+    story.machines[VAULT].done(&format!("for it in demo web; do git init --quiet --bare {SAVED}/git/$it.git; done"));
     story.start_saved(["node", "verifier"]);
     let check = "redlatch upgrade check";
     eventually("only sentinel, actuator and a scope are missing", STEP_TIMEOUT, || {
