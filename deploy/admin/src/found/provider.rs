@@ -32,7 +32,7 @@ const APIS: [(&str, &str, &str); 3] = [
 ];
 /// The variable with a bearer token for Anthropic's API. It takes the place of the key.
 const TOKEN_VARIABLE: &str = "ANTHROPIC_AUTH_TOKEN";
-/// The limit in tokens of a new section that has neither prices nor a limit. The samples have the same.
+/// The limit in tokens of a new reviewer, and of a new worker without prices. The samples have the same.
 const TOKENS_MAX: i64 = 20_000_000;
 
 /// Reads a variable of the user.
@@ -79,7 +79,9 @@ impl Provider {
         if let Some(flaw) = prices.into_iter().flat_map(Table::keys).find_map(|it| price_name_flaw(it)) {
             return Err(Failure::new(ExitCode::Usage, format!("--{role} {choice:?}: {flaw}")));
         }
-        if prices.is_none() && (section.contains_key("api") || section.contains_key("model")) {
+        // No budget covers a reviewer's sealed verdicts.
+        let lacks_budget = prices.is_none() || role == REVIEWER;
+        if lacks_budget && (section.contains_key("api") || section.contains_key("model")) {
             section.entry("tokens_max").or_insert(TOKENS_MAX.into());
         }
         Ok(Provider { role, section })
@@ -188,7 +190,7 @@ mod tests {
         for (keys, expected) in [
             ("api = {}", Some(TOKENS_MAX)),
             ("api = {}\ntokens_max = 0", Some(0)),
-            ("api = {}\nprices.big = {}", None),
+            ("api = {}\nprices.big = {}", Some(TOKENS_MAX)),
             ("command = 'true'", None),
         ] {
             assert_eq!(of_file(keys).expect(keys), expected, "{keys}");

@@ -99,8 +99,15 @@ impl ProviderSetup {
     pub(crate) fn warning(&self) -> Option<String> {
         let section: &str = self.role.into();
         let is_measured = self.model.is_some() || self.upstream.is_some();
-        (is_measured && self.config.prices.is_empty() && self.config.tokens_max == 0)
-            .then(|| format!("nothing limits the provider's calls: set `{section}.tokens_max` or `{section}.prices`"))
+        if !is_measured || self.config.tokens_max > 0 {
+            return None;
+        }
+        if self.config.prices.is_empty() {
+            return Some(format!(
+                "nothing limits the provider's calls: set `{section}.tokens_max` or `{section}.prices`"
+            ));
+        }
+        (self.role == Role::Reviewer).then(|| format!("no budget covers sealed verdicts: set `{section}.tokens_max`"))
     }
 
     /// The file with the key that the program must not read.
