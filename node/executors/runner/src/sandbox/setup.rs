@@ -155,7 +155,8 @@ impl Program {
     /// Lets the command use the result of a setup.
     pub(crate) fn begin_with(&mut self, archive: &Path) {
         self.installed = Some(archive.to_owned());
-        self.before.insert_str(0, &format!("{SET_PATH}\n"));
+        // The setup's programs come last, because they must not replace the operator's program.
+        self.before.insert_str(0, "PATH=\"$PATH:$PWD/.venv/bin:$HOME/.local/bin\"\n");
     }
 }
 
