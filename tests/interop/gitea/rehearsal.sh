@@ -1,4 +1,5 @@
 # `gate rehearse` on a scratch repository.
+# shellcheck shell=bash disable=SC2154 # gitea.sh and its other parts set the variables.
 
 a_rehearsal_leaves_nothing() {
     local scratch=repos/team/scratch before
