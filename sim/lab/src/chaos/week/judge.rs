@@ -244,7 +244,8 @@ impl Judge {
         self.note_conflicts();
         let commits = self.unlanded(&landing.commits);
         let (expected, _) = apply(&self.files, &commits);
-        let is_wrong = |path: &&String| expected.get(*path) != landing.files.get(*path);
+        let is_merged = merge_with_amendment(&self.files, &commits).is_some_and(|it| it == landing.files);
+        let is_wrong = |path: &&String| !is_merged && expected.get(*path) != landing.files.get(*path);
         if let Some(path) = expected.keys().chain(landing.files.keys()).find(is_wrong) {
             let what = if expected.contains_key(path) { "lacks the requested version of" } else { "has" };
             self.faults.push(format!("request {id} is reported as landed, but the branch {what} {path}"));
@@ -342,6 +343,28 @@ fn apply(files: &Files, commits: &[Commit]) -> (Files, bool) {
     (files, applies)
 }
 
+/// The files that git merges if these commits rename or delete a file, and the branch has an amended version of it.
+/// `None` if the branch has no such version, or if git finds a conflict.
+fn merge_with_amendment(files: &Files, commits: &[Commit]) -> Option<Files> {
+    let edits = Vec::from_iter(commits.iter().flat_map(|it| &it.edits));
+    let is_amended =
+        |edit: &&Edit| edit.old.is_some() && files.get(&edit.path).is_some_and(|it| edit.old.as_ref() != Some(it));
+    edits.iter().copied().find(is_amended)?;
+
+    // Git compares only the first and the last version of each path.
+    let mut whole = BTreeMap::<&str, Edit>::new();
+    for edit in edits {
+        whole.entry(&edit.path).or_insert_with(|| edit.clone()).new.clone_from(&edit.new);
+    }
+    whole.retain(|_, it| it.old != it.new);
+    let mut merged = apply(files, &[Commit { id: String::new(), edits: whole.values().cloned().collect() }]).0;
+    for removal in whole.values().filter(is_amended) {
+        let renamed = whole.values().find(|it| it.new == removal.old)?;
+        merged.insert(renamed.path.clone(), files[&removal.path].clone());
+    }
+    Some(merged)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -387,6 +410,32 @@ mod tests {
             let (parent, child) = (ask(&mut judge, &stack[..1]), ask(&mut judge, &stack));
             land(&mut judge, &parent, &stack[..1], &["1.txt"]).expect("as requested");
             assert_eq!(land(&mut judge, &child, &stack, paths).is_ok(), is_right);
+        }
+    }
+
+    #[test]
+    fn accepts_the_merge_of_a_rename_with_an_amendment() {
+        let mut rename = commit("b", "1.txt", false);
+        rename.edits.extend(commit("b", "1.2.txt", true).edits);
+        let stack = [commit("a", "1.txt", true), rename];
+        let files = |all: &[(&str, &str)]| Files::from_iter(all.iter().map(|it| (it.0.to_owned(), it.1.to_owned())));
+        let amended = files(&[("1.txt", "amended")]);
+        // If the request also adds the file, git sees no rename.
+        let both = files(&[("1.txt", "amended"), ("1.2.txt", "blob")]);
+        let moved = files(&[("1.2.txt", "amended")]);
+        for (commits, merged) in [(&stack[..], &both), (&stack[1..], &moved)] {
+            for landed in [&both, &moved, &amended] {
+                let mut judge = Judge::new(String::new(), amended.clone());
+                let id = ask(&mut judge, commits);
+                let landing = Landing {
+                    commit: id.clone(),
+                    files: landed.clone(),
+                    intent: id.clone(),
+                    commits: commits.to_vec(),
+                };
+                judge.landed(&id, landing).expect("an open request");
+                assert_eq!(judge.faults.is_empty(), landed == merged, "{landed:?}");
+            }
         }
     }
 
