@@ -11,7 +11,7 @@ use redlatch_promises::heads::Heads;
 pub use redlatch_promises::steps::IntentStep;
 use redlatch_types::event::{Authorized, Basis, ChainPlace, Event, Origination};
 use redlatch_types::records::{
-    AgentQuorumDecisionV1, AuthorityVariant, CausalEnvelopeV1, CheckV1, ClientIdentityV1, ClockReadingV1,
+    AgentQuorumDecisionV1, AuthorityVariant, CallPayload, CausalEnvelopeV1, CheckV1, ClientIdentityV1, ClockReadingV1,
     EffectOutcomeV1, GateReceiptV1, Ingress, MissionEventV1, OutcomeKind, ProposalV1, RatificationLabel, RedScope,
     RosterV1, SentinelVerdictV1, SovereignActionIntentV1, Verdict, VoteV1, VoteVerdict,
 };
@@ -167,6 +167,8 @@ pub struct Journal {
     pub ticks: BTreeMap<u64, Tick>,
     /// Landings, by intent.
     pub landings: BTreeMap<IntentDigest, Landing>,
+    /// Guarded calls, by intent.
+    pub calls: BTreeMap<IntentDigest, CallPayload>,
     /// Outcomes that executors reported.
     pub reported: BTreeMap<u64, ReportedOutcome>,
     /// Transactions that undo an effect.
@@ -249,6 +251,7 @@ impl Journal {
                 self.epochs.insert(*digest, intent.autonomy_epoch);
                 self.variants.insert(*digest, intent.required_authority_variant);
                 self.landings.extend(landing(intent).map(|it| (*digest, it)));
+                self.calls.extend(intent.payload.call().map(|it| (*digest, it.clone())));
                 self.asked.insert(position, asked(origin));
             }
             Event::Prepared(id, it) => {

@@ -302,6 +302,8 @@ planted! {
         "queue_stacks" => "refusals_stay";
     Journal(Journal::AnyChangeIsHarmless) "any-change-is-harmless": "an approval survives the revocation of a grant",
         "queue_approvals" => "approvals_bind_changes";
+    Journal(Journal::CallRepeats) "call-repeats": "the journal freezes a call that repeats another one against its rule",
+        "repeated_calls" => "calls_run_once";
     Sentinel(Sentinel::StandingForgotten) "standing-forgotten": "the sentinel does not sign its REDs again after a recovery",
         "nodes_lost" => "reds_outlive_the_journal";
     Node(Node::AnyHistoryJoins) "any-history-joins": "nodes accept a node with the store of a lost history",

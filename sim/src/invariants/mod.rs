@@ -15,6 +15,7 @@ mod bases_have_landed;
 mod brains_lose_nothing;
 mod budgets_cover_calls;
 mod callers_have_signed;
+mod calls_run_once;
 mod committed_immutable;
 mod decisions_rest_on_votes;
 mod election_safety;
@@ -81,7 +82,7 @@ pub struct Invariant {
 }
 
 /// All invariants.
-pub const ALL: [Invariant; 59] = [
+pub const ALL: [Invariant; 60] = [
     election_safety::INVARIANT,
     vote_monotone::INVARIANT,
     committed_immutable::INVARIANT,
@@ -141,6 +142,7 @@ pub const ALL: [Invariant; 59] = [
     replaced_keys_are_void::INVARIANT,
     new_verifiers_make_a_key::INVARIANT,
     reds_outlive_the_sentinel::INVARIANT,
+    calls_run_once::INVARIANT,
 ];
 
 /// The invariants that watch each process, in a world with that process.

@@ -1,14 +1,14 @@
-//! Two effectors race for each guarded call, while they and the leader are killed, and a RED comes.
+//! Scenarios about guarded calls: two effectors race for each call, and two agents ask for the same call.
 
 use std::time::Duration;
 
-use redlatch_types::IntentDigest;
 use redlatch_types::records::{OutcomeKind, RedScope};
+use redlatch_types::{IntentDigest, Refusal};
 
-use super::organism::{STEP_TIMEOUT, final_counts, raise, run_outside, wait_for_complete_stops};
+use super::organism::{STEP_TIMEOUT, final_counts, is_committed, raise, run_outside, wait_for_complete_stops};
 use super::parties::begin;
 use super::relays::wait_until_reported;
-use super::{expect, first_leader};
+use super::{another_leader, expect, first_leader};
 use crate::faults::Fault;
 use crate::organism::GATE;
 use crate::workload::{Counts, Workload};
@@ -20,7 +20,12 @@ const CRASHES: u8 = 8;
 const CALL_MS: u64 = 3_000;
 /// Longer than an effector needs for a call after its restart.
 const RESTART_TIME: Duration = Duration::from_secs(10);
+/// About how long an agent needs to freeze a call, in milliseconds.
+const FREEZE_MS: u64 = 80;
+/// For each round: the order to refund, whether the agents ask for a second run, and how many of their calls run.
+const REFUNDS: [(&str, bool, u64); 4] = [("a", false, 1), ("b", false, 1), ("a", true, 2), ("b", false, 0)];
 
+/// Effectors and the leader are killed during calls, and a RED comes.
 pub(super) async fn calls(world: &mut World) -> Result<Counts, Failure> {
     world.stage.history().gate.has_effectors = true;
     let (parties, load) = begin(world).await?;
@@ -52,6 +57,42 @@ pub(super) async fn calls(world: &mut World) -> Result<Counts, Failure> {
     let has_started = world.stage.history().gate.moved.iter().any(|it| it.intent == stopped);
     expect(!has_started, || "a stopped call has started".to_owned())?;
     final_counts(&parties, &load)
+}
+
+/// In each round two agents ask for the same refund, and the leader is killed. A person approves every frozen call.
+pub(super) async fn repeated(world: &mut World) -> Result<Counts, Failure> {
+    world.stage.history().gate.has_effectors = true;
+    let (parties, load) = begin(world).await?;
+    let mut rng = world.seed.rng("crashes");
+    for (round, (order, is_again, expected_runs)) in REFUNDS.into_iter().enumerate() {
+        let leader = first_leader(world).await?;
+        let answers = [1, 2].map(|agent| {
+            let own_rng = load.rng(&format!("refund {round} of agent {agent}"));
+            run_outside(world, load.clone().ask_for_refund(agent, order, is_again, own_rng))
+        });
+        world.run(Duration::from_millis(rng.below(FREEZE_MS))).await?;
+        world.apply_fault(Fault::Kill(leader));
+        another_leader(world, leader).await?;
+        world.start(leader);
+        let mut runs = 0;
+        for answer in answers {
+            match world.until("an agent has an answer", STEP_TIMEOUT, |_| answer()).await? {
+                Ok(intent) => {
+                    approve_and_run(world, &load, intent).await?;
+                    runs += 1;
+                }
+                Err(refusal) => expect(refusal == Refusal::RepeatedCall, || format!("a call is refused: {refusal}"))?,
+            }
+        }
+        expect(runs == expected_runs, || format!("{runs} calls ran in round {round}, expected {expected_runs}"))?;
+    }
+    final_counts(&parties, &load)
+}
+
+async fn approve_and_run(world: &mut World, load: &Workload, intent: IntentDigest) -> Result<(), Failure> {
+    world.spawn(load.clone().approve_call(intent));
+    world.until("a call is committed", STEP_TIMEOUT, |it| is_committed(&it.stage, intent).then_some(())).await?;
+    wait_until_reported(world, intent, OutcomeKind::Done).await
 }
 
 async fn commit(world: &mut World, load: &Workload, purpose: &str) -> Result<IntentDigest, Failure> {

@@ -46,6 +46,7 @@
 //! | `gate_under_stops` | the gate is killed after a claim, hears of stops from one side only, and undoes a landing |
 //! | `late_pushes` | two relays land on a forge whose pushes arrive late, while they are killed and a RED comes |
 //! | `calls` | two effectors race for each guarded call, while they and the leader are killed, and a RED comes |
+//! | `repeated_calls` | two agents ask for the same call while the leader is killed: only one runs, unless they ask for a second run |
 //! | `persons_disagree` | persons approve, decline and change their mind while leaders are killed and cut off |
 //! | `owners` | the same about calls, of which some have an owner, while one person lacks their scope |
 //! | `missions` | agents take missions to their end while nodes fail, and a RED stops one mission |
@@ -157,8 +158,9 @@ const QUEUE_APPROVALS: &str = "queue_approvals";
 const RUNS: &str = "runs";
 /// The scenario with an evidence rule.
 const EVIDENCE: &str = "evidence";
-/// The scenario with effectors.
+/// The scenarios with effectors.
 const CALLS: &str = "calls";
+const REPEATED_CALLS: &str = "repeated_calls";
 /// The scenario that counts ticks.
 const IDLE: &str = "idle";
 /// The scenario with a forge.
@@ -201,7 +203,7 @@ impl Scenario {
             CALLS => CALL_LEVEL,
             CHECKS | ALL_WORKLOADS | IDLE => SCOPE_LEVEL,
             QUEUE | QUEUE_FAULTS => QUEUE_LEVEL,
-            QUEUE_STACKS | QUEUE_APPROVALS | OWNERS | ONE_SERVER => TEAM_LEVEL,
+            QUEUE_STACKS | QUEUE_APPROVALS | OWNERS | ONE_SERVER | REPEATED_CALLS => TEAM_LEVEL,
             VERIFIERS_LOST | STOP_PATH_LOST | SERVERS_LOST => REPLACEMENT_LEVEL,
             _ => PROOF_LEVEL - 1,
         }
@@ -209,7 +211,7 @@ impl Scenario {
 }
 
 /// All scenarios.
-pub const ALL: [Scenario; 63] = [
+pub const ALL: [Scenario; 64] = [
     Scenario { name: "calm", nodes: 3, run: |world, _| Box::pin(calm(world)) },
     Scenario { name: "leader_killed", nodes: 3, run: |world, it| Box::pin(leaders::killed(world, it)) },
     Scenario { name: "split_votes", nodes: 3, run: |world, it| Box::pin(leaders::split_votes(world, it)) },
@@ -302,6 +304,7 @@ pub const ALL: [Scenario; 63] = [
     Scenario { name: "gate_under_stops", nodes: 3, run: |world, _| Box::pin(gates::under_stops(world)) },
     Scenario { name: LATE_PUSHES, nodes: 3, run: |world, _| Box::pin(relays::late_pushes(world)) },
     Scenario { name: CALLS, nodes: 3, run: |world, _| Box::pin(calls::calls(world)) },
+    Scenario { name: REPEATED_CALLS, nodes: 3, run: |world, _| Box::pin(calls::repeated(world)) },
     Scenario { name: PERSONS_DISAGREE, nodes: 3, run: |world, _| Box::pin(persons::disagree(world)) },
     Scenario { name: OWNERS, nodes: 3, run: |world, _| Box::pin(persons::with_owners(world)) },
     Scenario { name: MISSIONS, nodes: 3, run: |world, it| Box::pin(missions::under_faults(world, it)) },

@@ -14,6 +14,7 @@ mod actuator;
 mod agent;
 mod attesters;
 mod brain;
+mod calls;
 mod careless;
 mod checks;
 mod coordinator;

@@ -175,6 +175,7 @@ planted! {
     removed_work_lands;
     refused_lines_land;
     any_change_is_harmless;
+    call_repeats;
     standing_forgotten;
     any_history_joins;
     replacement_unchecked;

@@ -68,6 +68,7 @@ scenarios! {
     a_gate_obeys_every_stop "gate_under_stops" [1, 2, 3, 4];
     no_late_push_lands_after_a_failure_is_reported "late_pushes" [1, 2, 3, 4];
     no_call_starts_twice "calls" [1, 2, 3, 4];
+    two_agents_refund_an_order_once "repeated_calls" [1, 2];
     persons_decide_although_they_disagree "persons_disagree" [1, 2];
     scopes_and_owners_bind_approvals "owners" [1];
     missions_end_although_nodes_fail "missions" [1, 2];

@@ -1,0 +1,113 @@
+//! `calls_run_once`: no effector claims a call that repeats an earlier call against its rule.
+//!
+//! The earlier call counts from its claim until it has failed, or until the rule's time has passed since it was done.
+//! The check reads only the effector's reports, because no scenario lets persons resolve a call.
+
+use redlatch_types::IntentDigest;
+use redlatch_types::records::{AuthorityVariant, OutcomeKind};
+
+use super::Invariant;
+use crate::history::History;
+use crate::journal::Journal;
+
+pub(super) const INVARIANT: Invariant = Invariant {
+    id: "calls_run_once",
+    statement: "a call with a rule repeats no open, unknown or recently done call, unless persons decide a second run",
+    reason: "otherwise two agents refund one order twice",
+    check,
+};
+
+fn check(history: &History) -> Result<(), String> {
+    let journal = &history.journal;
+    let mut claimed: Vec<IntentDigest> = Vec::new();
+    for (position, step) in journal.intent_steps.iter().filter(|(_, it)| it.step == "effect_claimed") {
+        let Some(intent) = step.intent.filter(|it| journal.calls.contains_key(it)) else {
+            continue;
+        };
+        let payload = &journal.calls[&intent];
+        let rule = payload.call.repeat_rule();
+        // `decisions_rest_on_votes` ensures that the required party decides.
+        let is_second_run = payload.call.is_again() && journal.variants.get(&intent) == Some(&AuthorityVariant::Human);
+        let is_repeated = |first: &IntentDigest| {
+            rule.are_same(payload, &journal.calls[first])
+                && rule.window_ms().is_some_and(|it| still_counts(journal, *first, *position, it))
+        };
+        if let Some(first) = claimed.iter().find(|it| !is_second_run && is_repeated(it)) {
+            return Err(format!("intent {intent} is claimed at {position}, and repeats intent {first}"));
+        }
+        claimed.push(intent);
+    }
+    Ok(())
+}
+
+/// Whether a claimed call forbids its repeat at this position.
+fn still_counts(journal: &Journal, intent: IntentDigest, position: u64, window_ms: u64) -> bool {
+    let last_report = journal.reported.range(..position).rfind(|(_, it)| it.intent == intent && !it.is_rollback);
+    last_report.is_none_or(|(at, report)| match report.outcome {
+        OutcomeKind::Done => journal.time_at(position) < journal.time_at(*at) + window_ms,
+        OutcomeKind::Failed => false,
+        OutcomeKind::OutcomeUnknown => true,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::records::{CALLS, CallPayload, CallV1, ExternalResource, RepeatRule, Text};
+    use redlatch_types::{Bytes, Digest};
+
+    use super::*;
+    use crate::journal::ReportedOutcome;
+    use crate::journal::testing::intent_step;
+    use crate::organism::{REPOSITORY, parse_name};
+
+    /// A call that runs once within a second.
+    fn call(action: &str, is_again: bool) -> CallV1 {
+        let action = parse_name(action);
+        let call = CallV1 { action, definition_digest: Digest::ZERO, arguments: Vec::new(), inputs: Vec::new() };
+        call.with_repeats(&RepeatRule::Once { within_seconds: 1, identified_by: Vec::new() }, is_again)
+    }
+
+    /// A refund is claimed, and has this outcome at time 0. Then `next`, which `by` has decided, is claimed at `at_ms`.
+    fn holds(outcome: Option<OutcomeKind>, next: CallV1, by: AuthorityVariant, at_ms: u64) -> bool {
+        let intent = |name: &str| IntentDigest(Digest::of(name.as_bytes()));
+        let mut history = History::default();
+        let journal = &mut history.journal;
+        for (position, name, call) in [(0, "first", call("refund", false)), (3, "next", next)] {
+            let resource = ExternalResource { realm: parse_name(REPOSITORY), path: Text::lossy(CALLS) };
+            journal.calls.insert(intent(name), CallPayload::new(resource, Bytes::default(), call));
+            journal.variants.insert(intent(name), by);
+            journal.intent_steps.insert(position, intent_step("effect_claimed", name, None, name));
+        }
+        if let Some(outcome) = outcome {
+            journal.reported.insert(1, ReportedOutcome { intent: intent("first"), outcome, is_rollback: false });
+        }
+        journal.clock.insert(2, at_ms);
+        check(&history).is_ok()
+    }
+
+    #[test]
+    fn rejects_a_repeat_until_the_first_call_has_failed_or_its_time_has_passed() {
+        for (outcome, at_ms, is_allowed) in [
+            (None, 1_000, false),
+            (Some(OutcomeKind::OutcomeUnknown), 1_000, false),
+            (Some(OutcomeKind::Done), 999, false),
+            (Some(OutcomeKind::Done), 1_000, true),
+            (Some(OutcomeKind::Failed), 0, true),
+        ] {
+            let repeat = call("refund", false);
+            assert_eq!(holds(outcome, repeat, AuthorityVariant::Human, at_ms), is_allowed, "{outcome:?} at {at_ms}");
+        }
+    }
+
+    #[test]
+    fn accepts_another_call_and_a_call_without_a_rule() {
+        assert!(holds(None, call("deploy", false), AuthorityVariant::AgentQuorum, 0));
+        assert!(holds(None, call("refund", false).without_marks(), AuthorityVariant::AgentQuorum, 0));
+    }
+
+    #[test]
+    fn accepts_a_second_run_only_if_persons_decide_it() {
+        assert!(holds(None, call("refund", true), AuthorityVariant::Human, 0));
+        assert!(!holds(None, call("refund", true), AuthorityVariant::AgentQuorum, 0));
+    }
+}

@@ -1,0 +1,53 @@
+//! Agents ask for refunds that must run only once, and a person approves them without looking for a repeat.
+
+use redlatch_types::records::{
+    ActionPayload, CALLS, CallArgumentV1, CallPayload, CallV1, ExternalResource, ProposalV1, RepeatRule, RollbackPlan,
+    Text,
+};
+use redlatch_types::{Bytes, Digest, IntentDigest, Refusal};
+
+use super::Workload;
+use super::people::is_undecided;
+use crate::organism::{REPOSITORY, parse_name};
+use crate::seed::Rng;
+
+/// How long a refund forbids its repeat. No run takes as long.
+const ONCE_WITHIN_SECONDS: u64 = 3_600;
+
+impl Workload {
+    /// An agent asks for the refund of an order. Each call has a resource of its own, so only the rule about repeats
+    /// can refuse it.
+    pub(crate) async fn ask_for_refund(
+        self,
+        agent: u64,
+        order: &'static str,
+        is_again: bool,
+        mut rng: Rng,
+    ) -> Result<IntentDigest, Refusal> {
+        let path = Text::lossy(&format!("{CALLS}{}", rng.digest()));
+        let resource = ExternalResource { realm: parse_name(REPOSITORY), path };
+        let call = CallV1 {
+            action: parse_name("refund"),
+            definition_digest: Digest::of(b"definition"),
+            arguments: vec![CallArgumentV1 { name: Text::lossy("order"), value: Text::lossy(order) }],
+            inputs: Vec::new(),
+        };
+        let rule = RepeatRule::Once { within_seconds: ONCE_WITHIN_SECONDS, identified_by: Vec::new() };
+        let payload = CallPayload::new(resource, Bytes::default(), call.with_repeats(&rule, is_again));
+        let change = move |it: &mut ProposalV1| {
+            it.payload = ActionPayload::Call(Box::new(payload.clone()));
+            it.rollback = RollbackPlan::FreezeRef;
+            it.applicable_grant_id = None;
+            it.evidence.clear();
+        };
+        self.freeze_changed(agent, change, &mut rng).await
+    }
+
+    /// A person approves a frozen call until it is decided.
+    pub(crate) async fn approve_call(self, intent: IntentDigest) {
+        let mut rng = self.rng(&format!("approval of {intent}"));
+        while self.wait_for(|state| Some(is_undecided(state, &intent).is_some())).await {
+            self.carry_out(intent, &mut rng).await;
+        }
+    }
+}
