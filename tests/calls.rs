@@ -238,6 +238,7 @@ pub(crate) fn an_unlisted_effector_starts_no_call(organism: Organism) {
     let refusal = format!("{}: refused build_unlisted", ops.approved("plain --arg word=unlisted"));
     eventually(&refusal, STEP_TIMEOUT, || ops.effector.as_ref()?.output().contains(&refusal).then_some(()));
     assert_eq!(ops.starts("unlisted"), 0);
+    crate::roster::await_alarm(&ops.organism, "gate effector");
 }
 
 fn two_agents_refund_an_order_once(ops: &Ops) {

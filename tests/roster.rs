@@ -210,6 +210,24 @@ fn await_refused(organism: &Organism, party: &str) {
     });
 }
 
+/// Waits until the builds of the git gate and the runner are the only reasons why nothing lands.
+fn await_only_services_refused(organism: &Organism) {
+    eventually("only the services are refused", STEP_TIMEOUT, || {
+        let status = organism.status();
+        let outages = status["problems"].as_array()?.iter().filter(|it| it["effect"] != "degraded");
+        let names_remedy = |it: &serde_json::Value| it["next"].to_string().contains("propose builds --service");
+        (Vec::from_iter(outages.map(names_remedy)) == [true; 2]).then_some(())
+    });
+    await_alarm(organism, "runner runner");
+}
+
+/// Waits until `status` shows the alarm of a service, which is named by its role and name.
+#[track_caller]
+pub(crate) fn await_alarm(organism: &Organism, service: &str) {
+    let line = format!("UNLISTED BUILD on {service}; if you have installed it, run redlatch propose builds --service ");
+    eventually(&line, STEP_TIMEOUT, || organism.tool(&["status"]).out.contains(&line).then_some(()));
+}
+
 fn an_unlisted_gate_claims_nothing(organism: &Organism) {
     organism.propose_and_approve(&["builds", "--service", &"ab".repeat(32)]);
     organism.land(&organism.commit("unclaimed"), 60).assert_exit(REFUSED, &["build_unlisted"]);
@@ -292,7 +310,7 @@ fn refused_builds_still_stop_roll_back_reset_and_list_a_build() {
 
     organism.propose_and_approve(&["reset", "--cause", "the drill is over"]);
     organism.propose_and_approve(&listing);
-    organism.wait_until_green();
+    await_only_services_refused(&organism);
     unlisted::no_service_measures_reviews_or_works(&organism, &runner);
     drop(runner);
     watch.stop();

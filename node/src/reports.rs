@@ -22,7 +22,7 @@ struct Subject {
     /// The expiry of the certificate of its last call.
     expires_at_ms: Option<u64>,
     backup_at_ms: u64,
-    /// The last report of a runner or git gate, and when it came.
+    /// The last report of a service, and when it came.
     report: Option<(v1::PartyReport, Monotonic)>,
 }
 
@@ -39,7 +39,7 @@ impl Reports {
         self.lock().entry(caller.clone()).or_default().expires_at_ms = expires_at_ms;
     }
 
-    /// Every subject can report a backup. Only runners and git gates can report faults.
+    /// Every subject can report a backup and its binary. Only runners and git gates can report faults.
     pub(crate) fn note(&self, caller: &PeerIdentity, report: v1::PartyReport, now: Monotonic) {
         if caller.role.is_fixed() {
             return;
@@ -49,6 +49,8 @@ impl Reports {
         subject.backup_at_ms = report.backup_at_ms;
         if matches!(caller.role, Role::Runner | Role::Gate) {
             subject.report = Some((bounded(report), now));
+        } else if report.binary.is_some() {
+            subject.report = Some((bounded(v1::PartyReport { binary: report.binary, ..Default::default() }), now));
         }
     }
 
@@ -76,7 +78,7 @@ impl Reports {
     }
 }
 
-/// The faults, disk and certificate of a report, with bounded sizes. Drops all else, such as a claim of open REDs.
+/// The faults, disk, certificate and binary of a report, with bounded sizes. Drops all else, such as a claim of open REDs.
 pub(crate) fn bounded(report: v1::PartyReport) -> v1::PartyReport {
     let cut = |text: &str| Text::lossy(text).to_string();
     let faults = report.faults.iter().take(FAULTS_MAX).map(|it| v1::Fault {
@@ -88,6 +90,7 @@ pub(crate) fn bounded(report: v1::PartyReport) -> v1::PartyReport {
     v1::PartyReport {
         faults: faults.collect(),
         disk: cut(&report.disk),
+        binary: report.binary.map(|it| v1::Binary { version: cut(&it.version), build_id: cut(&it.build_id) }),
         certificate: report.certificate.map(|it| v1::Certificate { refused_reload: cut(&it.refused_reload), ..it }),
         ..v1::PartyReport::default()
     }
@@ -106,6 +109,7 @@ mod tests {
             party: "node/n1".to_owned(),
             open_reds: 1,
             faults: vec![v1::Fault::default(); FAULTS_MAX + 1],
+            binary: Some(v1::Binary::default()),
             ..Default::default()
         };
         for (role, at, faults) in
@@ -117,6 +121,7 @@ mod tests {
             reports.note(&caller, claim.clone(), now);
             let report = reports.list(at, |_| true).remove(0);
             assert_eq!((report.party, report.open_reds, report.faults.len()), (caller.short(), 0, faults));
+            assert_eq!(report.binary.is_some(), at == now);
             assert_eq!(report.certificate.unwrap().expires_at_ms, 7);
             assert!(reports.list(at, |_| false).is_empty());
         }

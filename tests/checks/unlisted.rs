@@ -33,4 +33,5 @@ pub(crate) fn no_service_measures_reviews_or_works(organism: &Organism, runner: 
     clone.json("approver", "mission answer m1 --waive-readiness --reason unlisted --yes");
     await_refusal("kind=execute");
     assert_eq!(clone.json("agent", "mission show m1")["run"]["phase"], "dispatching");
+    crate::roster::await_alarm(organism, "agent worker");
 }

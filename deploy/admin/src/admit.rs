@@ -226,6 +226,9 @@ async fn get_decided(
             ));
             return finish(client, folder, newcomer, admission).await;
         };
+        if let Some(warning) = newcomer.enrolment.refused_build_warning(&rules.kernel, &rules.roster.builds) {
+            client.reporter().notice(warning);
+        }
         let new_key = change::new_key(&payload);
         if let Some(key) = &new_key {
             client.reporter().notice(format!(

@@ -167,7 +167,8 @@ pub async fn draft_replacing(
     let setup = Some(successors.setup(&client, &in_force, &act.roster)?);
     let draft = Draft { scope: *status.scope(), act, setup };
     create_once(&out, draft.text().as_bytes())?;
-    Ok(Advised::new(drafted(&draft, &arguments.out, &successors)).and(SIGN_NEXT))
+    let answer = drafted(&draft, &arguments.out, &successors);
+    Ok(Advised { answer, advice: successors.refused_builds(&draft.act) }.and(SIGN_NEXT))
 }
 
 /// Refuses before the visit to the root what running nodes would refuse after it.

@@ -9,6 +9,7 @@
 //! Each step can be repeated. The files `bundle`, `begun` and `act` say where an interrupted command continues.
 
 mod backup;
+mod builds;
 mod forge;
 mod founding;
 mod host;

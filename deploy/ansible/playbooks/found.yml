@@ -17,5 +17,5 @@
   gather_facts: false
   tasks:
     - name: List
-      when: redlatch_has_begun | d(false) and groups.watchers | d([]) != [] and not ansible_check_mode
+      when: redlatch_has_begun | d(false) and not ansible_check_mode
       ansible.builtin.include_role: {name: redlatch.organism.redlatch, tasks_from: service_builds}

@@ -78,7 +78,8 @@ impl ProcessError for PinsError {
             PinsError::Saved { .. } => "save it as UTF-8 without a byte-order mark, with Unix line ends: dos2unix FILE",
             PinsError::Line { .. } => "sha256sum FILE… | cut -c1-64 | sort -u > builds.txt",
             PinsError::NotListed { .. } => {
-                "install a build that is on the list, or have the offline root admit this one"
+                "install a build that is on the list, or have the offline root add this one: redlatch root draft \
+                 --add-sentinel-build or --add-actuator-build, see docs/operate/boot.md#after-an-unplanned-upgrade"
             }
         };
         Some(hint.to_owned())

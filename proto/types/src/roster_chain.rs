@@ -86,7 +86,7 @@ pub struct RosterChain {
 }
 
 impl From<TrustedRoster> for RosterChain {
-    /// A chain that starts at a trusted roster and has no links. It assumes the boot policy of a founding.
+    /// A chain that starts at a trusted roster and has no links. It assumes the boot policy `alarm`.
     fn from(first: TrustedRoster) -> RosterChain {
         RosterChain { rosters: Vec::new(), links: Vec::new(), last: first, first_boot_policy: BootPolicy::Alarm }
     }

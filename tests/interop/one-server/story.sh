@@ -98,6 +98,24 @@ runs_again() {
     await 'no warning' backup_warning
 }
 
+# Before the second upgrade is approved, the server reboots with its packages.
+upgrades() {
+    local builds
+    for builds in 2 3; do
+        rm -r packages && package packages "180000000$builds"
+        install_packages
+        if [ "$builds" = 3 ]; then
+            power_off o && power_on o
+            await 'UNLISTED BUILD' operator status
+        fi
+        server found >play.log 2>&1 &
+        approving $!
+        said 'approve the new builds' && said "ready: $site"
+        same "$(ask '[.node_builds, .verifier_builds | length] | tostring' upgrade check)" "[$builds,$builds]" 'the lists of builds'
+        same "$(ask '.unlisted_builds | length' status)" 0 'the unlisted builds'
+    done
+}
+
 reboots_while_stopped() {
     phone cleo stop "$site" 'a drill'
     await true ask '.outbox.open == [] and (.latches[0].acknowledged_at | type) == "string"' red show

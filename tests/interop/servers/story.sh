@@ -33,6 +33,7 @@ founds() {
     expect 0 "servers: at least $(is_six && echo 6 || echo "${fewest_servers:-7}")" play found --limit olga,n3,v3,v4
     fingerprint="$(unshare --net redlatch -o json found sign public/founding.toml --root media/a --root media/b \
         --out public/acme.bundle --yes 2>answer | jq -r '.fingerprint | gsub(" "; "")')"
+    grep -qx 'boot_policy = "refuse"' public/founding.toml || fail 'the plan does not refuse unlisted builds'
     expect 2 'the fingerprint is not the one' play found --limit olga -e redlatch_fingerprint=1234
 
     play found -e "redlatch_fingerprint=$fingerprint" >/dev/null &

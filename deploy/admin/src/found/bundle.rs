@@ -14,6 +14,7 @@ use std::path::Path;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file;
 use redlatch_client::Failure;
+use redlatch_types::builds::BootPolicy;
 use redlatch_types::records::{BundleV1, GenesisV1, PartyCertificate, fingerprint};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, SigningKey};
 
@@ -108,6 +109,7 @@ fn check_plan(plan: &Plan, genesis: &GenesisV1) -> Result<(), Failure> {
         ("nodes, verifiers, sentinel or actuator", planned.roster != genesis.roster),
         ("subjects", planned.subjects != genesis.subjects),
         ("evidence rule", rule(&planned) != rule(genesis)),
+        ("boot policy", plan.boot_policy() != BootPolicy::of(&genesis.kernel)),
         ("passkeys", planned.human_keys != genesis.human_keys),
         (
             "number of approvals",

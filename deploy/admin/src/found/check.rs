@@ -10,6 +10,7 @@ use redlatch_client::deciders::{RECOVERY_ACTIONS, SECOND_KEY};
 use redlatch_journal::decide::origin_is_sound;
 use redlatch_journal::webauthn::{CREDENTIAL_ID_LEN_MAX, CredentialKey};
 use redlatch_link::prefix::Realms;
+use redlatch_types::builds::BootPolicy;
 use redlatch_types::limits::{APPROVALS_PER_INTENT_MAX, RUN_PARTIES_MAX};
 use redlatch_types::records::{AttestationClass, ORGANISM_REALM, Text};
 use redlatch_types::sentinel_rules::EVERY_ADDED;
@@ -17,6 +18,7 @@ use redlatch_types::{Digest, Name};
 
 use super::configs::stops::own_resources;
 use super::enrolment::{Enrolment, PartyRole};
+use super::genesis;
 use super::layout::is_one_server;
 use super::plan::{Passkey, Plan};
 
@@ -188,6 +190,14 @@ fn build_problems(plan: &Plan) -> Vec<String> {
                 "{} runs a build that is not allowed: add {} to the builds of its role",
                 party.party(),
                 party.build
+            ));
+        }
+    }
+    for role in [PartyRole::Node, PartyRole::Verifier] {
+        let lacks_list = plan.of_role(role).next().is_some() && genesis::builds(plan, role).is_none();
+        if lacks_list && plan.boot_policy() == BootPolicy::Refuse {
+            problems.push(format!(
+                "the boot policy would refuse every {role}: list the builds of this role, or set boot_policy = \"alarm\""
             ));
         }
     }
@@ -550,6 +560,8 @@ pub(crate) mod tests {
                 "node/n1 runs a build that is not allowed",
             ),
             (|it| drop(it.builds.insert("nodes".into(), Vec::new())), "builds has a list for nodes"),
+            (|it| drop(it.builds.remove("node")), "would refuse every node"),
+            (|it| it.builds.values_mut().for_each(Vec::clear), "would refuse every verifier"),
         ]);
     }
 

@@ -35,7 +35,7 @@ use crate::instance::Instance;
 /// Options of `redlatch enrol`.
 #[derive(Args)]
 pub struct Enrol {
-    /// What the party does in the organism.
+    /// What the party does in the organism. For an effector, write `effector`, which is another name for `gate`.
     pub role: PartyRole,
     /// Name of the party: a-z 0-9 . _ -
     pub name: String,

@@ -10,7 +10,8 @@ use base64::prelude::BASE64_STANDARD;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::{Role, file, text};
 use redlatch_client::Failure;
-use redlatch_types::records::{self, ActorKind};
+use redlatch_types::builds::BootPolicy;
+use redlatch_types::records::{self, ActorKind, BuildsV1, SafetyKernelV1};
 use redlatch_types::sign::check_key;
 use redlatch_types::{Digest, Name, PublicKey};
 use serde::de::DeserializeOwned;
@@ -161,6 +162,24 @@ impl Enrolment {
     /// Role and name, for example `node/n1`.
     pub(crate) fn party(&self) -> String {
         format!("{}/{}", self.role, self.name)
+    }
+
+    /// A warning if this is a node or verifier whose build the boot policy refuses.
+    pub(crate) fn refused_build_warning(&self, kernel: &SafetyKernelV1, listed: &BuildsV1) -> Option<String> {
+        let Enrolment { role, build, .. } = self;
+        let list = match role {
+            PartyRole::Node => &listed.nodes,
+            PartyRole::Verifier => &listed.verifiers,
+            _ => return None,
+        };
+        let is_listed = build.parse::<Digest>().is_ok_and(|it| list.contains(&it));
+        (BootPolicy::of(kernel) == BootPolicy::Refuse && !is_listed).then(|| {
+            format!(
+                "warning: the boot policy refuses the build of {}. Install a listed build there, or run redlatch \
+                 propose builds --{role} {build}",
+                self.party()
+            )
+        })
     }
 
     /// The port that this party has in place of the usual one.

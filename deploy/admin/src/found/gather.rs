@@ -22,7 +22,7 @@ use redlatch_types::{Canonical, Name};
 use super::check::{problems, tolerances, warnings};
 use super::configs::stops::{all_refs, own_resources};
 use super::enrolment::{self, Enrolment, PartyRole};
-use super::plan::{self, EvidenceRule, Passkey, Plan, SentinelRules};
+use super::plan::{self, BootChoice, EvidenceRule, Passkey, Plan, SentinelRules};
 use super::{layout, terms};
 use crate::Advised;
 
@@ -56,12 +56,20 @@ pub struct Gather {
     pub force: bool,
 }
 
-/// Writes the plan, also if it has problems. The answer lists them.
+/// Writes the plan, also if it has problems. The answer lists them. The plan refuses unlisted builds.
 ///
 /// # Errors
 /// [`Failure`] if a file is neither an enrolment nor a passkey, or if an edited plan would be lost.
 pub fn gather(request: &Gather) -> Result<Advised<FoundingPlan>, Failure> {
-    let plan = read_all(request)?;
+    gather_with_boot_policy(request, BootChoice::default())
+}
+
+/// Like [`gather`], with this boot policy.
+///
+/// # Errors
+/// As [`gather`].
+pub fn gather_with_boot_policy(request: &Gather, boot_policy: BootChoice) -> Result<Advised<FoundingPlan>, Failure> {
+    let plan = Plan { boot_policy: Some(boot_policy), ..read_all(request)? };
     write(&request.out, &plan, request.force)?;
     let answer = answer(&request.out, &plan);
     let next = if answer.problems.is_empty() {
@@ -74,7 +82,10 @@ pub fn gather(request: &Gather) -> Result<Advised<FoundingPlan>, Failure> {
     };
     let summary = layout::summary(&plan).into_iter().filter(|_| answer.problems.is_empty());
     let advice = summary.map(|(label, text)| format!("{label}: {text}")).collect();
-    Ok(Advised { answer, advice }.and(format!("evidence rule: {}", terms::evidence_rule(&plan))).and(next))
+    Ok(Advised { answer, advice }
+        .and(format!("evidence rule: {}", terms::evidence_rule(&plan)))
+        .and(format!("boot policy: {}", terms::boot_policy(&plan)))
+        .and(next))
 }
 
 /// Reads all files, and fills in the defaults.
@@ -128,7 +139,7 @@ pub(crate) fn read(path: &Path) -> Result<Public, Failure> {
     Ok(Public::Enrolment(Box::new(enrolment::read(path)?)))
 }
 
-/// A plan with safe defaults: persons decide everything, and no subject has a grant.
+/// A plan with safe defaults: persons decide everything, no subject has a grant, and only listed builds work.
 pub(super) fn draft(
     organism: &str,
     mut repositories: Vec<String>,
@@ -152,6 +163,7 @@ pub(super) fn draft(
         approvals: approvals_required(keys),
         passkey_classes: classes.map(ToString::to_string).collect(),
         certificate_days: CERTIFICATE_DAYS,
+        boot_policy: Some(BootChoice::default()),
         relying_parties: relying_parties(keys),
         builds: builds(&parties),
         sentinel: SentinelRules { allowed, forbidden: Vec::new(), demotes: true },
@@ -190,14 +202,16 @@ fn write(path: &Path, plan: &Plan, force: bool) -> Result<(), Failure> {
     let text = plan::print(plan)?;
     let exists = path.try_exists().unwrap_or(true);
     if exists && !force && !is_unedited(path, plan)? {
-        let text = format!("{} is not as redlatch found plan wrote it, or has another evidence rule", path.display());
+        let path = path.display();
+        let text =
+            format!("{path} is not as redlatch found plan wrote it, or has another evidence rule or boot policy");
         return Err(Failure::new(ExitCode::Usage, text)
             .hint("write the new plan to another file with --out, or replace the edited one with --force"));
     }
     Ok(file::replace_file(path, text.as_bytes(), Access::Public)?)
 }
 
-/// Whether this tool would write the same plan again from the parties and passkeys in it, and `next` keeps its rule.
+/// Whether this tool would write the same plan again from the parties and passkeys in it, and `next` keeps its choices.
 fn is_unedited(path: &Path, next: &Plan) -> Result<bool, Failure> {
     let found = file::read_file(path)?;
     let Ok(old) = plan::read(path) else {
@@ -213,7 +227,11 @@ fn is_unedited(path: &Path, next: &Plan) -> Result<bool, Failure> {
     {
         return Ok(false);
     }
-    let again = Plan { evidence_rule: old.evidence_rule, ..draft(&old.organism, old.repositories, old.parties, &keys) };
+    if old.boot_policy == Some(BootChoice::Alarm) && next.boot_policy != old.boot_policy {
+        return Ok(false);
+    }
+    let defaults = draft(&old.organism, old.repositories, old.parties, &keys);
+    let again = Plan { evidence_rule: old.evidence_rule, boot_policy: old.boot_policy, ..defaults };
     Ok(plan::print(&again)?.as_bytes() == found)
 }
 
@@ -239,10 +257,13 @@ fn answer(file: &Path, plan: &Plan) -> FoundingPlan {
 #[cfg(test)]
 mod tests {
     use redlatch_client::answer::Missing;
+    use redlatch_types::SigningKey;
+    use redlatch_types::builds::BootPolicy;
 
     use super::*;
     use crate::found::check::tests::{complete, passkey};
     use crate::found::enrolment::tests::party;
+    use crate::found::{genesis, samples};
 
     /// Writes the files of a complete organism, and returns the arguments for them.
     fn arguments(folder: &Path) -> Gather {
@@ -302,6 +323,38 @@ mod tests {
         assert!(problems_of(&arguments(folder.path())).is_err(), "the rule must not get lost");
         request.runners = vec!["stranger".parse().expect("a name")];
         assert_eq!(problems_of(&request), Ok(1));
+    }
+
+    /// The boot policy of the genesis that the root would sign for this file.
+    fn signed_boot_policy(path: &Path) -> BootPolicy {
+        let root = SigningKey::from_seed([200; 32]);
+        let plan = plan::read(path).expect("a plan");
+        let made = genesis::of(&plan, root.public_key(), samples::CREATED_AT, redlatch_types::Digest::ZERO);
+        let made = made.expect("a genesis");
+        genesis::sign(&made, &root).expect("the nodes accept it");
+        BootPolicy::of(&made.kernel)
+    }
+
+    #[test]
+    fn a_new_plan_refuses_unlisted_builds_unless_the_operator_chooses_the_alarm() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let request = arguments(folder.path());
+        assert_eq!(problems_of(&request), Ok(0));
+        assert_eq!(signed_boot_policy(&request.out), BootPolicy::Refuse);
+        gather_with_boot_policy(&request, BootChoice::Alarm).expect("a plan");
+        assert_eq!(signed_boot_policy(&request.out), BootPolicy::Alarm);
+        assert!(problems_of(&request).is_err(), "the choice must not get lost");
+    }
+
+    #[test]
+    fn a_plan_without_a_boot_policy_keeps_the_alarm_and_counts_as_unedited() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let request = arguments(folder.path());
+        let earlier = plan::print(&Plan { boot_policy: None, ..complete() }).expect("printed");
+        assert!(!earlier.contains("boot_policy"), "{earlier}");
+        std::fs::write(&request.out, earlier).expect("written");
+        assert_eq!(signed_boot_policy(&request.out), BootPolicy::Alarm);
+        assert_eq!(problems_of(&request), Ok(0));
     }
 
     #[test]

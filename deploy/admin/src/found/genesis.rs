@@ -38,7 +38,7 @@ use super::plan::{EvidenceRule, Passkey, Plan, SentinelRules};
 pub(crate) fn of(plan: &Plan, root: PublicKey, created_at: u64, nonce: Digest) -> Result<GenesisV1, Failure> {
     let relying_parties = relying_parties(plan)?;
     let first = relying_parties.first().map(|it| it.rp_id.clone());
-    Ok(founding::genesis(Terms {
+    let terms = Terms {
         organism_name: parsed("organism", &plan.organism)?,
         kind: OrganismKind::Production,
         created_at,
@@ -60,7 +60,8 @@ pub(crate) fn of(plan: &Plan, root: PublicKey, created_at: u64, nonce: Digest) -
         checks: Vec::new(),
         protections: Vec::new(),
         evidence_rule: plan.evidence_rule.as_ref().map(evidence_rule).transpose()?,
-    }))
+    };
+    Ok(founding::genesis_with_boot_policy(terms, plan.boot_policy()))
 }
 
 /// Signs a genesis with the root's key.

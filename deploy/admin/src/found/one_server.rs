@@ -13,7 +13,7 @@ use redlatch_types::{OrganismId, SigningKey};
 use super::authority::{Authority, AuthorityFiles};
 use super::bundle::Bundle;
 use super::enrolment::{Enrolment, PartyRole};
-use super::plan::{EvidenceRule, Plan};
+use super::plan::{BootChoice, EvidenceRule, Plan};
 use super::{certificates, gather, genesis};
 
 /// The authority's key is on the same disk as the certified keys, so a renewal would protect nothing.
@@ -27,16 +27,24 @@ pub(crate) struct RepositoryRules {
 }
 
 /// The organism gets the repository's name. Its console is at `origin`, on the host `site`.
-pub(crate) fn plan(repository: &str, site: &str, origin: &str, parties: Vec<Enrolment>, keys: &[HumanKeyV1]) -> Plan {
-    let plan = gather::draft(repository, vec![repository.to_owned()], parties, keys);
+pub(crate) fn plan(
+    repository: &str,
+    site: &str,
+    origin: &str,
+    parties: Vec<Enrolment>,
+    keys: &[HumanKeyV1],
+    boot_policy: BootChoice,
+) -> Plan {
+    let mut plan = gather::draft(repository, vec![repository.to_owned()], parties, keys);
+    // The administrator is trusted, so sentinel and actuator get no list. An upgrade then needs no act of the root.
+    plan.builds.retain(|role, _| boot_policy == BootChoice::Refuse && matches!(role.as_str(), "node" | "verifier"));
     let runners = plan.of_role(PartyRole::Runner).map(|it| it.name.clone()).collect();
     Plan {
         // A later person may have the other kind of passkey.
         passkey_classes: vec!["hardware".to_owned(), "platform".to_owned()],
         certificate_days: CERTIFICATE_DAYS,
         relying_parties: BTreeMap::from([(site.to_owned(), vec![origin.to_owned()])]),
-        // The administrator is trusted, so an upgrade needs no act of the root.
-        builds: BTreeMap::new(),
+        boot_policy: Some(boot_policy),
         evidence_rule: Some(EvidenceRule { runners }),
         ..plan
     }

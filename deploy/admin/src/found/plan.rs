@@ -9,6 +9,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::{file, text};
 use redlatch_client::Failure;
 use redlatch_types::Canonical;
+use redlatch_types::builds::BootPolicy;
 use redlatch_types::records::HumanKeyV1;
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +19,7 @@ use super::enrolment::{Enrolment, PartyRole, from_toml};
 pub(crate) const VERSION: u32 = 1;
 
 /// Comments for people, each above the line that begins with the text beside it.
-const COMMENTS: [(&str, &str); 12] = [
+const COMMENTS: [(&str, &str); 13] = [
     (
         "version = ",
         "The plan of a new organism. Read it, correct it, and sign it with `redlatch found sign`.\n\
@@ -29,6 +30,11 @@ const COMMENTS: [(&str, &str); 12] = [
     ("repositories = ", "Repositories whose branches git gates protect."),
     ("passkey_classes = ", "Passkeys that may approve: \"hardware\" stays on one device, \"platform\" may be synced."),
     ("certificate_days = ", "Days for which the certificates are valid."),
+    (
+        "boot_policy = ",
+        "What a party does if its build is not listed: \"refuse\" permits no effect, \"alarm\" only reports it.\n\
+         \"refuse\" needs the builds of nodes and verifiers.",
+    ),
     ("[relying_parties]", "Sites for which the passkeys were made, each with the exact origins of its console."),
     ("[builds]", "SHA-256 of the programs that each role may run. A role that is not listed may run any."),
     (
@@ -61,6 +67,9 @@ pub(crate) struct Plan {
     pub(crate) passkey_classes: Vec<String>,
     /// Days for which certificates are valid.
     pub(crate) certificate_days: u32,
+    /// What a party does if its build is not listed. An earlier plan lacks this key, which means `alarm`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) boot_policy: Option<BootChoice>,
     /// Sites for which persons make their passkeys, by domain, each with its exact origins.
     pub(crate) relying_parties: BTreeMap<String, Vec<String>>,
     /// Allowed builds of each role, as SHA-256 in hexadecimal. A role without any allows every build.
@@ -81,6 +90,25 @@ impl Plan {
     pub(crate) fn of_role(&self, role: PartyRole) -> impl Iterator<Item = &Enrolment> {
         self.parties.iter().filter(move |it| it.role == role)
     }
+
+    /// The boot policy of the genesis.
+    pub(crate) fn boot_policy(&self) -> BootPolicy {
+        match self.boot_policy {
+            Some(BootChoice::Refuse) => BootPolicy::Refuse,
+            Some(BootChoice::Alarm) | None => BootPolicy::Alarm,
+        }
+    }
+}
+
+/// The boot policy that a founding chooses.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub enum BootChoice {
+    /// A party with an unlisted build goes on working.
+    Alarm,
+    /// A party with an unlisted build permits no effect.
+    #[default]
+    Refuse,
 }
 
 /// The evidence rule of a founding. It has the default numbers.

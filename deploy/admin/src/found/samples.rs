@@ -91,6 +91,7 @@ pub(crate) fn plan() -> Plan {
         repositories: vec!["shop".to_owned()],
         passkey_classes: vec!["hardware".to_owned()],
         certificate_days: 365,
+        boot_policy: None,
         relying_parties: BTreeMap::from([(SITE.to_owned(), vec![format!("https://{SITE}")])]),
         builds: BTreeMap::new(),
         sentinel: SentinelRules {

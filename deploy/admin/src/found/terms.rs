@@ -2,6 +2,7 @@
 
 use redlatch_client::Failure;
 use redlatch_terminal::output;
+use redlatch_types::builds::BootPolicy;
 
 use super::check::tolerances;
 use super::enrolment::{Enrolment, PartyRole};
@@ -26,6 +27,7 @@ pub(super) fn of(plan: &Plan, created_at: u64) -> Result<String, Failure> {
         ("created at", format!("{created_at}, by the clock of this machine")),
         ("who decides", decisions(plan)),
         ("evidence rule", evidence_rule(plan)),
+        ("boot policy", boot_policy(plan).to_owned()),
         ("hosts", tolerances.hosts.sentence("host")),
         ("domains", tolerances.domains.sentence("failure domain")),
         ("persons", tolerances.persons.sentence("person")),
@@ -69,6 +71,14 @@ pub(super) fn evidence_rule(plan: &Plan) -> String {
         runners => format!("two of {} measure them", list(runners)),
     };
     format!("agents must earn their autonomy, and only the root can lift this rule; {measured}")
+}
+
+/// What a party with an unlisted build does.
+pub(super) fn boot_policy(plan: &Plan) -> &'static str {
+    match plan.boot_policy() {
+        BootPolicy::Alarm => "a party with an unlisted build only raises an ALARM, and goes on working",
+        BootPolicy::Refuse => "a party with an unlisted build permits no effect, so list new builds before an upgrade",
+    }
 }
 
 fn parties(plan: &Plan) -> String {
@@ -121,6 +131,7 @@ mod tests {
             "2026-12-24",
             "1 of 3 must approve",
             "any file will justify a promotion",
+            "only raises an ALARM",
             "nothing is decided without sentinel/sentinel, actuator/actuator",
             "shop:refs/heads/",
             "https://ops.example",

@@ -123,6 +123,7 @@ fn write_draft(
     if successors.growth.is_some() && draft.act.kernel.allows(Allowance::ServedPasskeys) {
         advice.push(SERVED_PASSKEYS_STAY.to_owned());
     }
+    advice.extend(successors.refused_builds(&draft.act));
     let cut_off = successors.cut_off(&draft.act.roster);
     if !cut_off.is_empty() {
         advice.push(format!("warning: this act replaces every node, so it must also replace {}", cut_off.join(", ")));

@@ -234,6 +234,13 @@ impl Successors {
         verifiers.chain(stop_path).filter(survives).collect()
     }
 
+    /// Names each new node and verifier whose build is refused after this act. An earlier change of the roster would
+    /// void the draft.
+    pub(crate) fn refused_builds(&self, act: &RootActV1) -> Vec<String> {
+        let warnings = self.parties.iter().filter_map(|it| it.refused_build_warning(&act.kernel, &act.roster.builds));
+        warnings.map(|it| format!("{it} after this act is in force and persons have reset")).collect()
+    }
+
     pub(crate) fn answer(&self) -> Vec<EnrolledParty> {
         self.parties.iter().map(|it| EnrolledParty { party: it.party(), fingerprint: it.fingerprint() }).collect()
     }

@@ -14,10 +14,10 @@ use super::host::{
     self, AUTHORITY, BUNDLE, FORGE_AUTHORITY, OWN, PARTIES, READY_TIMEOUT, RESTORING, SANDBOX, own_file,
 };
 use super::settings::{ServerSettings, invalid};
-use super::{Dialogue, backup, forge, parties, root_key, units};
+use super::{Dialogue, backup, builds, forge, parties, root_key, units};
 use crate::advised::check_confirmed;
 use crate::found::one_server::{self, RepositoryRules};
-use crate::found::{Agree, PartyRole, Start, agree, start};
+use crate::found::{Agree, BootChoice, PartyRole, Start, agree, start};
 use crate::invite::{self, CONSOLE_FOLDER};
 use crate::services::FORGE_FILE;
 
@@ -62,8 +62,12 @@ pub async fn found(request: &FoundServer, dialogue: &impl Dialogue, reporter: &R
     reporter.notice("starting the services");
     parties::install_all(&settings)?;
     forge::log_in_console(&settings)?;
+    let has_begun = own_file(BEGUN).exists();
+    if has_begun {
+        Box::pin(builds::list_before_restart(&settings, reporter)).await?;
+    }
     units::restart_seats()?;
-    if !own_file(BEGUN).exists() {
+    if !has_begun {
         Box::pin(begin(&settings)).await?;
     }
     let rules = host::retry(async || host::operator().await?.in_force().await).await?;
@@ -73,6 +77,7 @@ pub async fn found(request: &FoundServer, dialogue: &impl Dialogue, reporter: &R
         units::start_services(&settings).await?;
     }
     connected?;
+    Box::pin(builds::list_installed(&settings, reporter)).await?;
     let root = rules.kernel.pinned_external_root_key;
     if !root_key::backup_key_file(&root).exists() {
         let key = root_key::ask(dialogue, reporter)?;
@@ -143,10 +148,15 @@ fn confirm_terms(
         refs.push(Git::of_directory(&clone).line(&["symbolic-ref", "HEAD"]).map_err(invalid)?);
     }
     let autonomy = if settings.allow_autonomy { "can earn the right to land alone" } else { "never land alone" };
+    let upgrades = match settings.boot_policy.unwrap_or_default() {
+        BootChoice::Alarm => "need no approval",
+        BootChoice::Refuse => "land nothing until persons approve the new builds",
+    };
     reporter.notice(output::lines(&[
         ("class", "one server: it protects against agents, and not against its administrator".to_owned()),
         ("persons", format!("{} decide, and change the rules, at {}", settings.person.join(", "), settings.origin())),
         ("agents", autonomy.to_owned()),
+        ("upgrades", upgrades.to_owned()),
         ("repository", settings.url().to_owned()),
         ("protected", format!("only the relay will move the refs that begin with {}", refs.join(", "))),
         ("check", check.command.clone()),
@@ -174,7 +184,8 @@ async fn sign(
     };
     let passkeys =
         invite::first_passkeys(Path::new(CONSOLE_FOLDER), &origin, &persons(settings)?, reporter, compare).await?;
-    let plan = one_server::plan(&settings.realm(), settings.host(), &origin, parties, &passkeys);
+    let boot_policy = settings.boot_policy.unwrap_or_default();
+    let plan = one_server::plan(&settings.realm(), settings.host(), &origin, parties, &passkeys, boot_policy);
     root_key::lock_memory(reporter);
     let root = root_key::generate();
     let bundle = one_server::sign(&plan, rules, settings.allow_autonomy, &root, &own_file(AUTHORITY))?;

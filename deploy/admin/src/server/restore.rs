@@ -26,7 +26,7 @@ use redlatch_types::{Name, SigningKey};
 
 use super::host::{self, AUTHORITY, PARTIES, RESTORING, TOKEN, own_file};
 use super::settings::{ServerSettings, absolute, invalid};
-use super::{Dialogue, backup, forge, founding, parties, root_key, units};
+use super::{Dialogue, backup, builds, forge, founding, parties, root_key, units};
 use crate::found::system::run;
 use crate::found::{Install, PartyRole, enrolment, one_server};
 use crate::recover::{self, Collect, DraftRecovery};
@@ -90,6 +90,7 @@ pub async fn restore(request: &RestoreServer, dialogue: &impl Dialogue, reporter
     units::restart_console(&settings).await?;
     Box::pin(reset(&settings, reporter)).await?;
     units::start_services(&settings).await?;
+    Box::pin(builds::list_installed(&settings, reporter)).await?;
     let adopted = Box::pin(adopt(&settings, reporter)).await;
     // Persons may decline a head, so the restore ends in both cases.
     host::delete(RESTORING)?;

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use toml::Table;
 
 use super::host::{SETTINGS, own_file};
+use crate::found::BootChoice;
 use crate::found::enrolment::{check_address, check_name};
 
 const HTTPS_PORT: u16 = 443;
@@ -53,6 +54,9 @@ pub(super) struct ServerSettings {
     /// Let agents earn the right to land alone. Otherwise persons decide every action.
     #[arg(long)]
     pub(super) allow_autonomy: bool,
+    /// What a node or verifier does if its build is not listed. Default: refuse, so persons approve each upgrade.
+    #[arg(long, value_name = "POLICY")]
+    pub(super) boot_policy: Option<BootChoice>,
     /// The console's port. Default: 443.
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..))]
     pub(super) port: Option<u16>,

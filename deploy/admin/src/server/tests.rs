@@ -3,13 +3,17 @@
 use std::fs;
 use std::path::Path;
 
+use redlatch_client::in_force::InForce;
 use redlatch_client::propose::{CHECK_SECONDS, Check};
+use redlatch_types::Digest;
+use redlatch_types::builds::BootPolicy;
+use redlatch_types::pins::any_build;
 use redlatch_types::records::{Allowance, HumanKeyV1, ONE_SERVER_DOMAIN, Text};
 
 use super::settings::ServerSettings;
-use super::{backup, forge, founding, host, parties, root_key, units};
+use super::{backup, builds, forge, founding, host, parties, root_key, units};
 use crate::found::check::tests::passkey;
-use crate::found::{one_server, samples};
+use crate::found::{BootChoice, one_server, samples};
 
 fn given(text: &str) -> ServerSettings {
     toml::from_str(text).unwrap()
@@ -27,7 +31,9 @@ fn a_repeat_changes_only_what_the_root_has_not_signed() {
     assert!(!founded().updated(&given("runners='elsewhere'"), true).unwrap().has_runners());
     let declined = ServerSettings { allow_autonomy: true, ..founded() };
     assert_eq!(declined.updated(&founded(), false), Ok(founded()));
-    for signed in ["allow-autonomy=true", "person=['anna','eve']", "name='other.example'", "check='true'"] {
+    for signed in
+        ["allow-autonomy=true", "person=['anna','eve']", "name='other.example'", "check='true'", "boot-policy='alarm'"]
+    {
         assert!(founded().updated(&given(signed), false).is_ok(), "{signed}");
         assert!(founded().updated(&given(signed), true).is_err(), "{signed}");
     }
@@ -63,7 +69,7 @@ fn the_nodes_accept_a_genesis_with_all_rules_and_autonomy_only_on_request() {
     });
     let keys = [passkey("anna", 1), passkey("ben", 2)]
         .map(|it| HumanKeyV1 { relying_party_optional: Some(Text::lossy("ci.example")), ..it });
-    let plan = one_server::plan("demo", "ci.example", &settings.origin(), enrolments.collect(), &keys);
+    let enrolments = Vec::from_iter(enrolments);
     let check = Check {
         repository: settings.realm(),
         name: "test".to_owned(),
@@ -73,15 +79,36 @@ fn the_nodes_accept_a_genesis_with_all_rules_and_autonomy_only_on_request() {
         ..Check::default()
     };
     let folder = tempfile::tempdir().unwrap();
-    for allows_autonomy in [false, true] {
+    let default = settings.boot_policy.unwrap_or_default();
+    for (allows_autonomy, choice, refuses) in [(false, default, true), (true, BootChoice::Alarm, false)] {
+        let plan = one_server::plan("demo", "ci.example", &settings.origin(), enrolments.clone(), &keys, choice);
         let rules = forge::rules(&settings, check.clone(), vec!["refs/heads/main".to_owned()]).unwrap();
         let made =
             one_server::sign(&plan, rules, allows_autonomy, &root_key::generate(), folder.path()).unwrap().genesis;
         assert!(made.kernel.is_one_server() && made.kernel.evidence_rule_required);
         assert_eq!(made.kernel.allows(Allowance::AgentsAlone), allows_autonomy);
+        assert_eq!(BootPolicy::of(&made.kernel) == BootPolicy::Refuse, refuses);
+        let roster = &made.roster;
+        assert_eq!([&roster.builds.nodes, &roster.builds.verifiers].map(Vec::len), [usize::from(refuses); 2]);
+        assert_eq!([roster.sentinel.builds_digest, roster.actuator.builds_digest], [any_build(); 2]);
         assert_eq!(made.constitution.forges[0].accounts, settings.accounts().unwrap());
         assert_eq!(made.constitution.evidence_optional.unwrap().runners.len(), 2);
     }
+}
+
+#[test]
+fn an_upgrade_lists_only_refused_builds_and_keeps_the_old_ones() {
+    let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).unwrap();
+    let longer = |rules: &InForce| builds::longer_lists(rules, |it| Ok(Digest::of(it.as_bytes()))).unwrap();
+    rules.roster.builds.nodes = vec![Digest::ZERO];
+    assert_eq!(longer(&rules), None, "the boot policy is alarm");
+    rules.kernel.verified_boot_policy_digest = BootPolicy::Refuse.digest();
+    rules.roster.builds = longer(&rules).unwrap();
+    assert_eq!(rules.roster.builds.nodes, [Digest::ZERO, Digest::of(b"redlatch-node")]);
+    assert_eq!(rules.roster.builds.verifiers, [Digest::of(b"redlatch-verifier")]);
+    assert_eq!(longer(&rules), None, "every build is listed, and the services have no list");
+    rules.roster.builds.services = vec![Digest::ZERO];
+    assert!(longer(&rules).is_some_and(|it| it.services.len() == 3 && it.is_valid()));
 }
 
 #[test]

@@ -8,7 +8,7 @@ from typing import Any
 from ansible.plugins.action import ActionBase
 
 # The variables that a user may set, by the form of their value.
-TEXTS = "organism address repository url folder packages backups release release_policy"
+TEXTS = "organism address repository url folder packages backups release release_policy boot_policy"
 OPTIONS = "install admit connect forge"
 OTHERS = "domain people prometheus fingerprint wait health_wait lost days"
 VARIABLES = {f"redlatch_{name}": form for form in [TEXTS, OPTIONS, OTHERS] for name in form.split()}

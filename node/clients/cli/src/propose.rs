@@ -292,7 +292,7 @@ enum KeyChange {
     },
     /// Revoke a key permanently.
     Revoke {
-        /// Id of the key, or its first digits.
+        /// Id of the key, or its first digits. `redlatch governance` lists the keys.
         key: ShortId,
     },
 }

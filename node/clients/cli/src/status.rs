@@ -68,7 +68,8 @@ fn text(report: &Status) -> String {
     text.push_str(&pins_text(&report.parties));
     for it in &report.unlisted_builds {
         let [role, name, build] = [&it.role, &it.name, &it.build_id].map(|it| escape::value(it));
-        let remedy = format!("if you have installed it, run redlatch propose builds --{role} {build}");
+        let list = if matches!(it.role.as_str(), "node" | "verifier") { it.role.as_str() } else { "service" };
+        let remedy = format!("if you have installed it, run redlatch propose builds --{list} {build}");
         let finding = if it.is_certain {
             format!("UNLISTED BUILD on {role} {name}")
         } else {

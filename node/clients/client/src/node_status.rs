@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::join_all;
+use redlatch_base::build_id::build_id;
+use redlatch_base::{version, world};
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1::{self, ClusterResponse};
 use redlatch_types::checkpoint::Stage;
@@ -14,6 +16,8 @@ use crate::client::Client;
 use crate::failure::Failure;
 
 pub(crate) const NODE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Pause between two reports of a service that reports only its build. The nodes forget a report after a minute.
+const BUILD_REPORT_INTERVAL: Duration = Duration::from_secs(20);
 
 /// The nodes' part of a status, and the leader's reports about the other parties.
 pub(crate) type Reported = (Status, Vec<v1::PartyReport>);
@@ -30,10 +34,34 @@ impl Node {
 
 impl Client {
     /// Tells the nodes how this service is, and which certificate it has. The report is lost if no node takes it.
-    pub async fn send_report(&self, report: v1::PartyReport) {
+    pub async fn send_report(&self, mut report: v1::PartyReport) {
         let certificate = Some(self.credentials().validity().into());
         if let Ok(client) = self.for_call().await {
+            let refused = report.binary.as_ref().filter(|it| client.rosters().refuses_service(|| it.build_id.as_str()));
+            report.faults.extend(refused.map(|it| v1::Fault {
+                repository: String::new(),
+                text: "runs a build that the boot policy refuses".to_owned(),
+                next: format!("Install a listed build, or run redlatch propose builds --service {}", it.build_id),
+                is_blocking: true,
+            }));
             client.nodes.send_report(v1::PartyReport { certificate, ..report }, NODE_TIMEOUT).await;
+        }
+    }
+
+    /// Reports the running build if the roster lists the builds of services, and then waits until the next report is due.
+    /// Only a service that sends no other report may call this, because each report replaces the previous one.
+    pub async fn report_build_and_wait(&self) {
+        if self.for_call().await.is_ok_and(|it| !it.rosters().roster().builds.services.is_empty()) {
+            let binary = v1::Binary { version: version::text().to_owned(), build_id: build_id().to_owned() };
+            self.send_report(v1::PartyReport { binary: Some(binary), ..v1::PartyReport::default() }).await;
+        }
+        world::sleep(BUILD_REPORT_INTERVAL).await;
+    }
+
+    /// Repeats [`Client::report_build_and_wait`]. Never returns.
+    pub async fn keep_reporting_build(&self) {
+        loop {
+            self.report_build_and_wait().await;
         }
     }
 }
@@ -164,6 +192,7 @@ fn node_answer(name: &str, address: &str, answer: &Result<ClusterResponse, CallE
             degraded: status.degraded.clone(),
             disk: status.disk.clone(),
             build_id: status.build_id.clone(),
+            version: status.version.clone(),
             state_digest: state.map_or(String::new(), |it| hex::encode(&it.digest)),
             state_digest_size: state.map_or(0, |it| it.tree_size).into(),
         },

@@ -120,6 +120,17 @@ impl ShellHandle {
     }
 }
 
+/// Keeps telling the nodes the build of an effector. Never returns.
+pub async fn report_build(config: &Path) {
+    loop {
+        // Each new client has the present certificate. The rounds log a configuration that cannot be read.
+        match crate::config::client(config) {
+            Ok(client) => client.report_build_and_wait().await,
+            Err(_) => world::sleep(RETRY_PAUSE).await,
+        }
+    }
+}
+
 async fn closed(mut reloads: watch::Receiver<()>) {
     while reloads.changed().await.is_ok() {}
 }

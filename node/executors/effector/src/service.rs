@@ -12,7 +12,7 @@ use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::transport::{self, Credentials, Limits};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_base::{Role, private_memory};
-use redlatch_executor::service::{LoadedGate, RETRY_PAUSE, Shell};
+use redlatch_executor::service::{LoadedGate, RETRY_PAUSE, Shell, report_build};
 use redlatch_gate::effector::{candidates, carry_out, open_calls, release_builds};
 use redlatch_gate::state::GateState;
 use redlatch_gate::{GateError, gate_config_error};
@@ -211,6 +211,7 @@ pub async fn serve(gate_config: &Path) -> Result<(), Failure> {
             biased;
             () = calls.run_all(begun, rounds, stopped) => Ok(()),
             ended = transport::serve(socket, routes, std::future::pending()) => Ok(ended?),
+            () = Box::pin(report_build(gate_config)) => Ok(()),
         }
     };
     shell.serve(addresses, work).await

@@ -173,8 +173,11 @@ impl Service for Runner {
             Some(setup) => {
                 let readiness = diagnostics.readiness.condition("provider", "not tried yet");
                 let provider = Arc::new(Provider::start(setup, sandbox, readiness).await);
-                let agent = Agent::new(client, Arc::clone(&provider), &config.data)?;
-                (Arc::new(agent), Box::pin(async move { provider.watch_readiness().await }))
+                let agent = Agent::new(client.clone(), Arc::clone(&provider), &config.data)?;
+                let upkeep = async move {
+                    futures::join!(provider.watch_readiness(), client.keep_reporting_build());
+                };
+                (Arc::new(agent), Box::pin(upkeep))
             }
             None => {
                 let measuring = Measuring::new(client.clone(), &diagnostics).map_err(of_client)?;

@@ -4,7 +4,7 @@ use redlatch_types::records::AddedPinV1;
 use redlatch_types::{Digest, SigningKey};
 
 use super::*;
-use crate::found::samples;
+use crate::found::{BootChoice, samples};
 use crate::root::draft::Changes;
 
 fn root() -> SigningKey {
@@ -58,6 +58,22 @@ fn refuses_an_enrolment_that_cannot_take_a_seat() {
     ] {
         let refused = Successors::of(parties).and_then(|it| act_for(&bundle, &it, level)).expect_err(reason);
         assert!(refused.text.contains(reason), "{refused}");
+    }
+}
+
+#[test]
+fn warns_of_a_new_node_or_verifier_whose_build_is_refused() {
+    let listed = samples::party(20, PartyRole::Node, "n1");
+    let other = Enrolment { build: "0b".repeat(32), ..samples::party(21, PartyRole::Verifier, "v1") };
+    let remedy = format!("propose builds --verifier {} after this act is in force and persons have reset", other.build);
+    let mut plan = samples::plan();
+    plan.builds = ["node", "verifier"].map(|it| (it.to_owned(), vec![listed.build.clone()])).into();
+    let successors = Successors::of(vec![listed, other]).expect("two parties");
+    for (choice, count) in [(BootChoice::Alarm, 0), (BootChoice::Refuse, 1)] {
+        plan.boot_policy = Some(choice);
+        let act = act_for(&samples::bundle(&plan, &root()), &successors, REPLACEMENT_LEVEL).expect("an act");
+        let warnings = successors.refused_builds(&act);
+        assert!(warnings.len() == count && warnings.iter().all(|it| it.ends_with(&remedy)), "{warnings:?}");
     }
 }
 

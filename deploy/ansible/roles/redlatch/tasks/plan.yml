@@ -18,7 +18,7 @@
           - [found, plan, --evidence-rule]
           - "{{ [redlatch_public ~ '/'] | product(redlatch_founders, ['.enrol']) | map('join') | list }}"
           - "{{ q('fileglob', inventory_dir ~ '/people/*') }}"
-          - {name: "{{ redlatch_organism }}", out: "{{ redlatch_plan }}"}
+          - {name: "{{ redlatch_organism }}", out: "{{ redlatch_plan }}", boot-policy: "{{ redlatch_boot_policy | d([]) }}"}
 
     - name: Say what comes next
       ansible.builtin.debug:

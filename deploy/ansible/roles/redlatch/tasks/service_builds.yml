@@ -6,7 +6,9 @@
     reads: true
 
 - name: Begin the list of the services
-  when: redlatch_listed.answer.service_builds == [] and redlatch_listed.answer.feature_level | int >= 10 and redlatch_tool_packages | length == 1
+  when:
+    - groups.watchers | d([]) != [] or 'boot_policy = "refuse"' in lookup('file', redlatch_plan)
+    - redlatch_listed.answer.service_builds == [] and redlatch_listed.answer.feature_level | int >= 10 and redlatch_tool_packages | length == 1
   block:
     - name: Read the packages
       ansible.builtin.import_tasks: digests.yml

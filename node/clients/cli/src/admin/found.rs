@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use redlatch_admin::admit::{self, Admit};
 use redlatch_admin::found::init::{self, Shape};
-use redlatch_admin::found::{self, Agree, Enrol, Gather, Sign, Start};
+use redlatch_admin::found::{self, Agree, BootChoice, Enrol, Gather, Sign, Start};
 use redlatch_base::keys::TokenUri;
 use redlatch_client::answer::{CreatedOrganism, EnrolledParty, FoundingAnswer, FoundingPlan, SignedFounding};
 use redlatch_client::{ExitCode, Failure, Refusal, escape};
@@ -38,7 +38,13 @@ pub(crate) struct EnrolCommand {
 #[derive(Subcommand)]
 pub(crate) enum FoundCommand {
     /// Gather the enrolments and the persons' passkeys into one plan that people can read and edit.
-    Plan(Gather),
+    Plan {
+        #[command(flatten)]
+        request: Gather,
+        /// What a party does if its build is not listed.
+        #[arg(long, value_name = "POLICY", default_value = "refuse")]
+        boot_policy: BootChoice,
+    },
     /// Show every term of a founding plan, and sign the organism with the root's key. Needs no network.
     Sign {
         #[command(flatten)]
@@ -97,8 +103,8 @@ pub(crate) fn enrol(command: &EnrolCommand, common: &Common) -> Done {
 
 pub(crate) async fn run(command: &FoundCommand, common: &Common) -> Done {
     match command {
-        FoundCommand::Plan(request) => {
-            let plan = found::gather(request)?;
+        FoundCommand::Plan { request, boot_policy } => {
+            let plan = found::gather_with_boot_policy(request, *boot_policy)?;
             print(common, &plan, plan_text)?;
             Ok(if plan.answer.problems.is_empty() { 0 } else { ExitCode::Usage as u8 })
         }

@@ -192,7 +192,7 @@ pub struct Status {
     /// The pushes that a git gate has claimed, and whose outcome it has not reported.
     #[serde(default)]
     pub unsettled: Vec<String>,
-    /// The nodes and verifiers whose builds are not in the roster's lists.
+    /// The nodes, verifiers and services whose builds are not in the roster's lists.
     #[serde(default)]
     pub unlisted_builds: Vec<UnlistedBuild>,
 }
@@ -200,7 +200,7 @@ pub struct Status {
 /// A party whose build is not in its list.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct UnlistedBuild {
-    /// `node` or `verifier`.
+    /// `node`, `verifier`, `gate` (also an effector), `runner`, `brain` or `agent` (a worker or reviewer).
     pub role: String,
     /// Name of the party.
     pub name: String,
@@ -319,6 +319,9 @@ pub struct Node {
     pub disk: String,
     /// SHA-256 of its program.
     pub build_id: String,
+    /// What its program prints for `--version`. Empty if that is release 1.0.0 or earlier.
+    #[serde(default)]
+    pub version: String,
     /// Digest of the replicated state.
     pub state_digest: String,
     /// Number of leaves that this digest covers.

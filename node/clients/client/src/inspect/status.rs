@@ -45,6 +45,8 @@ impl Client {
             status.hints.extend(backup::hint(&status));
         }
         status.judge(rules.as_ref(), &observed);
+        // A service's alarm is no problem by itself. A refused service reports a fault.
+        status.unlisted_builds.extend(rules.iter().flat_map(|it| builds::alarms(it, &observed)));
         let outages = status.problems.iter();
         let outages = outages.filter(|it| it.effect == Effect::Unavailable);
         let hints = outages.map(|it| format!("{}. {}", it.text, it.next));

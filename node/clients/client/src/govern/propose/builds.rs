@@ -132,7 +132,7 @@ impl Builds {
         } else if self.only || !rules.roster.builds.services.is_empty() {
             None
         } else if BootPolicy::of(&rules.kernel) == BootPolicy::Refuse {
-            // Services do not report their builds, so a first list could refuse all running ones.
+            // Not every service reports its build, so a first list could refuse all running ones.
             self.services.clear();
             Some(
                 "git gates, effectors, runners and brains get no list yet: upgrade every party, and repeat this with --only",

@@ -1,8 +1,31 @@
-//! The hint that a production organism does not check the builds of its services.
+//! The builds of the services: their alarms, and the hint that a production organism does not check them.
 
+use redlatch_base::Role;
+use redlatch_types::Digest;
 use redlatch_types::limits::SERVICE_BUILDS_LEVEL;
 
+use crate::answer::UnlistedBuild;
 use crate::in_force::InForce;
+use crate::inspect::health::Observed;
+
+/// The services that report a build which their list lacks.
+pub(super) fn alarms(rules: &InForce, observed: &Observed) -> Vec<UnlistedBuild> {
+    let alarms = observed.reports.iter().filter_map(|(party, report)| {
+        let (role, name) = party.split_once('/')?;
+        let role = match role.parse::<Role>().ok()? {
+            Role::Gate | Role::Runner | Role::Brain => role,
+            // A worker or reviewer.
+            Role::Client => "agent",
+            _ => return None,
+        };
+        // The text becomes part of a suggested command.
+        let build = report.binary.as_ref()?.build_id.parse::<Digest>();
+        let build_id = build.map_or_else(|_| "unknown".to_owned(), |it| it.to_string());
+        let is_unlisted = rules.roster.builds.lacks_service(|| build_id.as_str());
+        is_unlisted.then(|| UnlistedBuild { role: role.to_owned(), name: name.to_owned(), build_id, is_certain: true })
+    });
+    alarms.collect()
+}
 
 /// Names the command, if the roster could list these builds and does not.
 pub(super) fn hint(rules: &InForce) -> Option<String> {
@@ -13,9 +36,30 @@ pub(super) fn hint(rules: &InForce) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::Digest;
+    use redlatch_proto::v1;
 
     use super::*;
+
+    #[test]
+    fn only_a_service_that_reports_a_build_outside_its_list_has_an_alarm() {
+        let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
+        let mut observed = Observed::default();
+        for (party, build_id) in [
+            ("client/worker", Some("0; rm -r ~".to_owned())),
+            ("client/watcher", None),
+            ("gate/listed", Some(Digest::ZERO.to_string())),
+            ("runner/other", Some("ab".repeat(32))),
+            ("verifier/v1", Some("ab".repeat(32))),
+        ] {
+            let binary = build_id.map(|build_id| v1::Binary { build_id, ..Default::default() });
+            observed.reports.insert(party.to_owned(), v1::PartyReport { binary, ..Default::default() });
+        }
+        assert!(alarms(&rules, &observed).is_empty(), "there is no list");
+        rules.roster.builds.services.push(Digest::ZERO);
+        let named =
+            alarms(&rules, &observed).into_iter().map(|it| format!("{} {} {:.7}", it.role, it.name, it.build_id));
+        assert_eq!(Vec::from_iter(named), ["agent worker unknown", "runner other abababa"]);
+    }
 
     #[test]
     fn names_a_missing_list_of_services_from_its_level_on() {
