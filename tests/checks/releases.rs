@@ -3,6 +3,8 @@
 
 use std::fs;
 
+use redlatch_fakes::model;
+
 use super::*;
 
 /// Each build leaves a line in `builds`. The artifact needs several messages, and is the same each time.
@@ -35,7 +37,21 @@ artifacts = ["dist/*"]
 sbom = "sbom"
 rollback_plan = "check.sh"
 threats = ["a leaked key"]
-gates = [{ name = "rehearsal", command = "echo coverage=81.5", metric = "coverage", at_least = 80 }, { name = "windows" }]
+
+[[gates]]
+name = "rehearsal"
+command = "echo coverage=81.5"
+metric = "coverage"
+at_least = 80
+
+[[gates]]
+name = "sample"
+command = "echo wrong=1/93 $(printf '' | sha256sum)"
+metric = "wrong"
+corpus = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
+
+[[gates]]
+name = "windows"
 "#;
 
 struct Product {
@@ -186,10 +202,32 @@ fn two_runners_build_the_same_bytes_from_the_landed_commit() {
     let verified = product.verify(&["--channel", "canary"]);
     verified.assert_exit(0, &[]);
     assert!(shown.iter().all(|it| verified.out.contains(it)), "{}", verified.out);
+    assert!(verified.out.contains("with 95% confidence, and is 1/93"), "{}", verified.out);
     let file = |name| find(&clone.folder.join("out"), name).expect("saved");
     assert!(fs::read_to_string(file("provenance")).expect("readable").contains("runner-sandbox"));
     fs::remove_file(file("-build.")).expect("writable");
     product.verify(&["--channel", "canary"]).assert_exit(1, &["signature of a builder"]);
+}
+
+#[test]
+fn the_review_of_a_release_spends_the_budget_of_its_brief() {
+    let (organism, clone) = checked_organism("spent", &[]);
+    let product = Product { clone, organism };
+    let (organism, clone) = (&product.organism, &product.clone);
+    clone.json("operator", "admit reviewer --new agent");
+    let mut approval = model::completion(r#"{"verdict": "APPROVE", "summary": "fine"}"#, "stop");
+    approval.1["usage"] = json!({"prompt_tokens": 9, "completion_tokens": 7});
+    let (url, _requests) = model::serve(vec![approval]);
+    let priced = "[reviewer]\nprices.m = { input = 0, output = 1000000 }";
+    let section = format!("{priced}\nmodel = {{ url = '{url}', model = 'm', output_tokens_max = 30 }}\n");
+    let _services = (product.start_effector(), Runner::start(organism, "runner", "runner"));
+    let _reviewer = Runner::start_with(organism, "reviewer", "reviewer", &section);
+    organism.file("signals/rehearsed", "ok");
+    organism.file("agent/release.toml", &BRIEF.replace("SIGNALS", &organism.path("signals")));
+
+    product.confirmed("m1", "1.0").wait_for("canary waits for persons");
+    let shown = clone.json("approver", "mission show m1");
+    assert_eq!([&shown["spent"], &shown["budget"]], ["7", "40"]);
 }
 
 fn with_a_commit_that_has_not_landed(product: &Product, release: impl FnOnce()) {

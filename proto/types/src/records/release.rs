@@ -11,6 +11,7 @@ use minicbor::{Decode, Encode};
 
 use super::action::{ExternalResource, GitRef};
 use super::base::{LongText, Text, words};
+use super::evidence::MILLION;
 use super::mission::{BriefV1, ContractV1, ProofMethod, StepPhase};
 use super::run::{ReviewV1, ReviewVerdict};
 use super::step_terms::{StepTermsV1, ensure, is_set};
@@ -18,7 +19,8 @@ use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
 use crate::ids::{Name, SubjectId};
 use crate::limits::{
-    CHECK_SECONDS_MAX, RELEASE_BYTES_MAX, RELEASE_LISTED_MAX, RELEASE_TERMS_BYTES_MAX, RUN_PARTIES_MAX, THREATS_MAX,
+    CASES_MAX, CHECK_SECONDS_MAX, RELEASE_BYTES_MAX, RELEASE_LISTED_MAX, RELEASE_TERMS_BYTES_MAX, RUN_PARTIES_MAX,
+    TEAM_LEVEL, THREATS_MAX,
 };
 use crate::pattern::Pattern;
 
@@ -26,6 +28,10 @@ use crate::pattern::Pattern;
 pub const RELEASES: &str = "releases/";
 /// Most bytes of a version, or of a file's name.
 const WORD_LEN_MAX: usize = 128;
+/// The words after each value in the text of a [`GateSpec`]. Signatures cover them, so they never change.
+const SPEC_WORDS: [&str; 3] = ["% errors in at least ", " cases of corpus ", ", with 95% confidence"];
+/// One part per million as a percentage, in the units of [`number`].
+const PPM_UNITS: i128 = 10_i128.pow(16);
 
 words! {
     /// Where a release is promoted to, in this order.
@@ -65,9 +71,22 @@ pub struct GateMetricV1 {
     /// The lowest value that passes.
     #[n(1)]
     pub min_optional: Option<Text>,
-    /// The highest value that passes.
+    /// The highest value that passes. From feature level 11 on, it can instead be the text of a specification: an error
+    /// rate, the fewest cases, and a corpus. Earlier builds find no number in that text, so they refuse the terms.
     #[n(2)]
     pub max_optional: Option<Text>,
+}
+
+/// The specification of a metric that counts the errors in a corpus of cases.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GateSpec {
+    /// SHA-256 of the corpus.
+    pub corpus: Digest,
+    /// Fewest cases.
+    pub cases_min: u64,
+    /// The one-sided 95% upper bound of the error rate must be below this, in parts per million.
+    pub error_ppm_max: u64,
 }
 
 /// How runners build a candidate. Paths start at the checkout, and their last part is a pattern.
@@ -282,7 +301,29 @@ fn number(text: &Text) -> Option<i128> {
 }
 
 impl GateMetricV1 {
-    /// Whether a value is a number within the thresholds.
+    /// A metric with a specification. `None` unless it has 1 to [`CASES_MAX`] cases, and the percentage is between 0 and
+    /// 100, with at most four decimals.
+    pub fn with_spec(name: Name, corpus: &Digest, cases_min: u64, error_percent: &str) -> Option<GateMetricV1> {
+        let [errors, cases, end] = SPEC_WORDS;
+        let text = Text::new(&format!("{error_percent}{errors}{cases_min}{cases}{corpus}{end}")).ok()?;
+        Some(GateMetricV1 { name, min_optional: None, max_optional: Some(text) }).filter(|it| it.spec().is_some())
+    }
+
+    /// The specification, if the metric has a valid one instead of thresholds.
+    pub fn spec(&self) -> Option<GateSpec> {
+        let [errors, cases, end] = SPEC_WORDS;
+        let text = self.max_optional.as_ref().filter(|_| self.min_optional.is_none())?;
+        let (percent, rest) = text.as_str().split_once(errors)?;
+        let (cases_min, corpus) = rest.strip_suffix(end)?.split_once(cases)?;
+        let units = number(&Text::lossy(percent)).filter(|it| it % PPM_UNITS == 0)?;
+        Some(GateSpec {
+            corpus: corpus.parse().ok()?,
+            cases_min: cases_min.parse().ok().filter(|it| (1..=CASES_MAX).contains(it))?,
+            error_ppm_max: u64::try_from(units / PPM_UNITS).ok().filter(|it| (1..MILLION).contains(it))?,
+        })
+    }
+
+    /// Whether a value is a number within the thresholds. Always false for a metric with a specification.
     pub fn is_met_by(&self, value: &Text) -> bool {
         let is_ordered = |low: &Text, high: &Text| match (number(low), number(high)) {
             (Some(low), Some(high)) => low <= high,
@@ -292,9 +333,9 @@ impl GateMetricV1 {
             && self.max_optional.iter().all(|it| is_ordered(value, it))
     }
 
-    /// Whether there is a threshold, and a number can pass. If any number can, the threshold itself does.
+    /// Whether there is a specification, or a threshold that a number can meet. If any number can, the threshold does.
     fn is_valid(&self) -> bool {
-        self.min_optional.iter().chain(&self.max_optional).any(|it| self.is_met_by(it))
+        self.spec().is_some() || self.min_optional.iter().chain(&self.max_optional).any(|it| self.is_met_by(it))
     }
 }
 
@@ -369,6 +410,12 @@ impl ReleaseTermsV1 {
         self.build_optional.is_some()
             || !self.threats.is_empty()
             || self.gates.iter().any(|it| it.metric_optional.is_some())
+    }
+
+    /// Whether a feature level knows the specifications of the metrics. Builds of earlier levels take them for invalid.
+    pub fn has_specs_known_at(&self, feature_level: u64) -> bool {
+        feature_level >= TEAM_LEVEL
+            || self.gates.iter().flat_map(|it| &it.metric_optional).all(|it| it.spec().is_none())
     }
 
     /// Checks the fields.

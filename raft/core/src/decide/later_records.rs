@@ -372,6 +372,10 @@ pub(super) fn genesis_is_readable(genesis: &GenesisV1) -> bool {
     {
         return false;
     }
+    let mut releases = genesis.constitution.evidence_optional.iter().flat_map(|it| &it.releases);
+    if !releases.all(|it| it.has_specs_known_at(genesis.feature_level)) {
+        return false;
+    }
     let has_brain = !genesis.constitution.served_paths.is_empty() || genesis.subjects.iter().any(is_brain);
     if genesis.feature_level < BRAIN_LEVEL && has_brain {
         return false;

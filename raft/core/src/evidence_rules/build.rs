@@ -35,6 +35,7 @@ pub(super) fn check_order(state: &Authority, agent: &ClientIdentityV1, order: &B
         && [&terms.branch.repository, &terms.realm].into_iter().all(|it| agent.scopes.contains(it));
     ensure(may_release, Refusal::Unauthorized)?;
     ensure(order.validate().is_ok() && terms.build_optional.is_some(), Refusal::Incomplete)?;
+    ensure(terms.has_specs_known_at(governance.feature_level), Refusal::Incomplete)?;
     ensure(governance.evidence_rule().is_some(), Refusal::NotMeasured)?;
     // The agent is both authors: it will propose the mission, and work on it.
     check_release_terms(governance, terms, [name, name])?;

@@ -30,6 +30,7 @@ pub(crate) fn with_rule(governance: &Governance, rule: Option<&EvidenceRuleV1>) 
     ensure(rule.is_some() || !governance.kernel.evidence_rule_required, Refusal::KernelFloor)?;
     if let Some(rule) = rule {
         rule.validate().map_err(|_| Refusal::KernelFloor)?;
+        ensure(rule.releases.iter().all(|it| it.has_specs_known_at(governance.feature_level)), Refusal::KernelFloor)?;
         check_parties(governance, &rule.runners, &rule.reviewers)?;
         rule.releases.iter().try_for_each(|it| check_parties(governance, &it.runners, &it.reviewers))?;
     }
@@ -191,7 +192,7 @@ pub(crate) fn check_sealer(
     let name = &reviewer.subject_id;
     let intent = &state.intents.get(digest).ok_or(Refusal::UnknownIntent)?.intent;
     let is_case = rule.hides_verdicts && intent.required_authority_variant == AuthorityVariant::Human;
-    let land = intent.payload.land().filter(|_| is_case).ok_or(Refusal::WrongState)?;
+    let land = intent.payload.land().filter(|_| is_case && !state.is_drill(digest)).ok_or(Refusal::WrongState)?;
     ensure(
         rule.reviewers.contains(name) && reviewer.scopes.contains(&land.resource.repository),
         Refusal::Unauthorized,

@@ -3,7 +3,7 @@
 use redlatch_types::records::{EvidenceActV1, ManifestV1, ReviewVerdict};
 use redlatch_types::{Name, Refusal, SubjectId};
 
-use super::Missing;
+use super::{Missing, check_metric};
 use crate::authority::Authority;
 use crate::authority::evidence::Candidate;
 use crate::guard::{ensure, require};
@@ -68,8 +68,9 @@ impl Candidate {
         let has_files = receipt.artifact_digests == self.manifest.file_digests();
         require(has_files || receipt.check(&digest).is_err(), Refusal::CandidateMismatch, Bug::OtherBytesTested)?;
         let value = receipt.verdict_and_findings.metric_optional.as_ref();
-        let is_met =
-            terms.metric_of(&receipt.gate_id).is_none_or(|metric| value.is_some_and(|it| metric.is_met_by(it)));
+        let is_met = terms
+            .metric_of(&receipt.gate_id)
+            .is_none_or(|metric| value.is_some_and(|it| check_metric(metric, it).is_ok()));
         ensure(is_met || receipt.check(&digest).is_err(), Refusal::NotProven)?;
         ensure(!self.gates.contains_key(&receipt.gate_id), Refusal::AlreadySpent)
     }

@@ -6,7 +6,7 @@ use super::*;
 
 const LATER_TERMS: [Change<ReleaseTermsV1>; 3] = [with_builders, with_metric, with_threat];
 
-fn with_builders(terms: &mut ReleaseTermsV1) {
+pub(super) fn with_builders(terms: &mut ReleaseTermsV1) {
     let [command, artifact, sbom, rollback_plan] = ["make", "dist/*", "sbom", "plan"].map(Text::lossy);
     terms.build_optional =
         Some(Box::new(ReleaseBuildV1 { command, artifacts: vec![artifact], sbom, rollback_plan, builders: 2 }));

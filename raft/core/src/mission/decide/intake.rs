@@ -25,6 +25,8 @@ pub(super) fn draft(
     let is_next = request.mission == last.next() && request.head == 0;
     ensure(is_next, Refusal::StaleHead)?;
     brief.check().map_err(|_| Refusal::Incomplete)?;
+    let are_specs_known = brief.manifest().is_none_or(|it| it.terms.has_specs_known_at(governance.feature_level));
+    ensure(are_specs_known, Refusal::Incomplete)?;
     let live = missions.map_or(0, |it| it.live.len());
     let drafts = missions.map_or(0, |it| drafts_of(it, &proposer.subject_id));
     let has_room = live < MISSIONS_LIVE_MAX && drafts < MISSION_DRAFTS_PER_SUBJECT_MAX;

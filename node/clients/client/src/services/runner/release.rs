@@ -9,6 +9,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::file::FileError;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
+use redlatch_journal::evidence::{Unmet, check_metric};
 use redlatch_journal::summary::manifest_terms;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
@@ -207,7 +208,7 @@ impl ProvenRelease {
     }
 }
 
-/// Reads the last line `NAME=VALUE` of a log. The gate fails without a value that meets the thresholds.
+/// Reads the last line `NAME=VALUE` of a log. The gate fails without a value that meets the metric.
 fn measure(metric: &GateMetricV1, log: &[u8], found: &mut GateFindingsV1) {
     let skipped = log.len().saturating_sub(METRIC_BYTES_MAX);
     let log = String::from_utf8_lossy(&log[skipped..]);
@@ -216,12 +217,15 @@ fn measure(metric: &GateMetricV1, log: &[u8], found: &mut GateFindingsV1) {
     let whole_lines = log.lines().skip(usize::from(skipped > 0));
     found.metric_optional =
         whole_lines.filter_map(|it| it.strip_prefix(&start)).last().map(|it| Text::lossy(it.trim()));
-    if !found.metric_optional.as_ref().is_some_and(|it| metric.is_met_by(it)) {
+    let checked = found.metric_optional.as_ref().map(|it| (it, check_metric(metric, it)));
+    if !matches!(checked, Some((_, Ok(())))) {
         found.verdict = GateVerdict::Failed;
     }
-    found.findings.push(Text::lossy(&match &found.metric_optional {
-        Some(value) => format!("{metric}, and is {value}"),
-        None => format!("{metric}, but the end of the log has no line {start}NUMBER"),
+    let form = if metric.spec().is_some() { "ERRORS/CASES CORPUS" } else { "NUMBER" };
+    found.findings.push(Text::lossy(&match checked {
+        Some((value, Ok(()) | Err(Unmet::Threshold))) => format!("{metric}, and is {value}"),
+        Some((value, Err(unmet))) => format!("{metric}, and is {value}: {unmet}"),
+        None => format!("{metric}, but the end of the log has no line {start}{form}"),
     }));
 }
 
@@ -253,18 +257,33 @@ mod tests {
             ("items=1", false),
             (early.as_str(), false),
         ] {
-            let mut found = GateFindingsV1 {
-                verdict: GateVerdict::Passed,
-                exit_code_optional: Some(0),
-                started_at_clock: 0,
-                ended_at_clock: 0,
-                log_digest: Digest::ZERO,
-                log_bytes: 1,
-                findings: Vec::new(),
-                metric_optional: None,
-            };
-            measure(&metric, log.as_bytes(), &mut found);
-            assert_eq!(found.verdict == GateVerdict::Passed, passes, "{log}");
+            assert_eq!(measured(&metric, log).verdict == GateVerdict::Passed, passes, "{log}");
         }
+    }
+
+    #[test]
+    fn a_sample_that_misses_its_specification_fails_and_says_what_it_lacks() {
+        let corpus = Digest::of(b"cases");
+        let metric = GateMetricV1::with_spec(redlatch_kit::id("wrong"), &corpus, 60, "5").unwrap();
+        assert_eq!(measured(&metric, &format!("wrong=0/60 {corpus}  -")).verdict, GateVerdict::Passed);
+        let found = measured(&metric, &format!("wrong=1/60 {corpus}"));
+        assert_eq!(found.verdict, GateVerdict::Failed);
+        let lack = "the upper bound is 7.664%, so the corpus needs 33 more cases without an error";
+        assert!(found.findings[0].as_str().ends_with(lack), "{found:?}");
+    }
+
+    fn measured(metric: &GateMetricV1, log: &str) -> GateFindingsV1 {
+        let mut found = GateFindingsV1 {
+            verdict: GateVerdict::Passed,
+            exit_code_optional: Some(0),
+            started_at_clock: 0,
+            ended_at_clock: 0,
+            log_digest: Digest::ZERO,
+            log_bytes: 1,
+            findings: Vec::new(),
+            metric_optional: None,
+        };
+        measure(metric, log.as_bytes(), &mut found);
+        found
     }
 }

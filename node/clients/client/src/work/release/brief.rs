@@ -3,11 +3,14 @@
 use std::path::Path;
 
 use redlatch_base::config::{self, ConfigError, Sources};
+use redlatch_journal::evidence::percent;
 use redlatch_link::spelling::{file_pattern_flaw, ref_name_flaw};
 use redlatch_types::endpoint;
-use redlatch_types::limits::RELEASE_BUILD_LEVEL;
-use redlatch_types::records::{BadRelease, GateMetricV1, GitRef, ReleaseBuildV1, ReleaseGateV1, ReleaseTermsV1, Text};
-use redlatch_types::{Name, Refusal, SubjectId};
+use redlatch_types::limits::{CASES_MAX, RELEASE_BUILD_LEVEL, TEAM_LEVEL};
+use redlatch_types::records::{
+    BadRelease, GateMetricV1, GitRef, MetricSpecV1, ReleaseBuildV1, ReleaseGateV1, ReleaseTermsV1, Text,
+};
+use redlatch_types::{Digest, Name, Refusal, SubjectId};
 use serde::Deserialize;
 
 use crate::client::Client;
@@ -81,6 +84,12 @@ struct Gate {
     at_least: Option<f64>,
     /// The highest value of the metric that passes.
     at_most: Option<f64>,
+    /// SHA-256 of a corpus of cases, instead of `at_least` and `at_most`. The metric then counts the errors in that corpus.
+    corpus: Option<String>,
+    /// The fewest cases of the corpus that the command must run. Default: 60.
+    cases: Option<u64>,
+    /// The one-sided 95% upper bound of the error rate must be below this percentage. Default: 5.
+    error_bound: Option<f64>,
 }
 
 impl Client {
@@ -101,7 +110,26 @@ pub fn gates_of(brief: &Path) -> Result<Vec<ReleaseGateV1>, Failure> {
 }
 
 impl Gate {
+    /// The metric of a gate that has a key of a specification. The defaults are those for an agent.
+    fn metric_with_spec(&self) -> Result<GateMetricV1, Failure> {
+        let invalid = |cause: &str| Failure::usage(format!("release gate {}: {cause}", self.name)).hint(GUIDE);
+        let (Some(metric), Some(corpus), None) = (&self.metric, &self.corpus, self.at_least.or(self.at_most)) else {
+            return Err(invalid("a specification needs metric and corpus, and takes neither at_least nor at_most"));
+        };
+        let corpus: Digest = corpus.parse().map_err(|_| invalid("corpus must be a SHA-256, as sha256sum prints it"))?;
+        let cases = self.cases.unwrap_or(MetricSpecV1::AGENT.cases_min);
+        let bound = self.error_bound.map_or_else(|| percent(MetricSpecV1::AGENT.error_ppm_max), |it| it.to_string());
+        GateMetricV1::with_spec(name("metric", metric)?, &corpus, cases, bound.trim_end_matches('%')).ok_or_else(|| {
+            invalid(&format!(
+                "cases must be 1 to {CASES_MAX}, and error_bound above 0 and below 100, with at most four decimals"
+            ))
+        })
+    }
+
     fn metric(&self) -> Result<Option<GateMetricV1>, Failure> {
+        if self.corpus.is_some() || self.cases.is_some() || self.error_bound.is_some() {
+            return self.metric_with_spec().map(Some);
+        }
         let min_optional = self.at_least.map(|it| Text::lossy(&it.to_string()));
         let max_optional = self.at_most.map(|it| Text::lossy(&it.to_string()));
         match &self.metric {
@@ -124,6 +152,15 @@ impl Gate {
                 .map_err(|it| Failure { text: format!("release gate {}: {}", self.name, it.text), ..it })?,
         })
     }
+}
+
+/// Below their level, the journal refuses specifications without naming the cause.
+fn check_specs(terms: &ReleaseTermsV1, rules: &InForce) -> Result<(), Failure> {
+    if terms.has_specs_known_at(rules.feature_level) {
+        return Ok(());
+    }
+    let text = format!("a release gate with a corpus needs feature level {TEAM_LEVEL}");
+    Err(Failure::of_refusal(Refusal::FeatureLevel, text).hint("an operator runs redlatch raise-level"))
 }
 
 /// The name in the file, or else the only one of `known`.
@@ -287,6 +324,7 @@ impl Brief {
             let text = format!("builders, threats and metrics need feature level {RELEASE_BUILD_LEVEL}");
             return Err(Failure::of_refusal(Refusal::FeatureLevel, text).hint("an operator runs redlatch raise-level"));
         }
+        check_specs(&terms, rules)?;
         match terms.runners.iter().find(|it| !enrolled.contains(it)) {
             Some(other) => {
                 Err(Failure::usage(format!("runners: {other} is no enrolled runner of {}", terms.branch.repository)))

@@ -58,6 +58,30 @@ fn names_the_mistake_in_a_brief() {
 }
 
 #[test]
+fn a_gate_names_a_specification_with_the_defaults_of_an_agent() {
+    let corpus = Digest::of(b"cases");
+    let spec = |keys: &str| {
+        let keys = keys.replace("CORPUS", &format!("corpus = '{corpus}'"));
+        let terms = terms(&BRIEF.replace("'ls'", &format!("'ls'\nmetric = 'wrong'\n{keys}"))).map_err(|it| it.text)?;
+        let spec = terms.metric_of(&id("rehearsal")).and_then(|it| it.spec()).unwrap();
+        Ok::<_, String>((spec.corpus, spec.cases_min, spec.error_ppm_max))
+    };
+    assert_eq!(spec("CORPUS"), Ok((corpus, 60, 50_000)));
+    assert_eq!(spec("CORPUS\ncases = 200\nerror_bound = 2.5"), Ok((corpus, 200, 25_000)));
+    assert_eq!(spec("CORPUS\nerror_bound = 1"), Ok((corpus, 60, 10_000)));
+    for (keys, reason) in [
+        ("cases = 200\nat_most = 1", "needs metric and corpus"),
+        ("CORPUS\nat_most = 1", "neither at_least nor at_most"),
+        ("corpus = 'cases.jsonl'", "must be a SHA-256"),
+        ("CORPUS\ncases = 0", "cases must be"),
+        ("CORPUS\nerror_bound = 100", "below 100"),
+        ("CORPUS\nerror_bound = 0.00015", "four decimals"),
+    ] {
+        assert!(spec(keys).is_err_and(|it| it.contains(reason)), "{keys}");
+    }
+}
+
+#[test]
 fn a_brief_takes_its_defaults_from_the_rule_and_cannot_contradict_it() {
     let rule = [terms(BRIEF).unwrap()];
     assert_eq!(read(BRIEF).unwrap().ratified(&rule).unwrap(), rule[0]);

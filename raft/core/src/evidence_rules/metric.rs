@@ -1,0 +1,65 @@
+//! Whether the value that a release gate has printed meets its metric. Runners and the journal share this rule.
+
+use redlatch_types::Digest;
+use redlatch_types::limits::CASES_MAX;
+use redlatch_types::records::{CaseCountsV1, CaseRole, GateMetricV1, GateSpec, MetricSpecV1, Text};
+
+use super::{Shortfall, percent, shortfall, upper_bound_ppm};
+
+/// Why a value does not meet its metric.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Unmet {
+    /// The metric has thresholds, and the value is no number within them.
+    #[error("the value is no number within the thresholds")]
+    Threshold,
+    /// The metric has a specification, and the value has another form.
+    #[error("the command must print ERRORS/CASES, a space, and the SHA-256 of the corpus")]
+    Form,
+    /// The command has measured another corpus.
+    #[error("the command has measured another corpus")]
+    Corpus,
+    /// The sample is too small, or has too many errors. The number is its upper bound in parts per million.
+    #[error("the upper bound is {}, so the corpus needs {}", percent(*.0), .1)]
+    Sample(u64, Shortfall),
+}
+
+/// Checks a value against the specification of a metric, or else against its thresholds.
+///
+/// # Errors
+/// [`Unmet`] says what the value lacks.
+pub fn check_metric(metric: &GateMetricV1, value: &Text) -> Result<(), Unmet> {
+    match metric.spec() {
+        Some(spec) => check_sample(&spec, value),
+        None if metric.is_met_by(value) => Ok(()),
+        None => Err(Unmet::Threshold),
+    }
+}
+
+/// Judges the cases of a corpus like those of an agent.
+fn check_sample(spec: &GateSpec, value: &Text) -> Result<(), Unmet> {
+    let (counts, corpus) = sample(value).ok_or(Unmet::Form)?;
+    if corpus != spec.corpus {
+        return Err(Unmet::Corpus);
+    }
+    let spec = MetricSpecV1 {
+        cases_min: spec.cases_min,
+        approvals_min: 1,
+        high_risk_min: 0,
+        error_ppm_max: spec.error_ppm_max,
+        ..MetricSpecV1::AGENT
+    };
+    match shortfall(&spec, CaseRole::Agent, &counts).first() {
+        Some(first) => Err(Unmet::Sample(upper_bound_ppm(counts.errors, counts.cases), *first)),
+        None => Ok(()),
+    }
+}
+
+/// Reads `ERRORS/CASES CORPUS`. Ignores further words, because `sha256sum` prints a file's name there.
+fn sample(value: &Text) -> Option<(CaseCountsV1, Digest)> {
+    let mut words = value.as_str().split(' ').filter(|it| !it.is_empty());
+    let (errors, cases) = words.next()?.split_once('/')?;
+    let errors: u64 = errors.parse().ok()?;
+    let cases: u64 = cases.parse().ok().filter(|it| *it <= CASES_MAX)?;
+    let counts = CaseCountsV1 { cases, approvals: cases.checked_sub(errors)?, errors, ..CaseCountsV1::default() };
+    Some((counts, words.next()?.parse().ok()?))
+}

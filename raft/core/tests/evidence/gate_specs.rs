@@ -1,0 +1,90 @@
+//! Release gates whose metric has a specification.
+
+use redlatch_journal::development::genesis_at;
+use redlatch_journal::evidence::{Unmet, check_metric};
+
+use super::*;
+
+fn metric(cases_min: u64) -> GateMetricV1 {
+    GateMetricV1::with_spec(id("wrong"), &digest("corpus"), cases_min, "5").unwrap()
+}
+
+fn with_spec(terms: &mut ReleaseTermsV1) {
+    terms.gates[0].metric_optional = Some(metric(60));
+}
+
+fn value(counts: &str) -> Text {
+    Text::lossy(&format!("{counts} {}  cases.jsonl", digest("corpus")))
+}
+
+fn manifest() -> ManifestV1 {
+    let mut manifest = release_manifest();
+    with_spec(&mut manifest.terms);
+    manifest
+}
+
+#[test]
+fn a_sample_needs_its_corpus_its_fewest_cases_and_the_bound_of_autonomy() {
+    for (cases_min, counts, expected) in [
+        (60, "0/60", Ok(())),
+        (60, "0/59", Err(Unmet::Sample(49_508, Shortfall::Cases(1)))),
+        (10, "0/10", Err(Unmet::Sample(258_866, Shortfall::Cases(49)))),
+        (60, "1/93", Ok(())),
+        (60, "1/92", Err(Unmet::Sample(50_527, Shortfall::Cases(1)))),
+        (60, "0/0", Err(Unmet::Sample(MILLION, Shortfall::Cases(60)))),
+        (60, "61/60", Err(Unmet::Form)),
+        (60, "-1/600", Err(Unmet::Form)),
+        (60, "0/10000001", Err(Unmet::Form)),
+        (60, "0", Err(Unmet::Form)),
+    ] {
+        assert_eq!(check_metric(&metric(cases_min), &value(counts)), expected, "{counts}");
+    }
+    let check = |text: &str| check_metric(&metric(60), &Text::lossy(text));
+    assert_eq!(check("0/60"), Err(Unmet::Form));
+    assert_eq!(check(&format!("0/60 {}", digest("easier"))), Err(Unmet::Corpus));
+}
+
+#[test]
+fn the_journal_accepts_a_passed_gate_only_with_a_sample_that_meets_its_specification() {
+    let mut world = World::with_measurers(TEAM_LEVEL);
+    world.open_release(&manifest());
+    for (counts, expected) in [("0/59", Err(Refusal::NotProven)), ("1/92", Err(Refusal::NotProven)), ("1/93", Ok(()))] {
+        let act = world.release_gate("install", |it| it.verdict_and_findings.metric_optional = Some(value(counts)));
+        assert_eq!(world.attest("runner", &act), expected, "{counts}");
+    }
+    assert_replays(&world);
+}
+
+/// Earlier builds know only `is_met_by`, and accept a metric only if its own threshold meets it.
+#[test]
+fn an_earlier_build_finds_no_value_that_meets_a_specification() {
+    let metric = metric(60);
+    let signed = format!("wrong must be at most 5% errors in at least 60 cases of corpus {}", digest("corpus"));
+    assert_eq!(metric.to_string(), format!("{signed}, with 95% confidence"));
+    for value in [value("0/60"), Text::lossy("0"), metric.max_optional.clone().unwrap()] {
+        assert!(!metric.is_met_by(&value), "{value}");
+    }
+}
+
+#[test]
+fn below_its_level_a_specification_gets_the_refusals_of_earlier_builds() {
+    let mut world = World::with_measurers(TEAM_LEVEL - 1);
+    let rule = || rule_change(|it| with_spec(&mut it.releases[0]));
+    assert_eq!(world.refused_change(rule()), Refusal::KernelFloor);
+    let mut manifest = manifest();
+    let brief = MissionActV1::New(Box::new(manifest.brief(id("agent"), None)));
+    let draft = world.act_command(AGENT, "agent", WORK, brief);
+    assert_eq!(world.refused(draft), Refusal::Incomplete);
+    super::runner_builds::with_builders(&mut manifest.terms);
+    let order = EvidenceActV1::OrderBuild(Box::new(manifest.order()));
+    assert_eq!(world.attest("agent", &order), Err(Refusal::Incomplete));
+    World::with_measurers(TEAM_LEVEL).make_change(rule());
+
+    for (level, is_accepted) in [(TEAM_LEVEL, true), (TEAM_LEVEL - 1, false)] {
+        let mut genesis = genesis_at(parties(), level);
+        let mut rule = small_rule();
+        with_spec(&mut rule.releases[0]);
+        genesis.constitution.evidence_optional = Some(Box::new(rule));
+        assert_eq!(World::before_genesis().apply(seal_genesis(&production(genesis))).reply.is_ok(), is_accepted);
+    }
+}
