@@ -125,6 +125,7 @@ fn describe_node<E: Engine>(context: &NodeContext<E>) -> v1::ClusterResponse {
             .unwrap_or_default(),
         held_reds: u64::try_from(context.pending_reds.len()).unwrap_or(u64::MAX),
         build_id: build_id::build_id().to_owned(),
+        version: redlatch_base::version::text().to_owned(),
         standing: metrics.standing.word().to_owned(),
         membership: metrics
             .step

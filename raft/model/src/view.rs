@@ -16,7 +16,7 @@ use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::mandate::covers;
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{
-    ActionPayload, AuthorityVariant, AutonomyEpochV1, Effect, EffectState, RedScope, RepositoryV1, ScopeState,
+    ActionPayload, AuthorityVariant, AutonomyEpochV1, Effect, EffectState, Mode, RedScope, RepositoryV1, ScopeState,
     SovereignActionIntentV1, StatusV1,
 };
 use redlatch_types::{
@@ -445,6 +445,7 @@ pub fn evidence(authority: &Authority, request: &v1::EvidenceRequest) -> Result<
     let measurings = cohorts.iter().filter_map(|it| authority.evidence.measurings.get(&it.digest()));
     let candidates = authority.evidence.candidates.values().filter(|_| request.with_candidates);
     let builds = authority.evidence.builds.values().filter(|_| request.with_candidates);
+    let modes = Mode::ALL.iter().filter(|it| request.with_modes && **it > Mode::HumanGated);
     Ok(v1::EvidenceResponse {
         cohorts: cohorts.iter().map(Canonical::to_canonical).collect(),
         measurings: measurings.map(Canonical::to_canonical).collect(),
@@ -452,7 +453,17 @@ pub fn evidence(authority: &Authority, request: &v1::EvidenceRequest) -> Result<
         missing: missing.map(|it| it.to_string()).unwrap_or_default(),
         candidates: candidates.map(Canonical::to_canonical).collect(),
         builds: builds.map(Canonical::to_canonical).collect(),
+        modes: modes.map(|it| mode_evidence(authority, *it)).collect(),
     })
+}
+
+/// Without an evidence rule, a mode needs no evidence, and nothing proves it.
+fn mode_evidence(authority: &Authority, mode: Mode) -> v1::ModeEvidence {
+    let missing = match authority.evidence_rule() {
+        Some(_) => authority.lack_of_mode(mode).map(|it| it.to_string()).unwrap_or_default(),
+        None => "the constitution has no evidence rule".to_owned(),
+    };
+    v1::ModeEvidence { mode: mode.to_string(), missing }
 }
 
 /// Number of grants that need a renewal.

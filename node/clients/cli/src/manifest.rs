@@ -5,6 +5,10 @@ use redlatch_client::describe::short;
 use redlatch_client::escape;
 use redlatch_terminal::{Common, Done, output};
 
+/// No signature covers a manifest, so a reader must not take `proven_modes` for a proof.
+const CAVEAT: &str = "These facts are reports, and this command checks no signature. The journal has checked the evidence \
+    behind proven_modes and the blocks' receipts. Each binary is only its party's own word.\n";
+
 pub(crate) async fn run(common: &Common) -> Done {
     common.print(&common.client("operator")?.manifest().await?, text)
 }
@@ -27,6 +31,7 @@ fn text(manifest: &Manifest) -> String {
     };
     let headings = ["FACT", "FRESHNESS", "AGE", "SOURCE", "REVISION", "DIGEST", "DETAIL"];
     let mut facts = output::table(&headings, &Vec::from_iter(manifest.facts.iter().map(fact)));
+    facts.push_str(CAVEAT);
     for it in &manifest.problems {
         let line = escape::line(&it.text);
         facts.push_str(&format!("{}: {line}\n", it.effect.word()));

@@ -40,7 +40,7 @@ impl Client {
     /// # Errors
     /// [`Failure`] that says what is missing, or that the runners disagree or do not answer.
     pub async fn measure_for(&self, payload: &ActionPayload, by_persons: bool) -> Result<(), Failure> {
-        let request = v1::EvidenceRequest { payload: Some(payload.to_canonical()), by_persons, with_candidates: false };
+        let request = v1::EvidenceRequest { payload: Some(payload.to_canonical()), by_persons, ..Default::default() };
         let found = self.nodes.evidence(request.clone(), self.left()).await?;
         let is_about_cases = found.refusal.is_empty() || found.refusal == Refusal::NotMeasured.code();
         if found.cohorts.is_empty() || !is_about_cases {

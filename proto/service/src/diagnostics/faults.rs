@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use redlatch_base::build_id::build_id;
+use redlatch_base::version;
 use redlatch_proto::v1;
 
 use super::disk;
@@ -69,7 +71,7 @@ impl Faults {
         pause.max(PAUSE_PER_REPOSITORY * u32::try_from(repositories).unwrap_or(u32::MAX))
     }
 
-    /// The faults that count, and the warning about this process's disk.
+    /// The faults that count, the warning about this process's disk, and its binary.
     pub fn report(&self) -> v1::PartyReport {
         let failed = self.lock();
         let faults = failed.iter().filter(|(_, it)| it.is_repeated).map(|((repository, _), it)| v1::Fault {
@@ -78,8 +80,14 @@ impl Faults {
             next: "Run redlatch doctor on its host".to_owned(),
             is_blocking: true,
         });
-        v1::PartyReport { faults: faults.collect(), disk: disk::warning().unwrap_or_default(), ..Default::default() }
+        with_disk_and_binary(v1::PartyReport { faults: faults.collect(), ..Default::default() })
     }
+}
+
+/// Adds what every service reports about its process.
+pub(crate) fn with_disk_and_binary(report: v1::PartyReport) -> v1::PartyReport {
+    let binary = v1::Binary { version: version::text().to_owned(), build_id: build_id().to_owned() };
+    v1::PartyReport { disk: disk::warning().unwrap_or_default(), binary: Some(binary), ..report }
 }
 
 #[cfg(test)]

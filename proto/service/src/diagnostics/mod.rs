@@ -21,6 +21,7 @@ mod readiness;
 use redlatch_base::transport::TransportError;
 
 pub use certificate::CertificateStatus;
+pub(crate) use faults::with_disk_and_binary;
 pub use faults::{Faults, Probe};
 pub use metrics::{Counter, CounterName, Gauge, GaugeName, Histogram, HistogramName, LATENCY_BUCKETS, Registry};
 pub use readiness::{Condition, Readiness, State};

@@ -17,7 +17,7 @@ use redlatch_types::records::{OrganismKind, PinnedParty};
 use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 
-use crate::diagnostics::{Condition, disk};
+use crate::diagnostics::{Condition, with_disk_and_binary};
 
 /// Timeout of one call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -83,8 +83,7 @@ pub struct Reporting(PartyService, watch::Receiver<v1::PartyReport>);
 impl Party for Reporting {
     async fn meet(&self, request: Request<v1::MeetRequest>) -> Result<Response<v1::MeetResponse>, Status> {
         let mut answer = self.0.meet(request).await?;
-        let disk = disk::warning().unwrap_or_default();
-        answer.get_mut().report = Some(v1::PartyReport { disk, ..self.1.borrow().clone() });
+        answer.get_mut().report = Some(with_disk_and_binary(self.1.borrow().clone()));
         Ok(answer)
     }
 }
@@ -114,7 +113,7 @@ impl Party for PartyService {
             objection,
             certificate: Some(self.credentials.validity().into()),
             supported_level: LATEST_LEVEL,
-            report: disk::warning().map(|disk| v1::PartyReport { disk, ..Default::default() }),
+            report: Some(with_disk_and_binary(v1::PartyReport::default())),
         }))
     }
 }

@@ -43,6 +43,18 @@ pub(crate) fn m1_i18_a_higher_mode_needs_its_measurement_its_delay_and_its_activ
 }
 
 #[test]
+fn the_mode_in_force_lacks_evidence_like_a_higher_mode() {
+    let mut world = World::with_rule(|_| {});
+    assert_eq!(world.governance().epoch.active_mode, Mode::PolicyAutonomous);
+    let lack = |world: &World, mode| world.state.authority.lack_of_mode(mode);
+    world.land_cases(1..=3);
+    assert!(matches!(lack(&world, Mode::PolicyAutonomous), Some(Missing::Measurement(_))));
+    world.measure("agent");
+    assert_eq!(lack(&world, Mode::PolicyAutonomous), None);
+    assert_eq!(lack(&world, Mode::FullAutonomy), Some(Missing::Grant(Mode::FullAutonomy)));
+}
+
+#[test]
 fn refuses_a_higher_mode_whose_intent_ends_during_the_delay() {
     let (mut world, _) = measured();
     world.make_change(mode_at(Mode::HumanGated, 0));

@@ -39,7 +39,7 @@ pub struct Fact {
     /// An epoch, or the size of the journal.
     #[schemars(with = "Option<String>")]
     pub revision: Option<Decimal>,
-    /// SHA-256 of the record, or else of `value`.
+    /// SHA-256 of the record or the binary, or else of `value`.
     pub digest: Option<String>,
     /// Age of the report.
     #[schemars(with = "Option<String>")]

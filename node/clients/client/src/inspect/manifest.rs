@@ -1,5 +1,7 @@
 //! The manifest: what is known about the organism, each fact with its source and age, and which agents are present.
 
+mod evidence;
+mod parties;
 mod work;
 
 use std::collections::BTreeSet;
@@ -110,6 +112,11 @@ impl Fact {
             ..self
         }
     }
+
+    /// Like [`Fact::with`], for a source without revisions.
+    fn without_revision(self, value: String) -> Fact {
+        Fact { revision: None, ..self.with(value, 0, None) }
+    }
 }
 
 /// The manifest of a judged status. Nodes show the `rules` only with a majority behind them.
@@ -122,8 +129,9 @@ pub fn assemble(status: &Status, rules: Option<&InForce>, observed: &Observed, n
     facts.push(if observed.present.is_empty() {
         presence
     } else {
-        Fact { revision: None, ..presence.with(present.len().to_string(), 0, None) }
+        presence.without_revision(present.len().to_string())
     });
+    facts.extend(parties::facts(status, rules, observed));
     let manifest = Manifest {
         schema: "OrganismManifestV1".to_owned(),
         organism_id: status.organism.clone(),
@@ -218,7 +226,7 @@ async fn of_clone(client: &Client, folder: &Path) -> [Fact; 3] {
     let [mut branch, protected, checks] = unknown;
     let protection = rules.constitution.protection_of(&name);
     if let Ok((default, _)) = world::blocking(move || clone::branch(&git, &address, |it| protection.covers(it))).await {
-        branch = Fact { revision: None, ..branch.with(default, 0, None) };
+        branch = branch.without_revision(default);
     }
     let refs = |prefixes: &[Text]| match prefixes {
         [] => "all branches and tags".to_owned(),

@@ -1,4 +1,4 @@
-//! The manifest's facts about the work: missions, releases, and each repository's commit, graph and stale parts.
+//! The manifest's facts about the work: missions, releases, evidence, and each repository's commit, graph and stale parts.
 //!
 //! None of them changes the state of the organism. A fact is unknown if its source does not answer in time.
 
@@ -12,6 +12,7 @@ use redlatch_journal::evidence::Candidate;
 use redlatch_types::records::{GitRef, Text};
 use redlatch_types::{Digest, MissionNumber, Name};
 
+use super::evidence;
 use crate::answer::{Decimal, Fact, Manifest};
 use crate::client::Client;
 use crate::escape;
@@ -47,7 +48,8 @@ pub struct RepositoryGarden {
 
 impl Default for Work {
     fn default() -> Work {
-        let facts = vec![Fact::unknown("missions", "journal"), Fact::unknown("release", "journal")];
+        let mut facts = vec![Fact::unknown("missions", "journal"), Fact::unknown("release", "journal")];
+        facts.extend(evidence::of_modes(&[]));
         Work { gardens: Vec::new(), facts, read_at: Monotonic::now() }
     }
 }
@@ -65,9 +67,15 @@ impl Manifest {
 impl Work {
     /// Asks the nodes and the brain's service. Ends after the client's deadline at the latest.
     pub async fn read(client: &Client) -> Work {
-        let (missions, release, repositories) =
-            futures::join!(missions(client.clone()), release(client.clone()), Box::pin(repositories(client.clone())));
-        let mut work = Work { facts: vec![missions, release], ..Work::default() };
+        let (missions, release, modes, blocks, repositories) = futures::join!(
+            missions(client.clone()),
+            release(client.clone()),
+            Box::pin(evidence::modes(client.clone())),
+            Box::pin(evidence::blocks(client.clone())),
+            Box::pin(repositories(client.clone())),
+        );
+        let facts = [missions, release].into_iter().chain(modes).chain(blocks).collect();
+        let mut work = Work { facts, ..Work::default() };
         for (garden, facts) in repositories {
             work.gardens.push(garden);
             work.facts.extend(facts);
@@ -180,7 +188,7 @@ fn of_repository(
         Err(problem) => garden.problem = problem,
     }
     let source = match source {
-        Some((source, commit)) => Fact { revision: None, ..unknown("source_commit", &source).with(commit, 0, None) },
+        Some((source, commit)) => unknown("source_commit", &source).without_revision(commit),
         None => unknown("source_commit", "journal"),
     };
     let counts = garden.counts.counts().map(|(fact, count)| match count {
