@@ -197,6 +197,29 @@ fn without_isolation_the_setup_runs_before_each_check() {
 }
 
 #[test]
+fn a_program_of_the_setup_serves_a_worker_but_replaces_no_program_of_the_operator() {
+    let (sandbox, _data) = sandbox(|_| {});
+    let setup = r"mkdir -p .venv/bin ~/.local/bin
+        for file in .venv/bin/tac .venv/bin/of-project ~/.local/bin/tac ~/.local/bin/of-home; do
+            printf '#!/bin/sh\necho installed\n' >$file; chmod +x $file
+        done";
+    let commit = Commit::new(&sandbox, setup, HEAD_CODE);
+    let time_limit = Duration::from_secs(600);
+    let log_of = |program| {
+        let end = block_on(sandbox.run_program(program)).expect("the sandbox must work");
+        let log = String::from_utf8_lossy(&end.log).into_owned();
+        assert!(end.status.is_ok_and(|it| it.success()), "{log}");
+        log
+    };
+    let (program, archive) = sandbox.lone_setup(&commit.tree, time_limit, setup, &[]).expect("isolated");
+    log_of(program);
+
+    let mut worker = Program::new(&commit.tree, "tac lock; of-project; of-home", time_limit);
+    worker.begin_with(&archive);
+    assert_eq!(log_of(worker), "v1\ninstalled\ninstalled\n");
+}
+
+#[test]
 fn a_second_fill_of_the_same_head_waits_for_the_first_one() {
     let (sandbox, _data) = sandbox(|_| {});
     let commit = Commit::new(&sandbox, "cp lock ~/installed", "head");
