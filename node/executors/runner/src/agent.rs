@@ -67,7 +67,7 @@ impl Agent {
 
     /// The permit for a mission's program. Each question to a founder about the limits starts a new count of tokens.
     fn permit(&self, assignment: &Arc<Assignment>, access: &AccessV1) -> Result<Permit, Failure> {
-        let period = format!("{}-{}", assignment.facts.number.id(), assignment.budget_questions());
+        let period = format!("{}-{}", assignment.facts.number.id(), assignment.budget_question_head());
         self.provider.permit(assignment, access, self.allowance(&period)?)
     }
 

@@ -39,7 +39,7 @@ use crate::failure::{Failure, refused, unexpected_answer};
 use crate::git::ObjectId;
 use crate::in_force::InForce;
 use crate::progress::Reporter;
-use crate::work::mission::facts::{MissionFacts, act};
+use crate::work::mission::facts::{MissionFacts, act, fetch_proven};
 use crate::work::mission::{Act, Claim};
 
 /// How long a report is valid, in state time.
@@ -60,6 +60,7 @@ pub struct Assignment {
     client: Client,
     signer: Signer,
     rules: InForce,
+    budget_question_head: u64,
 }
 
 impl Client {
@@ -78,13 +79,37 @@ impl Client {
     /// Reads the mission of a duty.
     ///
     /// # Errors
-    /// [`Failure`] if the mission has ended, or if no node answers.
+    /// [`Failure`] if the mission has ended, if no node answers, or if no receipt proves its last question about limits.
     pub async fn assignment(&self, mission: MissionNumber, id: Digest) -> Result<Assignment, Failure> {
         let client = self.for_call().await?;
         let (signer, rules) = client.signer().await?;
         let facts = MissionFacts::fetch(&client, mission).await?;
-        Ok(Assignment { id, facts, client, signer, rules })
+        let budget_question_head =
+            last_budget_question(&facts.events, |head| fetch_proven(&client, mission, head)).await?;
+        Ok(Assignment { id, facts, client, signer, rules, budget_question_head })
     }
+}
+
+/// The number of the last event that asks a founder about a limit, or 0. `prove` reads an event with its receipt.
+///
+/// A node can still hide questions, and so choose an earlier period. It cannot invent one, so each real question allows
+/// at most one new count.
+async fn last_budget_question<F: Future<Output = Result<MissionEventV1, Failure>>>(
+    events: &[MissionEventV1],
+    prove: impl FnOnce(u64) -> F,
+) -> Result<u64, Failure> {
+    let Some(head) = events.iter().rfind(|it| asks_about_limit(it)).map(|it| it.head) else {
+        return Ok(0);
+    };
+    if asks_about_limit(&prove(head).await?) {
+        Ok(head)
+    } else {
+        Err(unproven("the question about the mission's limits"))
+    }
+}
+
+fn asks_about_limit(event: &MissionEventV1) -> bool {
+    matches!(&event.change, MissionChange::BranchOpened(it, _) if it.contract.digest == Stall::OverBudget.digest())
 }
 
 /// Repeats a call through an outage, so that finished work is not lost.
@@ -156,10 +181,10 @@ impl Assignment {
         self.rules.feature_level >= USAGE_LEVEL
     }
 
-    /// How often the mission has asked a founder because a program has run out of budget or tokens.
-    pub fn budget_questions(&self) -> usize {
-        let asks = |event: &&MissionEventV1| matches!(&event.change, MissionChange::BranchOpened(it, _) if it.contract.digest == Stall::OverBudget.digest());
-        self.facts.events.iter().filter(asks).count()
+    /// The number of the proven event that has last asked a founder because a program has run out of budget or tokens.
+    /// 0 before the first such question.
+    pub fn budget_question_head(&self) -> u64 {
+        self.budget_question_head
     }
 
     /// Calls a founder, because this service's limit in tokens has ended its program.
@@ -338,4 +363,44 @@ fn run_act(event: &MissionEventV1) -> Option<RunActV1> {
 
 fn bytes(id: &ObjectId) -> Bytes {
     Bytes(id.bytes().to_vec())
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::executor::block_on;
+    use redlatch_types::records::{BranchKind, FrozenContractV1, OpenBranchV1, StepPhase};
+
+    use super::*;
+
+    /// Event `head`, which calls a founder for this reason.
+    fn question(head: u64, stall: Stall) -> MissionEventV1 {
+        let contract = FrozenContractV1 {
+            digest: stall.digest(),
+            phase: StepPhase::Work,
+            method: ProofMethod::Judgement,
+            landing_optional: None,
+            terms: Default::default(),
+        };
+        let cause = stall.word().parse().expect("a name");
+        let branch =
+            OpenBranchV1 { number: head, kind: BranchKind::Stalled, is_blocking: true, cause, contract, amount: 0 };
+        let change = MissionChange::BranchOpened(Box::new(branch), Digest::ZERO);
+        MissionEventV1 { mission: MissionNumber(1), head, change, basis: MissionBasis::Journal }
+    }
+
+    #[test]
+    fn only_a_proven_question_starts_a_new_count_of_tokens() {
+        let journal = [question(1, Stall::OverBudget), question(2, Stall::OverBudget), question(3, Stall::Deadline)];
+        let prove = |head: u64| {
+            let event = journal.iter().find(|it| it.head == head).cloned();
+            std::future::ready(event.ok_or_else(|| unproven("the event")))
+        };
+        let period = |shown: &[MissionEventV1]| block_on(last_budget_question(shown, prove)).ok();
+        assert_eq!(period(&[]), Some(0));
+        assert_eq!(period(&journal[..1]), Some(1));
+        assert_eq!(period(&journal), Some(2));
+        assert_eq!(period(&journal[1..]), Some(2), "a hidden earlier question changes nothing");
+        assert_eq!(period(&[question(3, Stall::OverBudget)]), None, "the journal has another event there");
+        assert_eq!(period(&[question(4, Stall::OverBudget)]), None, "the journal has no such event");
+    }
 }
