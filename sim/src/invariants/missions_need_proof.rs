@@ -238,7 +238,8 @@ impl<'a> Work<'a> {
             let is_reset = !self.is_closing || self.current().is_none() || packet.waived_optional.is_some();
             return ensure(is_reset, "a reset step is neither proven nor waived");
         }
-        let is_proven = self.proofs.iter().all(Option::is_some) && packet.proofs == self.proofs;
+        let of_steps = &packet.proofs[..packet.proofs.len() - usize::from(packet.cites_no_reset())];
+        let is_proven = self.proofs.iter().all(Option::is_some) && self.proofs == of_steps;
         ensure(is_proven, "a step is not proven")?;
         ensure(self.branches.is_empty(), "a branch is open")
     }

@@ -94,7 +94,8 @@ pub struct ClosePacketV1 {
     /// The version of the scope.
     #[n(1)]
     pub scope_digest: Digest,
-    /// Digest of each step's proof, those of the reset included. Absent for an unproven step.
+    /// Digest of each step's proof, those of the reset included. Absent for an unproven step. From feature level 11
+    /// on, one more entry can follow as the reset proof: the digest of the confirmed statement that nothing will be reset.
     #[n(2)]
     pub proofs: Vec<Option<Digest>>,
     /// Digest over all branches that ended, in order.
@@ -129,6 +130,27 @@ pub struct ClosePacketV1 {
     /// What a founder has waived. The event has that founder's answer.
     #[n(12)]
     pub waived_optional: Option<CleanupV1>,
+}
+
+impl MissionScopeV1 {
+    /// What persons confirm about a brief without reset steps. Signatures cover these words, so they never change.
+    pub const NO_RESET: &str = "nothing will be reset, because the brief has no reset step";
+
+    /// Digest of [`MissionScopeV1::NO_RESET`] about this scope. `None` if the scope has a reset step.
+    pub fn no_reset_statement(&self) -> Option<Digest> {
+        self.steps.iter().all(|it| it.phase != StepPhase::Reset).then(|| no_reset_statement(&self.scope_digest))
+    }
+}
+
+fn no_reset_statement(scope_digest: &Digest) -> Digest {
+    Digest::of_parts(&[b"redlatch/v1/mission-no-reset\0", scope_digest.as_bytes(), MissionScopeV1::NO_RESET.as_bytes()])
+}
+
+impl ClosePacketV1 {
+    /// Whether the reset proof is a founder's confirmation that nothing will be reset.
+    pub fn cites_no_reset(&self) -> bool {
+        self.proofs.last() == Some(&Some(no_reset_statement(&self.scope_digest)))
+    }
 }
 
 /// What a mission must still prove to be gone before it ends.

@@ -124,6 +124,10 @@ pub struct Mission {
     /// The last event that has changed a person's question, if that is not the head. Absent below feature level 10.
     #[n(18)]
     pub asked_at: Option<u64>,
+    /// Digest of the statement that nothing will be reset, which each confirmation signs. Absent if the brief has a reset
+    /// step, or was proposed below feature level 11.
+    #[n(19)]
+    pub no_reset: Option<Digest>,
 }
 
 /// An end without success that waits for the cleanup.
@@ -254,7 +258,8 @@ impl Mission {
                 // The agent may be another one than in the brief. The proofs are about readiness.
                 let readiness = self.readiness.as_ref()?.digest;
                 let detail = (readiness, self.agent.clone(), self.proofs.clone()).to_canonical();
-                (scope, Digest::of(&detail))
+                // The statement covers the scope.
+                (self.no_reset.unwrap_or(scope), Digest::of(&detail))
             }
             MissionDecision::WaiveReadiness => (scope, Digest::of(&self.awaited_workers().to_canonical())),
             // A person can unblock only the branch that they would judge.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::event::{Accepted, Origination};
-use redlatch_types::limits::CLOSING_LEVEL;
+use redlatch_types::limits::{CLOSING_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{
     ClosePacketV1, MissionBasis, MissionChange, MissionDisposition, MissionEventV1, MissionScopeV1, OpenBranchV1,
     ProofMethod, StepPhase,
@@ -47,8 +47,9 @@ pub(crate) fn changed(state: &mut Authority, event: &MissionEventV1) {
     }
     let keeps_question = state.feature_level() >= CLOSING_LEVEL
         && (event.change.keeps_question() || Bug::AnswerOutlivesQuestion.planted());
+    let level = state.feature_level();
     let missions = state.missions.get_or_insert_default();
-    schedule(missions, event);
+    schedule(missions, event, level);
     if let Some(mission) = missions.live.get_mut(&number) {
         mission.asked_at = keeps_question.then(|| mission.question_head());
         mission.head = event.head;
@@ -63,13 +64,13 @@ pub(crate) fn changed(state: &mut Authority, event: &MissionEventV1) {
 }
 
 /// Adds a new mission, or moves a mission into the queue, out of it, or into the slot.
-fn schedule(missions: &mut Missions, event: &MissionEventV1) {
+fn schedule(missions: &mut Missions, event: &MissionEventV1, level: u64) {
     let number = event.mission;
     match &event.change {
         MissionChange::Drafted(scope) => {
             missions.last = number;
             if let MissionBasis::Command(origin) = &event.basis {
-                let mission = drafted(scope, &origin.subject_id);
+                let mission = drafted(scope, &origin.subject_id, level);
                 missions.live.insert(number, mission);
             }
         }
@@ -104,7 +105,7 @@ fn schedule(missions: &mut Missions, event: &MissionEventV1) {
     }
 }
 
-fn drafted(scope: &MissionScopeV1, proposer: &SubjectId) -> Mission {
+fn drafted(scope: &MissionScopeV1, proposer: &SubjectId, level: u64) -> Mission {
     Mission {
         head: 0,
         scope: scope.clone(),
@@ -125,6 +126,8 @@ fn drafted(scope: &MissionScopeV1, proposer: &SubjectId) -> Mission {
         provers: BTreeSet::new(),
         closing: None,
         asked_at: None,
+        // Only the proposal sets this, so a higher level changes no question that persons have begun to sign.
+        no_reset: scope.no_reset_statement().filter(|_| level >= TEAM_LEVEL),
     }
 }
 

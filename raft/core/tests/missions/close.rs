@@ -2,6 +2,7 @@
 
 use redlatch_journal::registry::MISSION_LEVEL;
 use redlatch_types::event::Event;
+use redlatch_types::limits::TEAM_LEVEL;
 
 use super::*;
 
@@ -102,6 +103,51 @@ pub(crate) fn ksp_g7_no_success_without_the_reset_proof() {
     let refusal = refused_act(&mut world, mission, complete());
     assert_eq!(refusal, Refusal::NotProven);
     assert_eq!(slot(&world), Some(mission));
+}
+
+#[test]
+fn ksp_g7_without_reset_steps_the_founder_signs_that_and_the_packet_cites_it() {
+    let mut world = World::with_runner(TEAM_LEVEL);
+    let mission = world.propose_mission(short_brief());
+    let statement = world.mission(mission).scope.no_reset_statement();
+    let mut silent = world.mission(mission).clone();
+    silent.no_reset = None;
+    let question = silent.question(&MissionDecision::Confirm).expect("a question");
+    let mut alice = world.take_alice();
+    let answer = world.answer_to(question, mission, &mut alice, MissionDecision::Confirm);
+    world.alice = Some(alice.authenticator);
+    assert_eq!(world.refused(RawCommand::AnswerMission(Box::new(answer))), Refusal::CandidateMismatch);
+
+    alice_says(&mut world, mission, MissionDecision::Confirm);
+    prove_short(&mut world, mission);
+    world.act(mission, complete());
+    let packet = last_packet(&world);
+    assert!(packet.cites_no_reset());
+    assert_eq!(packet.proofs[2..], [statement]);
+}
+
+#[test]
+fn ksp_g7_a_packet_cites_no_statement_that_no_founder_has_signed() {
+    let mut world = World::with_runner(TEAM_LEVEL);
+    let draft = world.propose_mission(short_brief());
+    world.act(draft, MissionActV1::Cancel);
+    assert_eq!(last_packet(&world).proofs, [None, None]);
+
+    let with_reset = world.start_mission(brief());
+    alice_says(&mut world, with_reset, MissionDecision::WaiveCleanup(MissionDisposition::Failed));
+    assert_eq!(last_packet(&world).proofs, [None; 4]);
+}
+
+#[test]
+fn ksp_g7_a_brief_from_before_level_11_keeps_its_question_and_its_packet() {
+    let mut world = World::with_runner(TEAM_LEVEL - 1);
+    let mission = world.propose_mission(short_brief());
+    let signed_before = world.alice_answers(mission, MissionDecision::Confirm);
+    world.raise_level(TEAM_LEVEL);
+    world.ok(signed_before);
+    prove_short(&mut world, mission);
+    world.act(mission, complete());
+    assert_eq!(last_packet(&world).proofs.len(), 2);
 }
 
 #[test]

@@ -85,10 +85,12 @@ pub(super) fn closed(
     let mission = live.mission;
     let ended = live.state.missions.as_ref().map_or(0, Missions::ended);
     let left = mission.closing.iter().flat_map(|it| &it.open_branches);
+    // A mission gets the slot only after a founder has signed the statement.
+    let no_reset = mission.no_reset.filter(|_| live.has_slot());
     Ok(MissionChange::Closed(Box::new(ClosePacketV1 {
         disposition,
         scope_digest: mission.scope.scope_digest,
-        proofs: mission.proofs.clone(),
+        proofs: mission.proofs.iter().copied().chain(no_reset.map(Some)).collect(),
         ended_branches: mission.ended_branches,
         open_branches: left.chain(mission.branches.keys()).copied().collect(),
         ended_intents: intents_to_end(live, disposition)?,

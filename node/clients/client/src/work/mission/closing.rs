@@ -27,9 +27,9 @@ pub(super) fn position(number: MissionNumber, state: &Mission) -> Option<String>
     ))
 }
 
-/// Adds to the note of an event that the cleanup is pending or waived.
+/// Adds to the note of an event that the cleanup is pending or waived, or that the mission resets nothing.
 pub(super) fn note(change: &MissionChange, reason: String) -> String {
-    match change {
+    let note = match change {
         MissionChange::Closing(outcome, _) => {
             format!("ends as {outcome} after its cleanup. {reason}").trim_end().to_owned()
         }
@@ -37,7 +37,11 @@ pub(super) fn note(change: &MissionChange, reason: String) -> String {
             format!("a founder has waived {}: {reason}", cleanup_words(it))
         }
         _ => reason,
+    };
+    if matches!(change, MissionChange::Closed(packet) if packet.cites_no_reset()) {
+        return format!("a founder has confirmed that nothing will be reset. {note}").trim_end().to_owned();
     }
+    note
 }
 
 /// The result of the command with this event, which was to end a mission: the outcome, `closing` or `asked`.
@@ -62,5 +66,40 @@ pub(super) fn change_in(leaf: &[u8]) -> Option<MissionChange> {
     match Event::from_canonical(leaf) {
         Ok(Event::Mission(event)) => Some(event.change),
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::Digest;
+    use redlatch_types::records::{ClosePacketV1, MissionDisposition};
+
+    use super::super::question::tests::mission;
+    use super::*;
+
+    #[test]
+    fn the_record_names_a_confirmation_without_reset_only_if_the_packet_cites_it() {
+        let scope = mission(true).state.scope;
+        let note_with = |proofs| {
+            let packet = ClosePacketV1 {
+                disposition: MissionDisposition::Complete,
+                scope_digest: scope.scope_digest,
+                proofs,
+                ended_branches: Digest::ZERO,
+                open_branches: Vec::new(),
+                ended_intents: Vec::new(),
+                spent: 0,
+                used: Vec::new(),
+                carry_forward: Vec::new(),
+                end_number: 1,
+                ended_at: 0,
+                usage: Default::default(),
+                waived_optional: None,
+            };
+            note(&MissionChange::Closed(Box::new(packet)), "done".to_owned())
+        };
+        assert_eq!(note_with(vec![Some(Digest::ZERO)]), "done");
+        let cited = note_with(vec![Some(Digest::ZERO), scope.no_reset_statement()]);
+        assert_eq!(cited, "a founder has confirmed that nothing will be reset. done");
     }
 }

@@ -8,7 +8,8 @@
 use redlatch_journal::summary::manifest_terms;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
-    ContractV1, LongText, MissionAnswerV1, MissionBasis, MissionDecision, ProofMethod, Stall, StepPhase, Text,
+    ContractV1, LongText, MissionAnswerV1, MissionBasis, MissionDecision, MissionScopeV1, ProofMethod, Stall,
+    StepPhase, Text,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Digest, Refusal};
@@ -59,6 +60,9 @@ impl Reading {
             ("budget", mission.state.budget.to_string()),
             ("places", join(&brief.places)),
         ]);
+        if mission.state.no_reset.is_some() {
+            self.facts.push(("reset", MissionScopeV1::NO_RESET.to_owned()));
+        }
         if !mission.state.awaited_workers().is_empty() {
             self.facts.push(("not proven ready", join(&mission.state.awaited_workers())));
         }
@@ -362,7 +366,7 @@ pub(super) mod tests {
     use redlatch_journal::mission::{Mission, Position, Readiness};
     use redlatch_proto::v1;
     use redlatch_types::MissionNumber;
-    use redlatch_types::records::{BranchKind, BriefV1, MissionChange, MissionEventV1, MissionScopeV1, OpenBranchV1};
+    use redlatch_types::records::{BranchKind, BriefV1, MissionChange, MissionEventV1, OpenBranchV1};
 
     use super::*;
 
@@ -414,6 +418,7 @@ pub(super) mod tests {
             provers: BTreeSet::new(),
             closing: None,
             asked_at: None,
+            no_reset: None,
             ended_branches: Digest::ZERO,
             budget: 0,
             spent: 0,
@@ -455,6 +460,24 @@ pub(super) mod tests {
         };
         assert_eq!(signed(2, None), signed(3, Some(2)));
         assert_ne!(signed(2, None).1, signed(3, None).1);
+    }
+
+    #[test]
+    fn a_person_reads_that_nothing_will_be_reset_exactly_if_the_answer_signs_it() {
+        let signed = |is_stated: bool| {
+            let mut mission = mission(false);
+            mission.state.no_reset = mission.state.scope.no_reset_statement().filter(|_| is_stated);
+            let answer = unsigned_answer(&mission, MissionDecision::Confirm, Text::default()).expect("a question");
+            mission.state.readiness = None;
+            let mut reading = Reading::new(&mission);
+            reading.push_scope(&mission).expect("a scope");
+            (answer.question, reading.binding_text(&mission))
+        };
+        let (question, text) = signed(true);
+        assert!(text.contains("\nreset: nothing will be reset, because the brief has no reset step\n"), "{text}");
+        let (earlier_question, earlier_text) = signed(false);
+        assert!(!earlier_text.contains("reset"), "{earlier_text}");
+        assert_ne!(question, earlier_question);
     }
 
     #[test]
