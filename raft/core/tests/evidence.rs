@@ -4,8 +4,11 @@
 
 mod builds;
 pub(super) mod cases;
+mod drills;
 mod founded;
+mod gate_specs;
 pub(super) mod grants;
+mod ladder;
 pub(super) mod measurements;
 pub(super) mod modes;
 pub(super) mod releases;

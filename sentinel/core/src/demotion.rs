@@ -84,7 +84,7 @@ impl AgentReading {
                 source: None,
                 proposer: None,
                 reason: Text::lossy(&format!(
-                    "signal {name}: {agent} has too many errors; {reporter} has counted {errors}"
+                    "signal {name}: {agent} has too many errors or setbacks for its tier; {reporter} has counted {errors}"
                 )),
             },
         }))

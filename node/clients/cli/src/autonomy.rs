@@ -120,7 +120,13 @@ fn details(standing: &Standing, all: &[Standing]) -> String {
             ),
         ));
     }
-    lines.extend(standing.missing.iter().map(|it| ("  missing", it.clone())));
+    let label = standing.next_tier.as_ref().map(|it| format!("  for {it}"));
+    // The lacks of the next tier include those of the numbers.
+    if standing.next_tier_lacks.is_empty() {
+        lines.extend(standing.missing.iter().map(|it| ("  missing", it.clone())));
+        lines.extend(label.as_deref().map(|it| (it, "no evidence is missing".to_owned())));
+    }
+    lines.extend(standing.next_tier_lacks.iter().filter_map(|it| Some((label.as_deref()?, it.clone()))));
     lines.extend(standing.next.iter().map(|it| ("  next", it.clone())));
     output::lines(&lines)
 }

@@ -2,6 +2,8 @@
 //!
 //! The fold measures at the leaf of each request. So no party chooses a range, and all readers get the same bytes.
 
+mod setbacks;
+
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -111,6 +113,8 @@ pub struct Cases {
     /// Position and runner of each measurement that does not follow from the leaves.
     #[n(8)]
     pub false_reports: Vec<(u64, SubjectId)>,
+    #[n(12)]
+    setbacks: setbacks::Setbacks,
 }
 
 /// The cases together with the state, for a reader that has only leaves. It checks no signature: the caller compares
@@ -177,6 +181,7 @@ impl Cases {
         } else if state.evidence_rule().is_some() {
             self.follow_action(state, position, event);
         }
+        self.follow_setbacks(state, position, event);
     }
 
     /// Records the decision, effect or error of an action. `None` is only an early return, and no error.
@@ -199,6 +204,7 @@ impl Cases {
                 let intent = &state.transactions.get(id)?.transaction.binding.intent_digest;
                 self.action(intent)?.done_at = Some(state.clock.state_time);
             }
+            Event::RollbackOrdered(order) if state.is_drill(&order.intent_digest) => {}
             Event::RollbackOrdered(order) => self.action(&order.intent_digest)?.record_error(position),
             Event::Mission(event) => {
                 if let MissionBasis::Command(origin) = &event.basis
@@ -275,6 +281,9 @@ impl Cases {
 
     /// The action of an intent. Adds it at its first decision or decline.
     fn decided(&mut self, state: &Authority, position: u64, digest: &IntentDigest) -> Option<&mut Action> {
+        if state.is_drill(digest) {
+            return None;
+        }
         if self.by_intent.contains_key(digest) {
             return self.action(digest);
         }
@@ -363,10 +372,13 @@ impl Cases {
                 }
             }
         }
-        distinct.into_values().filter(|it| it.position >= first_leaf || is_error(it)).collect()
+        // A violation of scope or budget voids the earlier good cases, and keeps the errors.
+        let first_good = first_leaf.max(self.setbacks.violated_at(cohort));
+        distinct.into_values().filter(|it| it.position >= first_good || is_error(it)).collect()
     }
 
-    /// The agents that act alone and have too many errors, each with their number. Runners report these to the sentinel.
+    /// The agents that act alone and have too many errors, each with their number, and those with a setback, each with 1.
+    /// Runners report these to the sentinel.
     pub fn demotions(&self, state: &Authority) -> BTreeMap<SubjectId, u64> {
         let now = state.clock.state_time;
         let grants = state.governance.iter().flat_map(|it| it.grants.values()).map(|it| &it.grant);
@@ -376,7 +388,7 @@ impl Cases {
             let failed = counts.iter().find(|it| has_too_many_errors(spec, it))?;
             Some((grant.subject_id.clone(), failed.recent_errors))
         });
-        failing.collect()
+        self.due_setbacks(state).into_keys().map(|it| (it, 1)).chain(failing).collect()
     }
 
     /// The numbers of every grant, agent and reviewer, by subject. Empty without an evidence rule.

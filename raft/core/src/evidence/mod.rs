@@ -13,4 +13,6 @@ pub use jobs::EvidenceJob;
 
 pub use crate::authority::canary::Canary;
 pub use crate::authority::evidence::{Candidate, Evidence, Measuring, ReleaseBuild};
-pub use crate::evidence_rules::{GateState, Missing, Shortfall, percent, shortfall, upper_bound_ppm};
+pub use crate::evidence_rules::{
+    DRILL_BRANCH, GateState, Missing, Setback, Shortfall, Unmet, check_metric, percent, shortfall, upper_bound_ppm,
+};

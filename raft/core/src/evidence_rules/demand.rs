@@ -3,10 +3,10 @@
 use redlatch_types::limits::EVIDENCE_LEVEL;
 use redlatch_types::records::{
     ActionClass, ActionPayload, AuthorityVariant, AutonomyGrantV1, CaseRole, CohortV1, GitRef, GrantPayload,
-    MeasuredV1, MeasurementV1, Mode, ORGANISM_REALM, ProposalV1, RELEASES, ReleaseChannel, ReleaseTermsV1, ResourceRef,
-    SovereignActionIntentV1, SubjectPayload, Tier,
+    MeasuredV1, MeasurementV1, Mode, ModePayload, ORGANISM_REALM, ProposalV1, RELEASES, ReleaseChannel, ReleaseTermsV1,
+    ResourceRef, SovereignActionIntentV1, SubjectPayload, Tier,
 };
-use redlatch_types::{GrantId, MissionId, Name, Refusal, SubjectId};
+use redlatch_types::{Digest, GrantId, MissionId, Name, Refusal, SubjectId};
 
 use super::{Shortfall, shortfall};
 use crate::authority::evidence::Candidate;
@@ -26,6 +26,9 @@ pub enum Missing {
     /// The grant of this subject has delegates.
     #[error("the cases of {0} prove nothing about its delegates: give each agent a grant of its own")]
     Delegates(SubjectId),
+    /// This agent has no grant whose cases could show its record for this action.
+    #[error("{0} needs a record for {1}: give it a grant for that action, without delegates, and collect cases")]
+    Record(SubjectId, ActionClass),
     /// No agent can be measured for this mode.
     #[error("no agent has a grant for {0}, so nothing can be measured: give a first grant in that mode")]
     Grant(Mode),
@@ -70,6 +73,11 @@ pub enum Missing {
         "FULL_AUTONOMY needs a drill: undo a landing with redlatch red raise --verb rollback, and then reset the stop"
     )]
     Drill,
+    /// The same from feature level 11 on, where every higher mode needs that proof.
+    #[error(
+        "a higher mode needs a proven rollback: an operator runs redlatch red drill, and persons approve its reset"
+    )]
+    Rollback,
     /// Too few runners vouch for the build. That is final for the candidate.
     #[error("the candidate lacks the signature of a builder, or that signature is void")]
     Build,
@@ -82,6 +90,7 @@ impl Missing {
             Missing::Measurement(_)
             | Missing::Cases(..)
             | Missing::Delegates(_)
+            | Missing::Record(..)
             | Missing::Grant(_)
             | Missing::Reviewer
             | Missing::Release
@@ -94,6 +103,7 @@ impl Missing {
             | Missing::ReviewNotRun
             | Missing::TestedRelease
             | Missing::Drill
+            | Missing::Rollback
             | Missing::Build
             | Missing::Canary => Refusal::NotProven,
         }
@@ -157,13 +167,14 @@ impl Governance {
     }
 
     /// Persons renew and restore a grant below A3 without cases, because they still decide each of its actions.
-    fn grant_demands(&self, change: &GrantPayload) -> Vec<Demand> {
+    fn grant_demands(&self, change: &GrantPayload, by_persons: bool) -> Vec<Demand> {
+        let lowest = self.lowest_measured_tier(by_persons);
         let kept = |id: &GrantId, tier: Option<Tier>| {
             let grant = &self.grants.get(id)?.grant;
             (tier.unwrap_or(grant.max_tier) >= Tier::A3 && !Bug::RestoredUnmeasured.planted()).then(|| demand_of(grant))
         };
         match change {
-            GrantPayload::Promote(it) if it.grant.max_tier > Tier::A1 && !Bug::PromotedUnmeasured.planted() => {
+            GrantPayload::Promote(it) if it.grant.max_tier >= lowest && !Bug::PromotedUnmeasured.planted() => {
                 vec![demand_of(&it.grant)]
             }
             GrantPayload::Renew(it) => Vec::from_iter(kept(&it.grant_id, None)),
@@ -189,13 +200,17 @@ impl Governance {
 }
 
 impl Authority {
-    fn demands(&self, payload: &ActionPayload, by_persons: bool) -> Vec<Demand> {
+    fn higher_mode(&self, payload: &ActionPayload) -> Option<Mode> {
+        self.governance.as_ref()?.higher_mode(payload)
+    }
+
+    fn demands(&self, payload: &ActionPayload, by_persons: bool, higher_mode: Option<Mode>) -> Vec<Demand> {
         let Some(governance) = self.governance.as_ref().filter(|it| it.evidence_rule().is_some()) else {
             return Vec::new();
         };
         if let ActionPayload::GrantChange(change) = payload {
-            governance.grant_demands(change)
-        } else if let Some(mode) = governance.higher_mode(payload)
+            governance.grant_demands(change, by_persons)
+        } else if let Some(mode) = higher_mode
             && !Bug::ModeUnmeasured.planted()
         {
             governance.mode_demands(mode, self.clock.state_time)
@@ -217,22 +232,28 @@ impl Authority {
 
     /// The cohorts whose measurements an action can use. `by_persons` says whether persons decide it.
     pub fn cohorts_for(&self, payload: &ActionPayload, by_persons: bool) -> Vec<CohortV1> {
-        let mut cohorts = Vec::from_iter(self.demands(payload, by_persons).into_iter().flat_map(|(it, _)| it));
+        let demands = self.demands(payload, by_persons, self.higher_mode(payload));
+        let mut cohorts = Vec::from_iter(demands.into_iter().flat_map(|(it, _)| it));
+        cohorts.extend(self.ladder_cohorts(payload));
         cohorts.sort_by_cached_key(CohortV1::digest);
         cohorts.dedup();
         cohorts
     }
 
-    fn passed_measurement(&self, cohort: &CohortV1) -> Result<&MeasurementV1, Missing> {
+    /// The current measurement on which two runners agree.
+    pub(super) fn agreed_measurement(&self, cohort: &CohortV1) -> Result<&MeasurementV1, Missing> {
         let kept = &self.evidence.measurings;
         let measuring =
             kept.get(&cohort.digest()).or_else(|| kept.values().next().filter(|_| Bug::AnyCohortCounts.planted()));
         let agreed = measuring
             .and_then(|it| it.agreed.as_ref())
             .filter(|it| self.clock.state_time < it.expires_at || Bug::MeasurementNeverEnds.planted());
-        let (Some(measurement), Some(rule)) = (agreed, self.evidence_rule()) else {
-            return Err(Missing::Measurement(cohort.subject_id.clone()));
-        };
+        agreed.ok_or_else(|| Missing::Measurement(cohort.subject_id.clone()))
+    }
+
+    fn passed_measurement(&self, cohort: &CohortV1) -> Result<&MeasurementV1, Missing> {
+        let measurement = self.agreed_measurement(cohort)?;
+        let rule = self.evidence_rule().ok_or_else(|| Missing::Measurement(cohort.subject_id.clone()))?;
         for ((action, scope), counts) in cohort.parts().zip(&measurement.counts) {
             if let Some(first) = shortfall(rule.spec(cohort.role), cohort.role, counts).first()
                 && !Bug::AnyCountsPass.planted()
@@ -268,14 +289,18 @@ impl Authority {
 
     /// The candidate on which a higher mode rests. If the kernel requires the rule, FULL_AUTONOMY always needs one, and a
     /// drill. That candidate must be open, or released by signers that are still trusted.
-    fn candidate_for_mode(&self, governance: &Governance, mode: Mode) -> Result<Option<&Candidate>, Missing> {
+    pub(super) fn candidate_for_mode(
+        &self,
+        governance: &Governance,
+        mode: Mode,
+    ) -> Result<Option<&Candidate>, Missing> {
         let kept = &self.evidence.candidates;
         let named = governance.evidence_rule().and_then(|it| it.mode_release_optional.as_ref());
         if mode != Mode::FullAutonomy || !governance.kernel.evidence_rule_required {
             return named.map(|name| kept.get(name).ok_or_else(|| Missing::Terms(name.clone()))).transpose();
         }
-        if self.evidence.drill.is_none_or(|it| self.is_frozen_by(it)) {
-            return Err(Missing::Drill);
+        if !self.has_proven_rollback() {
+            return Err(if self.needs_drill() { Missing::Rollback } else { Missing::Drill });
         }
         let open = self.open_candidate().map(|it| it.mission);
         let usable = kept.values().filter(|it| {
@@ -288,35 +313,64 @@ impl Authority {
         usable.max_by_key(|it| (it.check_passed().is_ok(), it.mission)).map(Some).ok_or(Missing::TestedRelease)
     }
 
+    /// Checks that a candidate has the rule's terms, has landed and has passed.
+    pub(super) fn check_candidate(&self, governance: &Governance, it: Option<&Candidate>) -> Result<(), Missing> {
+        let Some(candidate) = it else {
+            return Ok(());
+        };
+        let terms = &candidate.manifest.terms;
+        if !governance.permits_release(terms) {
+            return Err(Missing::Terms(terms.name.clone()));
+        }
+        self.check_landed(&candidate.manifest)?;
+        candidate.check_passed()
+    }
+
     /// The evidence that the journal has for an action. `None` if the action gives no autonomy and is no release.
     ///
     /// # Errors
     /// [`Missing`] names the first evidence that the action lacks.
     pub fn evidence_for(&self, payload: &ActionPayload, by_persons: bool) -> Result<Option<MeasuredV1>, Missing> {
+        self.find_evidence(payload, by_persons, self.higher_mode(payload))
+    }
+
+    /// The evidence that a rise to this mode would lack first, whichever mode is in force.
+    pub fn lack_of_mode(&self, mode: Mode) -> Option<Missing> {
+        let rise = ModePayload {
+            mode,
+            activates_at: 0,
+            gate_receipts_digest: Digest::ZERO,
+            rollback_plan_digest: Digest::ZERO,
+        };
+        let by_persons = true;
+        self.find_evidence(&ActionPayload::ModeActivate(rise), by_persons, Some(mode)).err()
+    }
+
+    fn find_evidence(
+        &self,
+        payload: &ActionPayload,
+        by_persons: bool,
+        higher_mode: Option<Mode>,
+    ) -> Result<Option<MeasuredV1>, Missing> {
         let Some(governance) =
             self.governance.as_ref().filter(|it| it.feature_level >= EVIDENCE_LEVEL && payload.land().is_none())
         else {
             return Ok(None);
         };
         let rule = governance.evidence_rule();
-        let candidate = match governance.higher_mode(payload) {
+        let candidate = match higher_mode.or_else(|| governance.mode_of_promotion(payload)) {
+            Some(_) if self.needs_drill() => return Err(Missing::Rollback),
             Some(mode) => self.candidate_for_mode(governance, mode)?,
             None => self.promoted_candidate(payload)?,
         };
-        if let Some(candidate) = candidate {
-            let terms = &candidate.manifest.terms;
-            if !governance.permits_release(terms) {
-                return Err(Missing::Terms(terms.name.clone()));
-            }
-            self.check_landed(&candidate.manifest)?;
-            candidate.check_passed()?;
-        }
+        self.check_candidate(governance, candidate)?;
         let mut measurements = Vec::new();
-        for (cohorts, missing) in self.demands(payload, by_persons) {
+        for (cohorts, missing) in self.demands(payload, by_persons, higher_mode) {
             // The first measurement that passes, or else the error of the last cohort.
             let passed = cohorts.iter().map(|it| self.passed_measurement(it)).reduce(Result::or);
             measurements.push(passed.unwrap_or(Err(missing))?.clone());
         }
+        self.add_ladder_measurements(payload, &mut measurements)?;
         let gives_grant = matches!(payload, ActionPayload::SubjectChange(it)
             if matches!(&**it, SubjectPayload::Admit(admit) if admit.grant_optional.is_some()));
         let is_measurable = matches!(

@@ -3,7 +3,7 @@
 //! Functions return `Option<()>` only to leave early with `?`. `None` is no error.
 
 use redlatch_types::event::{Accepted, Event, Origination};
-use redlatch_types::limits::{FOUNDED_RULE_LEVEL, RELEASES_MAX, SEAL_TTL_MS};
+use redlatch_types::limits::{FOUNDED_RULE_LEVEL, RELEASES_MAX, SEAL_TTL_MS, TEAM_LEVEL};
 use redlatch_types::records::{
     AutonomyGrantV1, CaseRole, EvidenceActV1, EvidenceRuleV1, MissionChange, MissionEventV1, OutcomeKind, RedScope,
     ResourceRef, ReviewVerdict, Tier,
@@ -102,6 +102,7 @@ pub(crate) fn follow(state: &mut Authority, event: &Event) -> Option<()> {
             let (intent, _) = it.sent_back()?;
             erred(state, &state.request(&it.request_id)?.agent.clone(), Some(intent));
         }
+        Event::RollbackOrdered(order) if state.is_drill(&order.intent_digest) => {}
         Event::RollbackOrdered(order) => {
             let agent = agent_of(&order.intent_digest)?;
             erred(state, &agent, None);
@@ -156,7 +157,7 @@ fn rule_changed(state: &mut Authority, rule: Option<&EvidenceRuleV1>) -> Option<
 
 /// Counts a stop as a drill when an executor reports its last rollback, of an effect that had really happened.
 fn count_drill(state: &mut Authority, id: &TransactionId) -> Option<()> {
-    if !state.governance.as_ref()?.kernel.evidence_rule_required {
+    if state.feature_level() < TEAM_LEVEL && !state.governance.as_ref()?.kernel.evidence_rule_required {
         return None;
     }
     let order = &state.rollbacks.get(id)?.order;
@@ -210,6 +211,9 @@ fn distrust(state: &mut Authority, is_suspect: impl Fn(&SubjectId) -> bool) {
 }
 
 fn follow_mission(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
+    if let Some((agent, _)) = super::violation(state, event) {
+        state.evidence.measurings.retain(|_, it| it.cohort.role != CaseRole::Agent || it.cohort.subject_id != *agent);
+    }
     if event.change == MissionChange::Opened {
         let manifest = state.mission(event.mission)?.manifest()?.clone();
         let is_undone = state.check_landed(&manifest) == Err(Missing::Undone);

@@ -4,13 +4,19 @@
 //! - `build` has the rules by which runners build a release.
 //! - `decide` checks the acts of clients, and `evolve` applies them. An error voids the measurements that lack it.
 //! - `demand` finds the evidence that an action needs.
+//! - `metric` judges the value that a release gate has printed.
+//! - `ladder` has the gate of each tier, and the setbacks that take it away.
+//! - `drill` says when a rollback is proven, and which landing is a drill.
 //! - `release` judges the results of a candidate.
 
 mod bound;
 mod build;
 mod decide;
 mod demand;
+mod drill;
 mod evolve;
+mod ladder;
+mod metric;
 mod release;
 
 pub(crate) use bound::has_too_many_errors;
@@ -21,7 +27,11 @@ pub(crate) use decide::{
 };
 pub use demand::Missing;
 pub(crate) use demand::{check_intent, check_proposal};
+pub use drill::DRILL_BRANCH;
 pub(crate) use evolve::{demoted, follow, recorded};
+pub use ladder::Setback;
+pub(crate) use ladder::violation;
+pub use metric::{Unmet, check_metric};
 pub use release::GateState;
 
 /// The events without a side effect on cases or evidence. A new event must be listed here, or be followed.

@@ -106,6 +106,12 @@ pub struct Standing {
     pub summary: String,
     /// What the numbers lack.
     pub missing: Vec<String>,
+    /// The tier above that of the grant. `None` without a grant, and at A5.
+    #[serde(default)]
+    pub next_tier: Option<String>,
+    /// Everything that a promotion to that tier lacks, also outside these numbers.
+    #[serde(default)]
+    pub next_tier_lacks: Vec<String>,
     /// The command for the next step, if one is possible now.
     pub next: Option<String>,
 }

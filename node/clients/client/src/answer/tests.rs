@@ -301,7 +301,8 @@ structures! {
     MetricSpec { cases, approvals, high_risk, error_bound_ppm, reversal_seconds, valid_seconds, summary }
     Standing {
         subject, role, grant, tier, mode, action, resources, cases, approvals, errors, high_risk, pending, recent,
-        recent_errors, upper_bound_ppm, upper_bound, proven, acts_alone, summary, missing, next
+        recent_errors, upper_bound_ppm, upper_bound, proven, acts_alone, summary, missing, next_tier, next_tier_lacks,
+        next
     }
     Marked { intent, subject, change, is_repeat }
     ReleaseReport {
@@ -316,7 +317,7 @@ structures! {
     Node {
         name, address, unreachable, earlier_history, role, standing, membership, leader, term, last_log, applied,
         tree_size, cosigned_size, witnessed_size, witnesses_missing, state_time_ms, clock_skew_ms, clock_fit, held_reds,
-        degraded, disk, build_id, state_digest, state_digest_size
+        degraded, disk, build_id, version, state_digest, state_digest_size
     }
     FoundingAnswer { organism, bundle, party, begun, missing }
     NewNode { node, number, config }
@@ -343,6 +344,7 @@ structures! {
     Attached { host, changed }
     Proof { receipt }
     Raised { outbox_epoch, order_id, scope, note }
+    Drilled { repository, r#ref, intent, outbox_epoch, reset }
     Readings { reds }
     DecisionTimes {
         clients, rate, seconds, warmup_seconds, decisions, decisions_per_second, p50_ms, p90_ms, p99_ms, max_ms, errors,

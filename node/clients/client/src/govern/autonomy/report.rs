@@ -62,16 +62,19 @@ pub fn report(ledger: &Ledger) -> Option<Autonomy> {
         "nothing rises during a stop. redlatch red show has the cause, and this ends it: redlatch propose reset --cause TEXT".to_owned()
     });
     let context = Context {
+        ledger,
         rules: &rules,
         rule: state.evidence_rule()?,
         rows: &rows,
         now: state.clock.state_time,
         may_propose: stop.is_none() && delayed_mode.is_none(),
+        needs_drill: state.needs_drill(),
     };
     let mut hints = Vec::from_iter([stop, delayed_mode, lack_of_runners(&rules, context.rule)].into_iter().flatten());
-    hints.extend(ledger.cases.demotions(state).keys().map(|it| {
-        format!("{it} has too many errors. If no stop follows within a minute, check the runners and the sentinel's signal, and run redlatch propose grant demote")
-    }));
+    hints.extend(demotion_hints(ledger));
+    if context.needs_drill && rules.grounds.is_empty() && rules.epoch.active_mode == Mode::HumanGated {
+        hints.push(evidence::Missing::Rollback.to_string());
+    }
     hints.extend(ledger.cases.false_reports.last().map(|(position, runner)| {
         format!("the measurement of {runner} in leaf {position} does not follow from the journal")
     }));
@@ -84,13 +87,28 @@ pub fn report(ledger: &Ledger) -> Option<Autonomy> {
     })
 }
 
+/// Names each agent that must fall by a tier, or that a setback has demoted, with the cause.
+fn demotion_hints(ledger: &Ledger) -> Vec<String> {
+    let state = &ledger.state.authority;
+    let setbacks = ledger.cases.due_setbacks(state);
+    let due = ledger.cases.demotions(state).into_keys().map(|agent| {
+        let cause = setbacks.get(&agent).map_or_else(|| "has too many errors".to_owned(), |it| format!("loses a tier, because {it}"));
+        format!("{agent} {cause}. If no stop follows within a minute, check the runners and the sentinel's signal, and run redlatch propose grant demote")
+    });
+    let served = ledger.cases.served_setbacks().into_iter();
+    due.chain(served.map(|(agent, it)| format!("{agent} has lost a tier, because {it}"))).collect()
+}
+
 struct Context<'a> {
+    ledger: &'a Ledger,
     rules: &'a InForce,
     rule: &'a EvidenceRuleV1,
     rows: &'a [evidence::Standing],
     now: u64,
     /// False during a stop, and while a change would void a delayed mode.
     may_propose: bool,
+    /// Whether a higher mode lacks a proven rollback.
+    needs_drill: bool,
 }
 
 impl Context<'_> {
@@ -110,6 +128,8 @@ impl Context<'_> {
             (_, Ok(canary)) if proven => (true, format!("acts alone{canary}")),
             (_, Ok(canary)) => (true, format!("acts alone{canary}, but is not proven")),
         };
+        let (next_tier, lacks) =
+            grant.and_then(|it| self.ledger.cases.next_tier(&self.ledger.state.authority, it)).unzip();
         Standing {
             subject: row.subject.to_string(),
             role: row.role.to_string(),
@@ -131,6 +151,8 @@ impl Context<'_> {
             acts_alone,
             summary,
             missing,
+            next_tier: next_tier.map(|it| it.to_string()),
+            next_tier_lacks: lacks.iter().flatten().map(ToString::to_string).collect(),
             next: self.next(row).filter(|_| self.may_propose),
         }
     }
@@ -219,14 +241,17 @@ impl Context<'_> {
         } else if !is_proven && grant.max_tier > Tier::A0 {
             None
         } else if grant.max_tier < tier {
-            Some(format!("{PROMOTE} --replaces {name}"))
+            let (_, lacks) = self.ledger.cases.next_tier(&self.ledger.state.authority, grant)?;
+            lacks.is_empty().then(|| format!("{PROMOTE} --replaces {name}"))
         } else if has_ended {
             Some(format!("redlatch propose grant renew {name}"))
         } else {
             let has_reviewer = self.rows.iter().any(|it| it.role == CaseRole::Reviewer && it.missing.is_empty());
             let may_rise =
                 grant.mode > self.rules.epoch.active_mode && (grant.mode < Mode::FullAutonomy || has_reviewer);
-            let act = self.rules.missing_allowance().map(str::to_owned);
+            // The root's act voids a drill, so it comes first.
+            let drill = self.needs_drill.then_some("redlatch red drill");
+            let act = self.rules.missing_allowance().or(drill).map(str::to_owned);
             may_rise.then(|| act.unwrap_or_else(|| format!("redlatch propose mode {}", grant.mode)))
         }
     }

@@ -46,6 +46,27 @@ fn names_a_next_command_only_if_the_numbers_allow_it() {
 }
 
 #[test]
+fn says_what_the_next_tier_lacks() {
+    let mut world = World::with_rule(|_| {});
+    world.raise_level(redlatch_types::limits::TEAM_LEVEL);
+    world.land_cases(1..=2);
+    let early = standing(&world, "agent");
+    assert_eq!(early.next_tier.as_deref(), Some("A2"));
+    assert_eq!(early.next_tier_lacks, ["agent needs 1 more case without an error for land on repo:refs/heads/"]);
+
+    world.land_cases([3]);
+    world.measure("agent");
+    for tier in [Tier::A2, Tier::A3] {
+        assert_eq!(standing(&world, "agent").next_tier_lacks, [""; 0]);
+        world.make_change(world.promotion_to(tier));
+    }
+    let alone = standing(&world, "agent");
+    assert_eq!((alone.proven, alone.next_tier.as_deref()), (true, Some("A4")));
+    let lacks = alone.next_tier_lacks.join("; ");
+    assert!(lacks.contains("a record for release_promote") && lacks.contains("block of high risk"), "{lacks}");
+}
+
+#[test]
 fn a_proven_agent_on_one_server_waits_for_the_root() {
     let mut world = World::with_rule(|_| {});
     world.land_cases(1..=6);

@@ -1,0 +1,242 @@
+//! Finds the setbacks of the tier ladder in the events. Runners report them to the sentinel, like too many errors.
+//!
+//! Each setback follows from an event at feature level 11 or above, so raising the level demotes no agent. Each rests on
+//! the agent's own report, on an answer of persons, on a stop that names the agent, or on the votes about its own
+//! actions. So no agent can cause the setback of another one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use minicbor::{Decode, Encode};
+use redlatch_types::event::{Authorized, Event};
+use redlatch_types::limits::{DAY_MS, HOUR_MS};
+use redlatch_types::records::{
+    AutonomyGrantV1, CaseRole, CohortV1, EvidenceActV1, EvidenceRuleV1, MetricSpecV1, MissionBasis, MissionChange,
+    MissionEventV1, RedScope, RollbackOrderV1, RunChange, Tier,
+};
+use redlatch_types::{IntentDigest, LatchNumber, MissionNumber, SubjectId};
+
+use super::{Action, Cases};
+use crate::authority::Authority;
+use crate::evidence_rules::{Missing, Setback, demoted, has_too_many_errors, violation};
+use crate::registry::alone_from;
+
+/// A second stop with a rollback within this time is a setback.
+const ROLLBACKS_WINDOW_MS: u64 = 30 * DAY_MS;
+/// A quorum is degraded after this many decisions in a row without a verifier, if they span [`SHORT_QUORUM_MS`].
+const SHORT_QUORUM_DECISIONS: u64 = 10;
+/// Longer than the restart or upgrade of a verifier.
+const SHORT_QUORUM_MS: u64 = HOUR_MS;
+
+/// What the ladder remembers of one agent.
+#[derive(Debug, Clone, Default, Encode, Decode)]
+#[cbor(map)]
+struct Conduct {
+    /// Position of its last violation of scope or budget.
+    #[n(0)]
+    violated_at: u64,
+    /// The last stop that has rolled back one of its actions, with the state time.
+    #[n(1)]
+    rollback: Option<(LatchNumber, u64)>,
+    /// State time of the first of its latest decisions without a verifier, and their number.
+    #[n(2)]
+    short_quorum: Option<(u64, u64)>,
+    /// The setback for which it is not demoted yet.
+    #[n(3)]
+    due: Option<Setback>,
+    /// The setback for which it was demoted. Kept until it gets a new grant.
+    #[n(4)]
+    demoted_for: Option<Setback>,
+}
+
+/// What the ladder remembers of the events so far.
+#[derive(Debug, Clone, Default, Encode, Decode)]
+#[cbor(map)]
+pub(super) struct Setbacks {
+    #[n(0)]
+    agents: BTreeMap<SubjectId, Conduct>,
+    /// The workers that have started a run, for each live mission.
+    #[n(1)]
+    workers: BTreeMap<MissionNumber, BTreeSet<SubjectId>>,
+}
+
+fn valid_grants<'a>(state: &'a Authority, agent: &'a SubjectId) -> impl Iterator<Item = &'a AutonomyGrantV1> {
+    let grants = state.governance.iter().flat_map(|it| it.grants.values()).map(|it| &it.grant);
+    grants.filter(move |it| it.subject_id == *agent && state.clock.state_time < it.expires_at)
+}
+
+/// The tier that a grant has, or that a restoration could return.
+fn highest_tier(grant: &AutonomyGrantV1) -> Tier {
+    grant.restorable_tier_optional.unwrap_or(grant.max_tier)
+}
+
+/// Whether the agent has this tier, or a restoration or renewal could return it.
+fn holds(state: &Authority, agent: &SubjectId, tier: Tier) -> bool {
+    let mut grants = state.governance.iter().flat_map(|it| it.grants.values()).map(|it| &it.grant);
+    grants.any(|it| it.subject_id == *agent && highest_tier(it) >= tier)
+}
+
+/// Whether this event lowers or revokes a grant that a setback concerns.
+fn serves(state: &Authority, event: &Event, setback: Setback) -> bool {
+    let (Event::GrantDemoted(id, _) | Event::GrantRevoked(id)) = event else {
+        return false;
+    };
+    let held = state.governance.as_ref().and_then(|it| it.grants.get(id));
+    held.is_some_and(|it| highest_tier(&it.grant) >= setback.tier())
+}
+
+impl Setbacks {
+    fn conduct(&mut self, agent: &SubjectId) -> &mut Conduct {
+        self.agents.entry(agent.clone()).or_default()
+    }
+
+    /// Keeps the setback that concerns the most grants.
+    fn record(&mut self, state: &Authority, agent: &SubjectId, setback: Setback) {
+        if holds(state, agent, setback.tier()) {
+            let due = &mut self.conduct(agent).due;
+            *due = Some(due.map_or(setback, |it| it.min(setback)));
+        }
+    }
+
+    /// The position before which an agent's actions count only if they are errors.
+    pub(super) fn violated_at(&self, cohort: &CohortV1) -> u64 {
+        let conduct = self.agents.get(&cohort.subject_id).filter(|_| cohort.role == CaseRole::Agent);
+        conduct.map_or(0, |it| it.violated_at)
+    }
+
+    fn follow_workers(&mut self, state: &Authority, event: &MissionEventV1) {
+        if let (MissionChange::Run(_, RunChange::Started(_)), MissionBasis::Command(origin)) =
+            (&event.change, &event.basis)
+        {
+            self.workers.retain(|it, _| state.mission(*it).is_some());
+            self.workers.entry(event.mission).or_default().insert(origin.subject_id.clone());
+        }
+    }
+
+    fn follow_violation(&mut self, state: &Authority, position: u64, event: &MissionEventV1) -> Option<()> {
+        let (agent, setback) = violation(state, event)?;
+        // A run can continue the change of another worker, which may have touched the forbidden path.
+        let is_shared = self.workers.get(&event.mission).is_some_and(|all| all.iter().any(|it| it != agent));
+        if setback != Setback::Scope || !is_shared {
+            self.conduct(agent).violated_at = position;
+            self.record(state, agent, setback);
+        }
+        Some(())
+    }
+
+    fn follow_votes(&mut self, state: &Authority, decided: &Authorized) -> Option<()> {
+        let is_short = decided.quorum()?.votes.len() < state.governance.as_ref()?.roster.verifiers.len();
+        let agent = state.intents.get(&decided.decision.binding.intent_digest)?.intent.measured_subject();
+        let now = state.clock.state_time;
+        let streak = &mut self.conduct(agent).short_quorum;
+        let (since, count) = streak.unwrap_or((now, 0));
+        *streak = (is_short && holds(state, agent, Setback::Quorum.tier())).then_some((since, count + 1));
+        let (since, count) = (*streak)?;
+        if count >= SHORT_QUORUM_DECISIONS && now.saturating_sub(since) >= SHORT_QUORUM_MS {
+            self.record(state, agent, Setback::Quorum);
+        }
+        Some(())
+    }
+}
+
+impl Cases {
+    /// Takes the next event, after the cases have taken it. `None` is only an early return, and no error.
+    pub(super) fn follow_setbacks(&mut self, state: &Authority, position: u64, event: &Event) -> Option<()> {
+        if let Event::Mission(it) = event {
+            self.setbacks.follow_workers(state, it);
+        }
+        let Some(rule) = state.governance.as_ref()?.ladder_rule() else {
+            self.setbacks.agents.clear();
+            return None;
+        };
+        if let Some(agent) = demoted(state, event) {
+            let conduct = self.setbacks.conduct(agent);
+            let served = conduct.due.take_if(|it| serves(state, event, *it));
+            *conduct = Conduct { due: conduct.due, demoted_for: served.or(conduct.demoted_for), ..Conduct::default() };
+        } else if let Event::GrantGiven(_, grant) = event {
+            let conduct = self.setbacks.conduct(&grant.subject_id);
+            conduct.due = conduct.due.filter(|it| holds(state, &grant.subject_id, it.tier()));
+            conduct.demoted_for = None;
+        } else if let Event::Mission(it) = event {
+            self.setbacks.follow_violation(state, position, it)?;
+        } else if let Event::Authorized(it) = event {
+            self.setbacks.follow_votes(state, it)?;
+        } else if let Event::RollbackOrdered(order) = event {
+            self.follow_rollback(state, rule, order)?;
+        } else {
+            let action = self.wrong_action(&refused_by_persons(event)?).filter(|it| it.error == Some(position))?;
+            self.follow_error(state, rule, &action);
+        }
+        Some(())
+    }
+
+    /// The action of an intent, if it is an error, and later than its agent's last demotion.
+    fn wrong_action(&self, intent: &IntentDigest) -> Option<Action> {
+        let action = self.actions.get(*self.by_intent.get(intent)?)?;
+        let is_current = self.demoted.get(&action.agent).is_none_or(|at| *at <= action.position);
+        (is_current && action.error.is_some()).then(|| action.clone())
+    }
+
+    /// A stop with a wider scope may have another agent as its cause, so only a stop that names this agent counts.
+    fn follow_rollback(&mut self, state: &Authority, rule: &EvidenceRuleV1, order: &RollbackOrderV1) -> Option<()> {
+        let scopes = &state.latches.get(&order.latch_epoch)?.receipt.mandate.scopes;
+        let action = self.wrong_action(&order.intent_digest);
+        let action = action.filter(|it| scopes.contains(&RedScope::Subject(it.agent.clone())))?;
+        let now = state.clock.state_time;
+        let earlier = self.setbacks.conduct(&action.agent).rollback.replace((order.latch_epoch, now));
+        if earlier.is_some_and(|(stop, at)| stop != order.latch_epoch && now.saturating_sub(at) < ROLLBACKS_WINDOW_MS) {
+            self.setbacks.record(state, &action.agent, Setback::Rollbacks);
+        }
+        self.follow_error(state, rule, &action);
+        Some(())
+    }
+
+    fn follow_error(&mut self, state: &Authority, rule: &EvidenceRuleV1, action: &Action) {
+        let agent = &action.agent;
+        let is_weighty = alone_from(action.class).is_some_and(|(tier, _)| tier >= Setback::Incident.tier());
+        if is_weighty && action.done_at.is_some() {
+            self.setbacks.record(state, agent, Setback::Incident);
+        }
+        let spec = MetricSpecV1 { error_ppm_max: rule.agent_spec.error_ppm_max / 2, ..rule.agent_spec.clone() };
+        let has_drifted = valid_grants(state, agent)
+            .filter(|it| highest_tier(it) >= Setback::Drift.tier())
+            .flat_map(|it| self.counts(&CohortV1::of_grant(it), &spec, state.clock.state_time))
+            .any(|it| has_too_many_errors(&spec, &it));
+        if has_drifted {
+            self.setbacks.record(state, agent, Setback::Drift);
+        }
+    }
+
+    /// The agents that must fall by a tier because of a setback.
+    pub fn due_setbacks(&self, state: &Authority) -> BTreeMap<SubjectId, Setback> {
+        let due = self.setbacks.agents.iter().filter_map(|(agent, it)| Some((agent.clone(), it.due?)));
+        due.filter(|(agent, setback)| valid_grants(state, agent).any(|it| highest_tier(it) >= setback.tier())).collect()
+    }
+
+    /// The agents that a setback has demoted, and that have got no new grant since.
+    pub fn served_setbacks(&self) -> BTreeMap<SubjectId, Setback> {
+        self.setbacks.agents.iter().filter_map(|(agent, it)| Some((agent.clone(), it.demoted_for?))).collect()
+    }
+
+    /// The tier above that of a grant, and everything that its promotion lacks. `None` at the highest tier.
+    pub fn next_tier(&self, state: &Authority, grant: &AutonomyGrantV1) -> Option<(Tier, Vec<Missing>)> {
+        let rule = state.evidence_rule()?;
+        let tier = Tier::ALL.iter().copied().find(|it| *it > grant.max_tier)?;
+        let counts = |it: &CohortV1| self.counts(it, rule.spec(it.role), state.clock.state_time);
+        Some((tier, state.lacks_for_tier(grant, tier, counts)))
+    }
+}
+
+/// The intent that a person declines, sends back or marks as wrong with this event.
+fn refused_by_persons(event: &Event) -> Option<IntentDigest> {
+    if let Event::DeclineRecorded(intent, ..) = event {
+        Some(*intent)
+    } else if let Event::Queue(it, _) = event {
+        it.sent_back().map(|(intent, _)| intent)
+    } else if let Event::Evidence(act, _) = event
+        && let EvidenceActV1::MarkWrong(intent, ..) = &**act
+    {
+        Some(*intent)
+    } else {
+        None
+    }
+}

@@ -1,0 +1,245 @@
+//! The tier ladder, from feature level 11 on: what a promotion must show, and what takes a tier away.
+//!
+//! ```text
+//!   tier   gate, besides the lower ones                    cause of a demotion
+//!   A1     persons, or else the grant's cases              a stop or a revocation of the agent
+//!   A2     the grant's cases, since the last violation     Setback::Scope, Setback::Budget
+//!   A3     the same cases, and then the canary             too many errors
+//!   A4     cases of releases, and of blocks of high risk   Setback::Incident, Setback::Rollbacks
+//!   A5     the reviewer and proofs of FULL_AUTONOMY        Setback::Drift, Setback::Quorum
+//! ```
+//!
+//! Only a promotion passes a gate. A renewal and a restoration need the grant's cases as before, so raising the
+//! feature level takes no tier away.
+
+use minicbor::{Decode, Encode};
+use redlatch_types::SubjectId;
+use redlatch_types::limits::TEAM_LEVEL;
+use redlatch_types::records::{
+    ActionClass, ActionPayload, AutonomyGrantV1, CaseCountsV1, CaseRole, CohortV1, EvidenceRuleV1, GrantPayload,
+    MeasurementV1, MetricSpecV1, MissionBasis, MissionChange, MissionEventV1, Mode, ResourceScope, RunChange, RunEnd,
+    Tier,
+};
+
+use super::{Missing, shortfall};
+use crate::authority::{Authority, Governance};
+
+/// A fact that lowers an agent by one tier, if the agent has at least [`Setback::tier`]. Ascending by that tier.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, thiserror::Error)]
+#[cbor(index_only)]
+pub enum Setback {
+    /// Its own service has reported a change outside the paths of a run.
+    #[n(1)]
+    #[error("its run has changed a file outside the permitted paths")]
+    Scope,
+    /// Its own service has reported a cost above both its reservation and the mission's budget.
+    #[n(2)]
+    #[error("its program has spent more than its reservation and the mission's budget")]
+    Budget,
+    /// An action that needs A4 had its effect, and was an error.
+    #[n(3)]
+    #[error("one of its releases or changes of the organism was wrong")]
+    Incident,
+    /// Two stops of the agent have ordered rollbacks within a short time.
+    #[n(4)]
+    #[error("two stops have rolled back its actions within 30 days")]
+    Rollbacks,
+    /// Its latest actions miss half of the spec's error bound.
+    #[n(5)]
+    #[error("the bound of its latest error rate is above half of the limit")]
+    Drift,
+    /// The quorum keeps deciding its actions without one of the verifiers.
+    #[n(6)]
+    #[error("the quorum has decided its actions for an hour without one of the verifiers")]
+    Quorum,
+}
+
+impl Setback {
+    /// The lowest tier that it demotes.
+    pub fn tier(self) -> Tier {
+        match self {
+            Setback::Scope | Setback::Budget => Tier::A2,
+            Setback::Incident | Setback::Rollbacks => Tier::A4,
+            Setback::Drift | Setback::Quorum => Tier::A5,
+        }
+    }
+}
+
+/// Cases that a tier needs besides those of its own grant. One of the cohorts must meet the spec for the action.
+struct Record {
+    cohorts: Vec<CohortV1>,
+    action: ActionClass,
+    spec: MetricSpecV1,
+    /// What is missing if there is no cohort.
+    absent: Missing,
+}
+
+/// Everything that one part of a cohort lacks.
+fn lacks_of_part(
+    cohort: &CohortV1,
+    (action, scope): (ActionClass, &ResourceScope),
+    spec: &MetricSpecV1,
+    counts: &CaseCountsV1,
+) -> Vec<Missing> {
+    let part = format!("{action} on {}:{}", scope.repository, scope.ref_prefix);
+    let all = shortfall(spec, cohort.role, counts).into_iter();
+    all.map(|it| Missing::Cases(cohort.subject_id.clone(), part.clone(), it)).collect()
+}
+
+impl Record {
+    /// Passes if these counts meet the spec on one set of resources.
+    fn check(&self, cohort: &CohortV1, counts: &[CaseCountsV1]) -> Result<(), Missing> {
+        let parts = cohort.parts().zip(counts).filter(|((action, _), _)| *action == self.action);
+        let results =
+            parts.map(|(part, it)| lacks_of_part(cohort, part, &self.spec, it).into_iter().next().map_or(Ok(()), Err));
+        results.reduce(Result::or).unwrap_or_else(|| Err(self.absent.clone()))
+    }
+
+    /// The result of the first cohort that passes, or else the error of the last one.
+    fn first_passed<T>(&self, check: impl Fn(&CohortV1) -> Result<T, Missing>) -> Result<T, Missing> {
+        self.cohorts.iter().map(check).reduce(Result::or).unwrap_or_else(|| Err(self.absent.clone()))
+    }
+}
+
+impl Governance {
+    /// The evidence rule, if the ladder applies.
+    pub(crate) fn ladder_rule(&self) -> Option<&EvidenceRuleV1> {
+        self.evidence_rule().filter(|_| self.feature_level >= TEAM_LEVEL)
+    }
+
+    /// The lowest tier whose promotion needs the grant's own cases.
+    pub(super) fn lowest_measured_tier(&self, by_persons: bool) -> Tier {
+        if by_persons || self.ladder_rule().is_none() { Tier::A2 } else { Tier::A1 }
+    }
+
+    /// The mode whose release and drill a tier needs.
+    fn mode_of_tier(&self, tier: Tier) -> Option<Mode> {
+        (tier == Tier::A5 && self.ladder_rule().is_some()).then_some(Mode::FullAutonomy)
+    }
+
+    /// The mode whose release and drill a promotion needs.
+    pub(super) fn mode_of_promotion(&self, payload: &ActionPayload) -> Option<Mode> {
+        self.mode_of_tier(promoted(payload)?.max_tier)
+    }
+
+    fn records_of_tier(&self, agent: &SubjectId, tier: Tier) -> Vec<Record> {
+        let Some(rule) = self.ladder_rule() else {
+            return Vec::new();
+        };
+        let own = |action, high_risk_min| {
+            let grants = self.grants.values().map(|it| &it.grant).filter(|it| {
+                it.subject_id == *agent && it.action_classes.contains(&action) && it.delegate_subject_ids.is_empty()
+            });
+            Record {
+                cohorts: grants.map(CohortV1::of_grant).collect(),
+                action,
+                spec: MetricSpecV1 {
+                    high_risk_min: rule.agent_spec.high_risk_min.max(high_risk_min),
+                    ..rule.agent_spec.clone()
+                },
+                absent: Missing::Record(agent.clone(), action),
+            }
+        };
+        let reviewer = Record {
+            cohorts: self.reviewer_cohorts(),
+            action: ActionClass::Land,
+            spec: rule.reviewer_spec.clone(),
+            absent: Missing::Reviewer,
+        };
+        let gates = [
+            (Tier::A4, own(ActionClass::ReleasePromote, 0)),
+            // Blocks of high risk are the architecture. The agent needs as many cases there as a reviewer.
+            (Tier::A4, own(ActionClass::Land, rule.reviewer_spec.high_risk_min.max(1))),
+            (Tier::A5, reviewer),
+        ];
+        gates.into_iter().filter(|(from, _)| *from <= tier).map(|(_, it)| it).collect()
+    }
+}
+
+fn promoted(payload: &ActionPayload) -> Option<&AutonomyGrantV1> {
+    if let ActionPayload::GrantChange(change) = payload
+        && let GrantPayload::Promote(it) = &**change
+    {
+        return Some(&it.grant);
+    }
+    None
+}
+
+impl Authority {
+    fn records_for(&self, payload: &ActionPayload) -> Vec<Record> {
+        let promotion = self.governance.as_ref().zip(promoted(payload));
+        promotion.map(|(governance, it)| governance.records_of_tier(&it.subject_id, it.max_tier)).unwrap_or_default()
+    }
+
+    /// The cohorts that a promotion can use, besides that of its own grant.
+    pub(super) fn ladder_cohorts(&self, payload: &ActionPayload) -> impl Iterator<Item = CohortV1> {
+        self.records_for(payload).into_iter().flat_map(|it| it.cohorts)
+    }
+
+    /// Adds the measurements that a promotion needs, besides that of its own grant.
+    pub(super) fn add_ladder_measurements(
+        &self,
+        payload: &ActionPayload,
+        measurements: &mut Vec<MeasurementV1>,
+    ) -> Result<(), Missing> {
+        for record in self.records_for(payload) {
+            let passed = record.first_passed(|cohort| {
+                let measurement = self.agreed_measurement(cohort)?;
+                record.check(cohort, &measurement.counts).map(|()| measurement)
+            })?;
+            if !measurements.contains(passed) {
+                measurements.push(passed.clone());
+            }
+        }
+        Ok(())
+    }
+
+    /// Everything that persons lack to promote a grant to `tier`, if runners would measure these counts.
+    pub(crate) fn lacks_for_tier(
+        &self,
+        grant: &AutonomyGrantV1,
+        tier: Tier,
+        counts: impl Fn(&CohortV1) -> Vec<CaseCountsV1>,
+    ) -> Vec<Missing> {
+        let (Some(governance), Some(rule)) = (&self.governance, self.evidence_rule()) else {
+            return Vec::new();
+        };
+        let mut lacks = Vec::new();
+        let by_persons = true;
+        if tier >= governance.lowest_measured_tier(by_persons) {
+            let own = CohortV1::of_grant(grant);
+            for (part, it) in own.parts().zip(counts(&own)) {
+                lacks.extend(lacks_of_part(&own, part, rule.spec(CaseRole::Agent), &it));
+            }
+            if !grant.delegate_subject_ids.is_empty() {
+                lacks.push(Missing::Delegates(grant.subject_id.clone()));
+            }
+        }
+        for record in governance.records_of_tier(&grant.subject_id, tier) {
+            let lack = record.first_passed(|it| record.check(it, &counts(it))).err();
+            lacks.extend(lack.filter(|it| !lacks.contains(it)));
+        }
+        if let Some(mode) = governance.mode_of_tier(tier) {
+            lacks.extend(self.needs_drill().then_some(Missing::Rollback));
+            let candidate = self.candidate_for_mode(governance, mode);
+            let lack = candidate.and_then(|it| self.check_candidate(governance, it)).err();
+            lacks.extend(lack.filter(|it| *it != Missing::Drill));
+        }
+        lacks
+    }
+}
+
+/// The violation of scope or budget that an agent's own service reports with this event. No other party can sign it.
+pub(crate) fn violation<'a>(before: &Authority, event: &'a MissionEventV1) -> Option<(&'a SubjectId, Setback)> {
+    before.governance.as_ref()?.ladder_rule()?;
+    let (MissionChange::Run(_, change), MissionBasis::Command(origin)) = (&event.change, &event.basis) else {
+        return None;
+    };
+    if let RunChange::Settled(service, meter) = change {
+        let mission = before.mission(event.mission)?;
+        let unreserved = meter.cost.saturating_sub(mission.work.meters.get(service)?.cost);
+        let is_overspent = unreserved > 0 && mission.spent.saturating_add(unreserved) > mission.budget;
+        return is_overspent.then_some((service, Setback::Budget));
+    }
+    matches!(change, RunChange::Ended(RunEnd::ForbiddenPath, _)).then_some((&origin.subject_id, Setback::Scope))
+}
