@@ -1,6 +1,7 @@
 //! A relay on test servers for GitHub and GitLab. `tests/interop/gitea.sh` runs one on a real forge.
 
 mod connect;
+mod drills;
 mod pulls;
 mod rehearsal;
 

@@ -297,13 +297,35 @@ impl Story {
         self.decide(page, &format!("redlatch propose evidence --cases 1 --error-bound 96 {at_once}"));
     }
 
-    /// Olga types the commands that `redlatch autonomy` names: three tiers, and the mode.
+    /// Olga types the commands that `redlatch autonomy` names: three tiers, the drill, and the mode.
     fn grant_autonomy(&self, page: &Page<'_>) {
-        for _ in 0..4 {
+        for _ in 0..5 {
             let shown = self.types("olga", "redlatch autonomy");
             let next = shown.lines().find_map(|it| it.strip_prefix("  next"));
-            self.decide(page, next.expect(&shown).trim());
+            match next.expect(&shown).trim() {
+                "redlatch red drill" => self.prove_rollback(page),
+                proposal => self.decide(page, proposal),
+            }
         }
+    }
+
+    /// Olga runs the drill in a clone. Anna approves its landing and its reset.
+    fn prove_rollback(&self, page: &Page<'_>) {
+        let olga = &self.machines["olga"];
+        olga.done(&format!("git clone -q -b main ssh://git.example.com{BARE} clone"));
+        let command = "redlatch red drill --source clone";
+        let mut drill = olga.start(command, "drill.log");
+        self.anna_approves_if(page, "redlatch-drill");
+        // The git gate's service does not run in this story.
+        let reconcile = format!("redlatch --config {GATE}/gate.toml gate reconcile --repo {BARE}");
+        let status = eventually("the drill ends", STEP_TIMEOUT, || {
+            self.machines[GIT].run(&reconcile);
+            drill.ended()
+        });
+        assert_eq!(status.code(), Some(0), "{}", drill.output());
+        self.remember("olga", command, &drill.output());
+        self.anna_approves_if(page, "a drill");
+        eventually("the stop is reset", STEP_TIMEOUT, || (olga.run("redlatch status").code == Some(0)).then_some(()));
     }
 
     /// Lands a commit that needs no approval. Returns the intent.
@@ -346,7 +368,7 @@ impl Story {
         page.click("#red > summary");
         page.type_into("#red-reason", "the first drill");
         page.click("#raise-red");
-        page.wait_for_text("#stop-outcome", "RED 1 stops everything");
+        page.wait_for_text("#stop-outcome", "RED 2 stops everything");
         eventually("the stop is complete", STEP_TIMEOUT, || {
             let stops = self.ask("red show");
             let open = stops["outbox"]["open"].as_array()?;

@@ -174,9 +174,9 @@ pub(crate) fn remember_removal(state: &mut Authority, id: Digest, person: &Subje
     Some(())
 }
 
-/// Records that a stop has ordered the rollback of an intent, if it is a landing.
+/// Records that a stop has ordered the rollback of an intent, if it is a landing and no drill.
 pub(crate) fn remember_rollback(state: &mut Authority, digest: IntentDigest) -> Option<()> {
-    if state.feature_level() < TEAM_LEVEL || Bug::UndoneWorkLands.planted() {
+    if state.feature_level() < TEAM_LEVEL || state.is_drill(&digest) || Bug::UndoneWorkLands.planted() {
         return None;
     }
     let live = state.intents.get(&digest)?;

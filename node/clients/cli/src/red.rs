@@ -1,5 +1,6 @@
 //! `redlatch red`.
 
+mod drill;
 mod show;
 
 use clap::{Args, Subcommand};
@@ -16,6 +17,10 @@ use redlatch_types::records::RedScope;
 pub(crate) enum RedCommand {
     /// Order the sentinel to raise RED, as an operator or a person. Works even while all nodes are down.
     Raise(Raise),
+    /// Prove that a rollback works, as an operator: land on the branch redlatch-drill, and let a RED undo that.
+    ///
+    /// Persons approve the landing, and then the reset. No agent is stopped, and the rollback counts as no error.
+    Drill(drill::Drill),
     /// Report readings of signals to the sentinel. It raises RED at once if a reading is out of bounds.
     Report(Report),
     /// Show the sentinel's outbox, the latches in the journal, and what the actuator holds.
@@ -58,6 +63,7 @@ pub(crate) async fn run(command: RedCommand, common: &Common) -> Done {
     }
     match command {
         RedCommand::Raise(arguments) => raise(arguments, common).await,
+        RedCommand::Drill(arguments) => drill::run(arguments, common).await,
         RedCommand::Report(Report { readings }) => {
             let client = common.client("runner")?;
             common.print(&client.report_readings(&readings).await?, readings_text)

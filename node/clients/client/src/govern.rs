@@ -3,6 +3,7 @@
 pub mod approve;
 pub mod autonomy;
 pub mod deciders;
+pub mod drill;
 pub mod governance;
 pub mod propose;
 pub mod red;

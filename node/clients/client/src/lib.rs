@@ -32,7 +32,7 @@
 //! | room | purpose | modules |
 //! |---|---|---|
 //! | `work` | what agents do | [`land`], [`queue`], [`mission`], [`release`], [`call`], [`brain`] |
-//! | `govern` | what persons decide | [`propose`], [`approve`], [`deciders`], [`governance`], [`red`], [`autonomy`] |
+//! | `govern` | what persons decide | [`propose`], [`approve`], [`deciders`], [`governance`], [`red`], [`drill`], [`autonomy`] |
 //! | `inspect` | reading and verifying | [`status`], [`health`], [`observe`], [`manifest`], [`audit`], [`block`], [`trust_policy`] |
 //! | `services` | what enrolled services run | [`runner`], [`access`], [`attest`], [`trial`], [`duty`], [`effect`], the queue's carrier, the verification of missions |
 //!
@@ -89,7 +89,7 @@ pub use client::{Client, request};
 pub use config::ClientConfig;
 pub use failure::{Failure, FailureCause, Unsuccessful, refused, unexpected_answer};
 pub use follow_up::{Answered, FollowUp};
-pub use govern::{approve, autonomy, deciders, governance, propose, red};
+pub use govern::{approve, autonomy, deciders, drill, governance, propose, red};
 pub use inspect::{audit, block, health, manifest, observe, status, trust_policy};
 pub use progress::{Progress, Reporter, Step};
 pub use redlatch_base::exit::ExitCode;

@@ -23,7 +23,8 @@ pub struct Evidence {
     /// The latest candidate of each release.
     #[n(2)]
     pub candidates: BTreeMap<Name, Candidate>,
-    /// The latest stop whose executors have undone all that it ordered. Kept only while the kernel requires the rule.
+    /// The latest stop whose executors have undone all that it ordered. Below feature level 11 it is kept only while the
+    /// kernel requires the rule.
     #[n(3)]
     pub drill: Option<LatchNumber>,
     /// The builds whose missions have not opened, by the digest of their order. Not encoded if empty.

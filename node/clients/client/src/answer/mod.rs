@@ -80,7 +80,7 @@ pub use receipt::{Invalid, PolicyUpdated, Proof, Valid};
 pub use recovery::{Collected, RestoredStores};
 pub use rehearsal::{Rehearsed, TriedAssumption};
 pub use release::{ReleaseFile, ReleaseManifest, ReleaseReport, ReleaseResult, VerifiedRelease};
-pub use stop::{Cause, Hold, Latch, Outbox, OutboxEntry, Raised, Readings, Rollback, Stop, View};
+pub use stop::{Cause, Drilled, Hold, Latch, Outbox, OutboxEntry, Raised, Readings, Rollback, Stop, View};
 
 /// A 64-bit integer that is a decimal string in JSON. Only the shortest decimal form is read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -158,6 +158,7 @@ answers![
     Declined,
     Diagnosis,
     DraftedAct,
+    Drilled,
     CreatedAuthenticator,
     Enrolled,
     EnrolledPasskeys,

@@ -1,5 +1,6 @@
-//! JSON answers about stops: `red raise`, `red report`, `red show`.
+//! JSON answers about stops: `red raise`, `red drill`, `red report`, `red show`.
 
+use redlatch_types::IntentDigest;
 use serde::{Deserialize, Serialize};
 
 use super::Decimal;
@@ -15,6 +16,23 @@ pub struct Raised {
     pub scope: String,
     /// A warning if the nodes do not know the name in the scope.
     pub note: Option<String>,
+}
+
+/// `red drill`: the landing that a RED has undone, and the reset that waits for persons.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct Drilled {
+    /// Name of the repository.
+    pub repository: String,
+    /// Full name of the scratch branch.
+    pub r#ref: String,
+    /// Digest of the landing's intent.
+    #[serde(with = "super::as_text")]
+    pub intent: IntentDigest,
+    /// Number of the RED in the sentinel's outbox.
+    pub outbox_epoch: Decimal,
+    /// Digest of the reset's intent.
+    #[serde(with = "super::as_text")]
+    pub reset: IntentDigest,
 }
 
 /// `red report`: the REDs that were raised for readings out of bounds.

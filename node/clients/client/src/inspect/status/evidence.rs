@@ -16,8 +16,8 @@ pub(super) fn hints(rules: &InForce) -> Vec<String> {
     let mut hints = Vec::from_iter(lack_of_runners(rules, rule));
     if !rules.kernel.evidence_rule_required {
         hints.push(format!(
-            "persons can remove the evidence rule, and FULL_AUTONOMY needs no drill. Let the root require the rule: \
-             {first}redlatch root draft --require-evidence-rule true"
+            "persons can remove the evidence rule, and FULL_AUTONOMY needs no tested release. Let the root require the \
+             rule: {first}redlatch root draft --require-evidence-rule true"
         ));
     }
     let unbuilt = rule.releases.iter().filter(|it| it.build_optional.is_none());

@@ -1,0 +1,54 @@
+//! `redlatch red drill`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use redlatch_client::answer::Drilled;
+use redlatch_client::{Progress, Reporter, drill};
+use redlatch_terminal::{Common, Done, output};
+use redlatch_types::{Name, SubjectId};
+
+#[derive(Args)]
+pub(crate) struct Drill {
+    /// Path or URL of the gated repository. Default: the one in the configuration, or else the clone's remote.
+    #[arg(long, value_name = "URL_OR_PATH", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    repo: Option<String>,
+    /// The repository's name in grants. Not needed if --repo tells it, or if the operator may use only one.
+    #[arg(long, value_name = "NAME")]
+    repository: Option<Name>,
+    /// A clone of the repository. Its files and branches stay as they are.
+    #[arg(long, value_name = "PATH", default_value = ".")]
+    source: PathBuf,
+    /// Subject name of the git gate. Not needed if the repository has only one gate.
+    #[arg(long, value_name = "NAME")]
+    executor: Option<SubjectId>,
+    /// Land the drill's commit without this named check; may be repeated.
+    #[arg(long, value_name = "CHECK")]
+    waive: Vec<Name>,
+}
+
+pub(super) async fn run(arguments: Drill, common: &Common) -> Done {
+    let request = drill::Drill {
+        repo: arguments.repo.unwrap_or_default(),
+        repository: arguments.repository,
+        source: arguments.source,
+        executor: arguments.executor,
+        waive: arguments.waive,
+    };
+    // This command takes no event id.
+    let shown = output::reporter();
+    let reporter = Reporter::new(move |progress| match progress {
+        Progress::EventId(_) => {}
+        _ => shown.report(progress),
+    });
+    let answer = common.client("operator")?.with_reporter(reporter).drill(&request).await?;
+    common.print_answered(&answer, text)
+}
+
+fn text(it: &Drilled) -> String {
+    output::lines(&[
+        ("undone", format!("{} on {} of {}", it.intent, it.r#ref, it.repository)),
+        ("RED", format!("{}, which stops this operator until the reset", it.outbox_epoch)),
+        ("reset", format!("{}; the drill counts once persons approve it", it.reset)),
+    ])
+}

@@ -1,0 +1,39 @@
+//! The proof that a rollback works, and the drill that gives this proof at no cost to an agent.
+//!
+//! Any stop whose rollbacks have all succeeded is a proof. A *drill* is an operator's landing on [`DRILL_BRANCH`] that
+//! persons decide. From [`TEAM_LEVEL`] on it is no case, and its rollback is no error and no refusal of work.
+
+use redlatch_types::IntentDigest;
+use redlatch_types::limits::TEAM_LEVEL;
+use redlatch_types::records::{ActorKind, AuthorityVariant};
+
+use crate::authority::Authority;
+
+/// The scratch branch of drills.
+pub const DRILL_BRANCH: &str = "refs/heads/redlatch-drill";
+
+impl Authority {
+    /// Whether a live intent is the landing of a drill. The branch alone is not enough, so an agent's landing never is.
+    pub fn is_drill(&self, digest: &IntentDigest) -> bool {
+        let (Some(live), Some(governance)) = (self.intents.get(digest), &self.governance) else {
+            return false;
+        };
+        let intent = &live.intent;
+        let caller = governance.subjects.get(&intent.caller_subject_id);
+        governance.feature_level >= TEAM_LEVEL
+            && intent.payload.land().is_some_and(|it| it.resource.reference.as_str() == DRILL_BRANCH)
+            && caller.is_some_and(|it| it.actor_kind == ActorKind::Operator)
+            && intent.required_authority_variant == AuthorityVariant::Human
+            && intent.mission_id_optional.is_none()
+    }
+
+    /// Whether a stop has undone all that it ordered, and persons have reset that stop.
+    pub(super) fn has_proven_rollback(&self) -> bool {
+        self.evidence.drill.is_some_and(|it| !self.is_frozen_by(it))
+    }
+
+    /// Whether the evidence rule refuses every higher mode until a rollback is proven.
+    pub fn needs_drill(&self) -> bool {
+        self.feature_level() >= TEAM_LEVEL && self.evidence_rule().is_some() && !self.has_proven_rollback()
+    }
+}
