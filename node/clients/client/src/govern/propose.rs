@@ -44,7 +44,8 @@ use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::INTENT_TTL_MS_MAX;
 use redlatch_types::records::{
     ActionPayload, AmendPayload, AuthorityVariant, AutonomyGrantV1, CheckV1, ClientIdentityV1, ExternalResource,
-    GrantPayload, HumanKeyV1, KeyPayload, PromotionPayload, ResetPayload, SubjectPayload, SwapPayload, Text, Tier,
+    GrantPayload, HumanKeyV1, KeyPayload, Mode, PromotionPayload, ResetPayload, SubjectPayload, SwapPayload, Text,
+    Tier,
 };
 use redlatch_types::{AutonomyEpoch, Canonical, Digest, EventId, GroundNumber, IntentDigest, Name, SubjectId};
 
@@ -172,7 +173,7 @@ async fn freeze(
         Some(first) => first,
         None => {
             let (mut payload, executor) = action(&in_force).await?;
-            let (now, ttl) = prepare(client, &in_force, &mut payload, terms.ttl).await?;
+            let (now, ttl) = prepare(client, (&signer, &in_force), &mut payload, terms.ttl).await?;
             let mut proposed = intent::proposal(&signer, &in_force, payload, executor, now)?;
             proposed.evidence = evidence;
             intent::submit(client, &signer, proposed, &request, ttl).await?
@@ -193,7 +194,7 @@ async fn freeze(
 /// Returns the state time, and a lifetime that includes the delay.
 async fn prepare(
     client: &Client,
-    in_force: &InForce,
+    (signer, in_force): (&Signer, &InForce),
     payload: &mut ActionPayload,
     ttl: u64,
 ) -> Result<(u64, u64), Failure> {
@@ -205,7 +206,8 @@ async fn prepare(
     if is_measured && in_force.evidence_rule().is_some() {
         // Write a provisional activation time into the payload: the measurements must stay valid until then.
         mode::delay(payload, in_force, now);
-        let by_persons = true;
+        let grant = in_force.grant(&signer.subject.subject_id, payload, now);
+        let by_persons = grant.is_none() || in_force.epoch.active_mode != Mode::FullAutonomy;
         client.measure_for(payload, by_persons).await?;
         now = client.signed_status().await?.record().state_time;
     }
@@ -227,7 +229,7 @@ pub async fn propose_once(client: &Client, mut payload: ActionPayload) -> Result
     if let Some((digest, _)) = waiting_intent(client, (&signer, &in_force), &payload).await? {
         return Ok(digest);
     }
-    let (_, ttl) = prepare(client, &in_force, &mut payload, Terms::default().ttl).await?;
+    let (_, ttl) = prepare(client, (&signer, &in_force), &mut payload, Terms::default().ttl).await?;
     // The state time only serves to choose a grant. At time 0, no grant counts as expired.
     let state_time = 0;
     let proposal = intent::proposal(&signer, &in_force, payload, None, state_time)?;

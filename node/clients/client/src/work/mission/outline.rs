@@ -1,4 +1,4 @@
-//! Missions in a few words, for the brain.
+//! Missions in a few words, for the brain and the drill.
 
 use futures::future::try_join_all;
 use redlatch_types::records::{BranchKind, MissionActV1, MissionBasis, MissionChange, MissionEventV1};
@@ -45,6 +45,17 @@ impl Client {
             carry_forward: None,
         });
         Ok((outlines.collect(), listed.ended))
+    }
+
+    /// A live mission that this subject has proposed, as one node shows it.
+    pub(crate) async fn live_mission_proposed_by(&self, subject: &SubjectId) -> Result<Option<MissionNumber>, Failure> {
+        for listed in fetch_live(self, None).await?.missions {
+            let number = MissionNumber(listed.mission);
+            if fetch_state(self, number).await?.is_some_and(|(_, state)| state.proposer == *subject) {
+                return Ok(Some(number));
+            }
+        }
+        Ok(None)
     }
 
     /// The mission that ended as number `end_number`. Receipts prove all of it.
