@@ -48,7 +48,7 @@ impl Condition {
 
 impl Party {
     /// `role/name`.
-    pub(in crate::inspect) fn id(&self) -> String {
+    pub(crate) fn id(&self) -> String {
         format!("{}/{}", self.role, self.name)
     }
 
