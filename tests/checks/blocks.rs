@@ -41,7 +41,7 @@ pub(super) fn a_block_adds_its_checks_and_shows_their_receipts(clone: &Checkout)
 fn the_manifest_has_the_receipt_the_modes_and_the_binaries(clone: &Checkout) {
     let listed = clone.json("agent", "block list");
     let receipt = listed["blocks"][0]["checks"][0]["receipt"].as_str().expect("a digest");
-    let receipts = format!("1 of 1 required gate receipts are fresh; rules: {receipt:.12}");
+    let receipts = format!("1 of 1 required gate receipts are fresh; pay/rules: {receipt:.12}");
     let mut expected = vec![
         ("block:demo/pay".to_owned(), receipts.as_str()),
         ("proven_modes".to_owned(), "none"),

@@ -29,7 +29,8 @@ fn a_drill_with_hooks_opens_the_way_to_a_higher_mode_and_costs_the_agent_nothing
     organism.propose_and_approve(&["evidence"]);
     let rise = || organism.tool(&["propose", "mode", "POLICY_AUTONOMOUS"]);
     rise().assert_exit(REFUSED, &["not_proven", "redlatch red drill"]);
-    organism.tool(&["autonomy"]).assert_exit(0, &["redlatch red drill"]);
+    let shown = organism.tool(&["autonomy"]).out;
+    assert!(shown.contains("redlatch red drill") && shown.contains("  missing"), "{shown}");
     let autonomy = || organism.tool(&["-o", "json", "autonomy"]).json();
     let before = autonomy();
 

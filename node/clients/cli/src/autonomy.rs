@@ -9,6 +9,7 @@ use redlatch_client::autonomy::Ledger;
 use redlatch_client::propose::parse::duration_text;
 use redlatch_terminal::{Common, Done, output};
 use redlatch_types::SubjectId;
+use redlatch_types::records::Tier;
 
 #[derive(Args)]
 pub(crate) struct AutonomyArguments {
@@ -121,9 +122,12 @@ fn details(standing: &Standing, all: &[Standing]) -> String {
         ));
     }
     let label = standing.next_tier.as_ref().map(|it| format!("  for {it}"));
-    // The lacks of the next tier include those of the numbers.
-    if standing.next_tier_lacks.is_empty() {
+    // Below A3 only the next tier needs the numbers, and its lacks name them.
+    let needs_numbers = standing.tier.as_ref().and_then(|it| it.parse::<Tier>().ok()) >= Some(Tier::A3);
+    if needs_numbers || standing.next_tier_lacks.is_empty() {
         lines.extend(standing.missing.iter().map(|it| ("  missing", it.clone())));
+    }
+    if standing.next_tier_lacks.is_empty() {
         lines.extend(label.as_deref().map(|it| (it, "no evidence is missing".to_owned())));
     }
     lines.extend(standing.next_tier_lacks.iter().filter_map(|it| Some((label.as_deref()?, it.clone()))));
