@@ -7,8 +7,16 @@ use std::{env, fs};
 use prost::Message;
 
 /// prost derives `Eq` and `Hash` for no message that has a list of messages. Release 1.0.0 has them for these.
-const KEPT_HASHABLE: [&str; 7] =
-    ["KeyResponse", "MeetResponse", "PartyReport", "PresenceRequest", "QueueRequest", "QueueResponse", "StepErrors"];
+const KEPT_HASHABLE: [&str; 8] = [
+    "EvidenceResponse",
+    "KeyResponse",
+    "MeetResponse",
+    "PartyReport",
+    "PresenceRequest",
+    "QueueRequest",
+    "QueueResponse",
+    "StepErrors",
+];
 
 fn main() -> Result<(), Box<dyn Error>> {
     let folder = Path::new("redlatch/v1");
