@@ -49,6 +49,7 @@ use crate::context::NodeContext;
 
 use advice::AdviceRequests;
 pub(crate) use ballot::long_ballot_ms;
+pub(crate) use hints::hint_about_pack;
 pub use parties::PartyAddresses;
 pub(crate) use parties::{Party, PartyClients, WitnessAnswer};
 pub(crate) use progress::{Progress, counted_vote, unopened_vote};
@@ -130,7 +131,7 @@ pub(crate) async fn coordinate<E: Engine>(context: Arc<NodeContext<E>>, parties:
             stop_ended_ballots(&context, &mut running);
             start_due_steps(&context, &parties, (&mut running, &mut paused), &wake);
             advice.start_due(&context, &parties);
-            let due_hints = context.raft.read(|state| hints.take_due(&state.authority));
+            let due_hints = context.raft.read(|state| hints.take_due(&state.authority, &parties.packed()));
             due_hints.iter().for_each(|hint| parties.prefetch(hint));
         } else if !running.is_empty() || !paused.is_empty() || !advice.is_empty() {
             advice.stop();

@@ -13,11 +13,12 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use redlatch_ballot::FrozenIntent;
+use redlatch_link::candidate_pack::SignedPack;
 use redlatch_service::store::{Pair, Reader, Store, StoreError, Table, Writer};
 use redlatch_types::records::{
     ActorKind, AutonomyGrantV1, ClientIdentityV1, ConstitutionV1, RepositoryV1, VoteVerdict,
 };
-use redlatch_types::{Canonical, Digest, HumanKeyId, IntentDigest, Name, PublicKey, SubjectId};
+use redlatch_types::{Canonical, Digest, HumanKeyId, IntentDigest, Name, OrganismId, PublicKey, SubjectId};
 
 use crate::evaluate::{BallotCount, BallotHistory, Case};
 use crate::store::{self, StorageError, row};
@@ -168,6 +169,13 @@ fn admitted_runners(view: &dyn Reader, repository: &Name) -> Result<BTreeSet<Pub
         }
     }
     Ok(keys)
+}
+
+/// Whether a pack is about this repository, and a current git gate of that repository has signed it.
+pub(crate) fn is_pack_of<S: Store>(store: &S, pack: &SignedPack, organism: OrganismId, repository: &Name) -> bool {
+    let rows = store.range(SUBJECTS, &[], None, TABLE_ROWS_MAX).unwrap_or_default();
+    let mut subjects = rows.iter().filter_map(|(_, bytes)| ClientIdentityV1::from_canonical(bytes).ok());
+    pack.statement().repository == *repository && subjects.any(|it| pack.is_from_gate(&it, organism))
 }
 
 /// Keys that were enrolled and are no longer valid.
@@ -520,6 +528,33 @@ mod tests {
         let grant = known(&disk.open().unwrap(), &now).grant;
         assert_eq!(grant.as_ref(), grants.first());
         assert_eq!(grant.map(|it| it.id()), now.intent().applicable_grant_id);
+    }
+
+    #[test]
+    fn a_pack_counts_only_for_its_repository_and_while_its_gate_is_enrolled() {
+        let store = SimDisk::new().open().unwrap();
+        let scope = organism().scope();
+        let [repo, other] = ["repo", "other"].map(|it| Name::new(it).unwrap());
+        let statement = redlatch_link::candidate_pack::PackStatementV1 {
+            repository: repo.clone(),
+            candidates: vec![redlatch_types::Bytes(vec![1; 20])],
+            objects: Digest::of(&[]),
+            evidence: Vec::new(),
+        };
+        let statement = redlatch_types::Envelope::seal(scope, &key(61), &statement).to_canonical();
+        let pack = SignedPack::open(redlatch_proto::v1::CandidatePack { statement, ..Default::default() }).unwrap();
+        let counts = |repository: &Name| is_pack_of(&store, &pack, scope.organism_id, repository);
+        assert!(!counts(&repo));
+        let gate = ClientIdentityV1 {
+            actor_kind: ActorKind::Gate,
+            public_key: key(61).public_key(),
+            scopes: vec![repo.clone(), other.clone()],
+            ..organism().subjects[0].clone()
+        };
+        save_subjects(&store, std::slice::from_ref(&gate)).unwrap();
+        assert!(counts(&repo) && !counts(&other));
+        save_subjects(&store, &[ClientIdentityV1 { revoked_at_optional: Some(9), ..gate }]).unwrap();
+        assert!(!counts(&repo));
     }
 
     #[test]

@@ -12,6 +12,7 @@ use redlatch_base::build_id::build_id;
 use redlatch_base::transport::{CallPermit, Credentials, Limits, call_permit};
 use redlatch_base::world::Monotonic;
 use redlatch_base::{PeerIdentity, Role, server_type, transport, world};
+use redlatch_link::candidate_pack::SignedPack;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::verifier_server::{Verifier, VerifierServer};
@@ -304,9 +305,11 @@ impl<S: Store> Verifier for VerifierService<S> {
 
     async fn prefetch(&self, request: Request<v1::PrefetchRequest>) -> Result<Response<v1::PrefetchResponse>, Status> {
         check_role(&request, Call::Prefetch)?;
-        let landing = upcoming(request.into_inner());
+        let mut hint = request.into_inner();
+        let pack = hint.pack.take().and_then(SignedPack::open);
+        let landing = upcoming(hint);
         let landing = landing.ok_or_else(|| NoAnswer::Invalid.status("the repository or a digest is malformed"))?;
-        self.0.signer.prefetch(landing).await;
+        self.0.signer.prefetch(landing, pack).await;
         Ok(Response::new(v1::PrefetchResponse {}))
     }
 

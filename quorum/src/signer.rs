@@ -30,6 +30,7 @@ use redlatch_ballot::verifier::{Answer, CommitmentRequest, Evaluation};
 use redlatch_ballot::{FrozenIntent, KeyShare, Next, Refused, Terms, Verifier, VerifierEffect};
 use redlatch_base::build_id::build_id;
 use redlatch_base::world;
+use redlatch_link::candidate_pack::SignedPack;
 use redlatch_link::follow::Trust;
 use redlatch_service::alarm::Stopping;
 use redlatch_service::diagnostics::{Faults, Probe};
@@ -201,6 +202,7 @@ impl<S: Store> Signer<S> {
         self.compare_build(trust.in_force());
         self.policy.follow(trust.policy());
         if let Ok(mut state) = self.state.lock().await {
+            self.fetch_new_sources(&state, &trust.in_force().repositories);
             state.public = share.as_ref().map(|it| it.public().clone());
             self.metrics.set_key_epoch(terms.quorum_key().map(|key| key.epoch));
             state.constitution = Some(Arc::new(trust.in_force().constitution.clone()));
@@ -259,10 +261,33 @@ impl<S: Store> Signer<S> {
         }
     }
 
-    /// Begins to fetch a landing that may soon be frozen.
-    pub(crate) async fn prefetch(&self, landing: Upcoming) {
+    /// Probes the sources that are new to this process, so that their histories are fetched at once. Only
+    /// [`Signer::probe_sources`] reports faults, because a new repository may not exist yet.
+    fn fetch_new_sources(&self, state: &SignerState, added: &BTreeMap<Name, Text>) {
+        let is_starting = state.constitution.is_none();
+        let is_new = |name: &str| added.keys().any(|it| it.as_str() == name && !state.added.contains_key(it));
+        for (name, probe) in self.panel.probes(added, self.policy.now().origin().stage) {
+            if is_starting || is_new(&name) {
+                world::spawn(probe);
+            }
+        }
+    }
+
+    /// Begins to fetch a landing that may soon be frozen. Ignores a pack that no gate of its repository has signed.
+    pub(crate) async fn prefetch(&self, landing: Upcoming, pack: Option<SignedPack>) {
+        let pack = match pack {
+            Some(pack) => {
+                let store = self.store.clone();
+                let repository = landing.repository.clone();
+                let organism = self.policy.now().origin().organism;
+                let check = move || ballot_history::is_pack_of(&store, &pack, organism, &repository).then_some(pack);
+                world::blocking(check).await
+            }
+            None => None,
+        };
         if let Ok(state) = self.state.lock().await {
-            self.panel.prefetch(Upcoming { repository_url: state.added.get(&landing.repository).cloned(), ..landing });
+            let repository_url = state.added.get(&landing.repository).cloned();
+            self.panel.prefetch(Upcoming { repository_url, ..landing }, pack);
         }
     }
 

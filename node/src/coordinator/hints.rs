@@ -2,13 +2,17 @@
 //!
 //! A hint is due when a landing is requested, when a check of it begins, and when its checks have passed. A hint only
 //! saves time, so a lost one is not repeated.
+//!
+//! A git gate can send a pack with the commit of a request, and another with its receipts. The leader forwards each pack
+//! as a hint. It then leaves out its own hints about requests and receipts, which would start a needless fetch.
 
 use std::collections::BTreeSet;
 
 use redlatch_journal::Authority;
+use redlatch_link::candidate_pack::SignedPack;
 use redlatch_proto::v1;
-use redlatch_types::Digest;
 use redlatch_types::records::LandPayload;
+use redlatch_types::{Digest, Name};
 
 /// Most hints at once. A new leader has seen nothing yet, so all open work is due.
 const HINTS_MAX: usize = 8;
@@ -23,11 +27,14 @@ pub(super) struct Hints {
 }
 
 impl Hints {
-    /// The hints about what has changed since the last call.
-    pub(super) fn take_due(&mut self, authority: &Authority) -> Vec<v1::PrefetchRequest> {
+    /// The hints about what has changed since the last call. The gates of the repositories in `packed` send packs.
+    pub(super) fn take_due(&mut self, authority: &Authority, packed: &BTreeSet<Name>) -> Vec<v1::PrefetchRequest> {
+        let is_packed = |land: &LandPayload| packed.contains(&land.resource.repository);
+        let is_queued = |land: &LandPayload| authority.queue.iter().any(|it| it.landing().as_ref() == Some(land));
         let unanswered = authority.checks.iter().filter(|(_, it)| it.result.is_none());
         let jobs: BTreeSet<Digest> = unanswered.map(|(id, _)| *id).collect();
-        let requested = authority.queue.iter().filter(|it| !self.requests.contains(&it.id));
+        let requested =
+            authority.queue.iter().filter(|it| !self.requests.contains(&it.id) && !is_packed(&it.request.land));
         let requested = requested.map(|it| hint(&it.request.land, &it.request.evidence));
         // The jobs that have begun or ended since the last call.
         let checked = jobs.symmetric_difference(&self.jobs).filter_map(|id| {
@@ -35,6 +42,7 @@ impl Hints {
             let land = &job.request.land;
             match job.result {
                 None => authority.open_check(job).map(|_| hint(land, &[])),
+                Some(_) if is_packed(land) && is_queued(land) => None,
                 Some(_) => passed_receipts(authority, land).map(|it| hint(land, &it)),
             }
         });
@@ -56,5 +64,21 @@ fn hint(land: &LandPayload, evidence: &[Digest]) -> v1::PrefetchRequest {
         repository: land.resource.repository.to_string(),
         candidate: land.new.0.clone(),
         evidence: evidence.iter().map(|it| it.0.to_vec()).collect(),
+        pack: None,
     }
+}
+
+/// The hint that names the content of a pack. `None` unless a git gate of its repository has signed the pack.
+pub(crate) fn hint_about_pack(authority: &Authority, signed: &SignedPack) -> Option<v1::PrefetchRequest> {
+    let governance = authority.governance.as_ref()?;
+    if !signed.is_from_gate(governance.subject_by_key(signed.key())?, governance.scope().organism_id) {
+        return None;
+    }
+    let statement = signed.statement();
+    Some(v1::PrefetchRequest {
+        repository: statement.repository.to_string(),
+        candidate: statement.candidates.first()?.0.clone(),
+        evidence: statement.evidence.iter().map(|it| it.0.to_vec()).collect(),
+        pack: None,
+    })
 }

@@ -2,7 +2,7 @@
 //! `witnesses` uses them for heads of the journal: each verifier is also a witness that cosigns
 //! heads.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use redlatch_service::pins;
 use redlatch_types::limits::EVALUATION_MS_MAX;
 use redlatch_types::note::{Note, SignatureLine};
 use redlatch_types::records::{FindingsV1, RosterV1, SealLine, SealSheetV1, VoteV1};
-use redlatch_types::{Canonical, Digest, Envelope, Refusal, VerifierId};
+use redlatch_types::{Canonical, Digest, Envelope, Name, Refusal, VerifierId};
 
 /// Time limit for a call that only reads.
 const READ_DEADLINE: Duration = Duration::from_secs(2);
@@ -101,6 +101,8 @@ pub(crate) struct PartyClients {
     extra_times: Mutex<BTreeMap<VerifierId, Duration>>,
     /// The last probe of each party.
     reports: Mutex<BTreeMap<Party, Probe>>,
+    /// The repositories whose gates have sent this node a pack.
+    packed: Mutex<BTreeSet<Name>>,
 }
 
 /// What the probes of a party have shown.
@@ -189,6 +191,7 @@ impl PartyClients {
             answered: Mutex::default(),
             extra_times: Mutex::default(),
             reports: Mutex::default(),
+            packed: Mutex::default(),
         })
     }
 
@@ -412,10 +415,28 @@ impl PartyClients {
     /// Tells all verifiers of a landing that may soon be frozen. Does not wait for them.
     pub(super) fn prefetch(&self, hint: &v1::PrefetchRequest) {
         for mut client in self.voters().filter_map(|it| self.client(&it)) {
-            let hint = hint.clone();
-            // A verifier that is down, or of an earlier build, fetches in its ballot.
-            world::spawn(async move { world::timeout(READ_DEADLINE, client.prefetch(hint)).await.is_ok() });
+            let mut hint = hint.clone();
+            let call = async move {
+                let answer = client.prefetch(hint.clone()).await;
+                // Release 1.0.0 refuses a field that it does not know.
+                if answer.is_err_and(|it| it.code() == tonic::Code::InvalidArgument) && hint.pack.take().is_some() {
+                    let _ = client.prefetch(hint).await;
+                }
+            };
+            // A verifier that is down, or has no such call, fetches in its ballot.
+            world::spawn(async move { world::timeout(READ_DEADLINE, call).await.is_ok() });
         }
+    }
+
+    /// Sends all verifiers a hint with a pack from a gate of this repository.
+    pub(crate) fn forward_pack(&self, repository: &Name, hint: &v1::PrefetchRequest) {
+        self.packed().insert(repository.clone());
+        self.prefetch(hint);
+    }
+
+    /// The repositories whose gates send packs.
+    pub(super) fn packed(&self) -> MutexGuard<'_, BTreeSet<Name>> {
+        self.packed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Asks a witness to cosign a head. `None` if the witness was not reached or refuses.

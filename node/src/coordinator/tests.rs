@@ -237,7 +237,9 @@ fn refuses_receipts_for_a_quorum_intent() {
 fn names_a_landing_to_the_verifiers_when_its_check_begins_and_when_it_passes() {
     let (mut world, mut hints) = (World::with_check(), hints::Hints::default());
     let mut evidence = |world: &World| {
-        Vec::from_iter(hints.take_due(&world.state.authority).into_iter().map(|it| it.evidence.concat()))
+        Vec::from_iter(
+            hints.take_due(&world.state.authority, &Default::default()).into_iter().map(|it| it.evidence.concat()),
+        )
     };
     let proposal = world.proposal("agent", MAIN, 0, 1);
     let request = world.request_check(&proposal);
@@ -248,4 +250,62 @@ fn names_a_landing_to_the_verifiers_when_its_check_begins_and_when_it_passes() {
     world.ok(RawCommand::ReportCheck(receipt.clone()));
     assert_eq!(evidence(&world), [receipt.evidence_digest().0]);
     assert!(evidence(&world).is_empty());
+}
+
+#[test]
+fn leaves_the_hints_about_a_request_and_its_receipts_to_a_gate_that_sends_packs() {
+    for (is_packed, expected) in [(false, [1, 1, 1]), (true, [0, 1, 0])] {
+        let mut world = World::with_check();
+        let mut hints = hints::Hints::default();
+        let proposal = world.proposal("agent", MAIN, 0, 1);
+        let land = proposal.payload.land().unwrap().clone();
+        let packed = is_packed.then(|| land.resource.repository.clone()).into_iter().collect();
+        let contents = ContentsV1 { tree: land.new.clone(), ancestors_optional: None, rebased_from_optional: None };
+        let result = BuildResult::Commit(land.new.clone(), contents, Digest::ZERO);
+        let build = BuildV1 { onto: land.old.clone(), result };
+        let entry = redlatch_journal::queue::Entry {
+            id: Digest::ZERO,
+            agent: id("agent"),
+            request: LandingRequestV1::new(land, LandingMethod::Exact, id("gate"), world.now()),
+            requested_at: world.now(),
+            built: Some(redlatch_journal::queue::Built { build, is_ahead: false, epoch: AutonomyEpoch(1) }),
+            intent: None,
+            review: None,
+            earlier_review: None,
+            intents_frozen: 0,
+            key: key(AGENT).public_key(),
+            push_retries: 0,
+            on_forge: Default::default(),
+        };
+        let mut count = |world: &World| {
+            let mut authority = world.state.authority.clone();
+            authority.queue.push(entry.clone());
+            hints.take_due(&authority, &packed).len()
+        };
+        let requested = count(&world);
+        let request = world.request_check(&proposal);
+        world.ok(request);
+        let begun = count(&world);
+        let receipt = world.check_receipt(&proposal, RUNNER, |_| {});
+        world.ok(RawCommand::ReportCheck(receipt));
+        assert_eq!([requested, begun, count(&world)], expected);
+    }
+}
+
+#[test]
+fn forwards_only_a_pack_that_a_gate_has_signed() {
+    use redlatch_link::candidate_pack::{PackStatementV1, SignedPack};
+    let world = World::new();
+    let land = world.proposal("agent", MAIN, 0, 1).payload.land().unwrap().clone();
+    let statement = PackStatementV1 {
+        repository: land.resource.repository,
+        candidates: vec![land.new.clone()],
+        objects: Digest::of(&[]),
+        evidence: Vec::new(),
+    };
+    for (signer, expected) in [(GATE, Some(land.new.0)), (AGENT, None), (ROOT, None)] {
+        let statement = Envelope::seal(world.scope(), &key(signer), &statement).to_canonical();
+        let pack = SignedPack::open(redlatch_proto::v1::CandidatePack { statement, ..Default::default() }).unwrap();
+        assert_eq!(hint_about_pack(&world.state.authority, &pack).map(|it| it.candidate), expected);
+    }
 }

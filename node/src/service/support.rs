@@ -6,12 +6,14 @@
 //!             └─▶ memory of this node, below the feature level of that command
 //!   decline ────▶ RecordDecline ──▶ journal
 //!   receipts ───▶ memory of this node
+//!   pack ───────▶ the verifiers
 //! ```
 
 use std::time::Duration;
 
 use redlatch_base::Role;
 use redlatch_journal::{admit, decide, explain_answer};
+use redlatch_link::candidate_pack::SignedPack;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::support_request::Support as SentSupport;
@@ -25,6 +27,7 @@ use tonic::Status;
 
 use super::{NodeContext, digest};
 use crate::answer;
+use crate::coordinator::hint_about_pack;
 
 /// Time limit for the journal to record an answer.
 const RECORD_DEADLINE: Duration = Duration::from_secs(10);
@@ -38,8 +41,12 @@ pub(super) async fn support<E: Engine>(
     role: Role,
     request: v1::SupportRequest,
 ) -> Result<v1::SupportResponse, Status> {
-    let is_gate_with_receipts = role == Role::Gate && matches!(request.support, Some(SentSupport::Receipts(_)));
-    if !SUPPORT_ROLES.contains(&role) && !is_gate_with_receipts {
+    let is_allowed = match request.support {
+        Some(SentSupport::Pack(_)) => role == Role::Gate,
+        Some(SentSupport::Receipts(_)) => role == Role::Gate || SUPPORT_ROLES.contains(&role),
+        _ => SUPPORT_ROLES.contains(&role),
+    };
+    if !is_allowed {
         return Err(NoAnswer::Denied.status(format!("role {role} may not send approvals or receipts")));
     }
     let sent =
@@ -51,6 +58,7 @@ pub(super) async fn support<E: Engine>(
     let accepted = match &sent {
         SentSupport::Approval(bytes) => approve(context, bytes).await?,
         SentSupport::Decline(bytes) => decline(context, bytes).await?,
+        SentSupport::Pack(pack) => return forward(context, pack).map(|()| v1::SupportResponse::default()),
         SentSupport::Receipts(receipts) => {
             let intent = IntentDigest(digest("intent_digest", &receipts.intent_digest)?);
             let added = context.raft.read(|state| {
@@ -86,6 +94,17 @@ pub(super) async fn support<E: Engine>(
     })
 }
 
+/// Forwards a git gate's pack to the verifiers, which check it again.
+fn forward<E: Engine>(context: &NodeContext<E>, pack: &v1::CandidatePack) -> Result<(), Status> {
+    let invalid = || NoAnswer::Invalid.status("the pack is too large, or no git gate of its repository has signed it");
+    let signed = SignedPack::open(pack.clone()).ok_or_else(invalid)?;
+    let hint = context.raft.read(|state| hint_about_pack(&state.authority, &signed)).ok_or_else(invalid)?;
+    if let Some(parties) = context.parties.get() {
+        parties.forward_pack(&signed.statement().repository, &v1::PrefetchRequest { pack: Some(pack.clone()), ..hint });
+    }
+    Ok(())
+}
+
 /// Why exactly an authenticator's answer does not count. Empty if the refusal has another cause.
 fn reason<E: Engine>(context: &NodeContext<E>, sent: &SentSupport, refusal: Refusal) -> String {
     if !matches!(refusal, Refusal::BadAssertion | Refusal::CounterNotGreater) {
@@ -100,7 +119,7 @@ fn reason<E: Engine>(context: &NodeContext<E>, sent: &SentSupport, refusal: Refu
         SentSupport::Decline(bytes) => {
             HumanDeclineV1::from_canonical(bytes).ok().and_then(|it| explain(&it.assertion, Some(&it.reason)))
         }
-        SentSupport::Receipts(_) => None,
+        SentSupport::Receipts(_) | SentSupport::Pack(_) => None,
     };
     refused.map_or_else(String::new, |it| format!("{}: {it}", it.code()))
 }

@@ -10,7 +10,7 @@
 //! - [`founding`] agrees to the beginning of a journal.
 //! - [`attestation`] reads what build systems sign, for agents and verifiers.
 //! - [`rebuild`] builds the commit of a landing request, and [`changed_lines`] lists what a commit changes.
-//! - [`fetch_checks`] says how git checks a fetch.
+//! - [`fetch_checks`] says how git checks a fetch, and [`candidate_pack`] what can replace a fetch.
 //! - `model` asks a language model, for verifiers and reviewers. It needs the feature `outside-http`.
 //! - [`prefix`] checks the resource prefixes that people type, and [`spelling`] their patterns and refs.
 //!
@@ -23,6 +23,7 @@
 
 pub mod accuse;
 pub mod attestation;
+pub mod candidate_pack;
 pub mod changed_lines;
 pub mod fetch_checks;
 pub mod follow;

@@ -46,6 +46,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use redlatch_link::candidate_pack::SignedPack;
 #[cfg(not(madsim))]
 use redlatch_link::json;
 use redlatch_types::Name;
@@ -84,7 +85,8 @@ pub trait Evaluator: Send + Sync + 'static {
         None
     }
 
-    /// A probe for each source from which this evaluator fetches. `added` is as for [`Evaluator::repositories`].
+    /// A probe for each source from which this evaluator fetches. `added` is as for [`Evaluator::repositories`]. A probe
+    /// that passes also starts to fetch a history that the evaluator lacks.
     fn probes(&self, _added: &BTreeMap<Name, Text>, _stage: Stage) -> Vec<SourceProbe> {
         Vec::new()
     }
@@ -107,6 +109,15 @@ pub trait Evaluator: Send + Sync + 'static {
     /// Fetches a landing before its ballot. `None` if this evaluator fetches nothing.
     fn prefetch<'a>(&'a self, _landing: &'a Upcoming) -> Option<BoxFuture<'a, Result<(), String>>> {
         None
+    }
+
+    /// Like [`Evaluator::prefetch`], with a pack that a git gate of the landing's repository has signed.
+    fn receive_pack<'a>(
+        &'a self,
+        landing: &'a Upcoming,
+        _pack: &'a SignedPack,
+    ) -> Option<BoxFuture<'a, Result<(), String>>> {
+        self.prefetch(landing)
     }
 
     /// Judges the candidate. An error rejects it.

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use redlatch_base::world::{self, Monotonic};
+use redlatch_link::candidate_pack::SignedPack;
 use redlatch_service::logs::INTENT_ID;
 use redlatch_types::checkpoint::Stage;
 use redlatch_types::records::{ActionClass, FindingV1, FindingsV1, LandingMethod, Text, VoteVerdict};
@@ -110,8 +111,8 @@ impl Panel {
         self.classes.values().flatten().chain(&self.evaluators).chain(&self.builder).any(|it| it.reads_history())
     }
 
-    /// Fetches a landing in the background, if a slot is free. Returns whether one was.
-    pub(crate) fn prefetch(&self, landing: Upcoming) -> bool {
+    /// Fetches a landing in the background, or takes it from its gate's pack, if a slot is free. Returns whether one was.
+    pub(crate) fn prefetch(&self, landing: Upcoming, pack: Option<SignedPack>) -> bool {
         let Ok(slot) = Arc::clone(&self.prefetch_slots).try_acquire_owned() else {
             return false;
         };
@@ -120,7 +121,11 @@ impl Panel {
         world::spawn(async move {
             let _slot = slot;
             // All evaluators that fetch candidates share their clones.
-            let Some(fetch) = evaluators.iter().find_map(|it| it.prefetch(&landing)) else {
+            let fetch = evaluators.iter().find_map(|it| match &pack {
+                Some(pack) => it.receive_pack(&landing, pack),
+                None => it.prefetch(&landing),
+            });
+            let Some(fetch) = fetch else {
                 return;
             };
             if let Err(fault) = world::timeout(deadline, fetch).await.unwrap_or_else(|late| Err(late.to_string())) {
@@ -304,7 +309,7 @@ mod tests {
         let repository = "repo".parse().expect("a name");
         let landing = Upcoming { repository, repository_url: None, candidate: vec![1; 20], evidence: Vec::new() };
         // The runtime has one thread, so no fetch ends meanwhile.
-        assert_eq!((0..100).filter(|_| panel.prefetch(landing.clone())).count(), PREFETCHES_MAX);
+        assert_eq!((0..100).filter(|_| panel.prefetch(landing.clone(), None)).count(), PREFETCHES_MAX);
     }
 
     #[tokio::test]

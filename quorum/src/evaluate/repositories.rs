@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use redlatch_base::setup::SetupFailure;
+use redlatch_link::candidate_pack::SignedPack;
 use redlatch_types::checkpoint::Stage;
 use redlatch_types::records::{ActionClass, Text};
 use redlatch_types::{Digest, Name};
@@ -121,6 +122,14 @@ impl Repositories {
         self.defaults.hosts.iter().any(|it| it.allows(url))
     }
 
+    /// The repository of a hint. `None` if this verifier does not judge it.
+    fn of(&self, landing: &Upcoming) -> Option<Repository> {
+        if self.is_first(&landing.repository) {
+            return Some(self.first.clone());
+        }
+        self.open(&landing.repository, landing.repository_url.as_ref()).ok()
+    }
+
     /// A repository other than the first one. `url` is where persons have said that it is.
     fn open(&self, name: &Name, url: Option<&Text>) -> Result<Repository, String> {
         let mut opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
@@ -207,7 +216,12 @@ impl Evaluator for PerRepository {
                 Ok(name) if !all.is_first(&name) => all.open(&name, added.get(&name)).ok()?,
                 _ => all.first.clone(),
             };
-            Some((name, Box::pin(async move { repository.quarantine.probe(stage).await })))
+            let probe = async move {
+                repository.quarantine.probe(stage).await?;
+                repository.quarantine.start_history_fetch();
+                Ok(())
+            };
+            Some((name, Box::pin(probe)))
         };
         let names = BTreeSet::from_iter(all.with_source(added).unwrap_or_else(|| vec![String::new()]));
         names.into_iter().filter_map(probe).collect()
@@ -226,14 +240,17 @@ impl Evaluator for PerRepository {
     }
 
     fn prefetch<'a>(&'a self, landing: &'a Upcoming) -> Option<BoxFuture<'a, Result<(), String>>> {
-        let all = &self.repositories;
-        let name = &landing.repository;
-        let repository = if all.is_first(name) {
-            all.first.clone()
-        } else {
-            all.open(name, landing.repository_url.as_ref()).ok()?
-        };
+        let repository = self.repositories.of(landing)?;
         Some(Box::pin(async move { repository.quarantine.prefetch(&landing.candidate, &landing.evidence).await }))
+    }
+
+    fn receive_pack<'a>(
+        &'a self,
+        landing: &'a Upcoming,
+        pack: &'a SignedPack,
+    ) -> Option<BoxFuture<'a, Result<(), String>>> {
+        let repository = self.repositories.of(landing)?;
+        Some(Box::pin(async move { repository.quarantine.receive(pack).await }))
     }
 
     fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {

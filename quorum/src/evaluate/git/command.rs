@@ -4,7 +4,7 @@
 //! its helper processes are killed.
 
 use std::ffi::{OsStr, OsString};
-use std::io;
+use std::io::{self, Seek, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 
@@ -110,6 +110,20 @@ impl Git {
     /// Runs git in the repository. A non-zero exit code is an error.
     pub(super) async fn run<S: AsRef<OsStr>>(&self, what: &'static str, arguments: &[S]) -> Result<Output, GitFault> {
         self.run_in(&self.folder, what, arguments).await
+    }
+
+    /// Like [`Git::run`], with these bytes as standard input.
+    pub(super) async fn run_with_input(
+        &self,
+        what: &'static str,
+        arguments: &[&str],
+        input: &[u8],
+    ) -> Result<(), GitFault> {
+        let mut file = tempfile::tempfile_in(&self.folder).map_err(GitFault::Start)?;
+        file.write_all(input).and_then(|()| file.rewind()).map_err(GitFault::Start)?;
+        let mut command = self.command(&self.folder, arguments);
+        command.stdin(file);
+        Git::finish(command, what).await.map(drop)
     }
 
     /// Like [`Git::run`], but returns only standard output. `None` if that has more than `bytes_max` bytes.

@@ -1,8 +1,8 @@
 //! The quarantine: the verifier's own clones of the repository. They are bare and without hooks, so nothing in them
 //! runs.
 //!
-//! Only refs of candidates and of named evidence are fetched, and the branch that a new branch has left.
-//! One fetch brings all refs of a landing. Git checks the
+//! Only refs of candidates and of named evidence are fetched, the branch that a new branch has left, and at first the
+//! default branch. One fetch brings all refs of a landing, unless a git gate has sent them ([`packs`]). Git checks the
 //! packs ([`checked_fetch`]), and the evaluator hashes each object again. A lost clone is simply created again.
 //!
 //! A few processes of git stay ready to read refs and objects. So an evaluation of a known candidate starts no process,
@@ -10,6 +10,8 @@
 //!
 //! An early fetch brings the same refs with the same checks, before the ballot. It runs beside the fetches of ballots, and
 //! a ballot waits for it only if the ballot needs all of its refs.
+
+mod packs;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, MutexGuard, PoisonError};
@@ -20,12 +22,13 @@ use redlatch_base::world;
 use redlatch_link::fetch_checks::checked_fetch;
 use redlatch_types::Digest;
 use redlatch_types::checkpoint::Stage;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Semaphore};
 
 use super::HostConfig;
 use super::command::{Git, GitFault};
 use super::objects::{FolderId, ObjectFormat, ObjectId, Objects};
 use super::upkeep::Upkeep;
+use packs::ReceivedEvidence;
 
 /// Refs of candidates in the source.
 const CANDIDATES: &str = "refs/redlatch/candidate/";
@@ -33,6 +36,8 @@ const CANDIDATES: &str = "refs/redlatch/candidate/";
 const EVIDENCE: &str = "refs/redlatch/evidence/";
 /// The ref of the clone that has the branch which was fetched last.
 const BRANCH: &str = "refs/redlatch/branch";
+/// The ref of the clone that has the default branch as it was before the first landing.
+const HISTORY: &str = "refs/redlatch/history";
 /// The kept ssh connection of the fetches for ballots.
 const BALLOT_CONNECTION: &str = "ssh-ballot";
 /// That of early fetches. Their failure then cannot end the fetch of a ballot.
@@ -43,6 +48,8 @@ const EVIDENCE_BYTES_MAX: u64 = 64 * 1024;
 const IDLE_MAX: usize = 32;
 /// How long the first fetch of a clone may take. It brings the whole history, so it goes on after its ballot.
 const FIRST_FETCH_TIME: Duration = Duration::from_secs(30 * 60);
+/// Limits how many repositories this process fetches at once before their first landings.
+static HISTORY_FETCHES: Semaphore = Semaphore::const_new(2);
 
 /// How long the source may take to answer a probe.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -129,6 +136,9 @@ pub struct Quarantine {
     pub(super) early_fetch: Mutex<()>,
     /// Held while git runs for the first fetch of a clone.
     pub(super) first_fetch: Arc<Mutex<()>>,
+    /// Whether this process has tried to fetch the history. Held during that fetch.
+    has_tried_history: Mutex<bool>,
+    received: ReceivedEvidence,
     /// Running processes that no evaluation uses.
     idle: std::sync::Mutex<Vec<Objects>>,
     pub(super) upkeep: Upkeep,
@@ -144,6 +154,8 @@ impl Quarantine {
             early_turn: Mutex::default(),
             early_fetch: Mutex::default(),
             first_fetch: Arc::default(),
+            has_tried_history: Mutex::default(),
+            received: ReceivedEvidence::default(),
             idle: std::sync::Mutex::default(),
             upkeep: Upkeep::default(),
         }
@@ -178,12 +190,15 @@ impl Quarantine {
         path.map_err(|error| format!("{}: {error}", folder.display()))
     }
 
-    /// Fetches the evidence file with this digest.
+    /// Fetches the evidence file with this digest, unless a git gate has sent it.
     pub(in crate::evaluate) async fn evidence(
         &self,
         landing: LandingRefs<'_>,
         digest: &Digest,
     ) -> Result<Vec<u8>, String> {
+        if let Some(bytes) = self.received.get(digest) {
+            return Ok(bytes);
+        }
         let found = self.fetch_evidence(landing, digest).await;
         let bytes = found.map_err(|fault| format!("evidence {digest}: {fault}"))?;
         if Digest::of(&bytes) == *digest {
@@ -255,7 +270,7 @@ impl Quarantine {
         early_refs.clone_from(&missing);
         let running = self.early_fetch.lock().await;
         drop(early_refs);
-        self.fetch_specs(&git, refspecs(&missing), EARLY_CONNECTION)?.await?;
+        self.run_fetch(&git, refspecs(&missing), EARLY_CONNECTION).await?;
         drop(running);
         let _guard = self.fetching.lock().await;
         self.upkeep.after_fetch(&git, &missing, [CANDIDATES, EVIDENCE]).await;
@@ -264,20 +279,60 @@ impl Quarantine {
 
     /// Fetches refs from the source. Fetches nothing if the source lacks one of them.
     async fn fetch_refs(&self, git: &Git, references: &[String]) -> Result<(), GitFault> {
-        let first = Arc::clone(&self.first_fetch).lock_owned().await;
-        let fetch = self.fetch_specs(git, refspecs(references), BALLOT_CONNECTION)?;
-        if has_packs(git) {
-            fetch.await?;
-        } else {
-            // The first fetch runs in its own task, which keeps the lock even if the ballot ends.
-            let task = world::spawn(async move {
-                let _first = first;
-                world::timeout(FIRST_FETCH_TIME, fetch).await
-            });
-            task.await.ok().and_then(Result::ok).ok_or(GitFault::Unreadable("fetch"))??;
-        }
+        self.run_fetch(git, refspecs(references), BALLOT_CONNECTION).await?;
         self.upkeep.after_fetch(git, references, [CANDIDATES, EVIDENCE]).await;
         Ok(())
+    }
+
+    /// Runs a fetch, after the first fetch of the clone has ended.
+    async fn run_fetch(&self, git: &Git, refspecs: Vec<String>, connection: &str) -> Result<(), GitFault> {
+        let first = Arc::clone(&self.first_fetch).lock_owned().await;
+        let fetch = self.fetch_specs(git, refspecs, connection)?;
+        if has_packs(git) {
+            drop(first);
+            return fetch.await;
+        }
+        // The first fetch runs in its own task, which keeps the lock even if the ballot or the hint runs out of time.
+        let task = world::spawn(async move {
+            let _first = first;
+            world::timeout(FIRST_FETCH_TIME, fetch).await
+        });
+        task.await.ok().and_then(Result::ok).ok_or(GitFault::Unreadable("fetch"))?
+    }
+
+    /// Begins to fetch the history in the background, if no clone has it. Then the first landing need not wait for it.
+    pub(in crate::evaluate) fn start_history_fetch(self: Arc<Self>) {
+        world::spawn(async move {
+            if let Err(fault) = self.fetch_history().await {
+                tracing::debug!(%fault, "cannot fetch the history of a repository; its first landing will fetch it");
+            }
+        });
+    }
+
+    /// Fetches the default branch into an empty clone. Tries only once, because a history can be large.
+    pub(super) async fn fetch_history(&self) -> Result<(), GitFault> {
+        let Ok(mut has_tried) = self.has_tried_history.try_lock() else {
+            return Ok(());
+        };
+        let git = self.git(ObjectFormat::Sha1).await?;
+        let other = Git { folder: self.folder_of(ObjectFormat::Sha256), ..git.clone() };
+        if *has_tried || has_packs(&git) || has_packs(&other) {
+            return Ok(());
+        }
+        // The semaphore is never closed.
+        let _permit = HISTORY_FETCHES.acquire().await;
+        let git = Git { variables: self.host.variables(None)?, ..git };
+        let arguments = ["ls-remote", "--", self.config.source.as_str(), "HEAD"];
+        let listed = world::timeout(PROBE_TIMEOUT, git.run("ls-remote", &arguments)).await;
+        let listed = listed.map_err(|_| GitFault::Unreadable("ls-remote"))??;
+        let listed = String::from_utf8_lossy(&listed.stdout);
+        // An empty repository has no head yet.
+        let Some(head) = listed.lines().find_map(|it| ObjectId::of_line(it.strip_suffix("\tHEAD")?.as_bytes())) else {
+            return Ok(());
+        };
+        *has_tried = true;
+        let git = self.git(head.format()).await?;
+        self.run_fetch(&git, vec![format!("+HEAD:{HISTORY}")], EARLY_CONNECTION).await
     }
 
     /// A fetch that borrows nothing, so that it can outlive its ballot.
@@ -378,7 +433,8 @@ impl Quarantine {
             memory_bytes_max: self.config.memory_bytes_max,
             variables: Vec::new(),
         };
-        if git.folder.join("HEAD").is_file() {
+        // Git creates the folder of packs after `HEAD`, and may have been stopped in between.
+        if git.folder.join("HEAD").is_file() && git.folder.join("objects/pack").is_dir() {
             return Ok(git);
         }
         file::create_private_folder(folder)?;

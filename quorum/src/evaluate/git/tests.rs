@@ -6,6 +6,7 @@ mod flaws;
 mod lines;
 mod old_tests;
 mod owners;
+mod packs;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

@@ -3,10 +3,8 @@
 //! No object is deleted, so a running evaluation keeps what it has. A deleted ref is fetched again if it is needed.
 
 use std::collections::VecDeque;
-use std::fs::File;
 use std::sync::{Arc, PoisonError};
 
-use redlatch_base::file::{self, Access};
 use redlatch_base::world;
 use tokio::sync::Mutex;
 
@@ -74,11 +72,7 @@ fn packs(git: &Git) -> usize {
 
 async fn delete(git: &Git, references: impl Iterator<Item = &str>) -> Result<(), GitFault> {
     let commands: String = references.map(|it| format!("delete {it}\n")).collect();
-    let path = git.folder.join("old-refs");
-    file::replace_file(&path, commands.as_bytes(), Access::Private)?;
-    let mut command = git.command(&git.folder, &["update-ref", "--stdin"]);
-    command.stdin(File::open(path).map_err(GitFault::Start)?);
-    Git::finish(command, "update-ref").await.map(drop)
+    git.run_with_input("update-ref", &["update-ref", "--stdin"], commands.as_bytes()).await
 }
 
 #[cfg(all(test, not(madsim)))]

@@ -55,6 +55,16 @@ async fn a_ballot_does_not_wait_for_a_hint_with_other_refs() {
 
 #[tokio::test]
 async fn the_first_fetch_goes_on_after_its_ballot() {
+    cancel_first_fetch(false).await;
+}
+
+#[tokio::test]
+async fn the_first_fetch_goes_on_after_its_hint() {
+    cancel_first_fetch(true).await;
+}
+
+/// Cancels the ballot or the hint that has started the first fetch, and expects that the fetch still brings the commit.
+async fn cancel_first_fetch(is_hint: bool) {
     let (world, old, new) = landing();
     world.offer(&new);
     let quarantine = world.quarantine();
@@ -62,12 +72,18 @@ async fn the_first_fetch_goes_on_after_its_ballot() {
     let hold = world.programs().join("hold");
     std::fs::write(&hold, "").expect("written");
     let is_fetching = || std::fs::read_to_string(world.programs().join("starts")).is_ok_and(|it| it.contains("fetch"));
-    let mut ballot = Box::pin(judge_by(&evaluator, &old, &new));
+    let mut caller = Box::pin(async {
+        if is_hint {
+            quarantine.prefetch(&hex::decode(&new).expect("hex"), &[]).await
+        } else {
+            judge_by(&evaluator, &old, &new).await.map(drop)
+        }
+    });
     while !is_fetching() {
-        assert!(futures::poll!(&mut ballot).is_pending());
+        assert!(futures::poll!(&mut caller).is_pending());
         tokio::task::yield_now().await;
     }
-    drop(ballot);
+    drop(caller);
     std::fs::remove_file(hold).expect("removed");
     drop(quarantine.first_fetch.lock().await);
     world.git(&["update-ref", "-d", &format!("refs/redlatch/candidate/{new}")], b"");

@@ -1,0 +1,110 @@
+//! Receives a landing in a git gate's pack, in place of a fetch.
+//!
+//! Git checks the pack at least as strictly as a fetched one, and the evaluators hash each object again. The clone gets
+//! the ref of a candidate only if it has all objects of that candidate.
+
+use std::collections::VecDeque;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use redlatch_link::candidate_pack::SignedPack;
+use redlatch_types::Digest;
+
+use super::super::command::{Git, GitFault};
+use super::super::objects::ObjectId;
+use super::{CANDIDATES, EVIDENCE, LandingRefs, Quarantine, has_packs};
+
+/// Most evidence files in memory. Each has at most 64 KiB.
+const FILES_KEPT: usize = 64;
+
+/// The latest evidence files from packs. A ballot fetches an older file again.
+#[derive(Default)]
+pub(super) struct ReceivedEvidence(Mutex<VecDeque<(Digest, Vec<u8>)>>);
+
+impl ReceivedEvidence {
+    pub(super) fn get(&self, digest: &Digest) -> Option<Vec<u8>> {
+        self.files().iter().find(|(it, _)| it == digest).map(|(_, bytes)| bytes.clone())
+    }
+
+    fn insert(&self, digest: &Digest, bytes: &[u8]) {
+        let mut files = self.files();
+        files.retain(|(it, _)| it != digest);
+        files.push_front((*digest, bytes.to_vec()));
+        files.truncate(FILES_KEPT);
+    }
+
+    fn files(&self) -> MutexGuard<'_, VecDeque<(Digest, Vec<u8>)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Quarantine {
+    /// Stores the candidates and the evidence of a pack. Fetches the candidates if the pack does not bring them. The
+    /// caller has checked that a gate of this repository has signed the pack.
+    pub(in crate::evaluate) async fn receive(&self, pack: &SignedPack) -> Result<(), String> {
+        pack.evidence().for_each(|(digest, bytes)| self.received.insert(digest, bytes));
+        let candidates = pack.statement().candidates.iter().map(|it| ObjectId::new(&it.0));
+        let candidates: Vec<ObjectId> = candidates.collect::<Option<_>>().ok_or("a candidate is not a full id")?;
+        match self.store_pack(pack, &candidates).await {
+            Ok(true) => return Ok(()),
+            Ok(false) => {}
+            Err(fault) => tracing::debug!(%fault, "cannot use the pack of a landing, so the verifier fetches it"),
+        }
+        for candidate in &candidates {
+            self.fetch_early(LandingRefs { candidate, evidence: &[] }).await.map_err(|fault| fault.to_string())?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether the clone has the candidates now. Ballots wait meanwhile.
+    async fn store_pack(&self, pack: &SignedPack, candidates: &[ObjectId]) -> Result<bool, GitFault> {
+        let Some(format) = candidates.first().map(ObjectId::format) else {
+            return Ok(true);
+        };
+        let early_refs = self.fetching.lock().await;
+        let git = self.clone_of(format).await?;
+        let mut objects = self.objects(&git, format)?;
+        let mut missing = Vec::new();
+        let mut updates = String::new();
+        for candidate in candidates {
+            let landing = LandingRefs { candidate, evidence: &[] };
+            for reference in landing.missing_in(&mut objects).await? {
+                updates += &format!("update {reference} {candidate}\n");
+                missing.push(reference);
+            }
+        }
+        self.keep(objects);
+        if missing.is_empty() {
+            return Ok(true);
+        }
+        // A running fetch fails if its ref appears meanwhile.
+        let is_being_fetched = self.early_fetch.try_lock().is_err() && missing.iter().any(|it| early_refs.contains(it));
+        if is_being_fetched || pack.objects().is_empty() || !has_packs(&git) {
+            return Ok(false);
+        }
+        index(&git, pack).await?;
+        git.run_with_input("update-ref", &["update-ref", "--stdin"], updates.as_bytes()).await?;
+        self.upkeep.after_fetch(&git, &missing, [CANDIDATES, EVIDENCE]).await;
+        Ok(true)
+    }
+}
+
+/// Adds a pack to a clone. Git refuses it if an object is malformed, or names an object that the clone lacks.
+///
+/// The digest names the file, and a refused file is deleted. So a node cannot fill the disk by repeating a pack.
+async fn index(git: &Git, pack: &SignedPack) -> Result<(), GitFault> {
+    let name = format!("objects/pack/pack-{}.pack", pack.statement().objects);
+    let path = git.folder.join(&name);
+    if path.exists() {
+        // A crash may have come before git's last check, so the file proves nothing.
+        return Err(GitFault::Unreadable("index-pack"));
+    }
+    let arguments = ["index-pack", "--stdin", "--strict", "--no-rev-index", &name];
+    let indexed = git.run_with_input("index-pack", &arguments, pack.objects()).await;
+    if indexed.is_err() {
+        for path in [path.with_extension("idx"), path] {
+            // Git may have failed before it created the file.
+            let _ = std::fs::remove_file(path);
+        }
+    }
+    indexed
+}
