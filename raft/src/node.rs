@@ -252,6 +252,7 @@ impl<E: Engine> RaftNode<E> {
             is_handing_over: AtomicBool::new(false),
             has_followed: AtomicBool::new(false),
             successor: Mutex::new(None),
+            read_point_peers: Mutex::default(),
             fitness: OnceLock::new(),
             forwarded: Forwarded::default(),
             complaints: LeaderComplaints::new(own_id, config.timing),

@@ -105,6 +105,8 @@ pub struct Shared<E: Engine> {
     pub(crate) has_followed: AtomicBool,
     /// The node to which this one has last handed over, and the vote under which it led then.
     pub(crate) successor: Mutex<Option<(u64, Vote)>>,
+    /// The peers that have confirmed the last read point. Empty after a failure.
+    pub(crate) read_point_peers: Mutex<Vec<u64>>,
     /// Set by the owner of this node. Without it the node takes over from no leader.
     pub(crate) fitness: OnceLock<FitnessProbe>,
     /// REDs that peers have forwarded.

@@ -6,6 +6,7 @@
 //! least as high. Once this node has applied that entry, its state is not stale. A deposed or
 //! isolated leader gets no majority and so no read point.
 
+use std::sync::PoisonError;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -22,6 +23,9 @@ use crate::peer::wire;
 use crate::shared::Shared;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long only the peers that have confirmed the last read point are asked. They are a majority
+/// with this node, so the other calls are usually needless.
+const HEAD_START: Duration = Duration::from_millis(5);
 
 /// Proof that data read afterwards is at least as new as the request. Only
 /// [`crate::node::RaftNode::read_point`] creates one.
@@ -48,8 +52,25 @@ pub(crate) async fn reach<E: Engine>(shared: &Shared<E>, deadline: Duration) -> 
     if shared.raft().is_err() {
         return Err(ReadPointError::NoMajority);
     }
+    let preferred = shared.read_point_peers.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let (reached, peers) = match confirm(shared, deadline, &preferred).await {
+        Ok((point, peers)) => (Ok(point), peers),
+        // A peer may name an entry that never commits, so it must not stay preferred.
+        Err(error) => (Err(error), Vec::new()),
+    };
+    *shared.read_point_peers.lock().unwrap_or_else(PoisonError::into_inner) = peers;
+    reached
+}
+
+/// Like [`reach`]. Also returns the peers that have confirmed the point.
+async fn confirm<E: Engine>(
+    shared: &Shared<E>,
+    deadline: Duration,
+    preferred: &[u64],
+) -> Result<(ReadPoint, Vec<u64>), ReadPointError> {
     let started = world::Monotonic::now();
-    let target = world::timeout(deadline, majority_log_end(shared)).await.unwrap_or(Err(ReadPointError::NoMajority))?;
+    let log_end = world::timeout(deadline, majority_log_end(shared, preferred)).await;
+    let (target, peers) = log_end.unwrap_or(Err(ReadPointError::NoMajority))?;
     let left = deadline.saturating_sub(started.elapsed());
     let mut applied_positions = shared.machine.watch_applied_position();
     let applied =
@@ -57,34 +78,57 @@ pub(crate) async fn reach<E: Engine>(shared: &Shared<E>, deadline: Duration) -> 
     match applied {
         // If the process was suspended, the answers may be older than the deadline allows.
         Ok(Ok(_)) if started.elapsed() > deadline => Err(ReadPointError::Behind),
-        Ok(Ok(applied_position)) => Ok(ReadPoint { applied_position: *applied_position }),
+        Ok(Ok(applied_position)) => Ok((ReadPoint { applied_position: *applied_position }, peers)),
         Ok(Err(_)) | Err(_) => Err(ReadPointError::Behind),
     }
 }
 
-/// The highest last log id among a majority of voters, this node included if it is a voter.
-async fn majority_log_end<E: Engine>(shared: &Shared<E>) -> Result<Option<LogId>, ReadPointError> {
+/// The highest last log id among a majority of voters, this node included if it is a voter, and the
+/// peers of that majority.
+async fn majority_log_end<E: Engine>(
+    shared: &Shared<E>,
+    preferred: &[u64],
+) -> Result<(Option<LogId>, Vec<u64>), ReadPointError> {
     let seats = Seats::of(&shared.known_roster());
-    let mut calls: FuturesUnordered<_> = shared
-        .links
-        .peers()
-        .into_iter()
-        .filter(|peer| seats.voters.contains(peer))
-        .map(|peer| fetch_log_end(shared, peer))
-        .collect();
-    let mut answered = usize::from(shared.machine.counts());
-    let mut highest = shared.log_store.durable().last;
-    while answered < seats.majority() {
-        match calls.next().await {
+    let peers: Vec<u64> = shared.links.peers().into_iter().filter(|peer| seats.voters.contains(peer)).collect();
+    let needed = seats.majority().saturating_sub(usize::from(shared.machine.counts()));
+    let own_end = shared.log_store.durable().last;
+    let calls = peers.into_iter().map(|peer| (peer, fetch_log_end(shared, peer))).collect();
+    let (highest, answered) = first_answers(calls, needed, preferred, HEAD_START).await?;
+    Ok((highest.max(own_end), answered))
+}
+
+/// Runs the calls until `needed` peers have answered. Returns the highest answer, and these peers.
+/// If any peers are preferred, the other calls begin only after `head_start`.
+async fn first_answers<F: Future<Output = Result<Option<LogId>, Status>>>(
+    calls: Vec<(u64, F)>,
+    needed: usize,
+    preferred: &[u64],
+    head_start: Duration,
+) -> Result<(Option<LogId>, Vec<u64>), ReadPointError> {
+    let mut running = FuturesUnordered::new();
+    for (peer, call) in calls {
+        let is_spare = !preferred.is_empty() && !preferred.contains(&peer);
+        running.push(async move {
+            if is_spare {
+                world::sleep(head_start).await;
+            }
+            (peer, call.await)
+        });
+    }
+    let mut answered = Vec::new();
+    let mut highest = None;
+    while answered.len() < needed {
+        match running.next().await {
             None => return Err(ReadPointError::NoMajority),
-            Some(Err(status)) => tracing::debug!(%status, "no answer for a read point"),
-            Some(Ok(last)) => {
+            Some((_, Err(status))) => tracing::debug!(%status, "no answer for a read point"),
+            Some((peer, Ok(last))) => {
                 highest = highest.max(last);
-                answered += 1;
+                answered.push(peer);
             }
         }
     }
-    Ok(highest)
+    Ok((highest, answered))
 }
 
 async fn fetch_log_end<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<Option<LogId>, Status> {
@@ -94,4 +138,31 @@ async fn fetch_log_end<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<Optio
     let answer = links.call(peer, ANSWER_TIMEOUT, message, |request| async move { client.read_point(request).await });
     let answer = answer.await?;
     Ok(answer.last_log_id.map(wire::log_id_in))
+}
+
+#[cfg(all(test, not(madsim)))]
+mod tests {
+    use std::cell::RefCell;
+
+    use super::*;
+
+    /// Asks the peers 2 and 3 for one answer. Returns who has answered, and who was asked.
+    async fn ask(offline: &[u64], preferred: &[u64], head_start: Duration) -> (Option<Vec<u64>>, Vec<u64>) {
+        let asked = RefCell::new(Vec::new());
+        let call = async |peer: u64| {
+            asked.borrow_mut().push(peer);
+            if offline.contains(&peer) { Err(Status::unavailable("offline")) } else { Ok(None) }
+        };
+        let answered = first_answers(vec![(2, call(2)), (3, call(3))], 1, preferred, head_start).await;
+        (answered.ok().map(|(_, peers)| peers), asked.take())
+    }
+
+    #[tokio::test]
+    async fn asks_other_peers_only_if_the_preferred_ones_do_not_answer() {
+        let hour = Duration::from_secs(3_600);
+        assert_eq!(ask(&[], &[3], hour).await, (Some(vec![3]), vec![3]));
+        assert_eq!(ask(&[3], &[3], HEAD_START).await.0, Some(vec![2]));
+        assert_eq!(ask(&[2], &[], hour).await.0, Some(vec![3]));
+        assert_eq!(ask(&[2, 3], &[3], HEAD_START).await.0, None);
+    }
 }
