@@ -155,10 +155,16 @@ impl Watch<'_> {
             let _ = self.configured.gate.follow().await;
         }
         let gate = &self.configured.gate;
-        let repository = Repository::open(self.repository)?;
+        // Opening starts git, so a round without work skips it. After an error, each round checks the repository.
+        let is_checked = is_full || !self.last_error.is_empty();
+        let opened = is_checked.then(|| Repository::open(self.repository)).transpose()?;
         let open = gate.rollbacks().await?;
         self.metrics.rollbacks.set(open.len());
         self.nodes.met();
+        if !is_full && open.is_empty() {
+            return Ok(None);
+        }
+        let repository = opened.map_or_else(|| Repository::open(self.repository), Ok)?;
         if !is_full && !is_due(&repository, &open)? {
             return Ok(None);
         }
